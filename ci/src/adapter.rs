@@ -5,10 +5,11 @@ use std::time::Instant;
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
+use serde_json::json;
 use tribunal_adapter::says::Name;
 use tribunal_adapter::skeleton::{self, Language};
 
-use crate::campaign::{self, Faults, List, Net};
+use crate::campaign::{self, Net};
 use crate::exit::{Conclusion, usage};
 use crate::output::{self, Format, shell_path};
 use crate::program;
@@ -67,14 +68,9 @@ pub fn run(args: AdapterArgs, format: Format) -> anyhow::Result<Conclusion> {
                 Some(folder) if folder.as_os_str().is_empty() => Path::new(".").join(&file),
                 _ => file,
             };
-            let options = campaign::Options {
-                system: Some(file.to_string_lossy().into_owned()),
-                faults: Some(Faults::These(List(Vec::new()))),
-                nodes,
-                net,
-                ..campaign::Options::default()
-            };
-            campaign::try_out(options, format)
+            let system = file.to_string_lossy();
+            let options = json!({ "system": system, "faults": "none", "nodes": nodes, "net": net });
+            campaign::try_out(options.into(), format)
         }
     }
 }

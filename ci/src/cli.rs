@@ -322,7 +322,7 @@ mod tests {
         let Command::Run(args) = cli.command else {
             panic!("not `run`")
         };
-        assert_eq!(args.asked.options.nodes, Some(7));
+        assert_eq!(args.asked.campaign().unwrap().nodes, 7);
     }
 
     #[test]

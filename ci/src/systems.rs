@@ -125,6 +125,13 @@ pub enum By {
     File(Arc<Manifest>),
 }
 
+/// A placeholder until the system is found.
+impl Default for Known {
+    fn default() -> Known {
+        Known::built_in(&tribunal_raft::SERVER)
+    }
+}
+
 impl PartialEq for Known {
     fn eq(&self, other: &Known) -> bool {
         self.name == other.name
@@ -293,11 +300,6 @@ impl Known {
             contract: Contract::default(),
             by: By::Us(served),
         }
-    }
-
-    /// A placeholder until the system is found.
-    pub fn nobody() -> Known {
-        Known::built_in(&tribunal_raft::SERVER)
     }
 
     pub fn manifest(&self) -> Option<&Manifest> {

@@ -83,7 +83,7 @@ pub struct Time(pub Duration);
 
 /// A size in flags and files: `64MiB`, `1GiB` or `500MB`, in any case. A bare number counts bytes,
 /// and a small one is refused, because `10` probably means a larger unit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Size(pub u64);
 
 impl FromStr for Time {

@@ -14,8 +14,7 @@ use tribunal_nemesis::{
     ClockChange, CrashChoice, Cut, FaultKind, Shape, Strength, Target, as_typed,
 };
 
-use super::config::Campaign;
-use super::options::{CRASH_WITHIN_MAX, NODES_MAX};
+use super::options::{Campaign, NODES_MAX};
 use super::values::List;
 use crate::output::joined;
 use crate::units::{Time, whole};
@@ -44,7 +43,7 @@ pub struct FaultOptions {
     #[arg(long, value_name = "LIST", help_heading = "Faults")]
     pub crash_after: Option<List<CrashChoice>>,
     /// Maximum number of such outputs before the crash, if --crash-after does not set it [default: 32]
-    #[arg(long, value_name = "N", value_parser = whole(1..=CRASH_WITHIN_MAX), help_heading = "Faults")]
+    #[arg(long, value_name = "N", value_parser = whole(1..=32_u32), help_heading = "Faults")]
     pub crash_within: Option<u32>,
     /// Time between the crash of the first target of crash-at and that of the others [default: 0s]
     #[arg(long, value_name = "TIME", help_heading = "Faults")]
@@ -71,63 +70,45 @@ impl FaultOptions {
         self.fault_interval.is_some() || self.fault_lasts.is_some()
     }
 
-    /// The given flags, each with the faults that it applies to. Some apply to `any`.
-    fn given(&self, any: &[FaultKind]) -> Vec<(String, Vec<FaultKind>)> {
+    /// Removes the values that apply to none of `faults`. Returns each as it is typed, with the
+    /// faults that it does apply to; a value that names no kind applies to `any`.
+    pub fn remove_unused(
+        &mut self,
+        faults: &[FaultKind],
+        any: &[FaultKind],
+    ) -> Vec<(String, Vec<FaultKind>)> {
+        let mut unused = Vec::new();
+        let mut is_unused = |flag: &str, value: &dyn fmt::Display, kinds: Vec<FaultKind>| {
+            let is_unused = !kinds.iter().any(|kind| faults.contains(kind));
+            unused.extend(is_unused.then(|| (format!("--{flag} {value}"), kinds)));
+            is_unused
+        };
         let with = |option| {
             let all = FaultKind::ALL.iter().copied();
             all.filter(|kind| kind.has(option)).collect()
         };
-        let mut given = Vec::new();
-        for aim in List::items(&self.targets) {
-            given.push((format!("--targets {aim}"), aim.kinds()));
+        let named = |kind: Option<FaultKind>| kind.map_or(any.to_vec(), |kind| vec![kind]);
+        List::remove(&mut self.targets, |it| is_unused("targets", it, it.kinds()));
+        List::remove(&mut self.strength, |it| {
+            is_unused("strength", it, named(it.fault))
+        });
+        (self.shapes).take_if(|it| is_unused("shapes", it, with("shape")));
+        (self.cuts).take_if(|it| is_unused("cuts", it, with("cut")));
+        (self.clocks).take_if(|it| is_unused("clocks", it, with("clock")));
+        (self.crash_after).take_if(|it| is_unused("crash-after", it, with("crash")));
+        (self.crash_within).take_if(|it| is_unused("crash-within", it, with("crash")));
+        (self.crash_lag).take_if(|it| is_unused("crash-lag", it, with("crash")));
+        (self.max_faulty).take_if(|it| is_unused("max-faulty", it, named(None)));
+        (self.quiet).take_if(|it| is_unused("quiet", it, named(None)));
+        (self.recovery).take_if(|it| is_unused("recovery", it, named(None)));
+        let (interval, lasts) = (&mut self.fault_interval, &mut self.fault_lasts);
+        for (flag, paces) in [("fault-interval", interval), ("fault-lasts", lasts)] {
+            paces.take_if(|Paces(all)| {
+                all.retain(|it| !is_unused(flag, it, named(it.fault)));
+                all.is_empty()
+            });
         }
-        for strong in List::items(&self.strength) {
-            given.push((format!("--strength {strong}"), Vec::from_iter(strong.fault)));
-        }
-        for (flag, value, about) in [
-            ("--shapes", said(&self.shapes), with("shape")),
-            ("--cuts", said(&self.cuts), with("cut")),
-            ("--clocks", said(&self.clocks), with("clock")),
-            ("--crash-after", said(&self.crash_after), with("crash")),
-            ("--crash-within", said(&self.crash_within), with("crash")),
-            ("--crash-lag", said(&self.crash_lag), with("crash")),
-            ("--max-faulty", said(&self.max_faulty), any.to_vec()),
-            ("--quiet", said(&self.quiet), any.to_vec()),
-            ("--recovery", said(&self.recovery), any.to_vec()),
-        ] {
-            given.extend(value.map(|value| (format!("{flag} {value}"), about)));
-        }
-        let (interval, lasts) = (&self.fault_interval, &self.fault_lasts);
-        for (flag, paces) in [("--fault-interval", interval), ("--fault-lasts", lasts)] {
-            for paced in paces.iter().flat_map(|paces| &paces.0) {
-                let about = paced.fault.map_or(any.to_vec(), |kind| vec![kind]);
-                given.push((format!("{flag} {paced}"), about));
-            }
-        }
-        given
-    }
-
-    /// Removes options for faults other than these.
-    pub fn about(self, faults: &[FaultKind]) -> FaultOptions {
-        let asked = |kind: &FaultKind| faults.contains(kind);
-        let has = |option| faults.iter().any(|kind| kind.has(option));
-        let any = !faults.is_empty();
-        let paces = |paces: Paces| Some(paces.about(faults)).filter(|paces| !paces.0.is_empty());
-        FaultOptions {
-            targets: List::only(self.targets, |aim| aim.kinds().iter().any(asked)),
-            shapes: self.shapes.filter(|_| has("shape")),
-            cuts: self.cuts.filter(|_| has("cut")),
-            clocks: self.clocks.filter(|_| has("clock")),
-            strength: List::only(self.strength, |strong| strong.fault.iter().any(asked)),
-            crash_after: self.crash_after.filter(|_| has("crash")),
-            crash_within: self.crash_within.filter(|_| has("crash")),
-            crash_lag: self.crash_lag.filter(|_| has("crash")),
-            fault_interval: self.fault_interval.and_then(paces),
-            fault_lasts: self.fault_lasts.and_then(paces),
-            recovery: self.recovery.filter(|_| any),
-            max_faulty: self.max_faulty.filter(|_| any),
-            quiet: self.quiet.filter(|_| any),
-        }
+        unused
     }
 
     pub fn apply_to(&self, options: &mut ScheduleOptions) {
@@ -163,10 +144,6 @@ impl FaultOptions {
     }
 }
 
-fn said(option: &Option<impl ToString>) -> Option<String> {
-    option.as_ref().map(ToString::to_string)
-}
-
 impl Campaign {
     /// Refuses options for faults that were not requested, and those that have no effect.
     pub(super) fn check_aims(&self) -> anyhow::Result<()> {
@@ -191,9 +168,12 @@ impl Campaign {
         if let Some((_, again)) = strong.iter().enumerate().find(is_twice) {
             refuse!("expected one strength for each kind, found --strength {again} too");
         }
-        let mut given = draw.given(any).into_iter();
-        let is_asked = |about: &[FaultKind]| about.iter().any(|kind| faults.0.contains(kind));
-        if let Some((said, about)) = given.find(|(_, about)| !is_asked(about)) {
+        if let Some((said, about)) = draw
+            .clone()
+            .remove_unused(&faults.0, any)
+            .into_iter()
+            .next()
+        {
             let both = List([&faults.0[..], &about].concat());
             let about = List(about);
             let has_role = said.starts_with("--targets") && !said.contains(':');
@@ -385,13 +365,6 @@ impl Paces {
             value: Time(time),
         }])
     }
-
-    /// Removes the values for faults other than these.
-    pub fn about(mut self, faults: &[FaultKind]) -> Paces {
-        let is_asked = |paced: &Paced| paced.fault.is_none_or(|kind| faults.contains(&kind));
-        self.0.retain(is_asked);
-        self
-    }
 }
 
 impl FromStr for Paces {
@@ -436,7 +409,6 @@ mod tests {
     fn a_pace_may_name_its_fault_once() {
         let paces: Paces = "2s,partition:5s".parse().unwrap();
         assert_eq!(paces.to_string(), "2s,partition:5s");
-        assert_eq!(paces.about(&[FaultKind::Kill]).to_string(), "2s");
         for wrong in ["2s,3s", "flood:1s", "partition:", ""] {
             assert!(wrong.parse::<Paces>().is_err(), "{wrong}");
         }

@@ -27,8 +27,9 @@ use tribunal_nemesis::{Cluster, FaultReport, Healing, Nemesis, Notice, node_name
 use tribunal_runtime::adapter::{Pending, System};
 use tribunal_runtime::runtime::EXIT_REFUSED;
 
+use super::Campaign;
 use super::cluster::{Stage, Watch};
-use super::config::{Campaign, OVERTIME};
+use super::config::OVERTIME;
 use super::cpu;
 use super::detection;
 use super::digests::{self, Digests};

@@ -1,91 +1,32 @@
-//! A campaign with all defaults filled in.
+//! Fills in the defaults of a campaign, and derives its schedule and workload.
 
 use std::hash::{BuildHasher, Hasher};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context;
-use serde::{Deserialize, Serialize};
-use tribunal_adapter::settings::Settings;
+use serde_json::json;
 use tribunal_adapter::toml_fields;
 use tribunal_nemesis::inside::is_inside;
 use tribunal_nemesis::schedule::{self, DrawError, Room, Schedule, ScheduleError, ScheduleOptions};
 use tribunal_nemesis::{Cut, FaultKind, Role, Target};
 use tribunal_runtime::systems::Tuning;
 
-use super::asked::{FaultOptions, Faults, Paces};
+use super::asked::{Faults, Paces};
 use super::folder::SCHEDULE;
-use super::options::{Options, layered};
+use super::options::{Campaign, Options};
 use super::refusals;
-use super::values::{Choice, List, Net, Share};
+use super::values::{Choice, List, Net};
 use crate::exit::usage;
 use crate::maelstrom;
 use crate::names;
-use crate::systems::{self, Known};
-use crate::units::{Size, Time};
+use crate::systems;
+use crate::units::Time;
 use crate::workload::{self, Asks, Judge, Shape as WorkloadShape, Txns};
 use tribunal_checker::oracle::Oracle;
 use tribunal_checker::transactions::Level;
 
 const WORKLOAD_STREAM: u64 = 0x776f_726b_6c6f_6164;
-
-/// A campaign with the fields of [`Options`] and all defaults filled in. Serialized, it is a
-/// campaign file. A run's folder keeps it, so that a replay does not depend on later defaults.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub struct Campaign {
-    pub system: String,
-    /// Looked up again when a file is read.
-    #[serde(skip, default = "Known::nobody")]
-    pub known: Known,
-    pub bug: Option<String>,
-    pub nodes: u8,
-    pub workload: String,
-    pub faults: List<FaultKind>,
-    pub schedule: Option<PathBuf>,
-    #[serde(flatten)]
-    pub draw: FaultOptions,
-    /// All faults were requested at once, so a single one need not take effect.
-    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
-    pub all_faults: bool,
-    /// The run is one of several, which need an effect of every kind of fault only in all.
-    #[serde(skip)]
-    pub in_series: bool,
-    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
-    pub beyond_contract: bool,
-    pub net: Net,
-    pub time: Time,
-    /// The user set no time, so the load may last longer.
-    #[serde(skip)]
-    pub may_take_longer: bool,
-    pub seed: u64,
-    pub concurrency: u16,
-    pub patience: Time,
-    pub rate: f64,
-    pub keys: u16,
-    /// These three are `None` without transactions.
-    pub txn_keys: Option<u8>,
-    pub reads: Option<Share>,
-    pub zipf: Option<bool>,
-    pub ops_per_key: u32,
-    pub timeout: Time,
-    #[serde(default)]
-    pub retry: bool,
-    pub election_timeout: Option<Time>,
-    pub heartbeat: Option<Time>,
-    pub disk_delay: Option<Time>,
-    pub disk_jitter: Option<Time>,
-    #[serde(default)]
-    pub trace: bool,
-    pub compact_after: Option<u32>,
-    #[serde(skip_serializing_if = "Vec::is_empty", default)]
-    pub set: Vec<Choice>,
-    pub level: Option<String>,
-    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
-    pub stop_on_invalid: bool,
-    pub check_timeout: Time,
-    pub check_memory: Size,
-}
 
 /// How much longer the load may last, if a requested kind of fault has not taken effect.
 pub const OVERTIME: Duration = Duration::from_secs(10);
@@ -100,18 +41,19 @@ const LONGER_MAX: u32 = 4;
 const SLOW_START: Duration = Duration::from_secs(3);
 
 impl Campaign {
-    pub fn resolve(options: Options) -> anyhow::Result<Campaign> {
-        let Some(system) = options.system.clone() else {
+    pub fn resolve(options: &Options) -> anyhow::Result<Campaign> {
+        if !options.has("system") {
             refuse!("expected a system, such as `tribunal run raft`");
+        }
+        let given = options.with_defaults()?;
+        let known = systems::known_with(&given.system, &Choice::settings(&given.set))?;
+        let bug = given.bug.as_ref().map(|bug| known.bug(bug)).transpose()?;
+        let workload = match options.has("workload") {
+            true => &given.workload,
+            false => known.workload,
         };
-        let chosen = options.set.as_deref().map(Choice::settings::<Settings>);
-        let known = systems::known_with(&system, &chosen.unwrap_or_default())?;
-        let bug = options.bug.as_ref();
-        let bug = bug.map(|bug| known.bug(bug)).transpose()?;
-        let workload = options.workload.clone();
-        let workload = workload.unwrap_or_else(|| known.workload.to_owned());
         let workloads = workload::all();
-        let asked = *names::find("workload", &workload, &workloads, |entry| entry.name)?;
+        let asked = *names::find("workload", workload, &workloads, |entry| entry.name)?;
         if let Asks::Object(name) = asked.asks {
             workload::object::check(name)?;
         }
@@ -128,30 +70,15 @@ impl Campaign {
                 "{name} does not support the workload `{workload}`{lacks}; it supports {answers}"
             );
         }
-        // The full path lets the run be repeated from any folder.
-        let file = known.file().map(|file| file.to_string_lossy().into_owned());
-        let system = file.unwrap_or(system);
-        let nodes = options.nodes.unwrap_or(known.nodes);
+        let nodes = if options.has("nodes") {
+            given.nodes
+        } else {
+            known.nodes
+        };
         if known.is_elsewhere() && nodes != known.nodes {
             let (name, has) = (&known.name, known.nodes);
             refuse!("{name} has addresses for {has} nodes; leave out --nodes {nodes}");
         }
-        let usual = Options {
-            workload: Some(workload),
-            nodes: Some(nodes),
-            faults: Some(Faults::These(List(known.faults.clone()))),
-            time: Some(Time(asked.usual.time)),
-            seed: Some(draw_seed()),
-            concurrency: Some((2 * u16::from(nodes)).max(CLIENTS_MIN)),
-            keys: Some(asked.usual.keys),
-            txn_keys: asked.usual.txns.map(|txns| txns.keys),
-            reads: asked.usual.txns.map(|txns| txns.reads),
-            ..Options::usual()?
-        };
-        let mut options = Options {
-            system: Some(system),
-            ..options
-        };
         // A system whose own workload has a weaker level promises no more for the others.
         let own = workloads.iter().find(|entry| entry.name == known.workload);
         let weaker = match own.map(|entry| entry.judge) {
@@ -161,30 +88,39 @@ impl Campaign {
             _ => None,
         };
         let described = known.manifest().and_then(|it| it.says.level.as_deref());
-        let promised = || promised(described.or(weaker)?, asked.judge);
-        options.level = options.level.or_else(promised);
-        let is_usual = options.faults.is_none() && options.schedule.is_none();
-        let is_all = matches!(options.faults, Some(Faults::All(_)));
-        if is_all {
-            let all = FaultKind::ALL.iter().copied();
-            let all = all.chain(known.own_faults()).collect();
-            options.faults = Some(Faults::These(List(all)));
-            options.all_faults = Some(true);
+        let defaults = json!({
+            "workload": workload,
+            "nodes": nodes,
+            "time": Time(asked.usual.time),
+            "seed": draw_seed(),
+            "concurrency": (2 * u16::from(nodes)).max(CLIENTS_MIN),
+            "keys": asked.usual.keys,
+            "txn-keys": asked.usual.txns.map(|txns| txns.keys),
+            "reads": asked.usual.txns.map(|txns| txns.reads),
+            "level": described.or(weaker).and_then(|level| promised(level, asked.judge)),
+        });
+        let mut campaign = options.clone().or(defaults.into()).with_defaults()?;
+        if let Some(file) = known.file() {
+            // The full path lets the run be repeated from any folder.
+            campaign.system = file.to_string_lossy().into_owned();
         }
-        let none = Faults::These(List(Vec::new()));
-        let drawn = options.schedule.is_none()
-            && options.faults.as_ref().is_none_or(|faults| *faults != none);
-        let is_long = options.time.is_none_or(|time| time.0 >= asked.usual.time);
-        let has_usual_pace = drawn && is_long && !options.draw.has_pace();
-        if let Some((interval, lasts)) = asked.usual.faults.filter(|_| has_usual_pace) {
-            options.draw.fault_interval = Some(Paces::of_all(interval));
-            options.draw.fault_lasts = Some(Paces::of_all(lasts));
-        }
-        let mut campaign = Campaign {
-            known,
-            may_take_longer: options.time.is_none(),
-            ..layered(&[&usual, &options]).context("read a campaign from its layers")?
+        let is_usual = given.asked_faults.is_none() && given.schedule.is_none();
+        let is_all = matches!(given.asked_faults, Some(Faults::All(_)));
+        campaign.faults = match campaign.asked_faults.take() {
+            Some(Faults::These(faults)) => faults,
+            Some(Faults::All(_)) => List([FaultKind::ALL, &known.own_faults()].concat()),
+            None => List(known.faults.clone()),
         };
+        campaign.all_faults |= is_all;
+        campaign.may_take_longer = !options.has("time");
+        campaign.known = known;
+        let is_drawn = is_usual || given.schedule.is_none() && !campaign.faults.0.is_empty();
+        let is_long = campaign.time.0 >= asked.usual.time;
+        let has_usual_pace = is_drawn && is_long && !campaign.draw.has_pace();
+        if let Some((interval, lasts)) = asked.usual.faults.filter(|_| has_usual_pace) {
+            campaign.draw.fault_interval = Some(Paces::of_all(interval));
+            campaign.draw.fault_lasts = Some(Paces::of_all(lasts));
+        }
         campaign.check_times()?;
         if is_all {
             campaign.leave_out_impossible()?;
@@ -199,7 +135,7 @@ impl Campaign {
             campaign.draw.cuts = Some(List(vec![Cut::Reset]));
         }
         campaign.check_level()?;
-        campaign.check_transactions()?;
+        campaign.check_transactions(options)?;
         let judge = campaign.judge();
         let is_order = matches!(judge, Judge::History(Oracle::Order(_)));
         if campaign.stop_on_invalid && !is_order {
@@ -209,7 +145,7 @@ impl Campaign {
                  when the run is over; leave it out"
             );
         }
-        campaign.check_described()?;
+        campaign.check_described(options)?;
         campaign.known.check_settings(nodes, &campaign.tuning())?;
         if campaign.schedule.is_none() {
             campaign.check_aims()?;
@@ -460,6 +396,7 @@ impl Campaign {
     /// A campaign file for exactly this run, with its schedule next to it.
     pub fn to_toml(&self) -> anyhow::Result<String> {
         let kept = Campaign {
+            asked_faults: Some(Faults::These(self.faults.clone())),
             schedule: Some(PathBuf::from(SCHEDULE)),
             ..self.clone()
         };
@@ -500,30 +437,42 @@ fn draw() -> u64 {
 pub mod tests {
     use super::*;
 
+    use serde_json::Value;
+
+    /// The campaign with these fields of a file, or why it is refused.
+    pub fn resolved(fields: Value) -> Result<Campaign, String> {
+        Campaign::resolve(&fields.into()).map_err(|error| error.to_string())
+    }
+
+    /// Like [`resolved`], with the faults of the run.
+    pub fn drawn(fields: Value) -> Result<(Campaign, Schedule), String> {
+        let campaign = resolved(fields)?;
+        let schedule = campaign.faults_of_run();
+        Ok((campaign, schedule.map_err(|error| format!("{error:#}"))?))
+    }
+
     /// A campaign with all its defaults.
     pub fn campaign(system: &str, seed: u64) -> Campaign {
-        Campaign::resolve(Options {
-            system: Some(system.to_owned()),
-            seed: Some(seed),
-            ..Options::default()
-        })
-        .unwrap()
+        resolved(json!({ "system": system, "seed": seed })).unwrap()
     }
 
     #[test]
     fn a_campaign_is_read_back_as_it_was_written() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("campaign.toml");
-        let mut written = campaign("raft", 5);
-        written.draw.targets = Some(List(vec!["kill:leader".parse().unwrap()]));
-        std::fs::write(&path, written.to_toml().unwrap()).unwrap();
-        written.schedule = Some(folder.path().join("schedule.json"));
-        // What was written says how long it lasts.
-        written.may_take_longer = false;
-        assert_eq!(
-            Campaign::resolve(Options::read(&path).unwrap()).unwrap(),
-            written
-        );
+        for fields in [
+            json!({ "system": "raft", "targets": "kill:leader" }),
+            json!({ "system": "raft", "faults": "all", "net": "proxy", "set": ["pre-vote=0"] }),
+            json!({ "system": "mvcc", "faults": "none", "zipf": true, "rate": 0.5 }),
+        ] {
+            let mut written = resolved(fields).unwrap();
+            std::fs::write(&path, written.to_toml().unwrap()).unwrap();
+            written.schedule = Some(folder.path().join("schedule.json"));
+            // What was written says how long it lasts.
+            written.may_take_longer = false;
+            let read = Campaign::resolve(&Options::read(&path).unwrap());
+            assert_eq!(read.unwrap(), written);
+        }
     }
 
     #[test]
@@ -564,43 +513,27 @@ pub mod tests {
 
     #[test]
     fn a_role_that_the_system_lacks_is_refused_up_front() {
-        let asked = |system: &str, set: &dyn Fn(&mut Options)| {
-            let mut options = Options {
-                system: Some(system.to_owned()),
-                ..Options::default()
-            };
-            set(&mut options);
-            let drawn = Campaign::resolve(options).and_then(|campaign| campaign.faults_of_run());
-            drawn.err().map(|error| error.to_string())
-        };
-        let targets = |words: &str| {
-            let aims = words.parse().unwrap();
-            move |options: &mut Options| options.draw.targets = Some(Clone::clone(&aims))
-        };
-        assert_eq!(asked("raft", &targets("leader")), None);
-        let error = asked("raft", &targets("coordinator")).unwrap();
+        let aimed =
+            |system: &str, at: &str| drawn(json!({ "system": system, "targets": at })).err();
+        assert_eq!(aimed("raft", "leader"), None);
+        let error = aimed("raft", "coordinator").unwrap();
         assert!(error.contains("no node of raft"), "{error}");
-        let error = asked("heartbeat", &targets("kill:leader")).unwrap();
+        let error = aimed("heartbeat", "kill:leader").unwrap();
         assert!(error.contains("no node of heartbeat"), "{error}");
         let file = tempfile::NamedTempFile::new().unwrap();
         let fault = r#"{"faults": [{"at":"1s","for":"1s","fault":"kill","targets":"leader"}]}"#;
         std::fs::write(file.path(), fault).unwrap();
-        let schedule = |options: &mut Options| options.schedule = Some(file.path().to_owned());
-        assert_eq!(asked("raft", &schedule), None);
-        let error = asked("heartbeat", &schedule).unwrap();
+        let scheduled = |system: &str| drawn(json!({ "system": system, "schedule": file.path() }));
+        assert_eq!(scheduled("raft").err(), None);
+        let error = scheduled("heartbeat").unwrap_err();
         assert!(error.contains("no node of heartbeat"), "{error}");
     }
 
     #[test]
     fn a_slow_start_sets_the_pace_where_nobody_does() {
-        let paced = |system: &str, start: u64, set: &dyn Fn(&mut Options)| {
-            let mut options = Options {
-                system: Some(system.to_owned()),
-                seed: Some(5),
-                ..Options::default()
-            };
-            set(&mut options);
-            let mut campaign = Campaign::resolve(options).unwrap();
+        let paced = |system: &str, start: u64, mut fields: Value| {
+            (fields["system"], fields["seed"]) = (system.into(), 5.into());
+            let mut campaign = resolved(fields).unwrap();
             let paced = campaign.pace_by(Duration::from_millis(start));
             assert_eq!(paced, campaign.draw.recovery.is_some());
             let faults = campaign.faults_of_run().unwrap().faults;
@@ -609,27 +542,21 @@ pub mod tests {
             let apart = first_round.all(|pair| pair[0].end() <= pair[1].at);
             (paced && apart, campaign.time.0.as_secs())
         };
-        let as_usual = &|_: &mut Options| {};
-        assert_eq!(paced("etcd", 1_000, as_usual), (false, 20));
-        assert_eq!(paced("etcd", 4_100, as_usual), (true, 90));
-        assert_eq!(paced("raft", 4_100, as_usual), (false, 20));
-        assert_eq!(paced("postgres", 1_600, as_usual), (true, 30));
-        let time = |options: &mut Options| options.time = Some("25s".parse().unwrap());
-        assert_eq!(paced("etcd", 4_100, &time), (true, 25));
-        let pace =
-            |options: &mut Options| options.draw.fault_interval = Some("3s".parse().unwrap());
-        assert_eq!(paced("etcd", 4_100, &pace), (false, 20));
+        assert_eq!(paced("etcd", 1_000, json!({})), (false, 20));
+        assert_eq!(paced("etcd", 4_100, json!({})), (true, 90));
+        assert_eq!(paced("raft", 4_100, json!({})), (false, 20));
+        assert_eq!(paced("postgres", 1_600, json!({})), (true, 30));
+        let time = json!({ "time": "25s" });
+        assert_eq!(paced("etcd", 4_100, time), (true, 25));
+        let pace = json!({ "fault-interval": "3s" });
+        assert_eq!(paced("etcd", 4_100, pace), (false, 20));
     }
 
     #[test]
     fn a_level_is_for_transactions() {
         let judged = |system: &str, workload: &str, level: &str| {
-            let campaign = Campaign::resolve(Options {
-                system: Some(system.to_owned()),
-                workload: Some(workload.to_owned()),
-                level: Some(level.to_owned()),
-                ..Options::default()
-            });
+            let campaign =
+                resolved(json!({ "system": system, "workload": workload, "level": level }));
             campaign.map(|campaign| campaign.judge().name())
         };
         for level in ["serializable", "snapshot-isolation"] {
@@ -646,11 +573,7 @@ pub mod tests {
             ("mvcc", "bank", snapshots),
             ("two-phase", "list-append", "strict-serializable"),
         ] {
-            let promised = Campaign::resolve(Options {
-                system: Some(system.to_owned()),
-                workload: Some(workload.to_owned()),
-                ..Options::default()
-            });
+            let promised = resolved(json!({ "system": system, "workload": workload }));
             assert_eq!(promised.unwrap().judge().name(), expected, "{system}");
         }
         for (system, workload, level, expected) in [
@@ -669,7 +592,7 @@ pub mod tests {
             ),
             ("mvcc", "list-append", "seriable", "did you mean"),
         ] {
-            let error = judged(system, workload, level).unwrap_err().to_string();
+            let error = judged(system, workload, level).unwrap_err();
             assert!(error.contains(expected), "{error}");
         }
     }
@@ -683,17 +606,13 @@ pub mod tests {
                  [node]\ncommand = [\"sh\"]\nports = [7000]\n[client]\ncommand = [\"sh\"]\n"
             );
             std::fs::write(folder.path().join("system.toml"), text).unwrap();
-            let campaign = Campaign::resolve(Options {
-                system: Some(folder.path().to_string_lossy().into_owned()),
-                level: asked.map(str::to_owned),
-                ..Options::default()
-            });
+            let campaign = resolved(json!({ "system": folder.path(), "level": asked }));
             campaign.map(|campaign| campaign.judge().name())
         };
         let snapshots = "snapshot-isolation";
         assert_eq!(judged(snapshots, None).unwrap(), snapshots);
         assert_eq!(judged(snapshots, Some("prefix")).unwrap(), "prefix");
-        let error = judged("snapshot-isolatoin", None).unwrap_err().to_string();
+        let error = judged("snapshot-isolatoin", None).unwrap_err();
         let expected = "system.toml:3:1: no isolation level is called `snapshot-isolatoin`; did you \
                         mean `snapshot-isolation`?";
         assert!(error.contains(expected), "{error}");
@@ -702,18 +621,10 @@ pub mod tests {
     #[test]
     fn a_cluster_gets_the_faults_that_it_can_have() {
         let faults = |nodes: u8, asked: Option<&str>| {
-            let options = Options {
-                system: Some("raft".to_owned()),
-                nodes: Some(nodes),
-                faults: asked.map(|asked| asked.parse().unwrap()),
-                // Whatever the machine, proxies see no packets.
-                net: Some(Net::Proxy),
-                ..Options::default()
-            };
-            let campaign = Campaign::resolve(options).unwrap();
-            campaign
-                .faults_of_run()
-                .map(|_| campaign.faults.to_string())
+            // Whatever the machine, proxies see no packets.
+            let fields =
+                json!({ "system": "raft", "nodes": nodes, "faults": asked, "net": "proxy" });
+            drawn(fields).map(|(campaign, _)| campaign.faults.to_string())
         };
         assert_eq!(faults(3, None).unwrap(), "kill,pause,partition");
         assert_eq!(faults(1, None).unwrap(), "kill,pause");
@@ -731,31 +642,18 @@ pub mod tests {
             assert_eq!(had.contains("partition"), nodes > 1);
         }
         // A short time has not room for all: then some are left out.
-        let drawn = |seed: u64| {
-            let options = Options {
-                system: Some("raft".to_owned()),
-                faults: Some("all".parse().unwrap()),
-                time: Some("1s".parse().unwrap()),
-                seed: Some(seed),
-                net: Some(Net::Proxy),
-                ..Options::default()
-            };
-            let campaign = Campaign::resolve(options).unwrap();
-            let drawn = campaign.faults_of_run().unwrap().kinds().len();
-            drawn < campaign.faults.0.len()
+        let lacks_some = |seed: u64| {
+            let fields = json!({ "system": "raft", "faults": "all", "time": "1s", "seed": seed, "net": "proxy" });
+            let (campaign, schedule) = drawn(fields).unwrap();
+            schedule.kinds().len() < campaign.faults.0.len()
         };
-        assert!((0..40).any(drawn));
+        assert!((0..40).any(lacks_some));
     }
 
     #[test]
     fn an_unknown_name_is_refused_with_the_known_ones() {
         let asked = |system: &str, bug: Option<&str>| {
-            let options = Options {
-                system: Some(system.to_owned()),
-                bug: bug.map(str::to_owned),
-                ..Options::default()
-            };
-            Campaign::resolve(options).unwrap_err().to_string()
+            resolved(json!({ "system": system, "bug": bug })).unwrap_err()
         };
         assert!(asked("rafft", None).contains("did you mean `raft`?"));
         assert!(asked("raft", Some("no-such-bug")).contains("list bugs raft"));

@@ -8,7 +8,7 @@ use tribunal_adapter::Extent;
 use tribunal_nemesis::schedule::{Budget, LASTS_MS_MIN, LastFault, Schedule, Seconds};
 use tribunal_nemesis::{ClockChange, FaultKind};
 
-use super::config::Campaign;
+use super::Campaign;
 use super::values::List;
 use crate::exit::usage;
 use crate::workload::Judge;
@@ -204,9 +204,11 @@ impl Campaign {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
+    use crate::campaign::config::tests::drawn;
     use crate::campaign::folder::CAMPAIGN;
-    use crate::campaign::options::Options;
     use crate::campaign::recorded as recorded_in;
     use crate::systems;
 
@@ -234,19 +236,9 @@ stands = { kill = "minority", clock = "none" }
         std::fs::write(&file, MANIFEST).unwrap();
         let name = file.to_string_lossy().into_owned();
         let asked = |faults: &str, targets: Option<&str>, beyond: bool| {
-            let mut options = Options {
-                system: Some(name.clone()),
-                faults: Some(faults.parse().unwrap()),
-                seed: Some(3),
-                beyond_contract: Some(beyond),
-                ..Options::default()
-            };
-            options.draw.targets = targets.map(|targets| targets.parse().unwrap());
-            let campaign = Campaign::resolve(options).map_err(|error| error.to_string())?;
-            let schedule = campaign
-                .faults_of_run()
-                .map_err(|error| error.to_string())?;
-            Ok::<_, String>((campaign, schedule))
+            drawn(json!({
+                "system": name, "faults": faults, "targets": targets, "seed": 3, "beyond-contract": beyond,
+            }))
         };
         let error = asked("kill,clock", None, false).unwrap_err();
         assert!(
@@ -262,27 +254,16 @@ stands = { kill = "minority", clock = "none" }
             ),
             "{error}"
         );
-        let limited = |faults: &str, set: fn(&mut Options)| {
-            let mut options = Options {
-                system: Some(name.clone()),
-                faults: Some(faults.parse().unwrap()),
-                ..Options::default()
-            };
-            set(&mut options);
-            let drawn = Campaign::resolve(options).and_then(|campaign| campaign.faults_of_run());
-            format!("{:#}", drawn.unwrap_err())
+        let limited = |faults: &str, mut fields: Value| {
+            (fields["system"], fields["faults"]) = (json!(name), json!(faults));
+            drawn(fields).unwrap_err()
         };
-        let error = limited("pause", |options| {
-            options.draw.max_faulty = Some(1);
-            options.draw.targets = Some("pause:all".parse().unwrap());
-        });
+        let error = limited("pause", json!({ "max-faulty": 1, "targets": "pause:all" }));
         let says = "found all; --max-faulty 1 allows no more: try --targets with fewer nodes";
         assert!(error.contains(says), "{error}");
         let text = MANIFEST.replace(r#"kill = "minority""#, r#"partition = "one""#);
         std::fs::write(&file, text).unwrap();
-        let error = limited("partition", |options| {
-            options.draw.shapes = Some("halves".parse().unwrap());
-        });
+        let error = limited("partition", json!({ "shapes": "halves" }));
         let says = "found halves; mykv claims to survive the fault partition on only one node: try --shapes";
         assert!(error.contains(says), "{error}");
         std::fs::write(&file, MANIFEST).unwrap();
@@ -294,9 +275,7 @@ stands = { kill = "minority", clock = "none" }
         assert!(asked("kill,clock", Some("all"), true).is_ok());
         let close = MANIFEST.replace(r#", clock = "none" }"#, " }\nclocks-within = \"250ms\"");
         std::fs::write(&file, close).unwrap();
-        let error = limited("clock", |options| {
-            options.draw.clocks = Some("jump +0.2s,jump -4s".parse().unwrap());
-        });
+        let error = limited("clock", json!({ "clocks": "jump +0.2s,jump -4s" }));
         let says =
             "--clocks 'jump -4s': mykv claims to survive clocks that are off by at most 0.25s";
         assert!(error.starts_with(says), "{error}");
@@ -350,14 +329,7 @@ stands = { kill = "minority", clock = "none" }
             let text = MANIFEST.replace(r#"kill = "minority""#, stands);
             let text = format!("{text}serves-without = \"{without}\"\n");
             std::fs::write(&system, text).unwrap();
-            let campaign = Campaign::resolve(Options {
-                system: Some(system.to_string_lossy().into_owned()),
-                schedule: Some(file.clone()),
-                beyond_contract: Some(beyond),
-                ..Options::default()
-            });
-            let schedule = campaign.unwrap().faults_of_run();
-            schedule.map_err(|error| error.to_string()).err()
+            drawn(json!({ "system": system, "schedule": file, "beyond-contract": beyond })).err()
         };
         let kill = r#"kill = "minority""#;
         assert_eq!(asked(kill, "one", false), None);
@@ -379,18 +351,11 @@ stands = { kill = "minority", clock = "none" }
 
     #[test]
     fn as_many_nodes_stay_broken_as_a_system_can_do_without() {
-        let count = |system: &str, set: &dyn Fn(&mut Options)| {
-            let mut options = Options {
-                system: Some(system.to_owned()),
-                seed: Some(3),
-                ..Options::default()
-            };
-            set(&mut options);
-            let campaign = Campaign::resolve(options).unwrap();
-            let last = campaign.faults_of_run().unwrap().last;
+        let count = |system: &str, mut fields: Value| {
+            (fields["system"], fields["seed"]) = (system.into(), 3.into());
+            let last = drawn(fields).unwrap().1.last;
             last.map_or(0, |last| last.nodes().len())
         };
-        let as_usual = &|_: &mut Options| {};
         for (system, expected) in [
             ("raft", 2),
             ("paxos", 2),
@@ -405,15 +370,11 @@ stands = { kill = "minority", clock = "none" }
             ("redis", 0),
             ("postgres", 0),
         ] {
-            assert_eq!(count(system, as_usual), expected, "{system}");
+            assert_eq!(count(system, json!({})), expected, "{system}");
         }
-        let faulty = |options: &mut Options| options.draw.max_faulty = Some(1);
-        assert_eq!(count("raft", &faulty), 1);
-        let few = |options: &mut Options| options.nodes = Some(2);
-        assert_eq!(count("raft", &few), 0);
-        let none = |options: &mut Options| options.faults = Some("none".parse().unwrap());
-        assert_eq!(count("raft", &none), 0);
-        let packets = |options: &mut Options| options.faults = Some("loss".parse().unwrap());
-        assert_eq!(count("raft", &packets), 0);
+        assert_eq!(count("raft", json!({ "max-faulty": 1 })), 1);
+        assert_eq!(count("raft", json!({ "nodes": 2 })), 0);
+        assert_eq!(count("raft", json!({ "faults": "none" })), 0);
+        assert_eq!(count("raft", json!({ "faults": "loss" })), 0);
     }
 }

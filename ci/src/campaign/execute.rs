@@ -7,14 +7,14 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tribunal_nemesis::schedule::Schedule;
 use tribunal_nemesis::{FaultReport, node_name};
 
+use super::Campaign;
 use super::conduct::{self, Record, Running};
-use super::config::Campaign;
 use super::digests::Digests;
 use super::folder::{Folder, write};
 use super::leaders::role_in;
 use super::meter::ByOperation;
 use super::online::Seen;
-use super::options::{CONCURRENCY_MAX, Options};
+use super::options::CONCURRENCY_MAX;
 use super::progress::Progress;
 use super::report::{Check, Note, Phase, Report, conclude};
 use super::shared::{NO_FAULT, Trial};
@@ -247,7 +247,7 @@ fn shortfall(campaign: &Campaign, load: &Phase, operations: &[ByOperation]) -> O
     let wait = most.latency_ms?.p50 / 1e3;
     let (clients, rate) = (f64::from(campaign.concurrency), campaign.rate);
     // Whoever did not choose the rate only needs to know if few operations meet the faults.
-    let is_chosen = Options::usual().is_ok_and(|usual| usual.rate != Some(rate));
+    let is_chosen = rate != Campaign::with_defaults().rate;
     let least = rate / if is_chosen { 2.0 } else { 10.0 };
     (reached.max(clients / wait) < least).then(|| {
         let enough = (rate * wait).ceil().min(CONCURRENCY_MAX.into());

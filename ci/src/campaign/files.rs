@@ -4,7 +4,7 @@ use anyhow::{Context, bail};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use tribunal_adapter::files;
 
-use super::config::Campaign;
+use super::Campaign;
 
 /// Enough for any run. Nodes inherit the limit, and some programs loop over all possible files.
 #[cfg(target_os = "linux")]

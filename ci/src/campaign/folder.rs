@@ -14,8 +14,8 @@ use anyhow::Context;
 use tribunal_adapter::toml_fields;
 use tribunal_nemesis::schedule::Schedule;
 
+use super::Campaign;
 use super::OUT;
-use super::config::Campaign;
 use crate::exit::usage;
 use crate::output::{shell_path, write_whole};
 use crate::program;

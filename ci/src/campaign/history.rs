@@ -6,7 +6,7 @@ use anyhow::Context;
 use tribunal_checker::Limits;
 use tribunal_histories::History;
 
-use super::config::Campaign;
+use super::Campaign;
 use super::folder::Folder;
 use super::report::Check;
 use crate::output::shell_path;

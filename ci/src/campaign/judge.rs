@@ -26,8 +26,8 @@ use tribunal_nemesis::process::ExitEvent;
 use tribunal_nemesis::schedule::Schedule;
 use tribunal_nemesis::{Ends, FaultKind, FaultReport, Outcome, node_name};
 
+use super::Campaign;
 use super::conduct::{Record, Stuck};
-use super::config::Campaign;
 use super::contract::excused;
 use super::detection;
 use super::digests::Digests;

@@ -3,7 +3,7 @@
 //! | module | holds |
 //! |---|---|
 //! | [`options`], [`asked`], [`values`] | the options, and those of faults |
-//! | [`config`], [`refusals`] | a campaign with its defaults, and what is refused |
+//! | [`config`], [`refusals`] | defaults that depend on the system, and what is refused |
 //! | [`contract`] | faults that the system does not claim to survive |
 //! | [`folder`] | a run's folder |
 //! | [`execute`], [`conduct`] | one run: from folder to verdict, and from start to stop |
@@ -94,17 +94,17 @@ use std::pin::Pin;
 
 use anyhow::Context;
 use clap::Args;
+use serde_json::json;
 
 use crate::units::{Time, shard, whole};
-pub use asked::{Faults, faults_named};
-use config::Campaign;
+pub use asked::faults_named;
 use folder::{CAMPAIGN, no_run};
-pub use options::Options;
+pub use options::{Campaign, Options};
 pub use report::Leadership;
 pub use start::{
     check_platform, lacking_addresses, lacking_user, replay, run, shrink, soak, try_out,
 };
-pub use values::{Choice, List, Net, Share};
+pub use values::{Choice, Net, Share};
 
 const OUT: &str = "tribunal-runs";
 
@@ -190,16 +190,12 @@ pub struct ShrinkArgs {
 impl Asked {
     fn options(&self) -> anyhow::Result<Options> {
         let from_file = self.campaign.as_deref().map(Options::read).transpose()?;
-        let flags = Options {
-            system: self.system.clone(),
-            ..self.options.clone()
-        };
-        let from_file = flags.outrank(from_file.unwrap_or_default());
-        flags.or(&from_file)
+        let flags = Options::from(json!({ "system": self.system })).or(self.options.clone());
+        flags.outrank(&from_file.unwrap_or_default())
     }
 
     pub fn campaign(&self) -> anyhow::Result<Campaign> {
-        Campaign::resolve(self.options()?)
+        Campaign::resolve(&self.options()?)
     }
 }
 
@@ -217,13 +213,10 @@ pub fn recorded(run: &Path, command: &str) -> anyhow::Result<Campaign> {
         return Err(no_run(run, CAMPAIGN, command));
     }
     let options = Options::read(&asked)?;
-    match Campaign::resolve(options.clone()) {
+    match Campaign::resolve(&options) {
         Ok(campaign) if campaign.faults_of_run().is_ok() => Ok(campaign),
         // A recorded run can be repeated even if the system's contract has changed.
-        _ => Campaign::resolve(Options {
-            beyond_contract: Some(true),
-            ..options
-        }),
+        _ => Campaign::resolve(&Options::from(json!({ "beyond-contract": true })).or(options)),
     }
 }
 

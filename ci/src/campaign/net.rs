@@ -17,7 +17,7 @@ use tribunal_nemesis::loopback::{self, Loopback};
 use tribunal_nemesis::ports::{self, PortLease};
 use tribunal_nemesis::{Network, Node};
 
-use super::config::Campaign;
+use super::Campaign;
 use super::folder::Folder;
 use super::values::Net;
 use crate::exit::usage;

@@ -1,41 +1,53 @@
-//! Options of a campaign. A flag outranks the campaign file, and [`Campaign`](super::Campaign) adds
-//! the defaults. A field has the same name and spelling as a flag and in the file.
+//! The options of a campaign. Each is one field of [`Campaign`], with the same name and spelling as
+//! a flag and in a campaign file. [`Options`] holds those that the user gave.
 
+use std::error::Error;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use clap::{Arg, Args, Command};
-use serde::de::DeserializeOwned;
+use clap::error::ErrorKind;
+use clap::parser::ValueSource;
+use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 use tribunal_adapter::Manifest;
 use tribunal_adapter::toml_fields::{self, Mistake};
+use tribunal_nemesis::FaultKind;
 
 use super::asked::{FaultOptions, Faults};
-use super::values::{Choice, Net, Share};
+use super::values::{Choice, List, Net, Share};
 use crate::exit::usage;
-use crate::systems::declare_faults;
+use crate::systems::{Known, declare_faults};
 use crate::units::{Size, Time, whole};
 
-/// Everything that can be asked of a campaign, each thing only if given.
+/// A campaign. [`Campaign::resolve`] fills in the defaults that depend on the system and the
+/// workload. Serialized, it is a campaign file. A run's folder keeps it, so that a replay does not
+/// depend on later defaults.
 #[derive(Args, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", default)]
-pub struct Options {
-    /// The system, where it comes from a file.
+#[serde(rename_all = "kebab-case", default = "Campaign::with_defaults")]
+pub struct Campaign {
     #[arg(skip)]
-    pub system: Option<String>,
+    pub system: String,
     /// Run a wrong version of the system (see `tribunal list bugs`)
     #[arg(long, value_name = "NAME")]
     pub bug: Option<String>,
     /// Number of nodes in the cluster [default: 5]
     #[arg(long, short = 'n', value_name = "N", value_parser = whole(1..=NODES_MAX))]
-    pub nodes: Option<u8>,
+    pub nodes: u8,
     /// Operations that clients perform (see `tribunal list workloads`) [default: the
     /// workload that fits the system]
     #[arg(long, short, value_name = "NAME", help_heading = "Clients")]
-    pub workload: Option<String>,
+    pub workload: String,
     /// Faults to inject (see `tribunal list faults`), none, or all that the system and this machine support [default: kill,pause,partition, if there are enough nodes]
-    #[arg(long, short, value_name = "LIST|all|none", help_heading = "Faults")]
-    pub faults: Option<Faults>,
+    #[arg(
+        id = "faults",
+        long,
+        short,
+        value_name = "LIST|all|none",
+        help_heading = "Faults"
+    )]
+    #[serde(rename = "faults")]
+    pub asked_faults: Option<Faults>,
     /// Inject exactly the faults in this file, instead of drawing them from the seed
     #[arg(long, value_name = "FILE", help_heading = "Faults",
         conflicts_with_all = ["faults", "targets", "shapes", "cuts", "clocks", "strength", "fault_interval", "fault_lasts", "recovery", "quiet", "max_faulty"])]
@@ -44,25 +56,31 @@ pub struct Options {
     #[command(flatten)]
     #[serde(flatten)]
     pub draw: FaultOptions,
-    /// Set where all faults were asked for, and none by its name.
+    /// All faults were requested at once, so a single one need not take effect.
     #[arg(skip)]
-    pub all_faults: Option<bool>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub all_faults: bool,
     /// Also inject faults that the system does not claim to survive; violations then prove nothing against it
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Faults")]
-    pub beyond_contract: Option<bool>,
+    #[arg(long, action = ArgAction::Set, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Faults")]
+    pub beyond_contract: bool,
     /// Links between nodes: switch (a separate network, whose packets the harness forwards), proxy
     /// (a stream proxy in front of every node), router (the same for single messages, if these are
-    /// lines), or auto [default: auto]
-    #[arg(long, value_name = "KIND", help_heading = "Faults")]
-    pub net: Option<Net>,
+    /// lines), or auto
+    #[arg(
+        long,
+        value_name = "KIND",
+        help_heading = "Faults",
+        default_value = "auto"
+    )]
+    pub net: Net,
     /// Time during which clients send operations and faults occur [default: 20s; longer if the cluster recovers slowly]
     #[arg(long, short, value_name = "TIME")]
-    pub time: Option<Time>,
+    pub time: Time,
     /// Seed of the operations and faults [default: random, and printed]
     #[arg(long, short, value_name = "S", value_parser = whole(0..=SEED_MAX))]
-    pub seed: Option<u64>,
+    pub seed: u64,
     /// Maximum number of keys in a transaction [default: 4, or 2 if the workload groups its keys]
-    #[arg(long, value_name = "N", value_parser = whole(1..=TXN_KEYS_MAX), help_heading = "Clients")]
+    #[arg(long, value_name = "N", value_parser = whole(1..=64_u8), help_heading = "Clients")]
     pub txn_keys: Option<u8>,
     /// Share of reads among the operations of transactions, or among transactions if the workload
     /// groups its keys [default: depends on the workload]
@@ -73,26 +91,36 @@ pub struct Options {
     pub zipf: Option<bool>,
     /// Number of clients that work at the same time [default: twice the nodes, at least 6]
     #[arg(long, short, value_name = "N", value_parser = whole(1..=CONCURRENCY_MAX), help_heading = "Clients")]
-    pub concurrency: Option<u16>,
-    /// How long an operation may take before another client takes over [default: 250ms]
-    #[arg(long, value_name = "TIME", help_heading = "Clients")]
-    pub patience: Option<Time>,
-    /// Operations per second that all clients together aim for [default: 500]
-    #[arg(long, value_name = "R", value_parser = positive, help_heading = "Clients")]
-    pub rate: Option<f64>,
+    pub concurrency: u16,
+    /// How long an operation may take before another client takes over
+    #[arg(
+        long,
+        value_name = "TIME",
+        help_heading = "Clients",
+        default_value = "250ms"
+    )]
+    pub patience: Time,
+    /// Operations per second that all clients together aim for
+    #[arg(long, value_name = "R", value_parser = positive, help_heading = "Clients", default_value = "500")]
+    pub rate: f64,
     /// Number of keys in use at the same time [default: 6, or 12 with
     /// transactions]
     #[arg(long, value_name = "N", value_parser = whole(1..=u16::MAX), help_heading = "Clients")]
-    pub keys: Option<u16>,
-    /// Approximate number of operations on a key before a new key replaces it [default: 300]
-    #[arg(long, value_name = "N", value_parser = whole(1..=u32::MAX), help_heading = "Clients")]
-    pub ops_per_key: Option<u32>,
-    /// Time after which a client gives up on an operation [default: 5s]
-    #[arg(long, value_name = "TIME", help_heading = "Clients")]
-    pub timeout: Option<Time>,
+    pub keys: u16,
+    /// Approximate number of operations on a key before a new key replaces it
+    #[arg(long, value_name = "N", value_parser = whole(1..=u32::MAX), help_heading = "Clients", default_value = "300")]
+    pub ops_per_key: u32,
+    /// Time after which a client gives up on an operation
+    #[arg(
+        long,
+        value_name = "TIME",
+        help_heading = "Clients",
+        default_value = "5s"
+    )]
+    pub timeout: Time,
     /// Retry an operation while its outcome is unknown, with the same session and serial number
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Clients")]
-    pub retry: Option<bool>,
+    #[arg(long, action = ArgAction::Set, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Clients")]
+    pub retry: bool,
     /// Time without a sign of life after which nodes elect a new leader: from this to twice this, at random [default: the system's]
     #[arg(long, value_name = "TIME", help_heading = "Nodes")]
     pub election_timeout: Option<Time>,
@@ -106,38 +134,62 @@ pub struct Options {
     #[arg(long, value_name = "TIME", help_heading = "Nodes")]
     pub disk_jitter: Option<Time>,
     /// Record every step of every node, for `tribunal verify RUN --trace`
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Judging")]
-    pub trace: Option<bool>,
+    #[arg(long, action = ArgAction::Set, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Judging")]
+    pub trace: bool,
     /// Number of log entries after which a node compacts its log [default: the system's]
-    #[arg(long, value_name = "N", value_parser = whole(1..=COMPACT_AFTER_MAX), help_heading = "Nodes")]
+    #[arg(long, value_name = "N", value_parser = whole(1..=u32::MAX), help_heading = "Nodes")]
     pub compact_after: Option<u32>,
     /// Change a setting of the system (see `tribunal list settings`)
     #[arg(long, value_name = "NAME=VALUE", help_heading = "Nodes")]
-    pub set: Option<Vec<Choice>>,
+    pub set: Vec<Choice>,
     /// Isolation level to check for (see `tribunal list levels`) [default: depends on the workload]
     #[arg(long, value_name = "LEVEL", help_heading = "Judging")]
     pub level: Option<String>,
     /// Stop at the first violation that the live check finds
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Judging")]
-    pub stop_on_invalid: Option<bool>,
-    /// Time limit for each checker [default: 2m]
-    #[arg(long, value_name = "TIME", help_heading = "Judging")]
-    pub check_timeout: Option<Time>,
-    /// Memory limit for each checker [default: 2GiB]
-    #[arg(long, value_name = "SIZE", help_heading = "Judging")]
-    pub check_memory: Option<Size>,
+    #[arg(long, action = ArgAction::Set, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Judging")]
+    pub stop_on_invalid: bool,
+    /// Time limit for each checker
+    #[arg(
+        long,
+        value_name = "TIME",
+        help_heading = "Judging",
+        default_value = "2m"
+    )]
+    pub check_timeout: Time,
+    /// Memory limit for each checker
+    #[arg(
+        long,
+        value_name = "SIZE",
+        help_heading = "Judging",
+        default_value = "2GiB"
+    )]
+    pub check_memory: Size,
+    /// Looked up again when a file is read.
+    #[arg(skip)]
+    #[serde(skip)]
+    pub known: Known,
+    /// Takes the place of `asked_faults` when the campaign is resolved.
+    #[arg(skip)]
+    #[serde(skip)]
+    pub faults: List<FaultKind>,
+    /// The run is one of several, which need an effect of every kind of fault only in all.
+    #[arg(skip)]
+    #[serde(skip)]
+    pub in_series: bool,
+    /// The user set no time, so the load may last longer.
+    #[arg(skip)]
+    #[serde(skip)]
+    pub may_take_longer: bool,
 }
+
+/// The fields of a [`Campaign`] that the user gave, by their names in a campaign file.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Options(Map<String, Value>);
 
 /// There is a link for every ordered pair of nodes.
 pub(super) const NODES_MAX: u8 = 64;
 
-const TXN_KEYS_MAX: u8 = 64;
-
 pub const CONCURRENCY_MAX: u16 = 1024;
-
-pub(super) const CRASH_WITHIN_MAX: u32 = 32;
-
-const COMPACT_AFTER_MAX: u32 = u32::MAX;
 
 /// TOML has no greater number.
 pub const SEED_MAX: u64 = i64::MAX as u64;
@@ -148,124 +200,153 @@ fn positive(text: &str) -> Result<f64, String> {
     number.ok_or_else(|| format!("expected a number above 0, not `{text}`"))
 }
 
+/// The flags of a campaign. None is required.
+fn flags() -> Command {
+    Options::augment_args(Command::default().no_binary_name(true))
+}
+
+impl Campaign {
+    /// A campaign with the defaults that the flags declare.
+    pub fn with_defaults() -> Campaign {
+        let mut campaign = Campaign::default();
+        let matches = flags().get_matches_from([""; 0]);
+        let updated = campaign.update_from_arg_matches(&matches);
+        updated.expect("the defaults are valid");
+        campaign
+    }
+}
+
+impl Args for Options {
+    fn augment_args(command: Command) -> Command {
+        Campaign::augment_args_for_update(command)
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        Options::augment_args(command)
+    }
+}
+
+impl FromArgMatches for Options {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Options, clap::Error> {
+        let mut campaign = Campaign::default();
+        campaign.update_from_arg_matches(matches)?;
+        let is_typed = |id: &str| matches.value_source(id) == Some(ValueSource::CommandLine);
+        let typed = matches.ids().filter(|id| is_typed(id.as_str()));
+        let names: Vec<String> = typed.map(|id| id.as_str().replace('_', "-")).collect();
+        let options = Options::of(&campaign, |name| names.iter().any(|it| it == name));
+        options.map_err(|why| clap::Error::raw(ErrorKind::InvalidUtf8, why))
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        *self = Options::from_arg_matches(matches)?.or(self.clone());
+        Ok(())
+    }
+}
+
+/// Takes the fields of an object. `null` means that a field is not given.
+impl From<Value> for Options {
+    fn from(object: Value) -> Options {
+        let mut fields = object.as_object().cloned().unwrap_or_default();
+        fields.retain(|_, value| !value.is_null());
+        Options(fields)
+    }
+}
+
 impl Options {
+    fn of(campaign: &Campaign, is_given: impl Fn(&str) -> bool) -> Result<Options, String> {
+        // Only a path that is no UTF-8 cannot be written.
+        let fields = serde_json::to_value(campaign).map_err(|why| format!("--schedule: {why}"))?;
+        let mut options = Options::from(fields);
+        options.0.retain(|name, _| is_given(name));
+        Ok(options)
+    }
+
     /// Reads a campaign file. Paths in it are relative to its own folder.
     pub fn read(path: &Path) -> anyhow::Result<Options> {
         let text = std::fs::read_to_string(path)
             .map_err(|error| usage(format!("{}: {error}", path.display())))?;
         declare_faults([path.as_os_str()]);
-        let mut options = Options::parse(&text, path)?;
-        if let Err((field, why)) = options.check() {
-            let (line, column) = place_of(&text, field);
-            refuse!("{}:{line}:{column}: {why}", path.display());
+        let folder = path.parent().unwrap_or(Path::new(""));
+        Options::parse(&text, folder).map_err(|mistake| usage(mistake.in_file(path, &text)))
+    }
+
+    fn parse(text: &str, folder: &Path) -> Result<Options, Mistake> {
+        let (table, flags) = (toml_fields::parse(text)?, flags());
+        let names = flags.get_arguments().filter_map(Arg::get_long);
+        let names: Vec<&str> = ["system"]
+            .into_iter()
+            .chain(names)
+            .chain(["all-faults"])
+            .collect();
+        toml_fields::check_fields(&table, &names)?;
+        // Errors have no position in flattened fields, so those are read separately first.
+        toml_fields::read::<FaultOptions>(text)?;
+        let mut campaign: Campaign = toml_fields::read(text)?;
+        campaign.schedule = campaign.schedule.map(|schedule| folder.join(schedule));
+        if Manifest::is_file(&campaign.system) {
+            campaign.system = folder.join(&campaign.system).to_string_lossy().into_owned();
         }
-        if let Some(folder) = path.parent() {
-            if let Some(schedule) = &mut options.schedule {
-                *schedule = folder.join(&*schedule);
-            }
-            let file = |system: &&mut String| Manifest::is_file(system);
-            if let Some(system) = options.system.as_mut().filter(file) {
-                *system = folder.join(&*system).to_string_lossy().into_owned();
+        let options = Options::of(&campaign, |name| table.contains_key(name));
+        let options = options.map_err(|what| Mistake { what, at: None })?;
+        // Only the flags know the ranges of numbers. JSON has no infinite ones.
+        for (name, value) in &table {
+            let number = match (options.0.get(&**name.get_ref()), value.get_ref().as_float()) {
+                (Some(Value::Number(number)), _) => number.to_string(),
+                (_, Some(float)) => float.to_string(),
+                _ => continue,
+            };
+            let parsed = flags
+                .clone()
+                .try_get_matches_from([format!("--{name}={number}")]);
+            if let Some(why) = parsed.as_ref().err().and_then(Error::source) {
+                let (what, at) = (format!("`{name}`: {why}"), Some(value.span().start));
+                return Err(Mistake { what, at });
             }
         }
         Ok(options)
     }
 
-    fn parse(text: &str, path: &Path) -> anyhow::Result<Options> {
-        let wrong = |mistake: Mistake| usage(mistake.in_file(path, text));
-        let flags = Options::augment_args(Command::default());
-        let flags = flags.get_arguments().filter_map(Arg::get_long);
-        let names: Vec<&str> = ["system"].into_iter().chain(flags).collect();
-        toml_fields::check_names(text, &names).map_err(wrong)?;
-        // Errors have no position in flattened fields, so those are read separately first.
-        toml_fields::read::<FaultOptions>(text).map_err(wrong)?;
-        toml_fields::read(text).map_err(wrong)
+    pub fn has(&self, name: &str) -> bool {
+        self.0.contains_key(name)
     }
 
-    /// Checks each field by itself, as clap does for flags. Returns the wrong field, and why.
-    fn check(&self) -> Result<(), (&'static str, String)> {
-        let within = |field, most: u32, given: Option<u32>| match given {
-            Some(number) if number == 0 || number > most => Err((
-                field,
-                format!("expected `{field}` to be from 1 to {most}, not {number}"),
-            )),
-            _ => Ok(()),
-        };
-        within("nodes", NODES_MAX.into(), self.nodes.map(u32::from))?;
-        let clients = self.concurrency.map(u32::from);
-        within("concurrency", CONCURRENCY_MAX.into(), clients)?;
-        within("keys", u16::MAX.into(), self.keys.map(u32::from))?;
-        let txn_keys = self.txn_keys.map(u32::from);
-        within("txn-keys", TXN_KEYS_MAX.into(), txn_keys)?;
-        within("ops-per-key", u32::MAX, self.ops_per_key)?;
-        within("compact-after", COMPACT_AFTER_MAX, self.compact_after)?;
-        within("crash-within", CRASH_WITHIN_MAX, self.draw.crash_within)?;
-        let faulty = self.draw.max_faulty.map(u32::from);
-        within("max-faulty", NODES_MAX.into(), faulty)?;
-        let rate = self.rate.map(|rate| positive(&rate.to_string()));
-        rate.transpose().map(drop).map_err(|why| ("rate", why))
+    /// The first of these options that is given, and not turned off.
+    pub fn first_of<'a>(&self, names: &[&'a str]) -> Option<&'a str> {
+        let is_on = |name: &&str| self.0.get(*name).is_some_and(|value| *value != false);
+        names.iter().copied().find(is_on)
     }
 
-    /// Removes fields of a file that these flags override: its schedule if a flag changes how
-    /// faults are drawn, and options for faults that the flags do not ask for.
-    pub fn outrank(&self, mut file: Options) -> Options {
-        if self.faults.is_some() || self.draw != FaultOptions::default() {
-            file.schedule = None;
-        }
-        // `recovery` and an explicit pace exclude each other.
-        if self.draw.has_pace() {
-            file.draw.recovery = None;
-        }
-        if self.draw.recovery.is_some() {
-            (file.draw.fault_interval, file.draw.fault_lasts) = (None, None);
-        }
-        if let Some(Faults::These(faults)) = &self.faults {
-            file.draw = file.draw.about(&faults.0);
-        }
-        file
+    /// These options, with the defaults of the flags for the others.
+    pub fn with_defaults(&self) -> anyhow::Result<Campaign> {
+        serde_json::from_value(self.0.clone().into()).context("read a campaign from its options")
     }
 
     /// These options, with those of `other` for missing ones.
-    pub fn or(&self, other: &Options) -> anyhow::Result<Options> {
-        layered(&[other, self]).context("put flags over a file")
+    pub fn or(self, mut other: Options) -> Options {
+        other.0.extend(self.0);
+        other
     }
 
-    pub fn usual() -> anyhow::Result<Options> {
-        Options::parse(USUAL, Path::new("the defaults"))
-    }
-}
-
-/// The defaults for every system and workload, as a campaign file.
-const USUAL: &str = r#"
-net = "auto"
-patience = "250ms"
-rate = 500.0
-ops-per-key = 300
-timeout = "5s"
-check-timeout = "2m"
-check-memory = "2GiB"
-"#;
-
-/// Reads a struct that has the fields of [`Options`] from several of them. Later layers win.
-pub fn layered<T: DeserializeOwned>(layers: &[&Options]) -> serde_json::Result<T> {
-    let mut fields = serde_json::Map::new();
-    for layer in layers {
-        if let serde_json::Value::Object(given) = serde_json::to_value(layer)? {
-            fields.extend(given.into_iter().filter(|(_, value)| !value.is_null()));
+    /// Puts these flags over a file. They also override its schedule if they change how faults are
+    /// drawn, and its options for faults that they do not ask for.
+    pub fn outrank(self, file: &Options) -> anyhow::Result<Options> {
+        let (flags, mut kept) = (self.with_defaults()?, file.with_defaults()?);
+        if flags.asked_faults.is_some() || flags.draw != FaultOptions::default() {
+            kept.schedule = None;
         }
+        // `recovery` and an explicit pace exclude each other.
+        if flags.draw.has_pace() {
+            kept.draw.recovery = None;
+        }
+        if flags.draw.recovery.is_some() {
+            (kept.draw.fault_interval, kept.draw.fault_lasts) = (None, None);
+        }
+        if let Some(Faults::These(faults)) = &flags.asked_faults {
+            kept.draw.remove_unused(&faults.0, &faults.0);
+            kept.all_faults = false;
+        }
+        Ok(self.or(Options::of(&kept, |name| file.has(name)).map_err(usage)?))
     }
-    serde_json::from_value(fields.into())
-}
-
-/// The line and column of a field, from 1.
-fn place_of(text: &str, field: &str) -> (usize, usize) {
-    let is_it = |line: &&str| {
-        let rest = line.trim_start().strip_prefix(field);
-        rest.is_some_and(|rest| rest.trim_start().starts_with('='))
-    };
-    let at = text.lines().position(|line| is_it(&line)).unwrap_or(0);
-    let line = text.lines().nth(at).unwrap_or_default();
-    (at + 1, line.len() - line.trim_start().len() + 1)
 }
 
 #[cfg(test)]
@@ -273,9 +354,8 @@ mod tests {
     use super::*;
 
     fn refused(text: &str) -> String {
-        Options::parse(text, Path::new("campaign.toml"))
-            .unwrap_err()
-            .to_string()
+        let mistake = Options::parse(text, Path::new("")).unwrap_err();
+        mistake.in_file(Path::new("campaign.toml"), text)
     }
 
     #[test]
@@ -304,52 +384,56 @@ mod tests {
 
     #[test]
     fn a_number_out_of_range_is_shown_where_it_stands() {
-        let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(file.path(), "time = \"5s\"\nnodes = 0\n").unwrap();
-        let error = Options::read(file.path()).unwrap_err().to_string();
-        assert!(
-            error.ends_with(":2:1: expected `nodes` to be from 1 to 64, not 0"),
-            "{error}"
-        );
+        for (text, expected) in [
+            (
+                "time = \"5s\"\nnodes = 0\n",
+                "2:9: `nodes`: expected a whole number from 1 to 64, not `0`",
+            ),
+            (
+                "max-faulty = 0x41",
+                "1:14: `max-faulty`: expected a whole number from 1 to 64, not `65`",
+            ),
+            (
+                "rate = nan",
+                "1:8: `rate`: expected a number above 0, not `nan`",
+            ),
+            (
+                "rate = -1",
+                "1:8: `rate`: expected a number above 0, not `-1.0`",
+            ),
+        ] {
+            assert_eq!(refused(text), format!("campaign.toml:{expected}"));
+        }
+        assert!(Options::parse("rate = 1_000.5\nkeys = 1_000", Path::new("")).is_ok());
+    }
+
+    fn flags_over(file: &str, words: &[&str]) -> Campaign {
+        let file = Options::parse(file, Path::new("")).unwrap();
+        let typed = Options::from_arg_matches(&flags().get_matches_from(words)).unwrap();
+        typed.outrank(&file).unwrap().with_defaults().unwrap()
     }
 
     #[test]
-    fn a_flag_outranks_the_file() {
-        let file = Options::parse("nodes = 3\nretry = true\n", Path::new("c.toml")).unwrap();
-        let flags = Options {
-            nodes: Some(7),
-            ..Options::default()
-        };
-        let both = flags.or(&file).unwrap();
-        assert_eq!((both.nodes, both.retry), (Some(7), Some(true)));
+    fn a_flag_outranks_the_file_and_its_default_does_not() {
+        let file = "nodes = 3\nretry = true\ntrace = true\nops-per-key = 9\n";
+        let both = flags_over(file, &["--nodes=7", "--trace=false"]);
+        assert_eq!((both.nodes, both.retry, both.trace), (7, true, false));
+        assert_eq!((both.ops_per_key, both.rate), (9, 500.0));
     }
 
     #[test]
     fn a_flag_for_other_faults_leaves_out_what_the_file_says_of_its_own() {
-        let file = Options {
-            faults: Some("kill,partition".parse().unwrap()),
-            draw: FaultOptions {
-                targets: Some("kill:leader".parse().unwrap()),
-                cuts: Some("hold".parse().unwrap()),
-                quiet: Some("1s".parse().unwrap()),
-                ..FaultOptions::default()
-            },
-            schedule: Some("schedule.json".into()),
-            ..Options::default()
+        let file = "faults = 'kill,partition'\ntargets = 'kill:leader'\ncuts = 'hold'\nquiet = '1s'\n\
+                    fault-lasts = '2s,kill:1s'\nschedule = 'schedule.json'";
+        let partition = flags_over(file, &["--faults=partition"]);
+        let expected = FaultOptions {
+            cuts: Some("hold".parse().unwrap()),
+            quiet: Some("1s".parse().unwrap()),
+            fault_lasts: Some("2s".parse().unwrap()),
+            ..FaultOptions::default()
         };
-        let outranked = |faults: &str| {
-            let flags = Options {
-                faults: Some(faults.parse().unwrap()),
-                ..Options::default()
-            };
-            flags.outrank(file.clone())
-        };
-        let partition = outranked("partition");
-        let aimless = FaultOptions {
-            targets: None,
-            ..file.draw.clone()
-        };
-        assert_eq!((partition.draw, partition.schedule), (aimless, None));
-        assert_eq!(outranked("none").draw, FaultOptions::default());
+        assert_eq!((partition.draw, partition.schedule), (expected, None));
+        let none = flags_over(file, &["--faults=none"]);
+        assert_eq!(none.draw, FaultOptions::default());
     }
 }

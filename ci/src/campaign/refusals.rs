@@ -8,7 +8,7 @@ use tribunal_nemesis::schedule::{self, DrawError, Event, Schedule, Seconds, Targ
 use tribunal_nemesis::{Carrier, FaultKind, Role, Shape, Struck, Target};
 use tribunal_runtime::adapter::{Capability, System};
 
-use super::config::Campaign;
+use super::options::{Campaign, Options};
 use super::values::{List, Net};
 use crate::exit::usage;
 use crate::units::Time;
@@ -16,6 +16,15 @@ use crate::workload::{Asks, Entry, Judge, WORKLOADS};
 use crate::{names, systems};
 use tribunal_checker::oracle::Oracle;
 use tribunal_checker::transactions::Level;
+
+const BUILT_IN_ONLY: [&str; 6] = [
+    "election-timeout",
+    "heartbeat",
+    "disk-delay",
+    "disk-jitter",
+    "compact-after",
+    "trace",
+];
 
 impl Campaign {
     /// Refuses times with which no operation could succeed, or no node would start.
@@ -97,38 +106,22 @@ impl Campaign {
             .collect()
     }
 
-    pub(super) fn check_transactions(&self) -> anyhow::Result<()> {
-        let given = [
-            ("--txn-keys", self.txn_keys.is_some()),
-            ("--reads", self.reads.is_some()),
-            ("--zipf", self.zipf.is_some()),
-        ];
+    pub(super) fn check_transactions(&self, options: &Options) -> anyhow::Result<()> {
         let has_measures = |entry: &&Entry| entry.usual.txns.is_some();
-        let given = given.into_iter().find(|(_, given)| *given);
-        let Some((flag, _)) = given.filter(|_| !has_measures(&self.workload())) else {
+        let given = options.first_of(&["txn-keys", "reads", "zipf"]);
+        let Some(flag) = given.filter(|_| !has_measures(&self.workload())) else {
             return Ok(());
         };
         let fitting = WORKLOADS.iter().filter(has_measures);
         let (fitting, other) = (List(fitting.map(|it| it.name).collect()), &self.workload);
-        refuse!("{flag} works with the workloads {fitting}, not with {other}; leave it out")
+        refuse!("--{flag} works with the workloads {fitting}, not with {other}; leave it out")
     }
 
     /// Refuses options for nodes that only built-in systems have.
-    pub(super) fn check_described(&self) -> anyhow::Result<()> {
-        let Some(file) = self.known.file() else {
-            return Ok(());
-        };
-        let given = [
-            ("--election-timeout", self.election_timeout.is_some()),
-            ("--heartbeat", self.heartbeat.is_some()),
-            ("--disk-delay", self.disk_delay.is_some()),
-            ("--disk-jitter", self.disk_jitter.is_some()),
-            ("--compact-after", self.compact_after.is_some()),
-            ("--trace", self.trace),
-        ];
-        if let Some((flag, _)) = given.into_iter().find(|(_, given)| *given) {
+    pub(super) fn check_described(&self, options: &Options) -> anyhow::Result<()> {
+        if let Some((file, flag)) = self.known.file().zip(options.first_of(&BUILT_IN_ONLY)) {
             let (name, file) = (&self.known.name, file.display());
-            refuse!("{flag} works with built-in systems only; set it for {name} in {file}");
+            refuse!("--{flag} works with built-in systems only; set it for {name} in {file}");
         }
         Ok(())
     }
@@ -428,37 +421,31 @@ fn shapes(known: &[Role]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
     use tribunal_runtime::adapter::{
         Client, ClientError, ClientOptions, CommandLine, NodePlan, NodeStatus, Pending,
     };
 
     use super::*;
-    use crate::campaign::config::tests::campaign;
-    use crate::campaign::options::Options;
+    use crate::campaign::config::tests::{campaign, resolved};
 
     #[test]
     fn what_is_about_other_faults_is_refused_with_the_mend() {
-        let said = |faults: &str, set: fn(&mut Options)| {
-            let mut options = Options {
-                system: Some("raft".to_owned()),
-                faults: Some(faults.parse().unwrap()),
-                ..Options::default()
-            };
-            set(&mut options);
-            Campaign::resolve(options).map_err(|error| error.to_string())
+        let said = |faults: &str, (option, value): (&str, &str)| {
+            resolved(json!({ "system": "raft", "faults": faults, option: value }))
         };
-        let aim: fn(&mut Options) = |o| o.draw.targets = Some("pause:leader".parse().unwrap());
+        let aim = ("targets", "pause:leader");
         let error = said("kill,partition", aim).unwrap_err();
         let mend = "try --faults kill,partition,pause";
         assert!(error.contains(mend), "{error}");
         assert!(said("kill,pause", aim).is_ok());
-        let any: fn(&mut Options) = |o| o.draw.targets = Some("leader".parse().unwrap());
+        let any = ("targets", "leader");
         assert!(said("partition", any).is_err());
         assert!(said("pause", any).is_ok());
-        let cuts: fn(&mut Options) = |o| o.draw.cuts = Some("hold".parse().unwrap());
+        let cuts = ("cuts", "hold");
         assert!(said("kill", cuts).is_err());
         assert!(said("kill,partition", cuts).is_ok());
-        let pace: fn(&mut Options) = |o| o.draw.quiet = Some("1s".parse().unwrap());
+        let pace = ("quiet", "1s");
         assert!(said("none", pace).is_err());
     }
 
@@ -625,15 +612,9 @@ mod tests {
     #[test]
     fn spans_that_no_node_takes_are_refused() {
         let refused = |election: &str, heartbeat: &str| {
-            let options = Options {
-                system: Some("raft".to_owned()),
-                election_timeout: Some(election.parse().unwrap()),
-                heartbeat: Some(heartbeat.parse().unwrap()),
-                ..Options::default()
-            };
-            Campaign::resolve(options)
-                .err()
-                .map(|error| error.to_string())
+            let fields =
+                json!({ "system": "raft", "election-timeout": election, "heartbeat": heartbeat });
+            resolved(fields).err()
         };
         assert!(refused("1ms", "10s").unwrap().contains("--heartbeat 10s"));
         assert!(refused("50ms", "50ms").is_some());

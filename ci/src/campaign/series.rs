@@ -10,7 +10,7 @@ use anyhow::Context;
 use nix::sys::statvfs::statvfs;
 use serde::Serialize;
 
-use super::config::Campaign;
+use super::Campaign;
 use super::folder::{self, CAMPAIGN, LATEST, SCHEDULE, VERDICT};
 use super::options::SEED_MAX;
 use super::progress::Progress;

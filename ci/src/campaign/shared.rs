@@ -11,7 +11,7 @@ use tribunal_histories::{Kind, Recorder, Value};
 use tribunal_nemesis::{Edge, Notice, node_name};
 use tribunal_runtime::adapter::{Client, ClientOptions, Completion, Invocation, NodePlan, System};
 
-use super::config::Campaign;
+use super::Campaign;
 use super::files;
 use super::folder::Folder;
 use super::lock::lock;

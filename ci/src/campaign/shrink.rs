@@ -17,7 +17,7 @@ use tribunal_nemesis::inside::is_inside;
 use self::plan::Plan;
 use self::search::{Found, MARGIN, Outcome, Tally, Trials};
 use self::told::{NotAgain, Other, Shrunk, Summary};
-use super::config::Campaign;
+use super::Campaign;
 use super::folder::{self, CAMPAIGN, LATEST, VERDICT, itself, write};
 use super::judge::LIVENESS;
 use super::progress::Progress;

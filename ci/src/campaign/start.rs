@@ -7,7 +7,7 @@ use std::time::Instant;
 use tribunal_nemesis::loopback;
 use tribunal_nemesis::process::try_user;
 
-use super::config::Campaign;
+use super::Campaign;
 use super::folder::{self, PATH, VERDICT};
 use super::progress::Progress;
 pub use super::shrink::run as shrink;
@@ -53,10 +53,10 @@ pub fn run(args: RunArgs, format: Format) -> anyhow::Result<Conclusion> {
 
 pub fn soak(args: &SoakArgs, format: Format) -> anyhow::Result<Conclusion> {
     let options = args.asked.options()?;
-    if args.shard.is_some() && options.seed.is_none() {
+    if args.shard.is_some() && !options.has("seed") {
         refuse!("--shard needs --seed, so that all machines count from the same one");
     }
-    let mut campaign = Campaign::resolve(options)?;
+    let mut campaign = Campaign::resolve(&options)?;
     files::make_room(&campaign)?;
     net::enter(&mut campaign, false)?;
     let series = complete(async { series::soak(&campaign, args, listen()?).await })??;

@@ -12,7 +12,7 @@ use tribunal_adapter::Pending;
 use tribunal_nemesis::schedule::LastFault;
 use tribunal_nemesis::{Healing, Nemesis, node_name};
 
-use super::config::Campaign;
+use super::Campaign;
 use super::load::{self, Pace};
 use super::shared::Trial;
 use crate::interrupt::Interrupt;

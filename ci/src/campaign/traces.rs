@@ -10,7 +10,7 @@ use tribunal_nemesis::FaultReport;
 use tribunal_runtime::systems::BuiltIn;
 use tribunal_runtime::trace::{Judged, TraceError};
 
-use super::config::Campaign;
+use super::Campaign;
 use super::folder::{Folder, trace_of};
 use super::report::Check;
 use crate::exit::Conclusion;

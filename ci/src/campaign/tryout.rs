@@ -16,10 +16,10 @@ use tribunal_nemesis::process::{ExitEvent, ProcessError};
 use tribunal_nemesis::schedule::Schedule;
 use tribunal_nemesis::{Cluster, Edge, FaultKind, Node, node_name};
 
+use super::Campaign;
 use super::cluster::Stage;
 use super::complete;
 use super::conduct::{Running, STOP_GRACE};
-use super::config::Campaign;
 use super::folder::Folder;
 use super::history;
 use super::net;
@@ -63,7 +63,7 @@ type Tell<'a> = dyn FnMut(&'static str, Found) -> anyhow::Result<()> + Send + 'a
 
 pub fn run(options: Options, format: Format) -> anyhow::Result<Conclusion> {
     let began = std::time::Instant::now();
-    let mut campaign = Campaign::resolve(options)?;
+    let mut campaign = Campaign::resolve(&options)?;
     net::enter(&mut campaign, false)?;
     let random = RandomState::new().build_hasher().finish();
     let out = std::env::temp_dir().join(format!("tribunal-adapter-{random:016x}"));

@@ -8,7 +8,7 @@ use tribunal_histories::Value;
 use tribunal_nemesis::report::AFTER_ACKNOWLEDGED;
 use tribunal_nemesis::{FaultKind, FaultReport, Shape, node_name};
 
-use super::config::Campaign;
+use super::Campaign;
 use crate::output::joined;
 
 /// A kind of fault, the nodes that it left out, and a sentence about them.

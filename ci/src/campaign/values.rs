@@ -22,11 +22,18 @@ impl<T> List<T> {
         list.as_ref().map_or(&[], |list| &list.0)
     }
 
-    /// Filters a list. `None` if nothing is left.
-    pub fn only(list: Option<List<T>>, passes: impl Fn(&T) -> bool) -> Option<List<T>> {
-        let List(mut items) = list?;
-        items.retain(passes);
-        (!items.is_empty()).then_some(List(items))
+    /// Removes items from a list, and the list if nothing is left.
+    pub fn remove(list: &mut Option<List<T>>, mut is_removed: impl FnMut(&T) -> bool) {
+        list.take_if(|List(items)| {
+            items.retain(|item| !is_removed(item));
+            items.is_empty()
+        });
+    }
+}
+
+impl<T> Default for List<T> {
+    fn default() -> Self {
+        List(Vec::new())
     }
 }
 

@@ -8,7 +8,7 @@ use tribunal_nemesis::Node;
 use tribunal_nemesis::switch::Switch;
 
 use super::{Laid, plans};
-use crate::campaign::config::Campaign;
+use crate::campaign::Campaign;
 use crate::campaign::folder::Folder;
 
 /// The ports for peers and for clients if nodes have their own addresses.

@@ -7,8 +7,8 @@ use std::time::Duration;
 use serde::{Serialize, Serializer};
 use tribunal_nemesis::schedule::{LastFault, Schedule, ScheduledFault, Targets};
 
+use crate::campaign::Campaign;
 use crate::campaign::asked::FaultOptions;
-use crate::campaign::config::Campaign;
 use crate::campaign::folder::SCHEDULE;
 use crate::campaign::values::List;
 use crate::exit::usage;
