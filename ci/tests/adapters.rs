@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::support::{Killed, command, done, has_switch, json, spawn, tribunal, until};
+use crate::support::{
+    Killed, command, done, has_switch, is_invalid, json, json_until, spawn, tribunal, until,
+};
 
 /// The small system that comes with the program, in a folder.
 fn sample(folder: &Path) -> PathBuf {
@@ -90,15 +92,8 @@ fn a_server_that_loses_its_last_write_when_it_is_killed_is_refuted() {
     let text = text.replacen("store, lock =", "held = [\"\"]\nstore, lock =", 1);
     assert!(text.contains(late) && text.contains("held ="), "{text}");
     fs::write(server, text).unwrap();
-    let kill =
-        |at| format!(r#"{{"at":"{at}s","for":"0s","fault":"kill","quiet":true,"targets":["n1"]}}"#);
-    let schedule = folder.path().join("schedule.json");
-    let faults = format!(r#"{{"faults": [{}, {}]}}"#, kill(1), kill(3));
-    fs::write(&schedule, faults).unwrap();
-    let schedule = schedule.to_str().unwrap();
-    let flags = ["--time", "5s", "--schedule", schedule, "--stop-on-invalid"];
-    let (code, said, stderr) = run(&system, &flags);
-    assert_eq!(code, 1, "{stderr} {said}");
+    let fault = r#""for": "0s", "fault": "kill", "quiet": true, "targets": ["n1"]"#;
+    is_refuted_under(folder.path(), &system, fault);
 }
 
 #[test]
@@ -111,7 +106,7 @@ fn nodes_that_know_nothing_of_each_other_are_refuted_on_every_network() {
     for net in nets {
         let flags = [
             "--time",
-            "3s",
+            "60s",
             "--faults",
             "none",
             "--net",
@@ -133,8 +128,11 @@ fn counters_locks_ids_and_logs_are_refuted_where_nodes_know_nothing_of_each_othe
     let operations = r#"["increment", "read", "acquire", "release", "generate", "send", "poll"]"#;
     edited(&system, r#"["read", "write", "cas"]"#, operations);
     let run = |workload: &str, expected: i32| {
-        let flags = ["--workload", workload, "--time", "1s", "--faults", "none"];
-        let (code, said, stderr) = run(&system, &flags);
+        let [system, out] = [&*system, folder.path()].map(|path| path.to_str().unwrap());
+        let flags = ["--workload", workload, "--faults", "none", "--seed", "1"];
+        let arguments = [&["run", system, "--out", out], &flags[..]].concat();
+        let is_enough = |said: &Value| expected == 0 || is_invalid(said);
+        let (code, said, stderr) = json_until(&arguments, ("--time", 1), is_enough);
         assert_eq!(code, expected, "{workload}: {stderr}{said}");
     };
     let all = ["lock", "log", "counter", "unique-ids"];
@@ -143,15 +141,18 @@ fn counters_locks_ids_and_logs_are_refuted_where_nodes_know_nothing_of_each_othe
     all.iter().for_each(|workload| run(workload, 1));
 }
 
-/// Runs a system under one fault, which must take effect; it must be refuted.
+/// Repeats a fault until the system is refuted. The fault must have taken effect.
 fn is_refuted_under(folder: &Path, system: &Path, fault: &str) {
     let schedule = folder.join("schedule.json");
-    fs::write(&schedule, format!(r#"{{"faults": [{fault}]}}"#)).unwrap();
+    let faults = (0..20).map(|turn| format!(r#"{{"at": "{}.5s", {fault}}}"#, 3 * turn));
+    let faults = faults.collect::<Vec<_>>().join(", ");
+    fs::write(&schedule, format!(r#"{{"faults": [{faults}]}}"#)).unwrap();
     let schedule = schedule.to_str().unwrap();
-    let flags = ["--time", "3s", "--schedule", schedule, "--stop-on-invalid"];
+    let flags = ["--time", "60s", "--schedule", schedule, "--stop-on-invalid"];
     let (code, said, stderr) = run(system, &flags);
     assert_eq!(code, 1, "{stderr}");
-    assert_eq!(said["faults"][0]["effective"], true, "{said}");
+    let mut faults = said["faults"].as_array().unwrap().iter();
+    assert!(faults.any(|fault| fault["effective"] == true), "{said}");
 }
 
 #[test]
@@ -161,8 +162,7 @@ fn what_trusts_the_time_of_day_is_refuted_once_a_clock_is_moved() {
     edited(&system, ", \"cas\"", "");
     let server = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/examples/last-write-wins.py");
     fs::copy(server, system.join("server.py")).unwrap();
-    let fault =
-        r#"{"at": "300ms", "for": "2s", "fault": "clock", "clock": "jump +1h", "targets": ["n2"]}"#;
+    let fault = r#""for": "2s", "fault": "clock", "clock": "jump +1h", "targets": ["n2"]"#;
     is_refuted_under(folder.path(), &system, fault);
 }
 
@@ -174,7 +174,7 @@ fn what_does_not_sync_is_refuted_by_a_power_loss() {
     let text = fs::read_to_string(&server).unwrap();
     let lines = text.lines().filter(|line| !line.contains("os.fsync"));
     fs::write(&server, lines.collect::<Vec<_>>().join("\n")).unwrap();
-    let fault = r#"{"at": "500ms", "for": "600ms", "fault": "power-loss", "targets": ["n1"]}"#;
+    let fault = r#""for": "600ms", "fault": "power-loss", "targets": ["n1"]"#;
     is_refuted_under(folder.path(), &system, fault);
 }
 

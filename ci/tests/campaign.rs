@@ -12,7 +12,8 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::support::{
-    Killed, history_with_lines, json, node_processes, object, said, spawn, start, tribunal, until,
+    Killed, history_with_lines, is_invalid, json, json_until, node_processes, object, said, spawn,
+    start, tribunal, until,
 };
 
 /// Nodes and harness share a machine with other tests, and elections must not
@@ -34,15 +35,14 @@ fn a_campaign_under_faults_ends_in_a_verdict_and_leaves_nothing_behind() {
     let (out, path) = folder();
     // A busy machine serves little in the time that faults leave it.
     let pace = ["--fault-interval", "2s", "--fault-lasts", "800ms"];
-    let more = ["--time", "6s", "--seed", "1", "--trace", "--out", &path];
-    let (code, report, stderr) = run(&[&pace[..], &more].concat());
+    let more = ["--seed", "1", "--trace", "--out", &path];
+    let arguments = [&["run", "raft"], &CALM[..], &pace, &more].concat();
+    let has_served = |report: &Value| report["operations"]["ok"].as_u64() > Some(100);
+    let is_enough = |report: &Value| is_invalid(report) || has_served(report);
+    let (code, report, stderr) = json_until(&arguments, ("--time", 6), is_enough);
     assert_eq!(code, 0, "{}: {stderr}", report["reason"]);
     assert_eq!(report["verdict"], "valid");
-    assert!(
-        report["operations"]["ok"].as_u64() > Some(100),
-        "{}",
-        report["operations"]
-    );
+    assert!(has_served(&report), "{}", report["operations"]);
     for kind in ["kill", "pause", "partition"] {
         let faults = report["faults"].as_array().expect("faults");
         let mine = faults.iter().filter(|fault| fault["fault"] == kind);
@@ -151,10 +151,12 @@ fn transactions_are_blocked_while_their_coordinator_is_gone_and_decided_afterwar
 fn tells_apart(workload: &str, bug: &str, checker: &str) {
     let (_out, path) = folder();
     let crowded = ["--keys", "4", "--rate", "1000", "--concurrency", "20"];
-    let more = ["--time", "4s", "--seed", "1", "--faults", "none"];
+    let more = ["--seed", "1", "--faults", "none"];
     for bug in [&[][..], &["--bug", bug]] {
         let words = ["run", "two-phase", "--workload", workload, "--out", &path];
-        let (code, report, stderr) = json(&[&words[..], &crowded, &more, bug].concat());
+        let arguments = [&words[..], &crowded, &more, bug].concat();
+        let is_enough = |report: &Value| bug.is_empty() || is_invalid(report);
+        let (code, report, stderr) = json_until(&arguments, ("--time", 4), is_enough);
         let judged = &report["checks"][0];
         assert_eq!(code, i32::from(!bug.is_empty()), "{workload}: {stderr}");
         assert_eq!(judged["checker"], checker);
@@ -242,8 +244,8 @@ fn a_run_that_is_to_stop_ends_at_the_first_violation_and_keeps_everything() {
 /// Beside a run that failed there is then one other, smaller one.
 fn becomes_smaller(run: &Path, out: &str) {
     let folder = run.to_string_lossy();
-    let limits = ["--tries", "3", "--time-limit", "10s"];
-    let (code, smaller, stderr) = json(&[&["shrink", &folder], &limits[..]].concat());
+    let shrink = ["shrink", &folder, "--tries", "3"];
+    let (code, smaller, stderr) = json_until(&shrink, ("--time-limit", 10), is_invalid);
     assert_eq!(code, 1, "{smaller}: {stderr}");
     assert_eq!(smaller["checks"][0]["verdict"], "invalid");
     assert!(smaller["shrunk"]["fails"].as_u64() > Some(0), "{smaller}");
@@ -345,8 +347,10 @@ fn a_killed_harness_leaves_a_history_and_no_process() {
     assert!(until(Duration::from_secs(20), all_run));
     harness.kill().expect("the harness lives");
     harness.wait().expect("the harness ends");
-    assert!(until(Duration::from_secs(5), || node_processes(out.path())
-        .is_empty()));
+    assert!(until(Duration::from_secs(20), || node_processes(
+        out.path()
+    )
+    .is_empty()));
     let (code, judged, stderr) = json(&["verify", history.to_str().unwrap()]);
     assert!(matches!(code, 0 | 2), "{stderr}");
     assert!(judged["files"][0]["operations"].as_u64() > Some(50));

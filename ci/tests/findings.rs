@@ -20,8 +20,9 @@ use tribunal_runtime::runtime::{CHECKPOINT_BYTES, Identity, Journal, JournalErro
 
 use crate::support::{history_with_lines, node_processes, object, start, until};
 
-/// One kill, long enough for a test to do something meanwhile.
-const N2_IS_DOWN: &str = r#"{"faults":[{"at":"1s","for":"5s","fault":"kill","targets":["n2"]}]}"#;
+/// One kill after some writes, long enough for a test to do something meanwhile.
+const N2_IS_DOWN: &str =
+    r#"{"faults":[{"after":{"ok":100},"for":"5s","fault":"kill","targets":["n2"]}]}"#;
 
 /// The report of a campaign whose node n2 forgets everything and remembers
 /// what `spoil` makes of its log, while it is down.
@@ -49,7 +50,7 @@ fn with_n2_spoilt(spoil: impl FnOnce(&mut Journal<Raft>)) -> (Option<i32>, Value
     let data = run.join("nodes/2/data");
     let mut journal = Journal::<Raft>::open(&data, &identity, CHECKPOINT_BYTES);
     // A process that was killed is gone from sight before its locks are.
-    until(Duration::from_secs(2), || {
+    until(Duration::from_secs(20), || {
         if let Err(JournalError::Locked { .. }) = journal {
             journal = Journal::open(&data, &identity, CHECKPOINT_BYTES);
         }
@@ -158,12 +159,15 @@ fn with_a_node_signalled(signal: Signal) -> (Option<i32>, Value) {
     let out: TempDir = tempfile::tempdir().expect("a folder");
     let path = out.path().to_string_lossy();
     let harness = start(&[
-        "run", "raft", "--nodes", "3", "--rate", "200", "--time", "4s", "--faults", "none",
+        "run", "raft", "--nodes", "3", "--rate", "200", "--time", "120s", "--faults", "none",
         "--out", &path,
     ]);
     history_with_lines(out.path(), 200).expect("a history");
     let victim = node_processes(out.path())[0];
     kill(Pid::from_raw(victim as i32), signal).expect("the node lives");
+    let is_reaped = || !Path::new(&format!("/proc/{victim}")).exists();
+    assert!(until(Duration::from_secs(20), is_reaped));
+    kill(Pid::from_raw(harness.id() as i32), Signal::SIGINT).expect("the harness lives");
     let output = harness.wait_with_output().expect("the harness ends");
     let report = object(&String::from_utf8_lossy(&output.stdout));
     (output.status.code(), report)

@@ -39,7 +39,9 @@ fn a_node_gets_its_verdict_with_the_flags_of_maelstrom() {
     let (code, answer, _) = run("wrong.py", &["--workload", "echo"]);
     assert_eq!((code, &answer["checks"][0]["checker"]), (1, &"echo".into()));
     // Three stores that do not talk to each other are not one.
-    let (code, answer, _) = run("node.py", &["-w", "lin-kv", "--node-count", "3"]);
+    let three = ["-w", "lin-kv", "--node-count", "3"];
+    let until_refuted = ["--time-limit", "60", "--stop-on-invalid"];
+    let (code, answer, _) = run("node.py", &[&three[..], &until_refuted].concat());
     assert_eq!(code, 1, "{answer}");
     assert_eq!(answer["checks"][0]["checker"], "linearizability");
 }

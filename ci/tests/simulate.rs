@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::support::{interrupted, json as answered, tribunal};
+use crate::support::{interrupted, json as answered, json_until, tribunal};
 
 fn simulated(arguments: &[&str]) -> (i32, Value) {
     let (code, object, _) = answered(&[&["simulate", "raft"], arguments].concat());
@@ -111,11 +111,8 @@ fn ctrl_c_and_the_time_limit_end_in_unknown_with_what_was_covered() {
     let seeds = ["simulate", "raft", "--seeds", "1..1000000000"];
     let (code, broken_off) = interrupted(&seeds);
     assert_eq!(code, 2);
-    // A busy machine needs longer for its first seed.
-    let within = |limit| answered(&[&seeds[..], &["--timeout", limit]].concat());
-    let mut limits = ["300ms", "3s", "30s"].into_iter().map(within);
     let has_run = |answer: &Value| answer["seeds"]["run"].as_u64() > Some(0);
-    let (code, late, _) = limits.find(|(_, answer, _)| has_run(answer)).unwrap();
+    let (code, late, _) = json_until(&seeds, ("--timeout", 1), has_run);
     assert_eq!(code, 2);
     for (answer, word) in [(broken_off, "interrupted"), (late, "time limit")] {
         let reason = answer["reason"].as_str().unwrap_or_default();

@@ -189,26 +189,17 @@ fn a_pipe_is_read_once_and_not_waited_for_too_long() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("pipe");
     nix::unistd::mkfifo(&path, nix::sys::stat::Mode::S_IRWXU).expect("a pipe");
-    let typed = |flags: &[&str], ends: bool| {
-        std::thread::scope(|scope| {
-            let (over, is_over) = std::sync::mpsc::channel::<()>();
-            let path = &path;
-            scope.spawn(move || {
-                let mut pipe = fs::OpenOptions::new()
-                    .write(true)
-                    .open(path)
-                    .expect("a reader");
-                std::io::Write::write_all(&mut pipe, stale("1").as_bytes()).expect("read");
-                // It stays open until the verdict is there.
-                let _ = (!ends).then(|| is_over.recv());
-            });
-            let done = tribunal(&[&["verify", path.to_str().expect("a path")], flags].concat());
-            drop(over);
-            (done.code, done.stdout)
-        })
-    };
-    assert_eq!(typed(&[], true).0, 0);
-    let (code, said) = typed(&["--timeout", "200ms"], false);
+    let pipe = path.to_str().expect("a path");
+    std::thread::scope(|scope| {
+        scope.spawn(|| fs::write(pipe, stale("1")).expect("a reader"));
+        assert_eq!(tribunal(&["verify", pipe]).code, 0);
+    });
+    // This end stays open until the verdict is there. Opened for both, it waits for no reader.
+    let open = fs::File::options().read(true).write(true).open(pipe);
+    let mut open = open.expect("a pipe");
+    std::io::Write::write_all(&mut open, stale("1").as_bytes()).expect("it has room");
+    let done = tribunal(&["verify", pipe, "--timeout", "200ms"]);
+    let (code, said) = (done.code, done.stdout);
     assert!(code == 2 && said.contains("time limit of 200 ms"), "{said}");
 }
 

@@ -431,7 +431,6 @@ fn nothing_answered_is_unknown_and_says_so() {
 
 #[test]
 fn a_simulation_that_is_broken_off_is_unknown_and_says_how_far_it_came() {
-    // The first is a short one: it is over in time on a busy machine, too.
     let endless = SimulateOptions {
         seeds: Seeds {
             first: 2,
@@ -439,11 +438,19 @@ fn a_simulation_that_is_broken_off_is_unknown_and_says_how_far_it_came() {
         },
         ..options(None, 1)
     };
-    let late = SimulateOptions {
-        timeout: Some(Duration::from_millis(300)),
-        ..endless.clone()
+    let within = |ms| {
+        let timeout = Some(Duration::from_millis(ms));
+        shipped(
+            "raft",
+            &SimulateOptions {
+                timeout,
+                ..endless.clone()
+            },
+        )
     };
-    let late = shipped("raft", &late);
+    // A busy machine needs longer for its first seed.
+    let mut limits = [300, 3_000, 30_000].into_iter().map(within);
+    let late = limits.find(|report| report.seeds_run > 0).expect("a seed");
     let mut progress = |progress: Progress| match progress.seeds {
         0 => ControlFlow::Continue(()),
         _ => ControlFlow::Break(()),

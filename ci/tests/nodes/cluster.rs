@@ -8,6 +8,7 @@ use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
+use nix::sys::wait::{WaitPidFlag, waitpid};
 use nix::unistd::Pid;
 use tempfile::TempDir;
 use tribunal_machine::NodeId;
@@ -135,6 +136,13 @@ impl Cluster {
 
     pub fn signal(&mut self, node: u8, signal: Signal) {
         kill(Pid::from_raw(self.processes[&node].id() as i32), signal).unwrap();
+    }
+
+    /// Pauses a node with SIGSTOP, and waits until all its threads have stopped.
+    pub fn pause(&mut self, node: u8) {
+        self.signal(node, Signal::SIGSTOP);
+        let process = Pid::from_raw(self.processes[&node].id() as i32);
+        waitpid(process, Some(WaitPidFlag::WUNTRACED)).unwrap();
     }
 
     /// Kills a node with SIGKILL and waits for its end.

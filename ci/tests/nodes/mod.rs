@@ -102,7 +102,7 @@ async fn a_client_does_not_know_what_became_of_a_write_that_a_paused_leader_swal
     cluster.leader().await;
     let mut client = cluster.client(1, false);
     surely(&mut *client, &write(1, 5)).await;
-    cluster.signal(1, Signal::SIGSTOP);
+    cluster.pause(1);
     let lost = write(1, 6);
     let (written, read_back) = tokio::join!(client.invoke(&lost), async {
         cluster.client(1, false).invoke(&read(1)).await

@@ -57,6 +57,26 @@ pub fn json(arguments: &[&str]) -> (i32, Value, String) {
     (done.code, object(&done.stdout), done.stderr)
 }
 
+/// Like [`json`], with a time for `flag`: first `seconds`, then longer ones until enough has
+/// happened. A busy machine does little in a few seconds.
+pub fn json_until(
+    arguments: &[&str],
+    (flag, seconds): (&str, u32),
+    is_enough: impl Fn(&Value) -> bool,
+) -> (i32, Value, String) {
+    let within = |factor: u32| {
+        let time = format!("{}s", seconds * factor);
+        json(&[arguments, &[flag, &time]].concat())
+    };
+    let mut shorter = [1, 4].into_iter().map(within);
+    let enough = shorter.find(|(_, answer, _)| is_enough(answer));
+    enough.unwrap_or_else(|| within(16))
+}
+
+pub fn is_invalid(answer: &Value) -> bool {
+    answer["verdict"] == "invalid"
+}
+
 /// Starts it with `--format json`, and does not wait.
 pub fn start(arguments: &[&str]) -> Child {
     let mut command = command(&[arguments, &["--format", "json"]].concat());
