@@ -122,18 +122,20 @@ pub enum Process {
     Nemesis,
 }
 
-/// The type of an event: the start of an operation, or its outcome.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Kind {
-    /// The operation begins.
-    Invoke,
-    /// The operation took effect.
-    Ok,
-    /// The operation did not take effect, and never will.
-    Fail,
-    /// Unknown: the operation may have taken effect, or may do so later.
-    Info,
+crate::named_enum! {
+    /// The type of an event: the start of an operation, or its outcome.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+    #[serde(rename_all = "lowercase")]
+    pub enum Kind {
+        /// The operation begins.
+        Invoke = "invoke",
+        /// The operation took effect.
+        Ok = "ok",
+        /// The operation did not take effect, and never will.
+        Fail = "fail",
+        /// Unknown: the operation may have taken effect, or may do so later.
+        Info = "info",
+    }
 }
 
 /// One line of a history.

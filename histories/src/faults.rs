@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::{Event, History, Process, Value};
+use crate::{Event, History, Value};
 
 /// A fault, from its installation to its heal.
 #[derive(Clone, Debug, PartialEq)]
@@ -34,8 +34,7 @@ impl FaultSpan<'_> {
 pub fn faults(history: &History, until: u64) -> Vec<FaultSpan<'_>> {
     let mut numbered: BTreeMap<u64, Vec<&Event>> = BTreeMap::new();
     let mut others = Others::default();
-    let is_nemesis = |event: &&Event| event.process == Process::Nemesis;
-    for event in history.events.iter().filter(is_nemesis) {
+    for event in history.nemesis() {
         match event.fault {
             Some(number) => numbered.entry(number).or_default().push(event),
             None => others.hear(event),
@@ -134,10 +133,7 @@ fn told(event: &Event, is_moment: bool) -> FaultSpan<'_> {
 impl Event {
     /// The field of this name in the value of a nemesis event.
     pub fn field(&self, name: &str) -> Option<&Value> {
-        match &self.value {
-            Value::Map(map) => map.get(name),
-            _ => None,
-        }
+        self.value.field(name)
     }
 }
 

@@ -58,50 +58,51 @@ pub mod table;
 mod times;
 pub mod workload;
 
+use std::cell::Cell;
 use std::ffi::OsStr;
-use std::fmt;
 use std::io::{self, BufRead, BufReader, Cursor, Read};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 pub use self::outcome::Meanings;
 use self::outcome::Words;
-use self::source::{Fault, Source, Step};
+use self::source::{Fault, Source};
 use crate::limits::{Limited, Reading};
 use crate::transactions::{Transactions, sessions};
-use crate::unpacked::{self, Bytes, CodePage};
+use crate::unpacked::{self, Bytes};
 use crate::{History, HistoryError, Nil};
 
-/// The format of a file.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Format {
-    /// JSON Lines with a header: the format in which Tribunal records histories.
-    Jsonl,
-    /// Jepsen's EDN.
-    Edn,
-    /// Jepsen's operations as JSON.
-    Json,
-    /// Jepsen's operations as a table.
-    Csv,
-    /// Jepsen's `history.txt` and `jepsen.log`.
-    JepsenLog,
-    /// Porcupine's logs of a key-value store.
-    PorcupineKv,
-    /// The logs of Jepsen's etcd test that Porcupine includes.
-    PorcupineEtcd,
-    /// EDN in which a read of nil proves nothing.
-    Knossos,
-    /// LiMo's calls and returns.
-    Limo,
-    /// PolyLin's and fptlin's operations, each with a start and an end.
-    Polylin,
-    /// dbcop's sessions of transactions.
-    Dbcop,
-    /// The operations of a client in etcd's robustness tests.
-    EtcdRobustness,
-    /// Operations with their sessions and transactions, for Plume, AWDIT and PolySI.
-    Plume,
+crate::named_enum! {
+    /// The format of a file.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+    pub enum Format {
+        /// JSON Lines with a header: the format in which Tribunal records histories.
+        Jsonl = "jsonl",
+        /// Jepsen's EDN.
+        Edn = "edn",
+        /// Jepsen's operations as JSON.
+        Json = "json",
+        /// Jepsen's operations as a table.
+        Csv = "csv",
+        /// Jepsen's `history.txt` and `jepsen.log`.
+        JepsenLog = "jepsen-log",
+        /// Porcupine's logs of a key-value store.
+        PorcupineKv = "porcupine-kv",
+        /// The logs of Jepsen's etcd test that Porcupine includes.
+        PorcupineEtcd = "porcupine-etcd",
+        /// EDN in which a read of nil proves nothing.
+        Knossos = "knossos",
+        /// LiMo's calls and returns.
+        Limo = "limo",
+        /// PolyLin's and fptlin's operations, each with a start and an end.
+        Polylin = "polylin",
+        /// dbcop's sessions of transactions.
+        Dbcop = "dbcop",
+        /// The operations of a client in etcd's robustness tests.
+        EtcdRobustness = "etcd-robustness",
+        /// Operations with their sessions and transactions, for Plume, AWDIT and PolySI.
+        Plume = "plume",
+    }
 }
 
 /// The formats that can also be written.
@@ -114,47 +115,6 @@ pub enum Written {
 }
 
 impl Format {
-    /// Every format.
-    pub const ALL: [Format; 13] = [
-        Format::Jsonl,
-        Format::Edn,
-        Format::Json,
-        Format::Csv,
-        Format::JepsenLog,
-        Format::PorcupineKv,
-        Format::PorcupineEtcd,
-        Format::Knossos,
-        Format::Limo,
-        Format::Polylin,
-        Format::Dbcop,
-        Format::EtcdRobustness,
-        Format::Plume,
-    ];
-
-    /// Its name on the command line.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Format::Jsonl => "jsonl",
-            Format::Edn => "edn",
-            Format::Json => "json",
-            Format::Csv => "csv",
-            Format::JepsenLog => "jepsen-log",
-            Format::PorcupineKv => "porcupine-kv",
-            Format::PorcupineEtcd => "porcupine-etcd",
-            Format::Knossos => "knossos",
-            Format::Limo => "limo",
-            Format::Polylin => "polylin",
-            Format::Dbcop => "dbcop",
-            Format::EtcdRobustness => "etcd-robustness",
-            Format::Plume => "plume",
-        }
-    }
-
-    /// The format of that name.
-    pub fn named(name: &str) -> Option<Format> {
-        Format::ALL.into_iter().find(|format| format.name() == name)
-    }
-
     /// Guesses the format of a file from its first bytes, or else from its name; the default is
     /// `jsonl`. The guess is never `knossos`, which looks like `edn`.
     pub fn guess(begins: &[u8], path: &Path) -> Format {
@@ -185,12 +145,6 @@ impl Format {
             Some("hist") => Format::Limo,
             _ => Format::Jsonl,
         }
-    }
-}
-
-impl fmt::Display for Format {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(self.name())
     }
 }
 
@@ -331,12 +285,15 @@ fn read_as_said(
     format: Format,
     meanings: Meanings,
 ) -> Result<History, HistoryError> {
-    let (source, has_code_page) = CodePage::new(source, format == Format::Jsonl);
+    let has_code_page = Cell::new(false);
+    let source: Box<dyn Read> = match format {
+        Format::Jsonl => Box::new(source),
+        _ => Box::new(unpacked::decode_code_page(source, &has_code_page)),
+    };
     let words = Words::new(meanings);
-    let mut history = match format {
+    let history = match format {
         Format::Jsonl => jsonl::read(BufReader::new(source)),
-        Format::Edn => jepsen_edn::read(source, words),
-        Format::Knossos => jepsen_edn::read(source, words).map(knossos),
+        Format::Edn | Format::Knossos => jepsen_edn::read(source, words),
         Format::Json => passes::read(json::Json::new(Source::new(source)), words),
         Format::Csv => {
             table::Table::new(source, &words).and_then(|table| passes::read(table, words))
@@ -351,36 +308,36 @@ fn read_as_said(
         Format::Limo => limo::read(BufReader::new(source)),
         Format::Polylin => polylin::read(BufReader::new(source)),
     };
-    if let Ok(history) = &mut history
-        && has_code_page.load(Ordering::Relaxed)
-    {
+    let mut history = history.map_err(|fault| error_in(path, fault))?;
+    history.path = Some(path.to_owned());
+    if format == Format::Knossos {
+        // Whatever the file says to others.
+        history.header.nil = Nil::Unknown;
+    }
+    if has_code_page.get() {
         let note = "not UTF-8, so it was read in a Windows code page; some letters may look wrong, \
             but that does not change the verdict";
         history.notes.push(note.to_owned());
     }
-    finish(history, path)
+    Ok(history)
 }
 
-fn finish(history: Step<History>, path: &Path) -> Result<History, HistoryError> {
-    match history {
-        Ok(history) => Ok(History {
-            path: Some(path.to_owned()),
-            ..history
-        }),
-        Err(Fault::Io(source)) => Err(HistoryError::of_io(path, source)),
-        Err(Fault::Asks(place, question, answers)) => Err(HistoryError::Unclear {
+fn error_in(path: &Path, fault: Fault) -> HistoryError {
+    match fault {
+        Fault::Io(source) => HistoryError::of_io(path, source),
+        Fault::Asks(place, question, answers) => HistoryError::Unclear {
             path: path.to_owned(),
             line: place.line,
             column: place.column,
             question,
             answers,
-        }),
-        Err(Fault::At(place, expected)) => Err(HistoryError::Malformed {
+        },
+        Fault::At(place, expected) => HistoryError::Malformed {
             path: path.to_owned(),
             line: place.line,
             column: place.column,
             expected,
-        }),
+        },
     }
 }
 
@@ -401,12 +358,6 @@ fn of_sessions(all: Transactions) -> History {
     for event in sessions::events(&all) {
         history.push(event, 1);
     }
-    history
-}
-
-/// What a file says to Knossos, whatever it says to others.
-fn knossos(mut history: History) -> History {
-    history.header.nil = Nil::Unknown;
     history
 }
 

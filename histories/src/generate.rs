@@ -72,7 +72,7 @@ pub fn linearizable(shape: &Shape, script: &[u32]) -> crate::History {
     for &number in script {
         cluster.step(number);
     }
-    crate::History::new(shape.header.clone(), cluster.events)
+    crate::History::new(shape.header.clone(), cluster.log.events)
 }
 
 /// Generates a history with one violation: a read of a value that was never written, or that was
@@ -122,20 +122,42 @@ fn stale_read(shape: &Shape) -> Vec<Event> {
     events
 }
 
-struct Cluster<'a> {
-    shape: &'a Shape,
-    values: BTreeMap<i64, Value>,
-    clients: Vec<Client>,
-    /// Operations that ended with `info` and may still take effect.
-    late: Vec<Call>,
+/// The events of clients. After an `info`, a client continues as a new process.
+struct EventLog {
+    processes: Vec<u64>,
     process_next: u64,
-    value_next: i64,
     events: Vec<Event>,
 }
 
-struct Client {
-    process: u64,
-    state: State,
+impl EventLog {
+    fn new(clients: u32) -> Self {
+        EventLog {
+            processes: (0..clients.into()).collect(),
+            process_next: clients.into(),
+            events: Vec::new(),
+        }
+    }
+
+    fn record(&mut self, client: usize, kind: Kind, f: &str, key: Option<Value>, value: Value) {
+        let index = self.events.len() as u64;
+        let mut event = Event::new(Process::Client(self.processes[client]), kind, f, value);
+        (event.index, event.time, event.key) = (index, index, key);
+        self.events.push(event);
+        if kind == Kind::Info {
+            self.processes[client] = self.process_next;
+            self.process_next += 1;
+        }
+    }
+}
+
+struct Cluster<'a> {
+    shape: &'a Shape,
+    values: BTreeMap<i64, Value>,
+    clients: Vec<State>,
+    /// Operations that ended with `info` and may still take effect.
+    late: Vec<Call>,
+    value_next: i64,
+    log: EventLog,
 }
 
 enum State {
@@ -153,49 +175,44 @@ struct Call {
 
 impl<'a> Cluster<'a> {
     fn new(shape: &'a Shape) -> Self {
-        let processes = u64::from(shape.processes.max(1));
-        let client = |process| Client {
-            process,
-            state: State::Idle,
-        };
+        let clients = shape.processes.max(1);
         Cluster {
             shape,
             values: BTreeMap::new(),
-            clients: (0..processes).map(client).collect(),
+            clients: (0..clients).map(|_| State::Idle).collect(),
             late: Vec::new(),
-            process_next: processes,
             value_next: 0,
-            events: Vec::new(),
+            log: EventLog::new(clients),
         }
     }
 
     fn step(&mut self, number: u32) {
         let count = self.clients.len() as u32;
         let (at, choice) = ((number % count) as usize, number / count);
-        match std::mem::replace(&mut self.clients[at].state, State::Idle) {
+        match std::mem::replace(&mut self.clients[at], State::Idle) {
             State::Idle if choice % 11 == 1 && !self.late.is_empty() => {
                 let call = self.late.swap_remove(choice as usize % self.late.len());
                 self.carry_out(&call);
             }
             State::Idle => {
                 let call = self.draw(choice);
-                self.record(at, Kind::Invoke, &call, call.value.clone());
-                self.clients[at].state = State::Waiting(call);
+                self.record(at, Kind::Invoke, &call);
+                self.clients[at] = State::Waiting(call);
             }
             State::Waiting(call) if self.is_lost(choice) => {
-                self.end_unknown(at, &call);
+                self.record(at, Kind::Info, &call);
                 self.late.push(call);
             }
             State::Waiting(call) if choice % 7 == 1 && call.f != "cas" => {
-                self.record(at, Kind::Fail, &call, call.value.clone());
+                self.record(at, Kind::Fail, &call);
             }
             State::Waiting(call) => {
                 let answer = self.carry_out(&call);
-                self.clients[at].state = State::Done(call, answer);
+                self.clients[at] = State::Done(call, answer);
             }
-            State::Done(call, _) if self.is_lost(choice) => self.end_unknown(at, &call),
-            State::Done(call, Some(value)) => self.record(at, Kind::Ok, &call, value),
-            State::Done(call, None) => self.record(at, Kind::Fail, &call, call.value.clone()),
+            State::Done(call, _) if self.is_lost(choice) => self.record(at, Kind::Info, &call),
+            State::Done(call, Some(value)) => self.record(at, Kind::Ok, &Call { value, ..call }),
+            State::Done(call, None) => self.record(at, Kind::Fail, &call),
         }
     }
 
@@ -203,12 +220,6 @@ impl<'a> Cluster<'a> {
     fn is_lost(&self, choice: u32) -> bool {
         let one_in = self.shape.info_one_in;
         one_in != 0 && choice % (2 * one_in) == 2
-    }
-
-    fn end_unknown(&mut self, at: usize, call: &Call) {
-        self.record(at, Kind::Info, call, call.value.clone());
-        self.clients[at].process = self.process_next;
-        self.process_next += 1;
     }
 
     fn draw(&mut self, choice: u32) -> Call {
@@ -267,19 +278,9 @@ impl<'a> Cluster<'a> {
         Some(call.value.clone())
     }
 
-    fn record(&mut self, at: usize, kind: Kind, call: &Call, value: Value) {
-        let index = self.events.len() as u64;
-        self.events.push(Event {
-            index,
-            time: index,
-            key: Some(call.key.into()),
-            ..Event::new(
-                Process::Client(self.clients[at].process),
-                kind,
-                call.f,
-                value,
-            )
-        });
+    fn record(&mut self, at: usize, kind: Kind, call: &Call) {
+        let key = Some(call.key.into());
+        self.log.record(at, kind, call.f, key, call.value.clone());
     }
 }
 

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use crate::formats::{self, Format, Input, Written};
 use crate::limits::Ended;
-use crate::operation::{Expected, Misplaced, Pair, pair};
+use crate::operation::{Pair, pair};
 use crate::{Event, Header, Operation, Process};
 
 /// A recorded history.
@@ -173,13 +173,11 @@ impl History {
     pub fn begin_with(&mut self, events: Vec<Event>) {
         self.lines.splice(0..0, events.iter().map(|_| 1));
         let count = events.len() as u64;
-        self.events
-            .iter_mut()
-            .for_each(|event| event.index += count);
-        self.events.splice(0..0, events);
-        for (event, index) in self.events.iter_mut().take(count as usize).zip(0..) {
-            event.index = index;
+        for event in &mut self.events {
+            event.index += count;
         }
+        let numbered = (0..).zip(events).map(|(index, it)| Event { index, ..it });
+        self.events.splice(0..0, numbered);
     }
 
     /// Reads a file in the JSON Lines format.
@@ -216,9 +214,7 @@ impl History {
 
     /// Like [`History::operations`], but returns only the positions of the events.
     pub fn pairs(&self) -> Result<Vec<Pair>, HistoryError> {
-        pair(&self.events).map_err(|Misplaced { place, expected }| {
-            self.malformed_at(place, self.explain(&expected))
-        })
+        pair(self)
     }
 
     /// The operation at these positions.
@@ -259,36 +255,8 @@ impl History {
     }
 
     /// The line of the event at `place`, or the line that it would have in a file.
-    fn line(&self, place: usize) -> usize {
+    pub(crate) fn line(&self, place: usize) -> usize {
         self.lines.get(place).copied().unwrap_or(place + 2)
-    }
-
-    fn explain(&self, expected: &Expected) -> String {
-        match expected {
-            Expected::Index { after, found } => {
-                format!("an index above {after}, the previous one, found {found}")
-            }
-            Expected::Invocation { process, f } => {
-                format!("an invocation of {f} by process {process} before its completion")
-            }
-            Expected::Completion { process, f, open } => format!(
-                "process {process} to complete its {f} from line {} before it invokes again",
-                self.line(*open)
-            ),
-            Expected::Process { process, retired } => format!(
-                "another process, since process {process} ended with info on line {}",
-                self.line(*retired)
-            ),
-            Expected::Same {
-                what,
-                open,
-                begun,
-                found,
-            } => format!(
-                "{what} {begun} as in the invocation on line {}, found {found}",
-                self.line(*open)
-            ),
-        }
     }
 }
 

@@ -26,6 +26,7 @@ pub mod generate;
 pub mod history;
 pub mod limits;
 pub mod moment;
+mod named;
 pub mod objects;
 pub mod operation;
 pub mod recorder;

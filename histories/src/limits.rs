@@ -1,12 +1,12 @@
 //! Limits on time and memory for reading a file.
 
-use std::fmt;
 use std::io::{self, Read};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
+use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::formats::Meanings;
+use crate::unpacked::read_chunks;
 
 /// Options for reading a file.
 #[derive(Clone, Debug, Default)]
@@ -20,27 +20,15 @@ pub struct Reading {
 }
 
 /// The limit that stopped a reader before the end of the file.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Ended {
     /// The time limit.
+    #[error("the time limit of {} was met while reading", describe_time(*.0))]
     Time(Duration),
     /// The memory limit in bytes.
+    #[error("the memory limit of {} was met while reading", describe_bytes(*.0))]
     Memory(usize),
 }
-
-impl fmt::Display for Ended {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match *self {
-            Ended::Time(time) => write!(f, "the time limit of {} was met", describe_time(time))?,
-            Ended::Memory(memory) => {
-                write!(f, "the memory limit of {} was met", describe_bytes(memory))?
-            }
-        }
-        f.write_str(" while reading")
-    }
-}
-
-impl std::error::Error for Ended {}
 
 impl From<Ended> for io::Error {
     fn from(ended: Ended) -> Self {
@@ -87,58 +75,33 @@ impl<R: Read> Read for Limited<R> {
     }
 }
 
-/// A pipe with a time limit, because it may never end.
-pub(crate) struct Pipe {
-    parts: Receiver<io::Result<Vec<u8>>>,
-    part: io::Cursor<Vec<u8>>,
+/// Reads a pipe with a time limit, because it may never end. That needs another thread.
+pub(crate) fn read_pipe(
+    mut source: impl Read + Send + 'static,
     begun: Instant,
     time: Duration,
-}
-
-impl Pipe {
-    /// Reads the pipe in another thread, so that reading can time out.
-    pub(crate) fn new(
-        mut source: impl Read + Send + 'static,
-        begun: Instant,
-        time: Duration,
-    ) -> Self {
-        let (sender, parts) = sync_channel(4);
-        thread::spawn(move || {
-            loop {
-                let mut part = vec![0; 1 << 16];
-                let read = source.read(&mut part).map(|count| {
-                    part.truncate(count);
-                    part
-                });
-                let is_last = !matches!(&read, Ok(part) if !part.is_empty());
-                if sender.send(read).is_err() || is_last {
-                    return;
-                }
+) -> impl Read + Send {
+    let (sender, parts) = sync_channel(4);
+    thread::spawn(move || {
+        loop {
+            let mut part = vec![0; 1 << 16];
+            let read = source.read(&mut part).map(|count| {
+                part.truncate(count);
+                part
+            });
+            let is_last = !matches!(&read, Ok(part) if !part.is_empty());
+            if sender.send(read).is_err() || is_last {
+                return;
             }
-        });
-        Pipe {
-            parts,
-            part: io::Cursor::default(),
-            begun,
-            time,
         }
-    }
-}
-
-impl Read for Pipe {
-    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        let count = self.part.read(into)?;
-        if count > 0 || into.is_empty() {
-            return Ok(count);
-        }
-        let left = self.time.saturating_sub(self.begun.elapsed());
-        match self.parts.recv_timeout(left) {
-            Ok(part) => self.part = io::Cursor::new(part?),
-            Err(RecvTimeoutError::Timeout) => return Err(Ended::Time(self.time).into()),
-            Err(RecvTimeoutError::Disconnected) => return Ok(0),
-        }
-        self.part.read(into)
-    }
+    });
+    read_chunks(
+        move || match parts.recv_timeout(time.saturating_sub(begun.elapsed())) {
+            Ok(part) => Ok(Some(part?).filter(|part| !part.is_empty())),
+            Err(RecvTimeoutError::Timeout) => Err(Ended::Time(time).into()),
+            Err(RecvTimeoutError::Disconnected) => Ok(None),
+        },
+    )
 }
 
 /// Shows a time in its largest suitable unit.

@@ -6,7 +6,7 @@
 
 use std::collections::HashMap;
 
-use crate::{Event, Kind, Process, Value};
+use crate::{Event, History, HistoryError, Kind, Process, Value};
 
 /// One operation of a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,38 +38,6 @@ pub enum Outcome {
     Fail,
     /// Unknown: it may have taken effect, or may do so later. It ended with `info`, or not at all.
     Info,
-}
-
-/// Why events do not form operations.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Misplaced {
-    /// The position of the wrong event.
-    pub place: usize,
-    pub expected: Expected,
-}
-
-/// What was expected instead of an event.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Expected {
-    /// A larger index than the previous one.
-    Index { after: u64, found: u64 },
-    /// An invocation before a completion.
-    Invocation { process: u64, f: String },
-    /// The completion of the operation that began at `open`.
-    Completion {
-        process: u64,
-        f: String,
-        open: usize,
-    },
-    /// Another process, because this one ended with `info` at `retired`.
-    Process { process: u64, retired: usize },
-    /// The same value as in the invocation at `open`.
-    Same {
-        what: &'static str,
-        open: usize,
-        begun: String,
-        found: String,
-    },
 }
 
 /// The positions of the two events of an operation.
@@ -107,34 +75,84 @@ impl Operation {
 }
 
 /// Pairs invocations and completions, in the order of invocation.
-pub(crate) fn pair(events: &[Event]) -> Result<Vec<Pair>, Misplaced> {
-    let mut pairing = Pairing {
-        events,
-        pairs: Vec::with_capacity(events.len() / 2),
-        clients: Clients::default(),
-        index_last: None,
-    };
+pub(crate) fn pair(history: &History) -> Result<Vec<Pair>, HistoryError> {
+    let events = &history.events;
+    let mut pairs: Vec<Pair> = Vec::with_capacity(events.len() / 2);
+    let mut clients = Clients::default();
+    let mut index_last = None;
     for (place, event) in (0..).zip(events) {
-        pairing.event(place, event).map_err(|expected| Misplaced {
-            place: place as usize,
-            expected,
-        })?;
+        let refuse = |expected| Err(history.malformed_at(place as usize, expected));
+        let Event { index, f, .. } = event;
+        if let Some(last) = index_last.replace(index).filter(|last| index <= *last) {
+            return refuse(format!(
+                "an index above {last}, the previous one, found {index}"
+            ));
+        }
+        let Process::Client(process) = event.process else {
+            continue;
+        };
+        let client = clients.of(process);
+        match (event.kind, *client) {
+            (Kind::Invoke, Client::Idle) => {
+                *client = Client::Open(pairs.len() as u32);
+                pairs.push(Pair {
+                    invoked: place,
+                    completed: None,
+                });
+            }
+            (Kind::Invoke, Client::Open(pair)) => {
+                let open = pairs[pair as usize].invoked as usize;
+                let (f, line) = (&events[open].f, history.line(open));
+                return refuse(format!(
+                    "process {process} to complete its {f} from line {line} before it invokes again"
+                ));
+            }
+            (Kind::Invoke, Client::Retired(retired)) => {
+                let line = history.line(retired as usize);
+                return refuse(format!(
+                    "another process, since process {process} ended with info on line {line}"
+                ));
+            }
+            (kind, Client::Open(pair)) => {
+                *client = match kind {
+                    Kind::Info => Client::Retired(place),
+                    _ => Client::Idle,
+                };
+                let pair = &mut pairs[pair as usize];
+                pair.completed = Some(place);
+                let open = pair.invoked as usize;
+                if let Some((begun, found)) = find_mismatch(&events[open], event) {
+                    let line = history.line(open);
+                    return refuse(format!(
+                        "{begun} as in the invocation on line {line}, found {found}"
+                    ));
+                }
+            }
+            (_, Client::Idle | Client::Retired(_)) => {
+                return refuse(format!(
+                    "an invocation of {f} by process {process} before its completion"
+                ));
+            }
+        }
     }
-    Ok(pairing.pairs)
+    Ok(pairs)
 }
 
-struct Pairing<'a> {
-    events: &'a [Event],
-    pairs: Vec<Pair>,
-    clients: Clients,
-    index_last: Option<u64>,
+/// The field of an invocation that its completion contradicts, and the value in the completion.
+fn find_mismatch(invocation: &Event, completion: &Event) -> Option<(String, String)> {
+    if invocation.f != completion.f {
+        return Some((format!("f {}", invocation.f), completion.f.clone()));
+    }
+    // A completion need not repeat the key.
+    let (begun, found) = (invocation.key.as_ref()?, completion.key.as_ref()?);
+    (begun != found).then(|| (format!("key {begun}"), found.to_string()))
 }
 
 #[derive(Clone, Copy, Default)]
-enum Client {
+pub(crate) enum Client {
     #[default]
     Idle,
-    /// The number of the pair.
+    /// The number of the operation.
     Open(u32),
     /// The position of the `info`.
     Retired(u32),
@@ -142,7 +160,7 @@ enum Client {
 
 /// The state of each client. Most of them have small numbers, which need no map.
 #[derive(Default)]
-struct Clients {
+pub(crate) struct Clients {
     small: Vec<Client>,
     others: HashMap<u64, Client>,
 }
@@ -150,7 +168,8 @@ struct Clients {
 const SMALL: u64 = 1 << 18;
 
 impl Clients {
-    fn of(&mut self, process: u64) -> &mut Client {
+    #[inline]
+    pub(crate) fn of(&mut self, process: u64) -> &mut Client {
         if process >= SMALL {
             return self.others.entry(process).or_default();
         }
@@ -160,78 +179,4 @@ impl Clients {
         }
         &mut self.small[place]
     }
-}
-
-impl Pairing<'_> {
-    fn event(&mut self, place: u32, event: &Event) -> Result<(), Expected> {
-        if let Some(after) = self.index_last.filter(|&last| event.index <= last) {
-            let found = event.index;
-            return Err(Expected::Index { after, found });
-        }
-        self.index_last = Some(event.index);
-        let Process::Client(process) = event.process else {
-            return Ok(());
-        };
-        let client = self.clients.of(process);
-        match (event.kind, *client) {
-            (Kind::Invoke, Client::Idle) => {
-                *client = Client::Open(self.pairs.len() as u32);
-                self.pairs.push(Pair {
-                    invoked: place,
-                    completed: None,
-                });
-                Ok(())
-            }
-            (Kind::Invoke, Client::Open(pair)) => {
-                let open = self.pairs[pair as usize].invoked as usize;
-                let f = self.events[open].f.clone();
-                Err(Expected::Completion { process, f, open })
-            }
-            (Kind::Invoke, Client::Retired(retired)) => Err(Expected::Process {
-                process,
-                retired: retired as usize,
-            }),
-            (kind, Client::Open(pair)) => {
-                *client = match kind {
-                    Kind::Info => Client::Retired(place),
-                    _ => Client::Idle,
-                };
-                self.complete(place, event, pair)
-            }
-            (_, Client::Idle | Client::Retired(_)) => {
-                let f = event.f.clone();
-                Err(Expected::Invocation { process, f })
-            }
-        }
-    }
-
-    fn complete(&mut self, place: u32, event: &Event, pair: u32) -> Result<(), Expected> {
-        let pair = &mut self.pairs[pair as usize];
-        pair.completed = Some(place);
-        let open = pair.invoked as usize;
-        let begun = &self.events[open];
-        same("f", open, &begun.f, &event.f)?;
-        // A completion need not repeat the key.
-        if let (Some(begun), Some(found)) = (&begun.key, &event.key) {
-            same("key", open, begun, found)?;
-        }
-        Ok(())
-    }
-}
-
-fn same<T: PartialEq + ToString + ?Sized>(
-    what: &'static str,
-    open: usize,
-    begun: &T,
-    found: &T,
-) -> Result<(), Expected> {
-    if begun == found {
-        return Ok(());
-    }
-    Err(Expected::Same {
-        what,
-        open,
-        begun: begun.to_string(),
-        found: found.to_string(),
-    })
 }

@@ -53,59 +53,6 @@ struct Writer {
     broken: Option<io::ErrorKind>,
 }
 
-/// An event to write; [`crate::Event`] is for reading.
-#[derive(Serialize)]
-struct Line<'a> {
-    index: u64,
-    time: u64,
-    process: Process,
-    #[serde(rename = "type")]
-    kind: Kind,
-    f: &'a str,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    key: Option<&'a Value>,
-    value: &'a Value,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    error: Option<&'a str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    node: Option<&'a str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    fault: Option<u64>,
-}
-
-impl<'a> Line<'a> {
-    /// The recorder adds the index and the time.
-    fn new(process: Process, kind: Kind, f: &'a str, value: &'a Value) -> Self {
-        Line {
-            index: 0,
-            time: 0,
-            process,
-            kind,
-            f,
-            key: None,
-            value,
-            error: None,
-            node: None,
-            fault: None,
-        }
-    }
-
-    fn event(&self) -> Event {
-        Event {
-            index: self.index,
-            time: self.time,
-            process: self.process,
-            kind: self.kind,
-            f: self.f.to_owned(),
-            key: self.key.cloned(),
-            value: self.value.clone(),
-            error: self.error.map(str::to_owned),
-            node: self.node.map(str::to_owned),
-            fault: self.fault,
-        }
-    }
-}
-
 impl Recorder {
     /// Creates a file with the header of a new history. Refuses an existing file, because that may
     /// be the only evidence of an earlier run.
@@ -152,10 +99,10 @@ impl Recorder {
         value: &Value,
         node: Option<&str>,
     ) -> io::Result<Invoked> {
-        self.record(Line {
-            key,
-            node,
-            ..Line::new(Process::Client(process), Kind::Invoke, f, value)
+        self.record(Event {
+            key: key.cloned(),
+            node: node.map(str::to_owned),
+            ..Event::new(Process::Client(process), Kind::Invoke, f, value.clone())
         })?;
         Ok(Invoked {
             process,
@@ -178,33 +125,39 @@ impl Recorder {
             kind != Kind::Invoke,
             "an operation completes as ok, fail or info"
         );
-        self.record(Line {
-            key: invoked.key.as_ref(),
-            error,
-            node,
-            ..Line::new(Process::Client(invoked.process), kind, &invoked.f, value)
+        self.record(Event {
+            key: invoked.key,
+            error: error.map(str::to_owned),
+            node: node.map(str::to_owned),
+            ..Event::new(
+                Process::Client(invoked.process),
+                kind,
+                &invoked.f,
+                value.clone(),
+            )
         })
     }
 
     /// Records the start or the end of a fault: its name (`f`) and its details (`value`). Both
     /// events have the same number.
     pub fn nemesis(&self, fault: u64, f: &str, value: &Value) -> io::Result<()> {
-        self.record(Line {
+        self.record(Event {
             fault: Some(fault),
-            ..Line::new(Process::Nemesis, Kind::Info, f, value)
+            ..Event::new(Process::Nemesis, Kind::Info, f, value.clone())
         })
     }
 
-    fn record(&self, mut line: Line<'_>) -> io::Result<()> {
+    /// Adds the index and the time to an event, and writes it.
+    fn record(&self, mut event: Event) -> io::Result<()> {
         let mut writer = self.lock();
         let elapsed = self.shared.started.elapsed().as_nanos();
-        line.time = u64::try_from(elapsed).unwrap_or(u64::MAX);
-        line.index = writer.index;
-        writer.write(&line)?;
+        event.time = u64::try_from(elapsed).unwrap_or(u64::MAX);
+        event.index = writer.index;
+        writer.write(&event)?;
         writer.index += 1;
         if let Some(watcher) = &writer.watcher {
             // The receiver may be gone.
-            let _ = watcher.send(line.event());
+            let _ = watcher.send(event);
         }
         Ok(())
     }

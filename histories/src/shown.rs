@@ -39,6 +39,14 @@ pub fn in_line(name: &str) -> String {
     plain(name).replace('\n', "\\n")
 }
 
+/// An error followed by its causes, in one line.
+pub fn error_chain(error: &dyn std::error::Error) -> String {
+    match error.source() {
+        Some(cause) => format!("{error}: {}", error_chain(cause)),
+        None => error.to_string(),
+    }
+}
+
 /// Shortens a value to a few characters: a text to its beginning and end, and any other value to
 /// its end, which is more useful for a long list.
 pub fn brief(value: &Value) -> String {

@@ -56,18 +56,13 @@ pub fn read(
         ..reading.clone()
     };
     // Errors name the limit that the caller gave.
-    let told = |error: HistoryError| match (error, reading.memory) {
-        (
-            HistoryError::Ended {
-                path,
-                ended: Ended::Memory(_),
-            },
-            Some(memory),
-        ) => {
-            let ended = Ended::Memory(memory);
-            HistoryError::Ended { path, ended }
+    let told = |mut error| {
+        if let HistoryError::Ended { ended, .. } = &mut error
+            && let (Ended::Memory(limit), Some(given)) = (ended, reading.memory)
+        {
+            *limit = given;
         }
-        (error, _) => error,
+        error
     };
     let input = Input::open_within(path, more).map_err(told)?;
     let format = format.unwrap_or_else(|| input.guess());

@@ -1,18 +1,17 @@
 //! Decompresses files, and converts them to UTF-8. The first bytes determine the compression,
 //! whatever the name of the file. Every source is read only once, so it can be a pipe.
 
+use std::cell::Cell;
 use std::fs::File;
-use std::io::{self, Chain, Cursor, Read, Seek, SeekFrom};
+use std::io::{self, Cursor, Read, Seek, SeekFrom};
 use std::path::Path;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use flate2::read::{DeflateDecoder, MultiGzDecoder};
 use rawzip::{CompressionMethod, RECOMMENDED_BUFFER_SIZE, ZipArchive};
 
 use crate::formats::etcd_robustness;
-use crate::limits::Pipe;
+use crate::limits::read_pipe;
 
 /// A source that can be read only once.
 pub(crate) type Bytes = Box<dyn Read + Send>;
@@ -55,7 +54,7 @@ const PATIENCE: Duration = Duration::from_secs(1 << 30);
 pub(crate) fn open(path: &Path, begun: Instant, time: Option<Duration>) -> io::Result<Bytes> {
     let time = time.unwrap_or(PATIENCE);
     if STDIN.iter().any(|name| path == Path::new(name)) {
-        return of_pipe(Pipe::new(io::stdin(), begun, time));
+        return of_pipe(read_pipe(io::stdin(), begun, time));
     }
     let clients = etcd_robustness::clients(path);
     if !clients.is_empty() {
@@ -67,7 +66,7 @@ pub(crate) fn open(path: &Path, begun: Instant, time: Option<Duration>) -> io::R
     }
     let mut file = File::open(path)?;
     if !file.metadata()?.is_file() {
-        return of_pipe(Pipe::new(file, begun, time));
+        return of_pipe(read_pipe(file, begun, time));
     }
     let begins = first(&mut file, 4)?;
     file.seek(SeekFrom::Start(0))?;
@@ -80,7 +79,7 @@ pub(crate) fn open(path: &Path, begun: Instant, time: Option<Duration>) -> io::R
 const ZIP: &[u8] = b"PK\x03\x04";
 
 /// Reads a pipe. A zip file must be read completely first, because its index is at the end.
-fn of_pipe(mut pipe: Pipe) -> io::Result<Bytes> {
+fn of_pipe(mut pipe: impl Read + Send + 'static) -> io::Result<Bytes> {
     let mut begins = first(&mut pipe, 4)?;
     if begins == ZIP {
         pipe.read_to_end(&mut begins)?;
@@ -96,17 +95,12 @@ fn unpack(mut bytes: Bytes, depth: usize) -> io::Result<Bytes> {
     }
     let is_gzip = begins.starts_with(b"\x1f\x8b");
     let utf_16 = is_utf_16(&begins);
-    let whole: Chain<Cursor<Vec<u8>>, Bytes> = Cursor::new(begins).chain(bytes);
+    let whole = Cursor::new(begins).chain(bytes);
     match utf_16 {
         _ if is_gzip && depth < DEPTH_MAX => {
             unpack(Box::new(MultiGzDecoder::new(whole)), depth + 1)
         }
-        Some(is_little) => Ok(Box::new(Utf16 {
-            bytes: whole,
-            is_little,
-            high: None,
-            text: Cursor::default(),
-        })),
+        Some(is_little) => Ok(Box::new(decode_utf_16(whole, is_little))),
         None => Ok(Box::new(whole)),
     }
 }
@@ -123,29 +117,30 @@ fn from_zip(file: impl Read + Seek + Send + 'static) -> io::Result<Bytes> {
     let mut buffer = vec![0; RECOMMENDED_BUFFER_SIZE];
     let archive = ZipArchive::from_seekable(file, &mut buffer).map_err(io::Error::other)?;
     let mut entries = archive.entries(&mut buffer);
-    let (mut names, mut packed) = (Vec::new(), Vec::new());
+    let mut files = Vec::new();
     while let Some(entry) = entries.next_entry().map_err(io::Error::other)? {
         let name = String::from_utf8_lossy(entry.file_path().as_ref()).into_owned();
         if !name.ends_with('/') && !name.starts_with("__MACOSX/") {
-            names.push(name);
-            packed.push((entry.wayfinder(), entry.compression_method()));
+            files.push((name, entry.wayfinder(), entry.compression_method()));
         }
     }
-    let is_history = |name: &&String| {
-        let name = name.rsplit('/').next().unwrap_or(name);
-        name.starts_with("history.")
+    let is_history = |name: &str| {
+        name.rsplit('/')
+            .next()
+            .unwrap_or(name)
+            .starts_with("history.")
     };
-    let mut histories: Vec<&String> = names.iter().filter(is_history).collect();
-    histories.sort_by_key(|name| preference(name));
-    let chosen = match (&names[..], &histories[..]) {
-        ([only], _) => only,
-        (_, [best, ..]) => *best,
-        _ if names.iter().any(|name| name.starts_with("xl/")) => {
+    let histories = files.iter().filter(|(name, ..)| is_history(name));
+    let best = histories.min_by_key(|(name, ..)| preference(name));
+    let names = files.iter().map(|(name, ..)| name.as_str());
+    let &(_, entry, method) = match (&files[..], best) {
+        ([chosen], _) | (_, Some(chosen)) => chosen,
+        _ if names.clone().any(|name| name.starts_with("xl/")) => {
             let why = "it is an Excel workbook; save it as CSV";
             return Err(io::Error::other(why));
         }
         _ => {
-            let names = names.iter().take(8).map(String::as_str).collect::<Vec<_>>();
+            let names = names.take(8).collect::<Vec<_>>();
             return Err(io::Error::other(format!(
                 "it is a zip file with several files, and none is called history: {}; unpack the \
                     right one",
@@ -153,8 +148,6 @@ fn from_zip(file: impl Read + Seek + Send + 'static) -> io::Result<Bytes> {
             )));
         }
     };
-    let place = names.iter().position(|name| name == chosen);
-    let (entry, method) = packed[place.unwrap_or_default()];
     let entry = archive.get_entry(entry).map_err(io::Error::other)?;
     let (begins, ends) = entry.compressed_data_range();
     let mut file = archive.into_inner().into_inner();
@@ -176,13 +169,30 @@ pub(crate) fn preference(name: &str) -> usize {
     place.unwrap_or(endings.len())
 }
 
-/// Converts UTF-16 to UTF-8.
-struct Utf16<R> {
-    bytes: R,
-    is_little: bool,
-    /// The first half of a surrogate pair.
-    high: Option<u16>,
-    text: Cursor<Vec<u8>>,
+/// Reads the chunks that `next` returns, until it returns `None`.
+pub(crate) fn read_chunks(next: impl FnMut() -> io::Result<Option<Vec<u8>>>) -> impl Read {
+    let chunk = Cursor::default();
+    ChunkReader { next, chunk }
+}
+
+struct ChunkReader<F> {
+    next: F,
+    chunk: Cursor<Vec<u8>>,
+}
+
+impl<F: FnMut() -> io::Result<Option<Vec<u8>>>> Read for ChunkReader<F> {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        loop {
+            let count = self.chunk.read(into)?;
+            if count > 0 || into.is_empty() {
+                return Ok(count);
+            }
+            match (self.next)()? {
+                Some(chunk) => self.chunk = Cursor::new(chunk),
+                None => return Ok(0),
+            }
+        }
+    }
 }
 
 /// Detects UTF-16 by its byte order mark, or by the zero bytes of ASCII text. Returns whether it is
@@ -197,50 +207,26 @@ fn is_utf_16(begins: &[u8]) -> Option<bool> {
     }
 }
 
-impl<R: Read> Utf16<R> {
-    /// Reads the next part; false at the end.
-    fn more(&mut self) -> io::Result<bool> {
-        let bytes = first(&mut self.bytes, 1 << 12)?;
-        let units = bytes.chunks(2).map(|pair| match (pair, self.is_little) {
+/// Converts UTF-16 to UTF-8.
+fn decode_utf_16(mut source: impl Read, is_little: bool) -> impl Read {
+    // The first half of a surrogate pair.
+    let mut high = None;
+    read_chunks(move || {
+        let bytes = first(&mut source, 1 << 12)?;
+        let units = bytes.chunks(2).map(|pair| match (pair, is_little) {
             ([one, other], true) => u16::from_le_bytes([*one, *other]),
             ([one, other], false) => u16::from_be_bytes([*one, *other]),
             // An odd byte at the end is invalid.
             _ => 0xfffd,
         });
-        let mut units: Vec<u16> = self.high.take().into_iter().chain(units).collect();
+        let mut units: Vec<u16> = high.take().into_iter().chain(units).collect();
         if !bytes.is_empty() {
-            self.high = units.pop_if(|last| (0xd800..0xdc00).contains(last));
+            high = units.pop_if(|last| (0xd800..0xdc00).contains(last));
         }
         let text = String::from_utf16_lossy(&units);
         let text = text.strip_prefix('\u{feff}').unwrap_or(&text);
-        self.text = Cursor::new(text.as_bytes().to_vec());
-        Ok(!bytes.is_empty())
-    }
-}
-
-impl<R: Read> Read for Utf16<R> {
-    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        loop {
-            let count = self.text.read(into)?;
-            if count > 0 || into.is_empty() || !self.more()? {
-                return Ok(count);
-            }
-        }
-    }
-}
-
-/// Converts line ends to newlines, and bytes that are not UTF-8 from a Windows code page, as
-/// spreadsheets write them. The wrong code page would only change how values look, because each
-/// byte still becomes its own character.
-pub(crate) struct CodePage<R> {
-    source: R,
-    text: Cursor<Vec<u8>>,
-    /// The beginning of an incomplete character.
-    rest: Vec<u8>,
-    /// Whether lines end with a carriage return only, as on old Macs; determined by the first part.
-    has_returns: Option<bool>,
-    is_strict: bool,
-    was_needed: Arc<AtomicBool>,
+        Ok((!bytes.is_empty() || !text.is_empty()).then(|| text.into()))
+    })
 }
 
 /// Windows-1252 from 0x80, where it differs from Unicode.
@@ -249,31 +235,22 @@ const WINDOWS: [char; 32] = [
     '\u{90}', '‘', '’', '“', '”', '•', '–', '—', '˜', '™', 'š', '›', 'œ', '\u{9d}', 'ž', 'Ÿ',
 ];
 
-impl<R: Read> CodePage<R> {
-    /// Also returns a flag that is set by the first such byte. With `is_strict`, leaves all bytes
-    /// unchanged.
-    pub(crate) fn new(source: R, is_strict: bool) -> (Self, Arc<AtomicBool>) {
-        let was_needed = Arc::new(AtomicBool::new(false));
-        let text = CodePage {
-            source,
-            text: Cursor::default(),
-            rest: Vec::new(),
-            has_returns: None,
-            is_strict,
-            was_needed: Arc::clone(&was_needed),
-        };
-        (text, was_needed)
-    }
-
-    /// Reads the next part; false at the end.
-    fn more(&mut self) -> io::Result<bool> {
-        let mut bytes = std::mem::take(&mut self.rest);
+/// Converts line ends to newlines, and bytes that are not UTF-8 from a Windows code page, as
+/// spreadsheets write them. The wrong code page would only change how values look, because each
+/// byte still becomes its own character. The first such byte sets `was_needed`.
+pub(crate) fn decode_code_page(mut source: impl Read, was_needed: &Cell<bool>) -> impl Read {
+    // The beginning of an incomplete character.
+    let mut rest = Vec::new();
+    // Whether lines end with a carriage return only, as on old Macs. The first chunk decides.
+    let mut ends_with_returns = None;
+    read_chunks(move || {
+        let mut bytes = std::mem::take(&mut rest);
         let held = bytes.len();
         bytes.resize(held + (1 << 16), 0);
-        let count = self.source.read(&mut bytes[held..])?;
+        let count = source.read(&mut bytes[held..])?;
         bytes.truncate(held + count);
         let has_returns = || bytes.contains(&b'\r') && !bytes.contains(&b'\n');
-        if *self.has_returns.get_or_insert_with(has_returns) {
+        if *ends_with_returns.get_or_insert_with(has_returns) {
             for byte in bytes.iter_mut().filter(|byte| **byte == b'\r') {
                 *byte = b'\n';
             }
@@ -285,7 +262,7 @@ impl<R: Read> CodePage<R> {
             let (good, bad) = left.split_at(error.valid_up_to());
             text.extend_from_slice(good);
             if error.error_len().is_none() && !is_last {
-                self.rest = bad.to_vec();
+                rest = bad.to_vec();
                 left = &[];
                 break;
             }
@@ -294,32 +271,14 @@ impl<R: Read> CodePage<R> {
                 byte => char::from(byte),
             };
             text.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes());
-            self.was_needed.store(true, Ordering::Relaxed);
+            was_needed.set(true);
             left = &bad[1..];
         }
-        self.text = Cursor::new(match text.is_empty() && left.len() == bytes.len() {
-            true => bytes,
-            false => [&text, left].concat(),
-        });
-        Ok(!is_last)
-    }
-}
-
-impl<R: Read> Read for CodePage<R> {
-    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        if self.is_strict {
-            return self.source.read(into);
-        }
-        loop {
-            let count = self.text.read(into)?;
-            if count > 0 || into.is_empty() {
-                return Ok(count);
-            }
-            if !self.more()? {
-                return self.text.read(into);
-            }
-        }
-    }
+        Ok(match text.is_empty() && left.len() == bytes.len() {
+            true => (!is_last).then_some(bytes),
+            false => Some([&text, left].concat()),
+        })
+    })
 }
 
 #[cfg(test)]
@@ -366,10 +325,11 @@ mod tests {
     #[test]
     fn what_is_no_utf_8_is_of_a_code_page() {
         let read = |bytes: &[u8]| {
-            let (mut page, was_needed) = CodePage::new(bytes, false);
+            let was_needed = Cell::new(false);
+            let mut page = decode_code_page(bytes, &was_needed);
             let mut text = String::new();
             page.read_to_string(&mut text).expect("UTF-8");
-            (text, was_needed.load(Ordering::Relaxed))
+            (text, was_needed.get())
         };
         assert_eq!(
             read("größer\r\n‰".as_bytes()),

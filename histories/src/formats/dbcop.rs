@@ -56,11 +56,7 @@ fn of_json(source: impl Read) -> Step<Transactions> {
     let mut all = Sessions::new();
     for (session, transactions) in (1..).zip(list(sessions)?) {
         for transaction in list(transactions)? {
-            let transaction = Transaction::of(transaction).ok_or_else(wrong)?;
-            all.begin(session, transaction.is_committed);
-            for act in transaction.events {
-                act.add_to(&mut all);
-            }
+            add_transaction(&mut all, session, transaction).ok_or_else(wrong)?;
         }
     }
     Ok(all.finish())
@@ -69,7 +65,7 @@ fn of_json(source: impl Read) -> Step<Transactions> {
 fn wrong() -> Fault {
     let expected = "sessions of transactions, such as \
                     [[{\"events\":[{\"Write\":{\"variable\":0,\"version\":1}}],\"committed\":true}]]";
-    Fault::At(Place { line: 1, column: 1 }, expected.to_owned())
+    Fault::At(Place::of_line(1), expected.to_owned())
 }
 
 fn list(value: Value) -> Step<Vec<Value>> {
@@ -79,38 +75,31 @@ fn list(value: Value) -> Step<Vec<Value>> {
     }
 }
 
-struct Transaction {
-    events: Vec<Act>,
-    is_committed: bool,
-}
-
 struct Act {
     writes: bool,
     variable: Value,
     version: Value,
 }
 
-impl Transaction {
-    fn of(value: Value) -> Option<Transaction> {
-        let Value::Map(mut fields) = value else {
-            return None;
-        };
-        let Some(Value::List(events)) = fields.remove("events") else {
-            return None;
-        };
-        let committed = fields
-            .remove("committed")
-            .or_else(|| fields.remove("success"));
-        let Some(Value::Bool(is_committed)) = committed else {
-            return None;
-        };
-        let events = events.into_iter().filter(|event| !is_undone(event));
-        let events = events.map(Act::of);
-        Some(Transaction {
-            events: events.collect::<Option<_>>()?,
-            is_committed,
-        })
+/// Returns `None` if the value is not a transaction.
+fn add_transaction(all: &mut Sessions, session: u64, value: Value) -> Option<()> {
+    let Value::Map(mut fields) = value else {
+        return None;
+    };
+    let Some(Value::List(events)) = fields.remove("events") else {
+        return None;
+    };
+    let committed = fields
+        .remove("committed")
+        .or_else(|| fields.remove("success"));
+    let Some(Value::Bool(is_committed)) = committed else {
+        return None;
+    };
+    all.begin(session, is_committed);
+    for event in events.into_iter().filter(|event| !is_undone(event)) {
+        Act::of(event)?.add_to(all);
     }
+    Some(())
 }
 
 fn is_undone(event: &Value) -> bool {

@@ -104,10 +104,7 @@ pub(super) fn read(source: impl Read) -> Step<History> {
 }
 
 fn field<'a>(value: &'a Value, name: &str) -> Option<&'a Value> {
-    match value {
-        Value::Map(fields) => fields.get(name).filter(|value| **value != Value::Null),
-        _ => None,
-    }
+    value.field(name).filter(|value| **value != Value::Null)
 }
 
 fn text<'a>(value: &'a Value, name: &str) -> &'a str {

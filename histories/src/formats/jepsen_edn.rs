@@ -32,7 +32,7 @@ pub(super) fn read(source: impl Read, words: Words) -> Step<History> {
 }
 
 fn own(comment: &str, mut rows: Rows<Edn<impl Read>>) -> Step<History> {
-    let refuse = |expected: String| Fault::At(Place { line: 1, column: 1 }, expected);
+    let refuse = |expected: String| Fault::At(Place::of_line(1), expected);
     let comment: Comment<Header> = serde_json::from_str(comment)
         .map_err(|error| refuse(format!("a header in the comment: {error}")))?;
     let checked = comment.header.check();
@@ -76,10 +76,7 @@ fn own_event(row: Row, names: &[String]) -> Step<Event> {
                 event.process = Process::Client(number.ok_or_else(|| refuse(expected))?);
             }
             ("type", value) => {
-                let kind = match &value {
-                    Value::Text(kind) => serde_json::from_value(kind.as_str().into()).ok(),
-                    _ => None,
-                };
+                let kind = Kind::named(&value.to_text());
                 event.kind = kind.ok_or_else(|| refuse("a type: invoke, ok, fail or info"))?;
             }
             ("f", Value::Text(f)) => event.f = f,
@@ -124,18 +121,12 @@ pub(crate) fn write(history: &History, sink: &mut impl Write) -> io::Result<()> 
 }
 
 fn write_event(sink: &mut impl Write, event: &Event, tuples: bool) -> io::Result<()> {
-    let kind = match event.kind {
-        Kind::Invoke => "invoke",
-        Kind::Ok => "ok",
-        Kind::Fail => "fail",
-        Kind::Info => "info",
-    };
     write!(sink, "{{:index {}, :time {}, ", event.index, event.time)?;
     match event.process {
         Process::Client(number) => write!(sink, ":process {number}")?,
         Process::Nemesis => write!(sink, ":process :nemesis")?,
     }
-    write!(sink, ", :type :{kind}, :f ")?;
+    write!(sink, ", :type :{}, :f ", event.kind)?;
     edn::write_name(sink, &event.f)?;
     match &event.key {
         Some(key) if tuples => {

@@ -93,7 +93,7 @@ pub(super) fn read(source: impl BufRead, words: Words) -> Step<History> {
     }
     if names.records.is_empty() {
         let expected = "a line such as `0 :invoke :read nil`".to_owned();
-        return Err(Fault::At(Place { line: 1, column: 1 }, expected));
+        return Err(Fault::At(Place::of_line(1), expected));
     }
     passes::settle(names)
 }
@@ -122,12 +122,8 @@ fn row(mut edn: Edn<std::io::Empty>, place: Place) -> Step<Row> {
         {
             name = 4;
         }
-        fields.push(Field {
-            name,
-            place,
-            value,
-            odd,
-        });
+        let field = Field::new(name, place, value);
+        fields.push(Field { odd, ..field });
     }
     Ok(Row { place, fields })
 }

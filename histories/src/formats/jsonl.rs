@@ -9,7 +9,6 @@ use serde::de::DeserializeOwned;
 
 use super::lines::Lines;
 use super::source::Step;
-use crate::operation::pair;
 use crate::{Event, Header, History, Truncated};
 
 /// After this many events, mistakes in them are reported before the rest is read.
@@ -21,14 +20,15 @@ pub(super) fn read(source: impl BufRead) -> Step<History> {
     if !lines.next()? {
         return Err(lines.expected(1, no_header()));
     }
-    let header = parse::<Header>(&lines.line).map_err(|(column, expected)| {
-        match text(&lines.line).contains("\"format\"") {
-            true => lines.expected(column, expected),
-            false => lines.expected(1, no_header()),
-        }
-    })?;
+    let header =
+        parse::<Header>(&lines.line).map_err(
+            |(column, expected)| match String::from_utf8_lossy(&lines.line).contains("\"format\"") {
+                true => lines.expected(column, expected),
+                false => lines.expected(1, no_header()),
+            },
+        )?;
     if let Err((field, expected)) = header.check() {
-        let at = text(&lines.line).find(&format!("\"{field}\""));
+        let at = String::from_utf8_lossy(&lines.line).find(&format!("\"{field}\""));
         return Err(lines.expected(at.map_or(1, |at| at + 1), expected));
     }
     let mut history = History::new(header, Vec::new());
@@ -36,7 +36,7 @@ pub(super) fn read(source: impl BufRead) -> Step<History> {
         match parse::<Event>(&lines.line) {
             Ok(event) => {
                 history.push(event, lines.number);
-                if history.events.len() == EARLY && pair(&history.events).is_err() {
+                if history.events.len() == EARLY && history.pairs().is_err() {
                     return Ok(history);
                 }
             }
@@ -64,10 +64,6 @@ pub(crate) fn write(history: &History, sink: &mut impl Write) -> io::Result<()> 
 fn parse<T: DeserializeOwned>(line: &[u8]) -> Result<T, (usize, String)> {
     serde_json::from_slice(line.trim_ascii_end())
         .map_err(|error| (error.column().max(1), explain(&error)))
-}
-
-fn text(line: &[u8]) -> std::borrow::Cow<'_, str> {
-    String::from_utf8_lossy(line)
 }
 
 /// Rewords the error so that it can follow "expected".

@@ -95,18 +95,10 @@ pub(super) fn read(source: impl BufRead) -> Step<History> {
                 (f, returned.unwrap_or(before))
             }
         };
-        let place = Place {
-            line: lines.number,
-            column: 1,
-        };
+        let place = Place::of_line(lines.number);
         let values = [value_of(thread), word.into(), Value::Text(f), value];
-        let fields = values.into_iter().enumerate().map(|(name, value)| Field {
-            name,
-            place,
-            value,
-            odd: None,
-        });
-        let fields = fields.collect();
+        let field = |(name, value)| Field::new(name, place, value);
+        let fields = values.into_iter().enumerate().map(field).collect();
         names.read(Row { place, fields }, &NAMES.map(str::to_owned))?;
     }
     let Some(&(workload, object)) = workload else {

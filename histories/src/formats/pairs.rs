@@ -36,10 +36,7 @@ pub(super) fn read(names: &mut Names) -> Step<Pairs> {
     let first = pairs.records.iter().find(is_whole);
     let mut others = pairs.records.iter().filter(|it| it.part != Part::Whole);
     if let (Some(first), Some(other)) = (first, others.next()) {
-        let place = Place {
-            line: first.place.line.max(other.place.line),
-            column: 1,
-        };
+        let place = Place::of_line(first.place.line.max(other.place.line));
         let expected = "a start and an end for every operation, or a type for every one";
         return Err(Fault::At(place, expected.to_owned()));
     }
@@ -150,20 +147,11 @@ impl Pairs {
         let ends = std::mem::take(&mut self.records);
         // Of each client the place behind which its next operation may begin.
         let mut free: HashMap<Option<Process>, usize> = HashMap::new();
-        let mut begun: Vec<Vec<usize>> = vec![Vec::new(); ends.len() + 1];
+        let mut begins: Vec<Vec<Record>> = ends.iter().map(|_| Vec::new()).collect();
         for (place, end) in ends.iter().enumerate().filter(|(_, it)| !it.is_nemesis()) {
             let after = free.insert(end.client, place + 1).unwrap_or(0);
-            begun[after].push(place);
+            begins[after].push(begin_of(end));
         }
-        let begins: Vec<Vec<Record>> = begun
-            .into_iter()
-            .map(|places| {
-                places
-                    .into_iter()
-                    .map(|place| begin_of(&ends[place]))
-                    .collect()
-            })
-            .collect();
         for (begins, end) in begins.into_iter().zip(ends) {
             self.records.extend(begins);
             self.records.push(end);

@@ -7,10 +7,9 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use super::calls::{self, Call};
 use super::names::{NAMED, Names, Part, Record};
 use super::outcome::{self, Words};
-use super::pairs::{self, Pairs};
 use super::rows::{Notation, Rows};
 use super::source::{Fault, Place, Step};
-use super::{ask, joined, workload};
+use super::{ask, joined, pairs, workload};
 use crate::shown::in_line;
 use crate::{Event, Header, History, Kind, Nil, Process, Truncated};
 
@@ -51,16 +50,9 @@ pub(super) fn settle(mut names: Names) -> Step<History> {
     history.notes = names.settle()?;
     let mut pairs = pairs::read(&mut names)?;
     history.says_nothing = outcome::settle(&mut pairs, &mut names)?;
-    let Pairs {
-        records,
-        are_whole,
-        notes,
-        doubt,
-        has_made_up,
-        ..
-    } = pairs;
-    history.notes.extend(notes);
-    history.doubt = doubt;
+    history.notes.extend(pairs.notes);
+    history.doubt = pairs.doubt;
+    let (records, are_whole) = (pairs.records, pairs.are_whole);
     let sessions = match are_whole {
         true => put_whole(&mut history, records, names.request.take())?,
         false => put_ends(&mut history, joined::without_repeats(records)),
@@ -83,7 +75,7 @@ pub(super) fn settle(mut names: Names) -> Step<History> {
     if events.all(|event| event.key.is_none() && event.f != "txn") {
         history.may_be_keys = names.unknown.keys(are_whole);
     }
-    history.may_be_clients = has_made_up.then(|| names.unknown.clients());
+    history.may_be_clients = pairs.has_made_up.then(|| names.unknown.clients());
     Ok(history)
 }
 
@@ -188,12 +180,7 @@ fn event(record: Record) -> Event {
 /// Keeps what clients are called. Each with a name gets a small number, where none has a number of
 /// its own.
 fn number_names(history: &mut History, names: &HashMap<String, u64>, sessions: &Sessions) {
-    let mut names: Vec<(u64, &String)> = names.iter().map(|(name, at)| (*at, name)).collect();
-    names.sort_unstable();
-    let named: BTreeMap<u64, String> = names
-        .iter()
-        .map(|(at, name)| (*at, (*name).clone()))
-        .collect();
+    let named: BTreeMap<u64, String> = names.iter().map(|(name, at)| (*at, name.clone())).collect();
     let later = sessions.iter();
     let later = later.filter_map(|(later, first)| Some((*later, named.get(first)?.clone())));
     history.clients = later.chain(named.clone()).collect();
@@ -210,7 +197,7 @@ fn number_names(history: &mut History, names: &HashMap<String, u64>, sessions: &
             *number -= NAMED;
         }
     }
-    let shown = names.iter().take(NAMES_SHOWN);
+    let shown = named.iter().take(NAMES_SHOWN);
     let shown = shown.map(|(at, name)| format!("{} is {}", at - NAMED, in_line(name)));
     let more = if names.len() > NAMES_SHOWN {
         ", …"
@@ -231,10 +218,7 @@ fn ask_for_rows(history: &History) -> Step<()> {
     if keys.len() < 2 || keys.len() < begins.count() {
         return Ok(());
     }
-    let place = Place {
-        line: history.lines[0],
-        column: 1,
-    };
+    let place = Place::of_line(history.lines[0]);
     let question = "no two operations have the same id; is it their key, or only the number of the \
                     record (none)?";
     let answers = [vec![("id", "key")], vec![("id", "none")]];

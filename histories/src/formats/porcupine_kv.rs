@@ -29,7 +29,7 @@ pub(super) fn read(source: impl Read) -> Step<History> {
         let is_text = matches!(event.value, Value::Null | Value::Text(_));
         if !is_known || !is_text || event.key.is_none() {
             let expected = "get, put or append with a :key and a text as its :value";
-            return Err(Fault::At(Place { line, column: 1 }, expected.to_owned()));
+            return Err(Fault::At(Place::of_line(line), expected.to_owned()));
         }
     }
     history.header = Header {

@@ -53,6 +53,19 @@ pub(super) struct Field {
     pub(super) odd: Option<(Place, String)>,
 }
 
+impl Field {
+    /// A field with a valid value.
+    pub(super) fn new(name: usize, place: Place, value: Value) -> Field {
+        let odd = None;
+        Field {
+            name,
+            place,
+            value,
+            odd,
+        }
+    }
+}
+
 /// The rows of a file.
 pub(super) struct Rows<N> {
     pub(super) notation: N,
@@ -89,12 +102,8 @@ impl<N: Notation> Rows<N> {
             let value = self.notation.value()?;
             let odd = self.notation.odd_mut().take();
             if !self.notation.is_blank() {
-                fields.push(Field {
-                    name,
-                    place,
-                    value,
-                    odd,
-                });
+                let field = Field::new(name, place, value);
+                fields.push(Field { odd, ..field });
             }
         }
         self.split(Row { place, fields })
@@ -121,12 +130,7 @@ impl<N: Notation> Rows<N> {
             let mut fields = Vec::new();
             for (name, value) in inner.into_iter().chain(client) {
                 let name = number(&mut self.names, name.as_bytes(), fields.len());
-                fields.push(Field {
-                    name,
-                    place,
-                    value,
-                    odd: None,
-                });
+                fields.push(Field::new(name, place, value));
             }
             self.inner.push_back(Row { place, fields });
         }

@@ -16,6 +16,13 @@ pub(super) struct Place {
     pub column: usize,
 }
 
+impl Place {
+    /// The start of a line.
+    pub(super) fn of_line(line: usize) -> Place {
+        Place { line, column: 1 }
+    }
+}
+
 #[derive(Debug)]
 pub(super) enum Fault {
     Io(io::Error),

@@ -27,8 +27,7 @@ struct Shapes {
 /// names for the same get the usual ones. `named` is the kind of object that a field is
 /// called, such as `queue`.
 pub(super) fn guess(history: &mut History, named: Option<&str>) {
-    let functions = clients(&history.events).map(|event| event.f.as_str());
-    let functions: BTreeSet<&str> = functions.collect();
+    let functions = operation_names(history);
     let has_keys = clients(&history.events).any(|event| event.key.is_some());
     let is_set = named == Some("set");
     let named = match named {
@@ -41,7 +40,7 @@ pub(super) fn guess(history: &mut History, named: Option<&str>) {
     let is_gos = !functions.is_empty() && functions.iter().all(|f| matches!(*f, "Lock" | "Unlock"));
     let is_gos = is_gos && clients(&history.events).all(|event| event.value == Value::Null);
     if is_gos {
-        clients_mut(&mut history.events).for_each(|event| objects::spell(event, objects::LOCK));
+        respell(history, objects::LOCK);
         history.header = Header::new("mutex");
         history.because = Some("its operations are Lock and Unlock".to_owned());
         return;
@@ -52,7 +51,7 @@ pub(super) fn guess(history: &mut History, named: Option<&str>) {
         && !clients(&history.events).any(|it| choice.workload == "a lock" && it.value != Value::Null)
     {
         if choice.workload == "a lock" {
-            clients_mut(&mut history.events).for_each(|event| objects::spell(event, objects::LOCK));
+            respell(history, objects::LOCK);
         }
         history.header = Header::new(choice.workload);
         history.because = Some(String::new());
@@ -61,8 +60,7 @@ pub(super) fn guess(history: &mut History, named: Option<&str>) {
     without_versions(history);
     let shapes = Shapes::of(&history.events);
     match shapes.has_offsets {
-        true => clients_mut(&mut history.events)
-            .for_each(|event| objects::spell(event, objects::OFFSET_LOG)),
+        true => respell(history, objects::OFFSET_LOG),
         false => spell_as_usual(history, named),
     }
     if shapes.are_transactions {
@@ -73,9 +71,7 @@ pub(super) fn guess(history: &mut History, named: Option<&str>) {
             name_as_elle(event);
         }
     }
-    let functions: BTreeSet<&str> = clients(&history.events)
-        .map(|event| event.f.as_str())
-        .collect();
+    let functions = operation_names(history);
     let (workload, because) = match is_set {
         true => (
             "set".to_owned(),
@@ -121,6 +117,15 @@ fn without_versions(history: &mut History) {
     }
     let note = "reads return the value and its version, which was not checked";
     history.notes.push(note.to_owned());
+}
+
+fn operation_names(history: &History) -> BTreeSet<&str> {
+    clients(&history.events).map(|event| &*event.f).collect()
+}
+
+/// Gives all operations the standard names of an object.
+fn respell(history: &mut History, object: &[&'static str]) {
+    clients_mut(&mut history.events).for_each(|event| objects::spell(event, object));
 }
 
 fn clients(events: &[Event]) -> impl Iterator<Item = &Event> {
@@ -302,9 +307,7 @@ fn choice(functions: &BTreeSet<&str>, has_keys: bool) -> Option<&'static Choice>
 /// Operations in other letters, or with other words for the same, get their usual names;
 /// those of the first object that has them all.
 fn spell_as_usual(history: &mut History, named: Option<&'static [&'static str]>) {
-    let functions: BTreeSet<&str> = clients(&history.events)
-        .map(|event| event.f.as_str())
-        .collect();
+    let functions = operation_names(history);
     let has_all = |object: &&&[&str]| functions.iter().all(|f| object.contains(f));
     // Without offsets, messages are those of a queue.
     let all = || objects::ALL.iter().filter(|it| **it != objects::OFFSET_LOG);

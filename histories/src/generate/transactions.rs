@@ -6,7 +6,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::{Event, Header, History, Kind, Process, Value};
+use super::EventLog;
+use crate::{Header, History, Kind, Value};
 
 /// The parameters of a generated history.
 #[derive(Clone, Debug)]
@@ -75,25 +76,20 @@ pub fn history(shape: &Shape, script: &[u32]) -> History {
         Object::Lists => "list-append",
         Object::Registers => "rw-register",
     };
-    History::new(Header::new(workload), cluster.events)
+    History::new(Header::new(workload), cluster.log.events)
 }
 
 struct Cluster<'a> {
     shape: &'a Shape,
     store: Store,
-    clients: Vec<Client>,
+    /// The open transaction of each client.
+    clients: Vec<Option<Call>>,
     /// Transactions that ended with `info` and may still continue.
     late: Vec<Call>,
-    process_next: u64,
     /// The keys in use, and the number of writes to each.
     keys: Vec<(i64, u32)>,
     value_last: i64,
-    events: Vec<Event>,
-}
-
-struct Client {
-    process: u64,
-    call: Option<Call>,
+    log: EventLog,
 }
 
 #[derive(Clone)]
@@ -143,36 +139,29 @@ impl Store {
 
 impl<'a> Cluster<'a> {
     fn new(shape: &'a Shape) -> Self {
-        let processes = u64::from(shape.processes.max(1));
-        let client = |process| Client {
-            process,
-            call: None,
-        };
+        let clients = shape.processes.max(1);
         Cluster {
             shape,
             store: Store::default(),
-            clients: (0..processes).map(client).collect(),
+            clients: vec![None; clients as usize],
             late: Vec::new(),
-            process_next: processes,
             keys: (0..i64::from(shape.keys.max(1)))
                 .map(|key| (key, 0))
                 .collect(),
             value_last: 0,
-            events: Vec::new(),
+            log: EventLog::new(clients),
         }
     }
 
     fn step(&mut self, number: u32) {
         let count = self.clients.len() as u32;
         let (at, choice) = ((number % count) as usize, number / count);
-        let Some(mut call) = self.clients[at].call.take() else {
+        let Some(mut call) = self.clients[at].take() else {
             return self.begin(at, choice);
         };
         let one_in = self.shape.info_one_in;
         if one_in != 0 && choice % (2 * one_in) == 2 {
             self.record(at, Kind::Info, &call);
-            self.clients[at].process = self.process_next;
-            self.process_next += 1;
             self.late.push(call);
         } else if call.is_over || choice % 11 == 1 {
             let kind = match call.is_over && !call.is_refused {
@@ -182,7 +171,7 @@ impl<'a> Cluster<'a> {
             self.record(at, kind, &call);
         } else {
             self.go_on(&mut call);
-            self.clients[at].call = Some(call);
+            self.clients[at] = Some(call);
         }
     }
 
@@ -199,7 +188,7 @@ impl<'a> Cluster<'a> {
         }
         let call = self.draw(choice);
         self.record(at, Kind::Invoke, &call);
-        self.clients[at].call = Some(call);
+        self.clients[at] = Some(call);
     }
 
     fn draw(&mut self, choice: u32) -> Call {
@@ -313,17 +302,8 @@ impl<'a> Cluster<'a> {
             };
             Value::List(vec![f.into(), micro.key.into(), value])
         };
-        let index = self.events.len() as u64;
-        self.events.push(Event {
-            index,
-            time: index,
-            ..Event::new(
-                Process::Client(self.clients[at].process),
-                kind,
-                "txn",
-                Value::List(call.micros.iter().map(told).collect()),
-            )
-        });
+        let micros = Value::List(call.micros.iter().map(told).collect());
+        self.log.record(at, kind, "txn", None, micros);
     }
 }
 

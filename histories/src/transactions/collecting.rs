@@ -10,7 +10,7 @@ const EXPECTED: &str = "`txn` with a list of [\"r\", key, null or value], [\"w\"
                         [\"append\", key, value]";
 
 pub(super) struct Collecting {
-    all: Transactions,
+    pub(super) all: Transactions,
     keys: FxHashMap<Atom, u32>,
     processes: FxHashMap<u64, u32>,
     is_empty_at_first: bool,
@@ -244,26 +244,6 @@ impl Collecting {
 
     pub(super) fn atom(&mut self, value: &Value) -> Atom {
         self.all.atoms.of(value)
-    }
-
-    pub(super) fn name(&self, key: u32) -> Atom {
-        self.all.keys[key as usize].name
-    }
-
-    pub(super) fn at(&self, place: u32) -> Option<Micro> {
-        self.all.micros.get(place as usize).copied()
-    }
-
-    pub(super) fn place_next(&self) -> u32 {
-        self.all.micros.len() as u32
-    }
-
-    pub(super) fn is_end(&self, txn: u32, place: u32) -> bool {
-        self.all.micros_of(txn).end == place
-    }
-
-    pub(super) fn first(&self, txn: u32) -> u32 {
-        self.all.txns[txn as usize].first
     }
 
     /// Returns all transactions. Only now is it clear whether keys that were only read have lists.

@@ -9,6 +9,7 @@ use std::io::{self, BufRead};
 use super::atoms::Atom;
 use super::collecting::Collecting;
 use super::{Holds, TXN, Transactions, sessions};
+use crate::operation::{Client, Clients};
 use crate::{Format, Header, Kind, Value, formats};
 
 /// Leaves files with higher numbers to the general readers.
@@ -42,7 +43,7 @@ pub(super) fn read(
         has_indices,
         index_next: 0,
         time_last: i64::MIN,
-        clients: Vec::new(),
+        clients: Clients::default(),
         appends: false,
     };
     loop {
@@ -77,15 +78,8 @@ struct Reader {
     has_indices: bool,
     index_next: u64,
     time_last: i64,
-    clients: Vec<Client>,
+    clients: Clients,
     appends: bool,
-}
-
-#[derive(Clone, Copy)]
-enum Client {
-    Idle,
-    Open(u32),
-    Retired,
 }
 
 /// The fields of a line, without the value.
@@ -173,22 +167,17 @@ impl Reader {
         if !said.is_txn || process > PROCESSES_MAX {
             return None;
         }
-        let place = process as usize;
-        if self.clients.len() <= place {
-            self.clients.resize(place + 1, Client::Idle);
-        }
-        let kind = said.kind?;
-        match (kind, self.clients[place]) {
+        let client = self.clients.of(process);
+        match (said.kind?, *client) {
             (Kind::Invoke, Client::Idle) => {
-                let txn = self.collecting.begin(process, index);
-                self.clients[place] = Client::Open(txn);
+                *client = Client::Open(self.collecting.begin(process, index));
                 self.asked(text)
             }
-            (Kind::Invoke, _) | (_, Client::Idle | Client::Retired) => None,
+            (Kind::Invoke, _) | (_, Client::Idle | Client::Retired(_)) => None,
             (kind, Client::Open(txn)) => {
                 self.collecting.end(txn, kind, index);
-                self.clients[place] = match kind {
-                    Kind::Info => Client::Retired,
+                *client = match kind {
+                    Kind::Info => Client::Retired(index as u32),
                     _ => Client::Idle,
                 };
                 match kind {
@@ -231,16 +220,14 @@ impl Reader {
     /// Parses the micro-operations of a completion, with the results of reads.
     fn told(&mut self, txn: u32, text: &mut Text<'_>) -> Option<()> {
         text.expect(b'[')?;
-        let mut place = self.collecting.first(txn);
+        let mut places = self.collecting.all.micros_of(txn);
         while text.next() != b']' {
-            if self.collecting.is_end(txn, place) {
-                return None;
-            }
+            let place = places.next()?;
             text.expect(b'[')?;
             let f = text.name()?;
             let name = text.atom(&mut self.collecting)?;
-            let asked = self.collecting.at(place)?;
-            if self.collecting.name(asked.key) != name {
+            let asked = self.collecting.all.micros[place as usize];
+            if self.collecting.all.keys[asked.key as usize].name != name {
                 return None;
             }
             match asked.written() {
@@ -265,10 +252,9 @@ impl Reader {
                 }
             }
             text.expect(b']')?;
-            place += 1;
         }
         text.at += 1;
-        self.collecting.is_end(txn, place).then_some(())
+        places.is_empty().then_some(())
     }
 }
 

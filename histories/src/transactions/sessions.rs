@@ -55,7 +55,8 @@ impl Sessions {
     /// Continues an earlier transaction, which must be committed and not empty.
     pub(crate) fn resume(&mut self, txn: u32) {
         self.is_aborted = false;
-        self.resumed.push((self.collecting.place_next(), txn));
+        let place = self.collecting.all.micros.len() as u32;
+        self.resumed.push((place, txn));
     }
 
     pub(crate) fn atom(&mut self, value: &Value) -> Atom {
