@@ -6,10 +6,11 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout_at};
+use tribunal_histories::shown::error_chain;
 
 use super::connection::{Connection, Idle};
 use super::outcome::{Attempt, Course, Next, Verdict};
-use super::{in_one_line, understood};
+use super::understood;
 use crate::adapter::{ClientOptions, NodeNumber};
 use crate::service::Body;
 
@@ -77,7 +78,11 @@ impl Asking {
             true => deadline.min(Instant::now() + PATIENCE),
             false => deadline,
         };
-        let mut connection = match self.connected(node, limit).await {
+        let Some(address) = self.nodes.get(&node) else {
+            return Attempt::NotSent(format!("n{node} is not a node of the cluster"));
+        };
+        let kept = self.connections.remove(&node);
+        let mut connection = match Connection::kept_or_new(kept, node, *address, limit).await {
             Ok(connection) => connection,
             Err(why) => return Attempt::NotSent(why),
         };
@@ -85,20 +90,12 @@ impl Asking {
         match timeout_at(limit, connection.ask(&dest, body.clone())).await {
             Ok(Ok(reply)) => {
                 // A connection with an open request is not reused.
-                self.connections.keep(node, connection);
+                self.connections.insert(node, connection);
                 understood(body, reply)
             }
-            Ok(Err(error)) => Attempt::Lost(in_one_line(&error)),
+            Ok(Err(error)) => Attempt::Lost(error_chain(&error)),
             Err(_) => Attempt::Lost(format!("no answer from n{node} in time")),
         }
-    }
-
-    async fn connected(&mut self, node: NodeNumber, limit: Instant) -> Result<Connection, String> {
-        let Some(address) = self.nodes.get(&node) else {
-            return Err(format!("n{node} is not a node of the cluster"));
-        };
-        let kept = self.connections.take(node);
-        Connection::kept_or_new(kept, node, *address, limit).await
     }
 
     /// The next node in circular order.

@@ -3,7 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
@@ -53,28 +53,16 @@ impl Connection {
 
     /// Whether the other end has closed the connection, or it cannot be used for another reason.
     pub fn is_closed(&mut self) -> bool {
-        let mut bytes = [0; 1024];
-        loop {
-            match self.stream.get_mut().try_read(&mut bytes) {
-                Ok(0) => return true,
-                // A late reply to an abandoned request would be taken for the next one.
-                Ok(_) => return true,
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) => return error.kind() != io::ErrorKind::WouldBlock,
-            }
-        }
+        // Data counts too: a late reply to an abandoned request would be taken for the next one.
+        let read = self.stream.get_ref().try_read(&mut [0]);
+        !read.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
     }
 
     /// Sends a request, and waits for its own reply.
     pub async fn ask(&mut self, dest: &str, mut body: Body) -> Result<Body, ClientError> {
         self.message += 1;
         body.insert("msg_id".into(), self.message.into());
-        let mut envelope = Body::new();
-        envelope.insert("src".into(), "c1".into());
-        envelope.insert("dest".into(), dest.into());
-        envelope.insert("body".into(), body.into());
-        let mut line = Json::from(envelope).to_string();
-        line.push('\n');
+        let line = json!({ "src": "c1", "dest": dest, "body": body }).to_string() + "\n";
         self.stream.get_mut().write_all(line.as_bytes()).await?;
         loop {
             let body = self.reply().await?;
@@ -103,16 +91,4 @@ impl Connection {
 }
 
 /// Connections without an open request, at most one to each node.
-#[derive(Debug, Default)]
-pub(super) struct Idle(Vec<(NodeNumber, Connection)>);
-
-impl Idle {
-    pub(super) fn take(&mut self, node: NodeNumber) -> Option<Connection> {
-        let place = self.0.iter().position(|(to, _)| *to == node)?;
-        Some(self.0.swap_remove(place).1)
-    }
-
-    pub(super) fn keep(&mut self, node: NodeNumber, connection: Connection) {
-        self.0.push((node, connection));
-    }
-}
+pub(super) type Idle = std::collections::BTreeMap<NodeNumber, Connection>;

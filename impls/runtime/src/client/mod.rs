@@ -13,7 +13,7 @@ mod transactions;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 use tribunal_histories::Value;
 
@@ -24,7 +24,7 @@ use self::outcome::{Attempt, Course, Verdict};
 pub use self::suspects::{SUSPECTS, SuspectsClient};
 pub use self::transactions::{TXN, TransactionsClient};
 use crate::adapter::{Client, ClientOptions, Completion, Invocation, NodeNumber, Pending};
-use crate::service::{Body, Code};
+use crate::service::{Body, Code, one_field};
 
 /// Reads the copy of a single node.
 const GET: &str = "get";
@@ -56,7 +56,7 @@ impl StoreClient {
     }
 
     async fn perform(&mut self, invocation: &Invocation) -> Completion {
-        let body = match body_of(invocation) {
+        let mut body = match body_of(invocation) {
             Ok(body) => body,
             Err(why) => return Completion::Fail(why),
         };
@@ -71,7 +71,6 @@ impl StoreClient {
             // The operation itself was never sent.
             Err(why) => return Completion::Fail(format!("no session: {why}")),
         };
-        let mut body = body;
         if let Some((session, serial)) = ticket {
             body.insert("session".into(), session.into());
             body.insert("serial".into(), serial.into());
@@ -91,10 +90,7 @@ impl StoreClient {
     async fn read(&mut self, body: Body, deadline: Instant) -> Completion {
         let course = Course::new(true, self.asking.options.retry, self.asking.redirects_max());
         match self.asking.pursue(course, &body, deadline).await {
-            Verdict::Ok(reply) => match value_in(&reply) {
-                Ok(value) => Completion::Ok(value),
-                Err(why) => Completion::Fail(why),
-            },
+            Verdict::Ok(reply) => value_in(&reply).map_or_else(Completion::Fail, Completion::Ok),
             other => other.completion(|_| Value::Null),
         }
     }
@@ -141,8 +137,7 @@ impl StoreClient {
 
     /// Opens a session. If the answer is lost, the session is never used, and evicted in time.
     async fn register(&mut self, deadline: Instant) -> Result<u64, String> {
-        let mut body = Body::new();
-        body.insert("type".into(), "register".into());
+        let body = one_field("type", "register");
         let course = Course::new(true, true, self.asking.redirects_max());
         match self.asking.pursue(course, &body, deadline).await {
             Verdict::Ok(reply) => {
@@ -165,22 +160,19 @@ impl Client for StoreClient {
 }
 
 fn body_of(invocation: &Invocation) -> Result<Body, String> {
-    let mut body = Body::new();
     let kind = match invocation.f.as_str() {
         GET => "local_read",
         SET => "write",
         other => other,
     };
-    body.insert("type".into(), kind.into());
-    body.insert("key".into(), json(&invocation.key)?);
+    let mut body = one_field("type", kind);
+    body.insert("key".into(), json!(invocation.key));
     match (kind, &invocation.value) {
         ("read" | "local_read", _) => {}
-        ("write", value) => {
-            body.insert("value".into(), json(value)?);
-        }
+        ("write", value) => drop(body.insert("value".into(), json!(value))),
         ("cas", Value::List(pair)) if pair.len() == 2 => {
-            body.insert("from".into(), json(&pair[0])?);
-            body.insert("to".into(), json(&pair[1])?);
+            body.insert("from".into(), json!(pair[0]));
+            body.insert("to".into(), json!(pair[1]));
         }
         (f, value) => return Err(format!("this client does not support `{f}` of {value}")),
     }
@@ -193,10 +185,6 @@ fn value_in(reply: &Body) -> Result<Value, String> {
         None => Ok(Value::Null),
         Some(None) => Err("the answer is not a number".to_owned()),
     }
-}
-
-fn json(value: &Value) -> Result<Json, String> {
-    serde_json::to_value(value).map_err(|error| error.to_string())
 }
 
 fn understood(asked: &Body, reply: Body) -> Attempt<Body> {
@@ -218,13 +206,6 @@ fn understood(asked: &Body, reply: Body) -> Attempt<Body> {
         leader: text("leader")
             .strip_prefix('n')
             .and_then(|number| number.parse().ok()),
-    }
-}
-
-fn in_one_line(error: &dyn std::error::Error) -> String {
-    match error.source() {
-        Some(source) => format!("{error}: {source}"),
-        None => error.to_string(),
     }
 }
 

@@ -6,12 +6,11 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 use tribunal_histories::Value;
 
 use super::asking::Asking;
-use super::json;
 use super::outcome::{Course, Verdict};
 use crate::adapter::{Client, ClientOptions, Completion, Invocation, NodeNumber, Pending};
 use crate::service::{Body, one_field};
@@ -40,12 +39,8 @@ impl ObjectClient {
     async fn perform(&mut self, invocation: &Invocation) -> Completion {
         let mut body = one_field("type", invocation.f.as_str());
         for (field, value) in [("key", &invocation.key), ("value", &invocation.value)] {
-            match (value, json(value)) {
-                (Value::Null, _) => {}
-                (_, Ok(value)) => {
-                    body.insert(field.to_owned(), value);
-                }
-                (_, Err(why)) => return Completion::Fail(why),
+            if *value != Value::Null {
+                body.insert(field.to_owned(), json!(value));
             }
         }
         let reads = self.read.as_ref() == Some(&invocation.f);
@@ -53,10 +48,7 @@ impl ObjectClient {
         let course = Course::new(reads, retries, self.asking.redirects_max());
         let deadline = Instant::now() + self.asking.options.timeout;
         match self.asking.pursue(course, &body, deadline).await {
-            Verdict::Ok(reply) => match answer(&reply) {
-                Ok(value) => Completion::Ok(value),
-                Err(why) => Completion::Info(why),
-            },
+            Verdict::Ok(reply) => answer(&reply).map_or_else(Completion::Info, Completion::Ok),
             other => other.completion(|_| Value::Null),
         }
     }

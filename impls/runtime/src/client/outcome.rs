@@ -141,11 +141,7 @@ impl Course {
                 self.latest = why;
                 Next::End(self.give_up())
             }
-            _ => {
-                self.risked = true;
-                self.latest = why;
-                self.again_or_give_up()
-            }
+            _ => self.after(Attempt::Lost(why)),
         }
     }
 

@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use serde_json::Value as Json;
 use tokio::time::timeout;
 use tribunal_histories::Value;
+use tribunal_histories::shown::error_chain;
 
 use super::connection::{Connection, Idle};
 use crate::adapter::{
@@ -52,21 +53,21 @@ impl SuspectsClient {
         // The request changes nothing, so a missing answer is a failure.
         match timeout(self.options.timeout, self.ask(node, address)).await {
             Ok(Ok(suspects)) => Completion::Ok(suspects),
-            Ok(Err(error)) => Completion::Fail(super::in_one_line(&error)),
+            Ok(Err(error)) => Completion::Fail(error_chain(&error)),
             Err(_) => Completion::Fail(format!("no answer within {:?}", self.options.timeout)),
         }
     }
 
     /// A connection with an open request is not reused.
     async fn ask(&mut self, node: NodeNumber, address: SocketAddr) -> Result<Value, ClientError> {
-        let mut kept = self.connections.take(node);
+        let mut kept = self.connections.remove(&node);
         let mut connection = match kept.take_if(|kept| !kept.is_closed()) {
             Some(connection) => connection,
             None => Connection::open(address).await?,
         };
         let body = one_field("type", SUSPECTS);
         let reply = connection.ask(&format!("n{node}"), body).await?;
-        self.connections.keep(node, connection);
+        self.connections.insert(node, connection);
         understood(&reply)
     }
 }

@@ -11,13 +11,12 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use serde_json::Value as Json;
-use tokio::time::{Instant, timeout_at};
+use serde_json::{Value as Json, json};
+use tokio::time::Instant;
 use tribunal_histories::Value;
 
-use super::connection::Connection;
-use super::outcome::{Attempt, Course, Next, Verdict};
-use super::{in_one_line, json, understood};
+use super::asking::Asking;
+use super::outcome::{Course, Verdict};
 use crate::adapter::{Client, ClientOptions, Completion, Invocation, NodeNumber, Pending};
 use crate::service::{Body, one_field};
 
@@ -28,21 +27,16 @@ pub const TXN: &str = "txn";
 /// transactions, so a workload determines the coordinators.
 #[derive(Debug)]
 pub struct TransactionsClient {
-    node: NodeNumber,
-    address: SocketAddr,
-    options: ClientOptions,
-    connection: Option<Connection>,
+    asking: Asking,
 }
 
 impl TransactionsClient {
     /// A client of the node with this client address.
-    pub fn new(node: NodeNumber, address: SocketAddr, options: ClientOptions) -> Self {
-        TransactionsClient {
-            node,
-            address,
-            options,
-            connection: None,
-        }
+    pub fn new(node: NodeNumber, address: SocketAddr, mut options: ClientOptions) -> Self {
+        // A transaction has no ticket, so it is never repeated.
+        options.retry = false;
+        let asking = Asking::new(node, [(node, address)].into(), options);
+        TransactionsClient { asking }
     }
 
     async fn perform(&mut self, invocation: &Invocation) -> Completion {
@@ -50,43 +44,16 @@ impl TransactionsClient {
             let Invocation { f, value, .. } = invocation;
             return Completion::Fail(format!("this client does not support `{f}` of {value}"));
         };
-        let deadline = Instant::now() + self.options.timeout;
-        // A transaction has no ticket, so it is never repeated.
-        let mut course = Course::new(asked.is_read(), false, 0);
-        let attempt = self.attempt(&asked, deadline).await;
-        let verdict = match course.after(attempt) {
-            Next::End(verdict) => verdict,
-            Next::Ask(_) | Next::AskAgain => course.give_up(),
-        };
-        match verdict {
+        let mut body = one_field("type", TXN);
+        body.insert(TXN.to_owned(), json!(asked.micros));
+        let course = Course::new(asked.is_read(), false, 0);
+        let deadline = Instant::now() + self.asking.options.timeout;
+        match self.asking.pursue(course, &body, deadline).await {
             Verdict::Ok(reply) => match asked.saw(&reply) {
                 Some(value) => Completion::Ok(value),
                 None => Completion::Info("the answer does not match the request".to_owned()),
             },
             other => other.completion(|_| Value::Null),
-        }
-    }
-
-    async fn attempt(&mut self, asked: &Asked, deadline: Instant) -> Attempt<Body> {
-        let body = match asked.body() {
-            Ok(body) => body,
-            Err(why) => return Attempt::NotSent(why),
-        };
-        let kept = self.connection.take();
-        let opened = Connection::kept_or_new(kept, self.node, self.address, deadline);
-        let mut connection = match opened.await {
-            Ok(connection) => connection,
-            Err(why) => return Attempt::NotSent(why),
-        };
-        let dest = format!("n{}", self.node);
-        match timeout_at(deadline, connection.ask(&dest, body.clone())).await {
-            Ok(Ok(reply)) => {
-                // A connection with an open request is not reused.
-                self.connection = Some(connection);
-                understood(&body, reply)
-            }
-            Ok(Err(error)) => Attempt::Lost(in_one_line(&error)),
-            Err(_) => Attempt::Lost(format!("no answer from {dest} in time")),
         }
     }
 }
@@ -97,7 +64,7 @@ impl Client for TransactionsClient {
     }
 
     fn node(&self) -> NodeNumber {
-        self.node
+        self.asking.asked_last
     }
 }
 
@@ -150,13 +117,6 @@ impl Asked {
             _ => return None,
         };
         Some(Asked { micros, tells })
-    }
-
-    fn body(&self) -> Result<Body, String> {
-        let operations: Result<Vec<Json>, String> = self.micros.iter().map(json).collect();
-        let mut body = one_field("type", TXN);
-        body.insert(TXN.to_owned(), operations?.into());
-        Ok(body)
     }
 
     fn is_read(&self) -> bool {

@@ -64,6 +64,19 @@ pub struct Options {
     pub mutant: Option<Mutant>,
 }
 
+#[cfg(unix)]
+impl Options {
+    pub(crate) fn role(&self) -> crate::trace::Role {
+        crate::trace::Role {
+            node: self.node,
+            peers: self.peers.keys().copied().collect(),
+            bug: self.bug.clone(),
+            compaction: self.compaction,
+            settings: self.settings.clone(),
+        }
+    }
+}
+
 /// The default length of the journal after which a checkpoint replaces it.
 pub const CHECKPOINT_BYTES: u64 = 16 << 20;
 

@@ -14,66 +14,40 @@ use std::str::FromStr;
 use crate::kinds::kind_of;
 use crate::untyped::Kind;
 
-/// The output after which a node crashes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum CrashAfter {
-    /// A message to another node.
-    Send,
-    /// An answer that a request took effect. Refusals do not count, because they promise nothing.
-    Answer,
-    /// A message that left before an earlier persist was durable.
-    EarlySend,
-    /// An answer that left before an earlier persist was durable.
-    EarlyAnswer,
-    /// A durable persist, before the outputs that waited for it leave.
-    Persist,
-    /// A requested persist, not written yet, after the outputs that need no persist have left.
-    PersistAsked,
+tribunal_histories::named_enum! {
+    /// The output after which a node crashes.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    pub enum CrashAfter {
+        /// A message to another node.
+        Send = "send",
+        /// An answer that a request took effect. Refusals do not count, because they promise nothing.
+        Answer = "answer",
+        /// A message that left before an earlier persist was durable.
+        EarlySend = "early-send",
+        /// An answer that left before an earlier persist was durable.
+        EarlyAnswer = "early-answer",
+        /// A durable persist, before the outputs that waited for it leave.
+        Persist = "persist",
+        /// A requested persist, not written yet, after the outputs that need no persist have left.
+        PersistAsked = "persist-asked",
+    }
 }
 
 impl CrashAfter {
-    const ALL: [CrashAfter; 6] = [
-        CrashAfter::Send,
-        CrashAfter::Answer,
-        CrashAfter::EarlySend,
-        CrashAfter::EarlyAnswer,
-        CrashAfter::Persist,
-        CrashAfter::PersistAsked,
-    ];
-
-    /// The name, the same in all places.
-    pub const fn name(self) -> &'static str {
-        match self {
-            CrashAfter::Send => "send",
-            CrashAfter::Answer => "answer",
-            CrashAfter::EarlySend => "early-send",
-            CrashAfter::EarlyAnswer => "early-answer",
-            CrashAfter::Persist => "persist",
-            CrashAfter::PersistAsked => "persist-asked",
-        }
-    }
-
     /// The kinds of such outputs in a machine.
-    fn kinds(self, machine: &dyn Kind) -> Vec<String> {
+    fn kinds(self, machine: &Kind) -> Vec<String> {
         match self {
-            CrashAfter::Send | CrashAfter::EarlySend => machine.messages(),
-            CrashAfter::Persist | CrashAfter::PersistAsked => machine.records(),
+            CrashAfter::Send | CrashAfter::EarlySend => (machine.crash_kinds)().messages,
+            CrashAfter::Persist | CrashAfter::PersistAsked => (machine.crash_kinds)().records,
             CrashAfter::Answer | CrashAfter::EarlyAnswer => Vec::new(),
         }
-    }
-}
-
-impl fmt::Display for CrashAfter {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(self.name())
     }
 }
 
 impl FromStr for CrashAfter {
     type Err = String;
     fn from_str(text: &str) -> Result<Self, String> {
-        let found = CrashAfter::ALL.into_iter().find(|kind| kind.name() == text);
-        found.ok_or_else(|| {
+        CrashAfter::named(text).ok_or_else(|| {
             let known = CrashAfter::ALL.map(CrashAfter::name).join(", ");
             format!("one of {known}")
         })
@@ -102,7 +76,7 @@ impl CrashPoint {
 
     /// Counts only messages, or persists with a record, of this kind. Returns the machine's kinds
     /// if this is not one of them.
-    pub(super) fn of(self, kind: &str, machine: &dyn Kind) -> Result<Self, Vec<String>> {
+    pub(super) fn of(self, kind: &str, machine: &Kind) -> Result<Self, Vec<String>> {
         let known = self.after.kinds(machine);
         if !known.iter().any(|known| known == kind) {
             return Err(known);
@@ -140,14 +114,10 @@ impl CrashPoint {
 
 impl fmt::Display for CrashPoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let of = self.of.iter().map(|kind| format!(" of {kind}"));
-        write!(
-            f,
-            "{}{} {}",
-            self.after,
-            of.collect::<String>(),
-            self.ordinal
-        )
+        match &self.of {
+            Some(kind) => write!(f, "{} of {kind} {}", self.after, self.ordinal),
+            None => write!(f, "{} {}", self.after, self.ordinal),
+        }
     }
 }
 

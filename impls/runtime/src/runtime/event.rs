@@ -9,13 +9,15 @@ pub(super) enum Event {
     Message { from: NodeId, message: Opaque },
     /// A session with a peer began, with this node's number for it, or broke.
     Link { peer: NodeId, session: Option<u64> },
-    /// A client's request, and the destination of its answer.
-    Request { origin: Origin, request: Opaque },
+    /// A client's call, and the destination of its answer.
+    Client { origin: Origin, call: ClientCall },
+}
+
+pub(super) enum ClientCall {
+    /// A request to the machine.
+    Request(Opaque),
     /// A request for the node's status.
-    Status { origin: Origin },
+    Status,
     /// A harness sets the place where the node should crash, or removes it.
-    CrashAt {
-        origin: Origin,
-        point: Option<CrashPoint>,
-    },
+    CrashAt(Option<CrashPoint>),
 }

@@ -60,8 +60,8 @@ struct Held<T> {
     output: T,
 }
 
-impl<P, T> Default for Gatekeeper<P, T> {
-    fn default() -> Self {
+impl<P, T> Gatekeeper<P, T> {
+    pub fn new(mutant: Option<Mutant>) -> Self {
         Gatekeeper {
             held: VecDeque::new(),
             pending: VecDeque::new(),
@@ -70,16 +70,7 @@ impl<P, T> Default for Gatekeeper<P, T> {
             durable: 0,
             taken: 0,
             left: 0,
-            trusts_in_flight: false,
-        }
-    }
-}
-
-impl<P, T> Gatekeeper<P, T> {
-    pub fn new(mutant: Option<Mutant>) -> Self {
-        Gatekeeper {
             trusts_in_flight: mutant == Some(Mutant::OutputsBeforeSync),
-            ..Gatekeeper::default()
         }
     }
 
@@ -173,7 +164,7 @@ mod tests {
 
     #[test]
     fn an_output_waits_for_every_persist_before_it() {
-        let mut gate = Gate1::default();
+        let mut gate = Gate1::new(None);
         gate.persist(vec![1]);
         gate.push(10, Gate::Durable);
         assert_eq!(leave(&mut gate), NOTHING);
@@ -185,7 +176,7 @@ mod tests {
 
     #[test]
     fn an_output_before_the_persist_does_not_wait_for_it() {
-        let mut gate = Gate1::default();
+        let mut gate = Gate1::new(None);
         gate.push(10, Gate::Durable);
         gate.persist(vec![1]);
         assert_eq!(leave(&mut gate), [10]);
@@ -193,7 +184,7 @@ mod tests {
 
     #[test]
     fn now_waits_for_no_persist_but_overtakes_nothing() {
-        let mut gate = Gate1::default();
+        let mut gate = Gate1::new(None);
         gate.persist(vec![1]);
         gate.push(10, Gate::Now);
         gate.push(11, Gate::Durable);
@@ -206,7 +197,7 @@ mod tests {
 
     #[test]
     fn one_frame_is_in_flight_and_the_next_carries_what_gathered() {
-        let mut gate = Gate1::default();
+        let mut gate = Gate1::new(None);
         gate.persist(vec![1]);
         assert_eq!(gate.take_frame(9), Some(vec![vec![1]]));
         gate.persist(vec![2, 3]);
@@ -223,7 +214,7 @@ mod tests {
 
     #[test]
     fn a_moment_has_passed_when_all_before_it_is_durable_and_has_left() {
-        let mut gate = Gate1::default();
+        let mut gate = Gate1::new(None);
         assert!(gate.has_passed(gate.mark()));
         gate.push(10, Gate::Now);
         gate.persist(vec![1]);
@@ -247,7 +238,7 @@ mod tests {
 
     fn random_traffic(seed: u64) {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
-        let mut gate = Gate1::default();
+        let mut gate = Gate1::new(None);
         let (mut asked, mut durable) = (0_usize, 0_usize);
         // For each output, in order: for how many persists it waits.
         let mut before: Vec<usize> = Vec::new();

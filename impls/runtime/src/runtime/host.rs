@@ -24,19 +24,19 @@ use tribunal_machine::{NodeId, RequestId, View};
 
 use self::leaving::{Departure, Doom};
 use self::led::Departed;
-use super::Mutant;
-use super::NodeError;
 use super::clock::OwnClock;
 use super::crash::{CrashAfter, CrashPoint};
-use super::event::Event;
+use super::event::{ClientCall, Event};
 use super::gate::{Gatekeeper, Mark};
+use super::journal::Log;
 use super::peers::Peers;
 use super::port::Origin;
 use super::timers::Timers;
 use super::writer::Writer;
+use super::{Mutant, NodeError, Options};
 use crate::service::Body;
 use crate::trace::Recorder;
-use crate::untyped::{Actor, Input, Opaque, Output, Served, Timer};
+use crate::untyped::{Actor, Config, Input, Opaque, Output, Served, Timer};
 
 /// The maximum number of steps before their outputs leave.
 const INPUTS_MAX: usize = 256;
@@ -58,7 +58,7 @@ struct Inquiry {
 
 pub(super) struct Host {
     node: NodeId,
-    kind: &'static dyn Served,
+    served: &'static Served,
     incarnation: u64,
     machine: Box<dyn Actor>,
     gate: Gatekeeper<Opaque, Departure>,
@@ -88,39 +88,37 @@ pub(super) struct Host {
     caught: Option<Vec<Departed>>,
 }
 
-pub(super) struct Parts {
-    pub(super) node: NodeId,
-    pub(super) kind: &'static dyn Served,
-    pub(super) incarnation: u64,
-    /// The recovered machine, with its first outputs.
-    pub(super) machine: Box<dyn Actor>,
-    pub(super) timers: Timers<Box<dyn Timer>>,
-    pub(super) clock: OwnClock,
-    pub(super) writer: Writer,
-    pub(super) peers: Peers,
-    pub(super) recorder: Recorder,
-    pub(super) mutant: Option<Mutant>,
-}
-
 impl Host {
-    pub(super) fn new(parts: Parts) -> Self {
+    /// Recovers the machine from its journal, and starts the thread that writes to it.
+    pub(super) fn start(
+        options: &Options,
+        served: &'static Served,
+        config: Config,
+        journal: Log,
+        clock: OwnClock,
+        peers: Peers,
+        recorder: Recorder,
+    ) -> std::io::Result<Self> {
+        let incarnation = journal.recovery.incarnation;
+        let start = (&recorder, &options.role(), incarnation);
+        let seed = mix_seed(options.seed, options.node, incarnation);
         let mut host = Host {
-            node: parts.node,
-            kind: parts.kind,
-            incarnation: parts.incarnation,
-            machine: parts.machine,
-            gate: Gatekeeper::new(parts.mutant),
-            timers: parts.timers,
-            clock: parts.clock,
-            writer: parts.writer,
-            peers: parts.peers,
+            node: options.node,
+            served,
+            incarnation,
+            machine: journal.memory.recover(config, clock.read(), start),
+            gate: Gatekeeper::new(options.mutant),
+            timers: Timers::new(options.spans, seed),
+            clock,
+            writer: Writer::start(journal, options.disk, seed, recorder.clone())?,
+            peers,
             sessions: BTreeMap::new(),
             to_self: VecDeque::new(),
             waiting: HashMap::new(),
             request_next: 0,
             inquiries: VecDeque::new(),
-            recorder: parts.recorder,
-            mutant: parts.mutant,
+            recorder,
+            mutant: options.mutant,
             leads: None,
             looked: Instant::now(),
             crash: None,
@@ -129,7 +127,7 @@ impl Host {
             caught: None,
         };
         host.collect();
-        host
+        Ok(host)
     }
 
     /// Runs the machine until `stop`, or until the disk fails.
@@ -198,20 +196,26 @@ impl Host {
                 let up = session.is_some();
                 self.step(Input::Link { peer, up });
             }
-            Event::Request { origin, request } => {
+            Event::Client { origin, call } => self.on_call(origin, call),
+        }
+    }
+
+    fn on_call(&mut self, origin: Origin, call: ClientCall) {
+        match call {
+            ClientCall::Request(request) => {
                 let id = RequestId(self.request_next);
                 self.request_next += 1;
                 self.waiting.insert(id, origin);
                 self.step(Input::Request { id, request });
             }
-            Event::Status { origin } => self.inquiries.push_back(Inquiry {
+            ClientCall::Status => self.inquiries.push_back(Inquiry {
                 after: self.gate.mark(),
                 origin,
                 view: self.machine.view(),
                 led_since: self.leads.map(|(_, since)| since),
                 repairs: self.machine.repairs(),
             }),
-            Event::CrashAt { origin, point } => {
+            ClientCall::CrashAt(point) => {
                 // The kinds in a frame that is already in flight are unknown.
                 self.writes_kind = point.as_ref().is_some_and(|point| !point.is_picky());
                 self.crash = point;
@@ -224,7 +228,7 @@ impl Host {
         let is_silence = matches!(input, Input::Timer(_) | Input::Link { .. });
         self.machine.step(self.clock.read(), input, &self.recorder);
         self.collect();
-        if let Some(named) = self.kind.epoch()
+        if let Some(named) = self.served.epoch
             && (is_silence || self.looked.elapsed() >= LOOK)
         {
             self.looked = Instant::now();
@@ -271,4 +275,14 @@ impl Host {
             }
         }
     }
+}
+
+/// Nodes and incarnations have different random numbers with the same seed.
+fn mix_seed(seed: u64, node: NodeId, incarnation: u64) -> u64 {
+    let salt = u64::from(node.0) << 48 ^ incarnation;
+    // SplitMix64's finalizer: similar seeds give unrelated numbers.
+    let mut mixed = seed ^ salt.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+    mixed ^ (mixed >> 31)
 }

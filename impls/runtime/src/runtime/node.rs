@@ -11,16 +11,14 @@ use tribunal_machine::{Clock, NodeId};
 
 use super::clock::OwnClock;
 use super::event::Event;
+use super::host::Host;
 use super::host::led::Order;
-use super::host::{Host, Parts};
 use super::journal::{FileSystem, Identity, Log, Settings};
 use super::peers::Peers;
 use super::port::{self, Desk};
-use super::timers::Timers;
 use super::wire::Card;
-use super::writer::Writer;
 use super::{NodeError, Options, Ready};
-use crate::trace::{Recorder, Role};
+use crate::trace::Recorder;
 use crate::untyped::{Config, Memory, Served};
 
 /// The maximum number of inputs that wait for the machine. Then, their senders wait.
@@ -41,12 +39,12 @@ impl Node {
     /// Listens, then recovers, so that a busy address leaves the data unchanged.
     pub(super) async fn start(
         options: Options,
-        machine: &'static dyn Served,
+        served: &'static Served,
         config: Config,
         led: Option<&Order>,
     ) -> Result<Node, NodeError> {
         check(&options)?;
-        let node = options.node;
+        let (node, machine) = (options.node, served.kind);
         let peer_listener = listen("peers", options.peer_listen).await?;
         let client_listener = listen("clients", options.client_listen).await?;
         let identity = Identity::of(machine, &options.cluster, node);
@@ -55,60 +53,44 @@ impl Node {
             mutant: options.mutant,
         };
         let disk = Arc::new(FileSystem);
-        let opened = Log::open(disk, &options.data, &identity, settings, machine.memory());
+        let opened = Log::open(
+            disk,
+            &options.data,
+            &identity,
+            settings,
+            (machine.new_memory)(),
+        );
         let journal = opened.map_err(NodeError::Recover)?;
         let ready = Ready {
             peers: peer_listener.local_addr()?,
             clients: client_listener.local_addr()?,
-            recovery: journal.recovery().clone(),
+            recovery: journal.recovery.clone(),
         };
         let recorder = match &options.trace {
             Some(path) => Recorder::open(path)?,
             None => Recorder::default(),
         };
-        let incarnation = ready.recovery.incarnation;
-        let mut clock = OwnClock::new(machine.clock(), options.clock);
+        let mut clock = OwnClock::new(machine.clock, options.clock);
         if let Some(Order { turn, .. }) = led {
             clock.set(Clock(turn.clock));
         }
         let disk = led.map(|_| -> Result<_, NodeError> {
-            let bytes = journal.memory().durable().write(Vec::new());
-            let mut copy = machine.memory();
+            let bytes = journal.memory.durable().write(Vec::new());
+            let mut copy = (machine.new_memory)();
             let read = bytes.and_then(|bytes| copy.read_durable(&bytes));
             read.map_err(std::io::Error::other)?;
             Ok(copy)
         });
         let disk = disk.transpose()?;
-        let role = || Role {
-            node,
-            peers: options.peers.keys().copied().collect(),
-            bug: options.bug.clone(),
-            compaction: options.compaction,
-            settings: options.settings.clone(),
-        };
-        let start = (&recorder, &role as &dyn Fn() -> Role, incarnation);
-        let recovered = journal.memory().recover(config, clock.read(), start);
-
-        let drawn_from = seed(options.seed, node, incarnation);
-        let writer = Writer::start(journal, options.disk, drawn_from, recorder.clone())?;
         let (events, inbox) = mpsc::channel(EVENTS_MAX);
-        let card = Card::new(machine, &options.cluster, node, incarnation);
-        let peers = Peers::start(machine, card, options.peers, peer_listener, events.clone());
-        let host = Host::new(Parts {
-            node,
-            kind: machine,
-            incarnation,
-            machine: recovered,
-            timers: Timers::new(options.spans, drawn_from),
-            clock,
-            writer,
-            peers,
-            recorder: recorder.clone(),
-            mutant: options.mutant,
-        });
+        let card = Card::new(machine, &options.cluster, node, ready.recovery.incarnation);
+        let addresses = options.peers.clone();
+        let peers = Peers::start(machine, card, addresses, peer_listener, events.clone());
+        let trace = recorder.clone();
+        let host = Host::start(&options, served, config, journal, clock, peers, trace)?;
         let desk = Desk {
             node,
-            machine,
+            served,
             events,
             crashable: options.crashable,
         };
@@ -179,14 +161,4 @@ async fn listen(whom: &'static str, address: SocketAddr) -> Result<TcpListener, 
         source,
     };
     TcpListener::bind(address).await.map_err(refused)
-}
-
-/// Nodes and incarnations have different random numbers with the same seed.
-fn seed(seed: u64, node: NodeId, incarnation: u64) -> u64 {
-    let salt = u64::from(node.0) << 48 ^ incarnation;
-    // SplitMix64's finalizer: similar seeds give unrelated numbers.
-    let mut mixed = seed ^ salt.wrapping_mul(0x9e37_79b9_7f4a_7c15);
-    mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    mixed ^ (mixed >> 31)
 }

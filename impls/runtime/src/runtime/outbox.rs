@@ -74,7 +74,9 @@ impl Outbox {
         state.queue.push_back(bytes);
         while state.bytes > WAITING_MAX && state.queue.len() > 1 {
             match self.full {
-                Full::DropsOldest => state.drop_first(),
+                Full::DropsOldest => {
+                    state.bytes -= state.queue.pop_front().map_or(0, |it| it.len())
+                }
                 Full::Breaks => {
                     *state = State {
                         broken: true,
@@ -151,14 +153,6 @@ impl Outbox {
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl State {
-    fn drop_first(&mut self) {
-        if let Some(first) = self.queue.pop_front() {
-            self.bytes -= first.len();
-        }
     }
 }
 

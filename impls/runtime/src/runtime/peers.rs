@@ -45,7 +45,7 @@ const ASKED_IN_VAIN: u32 = 127;
 pub(super) struct Hub {
     pub(super) card: Card,
     pub(super) events: mpsc::Sender<Event>,
-    machine: &'static dyn Kind,
+    machine: &'static Kind,
     peers: BTreeMap<NodeId, Peer>,
     incarnations: Incarnations,
 }
@@ -64,13 +64,13 @@ pub(super) struct Peers {
 
 impl Peers {
     pub(super) fn start(
-        machine: &'static dyn Kind,
+        machine: &'static Kind,
         card: Card,
         addresses: BTreeMap<NodeId, SocketAddr>,
         listener: TcpListener,
         events: mpsc::Sender<Event>,
     ) -> Peers {
-        let fifo = machine.channel() == Channel::Fifo;
+        let fifo = machine.channel == Channel::Fifo;
         let mut peers = BTreeMap::new();
         let mut inboxes = Vec::new();
         for peer in addresses.keys() {
@@ -230,21 +230,16 @@ impl Incoming {
     }
 
     /// Passes the peer's messages to the host until the connection ends, perhaps with an error.
-    pub(super) async fn receive(&mut self, from: NodeId, hub: &Hub) -> Option<FrameError> {
+    pub(super) async fn receive(&mut self, from: NodeId, hub: &Hub) -> Result<(), FrameError> {
         let mut payload = Vec::new();
-        loop {
-            match framing::read_payload(&mut self.reader, &mut payload).await {
-                Ok(true) => {}
-                Ok(false) => return None,
-                Err(error) => return Some(error),
+        while framing::read_payload(&mut self.reader, &mut payload).await? {
+            let message = (hub.machine.read_message)(&payload)?;
+            let event = Event::Message { from, message };
+            if hub.events.send(event).await.is_err() {
+                break;
             }
-            let message = match hub.machine.read_message(&payload) {
-                Ok(message) => message,
-                Err(error) => return Some(error.into()),
-            };
-            let message = Event::Message { from, message };
-            hub.events.send(message).await.ok()?;
         }
+        Ok(())
     }
 }
 
@@ -280,8 +275,8 @@ async fn check_in(hub: &Hub, stream: TcpStream) -> Result<(), FrameError> {
     incoming.reply(&Reply::Welcome).await?;
     tracing::info!(peer = %from, incarnation = hello.incarnation, "peer connected");
     match incoming.receive(from, hub).await {
-        Some(error) => tracing::warn!(peer = %from, %error, "peer's connection broke"),
-        None => tracing::info!(peer = %from, "peer's connection closed"),
+        Err(error) => tracing::warn!(peer = %from, %error, "peer's connection broke"),
+        Ok(()) => tracing::info!(peer = %from, "peer's connection closed"),
     }
     Ok(())
 }
@@ -296,7 +291,7 @@ mod tests {
 
     /// What a node of such a machine answers to peers with these incarnations,
     /// one after the other.
-    async fn answers(machine: &'static dyn Kind, incarnations: &[u64]) -> Vec<Option<String>> {
+    async fn answers(machine: &'static Kind, incarnations: &[u64]) -> Vec<Option<String>> {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let nobody = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -307,7 +302,7 @@ mod tests {
         let _links = Peers::start(machine, card, peers, listener, events);
         let mut said = Vec::new();
         for (number, incarnation) in (1..).zip(incarnations.iter().copied()) {
-            let session = (machine.channel() == Channel::Fifo).then_some(SessionName {
+            let session = (machine.channel == Channel::Fifo).then_some(SessionName {
                 incarnation,
                 number,
             });

@@ -21,21 +21,22 @@ use tribunal_machine::{Members, NodeId, Transactions, View};
 
 use super::accept::{self, Task};
 use super::crash::{CrashAfter, CrashPoint};
-use super::event::Event;
+use super::event::{ClientCall, Event};
 use super::outbox::{Full, Outbox};
-use crate::service::{Body, Code, Refusal};
-use crate::untyped::{Kind, Opaque, Served};
+use crate::service::{Body, Code, Refusal, one_field};
+use crate::untyped::{Kind, Served};
 
 const LINE_MAX: u64 = 1 << 20;
 
 /// The connection and the request of an answer.
 #[derive(Debug)]
 pub(super) struct Origin {
-    outbox: Arc<Outbox>,
+    pub(super) outbox: Arc<Outbox>,
     node: NodeId,
     client: Option<String>,
     message: Option<Json>,
-    kind: String,
+    /// The type of the request's body.
+    pub(super) kind: String,
     _unanswered: Unanswered,
 }
 
@@ -43,14 +44,6 @@ pub(super) struct Origin {
 type Unanswered = mpsc::Sender<Infallible>;
 
 impl Origin {
-    pub(super) fn outbox(&self) -> Arc<Outbox> {
-        Arc::clone(&self.outbox)
-    }
-
-    pub(super) fn kind(&self) -> &str {
-        &self.kind
-    }
-
     /// Answers with the fields of an `…_ok`, or with an error.
     pub(super) fn reply(self, result: Result<Body, Refusal>) {
         let mut body = match result {
@@ -63,14 +56,10 @@ impl Origin {
         if let Some(message) = self.message {
             body.insert("in_reply_to".into(), message);
         }
-        let mut envelope = Body::new();
+        let mut envelope = one_field("body", body);
         envelope.insert("src".into(), self.node.to_string().into());
-        if let Some(client) = self.client {
-            envelope.insert("dest".into(), client.into());
-        }
-        envelope.insert("body".into(), body.into());
-        let mut line = Json::from(envelope).to_string();
-        line.push('\n');
+        envelope.extend(self.client.map(|client| ("dest".into(), client.into())));
+        let line = Json::from(envelope).to_string() + "\n";
         self.outbox.push(None, line.into_bytes());
     }
 }
@@ -130,7 +119,7 @@ fn known(transactions: &Transactions) -> Json {
 #[derive(Clone)]
 pub(super) struct Desk {
     pub(super) node: NodeId,
-    pub(super) machine: &'static dyn Served,
+    pub(super) served: &'static Served,
     pub(super) events: mpsc::Sender<Event>,
     pub(super) crashable: bool,
 }
@@ -178,7 +167,7 @@ async fn read_requests(
                 _ => Ok(()),
             };
         }
-        let nobody = Origin {
+        let mut origin = Origin {
             outbox: outbox.clone(),
             node: desk.node,
             client: None,
@@ -186,99 +175,65 @@ async fn read_requests(
             kind: String::new(),
             _unanswered: unanswered.clone(),
         };
-        let (origin, asked) = read_line(desk.machine, &line, nobody);
-        let event = match asked {
-            Ok(Asked::Nothing) => {
-                origin.reply(Ok(Body::new()));
-                continue;
+        match parse_call(desk, &line, &mut origin) {
+            Ok(Some(call)) => {
+                let event = Event::Client { origin, call };
+                if desk.events.send(event).await.is_err() {
+                    return Ok(());
+                }
             }
-            Err(refusal) => {
-                origin.reply(Err(refusal));
-                continue;
-            }
-            Ok(Asked::Status) => Event::Status { origin },
-            Ok(Asked::CrashAt(_)) if !desk.crashable => {
-                let why = "`crash_at` is for nodes that were started with --crashable";
-                origin.reply(Err(Refusal::new(Code::NOT_SUPPORTED, why)));
-                continue;
-            }
-            Ok(Asked::CrashAt(point)) => Event::CrashAt { origin, point },
-            Ok(Asked::Request(request)) => Event::Request { origin, request },
-        };
-        if desk.events.send(event).await.is_err() {
-            return Ok(());
+            Ok(None) => origin.reply(Ok(Body::new())),
+            Err(refusal) => origin.reply(Err(refusal)),
         }
     }
-}
-
-enum Asked {
-    Nothing,
-    Status,
-    CrashAt(Option<CrashPoint>),
-    Request(Opaque),
 }
 
 #[derive(Deserialize)]
 struct Envelope {
-    #[serde(default)]
     src: Option<String>,
-    #[serde(default)]
     dest: Option<String>,
     body: Body,
 }
 
-/// The request in a line, and the destination of its answer.
-fn read_line(
-    machine: &dyn Served,
+/// Parses a line, and adds the destination of its answer to `origin`. Returns `None` for `init`,
+/// which needs no work.
+fn parse_call(
+    desk: &Desk,
     line: &[u8],
-    mut origin: Origin,
-) -> (Origin, Result<Asked, Refusal>) {
-    let envelope: Envelope = match serde_json::from_slice(line) {
-        Ok(envelope) => envelope,
-        Err(error) => {
-            let why = format!("expected a line of JSON with a `body`: {error}");
-            return (origin, Err(Refusal::new(Code::MALFORMED_REQUEST, why)));
-        }
-    };
-    origin.client = envelope.src;
-    origin.message = envelope.body.get("msg_id").cloned();
-    let node = origin.node;
-    let asked = read_body(
-        machine,
-        node,
-        envelope.dest.as_deref(),
-        &envelope.body,
-        &mut origin.kind,
-    );
-    (origin, asked)
-}
-
-fn read_body(
-    machine: &dyn Served,
-    node: NodeId,
-    dest: Option<&str>,
-    body: &Body,
-    kind: &mut String,
-) -> Result<Asked, Refusal> {
-    let Some(Json::String(named)) = body.get("type") else {
+    origin: &mut Origin,
+) -> Result<Option<ClientCall>, Refusal> {
+    let Envelope { src, dest, body } = serde_json::from_slice(line).map_err(|error| {
+        let why = format!("expected a line of JSON with a `body`: {error}");
+        Refusal::new(Code::MALFORMED_REQUEST, why)
+    })?;
+    origin.client = src;
+    origin.message = body.get("msg_id").cloned();
+    let Some(Json::String(kind)) = body.get("type") else {
         return Err(Refusal::malformed("a name", "type"));
     };
-    kind.clone_from(named);
-    if dest.is_some_and(|dest| dest != node.to_string()) {
-        let why = format!("this is {node}, not {}", dest.unwrap_or_default());
+    origin.kind.clone_from(kind);
+    if let Some(dest) = dest.filter(|dest| *dest != desk.node.to_string()) {
+        let why = format!("this is {}, not {dest}", desk.node);
         return Err(Refusal::new(Code::NODE_NOT_FOUND, why));
     }
-    match kind.as_str() {
-        "init" => Ok(Asked::Nothing),
-        "status" => Ok(Asked::Status),
-        "crash_at" => crash_point(machine, body).map(Asked::CrashAt),
-        kind => machine.request(kind, body).map(Asked::Request),
-    }
+    Ok(Some(match kind.as_str() {
+        "init" => return Ok(None),
+        "status" => ClientCall::Status,
+        "crash_at" => {
+            let point = crash_point(desk.served.kind, &body)?;
+            if !desk.crashable {
+                let why = "`crash_at` is for nodes that were started with --crashable";
+                return Err(Refusal::new(Code::NOT_SUPPORTED, why));
+            }
+            ClientCall::CrashAt(point)
+        }
+        kind => ClientCall::Request((desk.served.request)(kind, &body)?),
+    }))
 }
 
 /// The place where the node should crash: `after` which output, `of` which kind if given, and its
 /// `ordinal` from now on. `None` without `after`.
-fn crash_point(machine: &dyn Kind, body: &Body) -> Result<Option<CrashPoint>, Refusal> {
+fn crash_point(machine: &Kind, body: &Body) -> Result<Option<CrashPoint>, Refusal> {
     let Some(after) = body.get("after") else {
         return Ok(None);
     };

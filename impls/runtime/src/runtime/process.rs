@@ -4,8 +4,7 @@
 //! and 130 after SIGINT, as in shells, and those in [`options`](crate::options).
 
 use std::cell::Cell;
-use std::error::Error;
-use std::io::{self, Read, Write};
+use std::io::{self, Write};
 use std::panic;
 use std::pin::Pin;
 use std::process;
@@ -13,6 +12,7 @@ use std::thread;
 
 use nix::sys::signal::Signal;
 use tokio::signal::unix::{SignalKind, signal};
+use tribunal_histories::shown::error_chain;
 
 use super::host::led;
 use super::node::Node;
@@ -36,7 +36,7 @@ pub fn serve<M: Service>(options: Options, config: M::Config, exit_with_parent: 
 
 pub(crate) fn play(
     options: Options,
-    machine: &'static dyn Served,
+    machine: &'static Served,
     config: Config,
     exit_with_parent: bool,
 ) -> u8 {
@@ -59,26 +59,18 @@ pub(crate) fn play(
         say(&format!(
             "{node} ready: {} incarnation {incarnation}, peers on {peers}, clients on {clients}, \
              {frames} frames recovered{torn}",
-            machine.name()
+            machine.kind.name
         ));
     };
-    let runtime = match tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-    {
-        Ok(runtime) => runtime,
-        Err(error) => return explain(&NodeError::System(error)),
-    };
     let stopped_by = Cell::new(Signal::SIGTERM);
-    // The box reduces compile time: tokio's functions that run a future get a single type.
-    let playing: Pin<Box<dyn Future<Output = _> + '_>> = Box::pin(async {
+    let ended = block_on(Box::pin(async {
         let stop = stop_requested()?;
         let stop = async { stopped_by.set(stop.await) };
         let node = Node::start(options, machine, config, None).await?;
         announce(&node.ready);
         node.run(stop).await
-    });
-    match runtime.block_on(playing) {
+    }));
+    match ended {
         Ok(()) => {
             let signal = stopped_by.get();
             say(&format!("{node} stops: {}", signal.as_str()));
@@ -89,32 +81,30 @@ pub(crate) fn play(
 }
 
 /// Runs a node that follows the orders of a harness on standard input, and returns the exit code.
-pub(crate) fn follow(options: Options, machine: &'static dyn Served, config: Config) -> u8 {
+pub(crate) fn follow(options: Options, machine: &'static Served, config: Config) -> u8 {
     panics_end_the_process();
-    let followed = || -> Result<(), NodeError> {
+    let ended = block_on(Box::pin(async {
         let Some(first) = led::next()? else {
             return Ok(());
         };
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()?;
-        runtime.block_on(async {
-            let node = Node::start(options, machine, config, Some(&first)).await?;
-            node.follow(first).await
-        })
-    };
-    followed().map_or_else(|error| explain(&error), |()| 0)
+        let node = Node::start(options, machine, config, Some(&first)).await?;
+        node.follow(first).await
+    }));
+    ended.map_or_else(|error| explain(&error), |()| 0)
+}
+
+/// Runs a node in this thread. The box reduces compile time: tokio's functions that run a future
+/// get a single type.
+fn block_on(
+    node: Pin<Box<dyn Future<Output = Result<(), NodeError>> + '_>>,
+) -> Result<(), NodeError> {
+    let mut builder = tokio::runtime::Builder::new_current_thread();
+    builder.enable_all().build()?.block_on(node)
 }
 
 /// Reports the error in one line, and returns the exit code.
 fn explain(error: &NodeError) -> u8 {
-    let mut line = format!("error: failed to {error}");
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        line += &format!(": {error}");
-        cause = error.source();
-    }
-    say(&line);
+    say(&format!("error: failed to {}", error_chain(error)));
     match error {
         NodeError::Disk(_) | NodeError::Trace(_) => EXIT_DISK,
         _ => EXIT_REFUSED,
@@ -157,15 +147,8 @@ fn panics_end_the_process() {
 /// Ends the process when the other end of its standard input closes, because its harness is gone.
 fn stdin_ends_the_process() -> io::Result<()> {
     let wait = || {
-        let mut bytes = [0; 64];
-        let mut stdin = io::stdin().lock();
-        loop {
-            match stdin.read(&mut bytes) {
-                Ok(0) => process::exit(0),
-                Err(error) if error.kind() != io::ErrorKind::Interrupted => process::exit(0),
-                _ => {}
-            }
-        }
+        let _ = io::copy(&mut io::stdin().lock(), &mut io::sink());
+        process::exit(0)
     };
     thread::Builder::new().name("stdin".into()).spawn(wait)?;
     Ok(())

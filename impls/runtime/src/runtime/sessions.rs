@@ -39,12 +39,6 @@ pub(super) struct Offer {
     pub(super) incoming: Incoming,
 }
 
-struct Session {
-    name: SessionName,
-    link: Link,
-    incoming: Incoming,
-}
-
 pub(super) async fn keep(
     hub: Arc<Hub>,
     peer: NodeId,
@@ -56,26 +50,17 @@ pub(super) async fn keep(
         hub,
         peer,
         address,
+        outbox,
         offers,
         next: None,
     };
     for number in 1.. {
-        let begins = keeper.hub.card.node < peer;
-        let begun = if begins {
-            keeper.begin(number).await
-        } else {
-            keeper.join().await
+        let ended = match keeper.hub.card.node < peer {
+            true => keeper.begin(number).await,
+            false => keeper.join(number).await,
         };
-        match begun {
-            Ok(Some(session)) => {
-                keeper.run(session, number, &outbox).await;
-                // Only the lower end connects without a request, so it needs a pause.
-                if begins {
-                    sleep(REDIAL).await;
-                }
-            }
-            Ok(None) => {}
-            Err(error) => error.rest(peer).await,
+        if let Err(error) = ended {
+            error.rest(peer).await;
         }
     }
 }
@@ -84,14 +69,15 @@ struct Keeper {
     hub: Arc<Hub>,
     peer: NodeId,
     address: SocketAddr,
+    outbox: Arc<Outbox>,
     offers: mpsc::Receiver<Offer>,
     /// The offer that ended the previous session.
     next: Option<Offer>,
 }
 
 impl Keeper {
-    /// The lower end connects, and waits for the connection back.
-    async fn begin(&mut self, number: u64) -> Result<Option<Session>, DialError> {
+    /// The lower end connects, and waits for the connection back. Returns after the session.
+    async fn begin(&mut self, number: u64) -> Result<(), DialError> {
         let name = SessionName {
             incarnation: self.hub.card.incarnation,
             number,
@@ -109,15 +95,14 @@ impl Keeper {
             }
         };
         incoming.reply(&Reply::Welcome).await?;
-        Ok(Some(Session {
-            name,
-            link,
-            incoming,
-        }))
+        self.run(name, link, incoming, number).await;
+        // Only the lower end connects without a request, so it needs a pause.
+        sleep(REDIAL).await;
+        Ok(())
     }
 
     /// The higher end waits for a connection, and connects back, unless the session is over.
-    async fn join(&mut self) -> Result<Option<Session>, DialError> {
+    async fn join(&mut self, number: u64) -> Result<(), DialError> {
         let offer = match self.next.take() {
             Some(offer) => offer,
             None => match self.offers.recv().await {
@@ -129,44 +114,39 @@ impl Keeper {
         let Some(name) = offer.hello.session else {
             let why = "a session was expected".to_owned();
             incoming.reply(&Reply::Refused(why)).await?;
-            return Ok(None);
+            return Ok(());
         };
         incoming.reply(&Reply::Welcome).await?;
         let link = tokio::select! {
             link = dial_back(&self.hub, self.peer, self.address, name) => link?,
             offer = self.offers.recv() => {
                 self.next = offer;
-                return Ok(None);
+                return Ok(());
             }
-            () = closed(&mut incoming) => return Ok(None),
+            () = closed(&mut incoming) => return Ok(()),
         };
-        Ok(Some(Session {
-            name,
-            link,
-            incoming,
-        }))
+        self.run(name, link, incoming, number).await;
+        Ok(())
     }
 
-    async fn run(&mut self, session: Session, number: u64, outbox: &Outbox) {
-        let Session {
-            name,
-            mut link,
-            mut incoming,
-        } = session;
-        let (peer, hub) = (self.peer, Arc::clone(&self.hub));
+    async fn run(
+        &mut self,
+        name: SessionName,
+        mut link: Link,
+        mut incoming: Incoming,
+        number: u64,
+    ) {
+        let (peer, hub, outbox) = (self.peer, Arc::clone(&self.hub), Arc::clone(&self.outbox));
+        let report = |session| hub.events.send(Event::Link { peer, session });
         outbox.open(number);
-        let up = Event::Link {
-            peer,
-            session: Some(number),
-        };
-        if hub.events.send(up).await.is_err() {
+        if report(Some(number)).await.is_err() {
             return;
         }
         tracing::info!(%peer, number, "session up");
         let why = tokio::select! {
-            error = link.carry(outbox) => error.to_string(),
-            error = incoming.receive(peer, &hub) => {
-                error.map_or("closed".to_owned(), |error| error.to_string())
+            error = link.carry(&outbox) => error.to_string(),
+            ended = incoming.receive(peer, &hub) => {
+                ended.err().map_or("closed".to_owned(), |error| error.to_string())
             }
             () = self.superseded(name) => "the peer began another".to_owned(),
         };
@@ -174,13 +154,7 @@ impl Keeper {
         drop((link, incoming));
         outbox.close();
         tracing::info!(%peer, number, why, "session down");
-        let _ = hub
-            .events
-            .send(Event::Link {
-                peer,
-                session: None,
-            })
-            .await;
+        let _ = report(None).await;
     }
 
     /// Waits for an offer of a later session, and refuses others.

@@ -58,11 +58,11 @@ pub(super) struct Card {
 }
 
 impl Card {
-    pub(super) fn new(machine: &dyn Kind, cluster: &str, node: NodeId, incarnation: u64) -> Self {
+    pub(super) fn new(machine: &Kind, cluster: &str, node: NodeId, incarnation: u64) -> Self {
         Card {
             cluster: cluster.to_owned(),
-            machine: machine.name(),
-            format: machine.format(),
+            machine: machine.name,
+            format: machine.format,
             node,
             incarnation,
         }

@@ -35,22 +35,41 @@ impl SlowDisk {
 impl Writer {
     /// Starts the thread, which owns the journal. `seed` determines the artificial delays.
     pub(super) fn start(
-        journal: Log,
+        mut journal: Log,
         slow: SlowDisk,
         seed: u64,
         recorder: Recorder,
     ) -> std::io::Result<Self> {
-        let (frames, inbox) = mpsc::channel();
+        let (frames, inbox) = mpsc::channel::<Frame>();
         let (outbox, done) = async_mpsc::unbounded_channel();
         let halted = Arc::new(AtomicBool::new(false));
-        let work = Work {
-            journal,
-            slow,
-            random: ChaCha8Rng::seed_from_u64(seed),
-            recorder,
-            halted: Arc::clone(&halted),
+        let is_halted = Arc::clone(&halted);
+        let mut random = ChaCha8Rng::seed_from_u64(seed);
+        let confirmations = outbox.clone();
+        let write_frames = move || -> Result<(), NodeError> {
+            for frame in inbox {
+                recorder.handed(frame.len())?;
+                thread::sleep(slow.draw(&mut random));
+                if is_halted.load(Ordering::SeqCst) {
+                    break;
+                }
+                let persists: Vec<&dyn Value> = frame.iter().map(|persist| &**persist).collect();
+                journal.append(&persists).map_err(NodeError::Disk)?;
+                recorder.durable(frame.len());
+                if is_halted.load(Ordering::SeqCst) || confirmations.send(Ok(())).is_err() {
+                    break;
+                }
+                if journal.checkpoint_is_due() {
+                    journal.checkpoint().map_err(NodeError::Disk)?;
+                }
+            }
+            Ok(())
         };
-        let work = move || work.write_frames(&inbox, &outbox);
+        let work = move || {
+            if let Err(error) = write_frames() {
+                let _ = outbox.send(Err(error));
+            }
+        };
         let thread = thread::Builder::new().name("writer".into()).spawn(work)?;
         Ok(Writer {
             frames,
@@ -83,53 +102,5 @@ impl Writer {
     pub(super) fn stop(self) {
         drop(self.frames);
         let _ = self.thread.join();
-    }
-}
-
-struct Work {
-    journal: Log,
-    slow: SlowDisk,
-    random: ChaCha8Rng,
-    recorder: Recorder,
-    halted: Arc<AtomicBool>,
-}
-
-impl Work {
-    fn write_frames(
-        mut self,
-        inbox: &mpsc::Receiver<Frame>,
-        outbox: &async_mpsc::UnboundedSender<Result<(), NodeError>>,
-    ) {
-        while let Ok(frame) = inbox.recv() {
-            let written = self.write(&frame);
-            let failed = written.is_err();
-            if self.is_halted() || outbox.send(written).is_err() || failed {
-                return;
-            }
-            if self.journal.checkpoint_is_due()
-                && let Err(error) = self.journal.checkpoint()
-            {
-                let _ = outbox.send(Err(NodeError::Disk(error)));
-                return;
-            }
-        }
-    }
-
-    fn write(&mut self, frame: &[Opaque]) -> Result<(), NodeError> {
-        self.recorder.handed(frame.len())?;
-        let delay = self.slow.draw(&mut self.random);
-        if !delay.is_zero() {
-            thread::sleep(delay);
-        }
-        if !self.is_halted() {
-            let persists: Vec<&dyn Value> = frame.iter().map(|persist| &**persist).collect();
-            self.journal.append(&persists).map_err(NodeError::Disk)?;
-            self.recorder.durable(frame.len());
-        }
-        Ok(())
-    }
-
-    fn is_halted(&self) -> bool {
-        self.halted.load(Ordering::SeqCst)
     }
 }

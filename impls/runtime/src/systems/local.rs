@@ -50,8 +50,8 @@ impl Tuning {
         }
     }
 
-    fn arguments(&self) -> impl Iterator<Item = String> + use<> {
-        let flags = [
+    fn flags(&self) -> [(&'static str, Option<u64>); 7] {
+        [
             ("--seed", self.seed),
             ("--heartbeat-ms", self.heartbeat_ms),
             ("--election-ms", self.election_ms),
@@ -59,15 +59,7 @@ impl Tuning {
             ("--disk-jitter-ms", self.disk_jitter_ms),
             ("--checkpoint-bytes", self.checkpoint_bytes),
             ("--compact-after", self.compact_after),
-        ];
-        let given = flags
-            .into_iter()
-            .filter_map(|(flag, value)| Some((flag, value?)));
-        let given = given.map(|(flag, value)| [flag.to_owned(), value.to_string()]);
-        let chosen = self.settings.iter();
-        let set = chosen.map(|(name, value)| ["--set".to_owned(), format!("{name}={value}")]);
-        let all: Vec<String> = given.chain(set).flatten().collect();
-        all.into_iter()
+        ]
     }
 }
 
@@ -110,6 +102,15 @@ impl Local {
     }
 }
 
+fn with_timeout<'a, T>(
+    request: impl Future<Output = Result<T, ClientError>> + Send + 'a,
+) -> Pending<'a, Result<T, ClientError>> {
+    Box::pin(async {
+        let answer = tokio::time::timeout(STATUS_TIMEOUT, request).await;
+        answer.unwrap_or(Err(ClientError::Timeout(STATUS_TIMEOUT)))
+    })
+}
+
 impl System for Local {
     fn name(&self) -> &str {
         self.system.name
@@ -132,7 +133,12 @@ impl System for Local {
         if let Some(bug) = &self.bug {
             flag("--bug", bug.clone());
         }
-        arguments.extend(self.tuning.arguments());
+        for (name, value) in self.tuning.flags() {
+            value.inspect(|value| flag(name, value.to_string()));
+        }
+        for (name, value) in self.tuning.settings.iter() {
+            flag("--set", format!("{name}={value}"));
+        }
         arguments.extend(["--crashable", "--exit-with-parent"].map(str::to_owned));
         CommandLine {
             program: self.program.clone(),
@@ -146,12 +152,7 @@ impl System for Local {
     }
 
     fn status<'a>(&'a self, plan: &'a NodePlan) -> Pending<'a, Result<NodeStatus, ClientError>> {
-        Box::pin(async {
-            let asked = tokio::time::timeout(STATUS_TIMEOUT, ask_status(plan));
-            asked
-                .await
-                .unwrap_or(Err(ClientError::Timeout(STATUS_TIMEOUT)))
-        })
+        with_timeout(ask_status(plan))
     }
 
     fn crash_code(&self) -> Option<i32> {
@@ -167,12 +168,7 @@ impl System for Local {
         plan: &'a NodePlan,
         place: Option<CrashPlace<'a>>,
     ) -> Pending<'a, Result<(), ClientError>> {
-        Box::pin(async move {
-            let asked = tokio::time::timeout(STATUS_TIMEOUT, ask_crash(plan, place));
-            asked
-                .await
-                .unwrap_or(Err(ClientError::Timeout(STATUS_TIMEOUT)))
-        })
+        with_timeout(ask_crash(plan, place))
     }
 
     fn capabilities(&self) -> &[Capability] {
@@ -180,12 +176,7 @@ impl System for Local {
     }
 
     fn is_whole<'a>(&'a self, plan: &'a NodePlan) -> Pending<'a, Result<(), ClientError>> {
-        Box::pin(async move {
-            let asked = tokio::time::timeout(STATUS_TIMEOUT, ask_whole(plan));
-            asked
-                .await
-                .unwrap_or(Err(ClientError::Timeout(STATUS_TIMEOUT)))
-        })
+        with_timeout(ask_whole(plan))
     }
 
     fn damageable(&self) -> Vec<String> {

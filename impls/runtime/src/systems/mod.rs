@@ -21,7 +21,6 @@ use crate::Compaction;
 use crate::adapter::{
     Capability, Client, ClientOptions, CrashKinds, Detects, NodeNumber, NodePlan,
 };
-use crate::kinds::kinds;
 use crate::options::Spans;
 #[cfg(unix)]
 use crate::runtime::{self, Options};
@@ -52,7 +51,7 @@ pub struct BuiltIn {
     /// The default workload.
     pub workload: &'static str,
     client: MakeClient,
-    machine: &'static dyn Served,
+    machine: &'static Served,
     configure: fn(&Role) -> Result<Configured, Refused>,
 }
 
@@ -68,10 +67,7 @@ impl BuiltIn {
             about,
             bugs,
             capabilities: M::CAPABILITIES,
-            crash_kinds: || CrashKinds {
-                messages: kinds::<M::Message>(),
-                records: kinds::<M::Record>(),
-            },
+            crash_kinds: untyped::kind::<M>().crash_kinds,
             settings: M::SETTINGS,
             as_model: M::AS_MODEL,
             has_bulk: M::HAS_BULK,
@@ -142,28 +138,13 @@ impl BuiltIn {
             return Err(Refused::Compaction(options.compaction));
         }
         self.check_names(&options.settings)?;
-        let role = Role {
-            node: options.node,
-            peers: options.peers.keys().copied().collect(),
-            bug: options.bug.clone(),
-            compaction: options.compaction,
-            settings: options.settings.clone(),
-        };
-        let Configured {
-            config,
-            silence,
-            is_misled,
-        } = (self.configure)(&role)?;
-        options.clock.can_be_set |= is_misled;
-        if let Some(silence) = silence {
+        let configured = (self.configure)(&options.role())?;
+        options.clock.can_be_set |= configured.is_misled;
+        if let Some(silence) = configured.silence {
             silence.check(options.spans)?;
         }
-        Ok(runtime::play(
-            options,
-            self.machine,
-            config,
-            exit_with_parent,
-        ))
+        let code = runtime::play(options, self.machine, configured.config, exit_with_parent);
+        Ok(code)
     }
 
     /// Runs a node whose every input comes from a harness on standard input, as an [`Order`], and
@@ -181,7 +162,7 @@ impl BuiltIn {
             Ok(configured) => Ok(configured.config),
             Err(unknown) => Err(unknown.to_string()),
         };
-        trace::judge_untyped(traces, self.machine, &config)
+        trace::judge_untyped(traces, self.machine.kind, &config)
     }
 }
 

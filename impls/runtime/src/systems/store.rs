@@ -9,7 +9,7 @@ use tribunal_machine::object::{Answer, Call, Operation, SessionId, Ticket};
 use super::client_ports;
 use crate::adapter::{Client, ClientOptions, NodePlan};
 use crate::client::StoreClient;
-use crate::service::{Body, Code, Refusal};
+use crate::service::{Body, Code, Refusal, one_field};
 
 /// A client of a node, which may also use all the others.
 pub fn client(plan: &NodePlan, plans: &[NodePlan], options: &ClientOptions) -> Box<dyn Client> {
@@ -63,31 +63,26 @@ pub fn asked_apart<R>(
 
 /// The fields of the reply with this answer.
 pub fn answered(answer: Answer) -> Result<Body, Refusal> {
-    let refuse = |code, text| Err(Refusal::new(code, text));
-    let mut body = Body::new();
-    match answer {
-        Answer::Done => {}
-        Answer::Value(Some(value)) => {
-            body.insert("value".into(), value.into());
-        }
-        Answer::Session(SessionId(session)) => {
-            body.insert("session".into(), session.into());
-        }
-        Answer::Value(None) => return refuse(Code::KEY_DOES_NOT_EXIST, "the key has no value"),
-        Answer::Missing => return refuse(Code::KEY_DOES_NOT_EXIST, "the key has no value"),
-        Answer::Mismatch => return refuse(Code::PRECONDITION_FAILED, "the key has another value"),
-        Answer::NoSession => return refuse(Code::SESSION_UNKNOWN, "the session is unknown"),
-        Answer::Superseded => {
-            return refuse(Code::SESSION_SUPERSEDED, "the session has moved on");
-        }
-    }
-    Ok(body)
+    let (code, text) = match answer {
+        Answer::Done => return Ok(Body::new()),
+        Answer::Value(Some(value)) => return Ok(one_field("value", value)),
+        Answer::Session(SessionId(session)) => return Ok(one_field("session", session)),
+        Answer::Value(None) | Answer::Missing => (Code::KEY_DOES_NOT_EXIST, "the key has no value"),
+        Answer::Mismatch => (Code::PRECONDITION_FAILED, "the key has another value"),
+        Answer::NoSession => (Code::SESSION_UNKNOWN, "the session is unknown"),
+        Answer::Superseded => (Code::SESSION_SUPERSEDED, "the session has moved on"),
+    };
+    Err(Refusal::new(code, text))
 }
 
 /// The key in a body.
 pub fn key(body: &Body) -> Result<u64, Refusal> {
-    let key = body.get("key").and_then(Json::as_u64);
-    key.ok_or_else(|| Refusal::malformed("a whole number from 0", "key"))
+    unsigned(body, "key")
+}
+
+fn unsigned(body: &Body, field: &str) -> Result<u64, Refusal> {
+    let value = body.get(field).and_then(Json::as_u64);
+    value.ok_or_else(|| Refusal::malformed("a whole number from 0", field))
 }
 
 fn integer(body: &Body, field: &str) -> Result<i64, Refusal> {
@@ -96,27 +91,16 @@ fn integer(body: &Body, field: &str) -> Result<i64, Refusal> {
 }
 
 fn ticket(body: &Body) -> Result<Option<Ticket>, Refusal> {
-    let field = |name: &str| match body.get(name) {
-        None => Ok(None),
-        Some(value) => match value.as_u64() {
-            Some(number) => Ok(Some(number)),
-            None => Err(Refusal::malformed("a whole number from 0", name)),
-        },
-    };
+    let field = |name| body.get(name).map(|_| unsigned(body, name)).transpose();
+    let missing = |name, given| Refusal::malformed(&format!("a whole number with `{given}`"), name);
     match (field("session")?, field("serial")?) {
         (None, None) => Ok(None),
         (Some(session), Some(serial)) => Ok(Some(Ticket {
             session: SessionId(session),
             serial,
         })),
-        (Some(_), None) => Err(Refusal::malformed(
-            "a whole number with `session`",
-            "serial",
-        )),
-        (None, Some(_)) => Err(Refusal::malformed(
-            "a whole number with `serial`",
-            "session",
-        )),
+        (Some(_), None) => Err(missing("serial", "session")),
+        (None, Some(_)) => Err(missing("session", "serial")),
     }
 }
 

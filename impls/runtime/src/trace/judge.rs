@@ -86,7 +86,7 @@ pub fn judge<M: Machine>(
 
 pub(crate) fn judge_untyped(
     traces: &BTreeMap<NodeId, PathBuf>,
-    kind: &'static dyn Kind,
+    kind: &'static Kind,
     config: &dyn Fn(&Role) -> Result<Config, String>,
 ) -> Result<Judged, TraceError> {
     let mut followed = Vec::new();
@@ -95,8 +95,7 @@ pub(crate) fn judge_untyped(
         let mut replay = Followed::new(kind, Box::new(config));
         let violation = follow(*node, path, &mut replay)?;
         if violation.is_some() {
-            nodes.clear();
-            nodes.insert(*node, replay.tally);
+            let nodes = [(*node, replay.tally)].into();
             return Ok(Judged { violation, nodes });
         }
         nodes.insert(*node, replay.tally);
@@ -181,20 +180,18 @@ fn unsent(
     }
     for (to, replay) in nodes {
         for (from, message, line) in &replay.delivered {
-            let left = under_way.get_mut(&(*from, *to, *message));
-            match left.and_then(|left| left.checked_sub(1).map(|less| *left = less)) {
-                Some(()) => {}
-                None => {
-                    return Some(Violation {
-                        node: *to,
-                        trace: traces[to].clone(),
-                        line: *line,
-                        what: format!(
-                            "message {message} is delivered once more than {from} has sent it"
-                        ),
-                    });
-                }
+            let left = under_way.entry((*from, *to, *message)).or_default();
+            if *left == 0 {
+                return Some(Violation {
+                    node: *to,
+                    trace: traces[to].clone(),
+                    line: *line,
+                    what: format!(
+                        "message {message} is delivered once more than {from} has sent it"
+                    ),
+                });
             }
+            *left -= 1;
         }
     }
     None

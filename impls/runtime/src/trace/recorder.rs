@@ -149,33 +149,25 @@ impl Recorder {
         let Some(trace) = &self.trace else {
             return Ok(());
         };
-        let mut trace = lock(trace);
-        let gathered = std::mem::take(&mut trace.gathered);
-        let written = trace.file.write_all(&gathered);
+        let trace = &mut *lock(trace);
+        let written = trace.file.write_all(&trace.gathered);
+        trace.gathered.clear();
         written.map_err(|source| RecordError {
             path: trace.path.clone(),
             source,
-        })?;
-        // Reuses the memory.
-        trace.gathered = gathered;
-        trace.gathered.clear();
-        Ok(())
+        })
     }
 
     fn add(&self, line: impl FnOnce(&mut Trace) -> Line) {
         let Some(trace) = &self.trace else { return };
         let mut trace = lock(trace);
         let line = line(&mut trace);
-        trace.add(&line);
+        serde_json::to_writer(&mut trace.gathered, &line).expect("a line is plain data");
+        trace.gathered.push(b'\n');
     }
 }
 
 impl Trace {
-    fn add(&mut self, line: &Line) {
-        serde_json::to_writer(&mut self.gathered, line).expect("a line is plain data");
-        self.gathered.push(b'\n');
-    }
-
     /// The machine's fingerprint, unless hashing has taken too much time.
     fn state(&mut self, hash: impl FnOnce() -> Fingerprint) -> Option<Fingerprint> {
         let begun = Instant::now();

@@ -50,7 +50,7 @@ pub(crate) type Configure<'a> = Box<dyn Fn(&Role) -> Result<Config, String> + 'a
 
 /// [`Replay`] without the type of the machine.
 pub(super) struct Followed<'a> {
-    kind: &'static dyn Kind,
+    kind: &'static Kind,
     config: Configure<'a>,
     running: Option<Running>,
     incarnation: u64,
@@ -87,7 +87,7 @@ struct Disk {
 }
 
 struct Running {
-    kind: &'static dyn Kind,
+    kind: &'static Kind,
     node: NodeId,
     machine: Box<dyn Actor>,
     timers: Vec<Box<dyn Timer>>,
@@ -104,14 +104,14 @@ struct Running {
 type Wrong = String;
 
 impl<'a> Followed<'a> {
-    pub(super) fn new(kind: &'static dyn Kind, config: Configure<'a>) -> Self {
+    pub(super) fn new(kind: &'static Kind, config: Configure<'a>) -> Self {
         Followed {
             kind,
             config,
             running: None,
             incarnation: 0,
             disk: Disk {
-                memory: kind.memory(),
+                memory: (kind.new_memory)(),
                 handed: VecDeque::new(),
             },
             sent: Vec::new(),
@@ -159,12 +159,10 @@ impl<'a> Followed<'a> {
     }
 
     fn start(&mut self, start: &Start) -> Result<(), Wrong> {
-        if (start.version, start.machine.as_str()) != (VERSION, self.kind.name()) {
+        if (start.version, start.machine.as_str()) != (VERSION, self.kind.name) {
             return Err(format!(
                 "a trace of {} in version {}, not of {} in version {VERSION}",
-                start.machine,
-                start.version,
-                self.kind.name()
+                start.machine, start.version, self.kind.name
             ));
         }
         if start.incarnation <= self.incarnation {
@@ -177,8 +175,7 @@ impl<'a> Followed<'a> {
         self.tally.damaged += usize::from(self.disk.recover(self.kind, start)?);
         let config = (self.config)(&start.role)?;
         let clock = Clock(start.clock);
-        let (nowhere, role) = (Recorder::default(), || start.role.clone());
-        let begins = (&nowhere, &role as &dyn Fn() -> Role, start.incarnation);
+        let begins = (&Recorder::default(), &start.role, start.incarnation);
         let machine = self.disk.memory.recover(config, clock, begins);
         compare("outputs", machine.asked(), start.outputs)?;
         compare("state", machine.state(), start.state)?;
@@ -205,9 +202,9 @@ impl<'a> Followed<'a> {
 impl Disk {
     /// The data must be the durable part, with a prefix of the persists handed over since. Returns
     /// whether data outside the journal is damaged.
-    fn recover(&mut self, kind: &'static dyn Kind, start: &Start) -> Result<bool, Wrong> {
+    fn recover(&mut self, kind: &'static Kind, start: &Start) -> Result<bool, Wrong> {
         let found = start.found;
-        let mut whole = kind.memory();
+        let mut whole = (kind.new_memory)();
         if let Some(bytes) = &start.whole {
             let read = whole.read_durable(bytes.as_slice());
             read.map_err(|error| format!("what it found cannot be read: {error}"))?;
@@ -293,10 +290,7 @@ impl Running {
         Ok(match taken {
             Taken::Message { from, message } => Input::Message {
                 from: *from,
-                message: self
-                    .kind
-                    .read_message(message.as_slice())
-                    .map_err(unknown)?,
+                message: (self.kind.read_message)(message.as_slice()).map_err(unknown)?,
             },
             Taken::Link { peer, up } => Input::Link {
                 peer: *peer,
@@ -306,10 +300,7 @@ impl Running {
             Taken::Timer { name, .. } => return Err(format!("Timer({name})")),
             Taken::Request { id, request } => Input::Request {
                 id: RequestId(*id),
-                request: self
-                    .kind
-                    .read_request(request.as_slice())
-                    .map_err(unknown)?,
+                request: (self.kind.read_request)(request.as_slice()).map_err(unknown)?,
             },
             Taken::Persisted(count) => Input::Persisted(*count),
         })

@@ -9,7 +9,7 @@ use crate::trace::line::{Fingerprint, hash_of};
 use crate::trace::{Recorder, Role};
 
 /// The data for the record of a start: the trace, the role and the incarnation.
-pub(crate) type Start<'a> = (&'a Recorder, &'a dyn Fn() -> Role, u64);
+pub(crate) type Start<'a> = (&'a Recorder, &'a Role, u64);
 
 pub(crate) trait Actor: Send + Sync {
     /// Takes an input, and records the step.

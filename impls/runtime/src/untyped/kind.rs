@@ -1,133 +1,73 @@
 //! The properties of a machine's type.
 
 use std::any::Any;
-use std::fmt::{self, Debug};
-use std::marker::PhantomData;
+use std::fmt::Debug;
 
 use serde::de::DeserializeOwned;
 use tribunal_machine::{Channel, ClockUse, Machine};
 
 use super::memory::{Memory, Remembered};
 use super::value::{Opaque, Value, own, own_ref};
+use crate::adapter::CrashKinds;
 use crate::kinds::kinds;
 use crate::service::{Body, Refusal, Service};
 
-pub(crate) trait Kind: Debug + Send + Sync {
-    /// [`Machine::NAME`].
-    fn name(&self) -> &'static str;
-
-    /// [`Machine::FORMAT`].
-    fn format(&self) -> u32;
-
-    /// [`Machine::CHANNEL`].
-    fn channel(&self) -> Channel;
-
-    /// [`Machine::CLOCK`].
-    fn clock(&self) -> ClockUse;
-
-    fn messages(&self) -> Vec<String>;
-
-    fn records(&self) -> Vec<String>;
-
-    fn read_message(&self, bytes: &[u8]) -> postcard::Result<Opaque>;
-
-    fn read_request(&self, bytes: &[u8]) -> postcard::Result<Opaque>;
-
+/// The constants of a [`Machine`], and the functions that need its types.
+#[derive(Debug)]
+pub(crate) struct Kind {
+    pub name: &'static str,
+    pub format: u32,
+    pub channel: Channel,
+    pub clock: ClockUse,
+    pub crash_kinds: fn() -> CrashKinds,
+    pub read_message: fn(&[u8]) -> postcard::Result<Opaque>,
+    pub read_request: fn(&[u8]) -> postcard::Result<Opaque>,
     /// The records of a persist, one by one.
-    fn records_of<'a>(&self, persist: &'a dyn Value) -> Vec<&'a dyn Debug>;
-
-    fn memory(&self) -> Box<dyn Memory>;
+    pub records_of: fn(&dyn Value) -> Vec<&dyn Debug>,
+    pub new_memory: fn() -> Box<dyn Memory>,
 }
 
 /// [`Service`] without types.
-pub(crate) trait Served: Kind {
-    /// [`Service::EPOCH`].
-    fn epoch(&self) -> Option<fn(u64) -> String>;
-
-    /// [`Service::request`].
-    fn request(&self, kind: &str, body: &Body) -> Result<Opaque, Refusal>;
-
-    /// [`Service::reply`].
-    fn reply(&self, kind: &str, response: Opaque) -> Result<Body, Refusal>;
-
-    /// [`Service::refusal`].
-    fn refusal(&self, why: String) -> Refusal;
+#[derive(Debug)]
+pub(crate) struct Served {
+    pub kind: &'static Kind,
+    pub epoch: Option<fn(u64) -> String>,
+    pub request: fn(&str, &Body) -> Result<Opaque, Refusal>,
+    pub reply: fn(&str, Opaque) -> Result<Body, Refusal>,
+    pub refusal: fn(String) -> Refusal,
 }
 
-pub(crate) const fn kind<M: Machine>() -> &'static dyn Kind {
-    &Of::<M>(PhantomData)
-}
-
-pub(crate) const fn served<M: Service>() -> &'static dyn Served {
-    &Of::<M>(PhantomData)
-}
-
-struct Of<M>(PhantomData<fn() -> M>);
-
-impl<M: Machine> Debug for Of<M> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(M::NAME)
-    }
-}
-
-impl<M: Machine> Kind for Of<M> {
-    fn name(&self) -> &'static str {
-        M::NAME
-    }
-
-    fn format(&self) -> u32 {
-        M::FORMAT
-    }
-
-    fn channel(&self) -> Channel {
-        M::CHANNEL
-    }
-
-    fn clock(&self) -> ClockUse {
-        M::CLOCK
-    }
-
-    fn messages(&self) -> Vec<String> {
-        kinds::<M::Message>()
-    }
-
-    fn records(&self) -> Vec<String> {
-        kinds::<M::Record>()
-    }
-
-    fn read_message(&self, bytes: &[u8]) -> postcard::Result<Opaque> {
-        read::<M::Message>(bytes)
-    }
-
-    fn read_request(&self, bytes: &[u8]) -> postcard::Result<Opaque> {
-        read::<M::Request>(bytes)
-    }
-
-    fn records_of<'a>(&self, persist: &'a dyn Value) -> Vec<&'a dyn Debug> {
-        let records: &Vec<M::Record> = own_ref(persist as &dyn Any);
-        records.iter().map(|record| record as &dyn Debug).collect()
-    }
-
-    fn memory(&self) -> Box<dyn Memory> {
-        Box::new(Remembered::<M>::default())
+pub(crate) const fn kind<M: Machine>() -> &'static Kind {
+    &const {
+        Kind {
+            name: M::NAME,
+            format: M::FORMAT,
+            channel: M::CHANNEL,
+            clock: M::CLOCK,
+            crash_kinds: || CrashKinds {
+                messages: kinds::<M::Message>(),
+                records: kinds::<M::Record>(),
+            },
+            read_message: read::<M::Message>,
+            read_request: read::<M::Request>,
+            records_of: |persist| {
+                let records: &Vec<M::Record> = own_ref(persist as &dyn Any);
+                records.iter().map(|record| record as &dyn Debug).collect()
+            },
+            new_memory: || Box::new(Remembered::<M>(M::Durable::default())),
+        }
     }
 }
 
-impl<M: Service> Served for Of<M> {
-    fn epoch(&self) -> Option<fn(u64) -> String> {
-        M::EPOCH
-    }
-
-    fn request(&self, kind: &str, body: &Body) -> Result<Opaque, Refusal> {
-        Ok(Box::new(M::request(kind, body)?))
-    }
-
-    fn reply(&self, kind: &str, response: Opaque) -> Result<Body, Refusal> {
-        M::reply(kind, own(response))
-    }
-
-    fn refusal(&self, why: String) -> Refusal {
-        M::refusal(why)
+pub(crate) const fn served<M: Service>() -> &'static Served {
+    &const {
+        Served {
+            kind: kind::<M>(),
+            epoch: M::EPOCH,
+            request: |kind, body| Ok(Box::new(M::request(kind, body)?)),
+            reply: |kind, response| M::reply(kind, own(response)),
+            refusal: M::refusal,
+        }
     }
 }
 

@@ -25,45 +25,29 @@ pub(crate) trait Memory: Send {
     fn recover(&self, config: Config, clock: Clock, start: Start<'_>) -> Box<dyn Actor>;
 }
 
-pub(super) struct Remembered<M: Machine> {
-    durable: M::Durable,
-}
-
-impl<M: Machine> Default for Remembered<M> {
-    fn default() -> Self {
-        Remembered {
-            durable: M::Durable::default(),
-        }
-    }
-}
-
-impl<M: Machine> Remembered<M> {
-    fn add(&mut self, records: &[M::Record]) {
-        for record in records {
-            M::apply(&mut self.durable, record);
-        }
-    }
-}
+pub(super) struct Remembered<M: Machine>(pub M::Durable);
 
 impl<M: Machine> Memory for Remembered<M> {
     fn durable(&self) -> &dyn Value {
-        &self.durable
+        &self.0
     }
 
     fn apply(&mut self, persist: &dyn Value) {
-        self.add(own_ref::<Vec<M::Record>>(persist as &dyn Any));
+        for record in own_ref::<Vec<M::Record>>(persist as &dyn Any) {
+            M::apply(&mut self.0, record);
+        }
     }
 
     fn read_persists(&mut self, bytes: &[u8]) -> postcard::Result<()> {
         let persists: Vec<Vec<M::Record>> = postcard::from_bytes(bytes)?;
         for records in persists {
-            self.add(&records);
+            self.apply(&records);
         }
         Ok(())
     }
 
     fn read_durable(&mut self, bytes: &[u8]) -> postcard::Result<()> {
-        self.durable = postcard::from_bytes(bytes)?;
+        self.0 = postcard::from_bytes(bytes)?;
         Ok(())
     }
 
@@ -74,10 +58,10 @@ impl<M: Machine> Memory for Remembered<M> {
             config: &config,
             clock,
         };
-        let machine = M::recover(context, &self.durable, &mut outputs);
+        let machine = M::recover(context, &self.0, &mut outputs);
         let made = (&machine, outputs.as_slice());
         let (recorder, role, incarnation) = start;
-        recorder.start(role, incarnation, &self.durable, clock, made);
+        recorder.start(|| role.clone(), incarnation, &self.0, clock, made);
         Box::new(Acting {
             config,
             machine,

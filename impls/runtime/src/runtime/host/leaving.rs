@@ -13,9 +13,9 @@ use crate::runtime::framing::FrameError;
 use crate::runtime::gate::Left;
 use crate::runtime::outbox::Outbox;
 use crate::runtime::{NodeError, framing, port, process};
-use crate::service::{Body, Code, Refusal};
+use crate::service::{Code, Refusal};
 use crate::trace::line::{self, Fingerprint};
-use crate::untyped::{Input, Opaque, Served, Value};
+use crate::untyped::{Input, Opaque, Value};
 
 /// The maximum time that a crashing node waits for its last output to reach the kernel.
 const LAST_OUTPUT_LIMIT: Duration = Duration::from_millis(100);
@@ -86,10 +86,9 @@ impl Host {
         if self.catch(&departure) {
             return;
         }
-        let (kind, last) = match departure {
+        match departure {
             Departure::Send { to, message, .. } if to == self.node => {
-                self.to_self.push_back(message);
-                return;
+                self.to_self.push_back(message)
             }
             Departure::Send {
                 to,
@@ -97,25 +96,18 @@ impl Host {
                 session,
             } => {
                 self.send(to, &*message, session);
-                if !self
-                    .crash
-                    .as_ref()
-                    .is_some_and(|place| place.is_of(&message))
-                {
-                    return;
+                if self.crash.as_ref().is_some_and(|it| it.is_of(&message)) {
+                    self.passes(CrashAfter::Send, early, None);
                 }
-                (CrashAfter::Send, None)
             }
             Departure::Answer { id, outcome } => {
                 let promises = matches!(outcome, Outcome::Ok(_));
                 let last = self.answer(id, outcome);
-                if !promises {
-                    return;
+                if promises {
+                    self.passes(CrashAfter::Answer, early, last);
                 }
-                (CrashAfter::Answer, last)
             }
-        };
-        self.passes(kind, early, last);
+        }
     }
 
     /// Notes an output. Returns whether the node should crash now.
@@ -139,7 +131,7 @@ impl Host {
     /// Whether a frame has a record of the kind that counts for a crash.
     pub(super) fn is_of_kind(&self, frame: &[Opaque]) -> bool {
         let records = frame.iter();
-        let mut records = records.flat_map(|persist| self.kind.records_of(&**persist));
+        let mut records = records.flat_map(|persist| (self.served.kind.records_of)(&**persist));
         let place = self.crash.as_ref();
         place.is_some_and(|place| records.any(|record| place.is_of(record)))
     }
@@ -199,18 +191,14 @@ impl Host {
             );
             return None;
         };
-        let outbox = origin.outbox();
-        let result = in_words(self.kind, origin.kind(), outcome);
+        let outbox = Arc::clone(&origin.outbox);
+        let result = match outcome {
+            Outcome::Ok(response) => (self.served.reply)(&origin.kind, response),
+            Outcome::Never(why) => Err((self.served.refusal)(why)),
+            Outcome::Unknown(why) => Err(Refusal::new(Code::CRASH, why)),
+            Outcome::Redirect(leader) => Err(Refusal::redirect(leader)),
+        };
         origin.reply(result);
         Some(outbox)
-    }
-}
-
-fn in_words(machine: &dyn Served, kind: &str, outcome: Outcome<Opaque>) -> Result<Body, Refusal> {
-    match outcome {
-        Outcome::Ok(response) => machine.reply(kind, response),
-        Outcome::Never(why) => Err(machine.refusal(why)),
-        Outcome::Unknown(why) => Err(Refusal::new(Code::CRASH, why)),
-        Outcome::Redirect(leader) => Err(Refusal::redirect(leader)),
     }
 }

@@ -95,7 +95,7 @@ impl Host {
         match event {
             Event::Start | Event::Tick | Event::Halt => {}
             Event::Message { from, .. } => {
-                let message = self.kind.read_message(message).map_err(unknown)?;
+                let message = (self.served.kind.read_message)(message).map_err(unknown)?;
                 self.step(Input::Message { from, message });
             }
             Event::Link { peer, up } => {
@@ -109,7 +109,7 @@ impl Host {
                 self.step(Input::Timer(set.ok_or_else(unset)?));
             }
             Event::Request { id, request } => {
-                let (id, request) = (RequestId(id), self.kind.read_request(&request));
+                let (id, request) = (RequestId(id), (self.served.kind.read_request)(&request));
                 let request = request.map_err(unknown)?;
                 self.step(Input::Request { id, request });
             }

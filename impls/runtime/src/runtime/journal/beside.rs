@@ -33,7 +33,7 @@ impl Beside {
         let generation = generations.newest();
         let mut beside = Beside::of(generation);
         let mut bytes = Vec::new();
-        if generations.bulks.contains(&generation) {
+        if generations.with(BULK).any(|found| found == generation) {
             bytes = folder.read(&beside.name)?;
             beside.file = Some(folder.append(&beside.name)?);
             beside.length = bytes.len() as u64;

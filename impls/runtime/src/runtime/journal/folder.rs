@@ -36,10 +36,10 @@ impl Identity {
         Identity::of(untyped::kind::<M>(), cluster, node)
     }
 
-    pub(in crate::runtime) fn of(kind: &dyn Kind, cluster: &str, node: NodeId) -> Self {
+    pub(in crate::runtime) fn of(kind: &Kind, cluster: &str, node: NodeId) -> Self {
         Identity {
-            machine: kind.name().to_owned(),
-            format: kind.format(),
+            machine: kind.name.to_owned(),
+            format: kind.format,
             cluster: cluster.to_owned(),
             node,
         }
@@ -65,6 +65,7 @@ impl std::fmt::Display for Identity {
 pub(super) struct Folder {
     disk: Arc<dyn Disk>,
     path: PathBuf,
+    identity: Identity,
     /// The folders in which subfolders were created for this one.
     created_in: Vec<PathBuf>,
     mutant: Option<Mutant>,
@@ -76,6 +77,7 @@ impl Folder {
     pub(super) fn open(
         disk: Arc<dyn Disk>,
         path: &Path,
+        identity: &Identity,
         mutant: Option<Mutant>,
     ) -> Result<Folder, JournalError> {
         let failed = JournalError::io("open", path);
@@ -90,6 +92,7 @@ impl Folder {
         Ok(Folder {
             disk,
             path: absolute,
+            identity: identity.clone(),
             created_in,
             mutant,
             _lock: lock,
@@ -112,6 +115,25 @@ impl Folder {
         self.disk
             .read(&path)
             .map_err(JournalError::io("read", &path))
+    }
+
+    /// Reads a file, and checks that its preamble has this kind and the folder's owner.
+    pub(super) fn read_checked(&self, kind: &str, name: &str) -> Result<CheckedFile, JournalError> {
+        let (path, bytes) = (self.path(name), self.read(name)?);
+        let (number, start) = check_preamble(&path, &bytes, kind, &self.identity)?;
+        Ok(CheckedFile {
+            path,
+            bytes,
+            number,
+            start,
+        })
+    }
+
+    /// The beginning of every file: its kind, its owner, and a number.
+    pub(super) fn preamble(&self, kind: &str, number: u64) -> Vec<u8> {
+        let payload = postcard::to_allocvec(&(kind, &self.identity, number));
+        let frame = frames::encode(0, &payload.expect("a preamble is plain data"));
+        [&MAGIC[..], &LAYOUT.to_le_bytes(), &frame].concat()
     }
 
     /// Replaces a file atomically: after a crash, it has either the old or the new content.
@@ -201,20 +223,25 @@ fn is_not_ours(error: &io::Error) -> bool {
 /// The extension of an incomplete file.
 pub(super) const TEMPORARY: &str = ".tmp";
 
-/// The beginning of every file: its kind and its owner.
-pub(super) fn preamble(kind: &str, of: &Identity, about: u64) -> Vec<u8> {
-    let mut bytes = MAGIC.to_vec();
-    bytes.extend(LAYOUT.to_le_bytes());
-    let payload = postcard::to_allocvec(&(kind, of, about));
-    bytes.extend(frames::encode(
-        0,
-        &payload.expect("a preamble is plain data"),
-    ));
-    bytes
+/// A file with a valid preamble.
+pub(super) struct CheckedFile {
+    pub path: PathBuf,
+    pub bytes: Vec<u8>,
+    /// The number in the preamble.
+    pub number: u64,
+    /// The end of the preamble.
+    pub start: usize,
+}
+
+impl CheckedFile {
+    /// The error for damage right after the preamble.
+    pub(super) fn damaged(&self, why: &str) -> JournalError {
+        JournalError::damaged(&self.path, self.start, why)
+    }
 }
 
 /// Checks the beginning of a file. Returns its number, and the end of the preamble.
-pub(super) fn check_preamble(
+fn check_preamble(
     path: &Path,
     bytes: &[u8],
     kind: &str,
@@ -222,27 +249,19 @@ pub(super) fn check_preamble(
 ) -> Result<(u64, usize), JournalError> {
     let damaged = |offset: usize, why: &str| JournalError::damaged(path, offset, why);
     let start = MAGIC.len() + 4;
-    let Some(layout) = bytes.get(MAGIC.len()..start) else {
-        return Err(damaged(
-            0,
-            "the file is shorter than its first bytes must be",
-        ));
+    let Some(layout) = bytes.get(MAGIC.len()..).and_then(<[u8]>::first_chunk) else {
+        let why = "the file is shorter than its first bytes must be";
+        return Err(damaged(0, why));
     };
     if bytes[..MAGIC.len()] != MAGIC {
         return Err(damaged(0, "the file does not begin like a file of a node"));
     }
-    if layout != LAYOUT.to_le_bytes() {
-        let found = layout
-            .iter()
-            .rev()
-            .fold(0, |sum, byte| sum << 8 | u64::from(*byte));
-        let found = format!("files of layout {found}, not {LAYOUT}");
-        return Err(JournalError::Foreign {
-            path: path.to_owned(),
-            found,
-        });
+    let layout = u32::from_le_bytes(*layout);
+    if layout != LAYOUT {
+        let found = format!("files of layout {layout}, not {LAYOUT}");
+        return Err(JournalError::foreign(path, found));
     }
-    let Found::Frame { payload, end } = first_frame(bytes, start) else {
+    let Found::Frame { payload, end } = frames::next(bytes, start, 0) else {
         return Err(damaged(start, "the file's preamble is broken"));
     };
     let parsed = postcard::from_bytes::<(String, Identity, u64)>(payload);
@@ -250,10 +269,7 @@ pub(super) fn check_preamble(
         parsed.map_err(|_| damaged(start, "its preamble is unknown"))?;
     if found != *expected {
         let found = format!("data of {found}, not of {expected}");
-        return Err(JournalError::Foreign {
-            path: path.to_owned(),
-            found,
-        });
+        return Err(JournalError::foreign(path, found));
     }
     if found_kind != kind {
         return Err(damaged(
@@ -262,8 +278,4 @@ pub(super) fn check_preamble(
         ));
     }
     Ok((about, end))
-}
-
-fn first_frame(bytes: &[u8], start: usize) -> Found<'_> {
-    frames::next(bytes, start, 0)
 }

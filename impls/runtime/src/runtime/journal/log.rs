@@ -6,16 +6,15 @@ use std::sync::Arc;
 
 use super::beside::Beside;
 use super::disk::{Disk, DiskFile};
-use super::folder::{Folder, Identity, preamble};
-use super::reading::{Generations, Read, read_incarnation, refuse_strangers};
+use super::folder::{Folder, Identity};
+use super::reading::{Generations, read_generation};
 use super::{CHECKPOINT, INCARNATION, JOURNAL, JournalError, Recovery, Settings, frames, name};
-use crate::bulk::{read_beside, read_so_far, write_beside};
+use crate::bulk::{read_beside, write_beside};
 use crate::options::Mutant;
 use crate::untyped::{Memory, Value};
 
 pub(in crate::runtime) struct Log {
     folder: Folder,
-    identity: Identity,
     generation: u64,
     sequence: u64,
     file: Box<dyn DiskFile>,
@@ -26,8 +25,8 @@ pub(in crate::runtime) struct Log {
     /// The maximum before the next generation.
     bytes_max: u64,
     settings: Settings,
-    memory: Box<dyn Memory>,
-    recovery: Recovery,
+    pub memory: Box<dyn Memory>,
+    pub recovery: Recovery,
 }
 
 impl Log {
@@ -38,44 +37,24 @@ impl Log {
         path: &Path,
         identity: &Identity,
         settings: Settings,
-        memory: Box<dyn Memory>,
+        mut memory: Box<dyn Memory>,
     ) -> Result<Self, JournalError> {
-        let folder = Folder::open(disk, path, settings.mutant)?;
-        let names = folder.names()?;
-        refuse_strangers(&folder, path, &names)?;
-        let generations = Generations::of(&names);
-        let incarnation = read_incarnation(&folder, identity, &names)?;
-        if generations.journals.is_empty() && generations.checkpoints.is_empty() {
+        let folder = Folder::open(disk, path, identity, settings.mutant)?;
+        let mut generations = Generations::list(&folder, path)?;
+        let incarnation = generations.read_incarnation(&folder)?;
+        if generations.with(JOURNAL).count() + generations.with(CHECKPOINT).count() == 0 {
             if incarnation.is_some() {
                 let gone = "the node was started before, but its journal is missing";
                 return Err(JournalError::damaged(path, 0, gone));
             }
-            let first = preamble(JOURNAL, identity, 1);
-            folder.replace(&name(JOURNAL, 0), &first)?;
-            let generations = Generations::of(&folder.names()?);
-            return Self::recover(folder, identity, generations, None, settings, memory);
+            folder.replace(&name(JOURNAL, 0), &folder.preamble(JOURNAL, 1))?;
+            generations = Generations::list(&folder, path)?;
         }
-        Self::recover(folder, identity, generations, incarnation, settings, memory)
-    }
-
-    fn recover(
-        folder: Folder,
-        identity: &Identity,
-        generations: Generations,
-        incarnation: Option<u64>,
-        settings: Settings,
-        memory: Box<dyn Memory>,
-    ) -> Result<Self, JournalError> {
         let generation = generations.newest();
         let (beside, bytes) = Beside::open(&folder, &generations)?;
-        let (read, of_checkpoint) = read_beside(bytes, || {
-            let mut read = Read::checkpoint(&folder, identity, generation, memory)?;
-            let of_checkpoint = read_so_far();
-            read.journal(&folder, identity, generation)?;
-            Ok((read, of_checkpoint))
-        })?;
+        let read = read_beside(bytes, || read_generation(&folder, generation, &mut *memory))?;
         let path = folder.path(&name(JOURNAL, generation));
-        generations.check_unfinished(&folder, identity)?;
+        generations.check_unfinished(&folder)?;
         if incarnation.is_none() && (generation > 0 || read.frames > 0) {
             let why = "the node has written data before, but the number of its starts is missing";
             return Err(JournalError::damaged(&folder.path(INCARNATION), 0, why));
@@ -93,16 +72,16 @@ impl Log {
         again.map_err(JournalError::io("write", &path))?;
         let mut journal = Log {
             folder,
-            identity: identity.clone(),
             generation,
             sequence: read.sequence,
             file,
             path,
-            bytes: read.end - read.start + beside.length.saturating_sub(of_checkpoint),
-            bytes_max: (settings.checkpoint_bytes).max(read.checkpoint_length + of_checkpoint),
+            bytes: read.end - read.start + beside.length.saturating_sub(read.checkpoint_bulk),
+            bytes_max: (settings.checkpoint_bytes)
+                .max(read.checkpoint_length + read.checkpoint_bulk),
             beside,
             settings,
-            memory: read.memory,
+            memory,
             recovery: Recovery {
                 incarnation: match (incarnation, settings.mutant) {
                     (Some(same), Some(Mutant::IncarnationNotRaised)) => same,
@@ -136,17 +115,9 @@ impl Log {
         if incarnation == 1 {
             self.folder.sync_above()?;
         }
-        let bytes = preamble(INCARNATION, &self.identity, incarnation);
+        let bytes = self.folder.preamble(INCARNATION, incarnation);
         // This also syncs the folder.
         self.folder.replace(INCARNATION, &bytes)
-    }
-
-    pub(in crate::runtime) fn memory(&self) -> &dyn Memory {
-        &*self.memory
-    }
-
-    pub(in crate::runtime) fn recovery(&self) -> &Recovery {
-        &self.recovery
     }
 
     pub(in crate::runtime) fn append(
@@ -180,9 +151,9 @@ impl Log {
 
     pub(in crate::runtime) fn checkpoint(&mut self) -> Result<(), JournalError> {
         let next = self.generation + 1;
-        let journal = preamble(JOURNAL, &self.identity, self.sequence);
+        let journal = self.folder.preamble(JOURNAL, self.sequence);
         self.folder.replace(&name(JOURNAL, next), &journal)?;
-        let mut checkpoint = preamble(CHECKPOINT, &self.identity, self.sequence);
+        let mut checkpoint = self.folder.preamble(CHECKPOINT, self.sequence);
         let path = self.folder.path(&name(CHECKPOINT, next));
         let write = || checked(&path, self.memory.durable().write(Vec::new()));
         let (durable, bulk) = write_beside(0, write);

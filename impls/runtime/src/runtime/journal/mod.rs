@@ -97,6 +97,11 @@ impl JournalError {
         }
     }
 
+    fn foreign(path: &Path, found: String) -> JournalError {
+        let path = path.to_owned();
+        JournalError::Foreign { path, found }
+    }
+
     fn damaged(path: &Path, offset: usize, why: &str) -> JournalError {
         JournalError::Damaged {
             path: path.to_owned(),
@@ -135,10 +140,6 @@ fn name(kind: &str, generation: u64) -> String {
     format!("{kind}-{generation:04}")
 }
 
-fn generation_of(name: &str, kind: &str) -> Option<u64> {
-    name.strip_prefix(kind)?.strip_prefix('-')?.parse().ok()
-}
-
 /// An open journal of machine `M`.
 pub struct Journal<M: Machine> {
     log: Log,
@@ -167,7 +168,7 @@ impl<M: Machine> Journal<M> {
         identity: &Identity,
         settings: Settings,
     ) -> Result<Self, JournalError> {
-        let memory = untyped::kind::<M>().memory();
+        let memory = (untyped::kind::<M>().new_memory)();
         Ok(Journal {
             log: Log::open(disk, path, identity, settings, memory)?,
             machine: PhantomData,
@@ -176,13 +177,13 @@ impl<M: Machine> Journal<M> {
 
     /// The fold of all records so far.
     pub fn durable(&self) -> &M::Durable {
-        let durable: &dyn Any = self.log.memory().durable();
+        let durable: &dyn Any = self.log.memory.durable();
         durable.downcast_ref().expect("it is that of the machine")
     }
 
     /// The findings of the recovery.
     pub fn recovery(&self) -> &Recovery {
-        self.log.recovery()
+        &self.log.recovery
     }
 
     /// Makes persists durable, all or none. After an error, the journal must not be used again.

@@ -2,14 +2,18 @@
 
 use std::path::Path;
 
-use super::folder::{Folder, Identity, TEMPORARY, check_preamble};
+use super::folder::{Folder, TEMPORARY};
 use super::frames::{self, Found};
-use super::{BULK, CHECKPOINT, INCARNATION, JOURNAL, JournalError, generation_of, name};
+use super::{BULK, CHECKPOINT, INCARNATION, JOURNAL, JournalError, name};
+use crate::bulk::read_so_far;
 use crate::untyped::Memory;
 
+/// The findings in the checkpoint and the journal of one generation.
+#[derive(Default)]
 pub(super) struct Read {
-    pub(super) memory: Box<dyn Memory>,
     pub(super) checkpoint_length: u64,
+    /// The length of the checkpoint's data in the file beside the journal.
+    pub(super) checkpoint_bulk: u64,
     pub(super) sequence: u64,
     pub(super) frames: u64,
     /// The positions where the journal's frames begin and end.
@@ -19,191 +23,131 @@ pub(super) struct Read {
     pub(super) last_frame: Vec<u8>,
 }
 
-impl Read {
-    pub(super) fn checkpoint(
-        folder: &Folder,
-        identity: &Identity,
-        generation: u64,
-        memory: Box<dyn Memory>,
-    ) -> Result<Self, JournalError> {
-        let mut read = Read {
-            memory,
-            checkpoint_length: 0,
-            sequence: 1,
-            frames: 0,
-            start: 0,
-            end: 0,
-            torn_bytes: 0,
-            last_frame: Vec::new(),
-        };
-        if generation == 0 {
-            return Ok(read);
-        }
-        let path = folder.path(&name(CHECKPOINT, generation));
-        let bytes = folder.read(&name(CHECKPOINT, generation))?;
-        let (sequence, start) = check_preamble(&path, &bytes, CHECKPOINT, identity)?;
+/// Reads a generation into an empty memory.
+pub(super) fn read_generation(
+    folder: &Folder,
+    generation: u64,
+    memory: &mut dyn Memory,
+) -> Result<Read, JournalError> {
+    let mut read = Read {
+        sequence: 1,
+        ..Read::default()
+    };
+    if generation > 0 {
+        let file = folder.read_checked(CHECKPOINT, &name(CHECKPOINT, generation))?;
         // It was complete before it was renamed, so it cannot be torn.
-        match frames::next(&bytes, start, sequence) {
-            Found::Frame { payload, end } if end == bytes.len() => {
-                let known = read.memory.read_durable(payload);
-                known.map_err(|error| unknown(&path, start, &error))?;
+        match frames::next(&file.bytes, file.start, file.number) {
+            Found::Frame { payload, end } if end == file.bytes.len() => {
+                let known = memory.read_durable(payload);
+                known.map_err(|error| unknown(&file.path, file.start, &error))?;
             }
-            _ => {
-                return Err(JournalError::damaged(
-                    &path,
-                    start,
-                    "the checkpoint is broken",
-                ));
-            }
+            _ => return Err(file.damaged("the checkpoint is broken")),
         }
-        read.sequence = sequence;
-        read.checkpoint_length = bytes.len() as u64;
-        Ok(read)
+        read.sequence = file.number;
+        read.checkpoint_length = file.bytes.len() as u64;
+        read.checkpoint_bulk = read_so_far();
     }
-
-    pub(super) fn journal(
-        &mut self,
-        folder: &Folder,
-        identity: &Identity,
-        generation: u64,
-    ) -> Result<(), JournalError> {
-        let path = folder.path(&name(JOURNAL, generation));
-        let bytes = folder.read(&name(JOURNAL, generation))?;
-        let (sequence, start) = check_preamble(&path, &bytes, JOURNAL, identity)?;
-        if sequence != self.sequence {
-            let why = format!("it begins at frame {sequence}, not at {}", self.sequence);
-            return Err(JournalError::damaged(&path, start, &why));
-        }
-        let mut at = start;
-        let mut last = start..start;
-        loop {
-            match frames::next(&bytes, at, self.sequence) {
-                Found::Frame { payload, end } => {
-                    let known = self.memory.read_persists(payload);
-                    known.map_err(|error| unknown(&path, at, &error))?;
-                    self.sequence += 1;
-                    self.frames += 1;
-                    last = at..end;
-                    at = end;
-                }
-                Found::End => break,
-                Found::Torn => {
-                    self.torn_bytes = (bytes.len() - at) as u64;
-                    break;
-                }
-                Found::Damaged(why) => return Err(JournalError::damaged(&path, at, &why)),
-            }
-        }
-        (self.start, self.end) = (start as u64, at as u64);
-        self.last_frame = bytes[last].to_vec();
-        Ok(())
+    let file = folder.read_checked(JOURNAL, &name(JOURNAL, generation))?;
+    if file.number != read.sequence {
+        let why = format!(
+            "it begins at frame {}, not at {}",
+            file.number, read.sequence
+        );
+        return Err(file.damaged(&why));
     }
+    let (mut last, mut at) = (file.start, file.start);
+    loop {
+        match frames::next(&file.bytes, at, read.sequence) {
+            Found::Frame { payload, end } => {
+                let known = memory.read_persists(payload);
+                known.map_err(|error| unknown(&file.path, at, &error))?;
+                read.sequence += 1;
+                read.frames += 1;
+                (last, at) = (at, end);
+            }
+            Found::End | Found::Torn => break,
+            Found::Damaged(why) => return Err(JournalError::damaged(&file.path, at, &why)),
+        }
+    }
+    (read.start, read.end) = (file.start as u64, at as u64);
+    read.torn_bytes = (file.bytes.len() - at) as u64;
+    read.last_frame = file.bytes[last..at].to_vec();
+    Ok(read)
 }
 
-/// The generations whose files are in a folder.
+/// The files in a folder.
 #[derive(Debug, Default)]
 pub(super) struct Generations {
-    pub(super) journals: Vec<u64>,
-    pub(super) checkpoints: Vec<u64>,
-    pub(super) bulks: Vec<u64>,
+    /// The kind and generation of each complete file.
+    numbered: Vec<(&'static str, u64)>,
     /// Incomplete files.
-    pub(super) temporary: Vec<String>,
+    temporary: Vec<String>,
+    has_incarnation: bool,
 }
 
 impl Generations {
-    pub(super) fn of(names: &[String]) -> Self {
+    /// A folder with other files is not a data folder, and must not be changed. The error calls it
+    /// `path`.
+    pub(super) fn list(folder: &Folder, path: &Path) -> Result<Self, JournalError> {
         let mut found = Generations::default();
-        for name in names {
-            if name.ends_with(TEMPORARY) {
-                found.temporary.push(name.clone());
-            } else if let Some(generation) = generation_of(name, JOURNAL) {
-                found.journals.push(generation);
-            } else if let Some(generation) = generation_of(name, CHECKPOINT) {
-                found.checkpoints.push(generation);
-            } else if let Some(generation) = generation_of(name, BULK) {
-                found.bulks.push(generation);
+        for name in folder.names()? {
+            let whole = name.strip_suffix(TEMPORARY).unwrap_or(&name);
+            let numbered = [JOURNAL, CHECKPOINT, BULK].into_iter().find_map(|kind| {
+                let number = whole.strip_prefix(kind)?.strip_prefix('-')?;
+                Some((kind, number.parse().ok()?))
+            });
+            match numbered {
+                None if whole != INCARNATION => {
+                    let file = folder.path(&name);
+                    let found = format!("`{}`, which is not a file of a node", file.display());
+                    return Err(JournalError::foreign(path, found));
+                }
+                _ if whole != name => found.temporary.push(name),
+                Some(numbered) => found.numbered.push(numbered),
+                None => found.has_incarnation = true,
             }
         }
-        found
+        Ok(found)
+    }
+
+    /// The generations that have a file of this kind.
+    pub(super) fn with(&self, kind: &'static str) -> impl Iterator<Item = u64> {
+        let files = self.numbered.iter().filter(move |file| file.0 == kind);
+        files.map(|(_, generation)| *generation)
     }
 
     /// The valid generation: that of the newest checkpoint, or the first.
     pub(super) fn newest(&self) -> u64 {
-        self.checkpoints.iter().copied().max().unwrap_or(0)
+        self.with(CHECKPOINT).max().unwrap_or(0)
     }
 
     /// Journals without a checkpoint must be empty. Otherwise, their checkpoint was lost.
-    pub(super) fn check_unfinished(
-        &self,
-        folder: &Folder,
-        identity: &Identity,
-    ) -> Result<(), JournalError> {
-        for generation in self.journals.iter().filter(|g| **g > self.newest()) {
-            let path = folder.path(&name(JOURNAL, *generation));
-            let bytes = folder.read(&name(JOURNAL, *generation))?;
-            let (_, end) = check_preamble(&path, &bytes, JOURNAL, identity)?;
-            if end != bytes.len() {
-                let why = "the checkpoint that it continues is missing";
-                return Err(JournalError::damaged(&path, end, why));
+    pub(super) fn check_unfinished(&self, folder: &Folder) -> Result<(), JournalError> {
+        for generation in self.with(JOURNAL).filter(|g| *g > self.newest()) {
+            let file = folder.read_checked(JOURNAL, &name(JOURNAL, generation))?;
+            if file.start != file.bytes.len() {
+                return Err(file.damaged("the checkpoint that it continues is missing"));
             }
         }
         Ok(())
     }
 
-    pub(super) fn superfluous(&self) -> Vec<String> {
-        let holds = self.newest();
-        let journals = self.journals.iter().map(|g| (JOURNAL, *g));
-        let checkpoints = self.checkpoints.iter().map(|g| (CHECKPOINT, *g));
-        let bulks = self.bulks.iter().map(|g| (BULK, *g));
-        let all = journals.chain(checkpoints).chain(bulks);
-        let others = all.filter(|(_, g)| *g != holds);
-        let named = others.map(|(kind, g)| name(kind, g));
-        named.chain(self.temporary.iter().cloned()).collect()
+    pub(super) fn superfluous(&self) -> impl Iterator<Item = String> {
+        let others = self.numbered.iter().filter(|(_, g)| *g != self.newest());
+        let named = others.map(|(kind, g)| name(kind, *g));
+        named.chain(self.temporary.iter().cloned())
     }
-}
 
-/// A folder with other files is not a data folder, and must not be changed.
-pub(super) fn refuse_strangers(
-    folder: &Folder,
-    path: &Path,
-    names: &[String],
-) -> Result<(), JournalError> {
-    let ours = |name: &&String| {
-        let whole = name.strip_suffix(TEMPORARY).unwrap_or(name);
-        let numbered = |kind| generation_of(whole, kind).is_some();
-        whole == INCARNATION || [JOURNAL, CHECKPOINT, BULK].into_iter().any(numbered)
-    };
-    match names.iter().find(|name| !ours(name)) {
-        Some(stranger) => Err(JournalError::Foreign {
-            path: path.to_owned(),
-            found: format!(
-                "`{}`, which is not a file of a node",
-                folder.path(stranger).display()
-            ),
-        }),
-        None => Ok(()),
+    pub(super) fn read_incarnation(&self, folder: &Folder) -> Result<Option<u64>, JournalError> {
+        if !self.has_incarnation {
+            return Ok(None);
+        }
+        let file = folder.read_checked(INCARNATION, INCARNATION)?;
+        match file.start == file.bytes.len() {
+            true => Ok(Some(file.number)),
+            false => Err(file.damaged("it has more bytes than were written")),
+        }
     }
-}
-
-pub(super) fn read_incarnation(
-    folder: &Folder,
-    identity: &Identity,
-    names: &[String],
-) -> Result<Option<u64>, JournalError> {
-    if !names.iter().any(|name| name == INCARNATION) {
-        return Ok(None);
-    }
-    let path = folder.path(INCARNATION);
-    let bytes = folder.read(INCARNATION)?;
-    let (incarnation, end) = check_preamble(&path, &bytes, INCARNATION, identity)?;
-    if end != bytes.len() {
-        return Err(JournalError::damaged(
-            &path,
-            end,
-            "it has more bytes than were written",
-        ));
-    }
-    Ok(Some(incarnation))
 }
 
 fn unknown(path: &Path, offset: usize, error: &postcard::Error) -> JournalError {
