@@ -15,7 +15,9 @@ use tokio::task::{JoinHandle, JoinSet};
 use tribunal_machine::{Channel, ClockUse, Context, Input, Machine, NodeId, Output, Outputs, View};
 use tribunal_runtime::Compaction;
 use tribunal_runtime::client::Connection;
-use tribunal_runtime::runtime::{CHECKPOINT_BYTES, ClockOptions, Options, SlowDisk, Spans, run};
+use tribunal_runtime::runtime::{
+    CHECKPOINT_BYTES, ClockOptions, Options, Ready, SlowDisk, Spans, run,
+};
 use tribunal_runtime::service::{Body, Refusal, Service};
 
 /// How many messages each end sends in a session.
@@ -129,24 +131,20 @@ async fn bind() -> (TcpListener, SocketAddr) {
     (listener, address)
 }
 
-/// A free address; nobody else on this machine is given it for now.
-async fn free() -> SocketAddr {
-    bind().await.1
-}
-
 struct Node {
+    peers: SocketAddr,
     clients: SocketAddr,
     stop: oneshot::Sender<()>,
     ended: JoinHandle<()>,
 }
 
-async fn start(node: u8, listen: SocketAddr, peer: SocketAddr, data: &std::path::Path) -> Node {
-    let clients = free().await;
+async fn start(node: u8, peer: SocketAddr, data: &std::path::Path) -> Node {
+    let any_port = "127.0.0.1:0".parse().unwrap();
     let options = Options {
         node: NodeId(node),
         cluster: "blue".into(),
-        peer_listen: listen,
-        client_listen: clients,
+        peer_listen: any_port,
+        client_listen: any_port,
         peers: BTreeMap::from([(NodeId(3 - node), peer)]),
         data: data.join(node.to_string()),
         spans: Spans::default(),
@@ -167,13 +165,17 @@ async fn start(node: u8, listen: SocketAddr, peer: SocketAddr, data: &std::path:
         mutant: None,
     };
     let (stop, stopped) = oneshot::channel();
+    let (announce, announced) = oneshot::channel();
     let ended = tokio::spawn(async move {
         let stopped = async {
             let _ = stopped.await;
         };
-        run::<Counting>(options, (), |_| {}, stopped).await.unwrap();
+        let ready = |ready: &Ready| announce.send(ready.clone()).unwrap();
+        run::<Counting>(options, (), ready, stopped).await.unwrap();
     });
+    let Ready { peers, clients, .. } = announced.await.unwrap();
     Node {
+        peers,
         clients,
         stop,
         ended,
@@ -195,8 +197,7 @@ async fn seen(node: &Node, number: u8) -> (u64, u64) {
     }
 }
 
-/// So long the sessions may take on the slowest machine; they take seconds. Past
-/// it they never come, such as where another process has taken a port.
+/// So long the sessions may take on the slowest machine; they take seconds.
 const LIMIT: Duration = Duration::from_secs(300);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -209,19 +210,18 @@ async fn sessions_that_break() {
     let folder = tempfile::tempdir().unwrap();
     let (to_one, address_one) = bind().await;
     let (to_two, address_two) = bind().await;
-    let (listen_one, listen_two) = (free().await, free().await);
     let (breaks_one, breaking_one) = watch::channel(0);
     let (breaks_two, breaking_two) = watch::channel(0);
+    let one = start(1, address_two, folder.path()).await;
+    let two = start(2, address_one, folder.path()).await;
     let mut proxies = JoinSet::new();
-    proxies.spawn(proxy(to_one, listen_one, breaking_one));
-    proxies.spawn(proxy(to_two, listen_two, breaking_two));
-    let one = start(1, listen_one, address_two, folder.path()).await;
-    let two = start(2, listen_two, address_one, folder.path()).await;
+    proxies.spawn(proxy(to_one, one.peers, breaking_one));
+    proxies.spawn(proxy(to_two, two.peers, breaking_two));
 
     // Break the one or the other direction, sooner or later after a session
     // began, until many were seen by both.
+    let mut before = 0;
     for round in 0..60_u64 {
-        let before = seen(&one, 1).await.0;
         while seen(&one, 1).await.0 == before {
             assert!(
                 !one.ended.is_finished() && !two.ended.is_finished(),
@@ -229,6 +229,8 @@ async fn sessions_that_break() {
             );
             tokio::task::yield_now().await;
         }
+        // Counted before the break, because the next session can begin at once after it.
+        before = seen(&one, 1).await.0;
         tokio::time::sleep(Duration::from_micros(150 * (round % 13))).await;
         let breaks = if round % 2 == 0 {
             &breaks_one
