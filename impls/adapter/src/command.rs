@@ -71,22 +71,23 @@ async fn run_it(
 ) -> io::Result<(Option<ExitStatus>, u64)> {
     let log = OpenOptions::new().create(true).append(true).open(output)?;
     let from = log.metadata()?.len();
-    let mut command = std::process::Command::new(&line.program);
-    command
-        .args(&line.arguments)
-        .envs(&line.environment)
-        .current_dir(folder)
-        .stdin(Stdio::null())
-        .stdout(log.try_clone()?)
-        .stderr(log);
-    // Ctrl-C must only reach the harness, which heals first.
-    apart(&mut command);
-    let mut command = tokio::process::Command::from(command);
-    let mut child = command.kill_on_drop(true).spawn()?;
+    let mut command = prepare(line, folder);
+    command.stdin(Stdio::null()).stdout(log.try_clone()?);
+    let mut child = command.stderr(log).spawn()?;
     match timeout(LIMIT, child.wait()).await {
         Ok(status) => Ok((Some(status?), from)),
         Err(_) => Ok((None, from)),
     }
+}
+
+/// A command that runs in `folder`, and is killed when its handle is dropped.
+pub(crate) fn prepare(line: &CommandLine, folder: &Path) -> tokio::process::Command {
+    let mut command = tokio::process::Command::new(&line.program);
+    command.args(&line.arguments).envs(&line.environment);
+    command.current_dir(folder).kill_on_drop(true);
+    // Ctrl-C must only reach the harness, which heals first.
+    apart(command.as_std_mut());
+    command
 }
 
 fn in_words(status: ExitStatus) -> String {
@@ -142,13 +143,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_command_ends_though_a_server_that_it_started_does_not() {
-        let begun = std::time::Instant::now();
-        let started = done("sleep 20 & echo $!").await;
-        assert!(started.is_well && begun.elapsed() < Duration::from_secs(15));
-        let server = started.last[0].clone();
-        std::process::Command::new("kill")
-            .arg(server)
-            .status()
-            .unwrap();
+        let started = done("sleep 1000 & echo $!").await;
+        let mut kill = std::process::Command::new("/bin/sh");
+        kill.args(["-c", "kill $0", &started.last[0]]);
+        let was_running = kill.status().unwrap().success();
+        assert!(started.is_well && was_running);
     }
 }

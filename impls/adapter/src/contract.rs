@@ -9,6 +9,7 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{self, Deserialize, Deserializer, MapAccess, Visitor};
 
 use crate::span;
+use crate::toml_fields::TextVisitor;
 
 /// The promises of a system. It must survive every fault that is not listed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Deserialize)]
@@ -24,18 +25,20 @@ pub struct Contract {
     pub clocks_within: Option<Duration>,
 }
 
-/// A number of nodes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Extent {
-    /// No node.
-    #[default]
-    None,
-    /// Any one node.
-    One,
-    /// Fewer than half of them.
-    Minority,
-    /// Every node.
-    All,
+tribunal_histories::named_enum! {
+    /// A number of nodes.
+    #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+    pub enum Extent {
+        /// No node.
+        #[default]
+        None = "none",
+        /// Any one node.
+        One = "one",
+        /// Fewer than half of them.
+        Minority = "minority",
+        /// Every node.
+        All = "all",
+    }
 }
 
 impl Contract {
@@ -59,25 +62,8 @@ impl Extent {
 
 impl<'de> Deserialize<'de> for Extent {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Word;
-        impl Visitor<'_> for Word {
-            type Value = Extent;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str(r#""none", "one", "minority" or "all""#)
-            }
-
-            fn visit_str<E: de::Error>(self, word: &str) -> Result<Extent, E> {
-                match word {
-                    "none" => Ok(Extent::None),
-                    "one" => Ok(Extent::One),
-                    "minority" => Ok(Extent::Minority),
-                    "all" => Ok(Extent::All),
-                    _ => Err(E::invalid_value(de::Unexpected::Str(word), &self)),
-                }
-            }
-        }
-        deserializer.deserialize_any(Word)
+        let expected = r#""none", "one", "minority" or "all""#;
+        deserializer.deserialize_any(TextVisitor(expected, Extent::named))
     }
 }
 

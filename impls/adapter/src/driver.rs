@@ -30,7 +30,6 @@ use tokio::time::{Instant, sleep_until, timeout};
 use tribunal_histories::Value;
 
 use crate::files::noted;
-use crate::group::apart;
 use crate::last_words::{cause_in, last_words, lines_from};
 use crate::system::{Client, CommandLine, Completion, Invocation, NodeNumber, Pending};
 
@@ -232,20 +231,11 @@ impl Driver {
             .append(true)
             .open(&self.log)?;
         let from = log.metadata()?.len();
-        let mut command = std::process::Command::new(&self.command.program);
-        command
-            .args(&self.command.arguments)
-            .envs(&self.command.environment)
-            .current_dir(&self.folder)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(log);
-        apart(&mut command);
-        let mut command = tokio::process::Command::from(command);
-        let mut child = command.kill_on_drop(true).spawn()?;
-        let none = || io::Error::other("it has no standard streams");
-        let (input, output) = (child.stdin.take(), child.stdout.take());
-        let (input, output) = (input.ok_or_else(none)?, output.ok_or_else(none)?);
+        let mut command = crate::command::prepare(&self.command, &self.folder);
+        command.stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut child = command.stderr(log).spawn()?;
+        let streams = child.stdin.take().zip(child.stdout.take());
+        let (input, output) = streams.expect("both are piped");
         let (lines, to_write) = mpsc::unbounded_channel();
         let waiting = Arc::<Mutex<Waiting>>::default();
         let mut tasks = JoinSet::new();
@@ -311,27 +301,19 @@ async fn read(output: ChildStdout, waiting: &Mutex<Waiting>) -> Option<String> {
 
 fn understand(line: &[u8], waiting: &Mutex<Waiting>) -> Result<(), String> {
     let shown = || {
-        let text = String::from_utf8_lossy(line.trim_ascii()).into_owned();
-        let cut = text
-            .char_indices()
-            .nth(200)
-            .map_or(text.len(), |(at, _)| at);
-        text[..cut].to_owned()
+        let text = String::from_utf8_lossy(line.trim_ascii());
+        text.chars().take(200).collect::<String>()
     };
+    let wrote = |problem: &str| format!("wrote `{}`, {problem}", shown());
     let answer: Answer = serde_json::from_slice(line).map_err(|error| {
-        format!(
-            "wrote `{}`, which is not an answer in JSON ({error}); write log messages to stderr",
-            shown()
-        )
+        wrote(&format!(
+            "which is not an answer in JSON ({error}); write log messages to stderr"
+        ))
     })?;
-    let lacks = |field: &str| format!("wrote `{}`, which lacks `{field}`", shown());
-    let of_client = || {
-        answer
-            .client
-            .map(Asked::Open)
-            .ok_or_else(|| lacks("client"))
-    };
-    let of_id = || answer.id.map(Asked::Invoke).ok_or_else(|| lacks("id"));
+    let require =
+        |field: Option<u64>, name| field.ok_or_else(|| wrote(&format!("which lacks `{name}`")));
+    let of_client = || require(answer.client, "client").map(Asked::Open);
+    let of_id = || require(answer.id, "id").map(Asked::Invoke);
     let error = || answer.error.clone();
     let (asked, completion) = match answer.kind.as_str() {
         "hello_ok" => match answer.version {
@@ -358,23 +340,17 @@ fn understand(line: &[u8], waiting: &Mutex<Waiting>) -> Result<(), String> {
             Completion::Info(error().unwrap_or("the driver does not know the outcome".to_owned())),
         ),
         _ => {
-            return Err(format!(
-                "wrote `{}`, whose type is not hello_ok, open_ok, ok, fail or info",
-                shown()
+            return Err(wrote(
+                "whose type is not hello_ok, open_ok, ok, fail or info",
             ));
         }
     };
-    match lock(waiting).asked.remove(&asked) {
-        Some(waits) => {
-            // The client may have given up.
-            let _ = waits.send(Ok(completion));
-            Ok(())
-        }
-        None => Err(format!(
-            "wrote `{}`, which answers no open request, or answers one twice",
-            shown()
-        )),
-    }
+    let waits = lock(waiting).asked.remove(&asked);
+    let waits =
+        waits.ok_or_else(|| wrote("which answers no open request, or answers one twice"))?;
+    // The client may have given up.
+    let _ = waits.send(Ok(completion));
+    Ok(())
 }
 
 /// How a driver ended, and why according to its log.

@@ -127,8 +127,10 @@ impl Question {
         match self {
             Question::Tcp(port) => connect(&reach(*port)?).await.map(drop),
             Question::Line(port, line, answer) => {
-                let told = tell(&reach(Some(*port))?, line).await?;
-                match answer.0.is_match(&told) {
+                let (request, name) = (format!("{line}\n"), format!("`{line}`"));
+                let told = exchange(&reach(Some(*port))?, &request, &name).await?;
+                let told = told.trim_end();
+                match answer.0.is_match(told) {
                     true => Ok(()),
                     false => Err(format!("it answered `{line}` with {told:?}")),
                 }
@@ -157,25 +159,9 @@ async fn connect((host, port): &(String, u16)) -> Result<TcpStream, String> {
     connected.map_err(|error| format!("it accepts no connection on {host}:{port}: {error}"))
 }
 
-/// Sends a line, and returns the answer's first one.
-async fn tell(at: &(String, u16), line: &str) -> Result<String, String> {
+/// Sends a request, and returns the first line of the answer. Errors call the request `name`.
+async fn exchange(at: &(String, u16), request: &str, name: &str) -> Result<String, String> {
     let mut stream = connect(at).await?;
-    let mut answer = Vec::new();
-    let asked: io::Result<usize> = async {
-        stream.write_all(format!("{line}\n").as_bytes()).await?;
-        let mut first_line = BufReader::new(stream).take(STATUS_LINE_MAX);
-        first_line.read_until(b'\n', &mut answer).await
-    }
-    .await;
-    asked.map_err(|error| format!("no answer to `{line}`: {error}"))?;
-    Ok(String::from_utf8_lossy(&answer).trim_end().to_owned())
-}
-
-/// Uses HTTP 1.0, which every server supports, and which closes the connection after the answer.
-async fn get(at: &(String, u16), path: &str) -> Result<(), String> {
-    let mut stream = connect(at).await?;
-    let (host, port) = at;
-    let request = format!("GET {path} HTTP/1.0\r\nHost: {host}:{port}\r\n\r\n");
     let mut answer = Vec::new();
     let asked: io::Result<usize> = async {
         stream.write_all(request.as_bytes()).await?;
@@ -184,8 +170,15 @@ async fn get(at: &(String, u16), path: &str) -> Result<(), String> {
         first_line.read_until(b'\n', &mut answer).await
     }
     .await;
-    asked.map_err(|error| format!("no answer to GET {path}: {error}"))?;
-    let line = String::from_utf8_lossy(&answer);
+    asked.map_err(|error| format!("no answer to {name}: {error}"))?;
+    Ok(String::from_utf8_lossy(&answer).into_owned())
+}
+
+/// Uses HTTP 1.0, which every server supports, and which closes the connection after the answer.
+async fn get(at: &(String, u16), path: &str) -> Result<(), String> {
+    let (host, port) = at;
+    let request = format!("GET {path} HTTP/1.0\r\nHost: {host}:{port}\r\n\r\n");
+    let line = exchange(at, &request, &format!("GET {path}")).await?;
     let status = line.split(' ').nth(1).unwrap_or_default();
     match status.starts_with('2') {
         true => Ok(()),

@@ -8,6 +8,7 @@ use std::time::Duration;
 use serde::{Deserializer, Serializer};
 
 use crate::quantity;
+use crate::toml_fields::TextVisitor;
 
 /// Shows a length of time in seconds, to the millisecond.
 pub struct Seconds(pub Duration);
@@ -51,18 +52,8 @@ pub fn serialize<S: Serializer>(span: &Duration, serializer: S) -> Result<S::Ok,
 
 /// Reads a length of time.
 pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
-    struct Visitor;
-    impl serde::de::Visitor<'_> for Visitor {
-        type Value = Duration;
-        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-            f.write_str("a length of time with its unit, such as \"1.25s\" or \"300ms\"")
-        }
-        fn visit_str<E: serde::de::Error>(self, text: &str) -> Result<Duration, E> {
-            parse_span(text)
-                .ok_or_else(|| E::invalid_value(serde::de::Unexpected::Str(text), &self))
-        }
-    }
-    deserializer.deserialize_any(Visitor)
+    let expected = "a length of time with its unit, such as \"1.25s\" or \"300ms\"";
+    deserializer.deserialize_any(TextVisitor(expected, parse_span))
 }
 
 #[cfg(test)]

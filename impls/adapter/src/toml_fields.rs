@@ -6,7 +6,7 @@
 use std::fmt::{self, Display};
 use std::path::Path;
 
-use serde::de::value::{CowStrDeserializer, MapDeserializer};
+use serde::de::value::{CowStrDeserializer, MapAccessDeserializer};
 use serde::de::{
     Deserialize, DeserializeSeed, Deserializer, Error as _, IntoDeserializer, MapAccess, SeqAccess,
     Visitor,
@@ -20,15 +20,21 @@ use crate::unclosed::{closing, unclosed};
 
 /// Writes one line for each field that is not empty, in the order of the struct.
 pub fn write(of: &impl Serialize) -> serde_json::Result<String> {
-    let Lines(lines) = serde_json::from_str(&serde_json::to_string(of)?)?;
-    Ok(lines)
+    serde_json::Deserializer::from_str(&serde_json::to_string(of)?).deserialize_map(Writer)
 }
 
-struct Lines(String);
+/// Reads a text: a description of the expected text, and its parser.
+pub(crate) struct TextVisitor<T>(pub &'static str, pub fn(&str) -> Option<T>);
 
-impl<'de> Deserialize<'de> for Lines {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_map(Writer).map(Lines)
+impl<T> Visitor<'_> for TextVisitor<T> {
+    type Value = T;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.0)
+    }
+
+    fn visit_str<E: serde::de::Error>(self, text: &str) -> Result<T, E> {
+        self.1(text).ok_or_else(|| E::invalid_value(serde::de::Unexpected::Str(text), &self))
     }
 }
 
@@ -76,17 +82,22 @@ pub fn read<'de, T: Deserialize<'de>>(text: &'de str) -> Result<T, Mistake> {
 
 /// Reads a struct from a parsed table.
 pub fn read_fields<'de, T: Deserialize<'de>>(fields: DeTable<'de>) -> Result<T, Mistake> {
-    let fields = Fields {
-        left: fields.into_iter(),
-        value: None,
-    };
-    T::deserialize(fields)
+    T::deserialize(MapAccessDeserializer::new(Fields::new(fields)))
 }
 
 /// Reads a parsed value.
 pub fn read_value<'de, T: Deserialize<'de>>(value: Spanned<DeValue<'de>>) -> Result<T, Mistake> {
+    read_with_seed(std::marker::PhantomData, value)
+}
+
+/// Every value is read here, so that its mistakes get its position.
+fn read_with_seed<'de, S: DeserializeSeed<'de>>(
+    seed: S,
+    value: Spanned<DeValue<'de>>,
+) -> Result<S::Value, Mistake> {
     let place = value.span().start;
-    T::deserialize(Item(value)).map_err(|mistake| mistake.or_at(place))
+    let read = seed.deserialize(Item(value.into_inner()));
+    read.map_err(|mistake| mistake.or_at(place))
 }
 
 /// Refuses fields with unknown names. Structs with flattened parts cannot do that themselves.
@@ -162,17 +173,10 @@ struct Fields<'de> {
     value: Option<Spanned<DeValue<'de>>>,
 }
 
-impl<'de> Deserializer<'de> for Fields<'de> {
-    type Error = Mistake;
-
-    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Mistake> {
-        visitor.visit_map(self)
-    }
-
-    serde::forward_to_deserialize_any! {
-        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf
-        option unit unit_struct newtype_struct seq tuple tuple_struct map struct enum identifier
-        ignored_any
+impl<'de> Fields<'de> {
+    fn new(table: DeTable<'de>) -> Self {
+        let left = table.into_iter();
+        Fields { left, value: None }
     }
 }
 
@@ -195,9 +199,7 @@ impl<'de> MapAccess<'de> for Fields<'de> {
 
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, Mistake> {
         let value = self.value.take().expect("a key comes before its value");
-        let place = value.span().start;
-        let read = seed.deserialize(Item(value));
-        read.map_err(|mistake| mistake.or_at(place))
+        read_with_seed(seed, value)
     }
 }
 
@@ -210,23 +212,18 @@ impl<'de> SeqAccess<'de> for Items<'de> {
         &mut self,
         seed: T,
     ) -> Result<Option<T::Value>, Mistake> {
-        let Some(item) = self.0.next() else {
-            return Ok(None);
-        };
-        let place = item.span().start;
-        let read = seed.deserialize(Item(item));
-        read.map(Some).map_err(|mistake| mistake.or_at(place))
+        let item = self.0.next();
+        item.map(|item| read_with_seed(seed, item)).transpose()
     }
 }
 
-struct Item<'de>(Spanned<DeValue<'de>>);
+struct Item<'de>(DeValue<'de>);
 
 impl<'de> Deserializer<'de> for Item<'de> {
     type Error = Mistake;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Mistake> {
-        let place = self.0.span().start;
-        let read = match self.0.into_inner() {
+        match self.0 {
             DeValue::String(text) => visitor.visit_str(&text),
             DeValue::Integer(number) => {
                 let (digits, radix) = (number.as_str(), number.radix());
@@ -245,22 +242,14 @@ impl<'de> Deserializer<'de> for Item<'de> {
             },
             DeValue::Boolean(is_so) => visitor.visit_bool(is_so),
             DeValue::Array(items) => visitor.visit_seq(Items(items.into_iter())),
-            DeValue::Table(table) => visitor.visit_map(Fields {
-                left: table.into_iter(),
-                value: None,
-            }),
+            DeValue::Table(table) => visitor.visit_map(Fields::new(table)),
             // No field has this type, so this produces the usual error.
-            DeValue::Datetime(_) => {
-                visitor.visit_map(MapDeserializer::new(std::iter::empty::<(&str, &str)>()))
-            }
-        };
-        read.map_err(|mistake| mistake.or_at(place))
+            DeValue::Datetime(_) => visitor.visit_map(Fields::new(DeTable::default())),
+        }
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Mistake> {
-        let place = self.0.span().start;
-        let read = visitor.visit_some(self);
-        read.map_err(|mistake| mistake.or_at(place))
+        visitor.visit_some(self)
     }
 
     fn deserialize_newtype_struct<V: Visitor<'de>>(
@@ -277,15 +266,10 @@ impl<'de> Deserializer<'de> for Item<'de> {
         _variants: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Mistake> {
-        let place = self.0.span().start;
-        let read = match self.0.into_inner() {
-            DeValue::String(text) => {
-                let text: CowStrDeserializer<'_, Mistake> = text.into_deserializer();
-                visitor.visit_enum(text)
-            }
+        match self.0 {
+            DeValue::String(text) => visitor.visit_enum(CowStrDeserializer::new(text)),
             _ => Err(Mistake::custom("wanted string or table")),
-        };
-        read.map_err(|mistake| mistake.or_at(place))
+        }
     }
 
     serde::forward_to_deserialize_any! {

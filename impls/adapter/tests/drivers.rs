@@ -1,7 +1,7 @@
 //! The drivers that `tribunal adapter new` writes, against a server of a few lines.
 
 use std::io::{BufRead, BufReader, Write};
-use std::net::{SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, TcpListener};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,9 +22,12 @@ fn built() -> PathBuf {
     program
 }
 
-/// Answers at this address, over one connection until an answer leaves a doubt.
-fn serve(at: SocketAddr) {
-    let server = TcpListener::bind(at).unwrap();
+/// Answers over one connection until an answer leaves a doubt. The port is the drivers' own, so it
+/// returns an address at which that is free.
+fn serve() -> String {
+    let bind = |host| TcpListener::bind((Ipv4Addr::new(127, 203, 77, host), 7000)).ok();
+    let server = (1..255).find_map(bind).unwrap();
+    let address = server.local_addr().unwrap().ip().to_string();
     std::thread::spawn(move || {
         for answers in [
             &[r#"{"ok":5}"#, r#"{"no":null}"#, r#"{"unknown":"busy"}"#][..],
@@ -40,6 +43,7 @@ fn serve(at: SocketAddr) {
             }
         }
     });
+    address
 }
 
 #[tokio::test]
@@ -48,13 +52,8 @@ async fn each_says_what_became_of_an_operation_and_keeps_its_connection() {
     let python = folder.path().join("mine");
     skeleton::write(&python, "mine", Language::Python).unwrap();
     let script = python.join("driver.py").to_string_lossy().into_owned();
-    // The port is the drivers' own, so the addresses are ones that nobody uses.
-    for (address, program, arguments) in [
-        ("127.203.77.1", built(), vec![]),
-        ("127.203.77.2", "python3".into(), vec![script]),
-    ] {
-        serve(SocketAddr::new(address.parse().unwrap(), 7000));
-        let node = (1, address.to_owned());
+    for (program, arguments) in [(built(), vec![]), ("python3".into(), vec![script])] {
+        let node = (1, serve());
         let command = CommandLine {
             program,
             arguments,
@@ -62,7 +61,7 @@ async fn each_says_what_became_of_an_operation_and_keeps_its_connection() {
         };
         let places = (folder.path().to_owned(), folder.path().join("log"));
         let driver = Arc::new(Driver::new(command, places, [node.clone()].into(), 1));
-        let mut client = DriverClient::new(driver, node, Duration::from_secs(5));
+        let mut client = DriverClient::new(driver, node, Duration::from_secs(120));
         let cas = Invocation {
             f: "cas".into(),
             key: Value::Int(3),

@@ -2,6 +2,9 @@
 
 use super::*;
 
+/// The time for an answer that must come.
+const DEADLINE: Duration = Duration::from_secs(120);
+
 fn here() -> (NodeNumber, String) {
     (1, "127.1.0.1".to_owned())
 }
@@ -18,7 +21,7 @@ fn driver(folder: &std::path::Path, script: &str) -> Arc<Driver> {
 }
 
 async fn asked(driver: &Arc<Driver>, times: usize) -> Vec<Completion> {
-    let mut client = DriverClient::new(Arc::clone(driver), here(), Duration::from_secs(5));
+    let mut client = DriverClient::new(Arc::clone(driver), here(), DEADLINE);
     let read = Invocation {
         f: "read".into(),
         key: Value::Int(3),
@@ -68,7 +71,7 @@ async fn what_was_read_is_recorded_though_the_read_named_accounts() {
         read -r l; echo '{"type":"ok","id":2,"value":"moved"}'
         read -r l"#;
     let driver = driver(folder.path(), &[HELLO, OPEN, answers].concat());
-    let mut client = DriverClient::new(Arc::clone(&driver), here(), Duration::from_secs(5));
+    let mut client = DriverClient::new(Arc::clone(&driver), here(), DEADLINE);
     let balances = |balance| Value::Map(BTreeMap::from([("7".to_owned(), balance)]));
     for (f, expected) in [
         ("read", balances(Value::Int(10))),

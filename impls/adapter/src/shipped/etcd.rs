@@ -37,18 +37,27 @@ pub fn stale_client(access: Access, address: &str) -> Client {
 /// A lock is a key: its holder creates it, and deletes it again.
 fn hold(at: &At, asked: &Asked, token: &str) -> Result<Value, Failure> {
     let key = encoded(&asked.key);
-    let body = match &*asked.f {
-        "acquire" => json!({
-            "compare": [{ "key": key, "target": "VERSION", "result": "EQUAL", "version": 0 }],
-            "success": [{ "requestPut": { "key": key, "value": token } }],
-        }),
-        _ => json!({
-            "compare": [{ "key": key, "target": "VALUE", "result": "EQUAL", "value": token }],
-            "success": [{ "requestDeleteRange": { "key": key } }],
-        }),
+    let done = match &*asked.f {
+        "acquire" => {
+            let put = json!({ "requestPut": { "key": key, "value": token } });
+            change_if(at, &key, None, put)
+        }
+        _ => {
+            let delete = json!({ "requestDeleteRange": { "key": key } });
+            change_if(at, &key, Some(token), delete)
+        }
     };
-    let answer = post(at, "kv/txn", &body)?;
-    Ok(Value::Bool(answer["succeeded"] == true))
+    done.map(Value::Bool)
+}
+
+/// Makes a change if a key has this value, or does not exist. Returns whether it was made.
+fn change_if(at: &At, key: &str, value: Option<&str>, change: Json) -> Result<bool, Failure> {
+    let compare = match value {
+        None => json!({ "key": key, "target": "VERSION", "result": "EQUAL", "version": 0 }),
+        Some(value) => json!({ "key": key, "target": "VALUE", "result": "EQUAL", "value": value }),
+    };
+    let body = json!({ "compare": [compare], "success": [change] });
+    Ok(post(at, "kv/txn", &body)?["succeeded"] == true)
 }
 
 fn ask(at: &At, asked: &Asked, serializable: bool) -> Result<Value, Failure> {
@@ -72,20 +81,10 @@ fn ask(at: &At, asked: &Asked, serializable: bool) -> Result<Value, Failure> {
         }
         ("write", value) => post(at, "kv/put", &put(value)).map(|_| Value::Null),
         ("cas", Value::List(pair)) if pair.len() == 2 => {
-            let compare = match &pair[0] {
-                Value::Null => {
-                    json!({ "key": key, "target": "VERSION", "result": "EQUAL", "version": 0 })
-                }
-                old => {
-                    json!({ "key": key, "target": "VALUE", "result": "EQUAL", "value": encoded(old) })
-                }
-            };
-            let success = json!([{ "requestPut": put(&pair[1]) }]);
-            let body = json!({ "compare": [compare], "success": success });
-            match post(at, "kv/txn", &body)?["succeeded"].as_bool() {
-                Some(true) => Ok(Value::Null),
-                _ => Err(Failure::No),
-            }
+            let old = (pair[0] != Value::Null).then(|| encoded(&pair[0]));
+            let put = json!({ "requestPut": put(&pair[1]) });
+            let is_done = change_if(at, &key, old.as_deref(), put)?;
+            is_done.then_some(Value::Null).ok_or(Failure::No)
         }
         (f, _) => Err(Failure::Never(format!("{f} is not supported"))),
     }
@@ -152,8 +151,8 @@ mod tests {
 
     #[test]
     fn the_gateway_is_found_where_an_older_version_has_it() {
-        let node = "127.203.78.1";
-        let server = TcpListener::bind((node, PORT)).unwrap();
+        let server = TcpListener::bind("127.0.0.1:0").unwrap();
+        let node = &server.local_addr().unwrap().to_string();
         let serving = std::thread::spawn(move || {
             let mut asked = Vec::new();
             for stream in server.incoming().take(3) {

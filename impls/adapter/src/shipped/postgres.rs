@@ -245,8 +245,6 @@ mod tests {
 
     use super::*;
 
-    const NODE: &str = "127.203.80.1";
-
     /// A message: its kind, its length, what it says.
     fn say(stream: &mut TcpStream, kind: char, body: &str) {
         let length = (body.len() as u32 + 4).to_be_bytes();
@@ -286,7 +284,8 @@ mod tests {
 
     #[test]
     fn a_failure_is_certain_unless_a_commit_may_have_been() {
-        let server = TcpListener::bind((NODE, PORT)).unwrap();
+        let server = TcpListener::bind("127.0.0.1:0").unwrap();
+        let node = server.local_addr().unwrap().to_string();
         let write = Asked {
             id: 1,
             f: "write".to_owned(),
@@ -307,7 +306,7 @@ mod tests {
         ] {
             std::thread::scope(|scope| {
                 scope.spawn(|| serve(&server, at, answer));
-                let done = client(Access::default(), NODE)(&write);
+                let done = client(Access::default(), &node)(&write);
                 let came_of_it = match done {
                     Ok(_) => "Ok",
                     Err(Failure::Never(_)) => "Never",

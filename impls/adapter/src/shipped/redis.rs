@@ -232,16 +232,13 @@ mod tests {
 
     use super::*;
 
-    const NODE: &str = "127.203.79.1";
-
     /// Answers the commands of one connection after the other.
-    fn serve(port: u16, connections: &'static [&'static [&'static str]]) {
-        let server = TcpListener::bind((NODE, port)).unwrap();
+    fn serve(server: TcpListener, connections: Vec<Vec<&'static str>>) {
         std::thread::spawn(move || {
             for answers in connections {
                 let (mut stream, _) = server.accept().unwrap();
                 let mut lines = BufReader::new(stream.try_clone().unwrap()).lines();
-                for answer in *answers {
+                for answer in answers {
                     let words = lines.next().unwrap().unwrap();
                     let words: usize = words.strip_prefix('*').unwrap().parse().unwrap();
                     // Each has its length before it.
@@ -269,28 +266,36 @@ mod tests {
 
     #[test]
     fn who_leads_no_more_is_not_asked() {
-        const SENTINEL: u16 = 26379;
         const ROLE: &str = "*2\r\n$8\r\nsentinel\r\n*1\r\n$4\r\nmain\r\n";
-        const KNOWN: &str = "*2\r\n$12\r\n127.203.79.1\r\n$4\r\n6379\r\n";
         const COPY: &str = "*5\r\n$5\r\nslave\r\n$1\r\nx\r\n:6379\r\n$4\r\nsync\r\n:-1\r\n";
         const LEADER: &str = "*3\r\n$6\r\nmaster\r\n:9\r\n*2\r\n\
             *3\r\n$1\r\nx\r\n$4\r\n6379\r\n$1\r\n9\r\n*3\r\n$1\r\ny\r\n$4\r\n6379\r\n$1\r\n9\r\n";
         const FIVE: &str = "$1\r\n5\r\n";
         const NO_ROLES: &str = "-ERR unknown command 'ROLE'\r\n";
-        serve(SENTINEL, &[&[ROLE, KNOWN], &[ROLE, KNOWN]]);
-        serve(PORT, &[&[COPY], &[LEADER, FIVE], &[NO_ROLES, FIVE]]);
+        // A client without a port uses the default one, so this needs an address where that is free.
+        let bind = |host| TcpListener::bind((format!("127.203.79.{host}"), PORT)).ok();
+        let server = (1..255).find_map(bind).unwrap();
+        let node = server.local_addr().unwrap().ip().to_string();
+        let known = &*format!("*2\r\n${}\r\n{node}\r\n$4\r\n6379\r\n", node.len()).leak();
+        let sentinel = TcpListener::bind("127.0.0.1:0").unwrap();
+        let sentinel_address = sentinel.local_addr().unwrap().to_string();
+        serve(sentinel, vec![vec![ROLE, known]; 2]);
+        serve(
+            server,
+            vec![vec![COPY], vec![LEADER, FIVE], vec![NO_ROLES, FIVE]],
+        );
         let read = Asked {
             id: 1,
             f: "read".to_owned(),
             key: Value::Int(3),
             value: Value::Null,
         };
-        let mut behind = client(Access::default(), "127.203.79.1:26379");
+        let mut behind = client(Access::default(), &sentinel_address);
         let refused = behind(&read).unwrap_err();
         assert!(matches!(refused, Failure::Never(why) if why.contains("does not lead")));
         assert_eq!(behind(&read).unwrap(), Value::Int(5));
         assert_eq!(
-            client(Access::default(), NODE)(&read).unwrap(),
+            client(Access::default(), &node)(&read).unwrap(),
             Value::Int(5)
         );
     }
