@@ -13,7 +13,7 @@ use crate::disk::Calls;
 use crate::faults::{FAULTS, OWN};
 use crate::schedule::{ScheduleOptions, ScheduledFault};
 #[cfg(unix)]
-use crate::strike::Strike;
+use crate::strike::{Healed, Strike};
 pub use crate::words::*;
 
 /// A fault, and how it is installed, observed and healed.
@@ -130,9 +130,9 @@ pub(crate) struct Fault {
     /// The calls on files that the harness must intercept for it, if any.
     #[cfg(unix)]
     pub calls: fn(&ScheduledFault) -> Option<Calls>,
-    /// Carries it out on these nodes, from the claim to the report of its heal.
+    /// Carries it out on these nodes, from the claim to the check of its heal.
     #[cfg(unix)]
-    pub strike: for<'a> fn(Strike<'a>, Vec<Node>) -> Pending<'a, ()>,
+    pub strike: for<'a> fn(&'a mut Strike<'_>, &'a [Node]) -> Pending<'a, Healed>,
     /// Heals it at the end of a run, if its own heal failed. By default it counts as healed once
     /// its nodes run again.
     #[cfg(unix)]
@@ -166,7 +166,7 @@ pub(crate) const PLAIN: Fault = Fault {
     #[cfg(unix)]
     calls: |_| None,
     #[cfg(unix)]
-    strike: |it, _| Box::pin(async { it.skip("nothing carries it out") }),
+    strike: |_, _| Box::pin(async { Err("nothing carries it out".into()) }),
     #[cfg(unix)]
     heal_again: None,
 };

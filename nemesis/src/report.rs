@@ -1,7 +1,6 @@
 //! The outcome of a fault, with its evidence.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use tribunal_histories::Value;
@@ -12,25 +11,17 @@ use crate::words::{
     ClockChange, CrashPlace, Cut, Damage, DiskCall, DiskError, FaultKind, Shape, Strength,
 };
 
-/// The outcome of installing a fault.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Outcome {
-    /// The fault is installed on every target.
-    Installed,
-    /// Nothing was touched.
-    Skipped,
-    /// On some targets, it is not known whether the fault is installed.
-    Indeterminate,
-}
-
-impl fmt::Display for Outcome {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(match self {
-            Outcome::Installed => "installed",
-            Outcome::Skipped => "skipped",
-            Outcome::Indeterminate => "indeterminate",
-        })
+tribunal_histories::named_enum! {
+    /// The outcome of installing a fault.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+    #[serde(rename_all = "lowercase")]
+    pub enum Outcome {
+        /// The fault is installed on every target.
+        Installed = "installed",
+        /// Nothing was touched.
+        Skipped = "skipped",
+        /// On some targets, it is not known whether the fault is installed.
+        Indeterminate = "indeterminate",
     }
 }
 

@@ -98,16 +98,16 @@ mod course {
         }
     }
 
-    pub(super) async fn strike(mut it: Strike<'_>, nodes: Vec<Node>) {
+    pub(super) async fn strike(it: &mut Strike<'_>, nodes: &[Node]) -> Healed {
         let (shared, change) = (it.shared, it.plan.clock);
-        let clocks = take_clocks(&mut it, &nodes);
+        let clocks = take_clocks(it, nodes);
         if clocks.is_empty() {
-            return it.skip("no target's clock could be changed");
+            return Err("no target's clock could be changed".into());
         }
         let nodes: Vec<Node> = clocks.iter().map(|moved| moved.node).collect();
         it.begin(&nodes);
         for moved in &clocks {
-            set(&mut it, moved, change);
+            set(it, moved, change);
         }
         let is_told = |moved: &Moved| moved.seen().moved > 0;
         while !clocks.iter().all(is_told) && Instant::now() < it.heal_at && !shared.stopping() {
@@ -119,18 +119,18 @@ mod course {
         }
         it.took_effect(clocks.iter().any(is_told));
         shared.until(it.heal_at).await;
-        tell_clocks(&mut it, &clocks).await;
+        tell_clocks(it, &clocks).await;
         it.begin_heal();
         let mut healed = true;
         for moved in &clocks {
-            healed &= set(&mut it, moved, None);
+            healed &= set(it, moved, None);
         }
-        tell_processes(&mut it, &clocks);
+        tell_processes(it, &clocks);
         for moved in &clocks {
-            healed &= is_right(&mut it, moved).await;
+            healed &= is_right(it, moved).await;
         }
         shared.lock().moved.retain(|node| !nodes.contains(node));
-        it.end(healed);
+        Ok(healed)
     }
 
     /// Claims the clocks of `nodes` that have one and that no other fault has claimed.

@@ -32,19 +32,15 @@ mod course {
     use crate::cluster::Administration;
     use crate::strike::Patience;
 
-    pub(super) async fn strike(mut it: Strike<'_>, nodes: Vec<Node>) {
-        let Some(cluster) = it.cluster().administration() else {
-            return it.skip("the cluster does not support such requests");
-        };
+    pub(super) async fn strike(it: &mut Strike<'_>, nodes: &[Node]) -> Healed {
+        let cluster = it.administration()?;
         let (shared, patience) = (it.shared, it.term.patience());
         let up = shared.eventually(patience, || async {
             let is_up = nodes.iter().any(|node| shared.is_fit(*node));
             is_up.then_some(()).ok_or("no target is up".to_owned())
         });
-        if let Err(why) = up.await {
-            return it.skip(why);
-        }
-        it.begin(&nodes);
+        up.await?;
+        it.begin(nodes);
         let tries = |patience: Patience| {
             let attempt = move |node: &Node| compact(shared, cluster, *node);
             let nodes = nodes.iter();
@@ -71,7 +67,7 @@ mod course {
             }
         }
         it.took_effect(is_done);
-        it.end(true);
+        Ok(true)
     }
 
     /// The position up to which a node's log was compacted before, and is now.

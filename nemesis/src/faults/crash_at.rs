@@ -71,32 +71,30 @@ mod course {
     use super::*;
     use crate::process::{Exit, ProcessState};
 
-    pub(super) async fn strike(it: Strike<'_>, nodes: Vec<Node>) {
+    pub(super) async fn strike(it: &mut Strike<'_>, nodes: &[Node]) -> Healed {
         let (Some(code), Some(place)) = (it.cluster().crash_code(), it.plan.crash.clone()) else {
-            return it.skip("nodes of this system cannot be asked to crash");
+            return Err("nodes of this system cannot be asked to crash".into());
         };
-        let Some((mut it, nodes)) = it.claim(&nodes) else {
-            return;
-        };
+        let nodes = it.claim(nodes)?;
         it.shared.lock().killed.extend(&nodes);
-        let asked = ask(&mut it, &nodes, &place, code).await;
+        let asked = ask(it, &nodes, &place, code).await;
         let came = tokio::select! {
-            ended = first_to_end(&it, &asked) => Some(ended),
+            ended = first_to_end(it, &asked) => Some(ended),
             _ = it.shared.until(it.heal_at) => None,
         };
         let came = match came {
-            None => forget(&mut it, &asked, &place).await,
+            None => forget(it, &asked, &place).await,
             came => came,
         };
         let hit = match came {
             Some(end) => {
                 let kill_at = it.heal_at.min(Instant::now() + place.lag);
-                kill_others(&mut it, &asked, end, code, kill_at).await
+                kill_others(it, &asked, end, code, kill_at).await
             }
             None => false,
         };
         it.took_effect(hit);
-        it.restarts(&nodes).await;
+        Ok(it.restart_later(&nodes).await)
     }
 
     /// Asks nodes to crash. Returns those that may do so, even if they died before they answered.

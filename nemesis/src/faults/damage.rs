@@ -54,21 +54,12 @@ mod course {
     /// How long a started node may take to notice a damaged file.
     const LOOKS_FOR: Duration = Duration::from_millis(500);
 
-    pub(super) async fn strike(mut it: Strike<'_>, wanted: Node) {
-        let Some((node, data)) = with_data(&it, wanted) else {
-            return it.skip("the system names no files that it can do without");
-        };
-        let cluster = it.cluster();
-        let may = it
-            .shared
-            .eventually(it.term.patience(), || cluster.may_damage());
-        if let Err(why) = may.await {
-            return it.skip(why);
-        }
-        it.heal_at = it.term.heal_at();
-        let Some((mut it, nodes)) = it.claim(&[node]) else {
-            return;
-        };
+    pub(super) async fn strike(it: &mut Strike<'_>, wanted: Node) -> Healed {
+        let found = with_data(it, wanted);
+        let (node, data) = found.ok_or("the system names no files that it can do without")?;
+        let (shared, cluster, patience) = (it.shared, it.cluster(), it.term.patience());
+        shared.eventually(patience, || cluster.may_damage()).await?;
+        let nodes = it.claim(&[node])?;
         it.kill(&nodes).await;
         let is_down = matches!(it.processes().state(node), ProcessState::Exited { .. });
         let (how, seed) = (it.plan.damage.unwrap_or(Damage::Flip), it.seed());
@@ -95,14 +86,13 @@ mod course {
         // Watching the node is part of the fault's time.
         it.heal_at = it.heal_at.checked_sub(LOOKS_FOR).unwrap_or(it.heal_at);
         it.lasts().await;
-        let healed = match damaged {
+        Ok(match damaged {
             None => it.restart(&nodes).await,
             Some(damaged) => {
-                let started = start_over_damage(&mut it, node, &damaged).await;
+                let started = start_over_damage(it, node, &damaged).await;
                 it.tell_restarted(vec![(node, started)])
             }
-        };
-        it.end(healed);
+        })
     }
 
     /// The wanted node or the next one with files. Later faults use the same replacement.

@@ -97,11 +97,8 @@ mod course {
 
     const LOOK: Duration = Duration::from_millis(10);
 
-    pub(super) async fn strike(it: Strike<'_>, nodes: Vec<Node>) {
-        let Some((mut it, disks)) = it.claim_disks(&nodes) else {
-            return;
-        };
-        let nodes: Vec<Node> = disks.iter().map(|(node, _)| *node).collect();
+    pub(super) async fn strike(it: &mut Strike<'_>, nodes: &[Node]) -> Healed {
+        let (nodes, disks) = it.claim_disks(nodes)?;
         let fails = it.report.fault.info().ends == Ends::Maybe;
         if fails {
             it.may_end(&nodes);
@@ -126,8 +123,7 @@ mod course {
             &format!("{call}s"),
             Value::Map(counts.into_iter().collect()),
         );
-        let healed = !fails || it.restart_ended(&nodes).await;
-        it.end(healed);
+        Ok(!fails || it.restart_ended(&nodes).await)
     }
 
     fn rule(line: &ScheduledFault) -> Rule {

@@ -39,19 +39,19 @@ mod course {
     /// The time between two requests to a node that may have no socket for them.
     const LOOK: Duration = Duration::from_millis(10);
 
-    pub(super) async fn strike(it: Strike<'_>, nodes: Vec<Node>) {
-        let Some((mut it, nodes)) = it.claim(&nodes) else {
-            return;
-        };
+    pub(super) async fn strike(it: &mut Strike<'_>, nodes: &[Node]) -> Healed {
+        let nodes = it.claim(nodes)?;
         it.may_end(&nodes);
         for node in &nodes {
-            limit(&mut it, *node, true).await;
+            limit(it, *node, true).await;
         }
         // Cancelling this task midway could limit a node that was already healed.
         let keep = keep_limits(it.shared, &nodes, it.heal_at);
         tokio::pin!(keep);
         let refused = tokio::select! {
-            (place, why) = first(nodes.iter().map(|node| refuses(&it, *node))) => {
+            // Evidence counts even if the limits took all of the fault's time.
+            biased;
+            (place, why) = first(nodes.iter().map(|node| refuses(it, *node))) => {
                 Some((nodes[place], why))
             }
             () = &mut keep => None,
@@ -68,9 +68,9 @@ mod course {
             keep.await;
         }
         it.begin_heal();
-        let are_free = set_free(&mut it, &nodes).await;
+        let are_free = set_free(it, &nodes).await;
         let go_on = it.restart_ended(&nodes).await;
-        it.end(are_free && go_on);
+        Ok(are_free && go_on)
     }
 
     async fn keep_limits(shared: &Shared, nodes: &[Node], heal_at: Instant) {

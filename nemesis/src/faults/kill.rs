@@ -27,7 +27,7 @@ pub(super) static KILL: Fault = Fault {
     },
     draw,
     #[cfg(unix)]
-    strike: |it, nodes| Box::pin(strike(it, nodes)),
+    strike: |it, nodes| Box::pin(it.end_and_restart(nodes, |it, nodes| Box::pin(it.kill(nodes)))),
     ..PLAIN
 };
 
@@ -39,13 +39,5 @@ fn draw(line: &mut ScheduledFault, dice: &mut Dice, options: &ScheduleOptions) {
     line.main_process = is_main_process;
     if is_brief && !is_rolling && !options.has_length(line.fault) {
         line.lasts = Duration::ZERO;
-    }
-}
-
-#[cfg(unix)]
-async fn strike(it: Strike<'_>, nodes: Vec<Node>) {
-    if let Some((it, nodes)) = it.claim(&nodes) {
-        it.end_and_restart(&nodes, |it, nodes| Box::pin(it.kill(nodes)))
-            .await;
     }
 }

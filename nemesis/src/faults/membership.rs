@@ -32,15 +32,11 @@ mod course {
     use crate::cluster::{Administration, Leader, Members};
     use crate::strike::Patience;
 
-    pub(super) async fn strike(mut it: Strike<'_>, node: Node) {
-        let Some(cluster) = it.cluster().administration() else {
-            return it.skip("the cluster does not support such requests");
-        };
+    pub(super) async fn strike(it: &mut Strike<'_>, node: Node) -> Healed {
+        let cluster = it.administration()?;
         let (shared, patience, name) = (it.shared, it.term.patience(), node_name(node));
         let may = shared.eventually(patience, || may_remove(shared, cluster, node));
-        if let Err(why) = may.await {
-            return it.skip(why);
-        }
+        may.await?;
         it.begin(&[node]);
         shared.lock().expelled.insert(node);
         let gone = shared.eventually(patience, || remove(shared, cluster, node));
@@ -77,7 +73,7 @@ mod course {
             }
             Err(why) => it.because(format!("{name} did not rejoin: {why}")),
         }
-        it.end(back.is_ok());
+        Ok(back.is_ok())
     }
 
     async fn may_remove(

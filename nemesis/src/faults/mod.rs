@@ -15,7 +15,7 @@ use crate::words::{FaultKind, Strength, Target};
 use {
     crate::nemesis::Shared,
     crate::report::Outcome,
-    crate::strike::{Strike, first, join_all, within},
+    crate::strike::{Healed, Strike, first, join_all, within},
     crate::words::{Node, node_name},
     std::time::Instant,
     tribunal_histories::Value,

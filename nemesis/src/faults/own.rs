@@ -9,7 +9,7 @@ pub(crate) const OWN: Fault = Fault {
     #[cfg(unix)]
     strike: |it, nodes| Box::pin(course::strike(it, nodes)),
     #[cfg(unix)]
-    heal_again: Some(|it, nodes| Box::pin(course::heal_again(it, nodes))),
+    heal_again: Some(|it, nodes| Box::pin(course::heal(it, nodes, it.shared.limits.settle))),
     ..PLAIN
 };
 
@@ -19,13 +19,11 @@ mod course {
     use crate::cluster::Commanded;
     use crate::words::Edge;
 
-    pub(super) async fn strike(it: Strike<'_>, nodes: Vec<Node>) {
-        let Some((mut it, nodes)) = it.claim(&nodes) else {
-            return;
-        };
+    pub(super) async fn strike(it: &mut Strike<'_>, nodes: &[Node]) -> Healed {
+        let nodes = it.claim(nodes)?;
         let name = it.report.fault.name();
         let installed = it.cluster().own_fault(name, &nodes, Edge::Begin).await;
-        let did = tell(&mut it, "installed_by", installed);
+        let did = tell(it, "installed_by", installed);
         if !did {
             it.report.outcome = Outcome::Indeterminate;
         }
@@ -33,17 +31,10 @@ mod course {
         it.lasts().await;
         it.shared.note(&it.report);
         // Even if the installation was not confirmed, part of it may exist.
-        let limit = it.shared.limits.ready;
-        let healed = heal(&mut it, &nodes, limit).await;
-        it.end(healed);
+        Ok(heal(it, &nodes, it.shared.limits.ready).await)
     }
 
-    pub(super) async fn heal_again(it: &mut Strike<'_>, nodes: &[Node]) -> bool {
-        let limit = it.shared.limits.settle;
-        heal(it, nodes, limit).await
-    }
-
-    async fn heal(it: &mut Strike<'_>, nodes: &[Node], limit: Duration) -> bool {
+    pub(super) async fn heal(it: &mut Strike<'_>, nodes: &[Node], limit: Duration) -> bool {
         let name = it.report.fault.name();
         let healed = it.cluster().own_fault(name, nodes, Edge::End).await;
         if !tell(it, "healed_by", healed) {

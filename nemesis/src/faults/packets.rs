@@ -91,13 +91,13 @@ mod course {
 
     const LOOK: Duration = Duration::from_millis(10);
 
-    pub(super) async fn strike(mut it: Strike<'_>, nodes: Vec<Node>) {
+    pub(super) async fn strike(it: &mut Strike<'_>, nodes: &[Node]) -> Healed {
         let (how, strength) = (it.report.fault, it.report.strength);
-        let links = links_of(&nodes, &it.cluster().nodes());
+        let links = links_of(nodes, &it.cluster().nodes());
         if links.is_empty() {
-            return it.skip("there is no node on the other side");
+            return Err("there is no node on the other side".into());
         }
-        it.begin(&nodes);
+        it.begin(nodes);
         let network = it.cluster().network();
         let sum = || links.iter().map(|link| network.treated(*link)).sum::<u64>();
         let before = sum();
@@ -128,7 +128,7 @@ mod course {
         if !healed {
             it.because("a link does not carry data");
         }
-        it.end(healed);
+        Ok(healed)
     }
 
     /// The links between `nodes` and all others in both directions, or all links if `nodes` are all.

@@ -92,18 +92,18 @@ mod course {
 
     /// Cuts the links between `side` and all other nodes. If `side` is a bridge, cuts those between the
     /// halves that it connects.
-    pub(super) async fn strike(mut it: Strike<'_>, side: Vec<Node>) {
+    pub(super) async fn strike(it: &mut Strike<'_>, side: &[Node]) -> Healed {
         let (shared, network) = (it.shared, it.cluster().network());
         let nodes = it.cluster().nodes();
         let how = it.report.cut.unwrap_or(Cut::Hold);
         let links = match it.report.shape {
-            Some(Shape::Bridge) => beside_bridge(&side, &nodes, how),
-            _ => across(&side, &nodes, how),
+            Some(Shape::Bridge) => beside_bridge(side, &nodes, how),
+            _ => across(side, &nodes, how),
         };
         if links.is_empty() {
-            return it.skip("there is no node on the other side");
+            return Err("there is no node on the other side".into());
         }
-        it.begin(&side);
+        it.begin(side);
         let count = || links.iter().map(|link| network.counters(*link));
         let before: Vec<Counters> = count().collect();
         let claim = Claim::new(shared, it.report.id, &links);
@@ -119,15 +119,14 @@ mod course {
         it.took_effect(stopped.contains(&true));
         it.lasts().await;
         let kept: Vec<Counters> = before.iter().zip(count()).map(difference).collect();
-        judge_effect(&mut it, how, &stopped, &kept);
+        judge_effect(it, how, &stopped, &kept);
         for link in cut {
             if let Err(error) = network.heal(link, how) {
                 it.because(error.to_string());
             }
         }
         drop(claim);
-        let healed = heal::verify(&mut it, &links).await;
-        it.end(healed);
+        Ok(heal::verify(it, &links).await)
     }
 
     /// A link counts as cut if its probe or other traffic was stopped. All links must be cut, and some

@@ -24,13 +24,10 @@ pub(super) static PAUSE: Fault = Fault {
 };
 
 #[cfg(unix)]
-async fn strike(it: Strike<'_>, nodes: Vec<Node>) {
-    let Some((mut it, nodes)) = it.claim(&nodes) else {
-        return;
-    };
+async fn strike(it: &mut Strike<'_>, nodes: &[Node]) -> Healed {
+    let nodes = it.claim(nodes)?;
     let hit = it.pause(&nodes).await;
     it.took_effect(!hit.is_empty());
     it.lasts().await;
-    let healed = it.resume(&nodes).await;
-    it.end(healed);
+    Ok(it.resume(&nodes).await)
 }

@@ -65,16 +65,13 @@ mod course {
     /// The files whose loss the report names.
     const TOLD: usize = 3;
 
-    pub(super) async fn strike(it: Strike<'_>, nodes: Vec<Node>) {
+    pub(super) async fn strike(it: &mut Strike<'_>, nodes: &[Node]) -> Healed {
         let unseen = |node: &Node| Some((*node, it.processes().disk(*node)?.unseen()?));
         if let Some((node, why)) = nodes.iter().find_map(unseen) {
             let name = node_name(node);
-            return it.skip(format!("the syncs of {name} are not known: {why}"));
+            return Err(format!("the syncs of {name} are not known: {why}"));
         }
-        let Some((mut it, disks)) = it.claim_disks(&nodes) else {
-            return;
-        };
-        let nodes: Vec<Node> = disks.iter().map(|(node, _)| *node).collect();
+        let (nodes, disks) = it.claim_disks(nodes)?;
         let before = it.plan.sync.unwrap_or(1).saturating_sub(1);
         let calls = it.calls();
         let call = calls.call;
@@ -99,13 +96,13 @@ mod course {
         });
         let mut lost = 0;
         for (node, disk) in disks {
-            lost += take_unsynced(&mut it, node, disk).await;
+            lost += take_unsynced(it, node, disk).await;
         }
         if lost == 0 {
             it.because("nothing had been written since the last sync");
         }
         it.took_effect(lost > 0);
-        it.restarts(&nodes).await;
+        Ok(it.restart_later(&nodes).await)
     }
 
     /// Takes back what a dead node had not synced. Returns the number of files that it changed.

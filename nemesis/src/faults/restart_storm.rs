@@ -30,10 +30,8 @@ mod course {
     /// The longest time that a node runs between two kills.
     const RUNS_MS_MAX: u64 = 500;
 
-    pub(super) async fn strike(it: Strike<'_>, nodes: Vec<Node>) {
-        let Some((mut it, nodes)) = it.claim(&nodes) else {
-            return;
-        };
+    pub(super) async fn strike(it: &mut Strike<'_>, nodes: &[Node]) -> Healed {
+        let nodes = it.claim(nodes)?;
         let hit = it.kill(&nodes).await;
         it.took_effect(!hit.is_empty());
         let (shared, processes) = (it.shared, it.processes());
@@ -56,6 +54,6 @@ mod course {
         }
         it.say(format!("{kills} kills in all"));
         it.fact("kills", kills);
-        it.restarts(&nodes).await;
+        Ok(it.restart_later(&nodes).await)
     }
 }

@@ -28,10 +28,8 @@ mod course {
     /// A node runs and stops once per period.
     const TURN: Duration = Duration::from_millis(100);
 
-    pub(super) async fn strike(it: Strike<'_>, nodes: Vec<Node>) {
-        let Some((mut it, nodes)) = it.claim(&nodes) else {
-            return;
-        };
+    pub(super) async fn strike(it: &mut Strike<'_>, nodes: &[Node]) -> Healed {
+        let nodes = it.claim(nodes)?;
         let share = it.report.strength.map_or(0, Strength::number).min(100);
         let processes = it.processes();
         let used = |node: &Node| processes.cpu_time(*node).unwrap_or_default();
@@ -41,7 +39,7 @@ mod course {
         it.took_effect(!hit.is_empty());
         let turns = nodes.iter().map(|node| async {
             match hit.contains(node) {
-                true => take_turns(&it, *node, TURN * share / 100).await,
+                true => take_turns(it, *node, TURN * share / 100).await,
                 false => Duration::ZERO,
             }
         });
@@ -58,8 +56,7 @@ mod course {
             it.fact(&format!("{name}_ran_percent"), percent);
             it.fact(&format!("{name}_cpu_ms"), used_ms as i64);
         }
-        let healed = it.resume(&nodes).await;
-        it.end(healed);
+        Ok(it.resume(&nodes).await)
     }
 
     /// Lets a stopped node run briefly in each period. Returns its total running time.

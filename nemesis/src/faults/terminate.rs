@@ -22,7 +22,9 @@ pub(super) static TERMINATE: Fault = Fault {
         ..PLAIN.info
     },
     #[cfg(unix)]
-    strike: |it, nodes| Box::pin(course::strike(it, nodes)),
+    strike: |it, nodes| {
+        Box::pin(it.end_and_restart(nodes, |it, nodes| Box::pin(course::terminate(it, nodes))))
+    },
     ..PLAIN
 };
 
@@ -33,14 +35,7 @@ mod course {
 
     const GRACE: Duration = Duration::from_secs(5);
 
-    pub(super) async fn strike(it: Strike<'_>, nodes: Vec<Node>) {
-        if let Some((it, nodes)) = it.claim(&nodes) {
-            it.end_and_restart(&nodes, |it, nodes| Box::pin(terminate(it, nodes)))
-                .await;
-        }
-    }
-
-    async fn terminate(it: &mut Strike<'_>, nodes: &[Node]) -> Vec<Node> {
+    pub(super) async fn terminate(it: &mut Strike<'_>, nodes: &[Node]) -> Vec<Node> {
         let processes = it.processes();
         let began = Instant::now();
         let terminate = |node| processes.terminate(node, GRACE);

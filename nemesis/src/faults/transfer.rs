@@ -27,16 +27,11 @@ mod course {
     use super::*;
     use crate::cluster::{Administration, Leader};
 
-    pub(super) async fn strike(mut it: Strike<'_>, wanted: Node) {
-        let Some(cluster) = it.cluster().administration() else {
-            return it.skip("the cluster does not support such requests");
-        };
+    pub(super) async fn strike(it: &mut Strike<'_>, wanted: Node) -> Healed {
+        let cluster = it.administration()?;
         let (shared, patience) = (it.shared, it.term.patience());
         let chosen = shared.eventually(patience, || successor(shared, cluster, wanted));
-        let (from, to) = match chosen.await {
-            Ok(chosen) => chosen,
-            Err(why) => return it.skip(why),
-        };
+        let (from, to) = chosen.await?;
         it.begin(&[to]);
         let began = Instant::now();
         let led = shared.eventually(patience, || hand_over(shared, cluster, from.epoch, to));
@@ -56,7 +51,7 @@ mod course {
             Err(why) => it.is_unsure(why),
         }
         it.took_effect(led.is_ok());
-        it.end(true);
+        Ok(true)
     }
 
     /// The leader and its successor: the wanted node, or the next one that can lead.

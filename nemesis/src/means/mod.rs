@@ -2,11 +2,6 @@
 //! [words](crate::words), random numbers and each other.
 
 #[cfg(unix)]
-use std::future::Future;
-#[cfg(unix)]
-use std::pin::Pin;
-
-#[cfg(unix)]
 #[cfg_attr(target_os = "linux", path = "claim/names.rs")]
 #[cfg_attr(not(target_os = "linux"), path = "claim/datagrams.rs")]
 mod claim;
@@ -45,4 +40,4 @@ pub use control::{Network, Processes};
 ///
 /// Other slow functions return one too, so that their code is not compiled again for each caller.
 #[cfg(unix)]
-pub type Pending<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+pub use tribunal_adapter::Pending;

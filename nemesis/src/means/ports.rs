@@ -8,7 +8,7 @@ use std::collections::hash_map::RandomState;
 use std::fs;
 use std::hash::{BuildHasher, Hasher};
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr};
 
 use crate::means::claim::{self, Claim};
 
@@ -57,7 +57,11 @@ pub fn lease(count: usize) -> io::Result<Vec<PortLease>> {
 
 fn try_lease(port: u16) -> Option<PortLease> {
     let _claim = claim::port(port)?;
-    TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok()?;
+    // The test must not listen: a process that another thread starts has a copy of the socket until
+    // it runs its program, and would keep the port from the node.
+    let socket = tokio::net::TcpSocket::new_v4().ok()?;
+    socket.set_reuseaddr(true).ok()?;
+    socket.bind((Ipv4Addr::LOCALHOST, port).into()).ok()?;
     Some(PortLease { port, _claim })
 }
 
@@ -72,6 +76,8 @@ fn ephemeral_range() -> (u16, u16) {
 
 #[cfg(test)]
 mod tests {
+    use std::net::TcpListener;
+
     use super::*;
 
     #[test]

@@ -1,9 +1,8 @@
 //! The last fault, which begins when all others are healed.
 
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::{LastCalls, Nemesis, Running};
+use super::{LastCalls, Nemesis};
 use crate::cluster::Pending;
 use crate::schedule::LastFault;
 use crate::strike::Patience;
@@ -21,20 +20,10 @@ impl Nemesis {
             if whole.is_err() {
                 return false;
             }
-            let running = Running::new(&self.shared);
-            let (shared, fault) = (Arc::clone(&self.shared), last.begun());
-            let carrying: Pending<'static, ()> = Box::pin(async move {
-                let now = Instant::now();
-                let last_call = now + fault.lasts;
-                let last_calls = LastCalls {
-                    usual: last_call,
-                    if_only: last_call,
-                };
-                shared.carry_out(id, &fault, now, last_calls).await;
-                drop(running);
-            });
-            tokio::spawn(carrying);
-            while *self.shared.running.borrow() > 0 {
+            let (fault, now) = (last.begun(), Instant::now());
+            let (usual, if_only) = (now + fault.lasts, now + fault.lasts);
+            self.spawn_fault(id, fault, now, LastCalls { usual, if_only });
+            while !self.shared.running.is_closed() {
                 let report = self.shared.lock().reports.get(&id).cloned();
                 if report.is_some_and(|report| report.effective) {
                     return true;

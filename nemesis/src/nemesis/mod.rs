@@ -27,7 +27,7 @@ use crate::links::{Link, Probe};
 use crate::process::ProcessState;
 use crate::report::{FaultReport, Healing, Notice, Outcome};
 use crate::schedule::{self, Room, Schedule, ScheduledFault, Targets};
-use crate::strike::{Strike, Term, join_all};
+use crate::strike::{Healed, Strike, Term, join_all};
 use crate::words::{Edge, FaultKind, Node, node_name};
 
 mod last;
@@ -97,7 +97,8 @@ pub(crate) struct Shared {
     stop: watch::Sender<bool>,
     /// The faults that cut each link.
     pub cuts: watch::Sender<crate::faults::Claims>,
-    running: watch::Sender<usize>,
+    /// The task of each fault holds a receiver until it ends, even if it panics.
+    running: watch::Sender<()>,
 }
 
 #[derive(Default)]
@@ -146,7 +147,7 @@ impl Nemesis {
             state: Mutex::default(),
             stop: watch::Sender::new(false),
             cuts: watch::Sender::default(),
-            running: watch::Sender::new(0),
+            running: watch::Sender::new(()),
         };
         Nemesis {
             shared: Arc::new(shared),
@@ -172,24 +173,36 @@ impl Nemesis {
         let begin = Instant::now();
         self.shared.lock().seed = schedule.seed;
         for (id, fault) in schedule.faults.iter().enumerate() {
-            let running = Running::new(&self.shared);
-            let (shared, fault) = (Arc::clone(&self.shared), fault.clone());
             let last_calls = LastCalls {
-                usual: begin + schedule.last_call(&fault, room),
+                usual: begin + schedule.last_call(fault, room),
                 if_only: begin + room.end.saturating_sub(fault.lasts / 2),
             };
-            let carrying: Pending<'static, ()> = Box::pin(async move {
-                shared.carry_out(id as u64, &fault, begin, last_calls).await;
-                drop(running);
-            });
-            tokio::spawn(carrying);
+            self.spawn_fault(id as u64, fault.clone(), begin, last_calls);
         }
-        let _ = self
-            .shared
-            .running
-            .subscribe()
-            .wait_for(|count| *count == 0)
-            .await;
+        self.shared.running.closed().await;
+    }
+
+    fn spawn_fault(&self, id: u64, fault: ScheduledFault, begin: Instant, last_calls: LastCalls) {
+        let (shared, running) = (Arc::clone(&self.shared), self.shared.running.subscribe());
+        let task: Pending<'static, ()> = Box::pin(async move {
+            let is_due = shared.until(begin + fault.at).await;
+            // Schedules that were not read from a file were not checked.
+            let checked = schedule::check(fault.clone(), shared.cluster.nodes().len());
+            let mut it = Strike::new(&shared, id, checked.clone().unwrap_or(fault));
+            let healed = match checked {
+                Ok(fault) if is_due => shared.carry_out(&mut it, &fault, begin, last_calls).await,
+                Ok(_) => Err("the load ended before the fault was due".to_owned()),
+                Err(why) => Err(why),
+            };
+            match healed {
+                Ok(healed) => it.end(healed),
+                Err(why) => it.skip(why),
+            }
+            join_all(it.reads).await;
+            shared.lock().asked.remove(&id);
+            drop(running);
+        });
+        tokio::spawn(task);
     }
 
     /// Heals every fault now and skips all later ones. Verifies that every link is open, no node is
@@ -202,8 +215,7 @@ impl Nemesis {
     async fn end_all(&self) -> Healing {
         self.shared.stop.send_replace(true);
         let limit = self.shared.limits.all;
-        let mut running = self.shared.running.subscribe();
-        let over = tokio::time::timeout(limit, running.wait_for(|count| *count == 0));
+        let over = tokio::time::timeout(limit, self.shared.running.closed());
         let late = over.await.is_err();
         let mut unhealed = self.shared.sweep().await;
         if late {
@@ -245,69 +257,33 @@ impl Nemesis {
     }
 }
 
-/// Counts a fault as running until this is dropped, even if its task panics.
-struct Running {
-    shared: Arc<Shared>,
-}
-
-impl Running {
-    fn new(shared: &Arc<Shared>) -> Self {
-        shared.running.send_modify(|count| *count += 1);
-        Running {
-            shared: Arc::clone(shared),
-        }
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        self.shared.running.send_modify(|count| *count -= 1);
-    }
-}
-
 impl Shared {
+    /// Waits for the event and the targets of a fault that is due, and injects it.
     async fn carry_out(
         &self,
-        id: u64,
+        it: &mut Strike<'_>,
         fault: &ScheduledFault,
         begin: Instant,
         last_calls: LastCalls,
-    ) {
-        let mut last_call = last_calls.usual;
-        let mut due = begin + fault.at;
-        let is_due = self.until(due).await;
-        // Schedules that were not read from a file were not checked.
-        let checked = schedule::check(fault.clone(), self.cluster.nodes().len());
-        let (line, wrong) = match checked {
-            Ok(line) => (line, None),
-            Err(why) => (fault.clone(), Some(why)),
-        };
-        let mut it = Strike::new(self, id, line);
-        if let Some(why) = wrong {
-            return it.skip(why);
-        }
-        if !is_due {
-            return it.skip("the load ended before the fault was due");
-        }
+    ) -> Healed {
+        let (id, mut due, mut last_call) = (it.report.id, begin + fault.at, last_calls.usual);
         if let Some(event) = fault.after {
-            due = match self.happens(event, (id, fault), last_call).await {
-                Ok(seen) => seen,
-                Err(reason) => return it.skip(reason),
-            };
             let of = fault.file.iter().map(|file| format!(" of {file}"));
             let after: String = [event.to_string()].into_iter().chain(of).collect();
+            if !self.happens(event, id, fault, last_call).await? {
+                return Err(format!("waited in vain until {after}"));
+            }
+            due = Instant::now();
             it.fact("after", &*after);
         }
         let nodes = match &fault.targets {
             Targets::Nodes(nodes) => nodes.clone(),
             Targets::All | Targets::Rolling => self.cluster.nodes(),
-            Targets::Role(role) => match self.find(*role, id, last_call).await {
-                Ok(node) => {
-                    it.fact("role", role.name());
-                    vec![node]
-                }
-                Err(reason) => return it.skip(reason),
-            },
+            Targets::Role(role) => {
+                let node = self.find(*role, id, last_call).await?;
+                it.fact("role", role.name());
+                vec![node]
+            }
         };
         if fault.fault.claims_nodes() && !self.are_free_by(&nodes, last_call).await {
             let took_effect =
@@ -319,16 +295,15 @@ impl Shared {
                 self.are_free_by(&nodes, last_call).await;
             }
         }
-        it.takes(Term {
+        it.term = Term {
             end: due + fault.lasts,
             last_call,
             in_place_for: fault.lasts / 2,
-        });
+        };
         if fault.fault.is_asked_for() {
             self.lock().asked.insert(id, fault.fault);
         }
-        (fault.fault.fault().strike)(it, nodes).await;
-        self.lock().asked.remove(&id);
+        (fault.fault.fault().strike)(it, &nodes).await
     }
 
     /// Waits while another fault has these nodes: one that takes long to start delays its heal.
@@ -399,13 +374,9 @@ impl Shared {
                 it.note_healed(true);
                 self.announce(&it.report, Edge::End);
             } else if it.report.fault.fault().heal_again.is_some() {
-                let FaultReport {
-                    id, fault, reason, ..
-                } = it.report;
-                left.push(format!(
-                    "fault {id} ({fault}): {}",
-                    reason.unwrap_or_default()
-                ));
+                let FaultReport { id, fault, .. } = it.report;
+                let reason = it.report.reason.unwrap_or_default();
+                left.push(format!("fault {id} ({fault}): {reason}"));
             }
         }
         left

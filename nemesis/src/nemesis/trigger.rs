@@ -16,36 +16,20 @@ const LOOK: Duration = Duration::from_millis(2);
 const ASK: Duration = Duration::from_millis(20);
 
 impl Shared {
-    /// Waits for an event until the last call, and returns when it was seen.
+    /// Waits for an event until the last call, and returns whether it happened.
     pub(super) async fn happens(
         &self,
         event: Event,
-        (id, fault): (u64, &ScheduledFault),
+        id: u64,
+        fault: &ScheduledFault,
         last_call: Instant,
-    ) -> Result<Instant, String> {
-        let happened = match event.at_call() {
-            Some((call, count)) => {
-                let calls = Calls {
-                    call,
-                    file: fault.files(),
-                    ..Calls::default()
-                };
-                let targets = &fault.targets;
-                self.comes_to_call(calls, count, id, targets, last_call)
-                    .await?
-            }
-            None => self.is_seen(event, id, last_call).await,
+    ) -> Result<bool, String> {
+        let Some((call, count)) = event.at_call() else {
+            return Ok(self.is_seen(event, id, last_call).await);
         };
-        match happened {
-            true => Ok(Instant::now()),
-            false => {
-                let of = fault.file.iter().map(|file| format!(" of {file}"));
-                Err(format!(
-                    "waited in vain until {event}{}",
-                    of.collect::<String>()
-                ))
-            }
-        }
+        let (calls, targets) = (fault.calls_of(Some(call)), &fault.targets);
+        self.comes_to_call(calls, count, id, targets, last_call)
+            .await
     }
 
     async fn is_seen(&self, event: Event, id: u64, last_call: Instant) -> bool {

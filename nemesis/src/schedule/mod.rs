@@ -285,17 +285,10 @@ impl ScheduledFault {
     pub(crate) fn calls_of(&self, call: Option<DiskCall>) -> Calls {
         Calls {
             call: call.unwrap_or_default(),
-            file: self.files(),
+            // Schedules with an invalid pattern are refused.
+            file: self.file.as_ref().and_then(|file| file.parse().ok()),
             ..Calls::default()
         }
-    }
-
-    #[cfg(unix)]
-    pub(crate) fn files(&self) -> Option<glob::Pattern> {
-        // Schedules with an invalid pattern are refused.
-        self.file
-            .as_deref()
-            .and_then(|file| glob::Pattern::new(file).ok())
     }
 
     fn to_json(&self) -> String {

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 use serde_json::value::RawValue;
+use tribunal_adapter::toml_fields::line_and_column;
 
 use super::{LastFault, Schedule, ScheduledFault, Targets};
 use crate::words::{FaultKind, Node, Target, node_name};
@@ -77,7 +78,7 @@ impl Schedule {
         // Counting lines is slow, so only errors do it.
         let start = |part: &RawValue| {
             let place = part.get().as_ptr() as usize - text.as_ptr() as usize;
-            position(text, place)
+            line_and_column(text, place)
         };
         let unread = |part, error: serde_json::Error| {
             malformed(within(start(part), &error), explain("a fault", &error))
@@ -103,15 +104,6 @@ impl Schedule {
             last,
         })
     }
-}
-
-fn position(text: &str, place: usize) -> (usize, usize) {
-    let before = &text[..place];
-    let line_start = before.rfind('\n').map_or(0, |at| at + 1);
-    (
-        before.matches('\n').count() + 1,
-        before[line_start..].chars().count() + 1,
-    )
 }
 
 fn within((line, column): (usize, usize), error: &serde_json::Error) -> (usize, usize) {

@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 
 use tribunal_histories::Value;
 
-use crate::cluster::{Cluster, Processes};
+use crate::cluster::{Administration, Cluster, Processes};
 use crate::disk::{Calls, Disk};
 pub(crate) use crate::means::join::{first, join_all};
 use crate::nemesis::Shared;
@@ -36,6 +36,9 @@ pub(crate) use wait::{Patience, Term, within};
 /// Nodes with their disks.
 pub(crate) type Disks = Vec<(Node, Arc<Disk>)>;
 
+/// Whether the heal of a fault was verified, or why the fault was skipped before it began.
+pub(crate) type Healed = Result<bool, String>;
+
 /// A fault that is being carried out.
 pub(crate) struct Strike<'a> {
     pub shared: &'a Shared,
@@ -43,6 +46,8 @@ pub(crate) struct Strike<'a> {
     pub report: FaultReport,
     pub term: Term,
     pub heal_at: Instant,
+    /// Reads of the last acknowledged writes, which continue after the heal.
+    pub reads: Vec<tokio::task::JoinHandle<()>>,
 }
 
 impl<'a> Strike<'a> {
@@ -58,6 +63,7 @@ impl<'a> Strike<'a> {
                 in_place_for: Duration::ZERO,
             },
             heal_at: now,
+            reads: Vec::new(),
         }
     }
 
@@ -70,18 +76,17 @@ impl<'a> Strike<'a> {
         }
     }
 
-    /// Sets the time that the fault takes, from now on.
-    pub fn takes(&mut self, term: Term) {
-        self.heal_at = term.heal_at();
-        self.term = term;
-    }
-
     pub fn cluster(&self) -> &'a dyn Cluster {
         &*self.shared.cluster
     }
 
     pub fn processes(&self) -> &'a dyn Processes {
         self.shared.cluster.processes()
+    }
+
+    pub fn administration(&self) -> Result<&'a dyn Administration, &'static str> {
+        let cluster = self.cluster().administration();
+        cluster.ok_or("the cluster does not support such requests")
     }
 
     /// The calls on files that the fault affects.
@@ -112,39 +117,37 @@ impl<'a> Strike<'a> {
 
     /// Begins on those of `nodes` that run and are under no other fault. Without any, the fault is
     /// skipped.
-    pub fn claim(mut self, nodes: &[Node]) -> Option<(Self, Vec<Node>)> {
+    pub fn claim(&mut self, nodes: &[Node]) -> Result<Vec<Node>, &'static str> {
         let claimed = self.claim_running(nodes);
         if claimed.is_empty() {
-            self.skip("no target was available");
-            return None;
+            return Err("no target was available");
         }
         self.begin(&claimed);
-        Some((self, claimed))
+        Ok(claimed)
     }
 
     /// The same for nodes whose syncs and writes the harness intercepts.
-    pub fn claim_disks(self, nodes: &[Node]) -> Option<(Self, Disks)> {
+    pub fn claim_disks(&mut self, nodes: &[Node]) -> Result<(Vec<Node>, Disks), &'static str> {
         let disk = |node: &Node| Some((*node, self.processes().disk(*node)?));
-        let Some(mut disks) = nodes.iter().map(disk).collect::<Option<Vec<_>>>() else {
-            self.skip("the harness cannot intercept the syncs of a target");
-            return None;
-        };
-        let (it, claimed) = self.claim(nodes)?;
+        let disks: Option<Disks> = nodes.iter().map(disk).collect();
+        let mut disks = disks.ok_or("the harness cannot intercept the syncs of a target")?;
+        let claimed = self.claim(nodes)?;
         disks.retain(|(node, _)| claimed.contains(node));
-        Some((it, disks))
+        Ok((claimed, disks))
     }
 
-    pub fn skip(mut self, reason: impl AsRef<str>) {
+    pub fn skip(&mut self, reason: impl AsRef<str>) {
         self.report.outcome = Outcome::Skipped;
         self.because(reason);
         self.shared.announce(&self.report, Edge::Begin);
         self.shared.announce(&self.report, Edge::End);
     }
 
-    /// Announces that the fault is about to be installed on these nodes.
+    /// Announces that the fault is about to be installed on these nodes. Its time counts from now.
     pub fn begin(&mut self, nodes: &[Node]) {
         self.report.targets = nodes.iter().copied().map(node_name).collect();
         self.report.times.began_ns = self.shared.now_ns();
+        self.heal_at = self.term.heal_at();
         self.shared.announce(&self.report, Edge::Begin);
     }
 
@@ -161,11 +164,10 @@ impl<'a> Strike<'a> {
         self.begin_heal();
     }
 
-    /// Restarts the nodes that it has ended when its time is over.
-    pub async fn restarts(mut self, nodes: &[Node]) {
+    /// Restarts the nodes that it has ended when its time is over. Returns whether all are ready.
+    pub async fn restart_later(&mut self, nodes: &[Node]) -> bool {
         self.lasts().await;
-        let healed = self.restart(nodes).await;
-        self.end(healed);
+        self.restart(nodes).await
     }
 
     pub fn begin_heal(&mut self) {
@@ -183,7 +185,7 @@ impl<'a> Strike<'a> {
     }
 
     /// Reports whether the fault is healed, and releases its nodes.
-    pub fn end(mut self, healed: bool) {
+    pub fn end(&mut self, healed: bool) {
         self.note_healed(healed);
         let of_others = |_: &Node, (id, _): &mut (u64, FaultKind)| *id != self.report.id;
         self.shared.lock().claims.retain(of_others);

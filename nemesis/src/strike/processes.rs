@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use tribunal_histories::Value;
+use tribunal_histories::shown::error_chain;
 
-use super::{Strike, join_all, within};
+use super::{Healed, Strike, join_all, within};
 use crate::cluster::{Pending, QuietPeriod};
 use crate::nemesis::Shared;
 use crate::process::{Killed, Paused, ProcessError, ProcessState, Resumed};
@@ -23,16 +24,19 @@ pub(crate) struct Restarted {
     pub ready_after: Duration,
 }
 
+type SignalResult = Result<(u32, String), String>;
+
 /// Ends nodes, and returns those that died.
 pub(crate) type EndNodes = for<'a> fn(&'a mut Strike<'_>, &'a [Node]) -> Pending<'a, Vec<Node>>;
 
 impl Strike<'_> {
-    /// Ends nodes, and restarts them when the fault's time is over. A rolling fault takes one after
-    /// the other, and restarts each at once.
-    pub async fn end_and_restart(mut self, nodes: &[Node], end: EndNodes) {
+    /// Claims nodes, ends them, and restarts them when the fault's time is over. A rolling fault takes
+    /// one after the other, and restarts each at once.
+    pub async fn end_and_restart(&mut self, nodes: &[Node], end: EndNodes) -> Healed {
+        let nodes = self.claim(nodes)?;
         let is_rolling = self.plan.targets == Targets::Rolling;
         let together = if is_rolling { 1 } else { nodes.len() };
-        let (mut healed, mut reads) = (true, Vec::new());
+        let mut healed = true;
         for nodes in nodes.chunks(together) {
             if is_rolling && (self.shared.stopping() || !healed) {
                 let name = node_name(nodes[0]);
@@ -45,7 +49,7 @@ impl Strike<'_> {
                 true => self.cluster().quiet_period(nodes).await,
                 false => None,
             };
-            let hit = end(&mut self, nodes).await;
+            let hit = end(self, nodes).await;
             let read_back = quiet.map(|quiet| self.end_quiet_period(quiet, &hit));
             if !self.report.effective {
                 self.took_effect(!hit.is_empty());
@@ -55,15 +59,14 @@ impl Strike<'_> {
                 false => self.lasts().await,
             }
             healed = self.restart(nodes).await;
-            reads.extend(read_back.map(tokio::spawn));
+            self.reads.extend(read_back.map(tokio::spawn));
             // Other faults need not wait for the rest.
             self.shared
                 .lock()
                 .claims
                 .retain(|node, _| !nodes.contains(node));
         }
-        self.end(healed);
-        join_all(reads).await;
+        Ok(healed)
     }
 
     /// Lets clients go on, and returns the read of what was written last.
@@ -121,16 +124,24 @@ impl Strike<'_> {
     ) -> Vec<Node> {
         self.shared.lock().killed.extend(nodes);
         let tries = nodes.iter().map(|node| self.shared.bounded(end(*node)));
+        let results = join_all(tries).await.into_iter();
+        let results = results.map(|result| result.map(|it| (it.pid, it.exit.to_string())));
+        self.report_signals(fact, nodes.iter().copied().zip(results).collect())
+    }
+
+    /// Reports what a signal did to each node, and returns the nodes that it hit. A result has the
+    /// process id, and the effect in words.
+    fn report_signals(&mut self, fact: &str, results: Vec<(Node, SignalResult)>) -> Vec<Node> {
         let mut pids = BTreeMap::new();
-        for (node, result) in nodes.iter().copied().zip(join_all(tries).await) {
+        for (node, result) in results {
+            let name = node_name(node);
             match result {
-                Ok(Killed { pid, exit }) => {
-                    let (shown, what) = self.by_whom(node, pid);
-                    self.say(match what {
-                        Value::Int(_) => format!("{shown} {exit}"),
-                        _ => shown,
+                Ok((pid, effect)) => {
+                    self.say(match self.processes().commanded(node) {
+                        None => format!("{name} (pid {pid}) {effect}"),
+                        Some(done) => format!("{name}: {done}"),
                     });
-                    pids.insert(node, what);
+                    pids.insert(node, self.pid_or_command(node, pid));
                 }
                 Err(why) => self.is_unsure(why),
             }
@@ -140,12 +151,9 @@ impl Strike<'_> {
         hit
     }
 
-    fn by_whom(&self, node: Node, pid: u32) -> (String, Value) {
-        let name = node_name(node);
-        match self.processes().commanded(node) {
-            None => (format!("{name} (pid {pid})"), Value::Int(i64::from(pid))),
-            Some(done) => (format!("{name}: {done}"), Value::from(done.as_str())),
-        }
+    fn pid_or_command(&self, node: Node, pid: u32) -> Value {
+        let command = self.processes().commanded(node);
+        command.map_or(Value::Int(pid.into()), Value::Text)
     }
 
     /// Restarts nodes, and returns whether all of them are ready again.
@@ -165,7 +173,7 @@ impl Strike<'_> {
                 Ok(restarted) => {
                     let ms = restarted.ready_after.as_millis();
                     self.say(format!("{name} ready again after {ms} ms"));
-                    pids.insert(node, self.by_whom(node, restarted.pid).1);
+                    pids.insert(node, self.pid_or_command(node, restarted.pid));
                     ready_after.insert(node, Value::Int(ms as i64));
                 }
                 Err(why) => self.because(format!("{name}: {why}")),
@@ -183,23 +191,11 @@ impl Strike<'_> {
         let tries = nodes
             .iter()
             .map(|node| self.shared.bounded(processes.pause(*node)));
-        let (mut pids, mut stopped) = (BTreeMap::new(), 0);
-        for (node, result) in nodes.iter().copied().zip(join_all(tries).await) {
-            match result {
-                Ok(Paused { pid, threads, .. }) => {
-                    let (shown, what) = self.by_whom(node, pid);
-                    self.say(match what {
-                        Value::Int(_) => format!("{shown} stopped with all {threads} threads"),
-                        _ => shown,
-                    });
-                    pids.insert(node, what);
-                    stopped += threads;
-                }
-                Err(why) => self.is_unsure(why),
-            }
-        }
-        let hit = pids.keys().copied().collect();
-        self.fact("paused", by_name(pids));
+        let results = join_all(tries).await;
+        let stopped: usize = results.iter().flatten().map(|it| it.threads).sum();
+        let describe = |it: Paused| (it.pid, format!("stopped with all {} threads", it.threads));
+        let results = results.into_iter().map(|result| result.map(describe));
+        let hit = self.report_signals("paused", nodes.iter().copied().zip(results).collect());
         self.fact("threads_stopped", stopped as i64);
         hit
     }
@@ -211,14 +207,10 @@ impl Strike<'_> {
         for (node, result) in nodes.iter().copied().zip(join_all(tries).await) {
             let name = node_name(node);
             match result {
-                Ok(Resumed {
-                    threads,
-                    was_stopped,
-                    ..
-                }) => {
+                Ok(process) => {
                     resumed += 1;
-                    running += threads;
-                    if !was_stopped {
+                    running += process.threads;
+                    if !process.was_stopped {
                         self.because(format!(
                             "{name} was already running again: something else had continued it"
                         ));
@@ -354,23 +346,13 @@ impl Shared {
     ) -> Result<T, String> {
         match within(self.limits.process, action).await {
             Some(Ok(done)) => Ok(done),
-            Some(Err(error)) => Err(in_full(&error)),
+            Some(Err(error)) => Err(error_chain(&error)),
             None => Err(format!(
                 "no effect was seen within {} s",
                 self.limits.process.as_secs()
             )),
         }
     }
-}
-
-fn in_full(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(cause) = source {
-        text.push_str(&format!(": {cause}"));
-        source = cause.source();
-    }
-    text
 }
 
 fn by_name(values: BTreeMap<Node, Value>) -> Value {

@@ -44,21 +44,14 @@ impl CrashAfter {
     }
 }
 
-/// A type of output with several kinds, which the system names.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Carrier {
-    /// A message between nodes.
-    Message,
-    /// A record on disk. A persist has the kinds of all records in it.
-    Record,
-}
-
-impl fmt::Display for Carrier {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(match self {
-            Carrier::Message => "message",
-            Carrier::Record => "record",
-        })
+tribunal_histories::named_enum! {
+    /// A type of output with several kinds, which the system names.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+    pub enum Carrier {
+        /// A message between nodes.
+        Message = "message",
+        /// A record on disk. A persist has the kinds of all records in it.
+        Record = "record",
     }
 }
 

@@ -8,50 +8,41 @@ use super::*;
 use crate::links::{Link, Probe, Settled};
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(crate) type Claims = BTreeMap<Link, BTreeSet<u64>>;
+/// The links that each fault cuts.
+pub(crate) type Claims = BTreeMap<u64, BTreeSet<Link>>;
+
+fn is_claimed(claims: &Claims, link: &Link) -> bool {
+    claims.values().any(|links| links.contains(link))
+}
 
 /// A fault that cuts links, until this is dropped.
 pub(super) struct Claim<'a> {
     shared: &'a Shared,
     fault: u64,
-    links: &'a [Link],
 }
 
 impl<'a> Claim<'a> {
-    pub fn new(shared: &'a Shared, fault: u64, links: &'a [Link]) -> Self {
-        shared.cuts.send_modify(|cuts| {
-            for link in links {
-                cuts.entry(*link).or_default().insert(fault);
-            }
-        });
-        Claim {
-            shared,
-            fault,
-            links,
-        }
+    pub fn new(shared: &'a Shared, fault: u64, links: &[Link]) -> Self {
+        let claim = |cuts: &mut Claims| cuts.entry(fault).or_default().extend(links);
+        shared.cuts.send_modify(claim);
+        Claim { shared, fault }
     }
 }
 
 impl Drop for Claim<'_> {
     fn drop(&mut self) {
-        self.shared.cuts.send_modify(|cuts| {
-            for link in self.links {
-                if let Some(faults) = cuts.get_mut(link) {
-                    faults.remove(&self.fault);
-                }
-            }
-            cuts.retain(|_, faults| !faults.is_empty());
-        });
+        let release = |cuts: &mut Claims| drop(cuts.remove(&self.fault));
+        self.shared.cuts.send_modify(release);
     }
 }
 
-enum Healed {
+enum LinkState {
     /// It carries data. `waiting` bytes wait for the receiving node.
     Carries { node: Probe, waiting: u64 },
     /// Another fault still cuts it.
     CutByAnother,
     /// It should carry data but does not, for this reason.
-    No(String),
+    Broken(String),
 }
 
 #[derive(Default)]
@@ -91,7 +82,7 @@ async fn wait_for_others(it: &mut Strike<'_>, found: &mut Found, mut cut: Vec<Li
     while !cut.is_empty() {
         tell_who_cuts(it, &cut);
         it.shared.note(&it.report);
-        let free = |cuts: &Claims| cut.iter().all(|link| !cuts.contains_key(link));
+        let free = |cuts: &Claims| cut.iter().all(|link| !is_claimed(cuts, link));
         let _ = cuts.wait_for(free).await;
         look(it.shared, found, &cut).await;
         cut = std::mem::take(&mut found.cut);
@@ -102,49 +93,51 @@ async fn look(shared: &Shared, found: &mut Found, links: &[Link]) {
     let verified = join_all(links.iter().map(|link| verify_link(shared, *link))).await;
     for (link, result) in links.iter().zip(verified) {
         match result {
-            Healed::Carries { node, waiting } => {
+            LinkState::Carries { node, waiting } => {
                 found.carry += 1;
                 found.down += u64::from(node != Probe::Passed);
                 found.waiting += waiting;
             }
-            Healed::CutByAnother => found.cut.push(*link),
-            Healed::No(why) => found.broken.push(format!("{link}: {why}")),
+            LinkState::CutByAnother => found.cut.push(*link),
+            LinkState::Broken(why) => found.broken.push(format!("{link}: {why}")),
         }
     }
 }
 
-async fn verify_link(shared: &Shared, link: Link) -> Healed {
+async fn verify_link(shared: &Shared, link: Link) -> LinkState {
     let (network, limits) = (shared.cluster.network(), shared.limits);
-    let is_cut_by_any = || shared.cuts.borrow().contains_key(&link);
+    let is_cut_by_any = || is_claimed(&shared.cuts.borrow(), &link);
     loop {
         let waiting = match network.settled(link, limits.settle).await {
             Settled::Delivered => 0,
             Settled::WaitsForNode { bytes } => bytes,
-            Settled::StillCut(_) if is_cut_by_any() => return Healed::CutByAnother,
+            Settled::StillCut(_) if is_cut_by_any() => return LinkState::CutByAnother,
             Settled::StillCut(_) if network.cut_of(link).is_none() => continue,
-            Settled::StillCut(_) => return Healed::No("it is still cut, by no fault".into()),
+            Settled::StillCut(_) => {
+                return LinkState::Broken("it is still cut, by no fault".into());
+            }
             Settled::Late { bytes } => {
-                return Healed::No(format!("{bytes} held bytes were not delivered"));
+                return LinkState::Broken(format!("{bytes} held bytes were not delivered"));
             }
         };
         return match network.probe(link, limits.probe).await {
-            node if node.carried() => Healed::Carries { node, waiting },
+            node if node.carried() => LinkState::Carries { node, waiting },
             // Only a cut stops a probe, so another fault must have cut the link in the meantime.
-            probe if probe.stopped() && is_cut_by_any() => Healed::CutByAnother,
-            probe => Healed::No(format!("a probe was {probe}")),
+            probe if probe.stopped() && is_cut_by_any() => LinkState::CutByAnother,
+            probe => LinkState::Broken(format!("a probe was {probe}")),
         };
     }
 }
 
 fn tell_who_cuts(it: &mut Strike<'_>, links: &[Link]) {
-    let mut by: BTreeMap<u64, Vec<String>> = BTreeMap::new();
-    for link in links {
-        for fault in it.shared.cuts.borrow().get(link).into_iter().flatten() {
-            by.entry(*fault).or_default().push(link.to_string());
-        }
-    }
+    let claims = it.shared.cuts.borrow().clone();
     let mut facts = BTreeMap::new();
-    for (fault, links) in by {
+    for (fault, claimed) in claims {
+        let links = links.iter().filter(|link| claimed.contains(link));
+        let links: Vec<String> = links.map(Link::to_string).collect();
+        if links.is_empty() {
+            continue;
+        }
         it.say(format!(
             "fault {fault} (partition) still cuts {}",
             links.join(", ")

@@ -110,7 +110,6 @@ extern "C" fn begin() {
         &CLOCK_NANOSLEEP,
         &TIMERFD_SETTIME,
         &TIMER_SETTIME,
-        &MQ_TIMEDRECEIVE,
     ];
     for real in others.iter().chain(WAITS) {
         real.find();
@@ -172,7 +171,6 @@ static CLOCK_GETTIME: Real = Real::new(c"clock_gettime");
 static CLOCK_NANOSLEEP: Real = Real::new(c"clock_nanosleep");
 static TIMERFD_SETTIME: Real = Real::new(c"timerfd_settime");
 static TIMER_SETTIME: Real = Real::new(c"timer_settime");
-static MQ_TIMEDRECEIVE: Real = Real::new(c"mq_timedreceive");
 
 macro_rules! real {
     ($real:ident($($value:expr),*): $function:ty) => {
@@ -345,7 +343,7 @@ fn truly(until: *const Timespec) -> Timespec {
 
 /// Functions whose last argument is an absolute deadline.
 macro_rules! waits {
-    ($($real:ident = $name:ident($($value:ident: $kind:ty),+);)*) => {
+    ($($real:ident = $name:ident($($value:ident: $kind:ty),+) -> $result:ty;)*) => {
         static WAITS: &[&Real] = &[$(&$real),*];
         $(
         static $real: Real = Real::new(match CStr::from_bytes_with_nul(
@@ -356,45 +354,32 @@ macro_rules! waits {
         });
 
         #[unsafe(no_mangle)]
-        pub extern "C" fn $name($($value: $kind,)+ until: *const Timespec) -> c_int {
-            let truly = (!until.is_null()).then(|| truly(until));
+        pub extern "C" fn $name($($value: $kind,)+ until: *const Timespec) -> $result {
+                let truly = (!until.is_null()).then(|| truly(until));
             let until = truly.as_ref().map_or(null(), from_ref);
-            real!($real($($value,)+ until): extern "C" fn($($kind,)+ *const Timespec) -> c_int)
+            real!($real($($value,)+ until): extern "C" fn($($kind,)+ *const Timespec) -> $result)
         }
         )*
     };
 }
 
 waits! {
-    PTHREAD_COND_TIMEDWAIT = pthread_cond_timedwait(condition: *mut c_void, mutex: *mut c_void);
-    PTHREAD_COND_CLOCKWAIT = pthread_cond_clockwait(condition: *mut c_void, mutex: *mut c_void, clock: c_int);
-    PTHREAD_MUTEX_TIMEDLOCK = pthread_mutex_timedlock(mutex: *mut c_void);
-    PTHREAD_RWLOCK_TIMEDRDLOCK = pthread_rwlock_timedrdlock(lock: *mut c_void);
-    PTHREAD_RWLOCK_TIMEDWRLOCK = pthread_rwlock_timedwrlock(lock: *mut c_void);
-    SEM_TIMEDWAIT = sem_timedwait(semaphore: *mut c_void);
-    SEM_CLOCKWAIT = sem_clockwait(semaphore: *mut c_void, clock: c_int);
-    PTHREAD_MUTEX_CLOCKLOCK = pthread_mutex_clocklock(mutex: *mut c_void, clock: c_int);
-    PTHREAD_RWLOCK_CLOCKRDLOCK = pthread_rwlock_clockrdlock(lock: *mut c_void, clock: c_int);
-    PTHREAD_RWLOCK_CLOCKWRLOCK = pthread_rwlock_clockwrlock(lock: *mut c_void, clock: c_int);
-    PTHREAD_TIMEDJOIN = pthread_timedjoin_np(thread: c_long, told: *mut c_void);
-    PTHREAD_CLOCKJOIN = pthread_clockjoin_np(thread: c_long, told: *mut c_void, clock: c_int);
-    CND_TIMEDWAIT = cnd_timedwait(condition: *mut c_void, mutex: *mut c_void);
-    MTX_TIMEDLOCK = mtx_timedlock(mutex: *mut c_void);
-    MQ_TIMEDSEND = mq_timedsend(queue: c_int, text: *mut c_void, length: usize, rank: c_int);
-}
-
-#[unsafe(no_mangle)]
-pub extern "C" fn mq_timedreceive(
-    queue: c_int,
-    text: *mut c_void,
-    length: usize,
-    rank: *mut c_int,
-    until: *const Timespec,
-) -> c_long {
-    let truly = (!until.is_null()).then(|| truly(until));
-    let until = truly.as_ref().map_or(null(), from_ref);
-    real!(MQ_TIMEDRECEIVE(queue, text, length, rank, until):
-        extern "C" fn(c_int, *mut c_void, usize, *mut c_int, *const Timespec) -> c_long)
+    PTHREAD_COND_TIMEDWAIT = pthread_cond_timedwait(condition: *mut c_void, mutex: *mut c_void) -> c_int;
+    PTHREAD_COND_CLOCKWAIT = pthread_cond_clockwait(condition: *mut c_void, mutex: *mut c_void, clock: c_int) -> c_int;
+    PTHREAD_MUTEX_TIMEDLOCK = pthread_mutex_timedlock(mutex: *mut c_void) -> c_int;
+    PTHREAD_RWLOCK_TIMEDRDLOCK = pthread_rwlock_timedrdlock(lock: *mut c_void) -> c_int;
+    PTHREAD_RWLOCK_TIMEDWRLOCK = pthread_rwlock_timedwrlock(lock: *mut c_void) -> c_int;
+    SEM_TIMEDWAIT = sem_timedwait(semaphore: *mut c_void) -> c_int;
+    SEM_CLOCKWAIT = sem_clockwait(semaphore: *mut c_void, clock: c_int) -> c_int;
+    PTHREAD_MUTEX_CLOCKLOCK = pthread_mutex_clocklock(mutex: *mut c_void, clock: c_int) -> c_int;
+    PTHREAD_RWLOCK_CLOCKRDLOCK = pthread_rwlock_clockrdlock(lock: *mut c_void, clock: c_int) -> c_int;
+    PTHREAD_RWLOCK_CLOCKWRLOCK = pthread_rwlock_clockwrlock(lock: *mut c_void, clock: c_int) -> c_int;
+    PTHREAD_TIMEDJOIN = pthread_timedjoin_np(thread: c_long, told: *mut c_void) -> c_int;
+    PTHREAD_CLOCKJOIN = pthread_clockjoin_np(thread: c_long, told: *mut c_void, clock: c_int) -> c_int;
+    CND_TIMEDWAIT = cnd_timedwait(condition: *mut c_void, mutex: *mut c_void) -> c_int;
+    MTX_TIMEDLOCK = mtx_timedlock(mutex: *mut c_void) -> c_int;
+    MQ_TIMEDSEND = mq_timedsend(queue: c_int, text: *mut c_void, length: usize, rank: c_int) -> c_int;
+    MQ_TIMEDRECEIVE = mq_timedreceive(queue: c_int, text: *mut c_void, length: usize, rank: *mut c_int) -> c_long;
 }
 
 /// C++ waits for a `future` by this call. Arguments that the caller did not give are ignored by the

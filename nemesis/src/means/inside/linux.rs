@@ -99,7 +99,7 @@ pub fn probe() -> Result<Kind, Obstacle> {
     let mut said = String::new();
     let read = fs::File::from(told).read_to_string(&mut said);
     read.map_err(at("start a process"))?;
-    let kind = Kind::ALL.into_iter().find(|kind| kind.name() == said);
+    let kind = Kind::named(&said);
     let (step, error) = said.split_once('\n').unwrap_or_default();
     kind.ok_or_else(|| Obstacle {
         step: step.to_owned(),

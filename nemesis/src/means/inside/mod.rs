@@ -5,30 +5,17 @@
 #[cfg_attr(not(target_os = "linux"), path = "elsewhere.rs")]
 mod system;
 
-use std::fmt;
-
 pub use self::system::{is_inside, probe, run_again};
 
 /// Why this machine does not allow own namespaces, and how to change that.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("this machine does not allow it to {step}: {error}")]
 pub struct Obstacle {
     /// The step that failed.
     pub step: String,
     /// The kernel's error.
     pub error: String,
 }
-
-impl fmt::Display for Obstacle {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "this machine does not allow it to {}: {}",
-            self.step, self.error
-        )
-    }
-}
-
-impl std::error::Error for Obstacle {}
 
 impl Obstacle {
     /// The command that would allow it, or a hint.
@@ -45,24 +32,13 @@ pub fn mend() -> &'static str {
 /// The command that lets programs without root create networks on Ubuntu, such as GitHub's runners.
 pub const ON_UBUNTU: &str = "sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0";
 
-/// The kind of device that connects a node to the switch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
-    /// A TUN device.
-    Tun,
-    /// An AF_PACKET socket.
-    Packet,
-}
-
-impl Kind {
-    /// Both, the better one first.
-    pub const ALL: [Kind; 2] = [Kind::Tun, Kind::Packet];
-
-    /// Its name.
-    pub fn name(self) -> &'static str {
-        match self {
-            Kind::Tun => "tun",
-            Kind::Packet => "packet",
-        }
+tribunal_histories::named_enum! {
+    /// The kind of device that connects a node to the switch. The better one comes first.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum Kind {
+        /// A TUN device.
+        Tun = "tun",
+        /// An AF_PACKET socket.
+        Packet = "packet",
     }
 }
