@@ -174,9 +174,17 @@ impl Processes for Told {
     }
 }
 
+/// The time for a request that must succeed. Only a failing test waits this long.
+const DEADLINE: Duration = Duration::from_secs(60);
+
 /// What becomes of one fault; and of the nemesis, for what it heals at last.
 async fn report(cluster: Told, fault: &str) -> (FaultReport, Nemesis, Arc<Told>) {
     report_until(Duration::ZERO, cluster, fault).await
+}
+
+/// The same for a cluster that obeys, however long that takes.
+async fn report_success(fault: &str) -> (FaultReport, Nemesis, Arc<Told>) {
+    report_until(DEADLINE, Told::new(true), fault).await
 }
 
 /// The same, where there is time for faults until `end`.
@@ -195,7 +203,10 @@ fn unleashed(cluster: Told, fault: &str) -> (Nemesis, Schedule, Arc<Told>) {
     let text = format!(r#"{{"faults": [{{"at":"1ms","for":"200ms",{fault}}}]}}"#);
     let schedule = Schedule::parse(Path::new("test"), &text, NODES).unwrap();
     let limits = Limits {
-        rejoin: Duration::from_millis(500),
+        rejoin: match cluster.obeys {
+            true => DEADLINE,
+            false => Duration::from_millis(500),
+        },
         ..Limits::default()
     };
     let cluster = Arc::new(cluster);
@@ -206,7 +217,7 @@ fn unleashed(cluster: Told, fault: &str) -> (Nemesis, Schedule, Arc<Told>) {
 #[tokio::test]
 async fn a_member_is_gone_by_the_leaders_word_and_back_by_the_same() {
     let fault = r#""fault":"membership","targets":["n3"]"#;
-    let (report, nemesis, cluster) = report(Told::new(true), fault).await;
+    let (report, nemesis, cluster) = report_success(fault).await;
     assert_eq!(report.outcome, Outcome::Installed, "{report:?}");
     assert!(report.effective && report.healed, "{report:?}");
     let says = &report.evidence.says;
@@ -224,7 +235,7 @@ async fn a_member_is_gone_by_the_leaders_word_and_back_by_the_same() {
 #[tokio::test]
 async fn a_removal_that_takes_effect_late_is_made_good_when_all_is_healed() {
     let fault = r#""fault":"membership","targets":["n3"]"#;
-    let (_, nemesis, cluster) = report(Told::new(true), fault).await;
+    let (_, nemesis, cluster) = report_success(fault).await;
     let late = cluster.remove(1, 3);
     late.await.unwrap();
     assert!(nemesis.heal_all().await.complete());
@@ -265,16 +276,20 @@ async fn who_finds_no_leader_waits_for_one_while_there_is_time() {
         r#""fault":"membership","targets":["n3"]"#,
         r#""fault":"transfer","targets":["n3"]"#,
     ] {
-        let late = || {
+        let leaderless = || {
             let mut cluster = Told::new(true);
-            *cluster.leaderless_until.get_mut().unwrap() += Duration::from_millis(300);
+            *cluster.leaderless_until.get_mut().unwrap() += DEADLINE;
             cluster
         };
-        let (report, ..) = report(late(), fault).await;
+        let (report, ..) = report(leaderless(), fault).await;
         assert_eq!(report.outcome, Outcome::Skipped, "{report:?}");
         let why = "no node reports that it leads";
         assert_eq!(report.reason.as_deref(), Some(why));
-        let (report, ..) = report_until(Duration::from_secs(60), late(), fault).await;
+        let (nemesis, schedule, cluster) = unleashed(leaderless(), fault);
+        *cluster.leaderless_until.lock().unwrap() = Instant::now() + Duration::from_millis(300);
+        let (quiet, end) = (DEADLINE, DEADLINE);
+        nemesis.run_within(&schedule, Room { quiet, end }).await;
+        let report = nemesis.reports().remove(0);
         assert!(report.effective && report.healed, "{report:?}");
         assert!(report.times.began_ns > 200_000_000, "{report:?}");
     }
@@ -283,9 +298,9 @@ async fn who_finds_no_leader_waits_for_one_while_there_is_time() {
 #[tokio::test]
 async fn a_kind_of_fault_is_awaited_until_it_takes_effect() {
     let mut cluster = Told::new(true);
-    *cluster.leaderless_until.get_mut().unwrap() += Duration::from_millis(300);
+    *cluster.leaderless_until.get_mut().unwrap() += DEADLINE;
     let fault = r#""fault":"transfer","targets":["n3"]"#;
-    let (nemesis, schedule, _) = unleashed(cluster, fault);
+    let (nemesis, schedule, cluster) = unleashed(cluster, fault);
     let end = Duration::from_secs(60);
     let running = nemesis.clone();
     let running = tokio::spawn(async move {
@@ -297,6 +312,7 @@ async fn a_kind_of_fault_is_awaited_until_it_takes_effect() {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
     assert!(nemesis.reports().is_empty());
+    *cluster.leaderless_until.lock().unwrap() = Instant::now();
     running.await.unwrap();
     assert!(nemesis.reports()[0].effective && !nemesis.awaits_effect());
 }
@@ -316,7 +332,7 @@ async fn a_removal_counts_that_nobody_could_tell_of_in_time() {
 async fn leadership_moves_to_the_target_or_to_the_node_after_it() {
     for (wanted, target) in [("n3", "n3"), ("n1", "n2")] {
         let fault = format!(r#""fault":"transfer","targets":["{wanted}"]"#);
-        let (report, ..) = report(Told::new(true), &fault).await;
+        let (report, ..) = report_success(&fault).await;
         assert_eq!(report.outcome, Outcome::Installed, "{report:?}");
         assert_eq!(report.targets, [target]);
         let said = format!("n1 led in epoch 4; {target} leads in epoch 5");
@@ -327,7 +343,7 @@ async fn leadership_moves_to_the_target_or_to_the_node_after_it() {
 #[tokio::test]
 async fn a_compaction_counts_by_where_the_log_begins_afterwards() {
     let fault = r#""fault":"compact","targets":["n2"]"#;
-    let (report, ..) = report(Told::new(true), fault).await;
+    let (report, ..) = report_success(fault).await;
     assert_eq!(report.outcome, Outcome::Installed, "{report:?}");
     assert!(report.effective && report.healed, "{report:?}");
     let says = "n2 compacted its log up to 17 (before: 10)";

@@ -3,7 +3,7 @@
 //! Node processes are shells that sleep; what the links lead to are echoing
 //! listeners in this process, so that a link and a node can fail apart.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,7 +14,7 @@ use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
-use tokio::task::JoinSet;
+use tokio::task::{JoinHandle, JoinSet};
 use tribunal_adapter::command::Done;
 use tribunal_histories::Value;
 use tribunal_nemesis::clock::Clock;
@@ -31,6 +31,16 @@ use tribunal_nemesis::{
 use crate::painted::Painted;
 
 const NODES: usize = 3;
+/// The limit for something that must happen. Only a failing test waits this long.
+const DEADLINE: Duration = Duration::from_secs(120);
+
+async fn wait_until(mut condition: impl FnMut() -> bool) {
+    let began = Instant::now();
+    while !condition() {
+        assert!(began.elapsed() < DEADLINE, "the condition never held");
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+}
 
 struct TestCluster {
     folder: TempDir,
@@ -259,7 +269,7 @@ async fn run_with(script: &str, painted: bool) -> Run {
     });
     let (send, notices) = unbounded_channel();
     let limits = Limits {
-        ready: Duration::from_millis(500),
+        ready: DEADLINE,
         ..Limits::default()
     };
     let sink = move |notice| send.send(notice).unwrap();
@@ -287,8 +297,51 @@ impl Run {
         self.nemesis.reports()
     }
 
+    /// Gives up soon on a node that the test keeps from becoming ready.
+    fn with_short_ready_limit(mut self) -> Run {
+        let limits = Limits {
+            ready: Duration::from_millis(500),
+            ..Limits::default()
+        };
+        self.nemesis = Nemesis::with_limits(self.cluster.clone(), Instant::now(), drop, limits);
+        self
+    }
+
+    /// Starts faults in the background. They can wait for their events until `room`.
+    fn start(&self, faults: &str, room: Duration) -> JoinHandle<()> {
+        let (nemesis, schedule) = (self.nemesis.clone(), schedule(faults));
+        let (quiet, end) = (room, room);
+        tokio::spawn(async move { nemesis.run_within(&schedule, Room { quiet, end }).await })
+    }
+
+    /// Waits until the report of a fault meets a condition.
+    async fn wait_for_report(&self, id: u64, condition: impl Fn(&FaultReport) -> bool) {
+        let is_met = |report: &FaultReport| report.id == id && condition(report);
+        wait_until(|| self.nemesis.reports().iter().any(is_met)).await;
+    }
+
+    #[cfg(target_os = "linux")]
+    async fn wait_for_exit(&self, node: Node) {
+        let state = || self.cluster.supervisor.state(node);
+        wait_until(|| matches!(state(), ProcessState::Exited { .. })).await;
+    }
+
+    /// Waits until the link from node 1 to node 3 holds back this many bytes.
+    async fn wait_for_held(&self, bytes: u64) {
+        let link = Link { from: 1, to: 3 };
+        wait_until(|| self.cluster.network.counters(link).bytes_held_now >= bytes).await;
+    }
+
+    /// Ends the faults that [`Run::start`] began, and returns their reports.
+    async fn heal(&self, running: JoinHandle<()>) -> Vec<FaultReport> {
+        let healing = self.nemesis.heal_all().await;
+        assert!(healing.complete(), "{healing:?}");
+        running.await.unwrap();
+        self.nemesis.reports()
+    }
+
     async fn notice(&mut self) -> Notice {
-        tokio::time::timeout(Duration::from_secs(20), self.notices.recv())
+        tokio::time::timeout(DEADLINE, self.notices.recv())
             .await
             .unwrap()
             .unwrap()
@@ -323,7 +376,7 @@ fn assert_healed(report: &FaultReport) {
 async fn a_fault_of_ones_own_is_healed_when_the_node_answers_and_not_when_its_command_ends() {
     for (name, heals) in [("nap", true), ("coma", false)] {
         OwnFault::declare(name).unwrap();
-        let run = run().await;
+        let run = run().await.with_short_ready_limit();
         let fault = format!(r#"{{"at":"0ms","for":"200ms","fault":"{name}","targets":["n2"]}}"#);
         let reports = run.reports(&fault).await;
         assert!(reports[0].effective);
@@ -370,8 +423,20 @@ async fn a_kill_is_effective_by_wait_status_and_healed_when_ready() {
 
 #[tokio::test]
 async fn a_terminated_node_ends_as_it_likes() {
-    const NODE: &str = "trap 'exit 3' TERM; while :; do sleep 0.01; done";
-    let run = run_with(NODE, false).await;
+    const NODE: &str = "trap 'exit 3' TERM; : > up-$0; while :; do sleep 0.01; done";
+    let run_with_traps = async || {
+        let run = run_with(NODE, false).await;
+        let is_up = |node| {
+            run.cluster
+                .folder
+                .path()
+                .join(format!("up-n{node}"))
+                .exists()
+        };
+        wait_until(|| (1..=NODES).all(is_up)).await;
+        run
+    };
+    let run = run_with_traps().await;
     let fault = r#"{"at":"50ms","for":"200ms","fault":"terminate","targets":["n2"]}"#;
     let reports = run.reports(fault).await;
     assert_healed(&reports[0]);
@@ -382,7 +447,7 @@ async fn a_terminated_node_ends_as_it_likes() {
     );
     assert!(run.all_run());
     let fault = fault.replace(r#"["n2"]"#, r#""rolling""#);
-    let run = run_with(NODE, false).await;
+    let run = run_with_traps().await;
     let reports = run.reports(&fault).await;
     assert_healed(&reports[0]);
     // Nobody goes before the one before is back.
@@ -392,23 +457,13 @@ async fn a_terminated_node_ends_as_it_likes() {
     assert!(run.all_run());
 }
 
-/// Lets a fault of 20 s last until it was seen to work, then until `done`.
-#[cfg(target_os = "linux")]
+/// Lets a fault last until it was seen to work, then until `done`.
 async fn struck(run: &Run, fault: &str, done: impl AsyncFnOnce()) -> FaultReport {
-    let fault = fault.replacen('{', r#"{"at":"0s","for":"20s","#, 1);
-    let (nemesis, schedule) = (run.nemesis.clone(), schedule(&fault));
-    let (quiet, end) = (Duration::from_secs(60), Duration::from_secs(60));
-    let running = tokio::spawn(async move {
-        nemesis.run_within(&schedule, Room { quiet, end }).await;
-    });
-    let is_effective = |reports: Vec<FaultReport>| reports.iter().any(|report| report.effective);
-    while !is_effective(run.nemesis.reports()) {
-        tokio::time::sleep(Duration::from_millis(1)).await;
-    }
+    let fault = fault.replacen('{', r#"{"at":"0s","for":"1h","#, 1);
+    let running = run.start(&fault, Duration::from_secs(7200));
+    run.wait_for_report(0, |report| report.effective).await;
     done().await;
-    assert!(run.nemesis.heal_all().await.complete());
-    running.await.unwrap();
-    let report = run.nemesis.reports().remove(0);
+    let report = run.heal(running).await.remove(0);
     assert_healed(&report);
     assert!(run.all_run());
     report
@@ -418,16 +473,13 @@ async fn struck(run: &Run, fault: &str, done: impl AsyncFnOnce()) -> FaultReport
 #[cfg(target_os = "linux")]
 async fn hours_from_now(run: &Run, node: Node) -> i64 {
     let file = run.cluster.folder.path().join(format!("time-n{node}"));
-    // What was written before it was asked says nothing.
+    // Only the second line from now on is certain to be from a `date` that began later.
     std::fs::write(&file, "").unwrap();
-    loop {
-        let said = std::fs::read_to_string(&file).unwrap_or_default();
-        if let Some(said) = said.lines().last().filter(|_| said.ends_with('\n')) {
-            let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs() as i64;
-            return (said.parse::<i64>().unwrap() - now + 1_800).div_euclid(3_600);
-        }
-        tokio::time::sleep(Duration::from_millis(1)).await;
-    }
+    let said = || std::fs::read_to_string(&file).unwrap();
+    wait_until(|| said().matches('\n').count() >= 2).await;
+    let said: i64 = said().lines().nth(1).unwrap().parse().unwrap();
+    let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs() as i64;
+    (said - now + 1_800).div_euclid(3_600)
 }
 
 #[cfg(target_os = "linux")]
@@ -451,11 +503,13 @@ async fn a_clock_is_moved_for_its_node_alone_and_right_again() {
 #[tokio::test]
 async fn a_clock_is_moved_by_one_fault_at_a_time() {
     let run = run_with("while :; do date +%s >> time-$0; sleep 0.01; done", false).await;
-    let reports = run.reports(
-        r#"{"at":"0s","for":"400ms","fault":"clock","clock":"jump +5s","targets":["n2"]},
+    let running = run.start(
+        r#"{"at":"0s","for":"1h","fault":"clock","clock":"jump +5s","targets":["n2"]},
            {"at":"200ms","for":"100ms","fault":"clock","clock":"jump -5s","targets":["n2","n3"]}"#,
+        Duration::ZERO,
     );
-    let reports = reports.await;
+    run.wait_for_report(1, |report| report.healed).await;
+    let reports = run.heal(running).await;
     assert_eq!(reports[1].targets, ["n3"]);
     let why = "another fault is changing the clock of n2";
     assert_eq!(reports[1].reason.as_deref(), Some(why));
@@ -532,7 +586,7 @@ async fn is_killed_at(call: &str, written_not_synced: usize) {
     let run = run_with(SYNCS, false).await;
     let kill = format!(r#"{{"after":{call},"for":"9ms","fault":"kill","targets":["n2"]}}"#);
     let kill = schedule(&kill);
-    let (quiet, end) = (Duration::from_secs(20), Duration::from_secs(20));
+    let (quiet, end) = (DEADLINE, DEADLINE);
     run.nemesis.run_within(&kill, Room { quiet, end }).await;
     let report = run.nemesis.reports().remove(0);
     assert_healed(&report);
@@ -574,19 +628,19 @@ async fn syncs_fail_or_take_long_for_a_while() {
     let run = run_with(SYNCS, false).await;
     let fault = r#"{"fault":"slow-disk","strength":"700ms","targets":["n2"]}"#;
     let synced = run.cluster.folder.path().join("synced-n2");
-    let synced = || std::fs::read(&synced).unwrap_or_default().len();
+    let synced = || std::fs::read_to_string(&synced).map_or(0, |text| text.lines().count());
     let report = struck(&run, fault, async || {
         let (began, before) = (Instant::now(), synced());
-        while synced() == before {
-            tokio::time::sleep(Duration::from_millis(1)).await;
-        }
+        // The first of two syncs may have done most of its waiting already.
+        wait_until(|| synced() >= before + 2).await;
         assert!(began.elapsed() > Duration::from_millis(300));
     });
     let says = report.await.evidence.says;
     assert!(says.contains(" of n2 delayed"), "{says}");
     let run = run_with(SYNCS, false).await;
     let fault = r#"{"fault":"disk-error","error":"enospc","targets":["n2"]}"#;
-    let says = struck(&run, fault, async || {}).await.evidence.says;
+    let report = struck(&run, fault, async || run.wait_for_exit(2).await);
+    let says = report.await.evidence.says;
     assert!(
         says.contains("1 sync of n2 failed; n2 exited with code 7"),
         "{says}"
@@ -602,15 +656,11 @@ async fn files_on_a_full_disk_grow_no_longer_and_all_others_do() {
         about.map_or(0, |about| about.len())
     };
     // The node has to write before its disk is full.
-    while length("disk-n2/log") == 0 || length("synced-n2") == 0 {
-        tokio::time::sleep(Duration::from_millis(1)).await;
-    }
+    wait_until(|| length("disk-n2/log") > 0 && length("synced-n2") > 0).await;
     let fault = r#"{"fault":"full-disk","targets":["n2"]}"#;
     let says = struck(&run, fault, async || {
         let before = ["disk-n2/log", "synced-n2"].map(length);
-        while length("synced-n2") == before[1] {
-            tokio::time::sleep(Duration::from_millis(1)).await;
-        }
+        wait_until(|| length("synced-n2") > before[1]).await;
         assert_eq!(length("disk-n2/log"), before[0]);
     });
     let says = says.await.evidence.says;
@@ -686,12 +736,14 @@ fn crash_at(targets: &str) -> String {
     )
 }
 
+/// Without times: it lasts until a node has crashed.
+const CRASH_ALL: &str =
+    r#"{"fault":"crash-at","crash":{"after":"send","ordinal":2},"targets":"all"}"#;
+
 #[tokio::test]
 async fn a_crash_at_a_place_is_effective_by_its_own_exit_code_and_takes_the_others_with_it() {
     let mut run = run_with(&CRASHES.replace("CODE", "86"), false).await;
-    let reports = run.reports(&crash_at("\"all\"")).await;
-    assert_healed(&reports[0]);
-    let says = &reports[0].evidence.says;
+    let says = struck(&run, CRASH_ALL, async || {}).await.evidence.says;
     for part in [
         "n1, n2, n3 asked to crash after send 2",
         "n1 exited with code 86",
@@ -712,14 +764,12 @@ async fn a_crash_at_a_place_is_effective_by_its_own_exit_code_and_takes_the_othe
 async fn the_others_go_after_the_lag_that_was_asked_for() {
     let run = run_with(&CRASHES.replace("CODE", "86"), false).await;
     let place = r#""ordinal":2,"lag":"100ms""#;
-    let reports = run
-        .reports(&crash_at("\"all\"").replace(r#""ordinal":2"#, place))
-        .await;
-    assert_healed(&reports[0]);
-    let times = &reports[0].times;
+    let fault = CRASH_ALL.replace(r#""ordinal":2"#, place);
+    let report = struck(&run, &fault, async || {}).await;
+    let times = report.times;
     let waited = times.effective_ns.unwrap() - times.began_ns;
     assert!(waited >= 100_000_000, "{waited} ns");
-    assert!(reports[0].evidence.says.contains("n3 ready again after"));
+    assert!(report.evidence.says.contains("n3 ready again after"));
     assert!(run.all_run());
 }
 
@@ -756,7 +806,13 @@ async fn who_cannot_be_told_to_forget_a_crash_is_killed() {
 #[tokio::test]
 async fn an_end_of_another_kind_is_not_the_crash_that_was_asked_for() {
     let run = run_with(&CRASHES.replace("CODE", "3"), false).await;
-    let reports = run.reports(&crash_at(r#"["n1"]"#)).await;
+    let running = run.start(
+        &crash_at(r#"["n1"]"#).replace("300ms", "1h"),
+        Duration::ZERO,
+    );
+    run.wait_for_report(0, |report| report.reason.is_some())
+        .await;
+    let reports = run.heal(running).await;
     let report = &reports[0];
     assert!(!report.effective, "{report:?}");
     let reason = report.reason.as_ref().unwrap();
@@ -782,9 +838,16 @@ async fn a_pause_is_effective_when_all_threads_stopped_and_healed_when_they_run(
 #[tokio::test]
 async fn a_node_in_a_storm_is_killed_more_than_once_and_comes_back() {
     let run = run().await;
-    let storm = r#"{"at":"0s","for":"1200ms","fault":"restart-storm","targets":["n1","n2"]}"#;
-    let report = run.reports(storm).await.remove(0);
-    assert_healed(&report);
+    let storm = r#"{"fault":"restart-storm","targets":["n1","n2"]}"#;
+    // After the first kill, two more processes of a node prove another one.
+    let mut pids = BTreeSet::new();
+    let has_two_processes = || {
+        if let ProcessState::Running { pid } = run.cluster.supervisor.state(1) {
+            pids.insert(pid);
+        }
+        pids.len() >= 2
+    };
+    let report = struck(&run, storm, async || wait_until(has_two_processes).await).await;
     let Value::Int(kills) = report.evidence.facts["kills"] else {
         panic!("{report:?}");
     };
@@ -795,13 +858,24 @@ async fn a_node_in_a_storm_is_killed_more_than_once_and_comes_back() {
 #[cfg(target_os = "linux")]
 #[tokio::test]
 async fn a_starved_node_has_little_of_a_processor() {
-    let run = run_with("while :; do :; done", false).await;
+    let run = run_with(
+        "[ $0 != n3 ] || exec sleep 1000; while :; do :; done",
+        false,
+    )
+    .await;
     let processes = run.cluster.processes();
-    let before = [1, 2].map(|node| processes.cpu_time(node).unwrap());
-    let starve = r#"{"at":"0s","for":"1s","fault":"starve","strength":"10%","targets":["n1"]}"#;
-    let report = run.reports(starve).await.remove(0);
-    let used = [1, 2].map(|node| processes.cpu_time(node).unwrap() - before[node as usize - 1]);
-    assert_healed(&report);
+    let starve = r#"{"fault":"starve","strength":"10%","targets":["n1"]}"#;
+    let mut used = [Duration::ZERO; 2];
+    // On a busy machine, it takes longer until there is enough processor time to compare.
+    let report = struck(&run, starve, async || {
+        let before = [1, 2].map(|node| processes.cpu_time(node).unwrap());
+        wait_until(|| {
+            used = [1, 2].map(|node| processes.cpu_time(node).unwrap() - before[node as usize - 1]);
+            used[1] >= Duration::from_millis(500)
+        })
+        .await;
+    });
+    let report = report.await;
     assert!(
         2 * used[0] < used[1] && run.all_run(),
         "{used:?} {report:?}"
@@ -832,10 +906,14 @@ async fn a_node_with_few_files_opens_none_until_it_may_again() {
 #[tokio::test]
 async fn a_node_that_ended_for_lack_of_files_is_not_healed_before_it_is_ready() {
     let run = run_with("while true < /dev/null; do sleep 0.01; done", false).await;
+    let run = run.with_short_ready_limit();
     *run.cluster.unready.lock().unwrap() = Some(2);
-    let fault = r#"{"at":"0s","for":"300ms","fault":"few-files","targets":["n2"]}"#;
-    assert!(run.reports(fault).await[0].effective);
+    let fault = r#"{"at":"0s","for":"1h","fault":"few-files","targets":["n2"]}"#;
+    let running = run.start(fault, Duration::ZERO);
+    run.wait_for_report(0, |report| report.effective).await;
+    run.wait_for_exit(2).await;
     assert!(!run.nemesis.heal_all().await.complete());
+    running.await.unwrap();
     let report = &run.nemesis.reports()[0];
     assert!(!report.healed, "{report:?}");
     *run.cluster.unready.lock().unwrap() = None;
@@ -847,20 +925,13 @@ async fn a_node_that_ended_for_lack_of_files_is_not_healed_before_it_is_ready() 
 async fn a_partition_is_effective_by_held_probes_and_healed_when_all_was_delivered() {
     let mut run = run().await;
     let mut stream = TcpStream::connect(run.link.unwrap()).await.unwrap();
-    let nemesis = run.nemesis.clone();
-    let faults = r#"{"at":"0s","for":"300ms","fault":"partition","shape":"isolate-one","cut":"hold","targets":["n3"]}"#;
-    let running = tokio::spawn(async move { nemesis.run(&schedule(faults)).await });
+    let faults = r#"{"at":"0s","for":"1h","fault":"partition","shape":"isolate-one","cut":"hold","targets":["n3"]}"#;
+    let running = run.start(faults, Duration::ZERO);
     assert_eq!(run.notice().await.edge, Edge::Begin);
-    while !run
-        .nemesis
-        .open()
-        .first()
-        .is_some_and(|open| open.effective)
-    {
-        tokio::time::sleep(Duration::from_millis(1)).await;
-    }
+    run.wait_for_report(0, |report| report.effective).await;
     stream.write_all(b"held").await.unwrap();
-    running.await.unwrap();
+    run.wait_for_held(4).await;
+    run.heal(running).await;
     let mut answer = [0; 4];
     stream.read_exact(&mut answer).await.unwrap();
     let report = &run.nemesis.reports()[0];
@@ -884,12 +955,12 @@ async fn a_reset_partition_resets_probes() {
 #[tokio::test]
 async fn overlapping_partitions_heal_when_no_other_cuts_their_links() {
     let run = run().await;
-    let reports = run
-        .reports(
+    let running = run.start(
             r#"{"at":"0s","for":"200ms","fault":"partition","shape":"isolate-one","targets":["n1"]},
-               {"at":"50ms","for":"400ms","fault":"partition","shape":"isolate-one","targets":["n2"]}"#,
-        )
-        .await;
+               {"at":"50ms","for":"1h","fault":"partition","shape":"isolate-one","targets":["n2"]}"#, Duration::ZERO);
+    let is_waiting = |report: &FaultReport| report.evidence.facts.contains_key("cut_by_others");
+    run.wait_for_report(0, is_waiting).await;
+    let reports = run.heal(running).await;
     reports.iter().for_each(assert_healed);
     // The links between the two were cut by both.
     let [first, second] = &reports[..] else {
@@ -1087,13 +1158,16 @@ async fn a_fault_that_finds_no_target_is_skipped_with_its_reason() {
 async fn a_node_is_under_one_fault_at_a_time() {
     let run = run().await;
     *run.cluster.leader.lock().unwrap() = Some(Leader { node: 1, epoch: 7 });
-    let reports = run
-        .reports(
-            r#"{"at":"0s","for":"300ms","fault":"pause","targets":"leader"},
+    let running = run.start(
+        r#"{"at":"0s","for":"1h","fault":"pause","targets":"leader"},
                {"at":"100ms","for":"100ms","fault":"kill","targets":["n1"]},
                {"at":"100ms","for":"100ms","fault":"kill","targets":["n1","n2"]}"#,
-        )
+        Duration::ZERO,
+    );
+    run.wait_for_report(1, |report| report.reason.is_some())
         .await;
+    run.wait_for_report(2, |report| report.healed).await;
+    let reports = run.heal(running).await;
     assert_healed(&reports[0]);
     assert_eq!(reports[1].outcome, Outcome::Skipped);
     let reason = reports[1].reason.as_deref();
@@ -1144,6 +1218,8 @@ async fn healing_all_ends_what_is_open_and_skips_what_is_not_yet_due() {
     {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
+    // A partition that no node notices has no effect.
+    run.wait_for_held(1).await;
     assert!(!run.all_run());
     let healing = run.nemesis.heal_all().await;
     assert!(healing.complete(), "{healing:?}");
@@ -1163,7 +1239,7 @@ async fn healing_all_ends_what_is_open_and_skips_what_is_not_yet_due() {
 
 #[tokio::test]
 async fn a_node_that_does_not_become_ready_is_not_healed_until_it_is() {
-    let run = run().await;
+    let run = run().await.with_short_ready_limit();
     *run.cluster.unready.lock().unwrap() = Some(1);
     let faults = r#"{"at":"0s","for":"50ms","fault":"kill","targets":["n1"]}"#;
     let report = &run.reports(faults).await[0];

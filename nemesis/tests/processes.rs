@@ -15,7 +15,7 @@ use tribunal_nemesis::process::{
     Asked, Exit, ExitEvent, NodeCommand, ProcessError, ProcessState, Supervisor,
 };
 
-const LIMIT: Duration = Duration::from_secs(20);
+const LIMIT: Duration = Duration::from_secs(120);
 const SIGTERM: i32 = 15;
 const SIGKILL: i32 = 9;
 
@@ -410,8 +410,9 @@ async fn who_leaves_the_group_is_of_the_node_all_the_same() {
         let witness = witness(fixture.folder.path());
         let pipe = witness.path.display();
         let away = format!("setsid sh -c 'exec 3>{pipe}; echo up >&3; exec sleep 1000'");
+        // The shell in between must have ended before the processes are counted.
         fixture
-            .start(&format!("( {away} & ); exec sleep 1000"))
+            .start_up(&format!("( {away} & ); echo up; exec sleep 1000"))
             .await;
         assert_eq!(witness.next().as_deref(), Some("up\n"));
         let paused = fixture.supervisor.pause(1).await.unwrap();

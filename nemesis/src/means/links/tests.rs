@@ -5,7 +5,7 @@ use tokio::sync::mpsc;
 use super::*;
 use crate::dice::stream;
 
-const LIMIT: Duration = Duration::from_secs(10);
+const LIMIT: Duration = Duration::from_secs(120);
 const OUT: Link = Link { from: 1, to: 2 };
 const BACK: Link = Link { from: 2, to: 1 };
 
@@ -237,12 +237,9 @@ async fn the_end_of_a_stream_waits_behind_a_hold_too() {
 async fn a_heal_is_about_the_link_and_not_about_the_node_at_its_end() {
     // It takes connections and never reads.
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let gone = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let addresses = [
-        (1, gone.local_addr().unwrap()),
-        (2, silent.local_addr().unwrap()),
-    ];
-    drop(gone);
+    // Nobody listens there, and no other test gets the port.
+    let gone = crate::ports::lease(1).unwrap();
+    let addresses = [(1, gone[0].address()), (2, silent.local_addr().unwrap())];
     let links = Links::open(&BTreeMap::from(addresses)).await.unwrap();
     let mut stream = TcpStream::connect(links.address(1, 2).unwrap())
         .await
@@ -404,6 +401,9 @@ async fn single_messages_are_lost_repeated_or_held_and_all_are_kept() {
 
     // A receiver that was killed and returns has another connection.
     links.heal_all();
+    // A process that another test starts has a copy of the socket for a moment, so dropping it may
+    // not close the connection.
+    stream.shutdown().await.unwrap();
     drop(stream);
     sender.write_all(b"four\n").await.unwrap();
     let (mut stream, _) = receiver.accept().await.unwrap();
