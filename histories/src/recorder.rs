@@ -23,7 +23,8 @@ use crate::{Event, Header, Kind, Process, Value};
 /// Records a history while it happens. Clones write to the same history.
 #[derive(Clone, Debug)]
 pub struct Recorder {
-    shared: Arc<Shared>,
+    started: Instant,
+    writer: Arc<Mutex<Writer>>,
 }
 
 /// A recorded invocation. Pass it to [`Recorder::complete`]; if it is dropped, the operation stays
@@ -34,12 +35,6 @@ pub struct Invoked {
     process: u64,
     f: String,
     key: Option<Value>,
-}
-
-#[derive(Debug)]
-struct Shared {
-    started: Instant,
-    writer: Mutex<Writer>,
 }
 
 #[derive(Debug)]
@@ -70,10 +65,8 @@ impl Recorder {
         };
         writer.write(header)?;
         Ok(Recorder {
-            shared: Arc::new(Shared {
-                started: Instant::now(),
-                writer: Mutex::new(writer),
-            }),
+            started: Instant::now(),
+            writer: Arc::new(Mutex::new(writer)),
         })
     }
 
@@ -87,7 +80,7 @@ impl Recorder {
 
     /// The start of the history. Its times count from here.
     pub fn started(&self) -> Instant {
-        self.shared.started
+        self.started
     }
 
     /// Records an invocation by `process`. Send the request only after this has returned.
@@ -150,7 +143,7 @@ impl Recorder {
     /// Adds the index and the time to an event, and writes it.
     fn record(&self, mut event: Event) -> io::Result<()> {
         let mut writer = self.lock();
-        let elapsed = self.shared.started.elapsed().as_nanos();
+        let elapsed = self.started.elapsed().as_nanos();
         event.time = u64::try_from(elapsed).unwrap_or(u64::MAX);
         event.index = writer.index;
         writer.write(&event)?;
@@ -164,8 +157,7 @@ impl Recorder {
 
     fn lock(&self) -> MutexGuard<'_, Writer> {
         // No code panics in the middle of a line, so a poisoned writer is still usable.
-        let writer = &self.shared.writer;
-        writer.lock().unwrap_or_else(PoisonError::into_inner)
+        self.writer.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
