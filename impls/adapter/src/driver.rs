@@ -456,19 +456,17 @@ impl DriverClient {
 
     async fn perform(&mut self, invocation: &Invocation) -> Completion {
         let deadline = Instant::now() + self.timeout;
-        if self.open.is_none() {
+        let Open { session, client } = match &self.open {
+            Some(open) => open,
             // Before `open` succeeds, the operation has not been sent.
-            match tokio::time::timeout_at(deadline, self.open()).await {
-                Ok(Ok(open)) => self.open = Some(open),
+            None => match tokio::time::timeout_at(deadline, self.open()).await {
+                Ok(Ok(open)) => self.open.insert(open),
                 Ok(Err(why)) => return Completion::Fail(why),
                 Err(_) => {
                     let limit = self.timeout;
                     return Completion::Fail(format!("no client was opened within {limit:?}"));
                 }
-            }
-        }
-        let Some(Open { session, client }) = &self.open else {
-            return Completion::Fail("no client is open".to_owned());
+            },
         };
         let id = self.driver.next_id.fetch_add(1, Ordering::Relaxed);
         let said = Said::Invoke {

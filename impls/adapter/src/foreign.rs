@@ -125,11 +125,7 @@ impl Foreign {
 
 /// The path of a command's program, which may only depend on the manifest's folder.
 fn program(manifest: &Manifest, command: &Command<Template>) -> Result<PathBuf, String> {
-    let name = command.0[0].fill(Surroundings {
-        plan: None,
-        here: &manifest.here,
-        nodes: None,
-    });
+    let name = command.0[0].fill_without_node(&manifest.here);
     manifest.program(&name, &manifest.says.node.needs)
 }
 

@@ -144,6 +144,12 @@ impl Template {
         self.fill_for(around, listed.as_ref())
     }
 
+    /// Replaces the placeholders that do not depend on a node.
+    pub(crate) fn fill_without_node(&self, here: &Path) -> String {
+        let (plan, nodes) = (None, None);
+        self.fill(Surroundings { plan, here, nodes })
+    }
+
     fn fill_for(&self, around: Surroundings<'_>, listed: Option<&(NodeNumber, String)>) -> String {
         let mut text = String::new();
         for part in &self.0 {
@@ -304,11 +310,7 @@ impl Common {
 
     /// Replaces all placeholders.
     pub fn fill(&self, here: &Path) -> String {
-        self.0.fill(Surroundings {
-            plan: None,
-            here,
-            nodes: None,
-        })
+        self.0.fill_without_node(here)
     }
 }
 
