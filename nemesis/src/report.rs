@@ -48,11 +48,13 @@ impl Evidence {
     }
 
     pub(crate) fn say(&mut self, clause: impl AsRef<str>) {
-        if !self.says.is_empty() {
-            self.says.push_str("; ");
-        }
-        self.says.push_str(clause.as_ref());
+        add_clause(&mut self.says, clause.as_ref());
     }
+}
+
+fn add_clause(text: &mut String, clause: &str) {
+    let separator = if text.is_empty() { "" } else { "; " };
+    text.extend([separator, clause]);
 }
 
 /// The times of a fault, in nanoseconds since the start of the run.
@@ -162,13 +164,7 @@ impl FaultReport {
     }
 
     pub(crate) fn because(&mut self, reason: impl AsRef<str>) {
-        match &mut self.reason {
-            Some(before) => {
-                before.push_str("; ");
-                before.push_str(reason.as_ref());
-            }
-            None => self.reason = Some(reason.as_ref().to_owned()),
-        }
+        add_clause(self.reason.get_or_insert_default(), reason.as_ref());
     }
 
     /// The event for the history: first the plan, at the end everything that happened.

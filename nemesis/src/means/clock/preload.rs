@@ -355,7 +355,7 @@ macro_rules! waits {
 
         #[unsafe(no_mangle)]
         pub extern "C" fn $name($($value: $kind,)+ until: *const Timespec) -> $result {
-                let truly = (!until.is_null()).then(|| truly(until));
+            let truly = (!until.is_null()).then(|| truly(until));
             let until = truly.as_ref().map_or(null(), from_ref);
             real!($real($($value,)+ until): extern "C" fn($($kind,)+ *const Timespec) -> $result)
         }

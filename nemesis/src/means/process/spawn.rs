@@ -17,7 +17,7 @@ use tribunal_adapter::readiness::STARTED;
 
 use super::guardian::{Announcer, Guardian};
 use super::inspect::Family;
-use super::mark::{self, Marks};
+use super::mark;
 use super::place::{ENDS_WITH_PARENT, Place};
 use super::{Home, NodeCommand};
 
@@ -40,11 +40,12 @@ pub(super) struct Spawner {
 }
 
 impl Spawner {
-    pub fn new(guardian: Option<Arc<Guardian>>, marks: Marks) -> io::Result<Self> {
+    pub fn new(guardian: Option<Arc<Guardian>>, mark_prefix: String) -> io::Result<Self> {
         let (requests, asked) = mpsc::channel::<Request>();
         let serve = move || {
-            for request in asked {
-                let spawned = spawn(&request, guardian.as_deref(), marks.next());
+            for (number, request) in (1_u64..).zip(asked) {
+                let mark = format!("{mark_prefix}{number}");
+                let spawned = spawn(&request, guardian.as_deref(), mark);
                 if let Err(Ok(mut unwanted)) = request.answer.send(spawned) {
                     // The requester is gone, so nobody would ever stop the process.
                     let _ = unwanted.child.kill();
@@ -159,7 +160,7 @@ mod tests {
     #[tokio::test]
     async fn a_process_dies_with_the_thread_that_started_it() {
         let folder = tempfile::tempdir().unwrap();
-        let spawner = Spawner::new(None, Marks::new()).unwrap();
+        let spawner = Spawner::new(None, mark::new_prefix()).unwrap();
         let command = NodeCommand {
             program: "sleep".into(),
             arguments: vec!["1000".to_owned()],

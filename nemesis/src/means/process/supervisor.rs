@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::child::{Child, last_lines_of};
 use super::guardian::Guardian;
 use super::inspect::{Census, Family};
-use super::mark::Marks;
+use super::mark;
 use super::place::ENDS_WITH_PARENT;
 use super::spawn::Spawner;
 use super::{
@@ -58,8 +58,8 @@ impl Supervisor {
     /// Creates a supervisor without nodes, and a channel for unexpected ends of processes.
     pub fn new() -> Result<(Self, mpsc::UnboundedReceiver<ExitEvent>), ProcessError> {
         let (events, announced) = mpsc::unbounded_channel();
-        let marks = Marks::new();
-        let guardian = match Guardian::new(&marks.common()) {
+        let prefix = mark::new_prefix();
+        let guardian = match Guardian::new(&format!("{}={prefix}", mark::VARIABLE)) {
             Ok(guardian) => Some(Arc::new(guardian)),
             Err(error) if !ENDS_WITH_PARENT => return Err(ProcessError::Supervisor(error)),
             Err(error) => {
@@ -72,7 +72,7 @@ impl Supervisor {
             events,
             guardian: guardian.clone(),
             starting: tokio::sync::Mutex::default(),
-            spawner: Spawner::new(guardian, marks).map_err(ProcessError::Supervisor)?,
+            spawner: Spawner::new(guardian, prefix).map_err(ProcessError::Supervisor)?,
         };
         Ok((supervisor, announced))
     }
