@@ -105,8 +105,15 @@ impl Strike<'_> {
         taken
     }
 
+    /// A call that the fault has waited for must not complete before the signal arrives.
+    fn extend_holds(&self, nodes: &[Node]) {
+        let disks = nodes.iter().filter_map(|node| self.processes().disk(*node));
+        disks.for_each(|disk| disk.expect_signal());
+    }
+
     /// Kills nodes, and returns those that died.
     pub async fn kill(&mut self, nodes: &[Node]) -> Vec<Node> {
+        self.extend_holds(nodes);
         let (processes, is_main) = (self.processes(), self.plan.main_process);
         let kill = |node| match is_main {
             true => processes.kill_main(node),
@@ -187,6 +194,7 @@ impl Strike<'_> {
 
     /// Stops nodes, and returns those that stand still.
     pub async fn pause(&mut self, nodes: &[Node]) -> Vec<Node> {
+        self.extend_holds(nodes);
         let processes = self.processes();
         let tries = nodes
             .iter()

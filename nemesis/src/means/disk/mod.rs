@@ -102,6 +102,8 @@ pub(crate) struct Held {
 
 /// The longest time that a call waits for its fault.
 const HELD_MAX: Duration = Duration::from_secs(1);
+/// The additional time for a signal that is on its way, which can take long on a busy machine.
+const SIGNAL_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 struct State {
@@ -118,6 +120,8 @@ struct State {
     awaited: BTreeMap<u64, Awaited>,
     waited: u64,
     is_held: bool,
+    /// Whether the node of the held call is about to be killed or stopped.
+    is_signal_due: bool,
     /// The synced content before the next held call, where the power may fail.
     safe_before: Safe,
 }
@@ -217,6 +221,12 @@ impl Disk {
         }
     }
 
+    /// Holds a call back for longer, because its node is about to be killed or stopped.
+    pub(crate) fn expect_signal(&self) {
+        let mut state = self.lock();
+        state.is_signal_due = state.is_held;
+    }
+
     pub(crate) fn go_on(&self) {
         self.lock().is_held = false;
         self.changed.notify_all();
@@ -262,8 +272,11 @@ impl Disk {
             let is_held = |state: &mut State| state.is_held;
             let waited = self.changed.wait_timeout_while(state, HELD_MAX, is_held);
             (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
+            let is_kept = |state: &mut State| state.is_held && state.is_signal_due;
+            let waited = self.changed.wait_timeout_while(state, SIGNAL_MAX, is_kept);
+            (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
             // After the time limit, a held call is done like any other.
-            state.is_held = false;
+            (state.is_held, state.is_signal_due) = (false, false);
         }
         if let Call::Sync(open) = call
             && let Some(left) = state.awaited.values().map(Awaited::syncs_left).min()
