@@ -19,12 +19,12 @@ use tribunal_adapter::command::Done;
 use tribunal_histories::Value;
 use tribunal_nemesis::clock::Clock;
 use tribunal_nemesis::disk::Disk;
-use tribunal_nemesis::links::{Link, Links};
+use tribunal_nemesis::links::{Counters, Link, LinkError, Links, Probe, Settled};
 use tribunal_nemesis::nemesis::Limits;
 use tribunal_nemesis::process::{Home, NodeCommand, ProcessState, Supervisor};
 use tribunal_nemesis::schedule::{Room, Schedule};
 use tribunal_nemesis::{
-    Cluster, Commanded, CrashPlace, Damageable, DiskCall, Edge, FaultReport, Leader, Nemesis,
+    Cluster, Commanded, CrashPlace, Cut, Damageable, DiskCall, Edge, FaultReport, Leader, Nemesis,
     Network, Node, Notice, Outcome, OwnFault, Pending, Processes, Transactions,
 };
 
@@ -208,6 +208,44 @@ fn chatting(listeners: &mut JoinSet<()>, to: SocketAddr) {
     });
 }
 
+/// Links on which a cut always meets traffic, however short it is and however slow the machine: the
+/// probe that follows a cut waits for that.
+struct BusyLinks(Links);
+
+impl Network for BusyLinks {
+    fn cut(&self, link: Link, how: Cut) -> Result<(), LinkError> {
+        self.0.cut(link, how)
+    }
+
+    fn heal(&self, link: Link, how: Cut) -> Result<(), LinkError> {
+        self.0.heal(link, how)
+    }
+
+    fn heal_all(&self) {
+        self.0.heal_all();
+    }
+
+    fn cut_of(&self, link: Link) -> Option<Cut> {
+        self.0.cut_of(link)
+    }
+
+    fn counters(&self, link: Link) -> Counters {
+        self.0.counters(link)
+    }
+
+    fn probe(&self, link: Link, limit: Duration) -> Pending<'_, Probe> {
+        let has_stopped = |it: Counters| it.bytes_held_now + it.connections_reset > 0;
+        Box::pin(async move {
+            wait_until(|| self.cut_of(link).is_none() || has_stopped(self.counters(link))).await;
+            self.0.probe(link, limit).await
+        })
+    }
+
+    fn settled(&self, link: Link, limit: Duration) -> Pending<'_, Settled> {
+        self.0.settled(link, limit)
+    }
+}
+
 struct Run {
     cluster: Arc<TestCluster>,
     /// Where node 1 reaches node 3.
@@ -253,7 +291,7 @@ async fn run_with(script: &str, painted: bool) -> Run {
     let network: Box<dyn Network> = if painted {
         Box::new(Painted)
     } else {
-        Box::new(links)
+        Box::new(BusyLinks(links))
     };
     let cluster = Arc::new(TestCluster {
         folder,
@@ -270,6 +308,8 @@ async fn run_with(script: &str, painted: bool) -> Run {
     let (send, notices) = unbounded_channel();
     let limits = Limits {
         ready: DEADLINE,
+        probe: DEADLINE,
+        settle: DEADLINE,
         ..Limits::default()
     };
     let sink = move |notice| send.send(notice).unwrap();
@@ -505,10 +545,11 @@ async fn a_clock_is_moved_by_one_fault_at_a_time() {
     let run = run_with("while :; do date +%s >> time-$0; sleep 0.01; done", false).await;
     let running = run.start(
         r#"{"at":"0s","for":"1h","fault":"clock","clock":"jump +5s","targets":["n2"]},
-           {"at":"200ms","for":"100ms","fault":"clock","clock":"jump -5s","targets":["n2","n3"]}"#,
+           {"at":"200ms","for":"1h","fault":"clock","clock":"jump -5s","targets":["n2","n3"]}"#,
         Duration::ZERO,
     );
-    run.wait_for_report(1, |report| report.healed).await;
+    run.wait_for_report(0, |report| report.effective).await;
+    run.wait_for_report(1, |report| report.effective).await;
     let reports = run.heal(running).await;
     assert_eq!(reports[1].targets, ["n3"]);
     let why = "another fault is changing the clock of n2";
@@ -1218,8 +1259,6 @@ async fn healing_all_ends_what_is_open_and_skips_what_is_not_yet_due() {
     {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
-    // A partition that no node notices has no effect.
-    run.wait_for_held(1).await;
     assert!(!run.all_run());
     let healing = run.nemesis.heal_all().await;
     assert!(healing.complete(), "{healing:?}");
