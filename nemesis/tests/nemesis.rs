@@ -997,8 +997,10 @@ async fn a_reset_partition_resets_probes() {
 async fn overlapping_partitions_heal_when_no_other_cuts_their_links() {
     let run = run().await;
     let running = run.start(
-            r#"{"at":"0s","for":"200ms","fault":"partition","shape":"isolate-one","targets":["n1"]},
-               {"at":"50ms","for":"1h","fault":"partition","shape":"isolate-one","targets":["n2"]}"#, Duration::ZERO);
+        r#"{"at":"0s","for":"200ms","fault":"partition","shape":"isolate-one","targets":["n1"]},
+           {"at":"50ms","for":"1h","fault":"partition","shape":"isolate-one","targets":["n2"]}"#,
+        Duration::ZERO,
+    );
     let is_waiting = |report: &FaultReport| report.evidence.facts.contains_key("cut_by_others");
     run.wait_for_report(0, is_waiting).await;
     let reports = run.heal(running).await;

@@ -30,8 +30,8 @@ type SignalResult = Result<(u32, String), String>;
 pub(crate) type EndNodes = for<'a> fn(&'a mut Strike<'_>, &'a [Node]) -> Pending<'a, Vec<Node>>;
 
 impl Strike<'_> {
-    /// Claims nodes, ends them, and restarts them when the fault's time is over. A rolling fault takes
-    /// one after the other, and restarts each at once.
+    /// Claims nodes, ends them, and restarts them when the fault's time is over. A rolling fault
+    /// takes one after the other, and restarts each at once.
     pub async fn end_and_restart(&mut self, nodes: &[Node], end: EndNodes) -> Healed {
         let nodes = self.claim(nodes)?;
         let is_rolling = self.plan.targets == Targets::Rolling;

@@ -272,7 +272,7 @@ mod tests {
             *3\r\n$1\r\nx\r\n$4\r\n6379\r\n$1\r\n9\r\n*3\r\n$1\r\ny\r\n$4\r\n6379\r\n$1\r\n9\r\n";
         const FIVE: &str = "$1\r\n5\r\n";
         const NO_ROLES: &str = "-ERR unknown command 'ROLE'\r\n";
-        // A client without a port uses the default one, so this needs an address where that is free.
+        // The last client uses the default port, so this needs an address where that is free.
         let bind = |host| TcpListener::bind((format!("127.203.79.{host}"), PORT)).ok();
         let server = (1..255).find_map(bind).unwrap();
         let node = server.local_addr().unwrap().ip().to_string();

@@ -20,7 +20,7 @@ tribunal_histories::named_enum! {
     pub enum CrashAfter {
         /// A message to another node.
         Send = "send",
-        /// An answer that a request took effect. Refusals do not count, because they promise nothing.
+        /// An answer that a request took effect. Refusals do not count: they promise nothing.
         Answer = "answer",
         /// A message that left before an earlier persist was durable.
         EarlySend = "early-send",
