@@ -1,7 +1,6 @@
 //! The outcome of a fault, with its evidence.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use tribunal_histories::Value;
@@ -12,25 +11,17 @@ use crate::words::{
     ClockChange, CrashPlace, Cut, Damage, DiskCall, DiskError, FaultKind, Shape, Strength,
 };
 
-/// The outcome of installing a fault.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Outcome {
-    /// The fault is installed on every target.
-    Installed,
-    /// Nothing was touched.
-    Skipped,
-    /// On some targets, it is not known whether the fault is installed.
-    Indeterminate,
-}
-
-impl fmt::Display for Outcome {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(match self {
-            Outcome::Installed => "installed",
-            Outcome::Skipped => "skipped",
-            Outcome::Indeterminate => "indeterminate",
-        })
+tribunal_histories::named_enum! {
+    /// The outcome of installing a fault.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+    #[serde(rename_all = "lowercase")]
+    pub enum Outcome {
+        /// The fault is installed on every target.
+        Installed = "installed",
+        /// Nothing was touched.
+        Skipped = "skipped",
+        /// On some targets, it is not known whether the fault is installed.
+        Indeterminate = "indeterminate",
     }
 }
 
@@ -57,11 +48,13 @@ impl Evidence {
     }
 
     pub(crate) fn say(&mut self, clause: impl AsRef<str>) {
-        if !self.says.is_empty() {
-            self.says.push_str("; ");
-        }
-        self.says.push_str(clause.as_ref());
+        add_clause(&mut self.says, clause.as_ref());
     }
+}
+
+fn add_clause(text: &mut String, clause: &str) {
+    let separator = if text.is_empty() { "" } else { "; " };
+    text.extend([separator, clause]);
 }
 
 /// The times of a fault, in nanoseconds since the start of the run.
@@ -171,13 +164,7 @@ impl FaultReport {
     }
 
     pub(crate) fn because(&mut self, reason: impl AsRef<str>) {
-        match &mut self.reason {
-            Some(before) => {
-                before.push_str("; ");
-                before.push_str(reason.as_ref());
-            }
-            None => self.reason = Some(reason.as_ref().to_owned()),
-        }
+        add_clause(self.reason.get_or_insert_default(), reason.as_ref());
     }
 
     /// The event for the history: first the plan, at the end everything that happened.
