@@ -176,6 +176,16 @@ pub fn erased<S: ModelSystem>() -> Box<dyn System> {
     Box::new(Outline::of::<S>())
 }
 
+/// Like [`erased`], for a part `S` of a system `W`. The part converts into the whole system, so the
+/// model is compiled only once for both.
+pub fn erased_as<S, W>() -> Box<dyn System>
+where
+    S: ModelSystem,
+    W: ModelSystem<Machine = S::Machine> + From<S>,
+{
+    Box::new(Outline::converted::<S, W>())
+}
+
 impl System for Outline {
     fn name(&self) -> &'static str {
         self.name

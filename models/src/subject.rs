@@ -50,6 +50,11 @@ pub(crate) struct Outline {
 
 impl Outline {
     pub(crate) fn of<S: ModelSystem>() -> Self {
+        Self::converted::<S, S>()
+    }
+
+    /// The outline of `S`, whose nodes, prefixes and judgements are those of `W`.
+    pub(crate) fn converted<S: ModelSystem, W: ModelSystem + From<S>>() -> Self {
         Outline {
             name: S::NAME,
             about: S::ABOUT,
@@ -68,11 +73,11 @@ impl Outline {
             needs: S::needs,
             usual_start: S::usual_start,
             prefixes: || {
-                let prefixes = S::prefixes().into_iter();
+                let prefixes = W::prefixes().into_iter();
                 prefixes.map(|prefix| (prefix.name, prefix.about)).collect()
             },
-            within: |bounds, bug| Arc::new(Typed::new(S::new(bounds, bug), bounds.nodes)),
-            config: |bounds, bug, node| Box::new(S::new(bounds, bug).config(node)),
+            within: |bounds, bug| Arc::new(Typed::new(W::from(S::new(bounds, bug)), bounds.nodes)),
+            config: |bounds, bug, node| Box::new(W::from(S::new(bounds, bug)).config(node)),
         }
     }
 

@@ -107,58 +107,67 @@ impl Aspect for Elections {
         profiles::elections()
     }
 
+    // Both are inline, so that they are compiled only where they are used.
+    #[inline]
     fn properties() -> Vec<Property<RaftModel<Self>>> {
-        let own = [
-            properties::election_safety(),
-            Property {
-                name: "One Vote a Term",
-                about: "a node never votes for two candidates in the same term (§5.2)",
-                check: Check::Observed,
-            },
-            properties::completeness(),
-            Property {
-                name: "Termination",
-                about: "once all faults have ended, a leader can be elected that a majority \
-                        follows",
-                check: Check::Recoverable(Recovery {
-                    from: has_founding_membership,
-                    to: is_led,
-                    goal: "a leader that a majority follows",
-                    grant: what_an_election_takes,
-                    repairs: false,
-                    exists: true,
-                }),
-            },
-        ];
-        own.into_iter().chain(steps::properties()).collect()
+        election_properties()
     }
 
+    #[inline]
     fn goals() -> Vec<Goal<RaftModel<Self>>> {
-        vec![
-            properties::elected(),
-            Goal {
-                name: "a second leader is elected",
-                about: "leaders were elected in two terms",
-                needs: &[(Limit::Elections, 2)],
-                reached: |_, cluster| cluster.ghost().leaders.len() > 1,
-            },
-            Goal {
-                name: "two stand in one term",
-                about: "two nodes voted for themselves in the same term",
-                needs: &[(Limit::Elections, 2)],
-                reached: |_, cluster| {
-                    let votes = &cluster.ghost().votes;
-                    let own = votes.iter().filter(|((_, node), voted)| node == *voted);
-                    let terms: Vec<u64> = own.map(|((term, _), _)| *term).collect();
-                    terms.windows(2).any(|pair| pair[0] == pair[1])
-                },
-            },
-            properties::made_way(),
-        ]
+        election_goals()
     }
 }
 
-type Elected = Cluster<RaftModel<Elections>>;
+pub(super) fn election_properties<A: Aspect>() -> Vec<Property<RaftModel<A>>> {
+    let own = [
+        properties::election_safety(),
+        Property {
+            name: "One Vote a Term",
+            about: "a node never votes for two candidates in the same term (§5.2)",
+            check: Check::Observed,
+        },
+        properties::completeness(),
+        Property {
+            name: "Termination",
+            about: "once all faults have ended, a leader can be elected that a majority \
+                        follows",
+            check: Check::Recoverable(Recovery {
+                from: has_founding_membership,
+                to: is_led,
+                goal: "a leader that a majority follows",
+                grant: what_an_election_takes,
+                repairs: false,
+                exists: true,
+            }),
+        },
+    ];
+    own.into_iter().chain(steps::properties(true)).collect()
+}
+
+pub(super) fn election_goals<A: Aspect>() -> Vec<Goal<RaftModel<A>>> {
+    vec![
+        properties::elected(),
+        Goal {
+            name: "a second leader is elected",
+            about: "leaders were elected in two terms",
+            needs: &[(Limit::Elections, 2)],
+            reached: |_, cluster| cluster.ghost().leaders.len() > 1,
+        },
+        Goal {
+            name: "two stand in one term",
+            about: "two nodes voted for themselves in the same term",
+            needs: &[(Limit::Elections, 2)],
+            reached: |_, cluster| {
+                let votes = &cluster.ghost().votes;
+                let own = votes.iter().filter(|((_, node), voted)| node == *voted);
+                let terms: Vec<u64> = own.map(|((term, _), _)| *term).collect();
+                terms.windows(2).any(|pair| pair[0] == pair[1])
+            },
+        },
+        properties::made_way(),
+    ]
+}
 
 /// Elections do not check membership changes.
 pub(super) fn has_founding_membership<A: Aspect>(
@@ -171,7 +180,7 @@ pub(super) fn has_founding_membership<A: Aspect>(
 }
 
 /// Whether a majority, with the leader, is in the leader's term and knows the leader.
-fn is_led(system: &RaftModel<Elections>, cluster: &Elected) -> bool {
+fn is_led<A: Aspect>(system: &RaftModel<A>, cluster: &Cluster<RaftModel<A>>) -> bool {
     let founding = system.founding();
     let follows = |node: &NodeId, leader: NodeId, term| {
         let shown = cluster.shown(*node);

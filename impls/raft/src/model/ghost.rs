@@ -102,6 +102,7 @@ pub(super) fn observe<A: Aspect>(
     seen: Seen<'_, Raft>,
     broken: &mut Vec<Broken>,
 ) {
+    let judges_votes = A::JUDGES_VOTES || system.is_election_only;
     match seen {
         Seen::Shown {
             node,
@@ -110,8 +111,9 @@ pub(super) fn observe<A: Aspect>(
             ..
         } => {
             broken.extend(note_leader(ghost, node, after).err());
-            let steps = before.into_iter();
-            broken.extend(steps.flat_map(|before| steps::wrong::<A>(node, before, after)));
+            if let Some(before) = before {
+                broken.extend(steps::wrong(judges_votes, node, before, after));
+            }
             broken.extend(note_committed(ghost, node, before, after).err());
             broken.extend(judge_snapshot(system, ghost, node, after).err());
         }
@@ -146,7 +148,7 @@ pub(super) fn observe<A: Aspect>(
                 ghost.made_way.insert(*term);
             }
         }
-        Seen::Sent { from, to, message } if A::JUDGES_VOTES => {
+        Seen::Sent { from, to, message } if judges_votes => {
             broken.extend(note_vote(ghost, from, to, message).err());
         }
         Seen::Persisted { .. } | Seen::Sent { .. } | Seen::Answered { .. } => {}

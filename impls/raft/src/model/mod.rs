@@ -24,7 +24,7 @@ use self::ghost::Ghost;
 use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, settings};
 use tribunal_search::cluster::Cluster;
 use tribunal_search::register;
-use tribunal_search::registry::{System, erased};
+use tribunal_search::registry::{System, erased, erased_as};
 use tribunal_search::system::{
     Administration, Broken, Draft, Draws, Goal, ModelSystem, Planned, Prefix, Property, Response,
     Seen,
@@ -35,6 +35,8 @@ use tribunal_search::system::{
 pub struct RaftModel<A: Aspect> {
     bounds: Bounds,
     bug: Option<Wrong>,
+    /// Whether only elections are checked, whatever the aspect.
+    is_election_only: bool,
     aspect: PhantomData<A>,
 }
 
@@ -42,6 +44,16 @@ pub struct RaftModel<A: Aspect> {
 pub type RaftSystem = RaftModel<Whole>;
 /// Raft's elections.
 pub type RaftElectionSystem = RaftModel<Elections>;
+
+impl From<RaftElectionSystem> for RaftSystem {
+    fn from(elections: RaftElectionSystem) -> Self {
+        RaftModel {
+            bug: elections.bug,
+            is_election_only: true,
+            ..Self::new(&elections.bounds, None)
+        }
+    }
+}
 
 settings! {
     PRE_VOTE = "pre-vote", 0 in 0..=1:
@@ -143,6 +155,7 @@ impl<A: Aspect> ModelSystem for RaftModel<A> {
         RaftModel {
             bounds: *bounds,
             bug: bug.and_then(Wrong::named),
+            is_election_only: false,
             aspect: PhantomData,
         }
     }
@@ -225,11 +238,17 @@ impl<A: Aspect> ModelSystem for RaftModel<A> {
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        A::properties()
+        match self.is_election_only {
+            true => aspect::election_properties(),
+            false => A::properties(),
+        }
     }
 
     fn goals(&self) -> Vec<Goal<Self>> {
-        let mut goals = A::goals();
+        let mut goals = match self.is_election_only {
+            true => aspect::election_goals(),
+            false => A::goals(),
+        };
         if self.bounds.nodes == 1 {
             // A single node has no other for transfers, changes, or a crashed leader's entries.
             let takes_two = |(limit, _): &(Limit, u8)| {
@@ -328,5 +347,5 @@ pub fn system() -> Box<dyn System> {
 
 /// Its elections, compiled here so that other crates need not.
 pub fn elections() -> Box<dyn System> {
-    erased::<RaftElectionSystem>()
+    erased_as::<RaftElectionSystem, RaftSystem>()
 }

@@ -42,7 +42,7 @@ pub(super) fn properties() -> Vec<Property<RaftSystem>> {
             check: Check::Observed,
         },
     ];
-    let own = own.into_iter().chain(steps::properties());
+    let own = own.into_iter().chain(steps::properties(false));
     own.chain(register::properties()).collect()
 }
 

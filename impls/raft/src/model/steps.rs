@@ -59,25 +59,28 @@ const STEPS: [(&str, &str, Judges); 8] = [
 ];
 
 /// Checks of elections include only the rule about votes.
-fn judged<A: Aspect>() -> impl Iterator<Item = (&'static str, &'static str, Judges)> {
-    let is_judged = |name| !A::JUDGES_VOTES || name == VOTE_STAYS;
+fn judged(only_votes: bool) -> impl Iterator<Item = (&'static str, &'static str, Judges)> {
+    let is_judged = move |name| !only_votes || name == VOTE_STAYS;
     STEPS.into_iter().filter(move |(name, ..)| is_judged(*name))
 }
 
-pub(super) fn properties<A: Aspect>() -> impl Iterator<Item = Property<RaftModel<A>>> {
-    judged::<A>().map(|(name, about, _)| Property {
+pub(super) fn properties<A: Aspect>(
+    only_votes: bool,
+) -> impl Iterator<Item = Property<RaftModel<A>>> {
+    judged(only_votes).map(|(name, about, _)| Property {
         name,
         about,
         check: Check::Observed,
     })
 }
 
-pub(super) fn wrong<A: Aspect>(
+pub(super) fn wrong(
+    only_votes: bool,
     node: NodeId,
     before: &Raft,
     after: &Raft,
 ) -> impl Iterator<Item = Broken> {
-    judged::<A>().filter_map(move |(name, _, judge)| {
+    judged(only_votes).filter_map(move |(name, _, judge)| {
         let why = judge(before, after).err()?;
         Some(Broken::new(name, format!("{node} {why}")))
     })

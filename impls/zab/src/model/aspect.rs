@@ -106,28 +106,39 @@ impl Aspect for Elections {
         profiles::elections()
     }
 
+    // Both are inline, so that they are compiled only where they are used.
+    #[inline]
     fn properties() -> Vec<Property<ZabModel<Self>>> {
-        vec![
-            properties::leadership(),
-            Property {
-                name: "Termination",
-                about: "once all faults have ended, a leader can be established that a quorum \
-                        follows",
-                check: Check::Recoverable(Recovery {
-                    from: |_, _| true,
-                    to: is_led,
-                    goal: "an established leader that a quorum follows",
-                    grant: what_an_election_takes,
-                    repairs: false,
-                    exists: true,
-                }),
-            },
-        ]
+        election_properties()
     }
 
+    #[inline]
     fn goals() -> Vec<Goal<ZabModel<Self>>> {
-        vec![properties::established(), properties::second_epoch()]
+        election_goals()
     }
+}
+
+pub(super) fn election_properties<A: Aspect>() -> Vec<Property<ZabModel<A>>> {
+    vec![
+        properties::leadership(),
+        Property {
+            name: "Termination",
+            about: "once all faults have ended, a leader can be established that a quorum \
+                        follows",
+            check: Check::Recoverable(Recovery {
+                from: |_, _| true,
+                to: is_led,
+                goal: "an established leader that a quorum follows",
+                grant: what_an_election_takes,
+                repairs: false,
+                exists: true,
+            }),
+        },
+    ]
+}
+
+pub(super) fn election_goals<A: Aspect>() -> Vec<Goal<ZabModel<A>>> {
+    vec![properties::established(), properties::second_epoch()]
 }
 
 /// Whether a quorum, with the leader, follows an established leader in its epoch.

@@ -60,7 +60,7 @@ pub(super) fn observe<A: Aspect>(
             after,
             ..
         } => {
-            if A::BEGINS_BEHIND_ELECTION {
+            if A::BEGINS_BEHIND_ELECTION && !system.is_election_only {
                 let wrong = before.and_then(|before| steps::wrong(node, before, after));
                 notes.broken.extend(wrong);
             }
@@ -97,7 +97,8 @@ struct Notes<'a, 'g, A: Aspect> {
 impl<A: Aspect> Notes<'_, '_, A> {
     /// Reports a violation, unless the property is not one of this aspect.
     fn breaks(&mut self, property: &'static str, why: String) {
-        if A::properties().iter().any(|judged| judged.name == property) {
+        let judged = self.system.properties();
+        if judged.iter().any(|judged| judged.name == property) {
             self.broken.push(Broken::new(property, why));
         }
     }

@@ -24,7 +24,7 @@ use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, settings};
 use tribunal_search::cluster::Cluster;
 use tribunal_search::object::{CallOf, Object, ReturnOf};
 use tribunal_search::register::{self, OneKey};
-use tribunal_search::registry::{System, erased};
+use tribunal_search::registry::{System, erased, erased_as};
 use tribunal_search::system::{
     Administration, Broken, Draft, Draws, Goal, ModelSystem, Planned, Prefix, Property, Response,
     Seen,
@@ -37,6 +37,8 @@ pub struct ZabModel<A: Aspect> {
     bug: Option<Wrong>,
     /// The operations that clients may request.
     wanted: Vec<Call>,
+    /// Whether only elections are checked, whatever the aspect.
+    is_election_only: bool,
     aspect: PhantomData<A>,
 }
 
@@ -44,6 +46,16 @@ pub struct ZabModel<A: Aspect> {
 pub type ZabSystem = ZabModel<Whole>;
 /// Zab's elections.
 pub type ZabElectionSystem = ZabModel<Elections>;
+
+impl From<ZabElectionSystem> for ZabSystem {
+    fn from(elections: ZabElectionSystem) -> Self {
+        ZabModel {
+            bug: elections.bug,
+            is_election_only: true,
+            ..Self::new(&elections.bounds, None)
+        }
+    }
+}
 
 settings! {
     CHECK_QUORUM = "check-quorum", 0 in 0..=1:
@@ -184,6 +196,7 @@ impl<A: Aspect> ModelSystem for ZabModel<A> {
         let plan = planned(bounds).into_iter().enumerate();
         let wanted = plan.map(|(index, planned)| asked(bounds, index, &planned.operation));
         ZabModel {
+            is_election_only: false,
             aspect: PhantomData,
             bounds: *bounds,
             bug: bug.and_then(Wrong::named),
@@ -248,11 +261,17 @@ impl<A: Aspect> ModelSystem for ZabModel<A> {
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        A::properties()
+        match self.is_election_only {
+            true => aspect::election_properties(),
+            false => A::properties(),
+        }
     }
 
     fn goals(&self) -> Vec<Goal<Self>> {
-        A::goals()
+        match self.is_election_only {
+            true => aspect::election_goals(),
+            false => A::goals(),
+        }
     }
 
     /// With the worst timing, nodes may never agree, so the number of rounds is bounded.
@@ -361,5 +380,5 @@ pub fn system() -> Box<dyn System> {
 
 /// Its elections, compiled here so that other crates need not.
 pub fn elections() -> Box<dyn System> {
-    erased::<ZabElectionSystem>()
+    erased_as::<ZabElectionSystem, ZabSystem>()
 }
