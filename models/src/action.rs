@@ -10,7 +10,7 @@ use crate::cluster::AnyCluster;
 use crate::labels::{AnyEnvelope, AnyNode, TimerName};
 use crate::memo::Reaction;
 use crate::shared::Shared;
-use crate::subject::Left;
+use crate::subject::{Cause, Left};
 use crate::tally::Kind;
 
 #[derive(Clone)]
@@ -75,6 +75,22 @@ pub(crate) enum Deed {
 }
 
 impl Step {
+    pub(crate) fn crash(node: NodeId, kept: u8, damaged: bool) -> Self {
+        Step::Crash {
+            node,
+            kept,
+            damaged,
+        }
+    }
+
+    pub(crate) fn request(operation: usize, node: NodeId, again: bool) -> Self {
+        Step::Request {
+            operation: operation as u8,
+            node,
+            again,
+        }
+    }
+
     pub(crate) fn node(&self) -> Option<NodeId> {
         match self {
             Step::Deliver { to, .. } => Some(*to),
@@ -88,6 +104,29 @@ impl Step {
             | Step::Halt { node } => Some(*node),
             Step::Lose { .. } | Step::Break { .. } | Step::Stuck => None,
         }
+    }
+
+    /// The node that reacts to the step, if any, and the event that it sees.
+    #[inline]
+    pub(crate) fn cause<'a>(&self, state: &'a AnyCluster) -> Option<(NodeId, Cause<'a>)> {
+        let id = self.node()?;
+        let cause = match *self {
+            Step::Deliver { slot, .. } => Cause::Message(state.network.at(slot)),
+            Step::Expire { timer, .. } => Cause::Expire(state.node(id).place_of(timer)? as u8),
+            Step::Persist { count, .. } => Cause::Persist(count),
+            Step::Crash { kept, damaged, .. } if damaged => Cause::Damage(kept),
+            Step::Crash { kept, .. } => Cause::Crash(kept),
+            Step::Request { operation, .. } => {
+                Cause::Request(operation, state.asked()[usize::from(operation)].attempts)
+            }
+            Step::Administer { place, .. } => Cause::Administer(place),
+            Step::Tell { peer, up, .. } => Cause::Tell(peer, up),
+            Step::Tick { .. } => Cause::Tick,
+            Step::Lose { .. } | Step::Break { .. } | Step::Halt { .. } | Step::Stuck => {
+                return None;
+            }
+        };
+        Some((id, cause))
     }
 
     pub(crate) fn spends(&self) -> Option<Limit> {
@@ -119,18 +158,13 @@ pub(crate) struct Outcome<'a> {
 
 impl Action {
     pub(crate) fn new(step: Step) -> Self {
-        Action {
-            step,
-            reaction: None,
-            unheard: false,
-            label: None,
-        }
+        Action::with(step, None)
     }
 
-    pub(crate) fn with(step: Step, reaction: Shared<Reaction>) -> Self {
+    pub(crate) fn with(step: Step, reaction: Option<Shared<Reaction>>) -> Self {
         Action {
             step,
-            reaction: Some(reaction),
+            reaction,
             unheard: false,
             label: None,
         }
@@ -174,6 +208,43 @@ impl Action {
             wrote: *wrote,
             left,
         })
+    }
+
+    /// Intermediate durable states, then the outputs, in order.
+    pub(crate) fn outputs(&self) -> &[Left] {
+        self.outcome().map_or(&[], |outcome| outcome.left)
+    }
+
+    /// Whether an answer to a client is among the outputs.
+    pub(crate) fn has_answers(&self) -> bool {
+        matches!(
+            self.reaction.as_deref(),
+            Some(Reaction::Something { answers: true, .. })
+        )
+    }
+
+    /// Whether no node notices the action.
+    pub(crate) fn is_idle(&self) -> bool {
+        matches!(self.reaction.as_deref(), Some(Reaction::Nothing) | None)
+    }
+
+    /// Whether the action is a request that changes nothing: the node refuses it immediately, or
+    /// repeats an answer that the client no longer needs.
+    pub(crate) fn is_futile_request(&self, state: &AnyCluster) -> bool {
+        let Step::Request { operation, .. } = self.step else {
+            return false;
+        };
+        let is_late = state.asked()[usize::from(operation)]
+            .stage
+            .result()
+            .is_some();
+        let is_futile = |left: &Left| matches!(left, Left::Answer(it) if is_late || it.refuses);
+        match self.reaction.as_deref() {
+            Some(Reaction::Something { changed, left, .. }) => {
+                !changed && left.iter().all(is_futile)
+            }
+            _ => self.is_idle(),
+        }
     }
 
     pub(crate) fn deed(&self, state: &AnyCluster) -> (Deed, bool) {

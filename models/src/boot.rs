@@ -1,72 +1,51 @@
 //! The first state of a model.
 
-use smallvec::SmallVec;
 use tribunal_machine::machine::{Channel, NodeId};
 
-use crate::bounds::{Bounds, Budget};
+use crate::bounds::Budget;
 use crate::cluster::{ALL, AnyCluster};
-use crate::model::AnyModel;
+use crate::model::Settings;
 use crate::network::Network;
-use crate::subject::{Cause, Left, Made, Subject};
+use crate::subject::{Cause, Left, Subject};
 
 impl AnyCluster {
-    pub(crate) fn empty(
+    /// Starts every node, with all sessions up: how they rise is explored after breaks and crashes.
+    pub(crate) fn boot(
         subject: &dyn Subject,
-        bounds: &Bounds,
+        settings: &Settings,
         channel: Channel,
         salt: u64,
     ) -> Self {
+        let mut network = Network::new(settings.bounds.nodes, channel);
+        let (mut nodes, mut left) = (Vec::new(), Vec::new());
+        for id in (1..=settings.bounds.nodes).map(NodeId) {
+            let made = subject.start(id, settings);
+            nodes.push(made.node.expect("a node that starts is new"));
+            left.extend(made.left);
+        }
+        let index = |id: NodeId| usize::from(id.0) - 1;
+        for (id, peer) in network.pairs() {
+            let made = subject.react(id, &nodes[index(id)], Cause::Tell(peer, true), settings);
+            if let Some(node) = made.node {
+                nodes[index(id)] = node;
+            }
+            left.extend(made.left);
+        }
+        let sent = left.iter().filter_map(Left::envelope);
+        let dead = settings.reductions.dead;
+        network.send_all(sent.filter(|it| !dead || !subject.is_dead(it, &nodes[index(it.to)])));
+        let (ghost, broken) = subject.observe_start(&nodes, &left);
         AnyCluster {
-            nodes: SmallVec::new(),
-            network: Network::new(bounds.nodes, channel),
+            nodes: nodes.into_iter().map(Into::into).collect(),
+            network,
             history: subject.first_history().into(),
-            ghost: subject.first_ghost().into(),
-            budget: Budget::full(bounds),
+            ghost: ghost.into(),
+            budget: Budget::full(&settings.bounds),
             had_faults: false,
             halted: 0,
-            broken: None,
+            broken: broken.map(|(_, broken)| broken.into()),
             salt,
             touched: ALL,
         }
-    }
-}
-
-impl AnyModel {
-    /// Starts every node, with all sessions up: how they rise is explored after breaks and crashes.
-    pub(crate) fn boot(&mut self) {
-        let ids: Vec<NodeId> = (1..=self.settings.bounds.nodes).map(NodeId).collect();
-        let mut left = Vec::new();
-        for id in &ids {
-            let made = self.subject.start(*id, self.host());
-            let node = made.node.expect("a node that starts is new");
-            self.start.nodes.push(self.hold_node(node));
-            left.extend(made.left.into_iter().map(|leaving| self.departed(leaving)));
-        }
-        if !self.start.network.is_bag() {
-            for node in &ids {
-                for peer in ids.iter().filter(|peer| *peer != node) {
-                    left.extend(self.tell_at_start(*node, *peer));
-                }
-            }
-        }
-        let mut start = self.start.clone();
-        let living = self.living(&left, |id| Some(self.start.node(id)));
-        start.network.send_all(living);
-        self.note_start(&mut start, &left);
-        start.touched = ALL;
-        self.start = start;
-    }
-
-    fn tell_at_start(&mut self, id: NodeId, peer: NodeId) -> Vec<Left> {
-        let told = Cause::Tell(peer, true);
-        let Made { node, left, .. } =
-            self.subject
-                .react(id, self.start.node(id), told, self.host());
-        if let Some(node) = node {
-            *self.start.node_mut(id) = self.hold_node(node);
-        }
-        left.into_iter()
-            .map(|leaving| self.departed(leaving))
-            .collect()
     }
 }

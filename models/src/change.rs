@@ -55,7 +55,7 @@ impl Effect {
         action: &'a Action,
     ) -> impl Iterator<Item = &'a Shared<AnyEnvelope>> {
         let all = match self.sent {
-            None => action.outcome().map_or(&[][..], |outcome| outcome.left),
+            None => action.outputs(),
             Some(_) => &[],
         };
         let some = self.sent.iter().flatten();

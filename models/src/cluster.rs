@@ -112,11 +112,6 @@ impl AnyCluster {
         &self.nodes[usize::from(node.0) - 1]
     }
 
-    pub(crate) fn node_mut(&mut self, node: NodeId) -> &mut Shared<AnyNode> {
-        self.touched |= 1 << node.0;
-        &mut self.nodes[usize::from(node.0) - 1]
-    }
-
     pub(crate) fn is_touched(&self, node: NodeId) -> bool {
         self.touched & (1 << node.0) != 0
     }
@@ -184,6 +179,7 @@ impl fmt::Debug for AnyCluster {
 }
 
 /// The state of a system's cluster, with the system's types.
+#[derive(Clone)]
 #[repr(transparent)]
 pub struct Cluster<S: ModelSystem> {
     state: AnyCluster,
@@ -243,12 +239,6 @@ impl<S: ModelSystem> Deref for Cluster<S> {
     type Target = AnyCluster;
     fn deref(&self) -> &AnyCluster {
         &self.state
-    }
-}
-
-impl<S: ModelSystem> Clone for Cluster<S> {
-    fn clone(&self) -> Self {
-        Self::owning(self.state.clone())
     }
 }
 

@@ -7,11 +7,9 @@ use crate::bounds::Limit;
 use crate::clients::{Progress, Stage};
 use crate::cluster::AnyCluster;
 use crate::labels::{AnyEnvelope, SetTimer, TimerName};
-use crate::memo::Reaction;
 use crate::model::AnyModel;
-use crate::react::{ATTEMPTS_MAX, is_refusal};
-use crate::subject::{Cause, Left};
-use crate::system::Planned;
+use crate::react::ATTEMPTS_MAX;
+use crate::subject::{AnyPlanned, Left};
 
 struct Offers<'a> {
     actions: &'a mut Vec<Action>,
@@ -122,42 +120,32 @@ impl AnyModel {
 
     fn offer_deliveries(&self, state: &AnyCluster, offers: &mut Offers<'_>) {
         let bag = state.network.is_bag();
+        // If time waits for a message, it does not equal a lost one.
+        let may_stay = bag && self.synchrony.is_none();
         let hope = offers.hope;
         for (slot, envelope) in state.network.deliverable() {
             let to = envelope.to;
-            let reaction = self.react(state, to, Cause::Message(envelope));
-            let idle = matches!(*reaction, Reaction::Nothing);
-            // If time waits for a message, it does not equal a lost one.
-            let may_stay = self.synchrony.is_none();
-            if idle && bag && may_stay && self.settings.reductions.no_ops {
+            let deliver = |copy| self.action(state, Step::Deliver { slot, to, copy });
+            let action = deliver(false);
+            let idle = action.is_idle();
+            if idle && may_stay && self.settings.reductions.no_ops {
                 continue;
             }
-            let deliver = |copy| Step::Deliver { slot, to, copy };
-            self.offer(
-                state,
-                Action::with(deliver(false), reaction.clone()),
-                1,
-                offers,
-            );
+            self.offer(state, action, offers);
             if bag && !idle && self.may_spend(state, Limit::Duplicates) {
-                self.offer(state, Action::with(deliver(true), reaction), 0, offers);
+                self.offer(state, deliver(true), offers);
             }
         }
         // An undelivered message also represents a lost one, so nothing may rely on its arrival.
-        if bag && self.synchrony.is_none() {
+        if may_stay {
             offers.hope = hope;
         }
     }
 
     fn offer_persists(&self, state: &AnyCluster, node: NodeId, offers: &mut Offers<'_>) {
         for count in 1..=state.node(node).outstanding {
-            let reaction = self.react(state, node, Cause::Persist(count));
-            self.offer(
-                state,
-                Action::with(Step::Persist { node, count }, reaction),
-                0,
-                offers,
-            );
+            let action = self.action(state, Step::Persist { node, count });
+            self.offer(state, action, offers);
         }
     }
 
@@ -165,8 +153,7 @@ impl AnyModel {
         if node > NodeId(1) && self.is_untold(state) {
             return;
         }
-        for (place, timer) in state.node(node).timers.iter().enumerate() {
-            let SetTimer { name: timer, limit } = *timer;
+        for &SetTimer { name: timer, limit } in &state.node(node).timers {
             if !self.may_expire(state, node, timer) {
                 continue;
             }
@@ -174,20 +161,15 @@ impl AnyModel {
             if spent && self.tally.is_hit(limit) && offers.progress && offers.hope {
                 continue;
             }
-            let reaction = self.react(state, node, Cause::Expire(place as u8));
-            let idle = matches!(*reaction, Reaction::Nothing);
-            if self.settings.reductions.timers && idle {
+            let action = self.action(state, Step::Expire { node, timer, limit });
+            if self.settings.reductions.timers && action.is_idle() {
                 continue;
             }
-            let hope = offers.hope || !idle;
-            if spent {
-                self.tally.hit(limit);
-                offers.progress = true;
-                offers.hope = hope;
-                continue;
+            let hope = offers.hope || !action.is_idle();
+            offers.progress = true;
+            if self.may_spend(state, limit) {
+                self.offer(state, action, offers);
             }
-            let expire = Step::Expire { node, timer, limit };
-            self.offer(state, Action::with(expire, reaction), 0, offers);
             offers.hope = hope;
         }
     }
@@ -208,19 +190,16 @@ impl AnyModel {
 
     fn offer_requests(&self, state: &AnyCluster, offers: &mut Offers<'_>) {
         self.note_planned(state);
-        for index in 0..self.plan.len() {
-            let progress = &state.asked()[index];
-            match progress.stage {
-                Stage::Planned if self.is_due(state, index) => {
-                    self.offer_request(state, index, false, offers);
+        for (index, progress) in state.asked().iter().enumerate() {
+            let again = progress.stage != Stage::Planned;
+            if !self.may_request(state, index) || again && !self.may_spend(state, Limit::Retries) {
+                continue;
+            }
+            for node in state.running() {
+                let action = self.action(state, Step::request(index, node, again));
+                if !self.settings.reductions.no_ops || !action.is_futile_request(state) {
+                    self.offer(state, action, offers);
                 }
-                Stage::Planned => {}
-                _ if !self.retried[index] => {}
-                _ if progress.attempts >= ATTEMPTS_MAX => {}
-                _ if self.may_spend(state, Limit::Retries) => {
-                    self.offer_request(state, index, true, offers);
-                }
-                _ => {}
             }
         }
     }
@@ -229,7 +208,7 @@ impl AnyModel {
     fn note_planned(&self, state: &AnyCluster) {
         for (limit, reads) in [(Limit::Operations, false), (Limit::Reads, true)] {
             let mut mine = state.asked().iter().zip(&*self.plan);
-            let waits = |(progress, planned): (&Progress<_>, &Planned<_>)| {
+            let waits = |(progress, planned): (&Progress<_>, &AnyPlanned)| {
                 planned.read == reads && progress.attempts == 0
             };
             if !self.tally.is_hit(limit) && !mine.any(waits) {
@@ -238,41 +217,17 @@ impl AnyModel {
         }
     }
 
-    pub(crate) fn is_due(&self, state: &AnyCluster, index: usize) -> bool {
-        let planned = &self.plan[index];
+    /// Whether a client may send a request, budgets aside. A retry is possible even after an answer.
+    pub(crate) fn may_request(&self, state: &AnyCluster, index: usize) -> bool {
+        let (planned, progress) = (&self.plan[index], &state.asked()[index]);
+        if progress.stage != Stage::Planned {
+            return planned.may_retry && progress.attempts < ATTEMPTS_MAX;
+        }
         let is_done =
             |other: usize| matches!(state.asked()[other].stage, Stage::Ok(_) | Stage::Failed);
         let mut earlier = (0..index).filter(|other| self.plan[*other].client == planned.client);
         let invoked = |other: usize| state.asked()[other].attempts > 0;
         earlier.all(is_done) && planned.follows.is_none_or(invoked)
-    }
-
-    fn offer_request(
-        &self,
-        state: &AnyCluster,
-        index: usize,
-        again: bool,
-        offers: &mut Offers<'_>,
-    ) {
-        let progress = &state.asked()[index];
-        let late = matches!(progress.stage, Stage::Ok(_));
-        for node in state.running() {
-            let reaction = self.react(state, node, Cause::Request(index as u8, progress.attempts));
-            let idle = if late {
-                is_unnoticed(&reaction)
-            } else {
-                is_refusal(&reaction)
-            };
-            if idle && self.settings.reductions.no_ops {
-                continue;
-            }
-            let request = Step::Request {
-                operation: index as u8,
-                node,
-                again,
-            };
-            self.offer(state, Action::with(request, reaction), 0, offers);
-        }
     }
 
     fn offer_administration(&self, state: &AnyCluster, offers: &mut Offers<'_>) {
@@ -286,18 +241,13 @@ impl AnyModel {
                 if spent && self.tally.is_hit(limit) {
                     break;
                 }
-                let reaction = self.react(state, node, Cause::Administer(place as u8));
-                if matches!(*reaction, Reaction::Nothing) {
+                let place = place as u8;
+                let action = self.action(state, Step::Administer { node, place, limit });
+                if action.is_idle() || !self.may_spend(state, limit) {
                     continue;
                 }
-                if spent {
-                    self.tally.hit(limit);
-                    break;
-                }
                 let before = (offers.progress, offers.hope);
-                let place = place as u8;
-                let administer = Step::Administer { node, place, limit };
-                self.offer(state, Action::with(administer, reaction), 0, offers);
+                self.offer(state, action, offers);
                 // No operator has to act, so this cannot resolve anything.
                 (offers.progress, offers.hope) = before;
             }
@@ -309,16 +259,10 @@ impl AnyModel {
             return;
         }
         for (node, peer, up) in state.network.tellable() {
-            if !self.may_tell(state, node, peer, up) {
-                continue;
+            if self.may_tell(state, node, peer, up) {
+                let action = self.action(state, Step::Tell { node, peer, up });
+                self.offer(state, action, offers);
             }
-            let reaction = self.react(state, node, Cause::Tell(peer, up));
-            self.offer(
-                state,
-                Action::with(Step::Tell { node, peer, up }, reaction),
-                0,
-                offers,
-            );
         }
         let both_run = |(a, b): &(NodeId, NodeId)| !state.is_halted(*a) && !state.is_halted(*b);
         for (a, b) in state.network.breakable().filter(both_run) {
@@ -352,10 +296,7 @@ impl AnyModel {
             offers.progress = true;
             offers.hope |= is_noticed;
             if self.may_spend(state, Limit::Ticks) {
-                let reaction = self.react(state, node, Cause::Tick);
-                offers
-                    .actions
-                    .push(Action::with(Step::Tick { node }, reaction));
+                offers.actions.push(self.action(state, Step::Tick { node }));
             }
         }
     }
@@ -399,26 +340,20 @@ impl AnyModel {
         if spent && self.tally.is_hit(Limit::Crashes) {
             return;
         }
-        let sessions = !state.network.is_bag();
-        for node in state.running() {
-            for kept in 0..=state.node(node).outstanding {
-                let reaction = self.react(state, node, Cause::Crash(kept));
-                let idle = matches!(*reaction, Reaction::Nothing) && !sessions;
-                if idle && self.settings.reductions.no_ops {
-                    continue;
-                }
-                if spent {
-                    self.tally.hit(Limit::Crashes);
-                } else {
-                    let crash = Step::Crash {
-                        node,
-                        kept,
-                        damaged: false,
-                    };
-                    self.offer(state, Action::with(crash, reaction), 0, offers);
-                }
+        let may_skip = self.settings.reductions.no_ops && state.network.is_bag();
+        for action in self.crashes(state, false) {
+            if !(may_skip && action.is_idle()) && self.may_spend(state, Limit::Crashes) {
+                self.offer(state, action, offers);
             }
         }
+    }
+
+    /// The crashes of all running nodes, each with any number of its outstanding persists.
+    fn crashes(&self, state: &AnyCluster, damaged: bool) -> impl Iterator<Item = Action> {
+        state.running().flat_map(move |node| {
+            let kept = 0..=state.node(node).outstanding;
+            kept.map(move |kept| self.action(state, Step::crash(node, kept, damaged)))
+        })
     }
 
     fn offer_damages(&self, state: &AnyCluster, offers: &mut Offers<'_>) {
@@ -426,19 +361,8 @@ impl AnyModel {
         if !is_asked_for || !self.may_damage(state) || !self.may_spend(state, Limit::Damages) {
             return;
         }
-        for node in state.running() {
-            for kept in 0..=state.node(node).outstanding {
-                let reaction = self.react(state, node, Cause::Damage(kept));
-                if matches!(*reaction, Reaction::Nothing) {
-                    continue;
-                }
-                let crash = Step::Crash {
-                    node,
-                    kept,
-                    damaged: true,
-                };
-                self.offer(state, Action::with(crash, reaction), 0, offers);
-            }
+        for action in self.crashes(state, true).filter(|action| !action.is_idle()) {
+            self.offer(state, action, offers);
         }
     }
 
@@ -459,24 +383,17 @@ impl AnyModel {
         offers.actions.extend(losses);
     }
 
-    /// Adds an action if the network has room for its messages once `taken` others are gone. If a
-    /// client could react to a lost answer, also adds that variant.
-    fn offer(&self, state: &AnyCluster, action: Action, taken: usize, offers: &mut Offers<'_>) {
+    /// Adds an action if the network has room for its messages. If a client could react to a lost
+    /// answer, also adds that variant.
+    fn offer(&self, state: &AnyCluster, action: Action, offers: &mut Offers<'_>) {
         offers.progress = true;
         offers.hope = true;
-        let answers = match action.reaction.as_deref() {
-            Some(Reaction::Something { left, answers, .. }) => {
-                if !self.has_room(state, left, taken) {
-                    self.tally.hit(Limit::InFlight);
-                    offers.full = true;
-                    return;
-                }
-                let may = *answers && state.budget.left(Limit::Retries) > 0;
-                may && left.iter().any(|left| self.is_worth_losing(state, left))
-            }
-            _ => false,
-        };
-        if answers {
+        if !self.has_room(state, &action) {
+            self.tally.hit(Limit::InFlight);
+            offers.full = true;
+            return;
+        }
+        if state.budget.left(Limit::Retries) > 0 && self.is_worth_losing(state, &action) {
             let unheard = Action {
                 unheard: true,
                 ..action.clone()
@@ -486,26 +403,26 @@ impl AnyModel {
         offers.actions.push(action);
     }
 
-    fn has_room(&self, state: &AnyCluster, left: &[Left], taken: usize) -> bool {
+    fn has_room(&self, state: &AnyCluster, action: &Action) -> bool {
         let room = usize::from(self.settings.bounds.get(Limit::InFlight));
         if room == 0 {
             return true;
         }
-        let sent = left.iter().filter(|left| match left {
-            Left::Send(envelope) => state.network.accepts(envelope.from, envelope.to),
-            Left::Passed(_) | Left::Answer(_) => false,
-        });
-        let sent = sent.count();
+        let sent = action.outputs().iter().filter_map(Left::envelope);
+        let sent = sent
+            .filter(|it| state.network.accepts(it.from, it.to))
+            .count();
+        let taken = usize::from(matches!(action.step, Step::Deliver { copy: false, .. }));
         sent == 0 || state.network.len() - taken + sent <= room
     }
 
-    /// Whether the client would retry without this answer.
-    pub(crate) fn is_worth_losing(&self, state: &AnyCluster, left: &Left) -> bool {
-        let Left::Answer(answer) = left else {
-            return false;
+    /// Whether a client would retry without the answers of this action.
+    pub(crate) fn is_worth_losing(&self, state: &AnyCluster, action: &Action) -> bool {
+        let would_retry = |index: usize| {
+            self.plan[index].may_retry && state.asked()[index].stage.result().is_none()
         };
-        let open = !matches!(state.asked()[answer.operation].stage, Stage::Ok(_));
-        open && self.retried[answer.operation]
+        let is_missed = |left: &Left| matches!(left, Left::Answer(it) if would_retry(it.operation));
+        action.has_answers() && action.outputs().iter().any(is_missed)
     }
 
     fn may_spend(&self, state: &AnyCluster, limit: Limit) -> bool {
@@ -514,16 +431,5 @@ impl AnyModel {
             self.tally.hit(limit);
         }
         may
-    }
-}
-
-/// Whether the reaction is at most a repeated answer, which its client no longer needs.
-pub(crate) fn is_unnoticed(reaction: &Reaction) -> bool {
-    match reaction {
-        Reaction::Nothing => true,
-        Reaction::Panic(_) => false,
-        Reaction::Something { changed, left, .. } => {
-            !changed && left.iter().all(|left| matches!(left, Left::Answer(_)))
-        }
     }
 }

@@ -5,7 +5,6 @@ use tribunal_machine::machine::NodeId;
 use crate::action::Step;
 use crate::cluster::AnyCluster;
 use crate::judge::NO_STUCK_STATE;
-use crate::memo::Reaction;
 use crate::model::AnyModel;
 use crate::path::Walk;
 use crate::subject::Left;
@@ -72,12 +71,8 @@ fn hasty_word(
 fn hasty_words(model: &AnyModel, walk: &Walk) -> Vec<Hasty> {
     let mut hasty = Vec::new();
     for (place, (_, action)) in walk.steps.iter().enumerate() {
-        let (Some(node), Some(Reaction::Something { left, .. })) =
-            (action.node(), action.reaction.as_deref())
-        else {
-            continue;
-        };
-        let said = left.iter().rev().find_map(|left| match left {
+        let Some(node) = action.node() else { continue };
+        let said = action.outputs().iter().rev().find_map(|left| match left {
             Left::Passed(_) => None,
             Left::Send(envelope) => Some(model.subject.describe_message(envelope)),
             Left::Answer(answer) => Some(format!("{answer:?}")),

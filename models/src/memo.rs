@@ -11,8 +11,8 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::hash::Hash;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Mutex, PoisonError};
 
 use thread_local::ThreadLocal;
 use tribunal_machine::machine::NodeId;
@@ -21,7 +21,7 @@ use crate::engine::Recent;
 use crate::labels::{AnyEnvelope, AnyHistory, AnyNode};
 use crate::opaque::Opaque;
 use crate::shared::{Entry, Shared};
-use crate::store::{Memo, Table};
+use crate::store::{Memo, Table, lock};
 use crate::subject::{Cause, Left};
 use crate::system::Broken;
 
@@ -78,39 +78,14 @@ impl ReactionKey {
     }
 }
 
-#[derive(Clone, Debug)]
-pub(crate) struct Noted<T> {
-    pub(crate) now: T,
+#[derive(Clone)]
+pub(crate) struct Noted<T: 'static> {
+    pub(crate) now: Shared<T>,
     pub(crate) broken: First,
 }
 
 /// The index of the first event that broke a property. Boxed, because it is rare.
 pub(crate) type First = Option<Box<(usize, Shared<Broken>)>>;
-
-impl<T> Noted<Shared<T>> {
-    fn kept(self) -> Noted<&'static Entry<T>> {
-        Noted {
-            now: self.now.entry(),
-            broken: self.broken,
-        }
-    }
-}
-
-pub(crate) struct NotedMemo<K: Send, T: Send + Sync + 'static>(Memo<K, Noted<&'static Entry<T>>>);
-
-impl<K: Hash + Eq + Clone + Send, T: Send + Sync> NotedMemo<K, T> {
-    pub(crate) fn get(
-        &self,
-        key: K,
-        compute: impl FnOnce() -> Noted<Shared<T>>,
-    ) -> Noted<Shared<T>> {
-        let Noted { now, broken } = self.0.get(key, || compute().kept());
-        Noted {
-            now: Shared::interned(now),
-            broken,
-        }
-    }
-}
 
 pub(crate) struct Memory {
     pub(crate) nodes: Table<AnyNode>,
@@ -121,8 +96,8 @@ pub(crate) struct Memory {
     next_reaction: AtomicU32,
     reactions: Memo<ReactionKey, &'static Entry<Reaction>>,
     recent: ThreadLocal<RefCell<Recent<&'static Entry<Reaction>>>>,
-    pub(crate) observed: NotedMemo<ObservedKey, Opaque>,
-    pub(crate) heard: NotedMemo<HeardKey, AnyHistory>,
+    pub(crate) observed: Memo<ObservedKey, Noted<Opaque>>,
+    pub(crate) heard: Memo<HeardKey, Noted<AnyHistory>>,
     pub(crate) pairs: Memo<PairKey, bool>,
     heeded: Mutex<BTreeMap<u64, (String, bool)>>,
 }
@@ -147,22 +122,21 @@ impl Memory {
             next_reaction: AtomicU32::new(1),
             reactions: Memo::new(threads),
             recent: ThreadLocal::new(),
-            observed: NotedMemo(Memo::new(threads)),
-            heard: NotedMemo(Memo::new(threads)),
+            observed: Memo::new(threads),
+            heard: Memo::new(threads),
             pairs: Memo::unshared(),
             heeded: Mutex::default(),
         }
     }
 
     pub(crate) fn heed(&self, kind: u64, reacts: bool, name: impl FnOnce() -> String) {
-        let mut heeded = self.heeded.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut heeded = lock(&self.heeded);
         let known = heeded.entry(kind).or_insert_with(|| (name(), false));
         known.1 |= reacts;
     }
 
     pub(crate) fn heeded(&self) -> BTreeMap<u64, (String, bool)> {
-        let heeded = self.heeded.lock().unwrap_or_else(PoisonError::into_inner);
-        heeded.clone()
+        lock(&self.heeded).clone()
     }
 
     pub(crate) fn reaction(

@@ -22,6 +22,7 @@
 //! [`Model::interning`] makes it fast without changing its states.
 
 use std::cell::{RefCell, RefMut};
+use std::hash::Hash;
 use std::marker::PhantomData;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -34,13 +35,13 @@ use crate::action::Action;
 use crate::bounds::{Bounds, Granularity, Limit, Reductions};
 use crate::cluster::{AnyCluster, Cluster};
 use crate::engine::{Print, Recall};
-use crate::labels::{AnyEnvelope, AnyHistory, AnyNode};
+use crate::labels::AnyEnvelope;
 use crate::memo::Memory;
-use crate::opaque::Opaque;
 use crate::recovery::Ways;
 use crate::shared::Shared;
-use crate::subject::{AnyGoal, AnyProperty, Duty, HostRules, Only, Outline, Subject};
-use crate::system::{ModelSystem, Planned, Synchrony};
+use crate::store::Table;
+use crate::subject::{AnyGoal, AnyPlanned, AnyProperty, Duty, Only, Outline, Subject};
+use crate::system::{ModelSystem, Synchrony};
 use crate::tally::{GOALS_MAX, Tally};
 use crate::typed::Typed;
 
@@ -60,8 +61,7 @@ pub(crate) struct AnyModel {
     pub(crate) subject: Arc<dyn Subject>,
     pub(crate) settings: Settings,
     pub(crate) clock: ClockUse,
-    pub(crate) plan: Arc<[Planned<()>]>,
-    pub(crate) retried: Arc<[bool]>,
+    pub(crate) plan: Arc<[AnyPlanned]>,
     pub(crate) administration: Arc<[Duty]>,
     pub(crate) synchrony: Option<Synchrony>,
     pub(crate) properties: Vec<AnyProperty>,
@@ -88,19 +88,15 @@ impl AnyModel {
         settings: Settings,
         salt: u64,
     ) -> Self {
-        let plan = subject.plan();
         let goals = subject.goals();
         assert!(
             goals.len() <= GOALS_MAX,
             "a system has at most {GOALS_MAX} goals"
         );
-        let start = AnyCluster::empty(&*subject, &settings.bounds, outline.channel, salt);
-        let mut model = AnyModel {
+        let start = AnyCluster::boot(&*subject, &settings, outline.channel, salt);
+        AnyModel {
             clock: outline.clock,
-            retried: (0..plan.len())
-                .map(|index| subject.may_retry(index))
-                .collect(),
-            plan: plan.into(),
+            plan: subject.plan().into(),
             administration: subject.administration().into(),
             synchrony: subject.synchrony(),
             properties: judged(&*subject, None),
@@ -115,9 +111,7 @@ impl AnyModel {
             memory: None,
             recalls: Arc::default(),
             ways: Vec::new(),
-        };
-        model.boot();
-        model
+        }
     }
 
     /// Caches states and steps for a search with `threads` threads, until the process ends.
@@ -190,38 +184,15 @@ impl AnyModel {
         !is_beyond
     }
 
-    pub(crate) fn host(&self) -> HostRules {
-        HostRules {
-            granularity: self.settings.granularity,
-            reductions: self.settings.reductions,
-        }
-    }
-
-    pub(crate) fn hold_node(&self, node: AnyNode) -> Shared<AnyNode> {
+    /// A handle to a value, interned in one of the tables if there is a cache.
+    pub(crate) fn hold<T: Hash + Eq + Clone>(
+        &self,
+        table: fn(&Memory) -> &Table<T>,
+        value: T,
+    ) -> Shared<T> {
         match &self.memory {
-            Some(memory) => memory.nodes.put(node),
-            None => node.into(),
-        }
-    }
-
-    pub(crate) fn hold_envelope(&self, envelope: AnyEnvelope) -> Shared<AnyEnvelope> {
-        match &self.memory {
-            Some(memory) => memory.envelopes.put(envelope),
-            None => envelope.into(),
-        }
-    }
-
-    pub(crate) fn hold_history(&self, history: AnyHistory) -> Shared<AnyHistory> {
-        match &self.memory {
-            Some(memory) => memory.histories.put(history),
-            None => history.into(),
-        }
-    }
-
-    pub(crate) fn hold_ghost(&self, ghost: Opaque) -> Shared<Opaque> {
-        match &self.memory {
-            Some(memory) => memory.ghosts.put(ghost),
-            None => ghost.into(),
+            Some(memory) => table(memory).put(value),
+            None => value.into(),
         }
     }
 
@@ -241,13 +212,12 @@ impl AnyModel {
     pub(crate) fn held(&self, state: &AnyCluster) -> AnyCluster {
         let mut held = state.clone();
         for node in &mut held.nodes {
-            *node = self.hold_node((**node).clone());
+            *node = self.hold(|it| &it.nodes, (**node).clone());
         }
-        held.network = state
-            .network
-            .holding(|envelope| self.hold_envelope((**envelope).clone()));
-        held.history = self.hold_history((*state.history).clone());
-        held.ghost = self.hold_ghost((*state.ghost).clone());
+        let hold = |envelope: &AnyEnvelope| self.hold(|it| &it.envelopes, envelope.clone());
+        held.network = state.network.holding(hold);
+        held.history = self.hold(|it| &it.histories, (*state.history).clone());
+        held.ghost = self.hold(|it| &it.ghosts, (*state.ghost).clone());
         held
     }
 }

@@ -99,10 +99,8 @@ impl Network {
 
     /// The number of messages in flight.
     pub fn len(&self) -> usize {
-        match self {
-            Network::Bag(bag) => bag.len(),
-            Network::Lanes { lanes, .. } => lanes.iter().map(|lane| lane.queue.len()).sum(),
-        }
+        let queued = self.lanes().iter().map(|lane| lane.queue.len());
+        self.bag().len() + queued.sum::<usize>()
     }
 
     /// Whether no message is in flight.
@@ -117,20 +115,26 @@ impl Network {
 
     /// Every message in flight, without duplicates in a bag.
     pub fn messages(&self) -> impl Iterator<Item = &AnyEnvelope> + '_ {
-        let bag = self.different().map(|(_, envelope)| &**envelope);
-        let lanes = self.pairs().flat_map(|(from, to)| {
-            let queue = self.lane(from, to).queue.iter();
-            queue.map(|envelope| &**envelope)
-        });
-        bag.chain(lanes)
+        self.handles().map(|envelope| &**envelope)
+    }
+
+    /// The same messages, with their handles.
+    pub(crate) fn handles(&self) -> impl Iterator<Item = &Shared<AnyEnvelope>> {
+        let bag = self.different().map(|(_, envelope)| envelope);
+        bag.chain(self.lanes().iter().flat_map(|lane| &lane.queue))
+    }
+
+    fn lanes(&self) -> &[Lane] {
+        match self {
+            Network::Bag(_) => &[],
+            Network::Lanes { lanes, .. } => lanes,
+        }
     }
 
     pub(crate) fn deliverable(&self) -> impl Iterator<Item = (u16, &Shared<AnyEnvelope>)> + '_ {
-        let heads = self.pairs().filter_map(move |(from, to)| {
-            let lane = self.lane(from, to);
+        let heads = self.lanes().iter().enumerate().filter_map(|(slot, lane)| {
             let arrives = matches!(lane.state, LaneState::Up | LaneState::Broken);
-            let head = lane.queue.first().filter(|_| arrives)?;
-            Some((self.slot(from, to) as u16, head))
+            Some((slot as u16, lane.queue.first().filter(|_| arrives)?))
         });
         self.different().chain(heads)
     }
@@ -149,27 +153,18 @@ impl Network {
         slots.map(|(slot, envelope)| (slot as u16, envelope))
     }
 
-    pub(crate) fn holding(
-        &self,
-        hold: impl Fn(&Shared<AnyEnvelope>) -> Shared<AnyEnvelope>,
-    ) -> Self {
-        match self {
-            Network::Bag(bag) => {
-                let mut held = Network::Bag(Envelopes::new());
-                bag.iter().for_each(|envelope| held.send(hold(envelope)));
-                held
-            }
-            Network::Lanes { nodes, lanes } => {
-                let held = |lane: &Lane| Lane {
-                    state: lane.state,
-                    queue: lane.queue.iter().map(&hold).collect(),
-                };
-                Network::Lanes {
-                    nodes: *nodes,
-                    lanes: lanes.iter().map(held).collect(),
-                }
-            }
+    pub(crate) fn holding(&self, hold: impl Fn(&AnyEnvelope) -> Shared<AnyEnvelope>) -> Self {
+        let mut held = self.clone();
+        if let Network::Lanes { lanes, .. } = &mut held {
+            let queues = lanes.iter_mut().flat_map(|lane| &mut lane.queue);
+            queues.for_each(|envelope| *envelope = hold(envelope));
         }
+        // The order of a bag depends on the kind of its handles.
+        held.lose_all();
+        self.bag()
+            .iter()
+            .for_each(|envelope| held.send(hold(envelope)));
+        held
     }
 
     /// The next possible session reports: the node, its peer, and whether the session is up.
@@ -313,7 +308,8 @@ impl Network {
         }
     }
 
-    fn pairs(&self) -> impl Iterator<Item = (NodeId, NodeId)> + use<> {
+    /// The senders and receivers of all lanes.
+    pub(crate) fn pairs(&self) -> impl Iterator<Item = (NodeId, NodeId)> + use<> {
         let nodes = match self {
             Network::Bag(_) => 0,
             Network::Lanes { nodes, .. } => *nodes,
@@ -324,30 +320,23 @@ impl Network {
             .filter(|(from, to)| from != to)
     }
 
-    fn slot(&self, from: NodeId, to: NodeId) -> usize {
-        match self {
-            Network::Bag(_) => unreachable!("a bag has no lanes"),
-            Network::Lanes { nodes, .. } => {
-                usize::from(from.0 - 1) * usize::from(*nodes) + usize::from(to.0 - 1)
-            }
-        }
-    }
-
     fn lane(&self, from: NodeId, to: NodeId) -> &Lane {
-        let slot = self.slot(from, to);
         match self {
             Network::Bag(_) => unreachable!("a bag has no lanes"),
-            Network::Lanes { lanes, .. } => &lanes[slot],
+            Network::Lanes { nodes, lanes } => &lanes[lane_slot(*nodes, from, to)],
         }
     }
 
     fn lane_mut(&mut self, from: NodeId, to: NodeId) -> &mut Lane {
-        let slot = self.slot(from, to);
         match self {
             Network::Bag(_) => unreachable!("a bag has no lanes"),
-            Network::Lanes { lanes, .. } => &mut lanes[slot],
+            Network::Lanes { nodes, lanes } => &mut lanes[lane_slot(*nodes, from, to)],
         }
     }
+}
+
+fn lane_slot(nodes: u8, from: NodeId, to: NodeId) -> usize {
+    usize::from(from.0 - 1) * usize::from(nodes) + usize::from(to.0 - 1)
 }
 
 /// The slots in a bit set, the last first: if it is taken, the others keep their numbers.

@@ -5,7 +5,6 @@ use tribunal_machine::machine::NodeId;
 use crate::action::{Action, Deed, Step};
 use crate::cluster::{ALL, AnyCluster};
 use crate::growth::fields;
-use crate::memo::Reaction;
 use crate::model::AnyModel;
 use crate::panics::told;
 use crate::report::PathStep;
@@ -188,9 +187,12 @@ impl AnyModel {
                 lines.push(format!("{node}: {now}"));
             }
         }
-        if let Some(Reaction::Something { left, .. }) = action.reaction.as_deref() {
-            lines.extend(left.iter().filter_map(|left| self.tell_left(left)));
-        }
+        lines.extend(
+            action
+                .outputs()
+                .iter()
+                .filter_map(|left| self.tell_left(left)),
+        );
         if let Some(broken) = after.broken() {
             lines.push(format!("{}: {}", broken.property, broken.why));
         }

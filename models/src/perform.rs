@@ -1,12 +1,10 @@
 //! The successor of a state.
 
-use tribunal_machine::machine::NodeId;
-
 use crate::action::{Action, Outcome, Step};
 use crate::change::{Effect, Traffic};
 use crate::cluster::AnyCluster;
 use crate::judge::{DEAD_MESSAGES, NO_PANIC, NO_STUCK_STATE};
-use crate::labels::{AnyEnvelope, AnyNode};
+use crate::labels::AnyEnvelope;
 use crate::memo::Reaction;
 use crate::model::AnyModel;
 use crate::panics::caught;
@@ -64,41 +62,31 @@ impl AnyModel {
             return;
         };
         let message = state.network.at(slot);
-        let is_idle = matches!(action.reaction.as_deref(), Some(Reaction::Nothing));
-        if !is_idle && self.subject.is_dead(message, state.node(to)) {
+        if !action.is_idle() && self.subject.is_dead(message, state.node(to)) {
             let why = format!("{} has an effect", self.subject.describe_message(message));
             self.break_property(effect, Broken::new(DEAD_MESSAGES, why));
         }
     }
 
+    /// The sent messages that may still have an effect, unless all may. Nodes that stopped for good
+    /// receive none.
     fn departing(
         &self,
         state: &AnyCluster,
         halted: u32,
         outcome: &Outcome<'_>,
     ) -> Option<Box<[Shared<AnyEnvelope>]>> {
-        let receiver = |id: NodeId| match id {
-            _ if halted & 1 << id.0 != 0 => None,
-            _ if id == outcome.id => Some(outcome.node),
-            _ => Some(state.node(id)),
+        let lives = |envelope: &&Shared<AnyEnvelope>| {
+            let node = match envelope.to {
+                id if halted & 1 << id.0 != 0 => return false,
+                id if id == outcome.id => outcome.node,
+                id => state.node(id),
+            };
+            !self.settings.reductions.dead || !self.subject.is_dead(envelope, node)
         };
-        let living = || self.living(outcome.left, receiver);
-        let all = outcome.left.iter().filter_map(Left::envelope);
-        (living().count() < all.count()).then(|| living().cloned().collect())
-    }
-
-    /// The messages that may still have an effect. Nodes that stopped for good receive none.
-    pub(crate) fn living<'a, 'b>(
-        &self,
-        left: &'a [Left],
-        receiver: impl Fn(NodeId) -> Option<&'b Shared<AnyNode>>,
-    ) -> impl Iterator<Item = &'a Shared<AnyEnvelope>> {
-        let lives = move |envelope: &&Shared<AnyEnvelope>| {
-            receiver(envelope.to).is_some_and(|node| {
-                !self.settings.reductions.dead || !self.subject.is_dead(envelope, node)
-            })
-        };
-        left.iter().filter_map(Left::envelope).filter(lives)
+        let all = || outcome.left.iter().filter_map(Left::envelope);
+        let are_all_alive = all().all(|envelope| lives(&envelope));
+        (!are_all_alive).then(|| all().filter(lives).cloned().collect())
     }
 
     pub(crate) fn traffic(&self, state: &AnyCluster, action: &Action, effect: &Effect) -> Traffic {
@@ -115,16 +103,13 @@ impl AnyModel {
             }
             _ => {}
         }
-        if let Some(Outcome {
-            id, node, wrote, ..
-        }) = action.outcome()
-            && wrote
+        if let Some(outcome) = action.outcome()
+            && outcome.wrote
             && self.settings.reductions.dead
         {
             // These messages will never have an effect there any more.
-            let dead = |envelope: &_| self.subject.is_dead(envelope, node);
             traffic.remove_if(&state.network, |envelope| {
-                envelope.to == id && dead(envelope)
+                envelope.to == outcome.id && self.subject.is_dead(envelope, outcome.node)
             });
         }
         if let Traffic::All(network) = &mut traffic {

@@ -2,24 +2,27 @@
 
 use tribunal_machine::machine::NodeId;
 
+use crate::action::{Action, Step};
 use crate::cluster::AnyCluster;
 use crate::labels::AnyNode;
 use crate::memo::{Reaction, ReactionKey};
 use crate::model::AnyModel;
 use crate::panics::caught;
 use crate::shared::Shared;
-use crate::subject::{Cause, Leaving, Left, Made, TimerChange};
+use crate::subject::{Cause, Left, TimerChange};
 
 /// The most requests of one operation that can be told apart.
 pub(crate) const ATTEMPTS_MAX: u8 = 64;
 
 impl AnyModel {
-    pub(crate) fn react(
-        &self,
-        state: &AnyCluster,
-        id: NodeId,
-        cause: Cause<'_>,
-    ) -> Shared<Reaction> {
+    /// The action of a step, with the reaction of its node.
+    #[inline]
+    pub(crate) fn action(&self, state: &AnyCluster, step: Step) -> Action {
+        let cause = step.cause(state);
+        Action::with(step, cause.map(|(id, cause)| self.react(state, id, cause)))
+    }
+
+    fn react(&self, state: &AnyCluster, id: NodeId, cause: Cause<'_>) -> Shared<Reaction> {
         let node = state.node(id);
         let compute = || self.react_afresh(id, node, cause).0;
         let Some(memory) = &self.memory else {
@@ -45,50 +48,32 @@ impl AnyModel {
         node: &Shared<AnyNode>,
         cause: Cause<'_>,
     ) -> (Reaction, Vec<TimerChange>) {
-        match caught(|| self.subject.react(id, node, cause, self.host())) {
-            Err(said) => (Reaction::Panic(said), Vec::new()),
-            Ok(mut made) => {
-                let timers = std::mem::take(&mut made.timers);
-                (self.told(node, made), timers)
-            }
+        let made = match caught(|| self.subject.react(id, node, cause, &self.settings)) {
+            Ok(made) => made,
+            Err(said) => return (Reaction::Panic(said), Vec::new()),
+        };
+        if made.node.is_none() && made.left.is_empty() {
+            return (Reaction::Nothing, made.timers);
         }
-    }
-
-    fn told(&self, node: &Shared<AnyNode>, made: Made) -> Reaction {
-        let passed = made.passed.into_iter().map(Left::Passed);
-        let leaving = made.left.into_iter().map(|leaving| self.departed(leaving));
-        let left: Box<[_]> = passed.chain(leaving).collect();
-        if made.node.is_none() && left.is_empty() {
-            return Reaction::Nothing;
-        }
-        Reaction::Something {
+        let left = made
+            .left
+            .into_iter()
+            .map(|left| match (left, &self.memory) {
+                (Left::Send(sent), Some(memory)) => {
+                    Left::Send(memory.envelopes.put((*sent).clone()))
+                }
+                (left, _) => left,
+            });
+        let left: Box<[_]> = left.collect();
+        let reaction = Reaction::Something {
             wrote: made.wrote,
             changed: made.node.is_some(),
-            node: match made.node {
-                Some(node) => self.hold_node(node),
-                None => node.clone(),
-            },
+            node: made
+                .node
+                .map_or_else(|| node.clone(), |new| self.hold(|it| &it.nodes, new)),
             answers: left.iter().any(|left| matches!(left, Left::Answer(_))),
             left,
-        }
-    }
-
-    pub(crate) fn departed(&self, leaving: Leaving) -> Left {
-        match leaving {
-            Leaving::Send(envelope) => Left::Send(self.hold_envelope(envelope)),
-            Leaving::Answer(answer) => Left::Answer(answer),
-        }
-    }
-}
-
-/// Whether the node refused a request immediately and did not change.
-pub(crate) fn is_refusal(reaction: &Reaction) -> bool {
-    match reaction {
-        Reaction::Nothing => true,
-        Reaction::Panic(_) => false,
-        Reaction::Something { changed, left, .. } => {
-            let refuses = |left: &Left| matches!(left, Left::Answer(answer) if answer.refuses);
-            !changed && left.iter().all(refuses)
-        }
+        };
+        (reaction, made.timers)
     }
 }

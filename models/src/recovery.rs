@@ -46,7 +46,7 @@ use crate::cluster::{ALL, AnyCluster};
 use crate::model::AnyModel;
 use crate::shared::content_hash;
 use crate::store::Known;
-use crate::subject::{AnyProperty, Cause, CheckKind, Outline, WayRules};
+use crate::subject::{AnyProperty, CheckKind, Outline, WayRules};
 use crate::system::Broken;
 use crate::tally::Kind;
 
@@ -254,21 +254,14 @@ impl Ways {
     /// Restarts stopped nodes from their disks. Outstanding persists are lost: keeping some would
     /// equal stopping later.
     fn repaired(&self, mut state: AnyCluster) -> AnyCluster {
-        let stopped: Vec<NodeId> = state
-            .nodes()
-            .filter(|node| state.is_halted(*node))
-            .collect();
+        let stopped = state.nodes().filter(|node| state.is_halted(*node));
+        let stopped: Vec<NodeId> = stopped.collect();
         state.halted = 0;
         for node in stopped {
             let once = self.model.settings.bounds.with(Limit::Crashes, 1);
             state.refill(&once);
-            let reaction = self.model.react(&state, node, Cause::Crash(0));
-            let step = Step::Crash {
-                node,
-                kept: 0,
-                damaged: false,
-            };
-            state = self.model.perform(&state, &Action::with(step, reaction));
+            let restart = self.model.action(&state, Step::crash(node, 0, false));
+            state = self.model.perform(&state, &restart);
         }
         state
     }

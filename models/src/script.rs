@@ -29,7 +29,7 @@ impl AnyModel {
         let steps = walk.steps.iter();
         Script {
             bounds: self.settings.bounds,
-            start: self.subject.starts(self.host(), has_sessions),
+            start: self.subject.starts(&self.settings, has_sessions),
             steps: steps
                 .map(|(state, action)| self.turn(state, action))
                 .collect(),
@@ -37,34 +37,15 @@ impl AnyModel {
     }
 
     fn turn(&self, state: &AnyCluster, action: &Action) -> Option<Turn> {
-        let id = action.node()?;
-        let node = state.node(id);
-        let cause = match action.step {
-            Step::Deliver { slot, .. } => Cause::Message(state.network.at(slot)),
-            Step::Expire { timer, .. } => Cause::Expire(node.place_of(timer)? as u8),
-            Step::Persist { count, .. } => Cause::Persist(count),
-            Step::Crash { kept, damaged, .. } => match damaged {
-                false => Cause::Crash(kept),
-                true => Cause::Damage(kept),
-            },
-            Step::Request { operation, .. } => {
-                let progress = &state.asked()[usize::from(operation)];
-                Cause::Request(operation, progress.attempts)
-            }
-            Step::Administer { place, .. } => Cause::Administer(place),
-            Step::Tell { peer, up, .. } => Cause::Tell(peer, up),
-            Step::Tick { .. } => Cause::Tick,
-            Step::Halt { .. } => {
-                let still = self.subject.turn(id, node, Cause::Tick, self.host());
-                return Some(Turn {
-                    event: Event::Halt,
-                    state: None,
-                    ..still
-                });
-            }
-            Step::Lose { .. } | Step::Break { .. } | Step::Stuck => return None,
-        };
-        let mut turn = self.subject.turn(id, node, cause, self.host());
+        if let Step::Halt { node } = action.step {
+            let mut still = self
+                .subject
+                .turn(node, state.node(node), Cause::Tick, &self.settings);
+            (still.event, still.state) = (Event::Halt, None);
+            return Some(still);
+        }
+        let (id, cause) = action.step.cause(state)?;
+        let mut turn = self.subject.turn(id, state.node(id), cause, &self.settings);
         if let (Event::Message { copy, .. }, Step::Deliver { copy: stays, .. }) =
             (&mut turn.event, action.step)
         {

@@ -87,9 +87,8 @@ impl<K: Hash + Eq + Clone + Send, V: Clone + Send> Memo<K, V> {
     /// A cache without shards, for results that are computed as fast as they are fetched.
     pub(crate) fn unshared() -> Self {
         Memo {
-            fronts: ThreadLocal::new(),
             front_max: FRONT_MAX,
-            shards: Vec::new(),
+            ..Memo::new(1)
         }
     }
 
@@ -143,14 +142,8 @@ impl<V: Copy> Known<V> {
     }
 
     pub(crate) fn all(&self) -> Vec<(u64, V)> {
-        let shards = self.shards.iter().flat_map(|shard| {
-            let shard = lock(shard);
-            shard
-                .iter()
-                .map(|(hash, value)| (*hash, *value))
-                .collect::<Vec<_>>()
-        });
-        shards.collect()
+        let shards = self.shards.iter();
+        shards.flat_map(|shard| lock(shard).clone()).collect()
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -169,7 +162,7 @@ fn shard(hash: u64) -> usize {
 }
 
 /// A panic cannot leave the data half written, so poisoning is ignored.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

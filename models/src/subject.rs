@@ -11,17 +11,19 @@ use tribunal_machine::Span;
 use tribunal_machine::bugs::Bug;
 use tribunal_machine::machine::{Channel, Clock, ClockUse, Machine, NodeId};
 
-use crate::bounds::{Bounds, Granularity, Limit, Profile, Reductions, START, Setting, WHOLE};
+use crate::action::Outcome;
+use crate::bounds::{Bounds, Limit, Profile, START, Setting, WHOLE};
 use crate::check::GENERAL;
 use crate::cluster::AnyCluster;
 use crate::judge::Reading;
 use crate::labels::{AnyAnswer, AnyEnvelope, AnyHistory, AnyNode, TimerName};
+use crate::model::Settings;
 use crate::opaque::Opaque;
 use crate::registry::AboutProperty;
 use crate::report::PropertyKind;
 use crate::script::Turn;
 use crate::shared::Shared;
-use crate::system::{Broken, Draws, Judgement, ModelSystem, Planned, Synchrony};
+use crate::system::{Broken, Draws, Judgement, ModelSystem, Synchrony};
 use crate::typed::Typed;
 
 /// A system without bounds.
@@ -118,8 +120,7 @@ impl Outline {
             Limit::Ticks => (self.clock == ClockUse::Untimed, "it does not read clocks"),
             Limit::Damages => (!self.has_bulk, "its nodes have no data outside the journal"),
             Limit::Retries => {
-                let asked = asked();
-                let may = !asked.plan().is_empty() && asked.may_retry(0);
+                let may = asked().plan().first().is_some_and(|it| it.may_retry);
                 (!may, "its clients never retry")
             }
             Limit::Compactions | Limit::Changes | Limit::Transfers => {
@@ -170,7 +171,7 @@ pub(crate) trait Subject: Reacts + Notes + Judges + Tells {}
 impl<T: Reacts + Notes + Judges + Tells> Subject for T {}
 
 pub(crate) trait Reacts: Send + Sync {
-    fn plan(&self) -> Vec<Planned<()>>;
+    fn plan(&self) -> Vec<AnyPlanned>;
 
     fn administration(&self) -> Vec<Duty>;
 
@@ -178,25 +179,19 @@ pub(crate) trait Reacts: Send + Sync {
 
     fn is_symmetric(&self) -> bool;
 
-    /// Whether a client may retry while the first attempt may still take effect.
-    fn may_retry(&self, operation: usize) -> bool;
-
-    /// Whether a client may retry once the operation was refused.
-    fn may_renew(&self, operation: usize) -> bool;
-
     fn configs(&self) -> String;
 
     fn clock_at_start(&self, id: NodeId) -> Clock;
 
-    fn start(&self, id: NodeId, host: HostRules) -> Made;
+    fn start(&self, id: NodeId, settings: &Settings) -> Made;
 
-    fn react(&self, id: NodeId, node: &AnyNode, cause: Cause<'_>, host: HostRules) -> Made;
+    fn react(&self, id: NodeId, node: &AnyNode, cause: Cause<'_>, settings: &Settings) -> Made;
 
     /// The starts of all nodes for a script, and of their sessions if they have any.
-    fn starts(&self, host: HostRules, has_sessions: bool) -> Vec<Turn>;
+    fn starts(&self, settings: &Settings, has_sessions: bool) -> Vec<Turn>;
 
     /// The same as [`Reacts::react`] for a script.
-    fn turn(&self, id: NodeId, node: &AnyNode, cause: Cause<'_>, host: HostRules) -> Turn;
+    fn turn(&self, id: NodeId, node: &AnyNode, cause: Cause<'_>, settings: &Settings) -> Turn;
 
     fn repairs(&self, id: NodeId, node: &AnyNode) -> bool;
 
@@ -207,15 +202,20 @@ pub(crate) trait Reacts: Send + Sync {
     fn is_due(&self, state: &AnyCluster, node: NodeId, timer: TimerName) -> bool;
 }
 
+/// A [`crate::system::Planned`] operation, without its content.
+pub(crate) struct AnyPlanned {
+    pub(crate) client: usize,
+    pub(crate) read: bool,
+    pub(crate) follows: Option<usize>,
+    /// Whether a client may retry while the first attempt may still take effect.
+    pub(crate) may_retry: bool,
+    /// Whether a client may retry once the operation was refused.
+    pub(crate) may_renew: bool,
+}
+
 pub(crate) struct Duty {
     pub(crate) limit: Limit,
     pub(crate) about: String,
-}
-
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct HostRules {
-    pub(crate) granularity: Granularity,
-    pub(crate) reductions: Reductions,
 }
 
 #[derive(Clone, Copy)]
@@ -237,19 +237,13 @@ pub(crate) struct Made {
     pub(crate) node: Option<AnyNode>,
     /// Whether durable state changed, even temporarily.
     pub(crate) wrote: bool,
-    /// Intermediate durable states, oldest first.
-    pub(crate) passed: Vec<Opaque>,
-    pub(crate) left: Vec<Leaving>,
+    /// Intermediate durable states, oldest first, then the outputs.
+    pub(crate) left: Vec<Left>,
     pub(crate) timers: Vec<TimerChange>,
 }
 
 /// A timer that a machine set, or cancelled if there is no span.
 pub(crate) type TimerChange = (TimerName, Option<Span>);
-
-pub(crate) enum Leaving {
-    Send(AnyEnvelope),
-    Answer(AnyAnswer),
-}
 
 #[derive(Debug)]
 pub(crate) enum Left {
@@ -269,22 +263,21 @@ impl Left {
 
 /// Observes events: maintains the ghost and the clients' history.
 pub(crate) trait Notes: Send + Sync {
-    fn first_ghost(&self) -> Opaque;
-
     fn is_first(&self, ghost: &Opaque) -> bool;
 
     fn first_history(&self) -> AnyHistory;
 
     /// Observes the outputs of the start, then every node.
-    fn observe_start(
+    fn observe_start(&self, nodes: &[AnyNode], left: &[Left]) -> (Opaque, FirstBroken);
+
+    /// Observes a reaction. After a crash, there is no node `before` it.
+    fn observe(
         &self,
         ghost: &Opaque,
-        nodes: &[Shared<AnyNode>],
-        left: &[Left],
+        before: Option<&AnyNode>,
+        outcome: &Outcome<'_>,
         only: Only,
     ) -> Ghostly;
-
-    fn observe(&self, ghost: &Opaque, observed: &Observed<'_>, only: Only) -> Ghostly;
 
     fn hear(
         &self,
@@ -318,15 +311,6 @@ pub(crate) type Ghostly = (Option<Opaque>, FirstBroken);
 
 /// The index of the first event that broke a property, with the violation.
 pub(crate) type FirstBroken = Option<(usize, Broken)>;
-
-pub(crate) struct Observed<'a> {
-    pub(crate) id: NodeId,
-    /// `None` after a crash.
-    pub(crate) before: Option<&'a AnyNode>,
-    pub(crate) after: &'a AnyNode,
-    pub(crate) wrote: bool,
-    pub(crate) left: &'a [Left],
-}
 
 pub(crate) struct Heard<'a> {
     pub(crate) node: NodeId,

@@ -20,12 +20,7 @@ impl Run {
         };
         let Some((index, again)) = wish else { return };
         let Some(node) = self.addressee() else { return };
-        let request = Step::Request {
-            operation: index as u8,
-            node,
-            again,
-        };
-        if self.take(Deed::Step(request))
+        if self.take(Deed::Step(Step::request(index, node, again)))
             && let Load::One { asked, at, .. } = &mut self.load
         {
             asked.insert(index);

@@ -95,7 +95,8 @@ impl Run {
                 self.plan_tick(node);
             }
         }
-        for envelope in self.world.under_way() {
+        let in_flight: Vec<Message> = self.world.state.network.handles().cloned().collect();
+        for envelope in in_flight {
             self.plan_message(envelope);
         }
         self.plan_news();
@@ -195,7 +196,7 @@ impl Run {
         let seen = (self.now, possible.action.kind() as u8, node);
         self.digest = content_hash(self.digest, &seen);
         self.plan_consequences(&possible);
-        !possible.is_idle()
+        !possible.action.is_idle()
     }
 
     fn plan_consequences(&mut self, possible: &Possible) {

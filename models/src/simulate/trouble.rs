@@ -202,13 +202,7 @@ impl Run {
                 let outstanding = self.world.state.node(node).outstanding as u64;
                 let kept = self.dice.between(0, outstanding) as u8;
                 self.forget_write(node);
-                let crash = |damaged| {
-                    Deed::Step(Step::Crash {
-                        node,
-                        kept,
-                        damaged,
-                    })
-                };
+                let crash = |damaged| Deed::Step(Step::crash(node, kept, damaged));
                 if damaged && self.take(crash(true)) {
                     self.counts.took_effect(Fault::Damage);
                 } else if self.take(crash(false)) && !damaged {

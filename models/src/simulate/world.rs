@@ -13,17 +13,14 @@ use crate::action::{Action, Deed, Step};
 use crate::bounds::{Bounds, Granularity, Limit, Reductions};
 use crate::clients::Stage;
 use crate::cluster::{ALL, AnyCluster};
-use crate::enabled::is_unnoticed;
 use crate::judge::NO_PANIC;
 use crate::labels::{AnyEnvelope, TimerName};
-use crate::memo::Reaction;
 use crate::model::{AnyModel, Settings};
-use crate::network::Network;
 use crate::path::Walk;
 use crate::prefix::unlimited;
-use crate::react::{ATTEMPTS_MAX, is_refusal};
+use crate::react::ATTEMPTS_MAX;
 use crate::shared::Shared;
-use crate::subject::{Cause, Left, Outline, TimerChange};
+use crate::subject::{Left, Outline, TimerChange};
 use crate::system::Broken;
 
 pub(super) struct World {
@@ -85,31 +82,19 @@ impl World {
             state,
         };
         for node in world.state.nodes() {
-            let set = world.model.subject.start(node, world.model.host()).timers;
+            let set = world.model.subject.start(node, &settings).timers;
             world.note_timers(node, &set);
         }
         world
     }
 
     pub(super) fn is_bag(&self) -> bool {
-        matches!(self.state.network, Network::Bag(_))
+        self.state.network.is_bag()
     }
 
     /// Whether time waits for messages, so that links lose none.
     pub(super) fn is_lossless(&self) -> bool {
         self.model.synchrony.is_some()
-    }
-
-    pub(super) fn under_way(&self) -> Vec<Message> {
-        match &self.state.network {
-            Network::Bag(_) => {
-                let all = self.state.network.deliverable();
-                all.map(|(_, envelope)| envelope.clone()).collect()
-            }
-            Network::Lanes { lanes, .. } => {
-                lanes.iter().flat_map(|lane| lane.queue.clone()).collect()
-            }
-        }
     }
 
     pub(super) fn leads(&self, node: NodeId) -> bool {
@@ -119,24 +104,37 @@ impl World {
     /// The action that a choice means in this state, if it is possible.
     pub(super) fn possible(&self, choice: &Choice) -> Option<Possible> {
         let (deed, unheard) = choice;
-        let mut possible = match deed {
-            Deed::Deliver(envelope, copy) => self.delivery(envelope, *copy)?,
-            Deed::Lose(envelope) => {
-                let slot = self.slot(envelope).filter(|_| self.is_bag())?;
-                Possible::quiet(Step::Lose { slot })
+        let step = match *deed {
+            Deed::Deliver(ref envelope, copy) => {
+                let (slot, to) = (self.slot(envelope)?, envelope.to);
+                Step::Deliver { slot, to, copy }
             }
-            Deed::Step(step) => self.step(*step)?,
+            Deed::Lose(ref envelope) => Step::Lose {
+                slot: self.slot(envelope)?,
+            },
+            Deed::Step(step) => step,
         };
-        possible.action.unheard = *unheard && self.may_go_unheard(&possible.action);
-        Some(possible)
+        if !self.is_enabled(step) {
+            return None;
+        }
+        let react = |(id, cause)| self.model.react_afresh(id, self.state.node(id), cause);
+        let (reaction, timers) = step.cause(&self.state).map(react).unzip();
+        let mut action = Action::with(step, reaction.map(Into::into));
+        action.unheard = *unheard && self.may_go_unheard(&action);
+        let is_futile = match step {
+            // These only matter if they have an effect.
+            Step::Deliver { copy: true, .. }
+            | Step::Crash { damaged: true, .. }
+            | Step::Administer { .. } => action.is_idle(),
+            // An immediately refused request does not count as made: the client asks another node.
+            _ => action.is_futile_request(&self.state),
+        };
+        let timers = timers.unwrap_or_default();
+        (!is_futile).then_some(Possible { action, timers })
     }
 
     pub(super) fn may_go_unheard(&self, action: &Action) -> bool {
-        let Some(Reaction::Something { left, .. }) = action.reaction.as_deref() else {
-            return false;
-        };
-        let worth = |left: &Left| self.model.is_worth_losing(&self.state, left);
-        self.asks_again() && left.iter().any(worth)
+        self.asks_again() && self.model.is_worth_losing(&self.state, action)
     }
 
     pub(super) fn asks_again(&self) -> bool {
@@ -145,23 +143,17 @@ impl World {
 
     /// Whether the operation can be requested. A retry is possible even after an answer.
     pub(super) fn may_ask(&self, index: usize, again: bool) -> bool {
-        let progress = &self.state.asked()[index];
-        match progress.stage {
-            Stage::Planned => !again && self.model.is_due(&self.state, index),
-            _ => {
-                again
-                    && self.model.retried[index]
-                    && progress.attempts < ATTEMPTS_MAX
-                    && self.asks_again()
-            }
-        }
+        let is_retry = self.state.asked()[index].stage != Stage::Planned;
+        again == is_retry
+            && (!again || self.asks_again())
+            && self.model.may_request(&self.state, index)
     }
 
     /// Whether the client may retry a refused operation, even if it may not retry an open one.
     pub(super) fn may_renew(&self, index: usize) -> bool {
         let progress = &self.state.asked()[index];
         matches!(progress.stage, Stage::Failed)
-            && self.model.subject.may_renew(index)
+            && self.model.plan[index].may_renew
             && progress.attempts < ATTEMPTS_MAX
     }
 
@@ -171,98 +163,34 @@ impl World {
         found.map(|(slot, _)| slot)
     }
 
-    fn delivery(&self, envelope: &Message, copy: bool) -> Option<Possible> {
-        let slot = self.slot(envelope)?;
-        let to = envelope.to;
-        let step = Step::Deliver { slot, to, copy };
-        let possible = self.react(step, to, Cause::Message(envelope));
-        // A duplicate only matters if the message has an effect.
-        (!copy || self.is_bag() && !possible.is_idle()).then_some(possible)
-    }
-
-    fn step(&self, step: Step) -> Option<Possible> {
-        let state = &self.state;
-        let react = |node, cause| Some(self.react(step, node, cause));
-        if step.node().is_some_and(|node| state.is_halted(node)) {
-            return None;
-        }
+    fn is_enabled(&self, step: Step) -> bool {
+        let World { model, state, .. } = self;
         match step {
+            _ if step.node().is_some_and(|node| state.is_halted(node)) => false,
+            Step::Deliver { copy: true, .. } | Step::Lose { .. } => state.network.is_bag(),
             Step::Expire { node, timer, .. } => {
-                let place = state.node(node).place_of(timer)?;
-                let may = self.model.may_expire(state, node, timer);
-                may.then(|| react(node, Cause::Expire(place as u8)))?
+                state.node(node).place_of(timer).is_some() && model.may_expire(state, node, timer)
             }
-            Step::Persist { node, count }
-                if (1..=state.node(node).outstanding).contains(&count) =>
-            {
-                react(node, Cause::Persist(count))
-            }
-            Step::Crash {
-                node,
-                kept,
-                damaged,
-            } if kept <= state.node(node).outstanding => match damaged {
-                false => react(node, Cause::Crash(kept)),
-                true if !self.model.may_damage(state) => None,
-                true => {
-                    let damaged = react(node, Cause::Damage(kept));
-                    damaged.filter(|possible| !possible.is_idle())
-                }
-            },
+            Step::Persist { node, count } => (1..=state.node(node).outstanding).contains(&count),
+            Step::Crash { node, kept, .. } if kept > state.node(node).outstanding => false,
+            Step::Crash { damaged, .. } => !damaged || model.may_damage(state),
             Step::Request {
-                operation,
-                node,
-                again,
-            } if self.may_ask(operation.into(), again)
-                || !again && self.may_renew(operation.into()) =>
-            {
-                self.request(step, operation.into(), node)
+                operation, again, ..
+            } => {
+                self.may_ask(operation.into(), again) || !again && self.may_renew(operation.into())
             }
-            Step::Tell { node, peer, up }
-                if !self.is_bag()
-                    && state.network.tellable().any(|end| end == (node, peer, up))
-                    && self.model.may_tell(state, node, peer, up) =>
-            {
-                react(node, Cause::Tell(peer, up))
+            Step::Tell { node, peer, up } => {
+                state.network.tellable().any(|end| end == (node, peer, up))
+                    && model.may_tell(state, node, peer, up)
             }
-            Step::Break { a, b }
-                if !self.is_bag()
-                    && state.network.breakable().any(|pair| pair == (a, b))
-                    && !state.is_halted(a)
-                    && !state.is_halted(b) =>
-            {
-                Some(Possible::quiet(step))
+            Step::Break { a, b } => {
+                let both_run = !state.is_halted(a) && !state.is_halted(b);
+                both_run && state.network.breakable().any(|pair| pair == (a, b))
             }
-            Step::Administer { node, place, limit }
-                if self.model.settings.bounds.get(limit) > 0 =>
-            {
-                let asked = react(node, Cause::Administer(place));
-                asked.filter(|possible| !possible.is_idle())
-            }
-            Step::Tick { node } if self.model.may_tick(state, node) => react(node, Cause::Tick),
-            Step::Halt { .. } => Some(Possible::quiet(step)),
-            _ => None,
-        }
-    }
-
-    /// An immediately refused request does not count as made: the client asks another node.
-    fn request(&self, step: Step, index: usize, node: NodeId) -> Option<Possible> {
-        let progress = &self.state.asked()[index];
-        let possible = self.react(step, node, Cause::Request(index as u8, progress.attempts));
-        let reaction = possible.action.reaction.as_deref()?;
-        let idle = match progress.stage {
-            Stage::Ok(_) => is_unnoticed(reaction),
-            _ => is_refusal(reaction),
-        };
-        (!idle).then_some(possible)
-    }
-
-    fn react(&self, step: Step, node: NodeId, cause: Cause<'_>) -> Possible {
-        let at = self.state.node(node);
-        let (reaction, timers) = self.model.react_afresh(node, at, cause);
-        Possible {
-            action: Action::with(step, reaction.into()),
-            timers,
+            Step::Administer { limit, .. } => model.settings.bounds.get(limit) > 0,
+            Step::Tick { node } => model.may_tick(state, node),
+            Step::Deliver { .. } | Step::Halt { .. } => true,
+            Step::Stuck => false,
         }
     }
 
@@ -315,28 +243,18 @@ impl World {
     /// persists are outstanding, and a retry may be a first request.
     fn nearest(&self, choice: &Choice) -> Option<(Deed, Possible)> {
         let outstanding = |node| self.state.node(node).outstanding;
-        let deed = match &choice.0 {
-            Deed::Deliver(envelope, copy) => Deed::Deliver(self.alike(envelope)?, *copy),
+        let deed = match choice.0 {
+            Deed::Deliver(ref envelope, copy) => Deed::Deliver(self.alike(envelope)?, copy),
             Deed::Lose(_) => return None,
-            Deed::Step(Step::Persist { node, .. }) => Deed::Step(Step::Persist {
-                node: *node,
-                count: outstanding(*node),
-            }),
-            Deed::Step(Step::Crash { node, damaged, .. }) => Deed::Step(Step::Crash {
-                node: *node,
-                kept: outstanding(*node),
-                damaged: *damaged,
-            }),
-            Deed::Step(Step::Request {
-                operation,
-                node,
-                again,
-            }) => Deed::Step(Step::Request {
-                operation: *operation,
-                node: *node,
-                again: !again,
-            }),
-            Deed::Step(_) => return None,
+            Deed::Step(mut step) => {
+                match &mut step {
+                    Step::Persist { node, count } => *count = outstanding(*node),
+                    Step::Crash { node, kept, .. } => *kept = outstanding(*node),
+                    Step::Request { again, .. } => *again = !*again,
+                    _ => return None,
+                }
+                Deed::Step(step)
+            }
         };
         let choice = (deed, choice.1);
         let possible = self.possible(&choice)?;
@@ -391,28 +309,7 @@ impl World {
 }
 
 impl Possible {
-    fn quiet(step: Step) -> Self {
-        Possible {
-            action: Action::new(step),
-            timers: Vec::new(),
-        }
-    }
-
-    pub(super) fn is_idle(&self) -> bool {
-        matches!(
-            self.action.reaction.as_deref(),
-            Some(Reaction::Nothing) | None
-        )
-    }
-
     pub(super) fn sent(&self) -> impl Iterator<Item = &Message> {
-        let left = match self.action.reaction.as_deref() {
-            Some(Reaction::Something { left, .. }) => &**left,
-            _ => &[],
-        };
-        left.iter().filter_map(|left| match left {
-            Left::Send(envelope) => Some(envelope),
-            Left::Passed(_) | Left::Answer(_) => None,
-        })
+        self.action.outputs().iter().filter_map(Left::envelope)
     }
 }

@@ -4,23 +4,20 @@ use std::sync::atomic::Ordering;
 
 use tribunal_checker::specification::{Effect, Specification};
 use tribunal_checker::{TimedCall, is_linearizable_small};
-use tribunal_machine::machine::{Machine, NodeId};
+use tribunal_machine::machine::NodeId;
 
 use super::Typed;
+use crate::action::Outcome;
 use crate::clients::{History, Progress, Stage};
 use crate::judge::Reading;
 use crate::labels::{AnyHistory, AnyNode};
+use crate::node::Node;
 use crate::object::{HistoryOf, Object, ReturnOf};
 use crate::opaque::Opaque;
-use crate::shared::Shared;
-use crate::subject::{FirstBroken, Ghostly, Heard, HistoryCheck, Left, Notes, Observed, Only};
+use crate::subject::{FirstBroken, Ghostly, Heard, HistoryCheck, Left, Notes, Only};
 use crate::system::{Broken, Check, Draft, ModelSystem, Response, Seen};
 
 impl<S: ModelSystem> Notes for Typed<S> {
-    fn first_ghost(&self) -> Opaque {
-        Opaque::new(S::Ghost::default())
-    }
-
     fn is_first(&self, ghost: &Opaque) -> bool {
         *ghost.get::<S::Ghost>() == S::Ghost::default()
     }
@@ -29,14 +26,9 @@ impl<S: ModelSystem> Notes for Typed<S> {
         AnyHistory::of::<S>(History::new(self.plan.len(), S::Object::specification()))
     }
 
-    fn observe_start(
-        &self,
-        ghost: &Opaque,
-        nodes: &[Shared<AnyNode>],
-        left: &[Left],
-        only: Only,
-    ) -> Ghostly {
-        let mut watched = Watched::new(&self.system, ghost, only);
+    fn observe_start(&self, nodes: &[AnyNode], left: &[Left]) -> (Opaque, FirstBroken) {
+        let first = Opaque::new(S::Ghost::default());
+        let mut watched = Watched::new(&self.system, &first, None);
         let nodes = || (1..).map(NodeId).zip(nodes.iter().map(|node| node.typed()));
         for (id, node) in nodes() {
             let durable = node.durable();
@@ -46,20 +38,33 @@ impl<S: ModelSystem> Notes for Typed<S> {
         for (id, node) in nodes() {
             watched.see_shown(id, None, node);
         }
-        watched.end()
+        let (ghost, broken) = watched.end();
+        (ghost.unwrap_or(first), broken)
     }
 
-    fn observe(&self, ghost: &Opaque, observed: &Observed<'_>, only: Only) -> Ghostly {
+    fn observe(
+        &self,
+        ghost: &Opaque,
+        before: Option<&AnyNode>,
+        outcome: &Outcome<'_>,
+        only: Only,
+    ) -> Ghostly {
         let mut watched = Watched::new(&self.system, ghost, only);
-        let (id, after) = (observed.id, observed.after.typed());
-        watched.see_persisted(id, observed.left, observed.wrote.then_some(after));
-        let before = observed.before.map(|before| before.typed());
+        let (id, after) = (outcome.id, outcome.node.typed::<S::Machine>());
+        let passed = outcome.left.iter().filter_map(|left| match left {
+            Left::Passed(durable) => Some(durable.get()),
+            _ => None,
+        });
+        for durable in passed.chain(outcome.wrote.then(|| after.durable())) {
+            watched.see(0, Seen::Persisted { node: id, durable });
+        }
+        let before = before.map(|before| before.typed());
         if before.is_none() {
             let durable = after.durable();
             watched.see(0, Seen::Crashed { node: id, durable });
         }
         watched.see_shown(id, before, after);
-        watched.see_departed(observed.left);
+        watched.see_departed(outcome.left);
         watched.end()
     }
 
@@ -242,31 +247,12 @@ impl<'a, S: ModelSystem> Watched<'a, S> {
         }
     }
 
-    /// Shows every intermediate durable state, and the last one if the node wrote.
-    fn see_persisted(
-        &mut self,
-        node: NodeId,
-        left: &[Left],
-        wrote: Option<&crate::node::Node<S::Machine>>,
-    ) {
-        for left in left {
-            if let Left::Passed(durable) = left {
-                let durable: &<S::Machine as Machine>::Durable = durable.get();
-                self.see(0, Seen::Persisted { node, durable });
-            }
-        }
-        if let Some(wrote) = wrote {
-            let durable = wrote.durable();
-            self.see(0, Seen::Persisted { node, durable });
-        }
-    }
-
     /// Shows a node unless some of its outputs are still waiting.
     fn see_shown(
         &mut self,
         id: NodeId,
-        before: Option<&crate::node::Node<S::Machine>>,
-        node: &crate::node::Node<S::Machine>,
+        before: Option<&Node<S::Machine>>,
+        node: &Node<S::Machine>,
     ) {
         if let Some(after) = node.shown() {
             let seen = Seen::Shown {

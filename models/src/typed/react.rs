@@ -7,25 +7,27 @@ use super::Typed;
 use crate::cluster::{AnyCluster, Cluster};
 use crate::flaws;
 use crate::labels::{AnyAnswer, AnyEnvelope, AnyNode, TimerName};
+use crate::model::Settings;
 use crate::network::Envelope;
 use crate::node::{Departure, Host, Node, Reaction, Stimulus};
 use crate::opaque::Opaque;
 use crate::panics::caught;
 use crate::react::ATTEMPTS_MAX;
 use crate::script::{Event, Turn};
-use crate::subject::{Cause, Duty, HostRules, Leaving, Made, Reacts};
-use crate::system::{ModelSystem, Planned, Synchrony};
+use crate::subject::{AnyPlanned, Cause, Duty, Left, Made, Reacts};
+use crate::system::{ModelSystem, Synchrony};
 
 /// The first request id of an operator. Those of clients are lower.
 const OPERATORS: u64 = 1 << 32;
 
 impl<S: ModelSystem> Reacts for Typed<S> {
-    fn plan(&self) -> Vec<Planned<()>> {
-        let plan = self.plan.iter().map(|planned| Planned {
+    fn plan(&self) -> Vec<AnyPlanned> {
+        let plan = self.plan.iter().map(|planned| AnyPlanned {
             client: planned.client,
-            operation: (),
             read: planned.read,
             follows: planned.follows,
+            may_retry: self.system.may_retry(&planned.operation),
+            may_renew: self.system.may_renew(&planned.operation),
         });
         plan.collect()
     }
@@ -46,14 +48,6 @@ impl<S: ModelSystem> Reacts for Typed<S> {
         self.system.is_symmetric()
     }
 
-    fn may_renew(&self, operation: usize) -> bool {
-        self.system.may_renew(&self.plan[operation].operation)
-    }
-
-    fn may_retry(&self, operation: usize) -> bool {
-        self.system.may_retry(&self.plan[operation].operation)
-    }
-
     fn configs(&self) -> String {
         format!("{:?}", self.configs)
     }
@@ -62,25 +56,25 @@ impl<S: ModelSystem> Reacts for Typed<S> {
         self.system.clock_at_start(id)
     }
 
-    fn start(&self, id: NodeId, rules: HostRules) -> Made {
+    fn start(&self, id: NodeId, settings: &Settings) -> Made {
         let clock = self.system.clock_at_start(id);
-        self.made(id, None, Node::start(clock, self.host(id, rules)))
+        self.made(id, None, Node::start(clock, self.host(id, settings)))
     }
 
-    fn react(&self, id: NodeId, node: &AnyNode, cause: Cause<'_>, rules: HostRules) -> Made {
+    fn react(&self, id: NodeId, node: &AnyNode, cause: Cause<'_>, settings: &Settings) -> Made {
         let node = node.typed();
         let stimulus = self.stimulus(node, cause);
-        let host = self.host(id, rules);
+        let host = self.host(id, settings);
         let reaction = node.react(&stimulus, host);
         flaws::repeat(S::NAME, (id, node), &stimulus, host, &reaction);
         self.made(id, Some(node), reaction)
     }
 
-    fn starts(&self, rules: HostRules, has_sessions: bool) -> Vec<Turn> {
+    fn starts(&self, settings: &Settings, has_sessions: bool) -> Vec<Turn> {
         let ids = (1..=self.configs.len() as u8).map(NodeId);
         let mut turns = Vec::new();
         for id in ids.clone() {
-            let host = self.host(id, rules);
+            let host = self.host(id, settings);
             let mut reaction = Node::start(self.system.clock_at_start(id), host);
             turns.push(turn(id, Event::Start, &reaction));
             for peer in ids.clone().filter(|peer| has_sessions && *peer != id) {
@@ -92,11 +86,11 @@ impl<S: ModelSystem> Reacts for Typed<S> {
         turns
     }
 
-    fn turn(&self, id: NodeId, node: &AnyNode, cause: Cause<'_>, rules: HostRules) -> Turn {
+    fn turn(&self, id: NodeId, node: &AnyNode, cause: Cause<'_>, settings: &Settings) -> Turn {
         let node = node.typed();
         let stimulus = self.stimulus(node, cause);
         let event = event(&stimulus, id);
-        match caught(|| node.react(&stimulus, self.host(id, rules))) {
+        match caught(|| node.react(&stimulus, self.host(id, settings))) {
             Ok(reaction) => turn(id, event, &reaction),
             Err(_) => Turn {
                 node: id,
@@ -134,11 +128,11 @@ impl<S: ModelSystem> Reacts for Typed<S> {
 }
 
 impl<S: ModelSystem> Typed<S> {
-    fn host(&self, id: NodeId, rules: HostRules) -> Host<'_, S::Machine> {
+    fn host(&self, id: NodeId, settings: &Settings) -> Host<'_, S::Machine> {
         Host {
             config: self.config(id),
-            granularity: rules.granularity,
-            reductions: rules.reductions,
+            granularity: settings.granularity,
+            reductions: settings.reductions,
         }
     }
 
@@ -186,18 +180,17 @@ impl<S: ModelSystem> Typed<S> {
             timers,
         } = reaction;
         let clock = node.clock();
-        let left = left.into_iter();
-        let left = left.filter_map(|departure| self.leaving(id, clock, departure));
         let wrote = before.is_some_and(|before| before.durable() != node.durable());
         let is_other = before.is_none_or(|before| *before != node);
+        let states = passed
+            .iter()
+            .map(|it| Left::Passed(Opaque::new((**it).clone())));
+        let left = left.into_iter();
+        let left = left.filter_map(|departure| self.leaving(id, clock, departure));
         let timers = timers.into_iter();
         Made {
-            left: left.collect(),
+            left: states.chain(left).collect(),
             wrote: wrote || !passed.is_empty(),
-            passed: passed
-                .into_iter()
-                .map(|it| Opaque::new((*it).clone()))
-                .collect(),
             timers: timers
                 .map(|(timer, span)| (TimerName::of(&timer), span))
                 .collect(),
@@ -210,21 +203,22 @@ impl<S: ModelSystem> Typed<S> {
         from: NodeId,
         clock: Clock,
         departure: Departure<S::Machine>,
-    ) -> Option<Leaving> {
+    ) -> Option<Left> {
         match departure {
             Departure::Send { to, message } => {
                 let sent = self.system.synchrony().map_or(Clock(0), |_| clock);
-                Some(Leaving::Send(AnyEnvelope::of::<S::Machine>(Envelope {
+                let envelope = Envelope::<S::Machine> {
                     from,
                     to,
                     message,
                     sent,
-                })))
+                };
+                Some(Left::Send(AnyEnvelope::of(envelope).into()))
             }
             Departure::Answer { id, .. } if id.0 >= OPERATORS => None,
             Departure::Answer { id, outcome } => {
                 let operation = (id.0 / u64::from(ATTEMPTS_MAX)) as usize;
-                Some(Leaving::Answer(AnyAnswer::of::<S>(operation, outcome)))
+                Some(Left::Answer(AnyAnswer::of::<S>(operation, outcome)))
             }
         }
     }
