@@ -83,6 +83,11 @@ impl Step {
         }
     }
 
+    pub(crate) fn break_between(one: NodeId, other: NodeId) -> Self {
+        let (a, b) = (one.min(other), one.max(other));
+        Step::Break { a, b }
+    }
+
     pub(crate) fn request(operation: usize, node: NodeId, again: bool) -> Self {
         Step::Request {
             operation: operation as u8,

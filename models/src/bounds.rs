@@ -8,80 +8,42 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// Something that a model limits.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Limit {
-    /// Expiries of timers that start an election, a ballot or an epoch.
-    Elections,
-    /// Expiries of all other timers: heartbeats, retries, leases.
-    Timers,
-    /// Client operations that may write.
-    Operations,
-    /// Client operations that only read.
-    Reads,
-    /// Client retries, late copies of requests, and lost answers that a client may react to.
-    Retries,
-    /// Crashes, each followed by a recovery.
-    Crashes,
-    /// Messages delivered twice.
-    Duplicates,
-    /// Messages in flight at the same time; 0 means no limit.
-    InFlight,
-    /// Clock ticks, all nodes together.
-    Ticks,
-    /// Broken sessions between two nodes.
-    Breaks,
-    /// Log compactions by an operator.
-    Compactions,
-    /// Membership changes by an operator.
-    Changes,
-    /// Leadership transfers by an operator.
-    Transfers,
-    /// Nodes that stop for good.
-    Halts,
-    /// Crashes that damage data outside the journal.
-    Damages,
-}
+use crate::named::named_enum;
 
-impl Limit {
-    /// Every limit.
-    pub const ALL: [Limit; 15] = [
-        Limit::Elections,
-        Limit::Timers,
-        Limit::Operations,
-        Limit::Reads,
-        Limit::Retries,
-        Limit::Crashes,
-        Limit::Duplicates,
-        Limit::InFlight,
-        Limit::Ticks,
-        Limit::Breaks,
-        Limit::Compactions,
-        Limit::Changes,
-        Limit::Transfers,
-        Limit::Halts,
-        Limit::Damages,
-    ];
-
-    /// The name in reports; the flag is the same with dashes.
-    pub fn name(self) -> &'static str {
-        match self {
-            Limit::Elections => "elections",
-            Limit::Timers => "timers",
-            Limit::Operations => "operations",
-            Limit::Reads => "reads",
-            Limit::Retries => "retries",
-            Limit::Crashes => "crashes",
-            Limit::Duplicates => "duplicates",
-            Limit::InFlight => "in_flight",
-            Limit::Ticks => "ticks",
-            Limit::Breaks => "breaks",
-            Limit::Compactions => "compactions",
-            Limit::Changes => "changes",
-            Limit::Transfers => "transfers",
-            Limit::Halts => "halts",
-            Limit::Damages => "damages",
-        }
+named_enum! {
+    /// Something that a model limits.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    pub enum Limit {
+        /// Expiries of timers that start an election, a ballot or an epoch.
+        Elections = "elections",
+        /// Expiries of all other timers: heartbeats, retries, leases.
+        Timers = "timers",
+        /// Client operations that may write.
+        Operations = "operations",
+        /// Client operations that only read.
+        Reads = "reads",
+        /// Client retries, late copies of requests, and lost answers that a client may react to.
+        Retries = "retries",
+        /// Crashes, each followed by a recovery.
+        Crashes = "crashes",
+        /// Messages delivered twice.
+        Duplicates = "duplicates",
+        /// Messages in flight at the same time; 0 means no limit.
+        InFlight = "in_flight",
+        /// Clock ticks, all nodes together.
+        Ticks = "ticks",
+        /// Broken sessions between two nodes.
+        Breaks = "breaks",
+        /// Log compactions by an operator.
+        Compactions = "compactions",
+        /// Membership changes by an operator.
+        Changes = "changes",
+        /// Leadership transfers by an operator.
+        Transfers = "transfers",
+        /// Nodes that stop for good.
+        Halts = "halts",
+        /// Crashes that damage data outside the journal.
+        Damages = "damages",
     }
 }
 
@@ -198,18 +160,20 @@ impl Bounds {
         self.limits[limit as usize]
     }
 
+    /// Whether each of these limits is at least as high as needed.
+    pub(crate) fn allows(&self, needs: &[(Limit, u8)]) -> bool {
+        needs
+            .iter()
+            .all(|(limit, least)| self.get(*limit) >= *least)
+    }
+
     /// Every bound with its name in reports. `settings` are the system's own.
     pub fn named(&self, settings: &[Setting]) -> Vec<(&'static str, u64)> {
         let mut named = vec![("nodes", u64::from(self.nodes))];
         named.extend(Limit::ALL.map(|limit| (limit.name(), u64::from(self.get(limit)))));
         named.extend(self.drift.map(|drift| ("drift", drift)));
-        let setting = |setting: &Setting| {
-            (
-                setting.name,
-                u64::from(self.setting(settings, setting.name)),
-            )
-        };
-        named.extend(settings.iter().map(setting));
+        let names = settings.iter().map(|setting| setting.name);
+        named.extend(names.map(|name| (name, self.setting(settings, name).into())));
         named
     }
 }
@@ -291,22 +255,14 @@ impl Budget {
     }
 }
 
-/// When persists complete.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Granularity {
-    /// Immediately, in the step that requested them.
-    Atomic,
-    /// As separate actions, except where completing immediately provably hides nothing.
-    Staged,
-}
-
-impl Granularity {
-    /// The name on the command line and in reports.
-    pub fn name(self) -> &'static str {
-        match self {
-            Granularity::Atomic => "atomic",
-            Granularity::Staged => "staged",
-        }
+named_enum! {
+    /// When persists complete.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+    pub enum Granularity {
+        /// Immediately, in the step that requested them.
+        Atomic = "atomic",
+        /// As separate actions, except where completing immediately provably hides nothing.
+        Staged = "staged",
     }
 }
 

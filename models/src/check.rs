@@ -6,7 +6,6 @@
 
 use std::ops::ControlFlow;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::Duration;
@@ -17,8 +16,8 @@ pub use crate::error::CheckError;
 
 use crate::bounds::{Bounds, Granularity, Limit, Reductions};
 use crate::engine::Engine;
-use crate::frame::{Frame, SHORTENING_TIME_MAX, always, reached};
-use crate::judge::{DEAD_MESSAGES, NO_PANIC, NO_STUCK_STATE};
+use crate::frame::{Frame, SHORTENING_TIME_MAX};
+use crate::judge::{ABOUT_DEAD_MESSAGES, GENERAL};
 use crate::model::{AnyModel, Settings};
 use crate::path::{Deeds, Walk};
 use crate::prefix;
@@ -26,9 +25,9 @@ use crate::recovery::Ways;
 use crate::report::{PathStep, PropertyReport, PropertyResult, Report, Verdict};
 use crate::script::Script;
 use crate::search::{Found, Order, Progress, search};
-use crate::subject::{CheckKind, Only, Outline, Subject};
+use crate::subject::{CheckKind, HistoryCheck, Outline};
 use crate::system::{Broken, ModelSystem};
-use crate::tally::Kind;
+use crate::tally::{Kind, Tally};
 use crate::watch::Stop;
 use crate::{flaws, growth, hints};
 
@@ -108,7 +107,6 @@ pub fn check<S: ModelSystem>(
 pub(crate) struct Case<'a> {
     outline: &'a Outline,
     options: &'a CheckOptions,
-    bug: Option<&'static str>,
     frame: Frame<'a>,
     pub(crate) model: AnyModel,
     prefix: Option<Played>,
@@ -129,27 +127,23 @@ struct Violation {
 impl<'a> Case<'a> {
     pub(crate) fn new(outline: &'a Outline, options: &'a CheckOptions) -> Result<Self, CheckError> {
         let bounds = options.bounds;
-        if bounds.nodes == 0 || bounds.nodes > NODES_MAX {
-            let why = format!("a model has 1 to {NODES_MAX} nodes, not {}", bounds.nodes);
-            return Err(CheckError::Bounds(why));
-        }
+        check_nodes(bounds.nodes)?;
         if let (1.., Some(why)) = (bounds.get(Limit::Damages), outline.lacks(Limit::Damages)) {
             return Err(CheckError::Bounds(format!("{why}; leave out --damages")));
         }
         if let Some(why) = (outline.refuses)(&bounds) {
             return Err(CheckError::Bounds(why));
         }
-        let frame = Frame::begin(options)?;
-        let bug = chosen_bug(outline, options.bug.as_deref())?;
-        let (mut model, prefix) = begun(outline, options, bug)?;
+        let (settings, bugs) = ((outline.settings)(), (outline.bugs)());
+        let frame = Frame::begin(options, outline.name, settings, bugs)?;
+        let (mut model, prefix) = begun(outline, options, frame.bug)?;
         if options.interned {
             model = model.interning(options.threads.max(1));
         }
-        model = model.asking_for_ways(outline, bug);
+        model = model.asking_for_ways(outline, frame.bug);
         Ok(Case {
             outline,
             options,
-            bug,
             frame,
             model,
             prefix,
@@ -160,29 +154,20 @@ impl<'a> Case<'a> {
         self,
         progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
     ) -> Result<Report, CheckError> {
-        let settings = (self.outline.settings)();
-        let plan = self.frame.exploring(self.outline.name, settings)?;
-        let system = self.outline.name;
-        flaws::forget(system);
-        let found = search(
-            self.model.afresh(),
-            plan,
-            &mut |now| match flaws::of(system) {
-                Some(_) => ControlFlow::Break(()),
-                None => progress(now),
-            },
-        );
-        if let Some(flaw) = flaws::of(system) {
-            return Err(CheckError::Flaw { system, flaw });
-        }
-        let found = found?;
+        let (system, plan) = (self.outline.name, self.frame.exploring()?);
+        let mut until_flaw = |now| match flaws::of(system) {
+            Some(_) => ControlFlow::Break(()),
+            None => progress(now),
+        };
+        let explore = || search(self.model.afresh(), plan, &mut until_flaw);
+        let (found, path) = flaws::watched(system, explore)??;
         if found.stop == Some(Stop::Depth)
             && let Some(what) = growth::found(&self.model.replaying())
         {
             return Err(CheckError::Endless { system, what });
         }
-        let violations = match &found.path {
-            Some(path) => self.violations(path.clone(), progress)?,
+        let violations = match path {
+            Some(path) => self.violations(path, progress)?,
             None => Vec::new(),
         };
         Ok(self.report(&found, &violations))
@@ -197,7 +182,7 @@ impl<'a> Case<'a> {
     ) -> Result<Vec<Violation>, CheckError> {
         let (_, broken) = self.verified(&path)?;
         let shortening = self.model.afresh();
-        let short = within(SHORTENING_TIME_MAX, &shortening.stop, || {
+        let short = within(SHORTENING_TIME_MAX, &shortening.tally, || {
             shortening.shorten(path, broken.property)
         });
         let (walk, broken) = self.verified(&short)?;
@@ -211,12 +196,8 @@ impl<'a> Case<'a> {
         }
         // Allow paths as long as the known one: if several properties can break in that many steps,
         // the report then always names the same one, whichever the first search found.
-        let nearest = search(
-            self.model.afresh(),
-            self.frame.shortening(short.len()),
-            progress,
-        )?;
-        if let Some(path) = nearest.path {
+        let plan = self.frame.shortening(short.len());
+        if let (_, Some(path)) = search(self.model.afresh(), plan, progress)? {
             let (walk, broken) = self.verified(&path)?;
             let same = broken.property == violations[0].broken.property;
             let nearest = Violation {
@@ -234,62 +215,35 @@ impl<'a> Case<'a> {
     }
 
     fn verified(&self, path: &Deeds) -> Result<(Walk, Broken), CheckError> {
-        let broken = || CheckError::Search("the path to a violation could not be repeated".into());
-        self.model.verified(path).ok_or_else(broken)
+        self.model.verified(path).ok_or_else(unrepeatable)
     }
 
     /// Replays the walk of a seeded bug on the correct version, as far as that can follow.
     fn rightly(&self, walk: &Walk) -> Option<(AnyModel, Walk)> {
-        self.bug?;
+        self.frame.bug?;
         let (model, _) = begun(self.outline, self.options, None).ok()?;
         let walk = model.walk(&walk.deeds(), false);
         Some((model, walk))
     }
 
-    fn report(&self, found: &Found<AnyModel>, violations: &[Violation]) -> Report {
-        let properties = self.properties(found, violations);
-        Report {
-            system: self.outline.name,
-            bug: self.bug,
-            host: self.options.granularity,
-            bounds: self.options.bounds.named((self.outline.settings)()),
-            settings: (self.outline.settings)(),
-            from: self.prefix.as_ref().map(|prefix| prefix.name),
-            engine: self.options.engine,
-            salt: self.options.salt,
-            verdict: self.verdict(found, &properties),
-            states_generated: found.states_generated,
-            states_unique: found.states_unique,
-            states_on_ways: self.ways().map(Ways::met).sum(),
-            depth: found.depth,
-            time: found.time_before + self.frame.elapsed(),
-            is_cut_short: found.stop.is_some(),
-            memory_peak: found.memory_peak,
-            limits_hit: found.coverage.limits.clone(),
-            never: self.never(found),
-            actions: found.coverage.actions.clone(),
-            properties,
-            messages: match &self.model.memory {
-                Some(memory) => memory.heeded().into_values().collect(),
-                None => Vec::new(),
-            },
-            profiles: Vec::new(),
+    fn report(&self, found: &Found, violations: &[Violation]) -> Report {
+        let mut report = self.frame.report(found, self.properties(found, violations));
+        report.from = self.prefix.as_ref().map(|prefix| prefix.name);
+        report.states_on_ways = self.ways().map(Ways::met).sum();
+        report.never = self.never(found);
+        if let Some(memory) = &self.model.memory {
+            report.messages = memory.heeded().into_values().collect();
         }
+        let undecided = self.ways().find(|ways| ways.open() > 0);
+        if let (Verdict::Valid, Some(ways)) = (&report.verdict, undecided) {
+            let (name, open) = (ways.property(), ways.open());
+            let why = format!("{name} could not be decided in {open} states");
+            report.verdict = Verdict::Unknown(why);
+        }
+        report
     }
 
-    fn verdict(&self, found: &Found<AnyModel>, properties: &[PropertyReport]) -> Verdict {
-        let verdict = self.frame.verdict(found, properties);
-        match self.ways().find(|ways| ways.open() > 0) {
-            Some(ways) if verdict == Verdict::Valid => Verdict::Unknown(format!(
-                "{} could not be decided in {} states",
-                ways.property(),
-                ways.open()
-            )),
-            _ => verdict,
-        }
-    }
-
-    fn properties(&self, found: &Found<AnyModel>, violations: &[Violation]) -> Vec<PropertyReport> {
+    fn properties(&self, found: &Found, violations: &[Violation]) -> Vec<PropertyReport> {
         let exhausted = found.stop.is_none() && violations.is_empty();
         let mut reports = Vec::new();
         for (name, about) in self.judged() {
@@ -300,7 +254,7 @@ impl<'a> Case<'a> {
             let is_open = ways.is_some_and(|ways| ways.open() > 0);
             let mut report = PropertyReport {
                 count: ways.map(Ways::asked),
-                ..always(name, about, exhausted && !is_open)
+                ..PropertyReport::always(name, about, exhausted && !is_open)
             };
             let is_asked = ways.is_none_or(|ways| ways.asked() > 0);
             if report.result == PropertyResult::Holds && !(is_asked && self.is_tested(name, found))
@@ -318,17 +272,16 @@ impl<'a> Case<'a> {
             }
             reports.push(report);
         }
-        let asked = |(limit, amount): &(Limit, u8)| self.options.bounds.get(*limit) >= *amount;
         let from = self.options.from.as_deref();
         let owes = self.outline.owes_goals(&self.options.bounds, from);
         for (goal, count) in self.model.goals.iter().zip(&found.coverage.goals) {
             // A goal that needs several nodes is not required of one.
-            if !goal.needs.iter().all(asked) || *count == 0 && !owes {
+            if !self.options.bounds.allows(goal.needs) || *count == 0 && !owes {
                 continue;
             }
             reports.push(PropertyReport {
                 everywhere: !goal.needs.is_empty(),
-                ..reached(goal.name, goal.about, *count, exhausted)
+                ..PropertyReport::goal(goal.name, goal.about, *count, exhausted)
             });
         }
         reports.extend(self.happenings(found, exhausted));
@@ -336,11 +289,14 @@ impl<'a> Case<'a> {
     }
 
     /// Whether anything happened that could have contradicted the property.
-    fn is_tested(&self, name: &str, found: &Found<AnyModel>) -> bool {
+    fn is_tested(&self, name: &str, found: &Found) -> bool {
         let mut properties = self.model.properties.iter();
         let check = properties.find(|property| property.name == name);
         match check.map(|property| property.check) {
-            Some(CheckKind::Heard(check)) => self.model.subject.is_at_stake(check),
+            Some(CheckKind::Heard(check)) => {
+                let [told, refused] = self.model.subject.told();
+                told && (refused || check == HistoryCheck::Order)
+            }
             _ => {
                 let has = |(limit, amount): &(Limit, u8)| {
                     self.options.bounds.get(*limit) >= *amount || self.happened(found, *limit)
@@ -351,7 +307,7 @@ impl<'a> Case<'a> {
     }
 
     /// Whether the limit was used, in the search or in its prefix.
-    fn happened(&self, found: &Found<AnyModel>, limit: Limit) -> bool {
+    fn happened(&self, found: &Found, limit: Limit) -> bool {
         let mut prefix = self.prefix.iter().flat_map(|prefix| &prefix.walk.steps);
         match limit {
             Limit::Operations | Limit::Reads => self.options.bounds.get(limit) > 0,
@@ -362,7 +318,7 @@ impl<'a> Case<'a> {
         }
     }
 
-    fn never(&self, found: &Found<AnyModel>) -> Vec<Limit> {
+    fn never(&self, found: &Found) -> Vec<Limit> {
         let limits = Limit::ALL.into_iter();
         let can_happen = |limit: Limit| match limit {
             Limit::InFlight => false,
@@ -375,8 +331,7 @@ impl<'a> Case<'a> {
     }
 
     /// Goals that every kind of event happened: a fault that never struck proves nothing.
-    fn happenings(&self, found: &Found<AnyModel>, exhausted: bool) -> Vec<PropertyReport> {
-        let asked = |(limit, amount): &(Limit, u8)| self.options.bounds.get(*limit) >= *amount;
+    fn happenings(&self, found: &Found, exhausted: bool) -> Vec<PropertyReport> {
         let count = |kind: Kind| {
             let actions = found.coverage.actions.iter();
             let searched = actions.filter(|(other, _)| *other == kind);
@@ -385,14 +340,14 @@ impl<'a> Case<'a> {
             let before = prefix.filter(|(_, action)| action.kind() == kind);
             searched + before.count() as u64
         };
-        let goals = HAPPENINGS
-            .iter()
-            .filter(|goal| goal.nodes <= self.options.bounds.nodes)
-            .filter(|goal| goal.needs.iter().all(asked));
+        let bounds = self.options.bounds;
+        let goals = HAPPENINGS.into_iter().filter(|(_, _, nodes, limits)| {
+            let mut needs = limits.iter().chain(&[Limit::Elections]);
+            *nodes <= bounds.nodes && needs.all(|limit| bounds.get(*limit) > 0)
+        });
         let about = "the search used what its bounds allow";
-        goals
-            .map(|goal| reached(goal.name, about, count(goal.kind), exhausted))
-            .collect()
+        let report = |(kind, name, _, _)| PropertyReport::goal(name, about, count(kind), exhausted);
+        goals.map(report).collect()
     }
 
     fn ways(&self) -> impl Iterator<Item = &Ways> {
@@ -400,18 +355,9 @@ impl<'a> Case<'a> {
     }
 
     fn judged(&self) -> Vec<(&'static str, &'static str)> {
-        let own = self
-            .model
-            .properties
-            .iter()
-            .map(|property| (property.name, property.about));
-        let mut all: Vec<_> = own.chain(GENERAL).collect();
-        if !self.options.reductions.dead {
-            all.push((
-                DEAD_MESSAGES,
-                "a message that the system declares dead has no effect",
-            ));
-        }
+        let own = self.model.properties.iter().map(|it| (it.name, it.about));
+        let dead = (!self.options.reductions.dead).then_some(ABOUT_DEAD_MESSAGES);
+        let mut all: Vec<_> = own.chain(GENERAL).chain(dead).collect();
         all.retain(|(name, _)| self.model.may_break(name));
         all
     }
@@ -436,13 +382,13 @@ impl<'a> Case<'a> {
     }
 }
 
-/// Does some work and sets `stop` when the time is up.
-fn within<T>(time: Duration, stop: &AtomicBool, work: impl FnOnce() -> T) -> T {
+/// Does some work and stops the search when the time is up.
+fn within<T>(time: Duration, tally: &Tally, work: impl FnOnce() -> T) -> T {
     let (done, is_done) = mpsc::channel::<()>();
     thread::scope(|scope| {
         scope.spawn(move || {
             if let Err(RecvTimeoutError::Timeout) = is_done.recv_timeout(time) {
-                stop.store(true, Ordering::Relaxed);
+                tally.set_stopped(true);
             }
         });
         let worked = work();
@@ -451,66 +397,32 @@ fn within<T>(time: Duration, stop: &AtomicBool, work: impl FnOnce() -> T) -> T {
     })
 }
 
-struct Happening {
-    kind: Kind,
-    name: &'static str,
-    nodes: u8,
-    needs: &'static [(Limit, u8)],
-}
-
-const HAPPENINGS: [Happening; 6] = [
-    Happening {
-        kind: Kind::Deliver,
-        name: "a message is delivered",
-        nodes: 2,
-        needs: &[(Limit::Elections, 1)],
-    },
-    Happening {
-        kind: Kind::Expire,
-        name: "a timer expires",
-        nodes: 1,
-        needs: &[(Limit::Elections, 1)],
-    },
-    Happening {
-        kind: Kind::Invoke,
-        name: "a client asks",
-        nodes: 1,
-        needs: &[(Limit::Elections, 1), (Limit::Operations, 1)],
-    },
-    Happening {
-        kind: Kind::Retry,
-        name: "a client asks again",
-        nodes: 1,
-        needs: &[
-            (Limit::Elections, 1),
-            (Limit::Operations, 1),
-            (Limit::Retries, 1),
-        ],
-    },
-    Happening {
-        kind: Kind::Duplicate,
-        name: "a message is delivered twice",
-        nodes: 2,
-        needs: &[(Limit::Elections, 1), (Limit::Duplicates, 1)],
-    },
-    Happening {
-        kind: Kind::Crash,
-        name: "a node crashes",
-        nodes: 1,
-        needs: &[(Limit::Elections, 1), (Limit::Crashes, 1)],
-    },
+/// A kind of action, its goal, and the nodes and the limits that it needs besides an election.
+const HAPPENINGS: [(Kind, &str, u8, &[Limit]); 6] = [
+    (Kind::Deliver, "a message is delivered", 2, &[]),
+    (Kind::Expire, "a timer expires", 1, &[]),
+    (Kind::Invoke, "a client asks", 1, &[Limit::Operations]),
+    (
+        Kind::Retry,
+        "a client asks again",
+        1,
+        &[Limit::Operations, Limit::Retries],
+    ),
+    (
+        Kind::Duplicate,
+        "a message is delivered twice",
+        2,
+        &[Limit::Duplicates],
+    ),
+    (Kind::Crash, "a node crashes", 1, &[Limit::Crashes]),
 ];
 
-pub(crate) const GENERAL: [(&str, &str); 2] = [
-    (NO_PANIC, "the code never panics, whatever input it gets"),
-    (NO_STUCK_STATE, "while a client waits, a step is possible"),
-];
-
-pub(crate) fn chosen_bug(
-    outline: &Outline,
-    name: Option<&str>,
-) -> Result<Option<&'static str>, CheckError> {
-    known_bug(name, outline.name, (outline.bugs)())
+pub(crate) fn check_nodes(nodes: u8) -> Result<(), CheckError> {
+    if nodes == 0 || nodes > NODES_MAX {
+        let why = format!("a model has 1 to {NODES_MAX} nodes, not {nodes}");
+        return Err(CheckError::Bounds(why));
+    }
+    Ok(())
 }
 
 pub(crate) fn known_bug(
@@ -532,19 +444,6 @@ pub(crate) fn known_bug(
     }
 }
 
-fn chosen_property(
-    subject: &dyn Subject,
-    outline: &Outline,
-    options: &CheckOptions,
-) -> Result<Only, CheckError> {
-    let own = subject
-        .properties()
-        .into_iter()
-        .map(|property| property.name);
-    let names: Vec<&'static str> = own.chain(GENERAL.map(|(name, _)| name)).collect();
-    known_property(options.property.as_deref(), outline.name, &names)
-}
-
 pub(crate) fn known_property(
     name: Option<&str>,
     system: &'static str,
@@ -561,6 +460,10 @@ pub(crate) fn known_property(
             known: listed(names),
         }),
     }
+}
+
+pub(crate) fn unrepeatable() -> CheckError {
+    CheckError::Search("the path to a violation could not be repeated".into())
 }
 
 pub(crate) fn no_prefix(name: &str, system: &'static str, known: &[&str]) -> CheckError {
@@ -582,7 +485,9 @@ fn begun(
         reductions: options.reductions,
     };
     let subject = (outline.within)(&options.bounds, bug);
-    let only = chosen_property(&*subject, outline, options)?;
+    let own = subject.properties().into_iter().map(|it| it.name);
+    let names: Vec<_> = own.chain(GENERAL.map(|(name, _)| name)).collect();
+    let only = known_property(options.property.as_deref(), outline.name, &names)?;
     let mut model = AnyModel::new(subject, outline, settings, options.salt).judging_only(only);
     let prefix = match &options.from {
         Some(name) => Some(played(&model, outline, name)?),

@@ -4,12 +4,14 @@
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
 use tribunal_machine::machine::{Machine, NodeId};
 
+use crate::check::CheckError;
 use crate::growth::brief;
 use crate::node::{Host, Node, Reaction, Stimulus};
+use crate::store::lock;
 
 /// The first reactions of a thread are all repeated, later ones only sometimes.
 const ALL_UP_TO: u64 = 1_000;
@@ -19,16 +21,15 @@ const SHOWN: usize = 160;
 
 static NOTED: Mutex<BTreeMap<&'static str, String>> = Mutex::new(BTreeMap::new());
 
-fn noted() -> MutexGuard<'static, BTreeMap<&'static str, String>> {
-    NOTED.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-pub(crate) fn forget(system: &str) {
-    noted().remove(system);
+/// Does some work with a system, and fails if a flaw is noted meanwhile.
+pub(crate) fn watched<T>(system: &'static str, work: impl FnOnce() -> T) -> Result<T, CheckError> {
+    lock(&NOTED).remove(system);
+    let result = work();
+    of(system).map_or(Ok(result), |flaw| Err(CheckError::Flaw { system, flaw }))
 }
 
 pub(crate) fn of(system: &str) -> Option<String> {
-    noted().get(system).cloned()
+    lock(&NOTED).get(system).cloned()
 }
 
 /// Sometimes repeats a reaction and notes a difference: a machine must be a function of its inputs.
@@ -72,7 +73,7 @@ pub(crate) fn repeat<M: Machine>(
 
 /// Notes a flaw, which ends the search. Only the first one is reported.
 pub fn note(system: &'static str, flaw: impl FnOnce() -> String) {
-    noted().entry(system).or_insert_with(flaw);
+    lock(&NOTED).entry(system).or_insert_with(flaw);
 }
 
 /// Describes two different reactions, beginning shortly before their difference.

@@ -1,14 +1,16 @@
-//! The part of a check that all kinds of models share: limits, and the verdict that follows from
+//! The part of a check that all kinds of models share: limits, and the report that follows from
 //! the end of the search.
 
 use std::time::{Duration, Instant};
 
+use tribunal_machine::bugs::Bug;
+
 use crate::bounds::Setting;
-use crate::check::{CheckError, CheckOptions};
+use crate::check::{CheckError, CheckOptions, known_bug};
 use crate::engine::{Checkpoint, Engine, Spill};
 use crate::growth::depth_max;
-use crate::report::{PropertyKind, PropertyReport, PropertyResult, Verdict};
-use crate::search::{Explored, Found, Order, Plan};
+use crate::report::{PropertyReport, Report, Verdict};
+use crate::search::{Found, Order, Plan};
 use crate::watch::{Limits, Stop, installed, resident};
 
 pub(crate) const SHORTENING_TIME_MAX: Duration = Duration::from_secs(2);
@@ -16,11 +18,19 @@ const SHORTENING_MEMORY_MAX: u64 = 2 << 30;
 
 pub(crate) struct Frame<'a> {
     options: &'a CheckOptions,
+    system: &'static str,
+    settings: &'static [Setting],
+    pub(crate) bug: Option<&'static str>,
     begin: Instant,
 }
 
 impl<'a> Frame<'a> {
-    pub(crate) fn begin(options: &'a CheckOptions) -> Result<Self, CheckError> {
+    pub(crate) fn begin(
+        options: &'a CheckOptions,
+        system: &'static str,
+        settings: &'static [Setting],
+        bugs: &[Bug],
+    ) -> Result<Self, CheckError> {
         let is_compact = options.engine == Engine::Compact && options.order == Order::DepthFirst;
         if (options.checkpoint.is_some() || options.spill.is_some()) && !is_compact {
             return Err(CheckError::NeedsCompact);
@@ -31,17 +41,16 @@ impl<'a> Frame<'a> {
         }
         Ok(Frame {
             options,
+            system,
+            settings,
+            bug: known_bug(options.bug.as_deref(), system, bugs)?,
             begin: Instant::now(),
         })
     }
 
-    pub(crate) fn elapsed(&self) -> Duration {
-        self.begin.elapsed()
-    }
-
-    pub(crate) fn exploring(&self, system: &str, settings: &[Setting]) -> Result<Plan, CheckError> {
+    pub(crate) fn exploring(&self) -> Result<Plan, CheckError> {
         let kept = self.options.checkpoint.clone();
-        let checkpoint = kept.map(|file| Checkpoint::new(file, self.asked(system, settings)));
+        let checkpoint = kept.map(|file| Checkpoint::new(file, self.asked()));
         Ok(Plan {
             engine: self.options.engine,
             order: self.options.order,
@@ -76,11 +85,11 @@ impl<'a> Frame<'a> {
         Ok(Some(spill))
     }
 
-    fn asked(&self, system: &str, settings: &[Setting]) -> Vec<(String, String)> {
+    fn asked(&self) -> Vec<(String, String)> {
         let options = self.options;
         let named = |name: &Option<String>| name.clone().unwrap_or_else(|| "none".into());
         let mut asked = vec![
-            ("system", system.to_owned()),
+            ("system", self.system.to_owned()),
             ("bug", named(&options.bug)),
             ("host", options.granularity.name().to_owned()),
             ("from", named(&options.from)),
@@ -88,7 +97,7 @@ impl<'a> Frame<'a> {
             ("salt", options.salt.to_string()),
             ("reductions", format!("{:?}", options.reductions)),
         ];
-        let bounds = options.bounds.named(settings).into_iter();
+        let bounds = options.bounds.named(self.settings).into_iter();
         asked.extend(bounds.map(|(name, value)| (name, value.to_string())));
         let asked = asked.into_iter();
         asked
@@ -126,74 +135,49 @@ impl<'a> Frame<'a> {
         }
     }
 
-    pub(crate) fn verdict<M: Explored>(
-        &self,
-        found: &Found<M>,
-        properties: &[PropertyReport],
-    ) -> Verdict {
+    /// The report of a search, without what only a cluster has.
+    pub(crate) fn report(&self, found: &Found, properties: Vec<PropertyReport>) -> Report {
+        Report {
+            system: self.system,
+            bug: self.bug,
+            host: self.options.granularity,
+            bounds: self.options.bounds.named(self.settings),
+            settings: self.settings,
+            from: None,
+            engine: self.options.engine,
+            salt: self.options.salt,
+            verdict: self.verdict(found, &properties),
+            states_generated: found.counts.generated,
+            states_unique: found.counts.unique,
+            states_on_ways: 0,
+            depth: found.counts.depth,
+            time: found.time_before + self.begin.elapsed(),
+            is_cut_short: found.stop.is_some(),
+            memory_peak: found.memory_peak,
+            limits_hit: found.coverage.limits.clone(),
+            never: Vec::new(),
+            actions: found.coverage.actions.clone(),
+            properties,
+            messages: Vec::new(),
+            profiles: Vec::new(),
+        }
+    }
+
+    fn verdict(&self, found: &Found, properties: &[PropertyReport]) -> Verdict {
         if properties.iter().any(PropertyReport::is_refuted) {
             return Verdict::Invalid;
         }
-        match found.stop {
-            None if found.states_unique < 2 => {
-                Verdict::Unknown("nothing can happen within these bounds".to_owned())
-            }
-            None => Verdict::Valid,
-            Some(Stop::Time) => Verdict::Unknown("the time limit ended the search".to_owned()),
+        let mebibytes = self.options.memory.unwrap_or_default() >> 20;
+        let why = match found.stop {
+            None if found.counts.unique < 2 => "nothing can happen within these bounds",
+            None => return Verdict::Valid,
+            Some(Stop::Time) => "the time limit ended the search",
             Some(Stop::Depth) => {
-                let why =
-                    "the paths get longer and longer, as if there were infinitely many states";
-                Verdict::Unknown(why.to_owned())
+                "the paths get longer and longer, as if there were infinitely many states"
             }
-            Some(Stop::Asked) => Verdict::Unknown("the search was interrupted".to_owned()),
-            Some(Stop::Memory) => Verdict::Unknown(format!(
-                "the memory limit of {} MiB ended the search",
-                self.options.memory.unwrap_or_default() >> 20
-            )),
-        }
-    }
-}
-
-pub(crate) fn always(name: &'static str, about: &'static str, exhausted: bool) -> PropertyReport {
-    PropertyReport {
-        name,
-        about,
-        kind: PropertyKind::Always,
-        result: match exhausted {
-            true => PropertyResult::Holds,
-            false => PropertyResult::Unknown,
-        },
-        everywhere: false,
-        count: None,
-        why: None,
-        hint: None,
-        path: Vec::new(),
-        is_shortest: false,
-        script: None,
-    }
-}
-
-pub(crate) fn reached(
-    name: &'static str,
-    about: &'static str,
-    count: u64,
-    exhausted: bool,
-) -> PropertyReport {
-    PropertyReport {
-        name,
-        about,
-        kind: PropertyKind::Sometimes,
-        result: match count {
-            1.. => PropertyResult::Reached,
-            0 if exhausted => PropertyResult::NotReached,
-            0 => PropertyResult::Unknown,
-        },
-        everywhere: false,
-        count: Some(count),
-        why: None,
-        hint: None,
-        path: Vec::new(),
-        is_shortest: false,
-        script: None,
+            Some(Stop::Asked) => "the search was interrupted",
+            Some(Stop::Memory) => &format!("the memory limit of {mebibytes} MiB ended the search"),
+        };
+        Verdict::Unknown(why.to_owned())
     }
 }

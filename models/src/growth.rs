@@ -47,18 +47,14 @@ pub(crate) fn found(model: &AnyModel) -> Option<String> {
         }
     }
     let node = state.nodes().find_map(|node| {
-        let texts: Vec<String> = looks
-            .iter()
-            .map(|look| model.tell_node(look, node))
-            .collect();
+        let tell = |look| model.tell_node(look, node);
+        let texts: Vec<String> = looks.iter().map(tell).collect();
         let (field, values) = growing(&texts)?;
         Some(format!("{field} of {node} was {}", values.join(", then ")))
     });
     let messages = || {
-        let counts: Vec<usize> = looks
-            .iter()
-            .map(|look| look.network.messages().count())
-            .collect();
+        let count = |look: &AnyCluster| look.network.messages().count();
+        let counts: Vec<usize> = looks.iter().map(count).collect();
         let grows = counts.is_sorted_by(|a, b| a < b);
         let counts: Vec<String> = counts.iter().map(usize::to_string).collect();
         grows.then(|| format!("the messages in flight were {}", counts.join(", then ")))
@@ -73,24 +69,11 @@ fn growing(texts: &[String]) -> Option<(String, Vec<String>)> {
         .collect();
     let first = all.first()?;
     first.iter().find_map(|(name, _)| {
-        let values: Option<Vec<&str>> = all
-            .iter()
-            .map(|fields| {
-                fields
-                    .iter()
-                    .find(|(other, _)| other == name)
-                    .map(|(_, value)| *value)
-            })
-            .collect();
-        let values = values?;
-        let grows = values.is_sorted_by(|a, b| size(a) < size(b));
-        let name = format!("`{name}`");
-        grows.then(|| {
-            (
-                name,
-                values.into_iter().map(|value| brief(value, 60)).collect(),
-            )
-        })
+        let value = |fields: &Vec<_>| fields.iter().copied().find(|(other, _)| other == name);
+        let values: Vec<(&str, &str)> = all.iter().map(value).collect::<Option<_>>()?;
+        let grows = values.is_sorted_by(|a, b| size(a.1) < size(b.1));
+        let values = values.into_iter().map(|(_, value)| brief(value, 60));
+        grows.then(|| (format!("`{name}`"), values.collect()))
     })
 }
 

@@ -19,6 +19,16 @@ pub const NO_STUCK_STATE: &str = "No Stuck State";
 /// Messages that the system declares dead have no effect. Only judged if they stay in the network.
 pub const DEAD_MESSAGES: &str = "Dead Messages Have No Effect";
 
+/// The names and descriptions of the properties that every check judges.
+pub(crate) const GENERAL: [(&str, &str); 2] = [
+    (NO_PANIC, "the code never panics, whatever input it gets"),
+    (NO_STUCK_STATE, "while a client waits, a step is possible"),
+];
+pub(crate) const ABOUT_DEAD_MESSAGES: (&str, &str) = (
+    DEAD_MESSAGES,
+    "a message that the system declares dead has no effect",
+);
+
 impl AnyModel {
     /// Judges a state and updates the counters. Returns whether the state is right.
     pub(crate) fn visit(&self, state: &AnyCluster) -> bool {
@@ -29,10 +39,7 @@ impl AnyModel {
             Some(mut recall) => self.shown(&mut recall, state, Print::core(state)),
             None => self.show(state).0,
         };
-        self.tally.judged();
-        for goal in (0..self.goals.len()).filter(|goal| shown.goals >> goal & 1 != 0) {
-            self.tally.goal(goal);
-        }
+        self.tally.judged(shown.goals);
         self.note_asked(shown);
         shown.is_right
     }
@@ -74,25 +81,25 @@ impl AnyModel {
                 let ways = self.ways.get(index)?.as_ref()?;
                 return ways.judge(state, || self.is_stopped());
             }
-            CheckKind::Cluster => subject.judge_cluster(place, state).err(),
+            CheckKind::Cluster => subject.judge(place, state, &[]).err(),
             CheckKind::Node => state
                 .nodes()
                 .filter(|node| state.is_seen_anew(*node))
-                .find_map(|node| subject.judge_node(place, state, node).err()),
+                .find_map(|node| subject.judge(place, state, &[node]).err()),
             CheckKind::Pair => {
                 let touched =
                     |(a, b): &(NodeId, NodeId)| state.is_touched(*a) || state.is_touched(*b);
                 let mut wrong = pairs(state.size())
                     .filter(touched)
                     .filter(|(a, b)| !self.is_pair_right(place, state, *a, *b));
-                wrong.find_map(|(a, b)| subject.judge_pair(place, state, a, b).err())
+                wrong.find_map(|(a, b)| subject.judge(place, state, &[a, b]).err())
             }
         };
         why.map(|why| Broken::new(property.name, why))
     }
 
     fn is_pair_right(&self, place: usize, state: &AnyCluster, a: NodeId, b: NodeId) -> bool {
-        let judge = || self.subject.judge_pair(place, state, a, b).is_ok();
+        let judge = || self.subject.judge(place, state, &[a, b]).is_ok();
         let Some(memory) = &self.memory else {
             return judge();
         };

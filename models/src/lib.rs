@@ -50,6 +50,7 @@ pub mod judge;
 mod labels;
 mod memo;
 pub mod model;
+mod named;
 pub mod network;
 pub mod node;
 mod note;

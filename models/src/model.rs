@@ -25,7 +25,6 @@ use std::cell::{RefCell, RefMut};
 use std::hash::Hash;
 use std::marker::PhantomData;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use stateright::Property as Always;
 use thread_local::ThreadLocal;
@@ -71,8 +70,6 @@ pub(crate) struct AnyModel {
     /// Whether actions carry a description, for the explorer.
     pub(crate) labels: bool,
     pub(crate) tally: Arc<Tally>,
-    /// Ends the search: states no longer have actions.
-    pub(crate) stop: Arc<AtomicBool>,
     /// `None` if every state owns its components.
     pub(crate) memory: Option<Arc<Memory>>,
     /// What each thread of a search remembers, if its loop is not ours.
@@ -106,8 +103,7 @@ impl AnyModel {
             settings,
             only: None,
             labels: false,
-            tally: Arc::new(Tally::new()),
-            stop: Arc::new(AtomicBool::new(false)),
+            tally: Arc::default(),
             memory: None,
             recalls: Arc::default(),
             ways: Vec::new(),
@@ -162,15 +158,14 @@ impl AnyModel {
     pub(crate) fn afresh(&self) -> Self {
         AnyModel {
             labels: false,
-            tally: Arc::new(Tally::new()),
-            stop: Arc::new(AtomicBool::new(false)),
+            tally: Arc::default(),
             recalls: Arc::default(),
             ..self.clone()
         }
     }
 
     pub(crate) fn is_stopped(&self) -> bool {
-        self.stop.load(Ordering::Relaxed)
+        self.tally.is_stopped()
     }
 
     pub(crate) fn goes_on(&self, state: &AnyCluster) -> bool {

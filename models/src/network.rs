@@ -121,7 +121,8 @@ impl Network {
     /// The same messages, with their handles.
     pub(crate) fn handles(&self) -> impl Iterator<Item = &Shared<AnyEnvelope>> {
         let bag = self.different().map(|(_, envelope)| envelope);
-        bag.chain(self.lanes().iter().flat_map(|lane| &lane.queue))
+        let queued = self.lanes().iter().flat_map(|lane| &lane.queue);
+        bag.chain(queued.filter(|envelope| envelope.from != envelope.to))
     }
 
     fn lanes(&self) -> &[Lane] {
@@ -134,7 +135,11 @@ impl Network {
     pub(crate) fn deliverable(&self) -> impl Iterator<Item = (u16, &Shared<AnyEnvelope>)> + '_ {
         let heads = self.lanes().iter().enumerate().filter_map(|(slot, lane)| {
             let arrives = matches!(lane.state, LaneState::Up | LaneState::Broken);
-            Some((slot as u16, lane.queue.first().filter(|_| arrives)?))
+            let head = lane
+                .queue
+                .first()
+                .filter(|it| arrives && it.from != it.to)?;
+            Some((slot as u16, head))
         });
         self.different().chain(heads)
     }

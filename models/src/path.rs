@@ -23,32 +23,17 @@ pub(crate) struct Walk {
 impl AnyModel {
     /// Follows `deeds` until a property breaks. If `strict`, an impossible one ends the walk.
     pub(crate) fn walk(&self, deeds: &[(Deed, bool)], strict: bool) -> Walk {
-        let mut walk = Walk {
-            steps: Vec::new(),
-            broken: self.judge(&self.start),
-            end: self.start.clone(),
-        };
+        let mut walk = Walk::new(self);
         for deed in deeds {
             if walk.broken.is_some() {
                 break;
             }
-            let Some(action) = self.find(&walk.end, deed) else {
-                if strict { break } else { continue }
-            };
-            let next = self.perform(&walk.end, &action);
-            let before = std::mem::replace(&mut walk.end, next);
-            walk.steps.push((before, action));
-            walk.broken = self.judge(&walk.end);
+            let is_taken = walk.take(self, &|state, action| action.deed(state) == *deed);
+            if strict && !is_taken {
+                break;
+            }
         }
         walk
-    }
-
-    fn find(&self, state: &AnyCluster, deed: &(Deed, bool)) -> Option<Action> {
-        let mut actions = Vec::new();
-        self.enabled(state, &mut actions);
-        actions
-            .into_iter()
-            .find(|action| action.deed(state) == *deed)
     }
 
     /// Removes steps that are not needed to break the same property, until the model is stopped.
@@ -89,22 +74,17 @@ impl AnyModel {
 
     pub(crate) fn tell_action(&self, state: &AnyCluster, action: &Action) -> String {
         let system = &self.subject;
+        let message = |slot| {
+            let envelope = state.network.at(slot);
+            let message = system.describe_message(envelope);
+            format!("{} -> {}: {message}", envelope.from, envelope.to)
+        };
+        let text_if = |is_so: bool, text: &'static str| if is_so { text } else { "" };
         let told = match action.step {
             Step::Deliver { slot, copy, .. } => {
-                let envelope = state.network.at(slot);
-                let message = system.describe_message(envelope);
-                let copy = if copy {
-                    ", and a copy stays in flight"
-                } else {
-                    ""
-                };
-                format!("{} -> {}: {message}{copy}", envelope.from, envelope.to)
+                message(slot) + text_if(copy, ", and a copy stays in flight")
             }
-            Step::Lose { slot } => {
-                let envelope = state.network.at(slot);
-                let message = system.describe_message(envelope);
-                format!("{} -> {}: {message} is lost", envelope.from, envelope.to)
-            }
+            Step::Lose { slot } => message(slot) + " is lost",
             Step::Expire { node, timer, .. } => {
                 let timer = system.describe_timer(state.node(node), timer);
                 format!("{node}: timer {timer} expires")
@@ -119,36 +99,26 @@ impl AnyModel {
                 damaged,
             } => {
                 let told = self.tell_crash(state, node, usize::from(kept));
-                let damage = "; its data outside the journal is damaged";
-                told + if damaged { damage } else { "" }
+                told + text_if(damaged, "; its data outside the journal is damaged")
             }
             Step::Request {
                 operation,
                 node,
                 again,
             } => {
-                let planned = &self.plan[usize::from(operation)];
+                let client = self.plan[usize::from(operation)].client + 1;
                 let operation = system.describe_operation(operation.into());
-                let again = if again { " again" } else { "" };
-                format!(
-                    "client {} asks {node}{again}: {operation}",
-                    planned.client + 1
-                )
+                let again = text_if(again, " again");
+                format!("client {client} asks {node}{again}: {operation}")
             }
-            Step::Tell {
-                node,
-                peer,
-                up: true,
-            } => format!("{node}: session with {peer} is up"),
             Step::Administer { node, place, .. } => {
                 let asked = &self.administration[usize::from(place)].about;
                 format!("an operator asks {node}: {asked}")
             }
-            Step::Tell {
-                node,
-                peer,
-                up: false,
-            } => format!("{node}: session with {peer} is down"),
+            Step::Tell { node, peer, up } => {
+                let news = if up { "up" } else { "down" };
+                format!("{node}: session with {peer} is {news}")
+            }
             Step::Break { a, b } => format!("the session of {a} and {b} breaks"),
             Step::Tick { node } => format!("{node}: its clock shows {}", state.clock(node).0 + 1),
             Step::Halt { node } => format!("{node} stops for good"),
@@ -157,12 +127,7 @@ impl AnyModel {
             }
             Step::Stuck => "nothing more can happen".to_owned(),
         };
-        let unheard = if action.unheard {
-            "; the answer is lost"
-        } else {
-            ""
-        };
-        format!("{told}{unheard}")
+        told + text_if(action.unheard, "; the answer is lost")
     }
 
     fn tell_crash(&self, state: &AnyCluster, node: NodeId, kept: usize) -> String {
@@ -187,12 +152,8 @@ impl AnyModel {
                 lines.push(format!("{node}: {now}"));
             }
         }
-        lines.extend(
-            action
-                .outputs()
-                .iter()
-                .filter_map(|left| self.tell_left(left)),
-        );
+        let outputs = action.outputs().iter();
+        lines.extend(outputs.filter_map(|left| self.tell_left(left)));
         if let Some(broken) = after.broken() {
             lines.push(format!("{}: {}", broken.property, broken.why));
         }
@@ -221,13 +182,10 @@ impl AnyModel {
                 format!("{} sends {}: {message}", envelope.from, envelope.to)
             }
             Left::Answer(answer) => {
-                let planned = &self.plan[answer.operation];
+                let client = self.plan[answer.operation].client + 1;
                 let operation = self.subject.describe_operation(answer.operation);
                 let answer = told(|| format!("{answer:?}"));
-                format!(
-                    "client {} gets the answer to {operation}: {answer}",
-                    planned.client + 1
-                )
+                format!("client {client} gets the answer to {operation}: {answer}")
             }
         };
         Some(told)
@@ -275,11 +233,34 @@ pub(crate) fn without_needless<T: Clone>(
     best
 }
 
+/// Selects actions in a state.
+pub(crate) type Filter<'a> = &'a dyn Fn(&AnyCluster, &Action) -> bool;
+
 impl Walk {
+    pub(crate) fn new(model: &AnyModel) -> Self {
+        Walk {
+            steps: Vec::new(),
+            broken: model.judge(&model.start),
+            end: model.start.clone(),
+        }
+    }
+
+    /// Takes the first enabled action that fits. Returns whether there was one.
+    pub(crate) fn take(&mut self, model: &AnyModel, fits: Filter<'_>) -> bool {
+        let mut actions = Vec::new();
+        model.enabled(&self.end, &mut actions);
+        let Some(action) = actions.into_iter().find(|action| fits(&self.end, action)) else {
+            return false;
+        };
+        let next = model.perform(&self.end, &action);
+        let before = std::mem::replace(&mut self.end, next);
+        self.steps.push((before, action));
+        self.broken = model.judge(&self.end);
+        true
+    }
+
     pub(crate) fn deeds(&self) -> Deeds {
-        self.steps
-            .iter()
-            .map(|(state, action)| action.deed(state))
-            .collect()
+        let steps = self.steps.iter();
+        steps.map(|(state, action)| action.deed(state)).collect()
     }
 }

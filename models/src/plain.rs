@@ -9,18 +9,19 @@ use std::marker::PhantomData;
 use std::net::SocketAddr;
 use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use stateright::Property as Always;
 use tribunal_machine::bugs::Bug;
 
 use crate::bounds::{Bounds, Limit, Setting};
-use crate::check::{CheckError, CheckOptions, NODES_MAX, known_bug, known_property, no_prefix};
+use crate::check::{
+    CheckError, CheckOptions, check_nodes, known_property, no_prefix, unrepeatable,
+};
 use crate::engine::Print;
-use crate::frame::{Frame, always, reached};
+use crate::frame::Frame;
 use crate::registry::{AboutProperty, System, serve};
 use crate::report::{PathStep, PropertyKind, PropertyReport, Report};
-use crate::search::{Explored, Found, Progress, Shown, search};
+use crate::search::{Explored, Progress, Shown, search};
 use crate::shared::content_hash;
 use crate::simulate::{self, SimulateOptions};
 use crate::system::{Broken, Judgement};
@@ -96,12 +97,12 @@ pub struct PlainGoal<P: PlainModel> {
     pub reached: fn(&P::State) -> bool,
 }
 
+#[derive(Clone)]
 struct Exploring<P: PlainModel> {
     model: P,
     only: Option<&'static str>,
     salt: u64,
     tally: Arc<Tally>,
-    stop: Arc<AtomicBool>,
 }
 
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -119,11 +120,8 @@ impl<T: Debug> Debug for Salted<T> {
 impl<P: PlainModel> Exploring<P> {
     fn afresh(&self) -> Self {
         Exploring {
-            model: self.model.clone(),
-            only: self.only,
-            salt: self.salt,
-            tally: Arc::new(Tally::new()),
-            stop: Arc::new(AtomicBool::new(false)),
+            tally: Arc::default(),
+            ..self.clone()
         }
     }
 
@@ -141,14 +139,11 @@ impl<P: PlainModel> Exploring<P> {
     }
 
     fn visit(&self, state: &P::State) -> bool {
-        if self.stop.load(Ordering::Relaxed) {
+        if self.tally.is_stopped() {
             return true;
         }
         let shown = self.show(state);
-        self.tally.judged();
-        let goals = 0..P::goals().len();
-        let reached = goals.filter(|goal| shown.goals >> goal & 1 != 0);
-        reached.for_each(|goal| self.tally.goal(goal));
+        self.tally.judged(shown.goals);
         shown.is_right
     }
 
@@ -169,7 +164,7 @@ impl<P: PlainModel> Exploring<P> {
         }
     }
 
-    fn walk(&self, actions: &[P::Action]) -> Option<Violation> {
+    fn walk(&self, actions: &[P::Action]) -> Option<(Broken, Vec<PathStep>)> {
         let mut state = self.model.initial();
         let mut path = Vec::with_capacity(actions.len());
         for action in actions {
@@ -192,12 +187,7 @@ impl<P: PlainModel> Exploring<P> {
                     .collect(),
             });
         }
-        let broken = self.judge(&state)?;
-        Some(Violation {
-            broken,
-            is_shortest: path.is_empty(),
-            path,
-        })
+        Some((self.judge(&state)?, path))
     }
 }
 
@@ -213,7 +203,7 @@ impl<P: PlainModel> stateright::Model for Exploring<P> {
     }
 
     fn actions(&self, salted: &Self::State, actions: &mut Vec<P::Action>) {
-        if !self.stop.load(Ordering::Relaxed) {
+        if !self.tally.is_stopped() {
             self.model.actions(&salted.state, actions);
         }
     }
@@ -240,10 +230,6 @@ impl<P: PlainModel> Explored for Exploring<P> {
 
     fn tally(&self) -> &Arc<Tally> {
         &self.tally
-    }
-
-    fn stop(&self) -> &Arc<AtomicBool> {
-        &self.stop
     }
 
     fn deed(_: &Self::State, action: &P::Action) -> P::Action {
@@ -298,133 +284,30 @@ impl<P: PlainModel> Explored for Exploring<P> {
     fn resume(&self, (): ()) {}
 }
 
-struct Violation {
-    broken: Broken,
-    path: Vec<PathStep>,
-    is_shortest: bool,
-}
-
-struct Case<'a, P: PlainModel> {
-    options: &'a CheckOptions,
-    bug: Option<&'static str>,
-    frame: Frame<'a>,
-    exploring: Exploring<P>,
-}
-
-impl<'a, P: PlainModel> Case<'a, P> {
-    fn new(options: &'a CheckOptions) -> Result<Self, CheckError> {
-        assert!(P::goals().len() <= GOALS_MAX, "few enough goals");
-        refuse::<P>(&options.bounds)?;
-        if let Some(name) = &options.from {
-            return Err(no_prefix(name, P::NAME, &[]));
-        }
-        let frame = Frame::begin(options)?;
-        let bug = known_bug(options.bug.as_deref(), P::NAME, P::bugs())?;
-        let names: Vec<_> = P::properties().iter().map(|it| it.name).collect();
-        let only = known_property(options.property.as_deref(), P::NAME, &names)?;
-        let exploring = Exploring {
-            model: P::new(&options.bounds, bug),
-            only,
-            salt: options.salt,
-            tally: Arc::new(Tally::new()),
-            stop: Arc::new(AtomicBool::new(false)),
-        };
-        Ok(Case {
-            options,
-            bug,
-            frame,
-            exploring,
-        })
+fn begin<P: PlainModel>(options: &CheckOptions) -> Result<(Frame<'_>, Exploring<P>), CheckError> {
+    assert!(P::goals().len() <= GOALS_MAX, "few enough goals");
+    refuse(P::NAME, &options.bounds)?;
+    if let Some(name) = &options.from {
+        return Err(no_prefix(name, P::NAME, &[]));
     }
-
-    fn check(
-        self,
-        progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
-    ) -> Result<Report, CheckError> {
-        let plan = self.frame.exploring(P::NAME, P::settings())?;
-        let found = search(self.exploring.afresh(), plan, progress)?;
-        let violation = match &found.path {
-            Some(path) => Some(self.violation(path, progress)?),
-            None => None,
-        };
-        Ok(self.report(&found, violation.as_ref()))
-    }
-
-    fn violation(
-        &self,
-        path: &[P::Action],
-        progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
-    ) -> Result<Violation, CheckError> {
-        let broken = || CheckError::Search("the path to a violation could not be repeated".into());
-        let plan = self.frame.shortening(path.len());
-        let nearest = search(self.exploring.afresh(), plan, progress)?;
-        let is_shortest = nearest.path.is_some();
-        let path = nearest.path.as_deref().unwrap_or(path);
-        let violation = self.exploring.walk(path).ok_or_else(broken)?;
-        Ok(Violation {
-            is_shortest,
-            ..violation
-        })
-    }
-
-    fn report(&self, found: &Found<Exploring<P>>, violation: Option<&Violation>) -> Report {
-        let exhausted = found.stop.is_none() && violation.is_none();
-        let mut properties: Vec<PropertyReport> = Vec::new();
-        for property in self.exploring.judged() {
-            let broken = violation.filter(|it| it.broken.property == property.name);
-            let mut report = always(property.name, property.about, exhausted);
-            if let Some(violation) = broken {
-                report.violate(
-                    violation.broken.why.clone(),
-                    violation.path.clone(),
-                    violation.is_shortest,
-                );
-            }
-            properties.push(report);
-        }
-        let goals = P::goals().iter().zip(&found.coverage.goals);
-        properties
-            .extend(goals.map(|(goal, count)| reached(goal.name, goal.about, *count, exhausted)));
-        Report {
-            system: P::NAME,
-            bug: self.bug,
-            host: self.options.granularity,
-            bounds: self.options.bounds.named(P::settings()),
-            settings: P::settings(),
-            from: None,
-            engine: self.options.engine,
-            salt: self.options.salt,
-            verdict: self.frame.verdict(found, &properties),
-            states_generated: found.states_generated,
-            states_unique: found.states_unique,
-            states_on_ways: 0,
-            depth: found.depth,
-            time: found.time_before + self.frame.elapsed(),
-            is_cut_short: found.stop.is_some(),
-            memory_peak: found.memory_peak,
-            limits_hit: found.coverage.limits.clone(),
-            never: Vec::new(),
-            actions: found.coverage.actions.clone(),
-            properties,
-            messages: Vec::new(),
-            profiles: Vec::new(),
-        }
-    }
-}
-
-fn refuse<P: PlainModel>(bounds: &Bounds) -> Result<(), CheckError> {
-    let nodes = bounds.nodes;
-    let unknown = Limit::ALL.into_iter().find(|limit| bounds.get(*limit) > 0);
-    let why = match unknown {
-        _ if nodes == 0 || nodes > NODES_MAX => {
-            format!("a model has 1 to {NODES_MAX} nodes, not {nodes}")
-        }
-        Some(limit) => format!("{} has no {limit}; its only bound is --nodes", P::NAME),
-        None if bounds.drift.is_some() => {
-            format!("{} has no clocks; its only bound is --nodes", P::NAME)
-        }
-        None => return Ok(()),
+    let frame = Frame::begin(options, P::NAME, P::settings(), P::bugs())?;
+    let names: Vec<_> = P::properties().iter().map(|it| it.name).collect();
+    let exploring = Exploring {
+        only: known_property(options.property.as_deref(), P::NAME, &names)?,
+        model: P::new(&options.bounds, frame.bug),
+        salt: options.salt,
+        tally: Arc::default(),
     };
+    Ok((frame, exploring))
+}
+
+fn refuse(system: &str, bounds: &Bounds) -> Result<(), CheckError> {
+    check_nodes(bounds.nodes)?;
+    let limit = Limit::ALL.into_iter().find(|limit| bounds.get(*limit) > 0);
+    let Some(lacking) = limit.map(Limit::name).or(bounds.drift.map(|_| "clocks")) else {
+        return Ok(());
+    };
+    let why = format!("{system} has no {lacking}; its only bound is --nodes");
     Err(CheckError::Bounds(why))
 }
 
@@ -491,7 +374,28 @@ impl<P: PlainModel> System for Erased<P> {
         options: &CheckOptions,
         progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
     ) -> Result<Report, CheckError> {
-        Case::<P>::new(options)?.check(progress)
+        let (frame, exploring) = begin::<P>(options)?;
+        let (found, path) = search(exploring.afresh(), frame.exploring()?, progress)?;
+        let exhausted = found.stop.is_none() && path.is_none();
+        let always = |it: &PlainProperty<P>| PropertyReport::always(it.name, it.about, exhausted);
+        let mut properties: Vec<_> = exploring.judged().map(always).collect();
+        if let Some(path) = path {
+            let (_, nearest) = search(exploring.afresh(), frame.shortening(path.len()), progress)?;
+            let walk = exploring.walk(nearest.as_ref().unwrap_or(&path));
+            let (broken, steps) = walk.ok_or_else(unrepeatable)?;
+            for report in properties
+                .iter_mut()
+                .filter(|it| it.name == broken.property)
+            {
+                report.violate(broken.why.clone(), steps.clone(), nearest.is_some());
+            }
+        }
+        for (goal, count) in P::goals().iter().zip(&found.coverage.goals) {
+            properties.push(PropertyReport::goal(
+                goal.name, goal.about, *count, exhausted,
+            ));
+        }
+        Ok(frame.report(&found, properties))
     }
 
     fn simulates(&self) -> bool {
@@ -512,7 +416,7 @@ impl<P: PlainModel> System for Erased<P> {
         address: &str,
         announce: &mut dyn FnMut(SocketAddr),
     ) -> Result<(), CheckError> {
-        let exploring = Case::<P>::new(options)?.exploring;
+        let (_, exploring) = begin::<P>(options)?;
         serve(exploring, options, address, announce)
     }
 }

@@ -6,23 +6,16 @@
 
 use std::sync::Arc;
 
-use tribunal_machine::machine::NodeId;
-
 use crate::action::{Action, Step};
 use crate::bounds::{Bounds, Granularity, Limit, Reductions};
 use crate::check::CheckError;
 use crate::cluster::{ALL, AnyCluster, Cluster};
 use crate::model::{AnyModel, Settings};
 use crate::path::Walk;
-use crate::subject::{AnyPrefix, CueKind, Fits, Outline};
+use crate::subject::{AnyPrefix, CueKind, Outline};
 use crate::system::{Cue, ModelSystem, Prefix};
 
 const SETTLE_MAX: usize = 10_000;
-
-struct Scene {
-    model: AnyModel,
-    walk: Walk,
-}
 
 /// Takes the steps of a prefix until one breaks a judged property.
 pub(crate) fn play(
@@ -40,27 +33,19 @@ pub(crate) fn play(
     let subject = Arc::clone(&asking.subject);
     let mut model = AnyModel::new(subject, outline, generous, asking.start.salt);
     model.only = asking.only;
-    let walk = Walk {
-        steps: Vec::new(),
-        broken: model.judge(&model.start),
-        end: model.start.clone(),
-    };
-    let mut scene = Scene { model, walk };
-    for (number, cue) in prefix.cues.iter().enumerate() {
-        if scene.walk.broken.is_some() {
-            break;
-        }
-        scene
-            .follow(&cue.does)
-            .ok_or_else(|| CheckError::PrefixDoesNotFit {
+    let mut walk = Walk::new(&model);
+    for (index, cue) in prefix.cues.iter().enumerate() {
+        if walk.broken.is_none() && !follow(&model, &mut walk, &cue.does) {
+            return Err(CheckError::PrefixDoesNotFit {
                 prefix: prefix.name,
-                number: number + 1,
+                number: index + 1,
                 cue: cue.told.clone(),
-            })?;
+            });
+        }
     }
-    scene.walk.end.refill(&settings.bounds);
-    scene.walk.end.touched = ALL;
-    Ok((scene.model, scene.walk))
+    walk.end.refill(&settings.bounds);
+    walk.end.touched = ALL;
+    Ok((model, walk))
 }
 
 fn require(bounds: Bounds, prefix: &AnyPrefix) -> Result<(), CheckError> {
@@ -71,11 +56,8 @@ fn require(bounds: Bounds, prefix: &AnyPrefix) -> Result<(), CheckError> {
     if bounds.nodes < prefix.nodes {
         return Err(too_few(format!("{} nodes", prefix.nodes)));
     }
-    match prefix
-        .needs
-        .iter()
-        .find(|(limit, amount)| bounds.get(*limit) < *amount)
-    {
+    let mut needs = prefix.needs.iter();
+    match needs.find(|(limit, amount)| bounds.get(*limit) < *amount) {
         Some((limit, amount)) => Err(too_few(format!("{amount} {limit}"))),
         None => Ok(()),
     }
@@ -128,105 +110,50 @@ pub(crate) fn unlimited(bounds: Bounds) -> Bounds {
     all.with(Limit::InFlight, 0)
 }
 
-type Means<'a> = &'a dyn Fn(&AnyCluster, &Action) -> bool;
-
-impl Scene {
-    fn follow(&mut self, cue: &CueKind) -> Option<()> {
-        match cue {
-            CueKind::Expire(id, name) => self.take(&|_, action| {
-                matches!(action.step, Step::Expire { node, timer, .. } if node == *id && timer == *name)
-            }),
-            CueKind::Deliver(from, to, fits) => self.take(&|state, action| match action.step {
-                Step::Deliver { slot, copy: false, .. } => is_between(state, slot, *from, *to, fits),
-                _ => false,
-            }),
-            CueKind::Lose(from, to, fits) => self.take_all(&|state, action| match action.step {
-                Step::Lose { slot } => is_between(state, slot, *from, *to, fits),
-                _ => false,
-            }),
-            CueKind::LoseAll => {
-                self.take_all(&|_, action| matches!(action.step, Step::Lose { .. }))
-            }
-            CueKind::Persist(id) => {
-                let all = self.walk.end.node(*id).outstanding;
-                if all == 0 {
-                    return Some(());
-                }
-                self.take(&|_, action| {
-                    matches!(action.step, Step::Persist { node, count } if node == *id && count == all)
-                })
-            }
-            CueKind::Crash(id, keep) => self.take(&|_, action| {
-                matches!(action.step, Step::Crash { node, kept, damaged: false }
-                    if node == *id && usize::from(kept) == *keep)
-            }),
-            CueKind::Break(one, other) => self.take(&|_, action| {
-                matches!(action.step, Step::Break { a, b }
-                    if (a, b) == (*one.min(other), *one.max(other)))
-            }),
-            CueKind::Tell(id, other) => self.take(&|_, action| {
-                matches!(action.step, Step::Tell { node, peer, .. }
-                    if node == *id && peer == *other)
-            }),
-            CueKind::Request(index, id) => self.take(&|_, action| {
-                matches!(action.step, Step::Request { operation, node, .. }
-                    if node == *id && usize::from(operation) == *index)
-            }),
-            CueKind::Administer(id, asked) => {
-                let asked = (*asked)?;
-                self.take(&|_, action| {
-                    matches!(action.step, Step::Administer { node, place, .. }
-                        if node == *id && usize::from(place) == asked)
-                })
-            }
-            CueKind::Tick(id) => self.take(&|_, action| {
-                matches!(action.step, Step::Tick { node } if node == *id)
-            }),
-            CueKind::Settle(nodes, stays) => self.settle(nodes, stays),
+/// Takes the steps of a cue. Returns whether that is possible.
+fn follow(model: &AnyModel, walk: &mut Walk, cue: &CueKind) -> bool {
+    let fits =
+        |state: &AnyCluster, action: &Action| !action.unheard && cue.fits(state, action.step);
+    match cue {
+        CueKind::Persist(node) if walk.end.node(*node).outstanding == 0 => true,
+        CueKind::Lose(_) | CueKind::Settle(..) => {
+            (0..SETTLE_MAX).any(|_| walk.broken.is_some() || !walk.take(model, &fits))
         }
-    }
-
-    fn settle(&mut self, nodes: &[NodeId], stays: &Fits) -> Option<()> {
-        self.take_all(&|state, action| match action.step {
-            Step::Deliver {
-                slot,
-                to,
-                copy: false,
-            } => {
-                let envelope = state.network.at(slot);
-                nodes.contains(&envelope.from) && nodes.contains(&to) && !stays(envelope)
-            }
-            Step::Persist { node, .. } => nodes.contains(&node),
-            Step::Tell { node, peer, .. } => nodes.contains(&node) && nodes.contains(&peer),
-            _ => false,
-        })
-    }
-
-    fn take_all(&mut self, fits: Means<'_>) -> Option<()> {
-        for _ in 0..SETTLE_MAX {
-            if self.walk.broken.is_some() || self.take(fits).is_none() {
-                return Some(());
-            }
-        }
-        None
-    }
-
-    fn take(&mut self, fits: Means<'_>) -> Option<()> {
-        let state = &self.walk.end;
-        let mut actions = Vec::new();
-        self.model.enabled(state, &mut actions);
-        let action = actions
-            .into_iter()
-            .find(|action| !action.unheard && fits(state, action))?;
-        let next = self.model.perform(state, &action);
-        let before = std::mem::replace(&mut self.walk.end, next);
-        self.walk.steps.push((before, action));
-        self.walk.broken = self.model.judge(&self.walk.end);
-        Some(())
+        _ => walk.take(model, &fits),
     }
 }
 
-fn is_between(state: &AnyCluster, slot: u16, from: NodeId, to: NodeId, fits: &Fits) -> bool {
-    let envelope = state.network.at(slot);
-    envelope.from == from && envelope.to == to && fits(envelope)
+impl CueKind {
+    fn fits(&self, state: &AnyCluster, step: Step) -> bool {
+        match (self, step) {
+            (CueKind::Exact(wanted), _) => *wanted == Some(step),
+            (_, Step::Deliver { copy: true, .. }) => false,
+            (CueKind::Deliver(fits), Step::Deliver { slot, .. })
+            | (CueKind::Lose(fits), Step::Lose { slot }) => fits(state.network.at(slot)),
+            (CueKind::Expire(id, name), Step::Expire { node, timer, .. }) => {
+                (*id, *name) == (node, timer)
+            }
+            (CueKind::Persist(id), Step::Persist { node, count }) => {
+                *id == node && count == state.node(node).outstanding
+            }
+            (CueKind::Tell(id, other), Step::Tell { node, peer, .. }) => {
+                (*id, *other) == (node, peer)
+            }
+            (
+                CueKind::Request(index, id),
+                Step::Request {
+                    operation, node, ..
+                },
+            ) => (*index, *id) == (operation.into(), node),
+            (CueKind::Settle(nodes, stays), Step::Deliver { slot, to, .. }) => {
+                let envelope = state.network.at(slot);
+                nodes.contains(&envelope.from) && nodes.contains(&to) && !stays(envelope)
+            }
+            (CueKind::Settle(nodes, _), Step::Persist { node, .. }) => nodes.contains(&node),
+            (CueKind::Settle(nodes, _), Step::Tell { node, peer, .. }) => {
+                nodes.contains(&node) && nodes.contains(&peer)
+            }
+            _ => false,
+        }
+    }
 }

@@ -1,6 +1,5 @@
 //! Combines several searches into one check.
 
-use crate::frame::reached;
 use crate::report::{ProfileReport, PropertyReport, PropertyResult, Report, Verdict};
 
 const NEVER_REACHED: &str = "never reached: ";
@@ -82,7 +81,7 @@ impl Report {
         let about = "a search begins behind these steps";
         self.properties.push(PropertyReport {
             why: Some(why),
-            ..reached(prefix, about, 0, true)
+            ..PropertyReport::goal(prefix, about, 0, true)
         });
         self.verdict = Verdict::Invalid;
     }

@@ -105,7 +105,16 @@ impl AnyModel {
                 let bounds = granted(rules, self.settings.bounds);
                 let mut model = self.within(bounds, (outline.within)(&bounds, bug));
                 model.only = Some(property.name);
-                Some(Ways::new(property, rules, model).into())
+                Some(Arc::new(Ways {
+                    property: property.name,
+                    place: property.place,
+                    rules,
+                    model,
+                    is_own: true,
+                    known: Arc::new(Known::new()),
+                    asked: AtomicU64::new(0),
+                    open: AtomicU64::new(0),
+                }))
             }
             _ => None,
         };
@@ -121,30 +130,15 @@ fn granted(rules: WayRules, bounds: Bounds) -> Bounds {
 }
 
 impl Ways {
-    fn new(property: &AnyProperty, rules: WayRules, model: AnyModel) -> Self {
-        Ways {
-            property: property.name,
-            place: property.place,
-            rules,
-            model,
-            is_own: true,
-            known: Arc::new(Known::new()),
-            asked: AtomicU64::new(0),
-            open: AtomicU64::new(0),
-        }
-    }
-
     /// Drops the cache, but not the known fates: excluding a path can take minutes.
     pub(crate) fn replaying(&self) -> Self {
         Ways {
-            property: self.property,
-            place: self.place,
-            rules: self.rules,
             model: self.model.clone(),
             is_own: false,
             known: Arc::clone(&self.known),
             asked: AtomicU64::new(0),
             open: AtomicU64::new(0),
+            ..*self
         }
     }
 

@@ -8,7 +8,7 @@ use tribunal_machine::NodeId;
 use tribunal_machine::bugs::Bug;
 
 use crate::bounds::{Bounds, Limit, Profile, Setting, WHOLE};
-use crate::check::{Case, CheckError, CheckOptions, chosen_bug};
+use crate::check::{Case, CheckError, CheckOptions, known_bug};
 use crate::report::{PropertyKind, Report};
 use crate::search::{Explored, Progress};
 use crate::simulate::{self, Fault, SimulateOptions};
@@ -256,7 +256,7 @@ impl System for Outline {
         bug: Option<&str>,
         node: NodeId,
     ) -> Option<Box<dyn Any + Send>> {
-        let bug = chosen_bug(self, bug).ok()?;
+        let bug = known_bug(bug, self.name, self.bugs()).ok()?;
         Some((self.config)(bounds, bug, node))
     }
 

@@ -180,6 +180,45 @@ impl PropertyResult {
 }
 
 impl PropertyReport {
+    /// A property without a violation so far.
+    pub(crate) fn always(name: &'static str, about: &'static str, exhausted: bool) -> Self {
+        PropertyReport {
+            name,
+            about,
+            kind: PropertyKind::Always,
+            result: match exhausted {
+                true => PropertyResult::Holds,
+                false => PropertyResult::Unknown,
+            },
+            everywhere: false,
+            count: None,
+            why: None,
+            hint: None,
+            path: Vec::new(),
+            is_shortest: false,
+            script: None,
+        }
+    }
+
+    /// A goal that was reached `count` times.
+    pub(crate) fn goal(
+        name: &'static str,
+        about: &'static str,
+        count: u64,
+        exhausted: bool,
+    ) -> Self {
+        PropertyReport {
+            kind: PropertyKind::Sometimes,
+            result: match count {
+                1.. => PropertyResult::Reached,
+                0 if exhausted => PropertyResult::NotReached,
+                0 => PropertyResult::Unknown,
+            },
+            count: Some(count),
+            ..Self::always(name, about, exhausted)
+        }
+    }
+
     pub(crate) fn is_refuted(&self) -> bool {
         matches!(
             self.result,

@@ -7,7 +7,6 @@ use std::fmt::Debug;
 use std::hash::Hash;
 use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -74,9 +73,6 @@ pub(crate) trait Explored:
     type Noticed: Serialize + DeserializeOwned;
 
     fn tally(&self) -> &Arc<Tally>;
-
-    /// Ends the search: states no longer have actions.
-    fn stop(&self) -> &Arc<AtomicBool>;
 
     fn deed(state: &Self::State, action: &Self::Action) -> Self::Deed;
 
@@ -171,16 +167,17 @@ impl<M: Explored, C: Checker<M>> Underway<M> for Stateright<C> {
     }
 }
 
-pub(crate) struct Found<M: Explored> {
-    pub(crate) states_generated: u64,
-    pub(crate) states_unique: u64,
-    pub(crate) depth: u64,
+/// How a search ended.
+pub(crate) struct Found {
+    pub(crate) counts: Counts,
     pub(crate) memory_peak: Option<u64>,
     pub(crate) stop: Option<Stop>,
-    pub(crate) path: Option<Vec<M::Deed>>,
     pub(crate) coverage: Coverage,
     pub(crate) time_before: Duration,
 }
+
+/// The end of a search, and the path to a violation if there is one.
+type Searched<M> = Result<(Found, Option<Vec<<M as Explored>::Deed>>), CheckError>;
 
 /// The progress of a search.
 #[derive(Clone, Copy, Debug)]
@@ -214,17 +211,11 @@ pub(crate) fn search<M: Explored>(
     model: M,
     plan: Plan,
     progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
-) -> Result<Found<M>, CheckError> {
-    let follow = Follow {
-        tally: Arc::clone(model.tally()),
-        stop: Arc::clone(model.stop()),
-        plan,
-    };
-    let plan = &follow.plan;
+) -> Searched<M> {
+    let tally = Arc::clone(model.tally());
     let is_compact = plan.engine == Engine::Compact;
     if is_compact && plan.order == Order::DepthFirst && plan.actions_max.is_none() {
-        let search = Compact::spawn(model, plan)?;
-        return follow.run(search, progress);
+        return follow(Compact::spawn(model, &plan)?, &plan, &tally, progress);
     }
     let mut builder = model.checker().threads(plan.threads);
     if let Some(actions) = plan.actions_max {
@@ -233,88 +224,61 @@ pub(crate) fn search<M: Explored>(
         builder = builder.target_max_depth(actions + 2);
     }
     match plan.order {
-        Order::DepthFirst => follow.run(Stateright(builder.spawn_dfs()), progress),
-        Order::BreadthFirst => follow.run(Stateright(builder.spawn_bfs()), progress),
+        Order::DepthFirst => follow(Stateright(builder.spawn_dfs()), &plan, &tally, progress),
+        Order::BreadthFirst => follow(Stateright(builder.spawn_bfs()), &plan, &tally, progress),
     }
 }
 
-struct Follow {
-    tally: Arc<Tally>,
-    stop: Arc<AtomicBool>,
-    plan: Plan,
-}
-
-impl Follow {
-    fn run<M: Explored>(
-        self,
-        mut search: impl Underway<M>,
-        progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
-    ) -> Result<Found<M>, CheckError> {
-        let (begin, before) = (Instant::now(), search.counts().unique);
-        let mut watch = Watch::new(self.plan.limits);
-        let mut stopped = None;
-        let threads = search.threads();
-        while threads.iter().any(|thread| !thread.is_finished()) {
-            search.relieve();
-            let met = watch.look();
-            let shown = progress(Progress {
-                is_unkept: search.unkept().is_some(),
-                ..self.progress(search.counts(), before, begin, watch.memory_peak)
-            });
-            let asked = shown.is_break().then_some(Stop::Asked);
-            let deep = (search.counts().depth > self.plan.depth_max).then_some(Stop::Depth);
-            if let (None, Some(met)) = (stopped, met.or(asked).or(deep)) {
-                stopped = Some(met);
-                self.stop.store(true, Ordering::Relaxed);
-            }
-        }
-        for thread in threads {
-            thread
-                .join()
-                .map_err(|_| CheckError::Search("a search thread panicked".into()))?;
-        }
-        watch.check();
-        if let Some(why) = search.unkept() {
-            return Err(CheckError::Search(why));
-        }
-        // Paths are found by running the model again, which needs its actions.
-        self.stop.store(false, Ordering::Relaxed);
-        let coverage = self.tally.coverage();
-        let counts = search.counts();
-        let path = caught(|| search.path()).map_err(CheckError::Search)?;
-        Ok(Found {
-            states_generated: counts.generated,
-            states_unique: counts.unique,
-            depth: counts.depth,
-            memory_peak: watch.memory_peak,
-            stop: stopped,
-            path,
-            coverage,
-            time_before: search.time_before(),
-        })
-    }
-
-    fn progress(
-        &self,
-        counts: Counts,
-        before: u64,
-        begin: Instant,
-        memory: Option<u64>,
-    ) -> Progress {
-        let Counts {
-            generated, unique, ..
-        } = counts;
-        Progress {
-            phase: match self.plan.order {
+/// Reports the progress of a search until its threads end, and stops it at a limit.
+fn follow<M: Explored>(
+    mut search: impl Underway<M>,
+    plan: &Plan,
+    tally: &Tally,
+    progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
+) -> Searched<M> {
+    let (begin, before) = (Instant::now(), search.counts().unique);
+    let mut watch = Watch::new(plan.limits);
+    let mut stop = None;
+    let threads = search.threads();
+    while threads.iter().any(|thread| !thread.is_finished()) {
+        search.relieve();
+        let met = watch.look();
+        let (counts, seconds) = (search.counts(), begin.elapsed().as_secs_f64());
+        let shown = progress(Progress {
+            phase: match plan.order {
                 Order::DepthFirst => Phase::Exploring,
                 Order::BreadthFirst => Phase::Shortening,
             },
-            states_generated: generated,
-            states_unique: unique,
-            queue: unique.saturating_sub(self.tally.judged_count()),
-            rate: unique.saturating_sub(before) as f64 / begin.elapsed().as_secs_f64().max(1e-6),
-            memory,
-            is_unkept: false,
+            states_generated: counts.generated,
+            states_unique: counts.unique,
+            queue: counts.unique.saturating_sub(tally.judged_count()),
+            rate: counts.unique.saturating_sub(before) as f64 / seconds.max(1e-6),
+            memory: watch.memory_peak,
+            is_unkept: search.unkept().is_some(),
+        });
+        let asked = shown.is_break().then_some(Stop::Asked);
+        let deep = (counts.depth > plan.depth_max).then_some(Stop::Depth);
+        stop = stop.or(met).or(asked).or(deep);
+        if stop.is_some() {
+            tally.set_stopped(true);
         }
     }
+    for thread in threads {
+        let joined = thread.join();
+        joined.map_err(|_| CheckError::Search("a search thread panicked".into()))?;
+    }
+    watch.check();
+    if let Some(why) = search.unkept() {
+        return Err(CheckError::Search(why));
+    }
+    let found = Found {
+        counts: search.counts(),
+        memory_peak: watch.memory_peak,
+        stop,
+        coverage: tally.coverage(),
+        time_before: search.time_before(),
+    };
+    // Paths are found by running the model again, which needs its actions.
+    tally.set_stopped(false);
+    Ok((found, caught(|| search.path()).map_err(CheckError::Search)?))
 }

@@ -11,11 +11,10 @@ use tribunal_machine::Span;
 use tribunal_machine::bugs::Bug;
 use tribunal_machine::machine::{Channel, Clock, ClockUse, Machine, NodeId};
 
-use crate::action::Outcome;
+use crate::action::{Outcome, Step};
 use crate::bounds::{Bounds, Limit, Profile, START, Setting, WHOLE};
-use crate::check::GENERAL;
 use crate::cluster::AnyCluster;
-use crate::judge::Reading;
+use crate::judge::{GENERAL, Reading};
 use crate::labels::{AnyAnswer, AnyEnvelope, AnyHistory, AnyNode, TimerName};
 use crate::model::Settings;
 use crate::opaque::Opaque;
@@ -286,10 +285,7 @@ pub(crate) trait Notes: Send + Sync {
         only: Only,
     ) -> (AnyHistory, FirstBroken);
 
-    /// Whether any result that a client received could contradict such a property.
-    fn is_at_stake(&self, check: HistoryCheck) -> bool;
-
-    /// Both answers of [`Notes::is_at_stake`], to save with the search.
+    /// Whether a client ever received a result that could be wrong, and whether one was refused.
     fn told(&self) -> [bool; 2];
 
     fn was_told(&self, told: [bool; 2]);
@@ -329,11 +325,8 @@ pub(crate) trait Judges: Send + Sync {
 
     fn is_reached(&self, place: usize, state: &AnyCluster) -> bool;
 
-    fn judge_cluster(&self, place: usize, state: &AnyCluster) -> Judgement;
-
-    fn judge_node(&self, place: usize, state: &AnyCluster, node: NodeId) -> Judgement;
-
-    fn judge_pair(&self, place: usize, state: &AnyCluster, a: NodeId, b: NodeId) -> Judgement;
+    /// Judges one node, a pair, or without `nodes` the whole cluster.
+    fn judge(&self, place: usize, state: &AnyCluster, nodes: &[NodeId]) -> Judgement;
 
     fn is_from(&self, place: usize, state: &AnyCluster) -> bool;
 
@@ -412,16 +405,13 @@ pub(crate) type Fits = Box<dyn Fn(&AnyEnvelope) -> bool>;
 
 pub(crate) enum CueKind {
     Expire(NodeId, TimerName),
-    Deliver(NodeId, NodeId, Fits),
-    Lose(NodeId, NodeId, Fits),
-    LoseAll,
+    Deliver(Fits),
+    Lose(Fits),
     Persist(NodeId),
-    Crash(NodeId, usize),
-    Break(NodeId, NodeId),
     Tell(NodeId, NodeId),
     Request(usize, NodeId),
-    Administer(NodeId, Option<usize>),
-    Tick(NodeId),
+    /// `None` if no such step exists.
+    Exact(Option<Step>),
     /// Matching messages stay, and with sessions everything queued behind them.
     Settle(Vec<NodeId>, Fits),
 }

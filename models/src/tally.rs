@@ -1,101 +1,61 @@
 //! Counters that show what a search has done.
 
-use std::cell::Cell;
-use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 
 use serde::{Deserialize, Serialize};
+use thread_local::ThreadLocal;
 
 use crate::bounds::Limit;
+use crate::named::named_enum;
+use crate::network::slots;
 
-/// The kinds of action.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Kind {
-    /// A message arrives.
-    Deliver,
-    /// A message arrives, and a copy of it stays in flight.
-    Duplicate,
-    /// A message is lost.
-    Lose,
-    /// A timer expires.
-    Expire,
-    /// Persists complete.
-    Persist,
-    /// A node crashes and recovers.
-    Crash,
-    /// A client sends a request.
-    Invoke,
-    /// A client retries.
-    Retry,
-    /// An answer is lost.
-    LoseAnswer,
-    /// An operator sends a request.
-    Administer,
-    /// A node learns that a session is up or over.
-    Tell,
-    /// A session breaks.
-    Break,
-    /// A clock advances.
-    Tick,
-    /// A node stops for good.
-    Halt,
-    /// A process of a plain model acts.
-    Step,
-    /// Nothing can happen any more, although something should.
-    Stuck,
-    /// A node crashes and recovers with a damaged disk.
-    Damage,
-}
-
-impl Kind {
-    /// Every kind.
-    pub const ALL: [Kind; 17] = [
-        Kind::Deliver,
-        Kind::Duplicate,
-        Kind::Lose,
-        Kind::Expire,
-        Kind::Persist,
-        Kind::Crash,
-        Kind::Invoke,
-        Kind::Retry,
-        Kind::LoseAnswer,
-        Kind::Administer,
-        Kind::Tell,
-        Kind::Break,
-        Kind::Tick,
-        Kind::Halt,
-        Kind::Step,
-        Kind::Stuck,
-        Kind::Damage,
-    ];
-
-    /// The name in reports.
-    pub fn name(self) -> &'static str {
-        match self {
-            Kind::Deliver => "deliver",
-            Kind::Duplicate => "duplicate",
-            Kind::Lose => "lose",
-            Kind::Expire => "expire",
-            Kind::Persist => "persist",
-            Kind::Crash => "crash",
-            Kind::Invoke => "invoke",
-            Kind::Retry => "retry",
-            Kind::LoseAnswer => "lose-answer",
-            Kind::Administer => "administer",
-            Kind::Tell => "tell",
-            Kind::Break => "break",
-            Kind::Tick => "tick",
-            Kind::Halt => "halt",
-            Kind::Step => "step",
-            Kind::Stuck => "stuck",
-            Kind::Damage => "damage",
-        }
+named_enum! {
+    /// The kinds of action.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+    pub enum Kind {
+        /// A message arrives.
+        Deliver = "deliver",
+        /// A message arrives, and a copy of it stays in flight.
+        Duplicate = "duplicate",
+        /// A message is lost.
+        Lose = "lose",
+        /// A timer expires.
+        Expire = "expire",
+        /// Persists complete.
+        Persist = "persist",
+        /// A node crashes and recovers.
+        Crash = "crash",
+        /// A client sends a request.
+        Invoke = "invoke",
+        /// A client retries.
+        Retry = "retry",
+        /// An answer is lost.
+        LoseAnswer = "lose-answer",
+        /// An operator sends a request.
+        Administer = "administer",
+        /// A node learns that a session is up or over.
+        Tell = "tell",
+        /// A session breaks.
+        Break = "break",
+        /// A clock advances.
+        Tick = "tick",
+        /// A node stops for good.
+        Halt = "halt",
+        /// A process of a plain model acts.
+        Step = "step",
+        /// Nothing can happen any more, although something should.
+        Stuck = "stuck",
+        /// A node crashes and recovers with a damaged disk.
+        Damage = "damage",
     }
 }
 
-/// The counters of a search. Each thread has its own, on separate cache lines.
-#[derive(Debug)]
+/// The stop flag and the counters of a search. Each thread has its own counters, on separate
+/// cache lines.
+#[derive(Debug, Default)]
 pub(crate) struct Tally {
-    slots: Vec<Slot>,
+    slots: ThreadLocal<Slot>,
+    is_stopped: AtomicBool,
     limits: AtomicU32,
     spent: AtomicU32,
 }
@@ -125,7 +85,7 @@ pub(crate) struct Coverage {
     pub(crate) spent: Vec<Limit>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 #[repr(align(128))]
 struct Slot {
     judged: AtomicU64,
@@ -133,38 +93,29 @@ struct Slot {
     goals: [AtomicU64; GOALS_MAX],
 }
 
-/// More threads than this share counters.
-const SLOTS: usize = 32;
 pub(crate) const GOALS_MAX: usize = 16;
 
-thread_local! {
-    static SLOT: Cell<usize> = const { Cell::new(usize::MAX) };
-}
-
 impl Tally {
-    pub(crate) fn new() -> Self {
-        let slot = |_| Slot {
-            judged: AtomicU64::new(0),
-            actions: Default::default(),
-            goals: Default::default(),
-        };
-        Tally {
-            slots: (0..SLOTS).map(slot).collect(),
-            limits: AtomicU32::new(0),
-            spent: AtomicU32::new(0),
-        }
+    /// Ends the search: states no longer have actions.
+    pub(crate) fn set_stopped(&self, is_stopped: bool) {
+        self.is_stopped.store(is_stopped, Ordering::Relaxed);
     }
 
-    pub(crate) fn judged(&self) {
-        self.slot().judged.fetch_add(1, Ordering::Relaxed);
+    pub(crate) fn is_stopped(&self) -> bool {
+        self.is_stopped.load(Ordering::Relaxed)
+    }
+
+    /// Like [`Counts::judged`].
+    pub(crate) fn judged(&self, goals: u16) {
+        let slot = self.slot();
+        slot.judged.fetch_add(1, Ordering::Relaxed);
+        for goal in slots(goals.into()) {
+            slot.goals[usize::from(goal)].fetch_add(1, Ordering::Relaxed);
+        }
     }
 
     pub(crate) fn action(&self, kind: Kind) {
         self.slot().actions[kind as usize].fetch_add(1, Ordering::Relaxed);
-    }
-
-    pub(crate) fn goal(&self, index: usize) {
-        self.slot().goals[index].fetch_add(1, Ordering::Relaxed);
     }
 
     pub(crate) fn add(&self, counts: &Counts) {
@@ -199,7 +150,7 @@ impl Tally {
     }
 
     pub(crate) fn resume(&self, (counts, [limits, spent]): &(Counts, [u32; 2])) {
-        for slot in &self.slots {
+        for slot in self.slots.iter() {
             let counters = slot.actions.iter().chain(&slot.goals);
             counters.for_each(|counter| counter.store(0, Ordering::Relaxed));
             slot.judged.store(0, Ordering::Relaxed);
@@ -224,21 +175,12 @@ impl Tally {
     }
 
     fn sum(&self, counter: impl Fn(&Slot) -> &AtomicU64) -> u64 {
-        self.slots
-            .iter()
-            .map(|slot| counter(slot).load(Ordering::Relaxed))
-            .sum()
+        let counters = self.slots.iter().map(counter);
+        counters.map(|it| it.load(Ordering::Relaxed)).sum()
     }
 
     fn slot(&self) -> &Slot {
-        static NEXT: AtomicUsize = AtomicUsize::new(0);
-        let index = SLOT.get();
-        if index < SLOTS {
-            return &self.slots[index];
-        }
-        let index = NEXT.fetch_add(1, Ordering::Relaxed) % SLOTS;
-        SLOT.set(index);
-        &self.slots[index]
+        self.slots.get_or_default()
     }
 }
 

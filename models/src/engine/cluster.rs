@@ -5,7 +5,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 
 use serde::{Deserialize, Serialize};
 
@@ -63,10 +62,6 @@ impl Explored for AnyModel {
 
     fn tally(&self) -> &Arc<Tally> {
         &self.tally
-    }
-
-    fn stop(&self) -> &Arc<AtomicBool> {
-        &self.stop
     }
 
     fn deed(state: &AnyCluster, action: &Action) -> (Deed, bool) {

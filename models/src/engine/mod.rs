@@ -32,8 +32,8 @@ mod spill;
 mod worker;
 
 use std::panic::resume_unwind;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::thread::{self, Builder, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -46,7 +46,9 @@ pub(crate) use self::recent::Recent;
 use self::seen::Seen;
 pub(crate) use self::spill::Spill;
 use crate::check::CheckError;
+use crate::named::named_enum;
 use crate::search::{Counts, Explored, Plan, Underway};
+use crate::store::lock;
 
 const KEPT_EVERY: Duration = match cfg!(test) {
     true => Duration::from_millis(1),
@@ -56,23 +58,15 @@ const KEPT_EVERY: Duration = match cfg!(test) {
 /// The least time between two saves, as a multiple of the time that one takes.
 const KEPT_SELDOM: u32 = 20;
 
-/// The engine that explores a model.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Engine {
-    /// stateright, the reference for the other engine.
-    #[default]
-    Stateright,
-    /// Tribunal's own loop, for large state spaces. Breadth-first searches use stateright anyway.
-    Compact,
-}
-
-impl Engine {
-    /// The name on the command line and in reports.
-    pub fn name(self) -> &'static str {
-        match self {
-            Engine::Stateright => "stateright",
-            Engine::Compact => "compact",
-        }
+named_enum! {
+    /// The engine that explores a model.
+    #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+    pub enum Engine {
+        /// stateright, the reference for the other engine.
+        #[default]
+        Stateright = "stateright",
+        /// Tribunal's own loop, for large state spaces. Breadth-first searches use stateright anyway.
+        Compact = "compact",
     }
 }
 
@@ -88,8 +82,8 @@ struct Common<M: Explored> {
     seen: Seen,
     generated: AtomicU64,
     depth: AtomicU64,
-    is_over: AtomicBool,
-    found: Mutex<Option<Trail>>,
+    /// The path to the first violation.
+    found: OnceLock<Trail>,
     checkpoint: Option<Checkpoint>,
     begin: Instant,
     time_before: Duration,
@@ -103,8 +97,7 @@ impl<M: Explored> Compact<M> {
             seen: Seen::new(threads, plan.spill.clone()),
             generated: AtomicU64::new(0),
             depth: AtomicU64::new(0),
-            is_over: AtomicBool::new(false),
-            found: Mutex::new(None),
+            found: OnceLock::new(),
             checkpoint: plan.checkpoint.clone(),
             begin: Instant::now(),
             time_before: Duration::ZERO,
@@ -142,9 +135,7 @@ impl<M: Explored> Underway<M> for Compact<M> {
     }
 
     fn path(&self) -> Option<Vec<M::Deed>> {
-        let found = self.common.found.lock();
-        let found = found.unwrap_or_else(PoisonError::into_inner);
-        found.as_ref().map(|trail| self.common.retrace(trail))
+        Some(self.common.retrace(self.common.found.get()?))
     }
 
     fn relieve(&self) {
@@ -156,11 +147,10 @@ impl<M: Explored> Underway<M> for Compact<M> {
     }
 
     fn unkept(&self) -> Option<String> {
-        if self.common.is_over.load(Ordering::Relaxed) {
+        if self.common.found.get().is_some() {
             return None;
         }
-        let unkept = self.common.unkept.lock();
-        let unkept = unkept.unwrap_or_else(PoisonError::into_inner);
+        let unkept = lock(&self.common.unkept);
         unkept.as_ref().or(self.common.seen.trouble()).cloned()
     }
 }
@@ -219,8 +209,7 @@ impl<M: Explored> Common<M> {
                 }
             });
             stacks = frontier.into_stacks();
-            let is_found = self.is_over.load(Ordering::Relaxed);
-            if is_found || self.seen.trouble().is_some() {
+            if self.found.get().is_some() || self.seen.trouble().is_some() {
                 return;
             }
             let begin = Instant::now();
@@ -249,12 +238,11 @@ impl<M: Explored> Common<M> {
         let failed = checkpoint.write(&kept, &self.seen).err();
         // After the search, its verdict matters more than its file.
         let failed = failed.filter(|_| !stacks.is_empty());
-        let mut unkept = self.unkept.lock().unwrap_or_else(PoisonError::into_inner);
-        *unkept = failed.map(|error| checkpoint.unkept(&error));
+        *lock(&self.unkept) = failed.map(|error| checkpoint.unkept(&error));
     }
 
     fn is_stopped(&self) -> bool {
-        self.model.stop().load(Ordering::Relaxed)
+        self.model.tally().is_stopped()
     }
 
     /// The actions that lead from one fingerprint to the next.

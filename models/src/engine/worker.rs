@@ -1,10 +1,9 @@
 //! One thread of a search.
 
-use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-use super::frontier::{Frontier, Stack, Trail};
+use super::frontier::{Frontier, Stack};
 use super::seen::Open;
 use super::{Common, Print};
 use crate::search::Explored;
@@ -43,7 +42,7 @@ impl<M: Explored> Common<M> {
         let mut depth = 0;
         let mut goes_on = self.seen.trouble().is_none();
         for _ in 0..BATCH {
-            goes_on &= !self.is_over();
+            goes_on &= self.found.get().is_none() && !self.is_stopped();
             let Some((state, print)) = goes_on.then(|| stack.take()).flatten() else {
                 goes_on = false;
                 break;
@@ -52,7 +51,7 @@ impl<M: Explored> Common<M> {
             let shown = self.model.judge(&mut desk.recall, &state, print);
             if !shown.is_right {
                 self.model.count(&mut desk.recall, shown);
-                self.find(stack.trail());
+                self.found.get_or_init(|| stack.trail().clone());
                 continue;
             }
             self.model
@@ -111,16 +110,6 @@ impl<M: Explored> Common<M> {
             }
         }
         generated as u64
-    }
-
-    fn is_over(&self) -> bool {
-        self.is_over.load(Ordering::Relaxed) || self.is_stopped()
-    }
-
-    fn find(&self, trail: &Trail) {
-        self.is_over.store(true, Ordering::Relaxed);
-        let mut found = self.found.lock().unwrap_or_else(PoisonError::into_inner);
-        found.get_or_insert_with(|| trail.clone());
     }
 }
 

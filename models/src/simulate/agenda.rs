@@ -17,17 +17,10 @@ pub(super) enum Event {
     Lose(Message),
     /// The next message of a session arrives.
     Lane { from: NodeId, to: NodeId },
-    Tell {
-        node: NodeId,
-        peer: NodeId,
-        up: bool,
-    },
-    /// A timer expires, unless it was set again in the meantime.
-    Expire {
-        node: NodeId,
-        timer: TimerName,
-        setting: u64,
-    },
+    /// A node learns whether its session with a peer is up.
+    Tell(NodeId, NodeId, bool),
+    /// A timer expires, unless it was set again after the setting with this number.
+    Expire(NodeId, TimerName, u64),
     /// A disk completes some writes.
     Disk(NodeId),
     /// A clock ticks.
@@ -45,19 +38,13 @@ pub(super) enum Event {
 }
 
 /// Events by time. Events at the same time happen in the order in which they were planned.
+#[derive(Default)]
 pub(super) struct Agenda {
     events: BTreeMap<(Micros, u64), Event>,
     planned: u64,
 }
 
 impl Agenda {
-    pub(super) fn new() -> Self {
-        Agenda {
-            events: BTreeMap::new(),
-            planned: 0,
-        }
-    }
-
     pub(super) fn plan(&mut self, at: Micros, event: Event) {
         self.planned += 1;
         self.events.insert((at, self.planned), event);

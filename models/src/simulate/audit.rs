@@ -14,13 +14,7 @@ use super::swarm::Conditions;
 use super::world::World;
 
 fn outcome_of(outline: &Outline, seed: u64, bug: Option<&'static str>) -> Outcome {
-    let setup = Setup {
-        outline,
-        fixed: &[],
-        bug,
-        faults: None,
-        tell: false,
-    };
+    let setup = Setup::new(outline, None, &[], bug).expect("a known bug");
     run(setup, seed, &|| false).expect("nobody stops it")
 }
 
@@ -76,13 +70,7 @@ pub fn cut_short<S: ModelSystem>() -> usize {
 /// Consecutive seeds cover every pair of features. Returns the number of pairs.
 pub fn pairs_of_features<S: ModelSystem>() -> usize {
     let outline = &Outline::of::<S>();
-    let setup = Setup {
-        outline,
-        fixed: &[],
-        bug: None,
-        faults: None,
-        tell: false,
-    };
+    let setup = Setup::new(outline, None, &[], None).expect("no bug");
     let faults = faults(outline);
     let features = features::of(outline, &faults);
     let count = features.len() * (features.len() - 1) / 2;

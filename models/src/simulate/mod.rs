@@ -38,13 +38,13 @@ use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
 pub use self::counts::Counts;
-use self::report::Finding;
 pub use self::report::{Failing, Report};
 pub use self::seed::PROGRESS;
 use self::seed::Setup;
 pub(crate) use self::seed::does_without;
+use self::shorten::Finding;
 pub use self::swarm::Fault;
-use crate::check::{CheckError, chosen_bug};
+use crate::check::CheckError;
 use crate::flaws;
 use crate::panics::caught;
 use crate::subject::Outline;
@@ -132,15 +132,11 @@ pub(crate) fn simulate_any(
     options: &SimulateOptions,
     progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
 ) -> Result<Report, CheckError> {
-    let bug = chosen_bug(outline, options.bug.as_deref())?;
+    let setup = Setup::new(outline, faults, fixed, options.bug.as_deref())?;
     swarm::check(outline, fixed).map_err(CheckError::Bounds)?;
     let had = seed::faults(outline);
-    if let Some(fault) = faults
-        .iter()
-        .copied()
-        .flatten()
-        .find(|it| !had.contains(it))
-    {
+    let mut chosen = faults.unwrap_or_default().iter();
+    if let Some(fault) = chosen.find(|it| !had.contains(it)) {
         let had: Vec<_> = had.iter().map(|fault| fault.name()).collect();
         let (system, fault, had) = (outline.name, fault.name(), had.join(", "));
         let why = format!("{system} has no fault {fault}; choose from {had}");
@@ -150,21 +146,9 @@ pub(crate) fn simulate_any(
     let deadline = options
         .timeout
         .and_then(|timeout| begin.checked_add(timeout));
-    let setup = Setup {
-        outline,
-        fixed,
-        bug,
-        faults,
-        tell: false,
-    };
     let threads = options.threads.max(1);
-    let system = outline.name;
-    flaws::forget(system);
-    let ran = seeds::run_all(setup, options.seeds, threads, deadline, progress);
-    if let Some(flaw) = flaws::of(system) {
-        return Err(CheckError::Flaw { system, flaw });
-    }
-    let ran = ran.map_err(CheckError::Search)?;
+    let run = || seeds::run_all(setup, options.seeds, threads, deadline, progress);
+    let ran = flaws::watched(outline.name, run)?.map_err(CheckError::Search)?;
     let time = begin.elapsed();
     let finding = match ran.failing {
         Some(seed) => {
@@ -189,11 +173,8 @@ pub(crate) fn trace_any(
     seed: u64,
 ) -> Result<Vec<String>, CheckError> {
     let setup = Setup {
-        outline,
-        fixed,
-        bug: chosen_bug(outline, bug)?,
-        faults,
         tell: true,
+        ..Setup::new(outline, faults, fixed, bug)?
     };
     let outcome = seed::run(setup, seed, &|| false);
     Ok(outcome.map(|outcome| outcome.lines).unwrap_or_default())
@@ -220,7 +201,7 @@ fn shortest(
     let last = options.seeds.last.min(last);
     let mut seed = first;
     for _ in 1..COMPARED {
-        if best.shown.path.len() <= READABLE || seed >= last {
+        if best.path.len() <= READABLE || seed >= last {
             break;
         }
         let others = Seeds {
@@ -234,8 +215,8 @@ fn shortest(
             break;
         };
         let other = finding(setup, next, progress)?;
-        let is_same = other.shown.broken.property == best.shown.broken.property;
-        if is_same && other.shown.path.len() < best.shown.path.len() {
+        let is_same = other.broken.property == best.broken.property;
+        if is_same && other.path.len() < best.path.len() {
             best = other;
             best.failing.first = first;
         }
@@ -251,17 +232,7 @@ fn finding(
 ) -> Result<Finding, CheckError> {
     let lost = || CheckError::Search(format!("the violation of seed {seed} is not repeatable"));
     let outcome = seed::run(setup, seed, &|| false).ok_or_else(lost)?;
-    let conditions = outcome.conditions.named((setup.outline.settings)());
     let progress = std::cell::RefCell::new(progress);
     let stopped = || progress.borrow_mut()(SHORTENING).is_break();
-    let shown = shorten::shown(outcome, seed, setup, &stopped).ok_or_else(lost)?;
-    Ok(Finding {
-        failing: Failing {
-            seed,
-            first: seed,
-            conditions,
-            drawn: shown.drawn,
-        },
-        shown,
-    })
+    shorten::finding(outcome, seed, setup, &stopped).ok_or_else(lost)
 }

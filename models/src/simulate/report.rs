@@ -3,14 +3,15 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::judge::{DEAD_MESSAGES, NO_PANIC};
-use crate::report::{PropertyKind, PropertyReport, PropertyResult, Verdict};
+use crate::judge;
+use crate::report::{PropertyReport, Verdict};
 use crate::subject::CheckKind;
+use crate::watch::Stop;
 
 use super::counts::Counts;
 use super::seed::{PROGRESS, Setup};
-use super::seeds::{Ended, Ran};
-use super::shorten::Shown;
+use super::seeds::Ran;
+use super::shorten::Finding;
 use super::swarm::settings;
 use super::{Seeds, SimulateOptions};
 
@@ -56,21 +57,13 @@ pub struct Failing {
 }
 
 const GENERAL: [(&str, &str); 3] = [
-    (NO_PANIC, "the code never panics, whatever input it gets"),
-    (
-        DEAD_MESSAGES,
-        "a message that the system declares dead has no effect",
-    ),
+    judge::GENERAL[0],
+    judge::ABOUT_DEAD_MESSAGES,
     (
         PROGRESS,
         "once enough nodes are healed, they complete an operation",
     ),
 ];
-
-pub(super) struct Finding {
-    pub(super) failing: Failing,
-    pub(super) shown: Shown,
-}
 
 impl Report {
     pub(super) fn new(
@@ -81,7 +74,7 @@ impl Report {
         finding: Option<Finding>,
     ) -> Self {
         let Setup { outline, bug, .. } = setup;
-        let shown = finding.as_ref().map(|finding| &finding.shown);
+        let shown = finding.as_ref();
         let verdict = verdict(options, &ran, shown.is_some());
         let subject = (outline.within)(&(outline.default_bounds)(), bug);
         let own = subject.properties().into_iter();
@@ -95,15 +88,23 @@ impl Report {
                 let is_broken = shown.is_some_and(|shown| shown.broken.property == *name);
                 *name != PROGRESS || ran.counts.healed > 0 || is_broken
             })
-            .map(|(name, about)| always(name, about, &verdict, shown));
+            .map(|(name, about)| {
+                let mut report = PropertyReport::always(name, about, verdict == Verdict::Valid);
+                if let Some(shown) = shown.filter(|shown| shown.broken.property == name) {
+                    report.violate(shown.broken.why.clone(), shown.path.clone(), false);
+                    report.script = Some(shown.script.clone());
+                }
+                report
+            });
         // In the order of the system, followed by goals of only some runs.
         let names: Vec<_> = subject.goals().iter().map(|goal| goal.name).collect();
         let place = |name| names.iter().position(|other| *other == name);
         let mut goals: Vec<_> = ran.counts.goals.iter().collect();
         goals.sort_by_key(|(name, _)| place(**name).unwrap_or(names.len()));
+        // A missed goal is no violation: another seed might reach it.
         let goals = goals
             .into_iter()
-            .map(|(name, reached)| sometimes(name, reached.about, reached.runs));
+            .map(|(name, reached)| PropertyReport::goal(name, reached.about, reached.runs, true));
         Report {
             system: outline.name,
             bug,
@@ -137,60 +138,14 @@ fn verdict(options: &SimulateOptions, ran: &Ran, found: bool) -> Verdict {
     let covered = format!("{} of {} seeds ran", ran.seeds, options.seeds.count());
     match ran.ended {
         _ if found => Verdict::Invalid,
-        Some(Ended::Time) => {
+        Some(Stop::Time) => {
             let limit = options.timeout.unwrap_or_default();
             Verdict::Unknown(format!("stopped by the time limit of {limit:?}; {covered}"))
         }
-        Some(Ended::Interrupted) => Verdict::Unknown(format!("interrupted; {covered}")),
+        Some(_) => Verdict::Unknown(format!("interrupted; {covered}")),
         None if ran.counts.operations[0] == 0 => {
             Verdict::Unknown("no operation was answered in any seed".to_owned())
         }
         None => Verdict::Valid,
-    }
-}
-
-fn always(
-    name: &'static str,
-    about: &'static str,
-    verdict: &Verdict,
-    shown: Option<&Shown>,
-) -> PropertyReport {
-    let shown = shown.filter(|shown| shown.broken.property == name);
-    PropertyReport {
-        name,
-        about,
-        kind: PropertyKind::Always,
-        result: match (shown, verdict) {
-            (Some(_), _) => PropertyResult::Violated,
-            (None, Verdict::Valid) => PropertyResult::Holds,
-            (None, _) => PropertyResult::Unknown,
-        },
-        everywhere: false,
-        count: None,
-        why: shown.map(|shown| shown.broken.why.clone()),
-        hint: None,
-        path: shown.map(|shown| shown.path.clone()).unwrap_or_default(),
-        is_shortest: false,
-        script: shown.map(|shown| shown.script.clone()),
-    }
-}
-
-/// A missed goal is no violation: another seed might reach it.
-fn sometimes(name: &'static str, about: &'static str, count: u64) -> PropertyReport {
-    PropertyReport {
-        name,
-        about,
-        kind: PropertyKind::Sometimes,
-        result: match count {
-            0 => PropertyResult::NotReached,
-            1.. => PropertyResult::Reached,
-        },
-        everywhere: false,
-        count: Some(count),
-        why: None,
-        hint: None,
-        path: Vec::new(),
-        is_shortest: false,
-        script: None,
     }
 }

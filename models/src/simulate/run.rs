@@ -36,9 +36,9 @@ pub(super) struct Run {
     /// The latest setting of each timer, as a number.
     settings: BTreeMap<(NodeId, TimerName), u64>,
     settings_made: u64,
-    writing: BTreeSet<NodeId>,
+    pub(super) writing: BTreeSet<NodeId>,
     /// Pending session reports: the node, its peer, and whether the session is up.
-    news: BTreeSet<(NodeId, NodeId, bool)>,
+    pub(super) news: BTreeSet<(NodeId, NodeId, bool)>,
     pub(super) taken: Vec<Choice>,
     pub(super) counts: Counts,
     /// A digest of every action's time, its kind and the resulting node.
@@ -66,7 +66,7 @@ impl Run {
             conditions,
             dice,
             now: 0,
-            agenda: Agenda::new(),
+            agenda: Agenda::default(),
             trouble: Trouble::none(nodes),
             load,
             settings: BTreeMap::new(),
@@ -142,15 +142,11 @@ impl Run {
                 self.take(Deed::Lose(envelope));
             }
             Event::Lane { from, to } => self.arrive_in_order(from, to),
-            Event::Tell { node, peer, up } => {
+            Event::Tell(node, peer, up) => {
                 self.news.remove(&(node, peer, up));
                 self.take(Deed::Step(Step::Tell { node, peer, up }));
             }
-            Event::Expire {
-                node,
-                timer,
-                setting,
-            } => {
+            Event::Expire(node, timer, setting) => {
                 if self.settings.get(&(node, timer)) == Some(&setting) {
                     self.expire(node, timer, setting);
                 }
@@ -225,13 +221,8 @@ impl Run {
     fn expire(&mut self, node: NodeId, timer: TimerName, setting: u64) {
         let World { model, state, .. } = &self.world;
         if !model.may_expire(state, node, timer) {
-            let expire = Event::Expire {
-                node,
-                timer,
-                setting,
-            };
             let soon = self.now + self.conditions.tick / 4 + 1;
-            self.agenda.plan(soon, expire);
+            self.agenda.plan(soon, Event::Expire(node, timer, setting));
             return;
         }
         let set = state.node(node);
@@ -251,12 +242,8 @@ impl Run {
         let setting = self.settings_made;
         self.settings.insert((node, timer), setting);
         let length = self.length(span);
-        let expire = Event::Expire {
-            node,
-            timer,
-            setting,
-        };
-        self.agenda.plan(self.now + length, expire);
+        self.agenda
+            .plan(self.now + length, Event::Expire(node, timer, setting));
     }
 
     /// The time until a timer expires. Any time is possible, but most are realistic.
@@ -354,17 +341,9 @@ impl Run {
             if self.news.insert((node, peer, up)) {
                 let delay = self.delay();
                 self.agenda
-                    .plan(self.now + delay, Event::Tell { node, peer, up });
+                    .plan(self.now + delay, Event::Tell(node, peer, up));
             }
         }
-    }
-
-    pub(super) fn forget_news(&mut self, node: NodeId, peer: NodeId, up: bool) {
-        self.news.remove(&(node, peer, up));
-    }
-
-    pub(super) fn forget_write(&mut self, node: NodeId) {
-        self.writing.remove(&node);
     }
 
     fn plan_strike(&mut self) {

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use tribunal_machine::machine::{Channel, NodeId};
 use tribunal_machine::quorum::majority;
 
-use crate::check::NODES_MAX;
+use crate::check::{CheckError, NODES_MAX, known_bug};
 use crate::shared::content_hash;
 use crate::subject::Outline;
 use crate::system::Broken;
@@ -44,6 +44,23 @@ pub(super) struct Setup<'a> {
     /// The faults that may strike, unless all that the system has.
     pub(super) faults: Option<&'a [Fault]>,
     pub(super) tell: bool,
+}
+
+impl<'a> Setup<'a> {
+    pub(super) fn new(
+        outline: &'a Outline,
+        faults: Option<&'a [Fault]>,
+        fixed: &'a [(&'static str, u8)],
+        bug: Option<&str>,
+    ) -> Result<Self, CheckError> {
+        Ok(Setup {
+            outline,
+            fixed,
+            bug: known_bug(bug, outline.name, (outline.bugs)())?,
+            faults,
+            tell: false,
+        })
+    }
 }
 
 pub(super) fn run(setup: Setup<'_>, seed: u64, stopped: &dyn Fn() -> bool) -> Option<Outcome> {
@@ -93,15 +110,11 @@ pub(super) fn run(setup: Setup<'_>, seed: u64, stopped: &dyn Fn() -> bool) -> Op
     outcome.counts.operations = settled;
     outcome.digest = content_hash(outcome.digest, &later.digest);
     outcome.lines.extend(later.lines.take().unwrap_or_default());
-    match later.end {
-        End::Progress => {}
-        End::None => {
-            outcome.broken = Some(stalled(&outcome.conditions, &outcome.core, &later));
-        }
-        End::Broken(broken) => {
-            outcome.broken = Some(broken);
-            outcome.taken.extend(later.taken);
-        }
+    if later.is_stalled() {
+        outcome.broken = Some(stalled(&outcome.conditions, &outcome.core, &later));
+    } else if later.world.broken.is_some() {
+        outcome.broken = later.world.broken;
+        outcome.taken.extend(later.taken);
     }
     Some(outcome)
 }
@@ -167,29 +180,8 @@ pub(super) struct Liveness<'a> {
     pub(super) tell: bool,
 }
 
-pub(super) struct Lived {
-    pub(super) end: End,
-    pub(super) world: World,
-    counts: Counts,
-    digest: u64,
-    taken: Vec<Choice>,
-    lines: Option<Vec<String>>,
-}
-
-pub(super) enum End {
-    Progress,
-    None,
-    Broken(Broken),
-}
-
-impl Lived {
-    pub(super) fn steps(&self) -> u64 {
-        self.counts.steps
-    }
-}
-
 impl Liveness<'_> {
-    pub(super) fn run(&self, world: World, stopped: &dyn Fn() -> bool) -> Option<Lived> {
+    pub(super) fn run(&self, world: World, stopped: &dyn Fn() -> bool) -> Option<Run> {
         let dice = Dice::new(self.seed, Stream::Liveness);
         let load = Load::One {
             reserved: self.conditions.reserved,
@@ -206,28 +198,23 @@ impl Liveness<'_> {
         if !run.go_on(stopped) {
             return None;
         }
-        let end = match run.world.broken.take() {
-            Some(broken) => End::Broken(broken),
-            None if run.is_done() => {
-                run.counts.healed = 1;
-                run.counts.healed_slowest = run.now;
-                End::Progress
-            }
-            None => End::None,
-        };
-        Some(Lived {
-            end,
-            world: run.world,
-            counts: run.counts,
-            digest: run.digest,
-            taken: run.taken,
-            lines: run.lines,
-        })
+        if run.world.broken.is_none() && run.is_done() {
+            run.counts.healed = 1;
+            run.counts.healed_slowest = run.now;
+        }
+        Some(run)
+    }
+}
+
+impl Run {
+    /// Whether a liveness phase ended with neither progress nor a violation.
+    pub(super) fn is_stalled(&self) -> bool {
+        self.world.broken.is_none() && !self.is_done()
     }
 }
 
 /// The violation that nothing completed, with a hint: did nodes try in vain, or not try at all?
-pub(super) fn stalled(conditions: &Conditions, core: &[NodeId], lived: &Lived) -> Broken {
+pub(super) fn stalled(conditions: &Conditions, core: &[NodeId], lived: &Run) -> Broken {
     let state = &lived.world.state;
     let names: Vec<String> = core.iter().map(NodeId::to_string).collect();
     let bound = std::time::Duration::from_micros(conditions.calm().lasts);

@@ -11,24 +11,20 @@ use std::time::{Duration, Instant};
 
 use crate::panics::caught;
 use crate::shared::content_hash;
+use crate::watch::Stop;
 
 use super::counts::Counts;
 use super::seed::{Setup, run};
 use super::{Progress, Seeds};
 
+#[derive(Default)]
 pub(super) struct Ran {
     /// The number of seeds without gaps, including the failing one.
     pub(super) seeds: u64,
     pub(super) counts: Counts,
     pub(super) digest: u64,
     pub(super) failing: Option<u64>,
-    pub(super) ended: Option<Ended>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Ended {
-    Time,
-    Interrupted,
+    pub(super) ended: Option<Stop>,
 }
 
 struct Handed {
@@ -129,13 +125,7 @@ impl Ledger {
         Ledger {
             began: Instant::now(),
             waiting: BTreeMap::new(),
-            ran: Ran {
-                seeds: 0,
-                counts: Counts::default(),
-                digest: 0,
-                failing: None,
-                ended: None,
-            },
+            ran: Ran::default(),
         }
     }
 
@@ -145,7 +135,7 @@ impl Ledger {
         handed: &Receiver<Handed>,
         deadline: Option<Instant>,
         progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
-    ) -> Option<Ended> {
+    ) -> Option<Stop> {
         let mut ended = None;
         let mut look = Instant::now();
         loop {
@@ -158,11 +148,9 @@ impl Ledger {
                 continue;
             }
             look = Instant::now();
-            let asked = progress(self.progress())
-                .is_break()
-                .then_some(Ended::Interrupted);
+            let asked = progress(self.progress()).is_break().then_some(Stop::Asked);
             let late = deadline.is_some_and(|deadline| look >= deadline);
-            ended = ended.or(asked).or(late.then_some(Ended::Time));
+            ended = ended.or(asked).or(late.then_some(Stop::Time));
             if ended.is_some() {
                 work.stop.store(true, Ordering::Relaxed);
             }
@@ -197,7 +185,7 @@ impl Ledger {
     }
 
     /// A failing seed is reported even if an earlier one was not finished.
-    fn close(mut self, work: &Work, ended: Option<Ended>) -> Ran {
+    fn close(mut self, work: &Work, ended: Option<Stop>) -> Ran {
         let lowest = work.failing.load(Ordering::Relaxed);
         if self.ran.failing.is_none() && lowest < u64::MAX {
             self.ran.failing = Some(lowest);

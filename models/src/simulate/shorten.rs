@@ -15,28 +15,34 @@ use crate::script::Script;
 use crate::shared::content_hash;
 use crate::system::Broken;
 
-use super::seed::{End, Lived, Liveness, Outcome, PROGRESS, Setup, stalled};
+use super::report::Failing;
+use super::seed::{Liveness, Outcome, PROGRESS, Setup, stalled};
 use super::world::{Choice, Mark, World};
 
-pub(super) struct Shown {
+pub(super) struct Finding {
+    pub(super) failing: Failing,
     pub(super) broken: Broken,
     pub(super) path: Vec<PathStep>,
     pub(super) script: Script,
-    pub(super) drawn: usize,
 }
 
 /// The most actions for one attempt. A time limit would not give the same path everywhere.
 const ACTIONS_MAX: u64 = 1_500_000;
 
 /// Shortens and describes the path of a failing seed. `None` would be an internal error.
-pub(super) fn shown(
+pub(super) fn finding(
     outcome: Outcome,
     seed: u64,
     setup: Setup<'_>,
     stopped: &dyn Fn() -> bool,
-) -> Option<Shown> {
+) -> Option<Finding> {
     let property = outcome.broken.as_ref()?.property;
-    let drawn = outcome.taken.len();
+    let failing = Failing {
+        seed,
+        first: seed,
+        conditions: outcome.conditions.named((setup.outline.settings)()),
+        drawn: outcome.taken.len(),
+    };
     let liveness = Liveness {
         seed,
         conditions: &outcome.conditions,
@@ -56,8 +62,7 @@ pub(super) fn shown(
         shortened(outcome.taken.clone(), groups_first, &spent, &mut kept)
     });
     let best = ways.into_iter().min_by_key(Vec::len)?;
-    let shown = trial.show(&best)?;
-    Some(Shown { drawn, ..shown })
+    trial.show(&best, failing)
 }
 
 /// Returns the part of a candidate that was used, if it still breaks the property.
@@ -218,27 +223,27 @@ impl<'a> Trial<'a> {
         let mut world = (self.fresh)();
         world.rewind(&self.world.mark());
         let lived = self.liveness.run(world, &|| false);
-        self.cost += lived.as_ref().map_or(0, Lived::steps);
-        lived.is_some_and(|lived| matches!(lived.end, End::None))
+        self.cost += lived.as_ref().map_or(0, |run| run.counts.steps);
+        lived.is_some_and(|lived| lived.is_stalled())
     }
 
-    fn show(&self, choices: &[Choice]) -> Option<Shown> {
+    fn show(&self, choices: &[Choice], failing: Failing) -> Option<Finding> {
         let mut world = (self.fresh)();
         let walk = world.walk(choices)?;
         let mut path = world.model.tell(&walk, 1, false);
         let script = world.model.script(&walk);
-        let shown = |broken, path| Shown {
+        let shown = |broken, path| Finding {
+            failing,
             broken,
             path,
             script,
-            drawn: choices.len(),
         };
         let untold = || world.untold().filter(|_| self.property == NO_PANIC);
         if let Some(broken) = walk.broken.clone().or_else(untold) {
             return (broken.property == self.property).then(|| shown(broken, path));
         }
         let lived = self.liveness.run(world, &|| false)?;
-        if !matches!(lived.end, End::None) || self.property != PROGRESS {
+        if !lived.is_stalled() || self.property != PROGRESS {
             return None;
         }
         let broken = stalled(self.liveness.conditions, self.liveness.core, &lived);

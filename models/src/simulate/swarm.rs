@@ -6,6 +6,7 @@
 //! leaves out most kinds of trouble and overdoes others.
 
 use crate::bounds::{Bounds, Limit, Setting};
+use crate::named::named_enum;
 use crate::subject::Outline;
 
 use super::dice::Dice;
@@ -57,44 +58,22 @@ pub(super) struct Conditions {
     pub(super) steps: u64,
 }
 
-/// Faults, with the names of the nemesis where it has the same ones.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fault {
-    /// A node crashes, and recovers immediately or later.
-    Kill,
-    /// A node pauses and continues later.
-    Pause,
-    /// Links between two sides hold or drop messages, in one or both directions.
-    Partition,
-    /// Sessions between nodes break.
-    Break,
-    /// A node stops for good.
-    Halt,
-    /// A node crashes, and data outside its journal is damaged before it recovers.
-    Damage,
-}
-
-impl Fault {
-    /// Every fault.
-    pub const ALL: [Fault; 6] = [
-        Fault::Kill,
-        Fault::Pause,
-        Fault::Partition,
-        Fault::Break,
-        Fault::Halt,
-        Fault::Damage,
-    ];
-
-    /// The name in reports.
-    pub fn name(self) -> &'static str {
-        match self {
-            Fault::Kill => "kill",
-            Fault::Pause => "pause",
-            Fault::Partition => "partition",
-            Fault::Break => "break",
-            Fault::Halt => "halt",
-            Fault::Damage => "damage",
-        }
+named_enum! {
+    /// Faults, with the names of the nemesis where it has the same ones.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum Fault {
+        /// A node crashes, and recovers immediately or later.
+        Kill = "kill",
+        /// A node pauses and continues later.
+        Pause = "pause",
+        /// Links between two sides hold or drop messages, in one or both directions.
+        Partition = "partition",
+        /// Sessions between nodes break.
+        Break = "break",
+        /// A node stops for good.
+        Halt = "halt",
+        /// A node crashes, and data outside its journal is damaged before it recovers.
+        Damage = "damage",
     }
 }
 

@@ -82,8 +82,8 @@ impl Run {
             Event::Arrive(envelope) => {
                 self.take(Deed::Lose(envelope));
             }
-            Event::Tell { node, peer, up } => self.forget_news(node, peer, up),
-            Event::Disk(node) => self.forget_write(node),
+            Event::Tell(node, peer, up) => _ = self.news.remove(&(node, peer, up)),
+            Event::Disk(node) => _ = self.writing.remove(&node),
             _ => {}
         }
     }
@@ -163,8 +163,7 @@ impl Run {
     }
 
     fn hang_up(&mut self, one: NodeId, other: NodeId) {
-        let (a, b) = (one.min(other), one.max(other));
-        self.take(Deed::Step(Step::Break { a, b }));
+        self.take(Deed::Step(Step::break_between(one, other)));
     }
 
     fn freeze(&mut self, node: NodeId, fault: Fault) {
@@ -201,7 +200,7 @@ impl Run {
             Some(Still::Down { damaged }) => {
                 let outstanding = self.world.state.node(node).outstanding as u64;
                 let kept = self.dice.between(0, outstanding) as u8;
-                self.forget_write(node);
+                self.writing.remove(&node);
                 let crash = |damaged| Deed::Step(Step::crash(node, kept, damaged));
                 if damaged && self.take(crash(true)) {
                     self.counts.took_effect(Fault::Damage);
@@ -300,9 +299,7 @@ impl Event {
         match self {
             Event::Arrive(envelope) => Some(envelope.to),
             Event::Lane { to, .. } => Some(*to),
-            Event::Tell { node, .. } | Event::Expire { node, .. } | Event::Disk(node) => {
-                Some(*node)
-            }
+            Event::Tell(node, ..) | Event::Expire(node, ..) | Event::Disk(node) => Some(*node),
             // Clocks tick whatever their nodes do.
             Event::Tick(_)
             | Event::Lose(_)

@@ -33,23 +33,12 @@ impl<S: ModelSystem> Judges for Typed<S> {
         (self.goals[place].reached)(&self.system, Cluster::of(state))
     }
 
-    fn judge_cluster(&self, place: usize, state: &AnyCluster) -> Judgement {
-        match self.properties[place].check {
-            Check::Cluster(check) => check(&self.system, Cluster::of(state)),
-            _ => Ok(()),
-        }
-    }
-
-    fn judge_node(&self, place: usize, state: &AnyCluster, node: NodeId) -> Judgement {
-        match self.properties[place].check {
-            Check::Node(check) => check(&self.system, Cluster::of(state), node),
-            _ => Ok(()),
-        }
-    }
-
-    fn judge_pair(&self, place: usize, state: &AnyCluster, a: NodeId, b: NodeId) -> Judgement {
-        match self.properties[place].check {
-            Check::Pair(check) => check(&self.system, Cluster::of(state), a, b),
+    fn judge(&self, place: usize, state: &AnyCluster, nodes: &[NodeId]) -> Judgement {
+        let (system, cluster) = (&self.system, Cluster::of(state));
+        match (&self.properties[place].check, nodes) {
+            (Check::Cluster(check), []) => check(system, cluster),
+            (Check::Node(check), [node]) => check(system, cluster, *node),
+            (Check::Pair(check), [a, b]) => check(system, cluster, *a, *b),
             _ => Ok(()),
         }
     }

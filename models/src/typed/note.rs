@@ -14,7 +14,7 @@ use crate::labels::{AnyHistory, AnyNode};
 use crate::node::Node;
 use crate::object::{HistoryOf, Object, ReturnOf};
 use crate::opaque::Opaque;
-use crate::subject::{FirstBroken, Ghostly, Heard, HistoryCheck, Left, Notes, Only};
+use crate::subject::{FirstBroken, Ghostly, Heard, Left, Notes, Only};
 use crate::system::{Broken, Check, Draft, ModelSystem, Response, Seen};
 
 impl<S: ModelSystem> Notes for Typed<S> {
@@ -110,14 +110,6 @@ impl<S: ModelSystem> Notes for Typed<S> {
             }
         }
         (AnyHistory::of::<S>(history), first)
-    }
-
-    fn is_at_stake(&self, check: HistoryCheck) -> bool {
-        let told = self.told.load(Ordering::Relaxed);
-        told && match check {
-            HistoryCheck::Order => true,
-            HistoryCheck::Failures => self.refused.load(Ordering::Relaxed),
-        }
     }
 
     fn told(&self) -> [bool; 2] {

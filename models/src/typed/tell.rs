@@ -3,6 +3,7 @@
 use tribunal_machine::machine::{Machine, NodeId};
 
 use super::Typed;
+use crate::action::Step;
 use crate::cluster::AnyCluster;
 use crate::labels::{AnyEnvelope, AnyNode, TimerName};
 use crate::panics::{caught, told};
@@ -70,22 +71,34 @@ impl<S: ModelSystem> Typed<S> {
     }
 
     fn cue(&self, cue: Cue<S::Machine>) -> CueKind {
+        let between = |from, to, fits| -> Fits {
+            let fits = any::<S::Machine>(fits);
+            Box::new(move |envelope| (envelope.from, envelope.to) == (from, to) && fits(envelope))
+        };
         match cue {
             Cue::Expire(node, timer) => CueKind::Expire(node, TimerName::of(&timer)),
-            Cue::Deliver(from, to, fits) => CueKind::Deliver(from, to, any::<S::Machine>(fits)),
-            Cue::Lose(from, to, fits) => CueKind::Lose(from, to, any::<S::Machine>(fits)),
-            Cue::LoseAll => CueKind::LoseAll,
+            Cue::Deliver(from, to, fits) => CueKind::Deliver(between(from, to, fits)),
+            Cue::Lose(from, to, fits) => CueKind::Lose(between(from, to, fits)),
+            Cue::LoseAll => CueKind::Lose(Box::new(|_| true)),
             Cue::Persist(node) => CueKind::Persist(node),
-            Cue::Crash(node, kept) => CueKind::Crash(node, kept),
-            Cue::Break(a, b) => CueKind::Break(a, b),
+            Cue::Crash(node, kept) => CueKind::Exact(
+                u8::try_from(kept)
+                    .ok()
+                    .map(|kept| Step::crash(node, kept, false)),
+            ),
+            Cue::Break(a, b) => CueKind::Exact(Some(Step::break_between(a, b))),
             Cue::Tell(node, peer) => CueKind::Tell(node, peer),
             Cue::Request(operation, node) => CueKind::Request(operation, node),
             Cue::Administer(node, request) => {
-                let mut list = self.administration.iter();
-                let place = list.position(|each| each.request == request);
-                CueKind::Administer(node, place)
+                let mut list = self.administration.iter().zip(0..=u8::MAX);
+                let found = list.find(|(each, _)| each.request == request);
+                CueKind::Exact(found.map(|(each, place)| Step::Administer {
+                    node,
+                    place,
+                    limit: each.limit,
+                }))
             }
-            Cue::Tick(node) => CueKind::Tick(node),
+            Cue::Tick(node) => CueKind::Exact(Some(Step::Tick { node })),
             Cue::Settle(nodes) => CueKind::Settle(nodes, Box::new(|_| false)),
             Cue::SettleBefore(nodes, stays) => CueKind::Settle(nodes, any::<S::Machine>(stays)),
         }
