@@ -5,68 +5,44 @@ use tribunal_own::Bug;
 const ONCE: &str = "Linearizability";
 
 pub(super) const BUGS: &[Bug] = &[
-    Bug {
-        source: "nginx, proxy_next_upstream: by default, a request that changes data is not passed on, because it could be executed twice",
-        ..Bug::new(
+    Bug::new(
             "retries-without-ticket",
             "a request that is passed to another back end gets a new ticket, so it may be executed twice",
             ONCE,
-        )
-    },
-    Bug {
-        source: "Ongaro's dissertation, §6.3: each session has a new name",
-        ..Bug::new(
+        ).with_source("nginx, proxy_next_upstream: by default, a request that changes data is not passed on, because it could be executed twice"),
+    Bug::new(
             "tickets-used-again",
             "after a crash, a front end numbers its tickets from 1 again, and receives old answers",
             ONCE,
-        )
-    },
-    Bug {
-        source: "own: a back end that does not answer may still have executed the request",
-        ..Bug::new(
+        ).with_source("Ongaro's dissertation, §6.3: each session has a new name"),
+    Bug::new(
             "fails-what-may-be-done",
             "if a back end is suspected, its requests are reported as failed, although they may have taken effect",
             "Fail Means Never",
-        )
-    },
-    Bug {
-        source: "own: suspicions affect only new requests",
-        ..Bug::new(
+        ).with_source("own: a back end that does not answer may still have executed the request"),
+    Bug::new(
             "leaves-requests-at-suspects",
             "a request stays with a back end that is suspected",
             "Nothing Waits at a Suspect",
-        )
-    },
-    Bug {
-        source: "own: the position in the rotation is stored with the request instead of the front end",
-        ..Bug::new(
+        ).with_source("own: suspicions affect only new requests"),
+    Bug::new(
             "begins-with-the-first",
             "with round robin, every request goes to the first back end",
             "Fair Shares",
-        )
-    },
-    Bug {
-        source: "nginx before 1.3.1, which introduced smooth weighted round robin",
-        ..Bug::new(
+        ).with_source("own: the position in the rotation is stored with the request instead of the front end"),
+    Bug::new(
             "weights-in-bursts",
             "a back end gets all its turns of a round in a row",
             "Fair Shares",
-        )
-    },
-    Bug {
-        source: "own: a comparison the wrong way round",
-        ..Bug::new(
+        ).with_source("nginx before 1.3.1, which introduced smooth weighted round robin"),
+    Bug::new(
             "busiest-first",
             "the next request goes to the back end with the most open requests",
             "Least to Do",
-        )
-    },
-    Bug {
-        source: "Karger et al. 1997, §1: consistent hashing prevents this",
-        ..Bug::new(
+        ).with_source("own: a comparison the wrong way round"),
+    Bug::new(
             "keys-by-remainder",
             "a key belongs to the back end `hash % count`, so most keys move when one back end fails",
             "Least Movement",
-        )
-    },
+        ).with_source("Karger et al. 1997, §1: consistent hashing prevents this"),
 ];

@@ -1,7 +1,7 @@
 //! The wrong versions of the detectors, and how to find them. Each is a single guarded expression,
 //! which uses its variant of [`Wrong`].
 
-use tribunal_machine::bugs::{EVERYWHERE, MODELS, wrong_versions};
+use tribunal_machine::bugs::wrong_versions;
 
 wrong_versions! {
     /// The wrong versions of the heartbeat detector.
@@ -10,28 +10,24 @@ wrong_versions! {
             about: "the timeout for a node does not grow after a false suspicion",
             source: "own: without this step of Chandra and Toueg's Figure 10, a timeout that is too short never grows",
             property: "Eventual Strong Accuracy",
-            hosts: MODELS,
             check_args: "--profile learning",
         }
         SuspectsAreSentNothing = "suspects-are-sent-nothing" {
             about: "a node sends no heartbeats to nodes that it suspects, so two nodes that suspect each other do so forever",
             source: "own: a tempting saving, because a failed node cannot receive heartbeats anyway",
             property: "Eventual Strong Accuracy",
-            hosts: MODELS,
             check_args: "--profile learning",
         }
         SuspectsAtTheTimeout = "suspects-at-the-timeout" {
             about: "a silence that is exactly as long as the timeout is already suspicious",
             source: "own: an off-by-one error at the limit from which the timeout is derived",
             property: "Strong Accuracy",
-            hosts: MODELS,
             check_args: "--profile patient",
         }
         SuspicionNeverWithdrawn = "suspicion-never-withdrawn" {
             about: "a suspected node stays suspected, even if it is heard again",
             source: "own: an eventually perfect detector may be wrong for a while, but not forever",
             property: "Eventual Strong Accuracy",
-            hosts: EVERYWHERE,
             check_args: "--profile late",
             run_args: "--faults kill",
         }
@@ -39,14 +35,12 @@ wrong_versions! {
             about: "every heartbeat extends the timeout, not only one that disproves a suspicion",
             source: "own: an adaptive timeout that grows as long as nothing fails",
             property: "Strong Completeness",
-            hosts: MODELS,
             check_args: "--profile patient",
         }
         UnheardNeverSuspected = "unheard-never-suspected" {
             about: "a node is never suspected if it has sent no heartbeat since the start",
             source: "own: a table that adds each peer at its first heartbeat lacks peers that failed before it",
             property: "Strong Completeness",
-            hosts: MODELS,
             check_args: "--profile restart",
         }
     ];
@@ -57,14 +51,12 @@ wrong_versions! {
             about: "if heartbeats arrive at equal intervals, their deviation is 0, so the smallest delay is suspicious",
             source: "own: the detectors of Akka and Cassandra prevent this with a lower limit for the deviation",
             property: "Strong Accuracy",
-            hosts: MODELS,
             check_args: "--profile steady",
         }
         NoLongestSilence = "no-longest-silence" {
             about: "no silence is too long by itself, so a failed node is suspected late if the recent intervals were long",
             source: "own: a likelihood alone does not limit how long it takes to detect a failure",
             property: "Strong Completeness",
-            hosts: MODELS,
             check_args: "--profile silent",
         }
         "suspicion-never-withdrawn" of HEARTBEAT_BUGS {}
@@ -76,14 +68,12 @@ wrong_versions! {
             about: "after a node has chosen a new observer, it still counts the silence from the last poll of the old one",
             source: "own: the new observer is suspected before it can know of its role",
             property: "Strong Accuracy",
-            hosts: MODELS,
             check_args: "--profile whole",
         }
         RefutesInTheSameEpoch = "refutes-in-the-same-epoch" {
             about: "a suspected node reports that it is alive in the epoch of the suspicion, instead of a new one",
             source: "own: like SWIM's incarnation numbers (Das, Gupta and Motivala 2002, §4.2), but never incremented",
             property: "Eventual Strong Accuracy",
-            hosts: EVERYWHERE,
             check_args: "--profile late",
             run_args: "--faults kill",
         }
@@ -91,7 +81,6 @@ wrong_versions! {
             about: "a node does not notice that its observer has stopped polling it",
             source: "own: if a node fails after its observer, no other node notices",
             property: "Strong Completeness",
-            hosts: EVERYWHERE,
             check_args: "--profile observer",
             run_args: "--faults partition --fault-lasts 5s --fault-interval 8s",
         }

@@ -5,76 +5,49 @@ use tribunal_own::Bug;
 const SNAPSHOTS: &str = "Snapshot Isolation";
 
 pub(super) const BUGS: &[Bug] = &[
-    Bug {
-        source: "Berenson et al. 1995, §4.2: this rule prevents lost updates",
-        ..Bug::new(
+    Bug::new(
             "no-first-committer",
             "a transaction commits although another one has written the same key since its snapshot",
             SNAPSHOTS,
-        )
-    },
-    Bug {
-        source: "Jepsen, TiDB 2.1.7: transactions with conflicts are retried automatically",
-        ..Bug::new(
+        ).with_source("Berenson et al. 1995, §4.2: this rule prevents lost updates"),
+    Bug::new(
             "retries-without-reading",
             "a transaction with a conflict is executed again on the newest versions, but still returns its old reads",
             SNAPSHOTS,
-        )
-    },
-    Bug {
-        source: "Berenson et al. 1995, §4.3: in Oracle's read consistency, each statement has its own snapshot",
-        ..Bug::new(
+        ).with_source("Jepsen, TiDB 2.1.7: transactions with conflicts are retried automatically"),
+    Bug::new(
             "snapshot-per-key",
             "a transaction reads its later keys from a newer snapshot, taken when it commits",
             SNAPSHOTS,
-        )
-    },
-    Bug {
-        source: "own: asynchronous replication can lose a commit that only one node knows",
-        ..Bug::new(
+        ).with_source("Berenson et al. 1995, §4.3: in Oracle's read consistency, each statement has its own snapshot"),
+    Bug::new(
             "answers-before-the-log",
             "a client learns that its transaction has committed as soon as a single node has executed it",
             SNAPSHOTS,
-        )
-    },
-    Bug {
-        source: "own: a check that was written for transactions with a single write",
-        ..Bug::new(
+        ).with_source("own: asynchronous replication can lose a commit that only one node knows"),
+    Bug::new(
             "looks-at-one-key",
             "only the last key that a transaction writes is checked for conflicts",
             SNAPSHOTS,
-        )
-    },
-    Bug {
-        source: "own: databases report `snapshot too old` to prevent this",
-        ..Bug::new(
+        ).with_source("own: a check that was written for transactions with a single write"),
+    Bug::new(
             "vacuums-what-is-read",
             "a transaction continues although the versions in its snapshot were vacuumed",
             SNAPSHOTS,
-        )
-    },
-    Bug {
-        source: "ZOOKEEPER-3127: a snapshot contains only some parts of a transaction",
-        ..Bug::new(
+        ).with_source("own: databases report `snapshot too old` to prevent this"),
+    Bug::new(
             "commits-in-two-records",
             "the last write of a transaction has its own log record, so a snapshot or a crash can separate it from the rest",
             SNAPSHOTS,
-        )
-    },
-    Bug {
-        source: "Elnikety et al. 2005, §3: a snapshot may be old, but not older than the client's own commits",
-        ..Bug::new(
+        ).with_source("ZOOKEEPER-3127: a snapshot contains only some parts of a transaction"),
+    Bug::new(
             "reads-what-has-settled",
             "a read-only transaction ignores the latest commit, because other nodes may not have it yet",
             "Own Commits Are Seen",
-        )
-    },
-    Bug {
-        source: "own: a copy with a gap that no node tries to fill",
-        ..Bug::new(
+        ).with_source("Elnikety et al. 2005, §3: a snapshot may be old, but not older than the client's own commits"),
+    Bug::new(
             "never-catches-up",
             "a node that missed a commit waits for it forever, and answers from its old copy",
             "Copies Catch Up",
-        )
-    },
+        ).with_source("own: a copy with a gap that no node tries to fill"),
 ];

@@ -2,8 +2,7 @@
 //! Each is a single guarded expression, which uses its variant of [`Wrong`].
 
 use tribunal_machine::bugs::{
-    ALL_KILLED, EVERYWHERE, LEADER_CUT_OFF, LEADER_PAUSED, MODELS, STAGED, STAGED_AND_RUN,
-    wrong_versions,
+    ALL_KILLED, LEADER_CUT_OFF, LEADER_PAUSED, STAGED, STAGED_AND_RUN, wrong_versions,
 };
 
 wrong_versions! {
@@ -13,7 +12,6 @@ wrong_versions! {
             about: "an acceptor that accepts a higher ballot than it has promised does not raise its promise, so it can later accept a lower one",
             source: "scylladb/scylladb#6139; Brooker 2021-11-16, cited in apache/cassandra#1327",
             property: "Agreement",
-            hosts: MODELS,
             check_args: "--profile small-quorums --property Agreement",
         }
         AcceptedBeforePersist = "accepted-before-persist" {
@@ -33,7 +31,6 @@ wrong_versions! {
             about: "a new leader proposes the value of the promise that arrived last, instead of the value with the highest ballot",
             source: "CrystalBall, NSDI 2009",
             property: "Agreement",
-            hosts: MODELS,
             check_args: "--profile late --property Agreement",
         }
         "commit-before-lease-holders-ack" {
@@ -45,35 +42,30 @@ wrong_versions! {
             about: "if other nodes have a slot only in a snapshot, a new leader considers the slot empty, and proposes another value",
             source: "own: phase 1 must report all accepted values, including those in a snapshot",
             property: "Agreement",
-            hosts: MODELS,
             check_args: "--profile dropped --property Agreement",
         }
         DedupTableNotInSnapshot = "dedup-table-not-in-snapshot" {
             about: "a snapshot lacks the last answer of each client session, so a command that a client sends again can take effect twice",
             source: "databendlabs/openraft#2096 (states the rule)",
             property: "Linearizability",
-            hosts: MODELS,
             check_args: "--profile asked-again --property Linearizability",
         }
         DoubtToldAsFailure = "doubt-told-as-failure" {
             about: "a leader that gives up its role reports its proposed commands as failed, although other nodes may still decide them",
             source: "own: an unknown outcome must not be reported as a failure",
             property: "Fail Means Never",
-            hosts: MODELS,
             check_args: "--profile lease-reads",
         }
         GapsLeftOpen = "gaps-left-open" {
             about: "a new leader does not fill slots that its predecessors left open, so no later slot is ever applied",
             source: "own: in \"Paxos Made Simple\", §3, a new leader fills such gaps with no-ops",
             property: "Catching Up",
-            hosts: MODELS,
             check_args: "--profile gaps",
         }
         LaggingNodeNeverAsks = "lagging-node-never-asks" {
             about: "a node that missed decisions waits for them, although decided values are not proposed again",
             source: "own: in \"Paxos Made Simple\", §2.3, a learner that missed a decision asks for a new proposal",
             property: "Catching Up",
-            hosts: MODELS,
             check_args: "--profile gaps",
         }
         LeaderCountsItselfBeforeSync = "leader-counts-itself-before-sync" {
@@ -87,42 +79,36 @@ wrong_versions! {
             about: "when a new leader proposes a value again, it considers the value decided after a single acknowledgement",
             source: "scylladb/scylladb#24630",
             property: "Integrity",
-            hosts: MODELS,
             check_args: "--profile half-accepted",
         }
         LeaseCheckedByTimerOnly = "lease-checked-by-timer-only" {
             about: "a leader answers reads until a timer ends its role, even if its lease has expired",
             source: "sofastack/sofa-jraft#34",
             property: "Linearizability",
-            hosts: MODELS,
             check_args: "--profile lease-reads --property Linearizability",
         }
         LeaseCountedFromAnswer = "lease-counted-from-answer" {
             about: "a leader counts its lease from the time when it was granted, instead of the time when it was requested",
             source: "own: Gray & Cheriton, §3.1, subtract the time that a lease takes to arrive from its term",
             property: "One Lease at a Time",
-            hosts: MODELS,
             check_args: "--profile leases",
         }
         LeaseHolderDeposedByRefusal = "lease-holder-deposed-by-refusal" {
             about: "when a node that was cut off returns with a higher ballot, the leader gives up its role, although its lease is still valid",
             source: "\"Paxos Made Live\", §5.2",
             property: "A Lease Is Kept",
-            hosts: MODELS,
             check_args: "--profile leases",
         }
         LeaseIgnoresDrift = "lease-ignores-drift" {
             about: "a leader trusts its lease until the very end, although other clocks may run faster than its own",
             source: "own: a lease is safe only if the clock drift is limited",
             property: "Linearizability",
-            hosts: MODELS,
             check_args: "--profile lease-reads --property Linearizability",
         }
         LeaseOnWallClock = "lease-on-wall-clock" {
             about: "a lease ends at a time of day that the leader chooses, but the clock of the node that granted it can be changed",
             source: "sofastack/sofa-jraft#26; tikv/tikv#964",
             property: "One Lease at a Time",
-            hosts: EVERYWHERE,
             check_args: "--profile leases",
             run_args: "\
                 --time 20s --set lease-ms=1500 --set check-quorum=0 --faults clock,partition \
@@ -133,21 +119,18 @@ wrong_versions! {
             about: "after a restart, a node forgets that it has granted a lease, and promises another ballot at once",
             source: "tikv/tikv#15035",
             property: "One Lease at a Time",
-            hosts: MODELS,
             check_args: "--profile lease-length",
         }
         LeaseReadBeforeRecovery = "lease-read-before-recovery" {
             about: "a new leader answers reads under its lease before it has applied all decisions of its predecessors",
             source: "etcd-io/etcd#7331 (in Raft, by read index)",
             property: "Linearizability",
-            hosts: MODELS,
             check_args: "--profile succession",
         }
         LocalReadAtFollower = "local-read-at-follower" {
             about: "every node answers reads from its own copy of the data",
             source: "xnnyygn/xraft#39, #40 (in Raft)",
             property: "Linearizability",
-            hosts: EVERYWHERE,
             check_args: "--profile succession",
             run_args: "--time 8s --faults pause --fault-interval 2s --fault-lasts 800ms",
         }
@@ -155,7 +138,6 @@ wrong_versions! {
             about: "a leader answers reads from its own copy of the data, without checking that it still leads",
             source: "Jepsen etcd 0.4.1, in the report on etcd 3.4.3 (in Raft)",
             property: "Linearizability",
-            hosts: EVERYWHERE,
             check_args: "--profile succession",
             run_args: LEADER_CUT_OFF,
         }
@@ -173,14 +155,12 @@ wrong_versions! {
             about: "a node installs a late snapshot that is older than its own decisions",
             source: "own: a snapshot must never take a node backwards",
             property: "Nothing Goes Back",
-            hosts: MODELS,
             check_args: "--profile copies",
         }
         PhaseTwoQuorumForPhaseOne = "phase-two-quorum-for-phase-one" {
             about: "a new leader waits only for a quorum of phase 2, although phase 1 needs a larger one",
             source: "own: mixes up the two phases of Flexible Paxos, §3; harmless if both quorums are majorities",
             property: "Agreement",
-            hosts: EVERYWHERE,
             check_args: "--profile large-quorums --property Agreement",
             run_args: "\
                 --time 12s --faults partition --shapes majority-minority --fault-interval 2s \
@@ -190,7 +170,6 @@ wrong_versions! {
             about: "a node that wants to lead waits for promises forever, although its requests may be lost",
             source: "own: \"Paxos Made Simple\", §2.4, requires progress",
             property: "Termination",
-            hosts: MODELS,
             check_args: "--profile pair",
         }
         PromiseBeforePersist = "promise-before-persist" {
@@ -204,7 +183,6 @@ wrong_versions! {
             about: "promises are kept only in memory, so a node forgets them when it restarts",
             source: "efficient/epaxos#28; \"Paxos Made Simple\", §2.5: stable storage",
             property: "Agreement",
-            hosts: EVERYWHERE,
             check_args: "--profile whole --property Agreement",
             run_args: "\
                 --nodes 3 --time 25s --set check-quorum=0 --faults partition,kill \
@@ -216,7 +194,6 @@ wrong_versions! {
             about: "a single variable holds both the highest ballot seen and the ballot of the accepted value, so an old value is reported under a newer ballot",
             source: "Sutra, arXiv 1906.10917; efficient/epaxos#20",
             property: "Agreement",
-            hosts: MODELS,
             check_args: "--profile third-ballot --property Agreement",
         }
         ProposerReusesBallotAfterRestart = "proposer-reuses-ballot-after-restart" {
@@ -230,14 +207,12 @@ wrong_versions! {
             about: "a node that restarts with a shorter lease setting waits only that long, although it may have granted a longer lease",
             source: "own: as in tikv/tikv#15035, but with a shorter lease setting after the restart",
             property: "One Lease at a Time",
-            hosts: MODELS,
             check_args: "--profile lease-length",
         }
         RetryAppliedTwice = "retry-applied-twice" {
             about: "a command that a client sends again is executed again",
             source: "ktoso/akka-raft#64; tidwall/summitdb#5",
             property: "Linearizability",
-            hosts: EVERYWHERE,
             check_args: "--profile asked-again --property Linearizability",
             run_args: LEADER_PAUSED,
         }
@@ -245,21 +220,18 @@ wrong_versions! {
             about: "a leader counts an acknowledgement without checking its ballot",
             source: "own: the same mistake as `stale-promise-counted`, in the second phase",
             property: "Integrity",
-            hosts: MODELS,
             check_args: "--profile half-accepted",
         }
         StalePromiseCounted = "stale-promise-counted" {
             about: "a node that wants to lead counts a promise without checking its ballot",
             source: "luohaha/MyPaxos#18",
             property: "Agreement",
-            hosts: MODELS,
             check_args: "--profile late --property Agreement",
         }
         SyncFromStaleAcceptedIndex = "sync-from-stale-accepted-index" {
             about: "a node considers the value that it has accepted in a slot decided, even if it accepted the value in an older ballot",
             source: "haraldng/omnipaxos#101 (review of 2023-06-20)",
             property: "State Machine Safety",
-            hosts: MODELS,
             check_args: "--profile gaps",
         }
     ];

@@ -23,8 +23,8 @@ pub struct Bug {
 }
 
 impl Bug {
-    /// A wrong version that `check` refutes without arguments. To set other fields, write `Bug {
-    /// source: "…", ..Bug::new(…) }`.
+    /// A wrong version that `check` refutes without arguments. To set other fields than the
+    /// source, write `Bug { hosts: …, ..Bug::new(…) }`.
     pub const fn new(name: &'static str, about: &'static str, property: &'static str) -> Bug {
         Bug {
             name,
@@ -35,6 +35,11 @@ impl Bug {
             check_args: &[],
             run_args: &[],
         }
+    }
+
+    /// Sets where the mistake was published.
+    pub const fn with_source(self, source: &'static str) -> Bug {
+        Bug { source, ..self }
     }
 }
 
@@ -71,7 +76,7 @@ pub const LEADER_PAUSED_LOGS_COMPACTED: &str = "\
 ///
 /// A row has the variant of its rule, its name, and fields of [`Bug`]. Write arguments as on the
 /// command line. A mistake that is only described has no rule. A missing field is empty, or as in
-/// the catalogue after `of`.
+/// the catalogue after `of`. Without `hosts`, all hosts that have arguments can find it.
 #[macro_export]
 macro_rules! wrong_versions {
     ($(
@@ -85,10 +90,10 @@ macro_rules! wrong_versions {
         $(
             $(#[$about])*
             pub const $catalogue: &[$crate::bugs::Bug] = &[$(
-                $crate::bugs::Bug {
+                $crate::bugs::with_usual_hosts($crate::bugs::Bug {
                     $($field: $crate::bugs::value!($field $value),)*
                     ..$crate::bugs::base($name, &[$($other)?])
-                }
+                })
             ),*];
         )*
 
@@ -196,6 +201,18 @@ pub const fn base(name: &'static str, other: &[&[Bug]]) -> Bug {
         place += 1;
     }
     bugs[place]
+}
+
+/// Derives the hosts of a row from its arguments, unless it names some.
+#[doc(hidden)]
+pub const fn with_usual_hosts(bug: Bug) -> Bug {
+    let hosts = match (bug.hosts, bug.check_args, bug.run_args) {
+        ([], [_, ..], []) => MODELS,
+        ([], [], [_, ..]) => RUN,
+        ([], [_, ..], [_, ..]) => EVERYWHERE,
+        _ => bug.hosts,
+    };
+    Bug { hosts, ..bug }
 }
 
 /// Constants cannot compare texts with `==`.

@@ -2,8 +2,8 @@
 //! single guarded expression, which uses its variant of [`Wrong`].
 
 use tribunal_machine::bugs::{
-    ALL_KILLED, EVERYWHERE, LEADER_CUT_OFF, LEADER_PAUSED, LEADER_PAUSED_LOGS_COMPACTED, MODELS,
-    RUN, STAGED, STAGED_AND_RUN, wrong_versions,
+    ALL_KILLED, LEADER_CUT_OFF, LEADER_PAUSED, LEADER_PAUSED_LOGS_COMPACTED, MODELS, STAGED,
+    STAGED_AND_RUN, wrong_versions,
 };
 
 wrong_versions! {
@@ -27,7 +27,6 @@ wrong_versions! {
                     not compare, and the leader counts them",
             source: "ravendb/ravendb#9330; apache/ratis#1519",
             property: "Leader Completeness",
-            hosts: MODELS,
             check_args: "--profile rivals",
         }
         "apply-raced-by-snapshot" {
@@ -39,7 +38,6 @@ wrong_versions! {
             about: "a follower does not check which snapshot a chunk belongs to, and installs the beginning of one snapshot with the end of another",
             source: "own: no published case found; in the paper (§7, Figure 13), only the offset distinguishes the chunks of InstallSnapshot",
             property: "Snapshot Integrity",
-            hosts: MODELS,
             check_args: "--profile pieces",
         }
         CommitEarlierTermByCounting = "commit-earlier-term-by-counting" {
@@ -47,7 +45,6 @@ wrong_versions! {
                     term (Figure 8 of the paper)",
             source: "logcabin/logcabin#44; bakwc/PySyncObj#169; microsoft/CCF#4472; goraft/raft#27",
             property: "Leader Completeness",
-            hosts: MODELS,
             check_args: "--profile third-term --property 'Leader Completeness'",
         }
         "commit-index-goes-back" {
@@ -62,7 +59,6 @@ wrong_versions! {
                     append compared",
             source: "atomix/copycat#265; scylladb/scylladb#9965; etcd-io/raft#139",
             property: "State Machine Safety",
-            hosts: MODELS,
             check_args: "--profile reads",
         }
         "commit-scan-stops-at-old-term" {
@@ -74,7 +70,6 @@ wrong_versions! {
             about: "a new membership takes effect when it is applied, instead of as soon as it is in the log",
             source: "etcd-io/etcd#11284; etcd-io/etcd#7625 (comment of 2019-04-24)",
             property: "Durability of Acknowledged Writes",
-            hosts: MODELS,
             check_args: "--profile members",
         }
         "corruption-treated-as-torn-tail" {
@@ -91,7 +86,6 @@ wrong_versions! {
             about: "a snapshot contains the client sessions, but not the last serial number of each, so a repeated command can take effect twice",
             source: "databendlabs/openraft#2096 (states the rule)",
             property: "Linearizability",
-            hosts: EVERYWHERE,
             check_args: "--profile restored --property Linearizability",
             run_args: LEADER_PAUSED_LOGS_COMPACTED,
         }
@@ -99,7 +93,6 @@ wrong_versions! {
             about: "a leader that steps down reports its proposed commands as failed, although other nodes may still commit them",
             source: "own: an unknown outcome must not be reported as a failure",
             property: "Fail Means Never",
-            hosts: MODELS,
             check_args: "--profile reads",
         }
         "election-quorum-misses-commit-quorum" {
@@ -116,7 +109,6 @@ wrong_versions! {
             about: "a follower with an empty log accepts an append at any index",
             source: "oxia-db/oxia#1239",
             property: "Snapshot Integrity",
-            hosts: MODELS,
             check_args: "--profile pieces",
         }
         FollowerAcksBeforeSync = "follower-acks-before-sync" {
@@ -167,7 +159,6 @@ wrong_versions! {
             about: "every node answers reads from its own copy of the data",
             source: "xnnyygn/xraft#39, #40",
             property: "Linearizability",
-            hosts: EVERYWHERE,
             check_args: "--profile alone",
             run_args: "--time 6s --faults none",
         }
@@ -175,7 +166,6 @@ wrong_versions! {
             about: "a leader answers reads without asking a majority whether it still leads",
             source: "Jepsen etcd 0.4.1; deventlab/d-engine#381",
             property: "Linearizability",
-            hosts: EVERYWHERE,
             check_args: "--profile reads",
             run_args: LEADER_CUT_OFF,
         }
@@ -203,14 +193,12 @@ wrong_versions! {
             about: "a membership stays in effect although its entry was truncated from the log",
             source: "camunda/camunda#57393; canonical/raft#250",
             property: "The Latest Membership Is in Force",
-            hosts: MODELS,
             check_args: "--profile split-change",
         }
         NewLeaderIgnoresUncommittedConfig = "new-leader-ignores-uncommitted-config" {
             about: "after a restart, a node ignores the uncommitted memberships in its log",
             source: "eBay/NuRaft#67; andy-yx-chen/jraft#1; camunda/camunda#58304",
             property: "The Latest Membership Is in Force",
-            hosts: MODELS,
             check_args: "--profile members",
         }
         "no-directory-sync-for-snapshot" {
@@ -237,14 +225,12 @@ wrong_versions! {
             about: "a follower accepts an append after index 0 without a check, even if its own log begins later",
             source: "willemt/raft#118 part 1; RedisLabs/raft#148",
             property: "Log Matching",
-            hosts: MODELS,
             check_args: "--profile lagging",
         }
         PrevoteClearsVote = "prevote-clears-vote" {
             about: "a node that starts a pre-vote forgets its vote in the current term",
             source: "canonical/raft#196",
             property: "Election Safety",
-            hosts: MODELS,
             check_args: "--profile contest --property 'Election Safety'",
         }
         "prevote-ignores-log" {
@@ -256,21 +242,18 @@ wrong_versions! {
             about: "a candidate counts a late reply to its pre-vote as a vote",
             source: "canonical/raft#196 (comment of 2021-04-30)",
             property: "Election Safety",
-            hosts: MODELS,
             check_args: "--profile pre-vote",
         }
         ReadIndexBeforeOwnCommit = "read-index-before-own-commit" {
             about: "a new leader answers reads before it has committed an entry of its own term",
             source: "etcd-io/etcd#7331; tikv/tikv#9239",
             property: "Linearizability",
-            hosts: MODELS,
             check_args: "--profile reads",
         }
         ReadJoinsRoundUnderWay = "read-joins-round-under-way" {
             about: "to check that it still leads, a leader counts replies that it received before the read arrived, because the check for an earlier read is still in progress",
             source: "etcd-io/etcd#20418; tikv/tikv#7971",
             property: "Linearizability",
-            hosts: MODELS,
             check_args: "--profile deposed",
         }
         "recovered-joint-not-committed-first" {
@@ -287,14 +270,12 @@ wrong_versions! {
             about: "a leader that is no longer a voter still counts itself in the majority",
             source: "camunda/camunda#15232; RedisLabs/raft#13; rule: diss. §4.2.2",
             property: "Durability of Acknowledged Writes",
-            hosts: MODELS,
             check_args: "--profile leaving",
         }
         RemovedServerKeepsStanding = "removed-server-keeps-standing" {
             about: "a node stands for election although it was removed, or is still a learner",
             source: "logcabin/logcabin#205; hashicorp/raft#483; redpanda-data/redpanda#8495",
             property: "Only Voters Stand",
-            hosts: MODELS,
             check_args: "--profile members",
         }
         "replay-ignores-overwrite-below-snapshot" {
@@ -306,7 +287,6 @@ wrong_versions! {
             about: "a command that a client sends again is applied again",
             source: "ktoso/akka-raft#64; tidwall/summitdb#5; CurvineIO/curvine#676",
             property: "Linearizability",
-            hosts: EVERYWHERE,
             check_args: "--profile again",
             run_args: LEADER_PAUSED,
         }
@@ -314,42 +294,36 @@ wrong_versions! {
             about: "a new leader starts a membership change before it has committed an entry of its own term",
             source: "raft-dev t4xj6dJTP6E (2015); atomix/copycat#23; databendlabs/openraft#2051",
             property: "One Change at a Time",
-            hosts: MODELS,
             check_args: "--profile split-change",
         }
         SnapshotForgetsLastTerm = "snapshot-forgets-last-term" {
             about: "a node whose log is empty after a compaction reports 0 as the term of its last entry",
             source: "RedisLabs/raft#2; JDRaftKeeper/RaftKeeper#4",
             property: "Leader Completeness",
-            hosts: MODELS,
             check_args: "--profile compaction",
         }
         SnapshotKeepsConflictingSuffix = "snapshot-keeps-conflicting-suffix" {
             about: "a follower that installs a snapshot keeps all later entries, even if its log conflicts with the end of the snapshot",
             source: "hashicorp/raft#704; etcd-io/etcd#10358; openraft commits 674e78aa, 21684bbd; rule: §7, Figure 13",
             property: "Terms Rise Along a Log",
-            hosts: MODELS,
             check_args: "--profile overtaken",
         }
         SnapshotLowersTerm = "snapshot-lowers-term" {
             about: "a node that installs a snapshot falls back to the term of the snapshot's last entry",
             source: "willemt/raft#118 part 4",
             property: "Terms and Commits Never Go Back",
-            hosts: MODELS,
             check_args: "--profile fallen",
         }
         StaleAppendTruncatesSuffix = "stale-append-truncates-suffix" {
             about: "a follower truncates its log where an append begins, even if nothing conflicts",
             source: "zhebrak/raftos#26; microsoft/CCF#5991; hashicorp/raft#113",
             property: "Leader Completeness",
-            hosts: MODELS,
             check_args: "--profile rivals",
         }
         StaleVoteReplyCounted = "stale-vote-reply-counted" {
             about: "a candidate counts a vote that it received for an earlier term",
             source: "xnnyygn/xraft#33; andreev-io/little-raft#44",
             property: "Election Safety",
-            hosts: MODELS,
             check_args: "--profile late-votes",
         }
         "torn-tail-stops-start" {
@@ -389,14 +363,12 @@ wrong_versions! {
             about: "a node forgets its vote when it receives an append of the same term",
             source: "etcd-io/etcd#2461; KanishJebaMathewM/Truxify#6843; microsoft/CCF#8094",
             property: "A Vote Stays",
-            hosts: MODELS,
             check_args: "--profile late-votes",
         }
         VoteComparesIndexOnly = "vote-compares-index-only" {
             about: "a voter compares only the lengths of the logs, and ignores the terms of their last entries",
             source: "sile/noraft#22; jgroups-extras/jgroups-raft#14; ktoso/akka-raft#30",
             property: "Leader Completeness",
-            hosts: MODELS,
             check_args: "--profile rivals",
         }
         "vote-in-page-cache-only" {
@@ -408,7 +380,6 @@ wrong_versions! {
             about: "term and vote are kept only in memory, so a node forgets them when it restarts",
             source: "ongardie/raft.tla#5; stateIs0/lu-raft-kv#33",
             property: "Election Safety",
-            hosts: EVERYWHERE,
             check_args: "--profile contested",
             run_args: "\
                 --time 12s --rate 3000 --concurrency 40 --faults kill,partition --targets kill:all \
@@ -437,7 +408,6 @@ wrong_versions! {
             about: "the leader commits an entry only when every member has it, so a single missing node stops all commits",
             source: "own: in the paper (§2), a minority of slow servers does not slow down the others",
             property: "A Healed Core Makes Progress",
-            hosts: RUN,
             run_args: "--time 5s --faults pause",
         }
     ];
@@ -448,7 +418,6 @@ wrong_versions! {
             about: "a node that has heard from a leader rejects all pre-votes until it hears from a later leader, however long the old one has been silent",
             source: "own: in diss. §4.2.3, nodes reject votes only for an election timeout; in databendlabs/openraft#2080, they do so as long as a leader without a majority continues",
             property: "Termination",
-            hosts: MODELS,
             check_args: "--profile standing",
         }
         "prevote-clears-vote" of BUGS {
@@ -458,7 +427,6 @@ wrong_versions! {
             about: "a node ignores the later term in the rejection of its pre-vote, and asks for the same term forever",
             source: "databendlabs/openraft#1796",
             property: "Termination",
-            hosts: MODELS,
             check_args: "--profile standing",
         }
         "prevote-reply-counted-as-vote" of BUGS {
@@ -488,7 +456,6 @@ wrong_versions! {
             about: "a node that enters a later term keeps its old vote, and never votes again",
             source: "own: votedFor belongs to the current term (§5.2, Figure 2), but is never cleared here; this breaks no safety property",
             property: "Termination",
-            hosts: MODELS,
             check_args: "--profile late-votes",
         }
         "vote-reply-before-persist" of BUGS {

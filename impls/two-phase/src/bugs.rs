@@ -5,7 +5,7 @@
 //! is final; a commit requires a yes from all; if all vote yes and nothing fails, the decision is
 //! to commit; and all nodes decide once failures are repaired.
 
-use tribunal_machine::bugs::{EVERYWHERE, MODELS, STAGED_AND_RUN, wrong_versions};
+use tribunal_machine::bugs::{STAGED_AND_RUN, wrong_versions};
 
 wrong_versions! {
     /// `run` finds some of these only for a few seeds: `unknown-means-abort-after-forgetting` for
@@ -27,7 +27,6 @@ wrong_versions! {
             about: "reads take no locks, so they do not wait for prepared transactions, and can miss a commit on nodes that have not received the decision",
             source: "citusdata/citus#3780",
             property: "Strict Serializability",
-            hosts: EVERYWHERE,
             check_args: "--profile skew --property 'Strict Serializability'",
             run_args: "--time 8s --keys 12 --faults none",
         }
@@ -46,14 +45,12 @@ wrong_versions! {
             about: "a participant that has lost a prepared transaction acknowledges its commit anyway",
             source: "vitessio/vitess#16576",
             property: "AC1",
-            hosts: MODELS,
             check_args: "--profile alone",
         }
         CommitOnTimeout = "commit-on-timeout" {
             about: "a coordinator commits after a timeout, although votes are missing",
             source: "own: in MLO §2, the coordinator aborts after a timeout",
             property: "AC3",
-            hosts: EVERYWHERE,
             check_args: "--profile alone --property AC3",
             run_args: "\
                 --time 12s --keys 12 --faults crash-at --fault-interval 1200ms --fault-lasts 700ms \
@@ -63,7 +60,6 @@ wrong_versions! {
             about: "the coordinator never writes its decision to commit to disk",
             source: "MartinKalema/horizontal-scaling-convex#101; rule restated in infinispan/infinispan#18143",
             property: "AC1",
-            hosts: EVERYWHERE,
             check_args: "--profile whole --property AC1",
             run_args: "\
                 --time 12s --keys 12 --faults crash-at --fault-interval 1200ms --fault-lasts 500ms \
@@ -84,7 +80,6 @@ wrong_versions! {
             about: "the coordinator forgets a commit after the first acknowledgement, and reports it as aborted when another participant asks",
             source: "own: in MLO §3, the coordinator writes its end record after all acknowledgements",
             property: "AC1",
-            hosts: MODELS,
             check_args: "--profile halts",
         }
         "implicit-commit-rolled-back" {
@@ -96,7 +91,6 @@ wrong_versions! {
             about: "a participant in doubt waits for the decision without asking for it, although an abort is sent only once",
             source: "own: AC5 requires a decision once all failures are repaired",
             property: "AC5",
-            hosts: EVERYWHERE,
             check_args: "--profile alone",
             run_args: "\
                 --time 15s --keys 12 --faults crash-at --fault-interval 1s --fault-lasts 300ms \
@@ -107,7 +101,6 @@ wrong_versions! {
             about: "a participant releases its exclusive locks when it votes yes",
             source: "own: strict two-phase locking (BHG §3) keeps locks until the decision",
             property: "Serializability",
-            hosts: EVERYWHERE,
             check_args: "--profile skew --property Serializability",
             run_args: "--time 8s --keys 12 --faults none",
         }
@@ -115,7 +108,6 @@ wrong_versions! {
             about: "a participant that restarts remembers its prepared transactions, but does not lock their keys again",
             source: "own: in MLO §4, a restarted participant locks the keys of prepared transactions again",
             property: "Serializability",
-            hosts: EVERYWHERE,
             check_args: "--profile crash --property Serializability",
             run_args: "\
                 --time 12s --keys 12 --faults crash-at --fault-interval 800ms --fault-lasts 100ms \
@@ -126,42 +118,36 @@ wrong_versions! {
             about: "a participant that aborts a transaction forgets it, but keeps its locks",
             source: "own: every lock belongs to a transaction (BHG §3)",
             property: "Locks Have Owners",
-            hosts: MODELS,
             check_args: "--profile limits",
         }
         LoneParticipantCommits = "lone-participant-commits" {
             about: "to save a round, a single participant commits as soon as it is asked to prepare; if its vote is lost, the coordinator reports the transaction as aborted",
             source: "own: the one-phase optimization of XA, but with an unknown outcome reported as an abort",
             property: "A Yes Is Kept",
-            hosts: MODELS,
             check_args: "--profile limits",
         }
         NoWaitDie = "no-wait-die" {
             about: "a transaction that finds a lock taken always waits for it, whatever its age",
             source: "own: without the wait-die rule of Rosenkrantz, Stearns & Lewis 1978",
             property: "Deadlock Freedom",
-            hosts: MODELS,
             check_args: "--profile skew",
         }
         OnlyTheCoordinatorIsAsked = "only-the-coordinator-is-asked" {
             about: "a participant in doubt does not ask the other participants, so it stays blocked even if one of them knows the decision",
             source: "own: cooperative termination (BHG §7.4) also asks the other participants",
             property: "In Doubt Means Blocked",
-            hosts: MODELS,
             check_args: "--profile halts",
         }
         PrepareTrustsAnyExecution = "prepare-trusts-any-execution" {
             about: "a participant votes yes although it has lost its locks, and taken them again, since the coordinator counted its execution",
             source: "own: two-phase locking must also hold across a restart",
             property: "Locks Are Held Throughout",
-            hosts: MODELS,
             check_args: "--profile copies",
         }
         PreparedDroppedOnRestart = "prepared-dropped-on-restart" {
             about: "prepared transactions do not survive a restart",
             source: "MySQL bug 75204, of an orderly shutdown",
             property: "AC1",
-            hosts: EVERYWHERE,
             check_args: "--profile alone --property AC1",
             run_args: "\
                 --time 12s --keys 12 --faults crash-at --fault-interval 1200ms --fault-lasts 500ms \
@@ -171,14 +157,12 @@ wrong_versions! {
             about: "a coordinator that does not know a transaction reports it as committed, although it wrote no record when the transaction began",
             source: "own: presumed commit (MLO §4) without its collecting record",
             property: "Fail Means Never",
-            hosts: MODELS,
             check_args: "--profile crash --property 'Fail Means Never'",
         }
         ReadLocksLetGoAtExecution = "read-locks-let-go-at-execution" {
             about: "shared locks are released before the transaction has all its locks, so two transactions can each miss the write of the other",
             source: "own: breaks the two phases of locking (BHG §3), which allows the write skew of Berenson et al. 1995",
             property: "Serializability",
-            hosts: EVERYWHERE,
             check_args: "--profile reads",
             run_args: "--time 8s --keys 12 --workload write-skew --faults none",
         }
@@ -186,21 +170,18 @@ wrong_versions! {
             about: "the coordinator counts the vote of a read-only participant as a no",
             source: "own: AC4 requires a commit if all votes are yes and nothing fails",
             property: "AC4",
-            hosts: MODELS,
             check_args: "--profile skew",
         }
         ReadersAreAsked = "readers-are-asked" {
             about: "a participant in doubt also asks read-only participants, which have forgotten the transaction and report it as aborted",
             source: "own: combines the read-only optimization of MLO §3 with cooperative termination",
             property: "AC1",
-            hosts: MODELS,
             check_args: "--profile crash --property AC1",
         }
         RecoveryAbortsUndecidedInFlight = "recovery-aborts-undecided-in-flight" {
             about: "a coordinator that is still collecting the votes of a transaction reports it as aborted if a node asks",
             source: "citusdata/citus#1030; citusdata/citus#2095",
             property: "AC1",
-            hosts: MODELS,
             check_args: "--profile alone --property AC1",
         }
         "recovery-of-foreign-transactions" {
@@ -232,14 +213,12 @@ wrong_versions! {
             about: "a restarted coordinator reuses the names of old transactions, so late messages about them are applied to new ones",
             source: "own: in MLO §2, transaction names are never reused",
             property: "Serializability",
-            hosts: MODELS,
             check_args: "--profile crash --property Serializability",
         }
         UncertainParticipantDecides = "uncertain-participant-decides" {
             about: "a participant that has voted yes aborts by itself if no decision arrives",
             source: "JBoss Transactions Guide 17.8 (heuristic outcomes); XA specification",
             property: "AC1",
-            hosts: EVERYWHERE,
             check_args: "--profile halts --property AC1",
             run_args: "\
                 --time 15s --keys 12 --faults pause --fault-interval 1500ms --fault-lasts 900ms \
@@ -249,7 +228,6 @@ wrong_versions! {
             about: "a participant forgets a commit once it has applied it, and later tells others that the transaction was aborted",
             source: "own: cooperative termination (BHG §7.4) requires participants that remember decisions",
             property: "AC1",
-            hosts: MODELS,
             check_args: "--profile halts",
         }
         VoteYesBeforePreparedDurable = "vote-yes-before-prepared-durable" {

@@ -2,8 +2,8 @@
 //! single guarded expression, which uses its variant of [`Wrong`].
 
 use tribunal_machine::bugs::{
-    ALL_KILLED, EVERYWHERE, LEADER_CUT_OFF, LEADER_PAUSED, LEADER_PAUSED_LOGS_COMPACTED, MODELS,
-    STAGED, STAGED_AND_RUN, wrong_versions,
+    ALL_KILLED, LEADER_CUT_OFF, LEADER_PAUSED, LEADER_PAUSED_LOGS_COMPACTED, MODELS, STAGED,
+    STAGED_AND_RUN, wrong_versions,
 };
 
 wrong_versions! {
@@ -33,7 +33,6 @@ wrong_versions! {
             about: "a follower applies and acknowledges a proposal that arrives between NEWLEADER and UPTODATE, but never logs it",
             source: "ZOOKEEPER-4394 (apache/zookeeper#2152); ZOOKEEPER-4785 (#2111)",
             property: "Committed Log Durability",
-            hosts: MODELS,
             check_args: "--profile behind",
         }
         CommitLdCarriesAckedZxid = "commit-ld-carries-acked-zxid" {
@@ -47,7 +46,6 @@ wrong_versions! {
             about: "a snapshot lacks the last answer of each client session, so a command that a client sends again can take effect twice",
             source: "databendlabs/openraft#2096 (states the rule)",
             property: "Snapshot Integrity",
-            hosts: EVERYWHERE,
             check_args: "--profile compacted",
             run_args: LEADER_PAUSED_LOGS_COMPACTED,
         }
@@ -55,7 +53,6 @@ wrong_versions! {
             about: "a leader that gives up its role reports its proposed commands as failed, although other nodes may still commit them",
             source: "own: an unknown outcome must not be reported as a failure",
             property: "Fail Means Never",
-            hosts: MODELS,
             check_args: "--profile broken",
         }
         "epoch-and-snapshot-not-atomic" {
@@ -74,7 +71,6 @@ wrong_versions! {
             about: "after a restart, a node takes its epochs from the last transaction in the log, and ignores its promises and its snapshot",
             source: "ZOOKEEPER-582",
             property: "Leadership",
-            hosts: MODELS,
             check_args: "--profile handing-over",
         }
         "epoch-only-in-zxid" {
@@ -96,7 +92,6 @@ wrong_versions! {
             about: "transactions from a synchronization are on disk and applied, but missing from the history that the node later sends to others",
             source: "ZOOKEEPER-4925 (apache/zookeeper#2254)",
             property: "Total Order",
-            hosts: MODELS,
             check_args: "--profile passed-on",
         }
         LeaderCountsItselfBeforeSync = "leader-counts-itself-before-sync" {
@@ -110,7 +105,6 @@ wrong_versions! {
             about: "every node answers linearizable reads from its own copy of the data",
             source: "xnnyygn/xraft#39, #40 (in Raft)",
             property: "Linearizability",
-            hosts: EVERYWHERE,
             check_args: "--profile deposed",
             run_args: "--time 6s --faults none",
         }
@@ -118,7 +112,6 @@ wrong_versions! {
             about: "a leader answers linearizable reads from its own copy of the data, although another node may lead by now",
             source: "Jepsen etcd 0.4.1 (in Raft); deventlab/d-engine#381",
             property: "Linearizability",
-            hosts: EVERYWHERE,
             check_args: "--profile deposed",
             run_args: LEADER_CUT_OFF,
         }
@@ -126,7 +119,6 @@ wrong_versions! {
             about: "NEWLEADER is sent after a snapshot, but before the transactions that belong to the snapshot",
             source: "ZOOKEEPER-3104 (apache/zookeeper#685)",
             property: "Committed Log Durability",
-            hosts: MODELS,
             check_args: "--profile tail",
         }
         ObserversInEpochQuorum = "observers-in-epoch-quorum" {
@@ -148,7 +140,6 @@ wrong_versions! {
             about: "the leader sends proposals only to followers that have acknowledged NEWLEADER, so they miss the proposals made before that",
             source: "Disalg-ICS-NJU/zookeeper-tla-spec, high-level-spec/issues.md, issue 1",
             property: "Committed Log Durability",
-            hosts: EVERYWHERE,
             check_args: "--profile behind",
             run_args: "\
                 --nodes 3 --time 12s --faults kill --fault-interval 500ms --fault-lasts 50ms \
@@ -158,7 +149,6 @@ wrong_versions! {
             about: "a node answers a client that has already seen a later zxid than the node has",
             source: "own: a ZooKeeper server refuses such a client",
             property: "Session Order",
-            hosts: EVERYWHERE,
             check_args: "--profile local-reads",
             run_args: "\
                 --workload local-reads --time 8s --faults pause --fault-interval 2s \
@@ -168,7 +158,6 @@ wrong_versions! {
             about: "a local read reports the last zxid in the log, instead of the zxid that its value reflects",
             source: "own: mixes up the same two positions as ZOOKEEPER-2845, but in a read",
             property: "Local Reads",
-            hosts: EVERYWHERE,
             check_args: "--profile local-reads",
             run_args: "\
                 --workload local-reads --time 8s --faults pause --fault-interval 2s \
@@ -178,14 +167,12 @@ wrong_versions! {
             about: "a node that returns to an election reports only what it has applied, although its log contains more",
             source: "ZOOKEEPER-2845 (apache/zookeeper#310)",
             property: "Leader Log Completeness",
-            hosts: MODELS,
             check_args: "--profile handing-over --property 'Leader Log Completeness'",
         }
         RetryAppliedTwice = "retry-applied-twice" {
             about: "a command that a client sends again is applied again",
             source: "ktoso/akka-raft#64; tidwall/summitdb#5; CurvineIO/curvine#676",
             property: "Prefix Consistency",
-            hosts: EVERYWHERE,
             check_args: "--profile compacted",
             run_args: LEADER_PAUSED,
         }
@@ -198,7 +185,6 @@ wrong_versions! {
             about: "a follower ignores TRUNC, and keeps transactions that its leader does not have",
             source: "own: a shorter way to a state that ZOOKEEPER-2845 (apache/zookeeper#310) also reaches",
             property: "Agreement",
-            hosts: MODELS,
             check_args: "--profile deposed",
         }
         VoteOrderNotTotal = "vote-order-not-total" {
@@ -215,7 +201,6 @@ wrong_versions! {
             about: "the leader numbers a new transaction after the last committed one, instead of after the last proposed one",
             source: "own: a leader must not use a zxid for two transactions",
             property: "Integrity",
-            hosts: MODELS,
             check_args: "--profile broadcast --property Integrity",
         }
     ];
@@ -232,7 +217,6 @@ wrong_versions! {
             about: "a would-be leader waits for a quorum forever, but the other nodes look for another leader, and have no quorum without it",
             source: "own: a leader without the time limit that ZooKeeper calls initLimit",
             property: "Termination",
-            hosts: MODELS,
             check_args: "--profile round",
         }
     ];
