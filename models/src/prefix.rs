@@ -90,13 +90,9 @@ pub fn of_three<S: ModelSystem, const N: usize>(
     needs: &'static [(Limit, u8)],
     acts: [Vec<Cue<S::Machine>>; N],
 ) -> Prefix<S> {
-    Prefix {
-        name,
-        about,
-        nodes: 3,
-        needs,
-        cues: acts.concat(),
-    }
+    Prefix::new(name, about)
+        .with_needs(needs)
+        .then(&acts.concat())
 }
 
 /// The same bounds with the highest limit on every counted event.

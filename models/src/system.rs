@@ -428,6 +428,14 @@ pub struct Property<S: ModelSystem> {
     pub check: Check<S>,
 }
 
+impl<S: ModelSystem> Property<S> {
+    /// A property that [`ModelSystem::observe`] judges.
+    pub const fn observed(name: &'static str, about: &'static str) -> Self {
+        let check = Check::Observed;
+        Property { name, about, check }
+    }
+}
+
 /// Every healed node eventually catches up.
 pub const CATCHES_UP: &str = "Whoever Is Healed Catches Up";
 
@@ -541,6 +549,35 @@ pub struct Prefix<S: ModelSystem> {
     /// The steps. They are real actions with unlimited budgets; if one is impossible, the prefix is
     /// refused.
     pub cues: Vec<Cue<S::Machine>>,
+}
+
+impl<S: ModelSystem> Prefix<S> {
+    /// A prefix for three nodes, without steps.
+    pub fn new(name: &'static str, about: &'static str) -> Self {
+        Prefix {
+            name,
+            about,
+            nodes: 3,
+            needs: &[],
+            cues: Vec::new(),
+        }
+    }
+
+    /// Replaces the number of nodes that it needs.
+    pub fn with_nodes(self, nodes: u8) -> Self {
+        Prefix { nodes, ..self }
+    }
+
+    /// Replaces the operations and reads that it needs.
+    pub fn with_needs(self, needs: &'static [(Limit, u8)]) -> Self {
+        Prefix { needs, ..self }
+    }
+
+    /// Appends steps.
+    pub fn then(mut self, cues: &[Cue<S::Machine>]) -> Self {
+        self.cues.extend_from_slice(cues);
+        self
+    }
 }
 
 /// One step of a prefix.

@@ -17,53 +17,45 @@ const GAP: &str = "a gap is filled";
 
 pub(super) fn properties() -> Vec<Property<PaxosSystem>> {
     let own = [
-        Property {
-            name: "Agreement",
-            about: "no two values are chosen in the same slot (\"Paxos Made Simple\", §2.1)",
-            check: Check::Observed,
-        },
-        Property {
-            name: "Validity",
-            about: "only requests of clients and no-ops are proposed (ibid.)",
-            check: Check::Observed,
-        },
-        Property {
-            name: "Integrity",
-            about: "a node considers a value decided only if it was chosen (ibid.)",
-            check: Check::Observed,
-        },
-        Property {
-            name: "OneValuePerBallot",
-            about: "each slot has one proposed value per ballot (Lamport's specification Voting)",
-            check: Check::Observed,
-        },
-        Property {
-            name: "VotesSafe",
-            about: "once a node accepts a value in a ballot, no other value can be chosen in a \
+        Property::observed(
+            "Agreement",
+            "no two values are chosen in the same slot (\"Paxos Made Simple\", §2.1)",
+        ),
+        Property::observed(
+            "Validity",
+            "only requests of clients and no-ops are proposed (ibid.)",
+        ),
+        Property::observed(
+            "Integrity",
+            "a node considers a value decided only if it was chosen (ibid.)",
+        ),
+        Property::observed(
+            "OneValuePerBallot",
+            "each slot has one proposed value per ballot (Lamport's specification Voting)",
+        ),
+        Property::observed(
+            "VotesSafe",
+            "once a node accepts a value in a ballot, no other value can be chosen in a \
                     lower ballot (ibid.)",
-            check: Check::Observed,
-        },
+        ),
         Property {
             name: "Promises Are Kept",
             about: "every promise and every acceptance that a node has reported is on its disk \
                     (\"Paxos Made Simple\", §2.5)",
             check: Check::Node(promises),
         },
-        Property {
-            name: "Nothing Goes Back",
-            about: "while a node runs, its promise, decisions and dropped slots never go back",
-            check: Check::Observed,
-        },
-        Property {
-            name: "State Machine Safety",
-            about: "no two nodes apply different commands in the same slot",
-            check: Check::Observed,
-        },
-        Property {
-            name: "Snapshot Integrity",
-            about: "a snapshot has the effects of all decisions up to its end",
-            check: Check::Observed,
-        },
+        Property::observed(
+            "Nothing Goes Back",
+            "while a node runs, its promise, decisions and dropped slots never go back",
+        ),
+        Property::observed(
+            "State Machine Safety",
+            "no two nodes apply different commands in the same slot",
+        ),
+        Property::observed(
+            "Snapshot Integrity",
+            "a snapshot has the effects of all decisions up to its end",
+        ),
         Property {
             name: "Durability of Acknowledged Writes",
             about: "each acknowledged write is on a disk of every quorum of phase 1",
@@ -75,11 +67,10 @@ pub(super) fn properties() -> Vec<Property<PaxosSystem>> {
                     Made Live\", §5.2)",
             check: Check::Pair(one_lease),
         },
-        Property {
-            name: "A Lease Is Kept",
-            about: "a leader does not give up its role while it holds a lease (ibid.)",
-            check: Check::Observed,
-        },
+        Property::observed(
+            "A Lease Is Kept",
+            "a leader does not give up its role while it holds a lease (ibid.)",
+        ),
         Property {
             name: "Termination",
             about: "once all faults have ended, a leader can decide all values that any node has \

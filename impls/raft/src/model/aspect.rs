@@ -122,11 +122,10 @@ impl Aspect for Elections {
 pub(super) fn election_properties<A: Aspect>() -> Vec<Property<RaftModel<A>>> {
     let own = [
         properties::election_safety(),
-        Property {
-            name: "One Vote a Term",
-            about: "a node never votes for two candidates in the same term (§5.2)",
-            check: Check::Observed,
-        },
+        Property::observed(
+            "One Vote a Term",
+            "a node never votes for two candidates in the same term (§5.2)",
+        ),
         properties::completeness(),
         Property {
             name: "Termination",

@@ -24,23 +24,21 @@ pub(super) fn properties() -> Vec<Property<RaftSystem>> {
             check: Check::Pair(log_matching),
         },
         completeness(),
-        Property {
-            name: "State Machine Safety",
-            about: "no two nodes apply different entries at the same index (§5.4.3)",
-            check: Check::Observed,
-        },
+        Property::observed(
+            "State Machine Safety",
+            "no two nodes apply different entries at the same index (§5.4.3)",
+        ),
         Property {
             name: "Durability of Acknowledged Writes",
             about: "every write that a client knows to have taken effect is on the disks of a \
                     majority; if the membership can change, on a disk of every majority",
             check: Check::Cluster(durability),
         },
-        Property {
-            name: "Snapshot Integrity",
-            about: "a snapshot has the effects of all committed entries up to its end, and the \
+        Property::observed(
+            "Snapshot Integrity",
+            "a snapshot has the effects of all committed entries up to its end, and the \
                     log begins there or earlier (§7)",
-            check: Check::Observed,
-        },
+        ),
     ];
     let own = own.into_iter().chain(steps::properties(false));
     own.chain(register::properties()).collect()
@@ -177,11 +175,10 @@ pub(super) fn goals() -> Vec<Goal<RaftSystem>> {
 
 /// [`super::ghost`] checks it.
 pub(super) fn election_safety<A: Aspect>() -> Property<RaftModel<A>> {
-    Property {
-        name: "Election Safety",
-        about: "at most one leader is ever elected in a term (§5.2)",
-        check: Check::Observed,
-    }
+    Property::observed(
+        "Election Safety",
+        "at most one leader is ever elected in a term (§5.2)",
+    )
 }
 
 pub(super) fn completeness<A: Aspect>() -> Property<RaftModel<A>> {

@@ -4,7 +4,7 @@ use crate::{Command, Log, Raft};
 use tribunal_machine::NodeId;
 
 use super::{Aspect, RaftModel};
-use tribunal_search::system::{Broken, Check, Judgement, Property};
+use tribunal_search::system::{Broken, Judgement, Property};
 
 /// Compares a node before and after a step.
 type Judges = fn(&Raft, &Raft) -> Judgement;
@@ -67,11 +67,7 @@ fn judged(only_votes: bool) -> impl Iterator<Item = (&'static str, &'static str,
 pub(super) fn properties<A: Aspect>(
     only_votes: bool,
 ) -> impl Iterator<Item = Property<RaftModel<A>>> {
-    judged(only_votes).map(|(name, about, _)| Property {
-        name,
-        about,
-        check: Check::Observed,
-    })
+    judged(only_votes).map(|(name, about, _)| Property::observed(name, about))
 }
 
 pub(super) fn wrong(

@@ -162,20 +162,15 @@ impl ModelSystem for SingleDecreeSystem {
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        let observed = |name, about| Property {
-            name,
-            about,
-            check: Check::Observed,
-        };
         vec![
-            observed("Agreement", "no two values are chosen"),
-            observed("Validity", "only a value that a client wants is proposed"),
-            observed(
+            Property::observed("Agreement", "no two values are chosen"),
+            Property::observed("Validity", "only a value that a client wants is proposed"),
+            Property::observed(
                 "Integrity",
                 "a node considers a value chosen only if it is, and never considers another one chosen",
             ),
-            observed("OneValuePerBallot", "only one value is proposed per ballot"),
-            observed(
+            Property::observed("OneValuePerBallot", "only one value is proposed per ballot"),
+            Property::observed(
                 "VotesSafe",
                 "once a node accepts a value in a ballot, no other value can be chosen in a lower one",
             ),

@@ -1,6 +1,6 @@
 //! Event sequences to interesting states of two-phase commit, from which checks can start.
 
-use crate::{Message, TwoPhase};
+use crate::Message;
 use tribunal_machine::NodeId;
 
 use super::TwoPhaseSystem;
@@ -13,13 +13,12 @@ const N3: NodeId = NodeId(3);
 
 pub(super) fn prefixes() -> Vec<Prefix<TwoPhaseSystem>> {
     vec![
-        Prefix {
-            name: "half-executed",
-            about: "n1 coordinates the first transaction; n2 has executed it, but n3 has not",
-            nodes: 3,
-            needs: &[(Limit::Operations, 1)],
-            cues: vec![Cue::Request(0, N1), Cue::Settle(vec![N1, N2])],
-        },
+        Prefix::new(
+            "half-executed",
+            "n1 coordinates the first transaction; n2 has executed it, but n3 has not",
+        )
+        .with_needs(&[(Limit::Operations, 1)])
+        .then(&[Cue::Request(0, N1), Cue::Settle(vec![N1, N2])]),
         prefix(
             "executed",
             "n1 coordinates the first transaction, n2 and n3 have executed it and are asked to \
@@ -46,15 +45,8 @@ fn prefix(
     about: &'static str,
     stay: fn(&Message) -> bool,
 ) -> Prefix<TwoPhaseSystem> {
-    let cues: Vec<Cue<TwoPhase>> = vec![
-        Cue::Request(0, N1),
-        Cue::SettleBefore(vec![N1, N2, N3], stay),
-    ];
-    Prefix {
-        name,
-        about,
-        nodes: 3,
-        needs: &[(Limit::Operations, 1)],
-        cues,
-    }
+    Prefix::new(name, about)
+        .with_needs(&[(Limit::Operations, 1)])
+        .then(&[Cue::Request(0, N1)])
+        .then(&[Cue::SettleBefore(vec![N1, N2, N3], stay)])
 }

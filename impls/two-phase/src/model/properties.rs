@@ -16,27 +16,23 @@ type State = Cluster<TwoPhaseSystem>;
 pub(super) fn properties() -> Vec<Property<TwoPhaseSystem>> {
     let property = |name, about, check| Property { name, about, check };
     vec![
-        property(
+        Property::observed(
             "AC1",
             "all nodes that decide on a transaction decide the same; losing a transaction after a \
              yes vote counts as an abort",
-            Check::Observed,
         ),
-        property(
+        Property::observed(
             "AC2",
             "a decision is never reversed, and neither is the answer to the client",
-            Check::Observed,
         ),
-        property(
+        Property::observed(
             "AC3",
             "a transaction commits only if all participants have voted yes",
-            Check::Observed,
         ),
-        property(
+        Property::observed(
             "AC4",
             "a transaction commits if all participants have voted yes and nothing failed: no \
              crash, no timeout",
-            Check::Observed,
         ),
         property(
             "AC5",
@@ -69,16 +65,14 @@ pub(super) fn properties() -> Vec<Property<TwoPhaseSystem>> {
              Lindsay & Obermarck 1986, §3)",
             Check::Node(kept_votes),
         ),
-        property(
+        Property::observed(
             "Decided Before Told",
             "before a node reports a commit, the commit is on its own disk (ibid.)",
-            Check::Observed,
         ),
-        property(
+        Property::observed(
             "Locks Are Held Throughout",
             "a yes vote is for the same execution that the coordinator has counted (Bernstein, \
              Hadzilacos & Goodman 1987, §3)",
-            Check::Observed,
         ),
         property(
             "Deadlock Freedom",

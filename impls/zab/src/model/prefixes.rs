@@ -4,7 +4,6 @@ use crate::{Message, Request, Zab};
 use tribunal_machine::NodeId;
 
 use tribunal_search::bounds::Limit;
-use tribunal_search::prefix::of_three;
 use tribunal_search::system::{Cue, ModelSystem, Prefix};
 
 const N1: NodeId = NodeId(1);
@@ -16,95 +15,81 @@ pub(super) const ESTABLISHED: &str = "established";
 
 pub(super) fn prefixes<S: ModelSystem<Machine = Zab>>() -> Vec<Prefix<S>> {
     vec![
-        of_three(
+        Prefix::new(
             ESTABLISHED,
             "n2 is established as the leader of the first epoch, and both others follow it",
-            &[],
-            [settle()],
-        ),
-        of_three(
+        )
+        .then(&settle()),
+        Prefix::new(
             "deposed",
             "n2 led the first epoch, and does not know that its sessions have broken; n3 leads the \
              second epoch, and n1 follows it",
-            &[],
-            [
-                settle(),
-                vec![Cue::Break(N1, N2), Cue::Break(N2, N3)],
-                vec![Cue::Tell(N1, N2), Cue::Tell(N3, N2)],
-                settle_among([N1, N3]),
-            ],
-        ),
-        of_three(
+        )
+        .then(&settle())
+        .then(&[Cue::Break(N1, N2), Cue::Break(N2, N3)])
+        .then(&[Cue::Tell(N1, N2), Cue::Tell(N3, N2)])
+        .then(&settle_among([N1, N3])),
+        Prefix::new(
             "behind",
             "n2 leads the first epoch, n3 has lost its sessions, and the first operation was \
              delivered without it",
-            &[(Limit::Operations, 1)],
-            [without_n3(0)],
-        ),
-        of_three(
+        )
+        .with_needs(&[(Limit::Operations, 1)])
+        .then(&without_n3(0)),
+        Prefix::new(
             "handing-over",
             "n2 led the first epoch and delivered the first operation with n1, then crashed; n1 \
              leads the second epoch, and NEWLEADER is in flight to n3, which has missed all that",
-            &[(Limit::Operations, 1)],
-            [
-                without_n3(0),
-                crash(N2, N1),
-                meet(N1, N3),
-                vec![Cue::SettleBefore(vec![N1, N3], is_newleader)],
-            ],
-        ),
-        of_three(
+        )
+        .with_needs(&[(Limit::Operations, 1)])
+        .then(&without_n3(0))
+        .then(&crash(N2, N1))
+        .then(&meet(N1, N3))
+        .then(&[Cue::SettleBefore(vec![N1, N3], is_newleader)]),
+        Prefix::new(
             "uncommitted",
             "n2 led the first epoch and lost its sessions, and only n2 has the first operation; \
              n3 leads the second epoch, and n1 follows it",
-            &[(Limit::Operations, 1)],
-            [
-                settle(),
-                vec![Cue::Request(0, N2), Cue::Persist(N2)],
-                cut_off(N2, [N1, N3]),
-                settle_among([N1, N3]),
-            ],
-        ),
-        of_three(
+        )
+        .with_needs(&[(Limit::Operations, 1)])
+        .then(&settle())
+        .then(&[Cue::Request(0, N2), Cue::Persist(N2)])
+        .then(&cut_off(N2, [N1, N3]))
+        .then(&settle_among([N1, N3])),
+        Prefix::new(
             "compacted",
             "n2 leads the first epoch, n3 has lost its sessions, and two operations were \
              delivered without it; n2 has compacted the first one",
-            &[(Limit::Operations, 2)],
-            [
-                without_n3(0),
-                vec![Cue::Administer(N2, Request::Compact), Cue::Persist(N2)],
-                deliver(1, N2, N1),
-            ],
-        ),
-        of_three(
+        )
+        .with_needs(&[(Limit::Operations, 2)])
+        .then(&without_n3(0))
+        .then(&[Cue::Administer(N2, Request::Compact), Cue::Persist(N2)])
+        .then(&deliver(1, N2, N1)),
+        Prefix::new(
             "tail",
             "n2 led the first epoch, compacted the first operation, which n3 has missed, and wrote \
              the second one, which no other node has; it has lost n1, and found n3",
-            &[(Limit::Operations, 2)],
-            [
-                without_n3(0),
-                vec![Cue::Administer(N2, Request::Compact), Cue::Persist(N2)],
-                vec![Cue::Request(1, N2), Cue::Persist(N2)],
-                cut_off(N2, [N1]),
-                meet(N2, N3),
-            ],
-        ),
-        of_three(
+        )
+        .with_needs(&[(Limit::Operations, 2)])
+        .then(&without_n3(0))
+        .then(&[Cue::Administer(N2, Request::Compact), Cue::Persist(N2)])
+        .then(&[Cue::Request(1, N2), Cue::Persist(N2)])
+        .then(&cut_off(N2, [N1]))
+        .then(&meet(N2, N3)),
+        Prefix::new(
             "passed-on",
             "n2 led the first epoch and wrote the first operation, which n1 took over from it in \
              the second epoch; n2 crashed, and n1 has found n3, which has missed all that",
-            &[(Limit::Operations, 1)],
-            [
-                settle(),
-                vec![Cue::Request(0, N2), Cue::Persist(N2)],
-                cut_off(N2, [N1, N3]),
-                cut_off(N3, [N1]),
-                settle_among([N1, N2]),
-                crash(N2, N1),
-                meet(N1, N3),
-                settle_among([N1, N3]),
-            ],
-        ),
+        )
+        .with_needs(&[(Limit::Operations, 1)])
+        .then(&settle())
+        .then(&[Cue::Request(0, N2), Cue::Persist(N2)])
+        .then(&cut_off(N2, [N1, N3]))
+        .then(&cut_off(N3, [N1]))
+        .then(&settle_among([N1, N2]))
+        .then(&crash(N2, N1))
+        .then(&meet(N1, N3))
+        .then(&settle_among([N1, N3])),
     ]
 }
 

@@ -14,51 +14,51 @@ use tribunal_search::system::{
 
 pub(super) fn properties() -> Vec<Property<ZabSystem>> {
     let own = [
-        observed(
+        Property::observed(
             "Integrity",
             "each delivered transaction was requested by a client and broadcast by a leader (DSN 2011, §III)",
         ),
-        observed(
+        Property::observed(
             "Agreement",
             "if two nodes each deliver a transaction, one of them delivers both (ibid.)",
         ),
-        observed(
+        Property::observed(
             "Total Order",
             "before a node delivers a transaction, it delivers all that others delivered before it (ibid.)",
         ),
-        observed(
+        Property::observed(
             "Local Primary Order",
             "before a node delivers a transaction, it delivers all that the same leader broadcast before it (ibid.)",
         ),
-        observed(
+        Property::observed(
             "Global Primary Order",
             "transactions of earlier epochs are delivered before those of later ones (ibid.)",
         ),
-        observed(
+        Property::observed(
             "Primary Integrity",
             "before a leader broadcasts, it has delivered all transactions of earlier epochs that \
              any node delivers (ibid.)",
         ),
         leadership(),
-        observed(
+        Property::observed(
             "Leader Log Completeness",
             "an established leader has all transactions of earlier epochs that any node delivers (ibid.)",
         ),
-        observed(
+        Property::observed(
             "Prefix Consistency",
             "each node has delivered a prefix of the common history, and its data is the result of \
              that prefix (ibid.)",
         ),
-        observed(
+        Property::observed(
             "Snapshot Integrity",
             "a snapshot has the effects of all transactions up to its end",
         ),
-        observed(
+        Property::observed(
             "Local Reads",
             "a local read returns the result of all writes up to the zxid that it reports \
              (ZooKeeper's programmer's guide, consistency guarantees)",
         ),
-        observed(
+        Property::observed(
             "Session Order",
             "a client never receives data that is older than what it has already seen (ZooKeeper's \
              programmer's guide, consistency guarantees)",
@@ -141,17 +141,8 @@ pub(super) fn goals() -> Vec<Goal<ZabSystem>> {
     own.into_iter().chain(usual).collect()
 }
 
-/// A property that [`super::ghost`] checks.
-fn observed<A: Aspect>(name: &'static str, about: &'static str) -> Property<ZabModel<A>> {
-    Property {
-        name,
-        about,
-        check: Check::Observed,
-    }
-}
-
 pub(super) fn leadership<A: Aspect>() -> Property<ZabModel<A>> {
-    observed(
+    Property::observed(
         "Leadership",
         "at most one leader is established in an epoch (ZooKeeper's specification)",
     )

@@ -4,18 +4,17 @@ use crate::Zab;
 use tribunal_machine::NodeId;
 
 use super::{Aspect, ZabModel};
-use tribunal_search::system::{Broken, Check, Judgement, Property};
+use tribunal_search::system::{Broken, Judgement, Property};
 
 const GROWS: &str = "Nothing Goes Back";
 
 pub(super) fn property<A: Aspect>() -> Property<ZabModel<A>> {
-    Property {
-        name: GROWS,
-        about: "the promised epoch, the current epoch and the deliveries of a node never go back, \
+    Property::observed(
+        GROWS,
+        "the promised epoch, the current epoch and the deliveries of a node never go back, \
                 and zxids rise along its history (acceptedEpoch, currentEpoch and lastCommitted of \
                 ZooKeeper's specification)",
-        check: Check::Observed,
-    }
+    )
 }
 
 pub(super) fn wrong(node: NodeId, before: &Zab, after: &Zab) -> Option<Broken> {
