@@ -84,12 +84,18 @@ impl Setting {
     }
 }
 
-/// Declares settings, each with its default and its valid range.
+/// Declares settings, each with its default and its valid range. Within `const NAME = [ … ];`, it
+/// also declares the list of them.
 #[macro_export]
 macro_rules! settings {
-    ($($scope:vis $setting:ident = $name:literal, $default:literal in $least:literal..=$most:literal:
-        $about:literal;)*) => {
-        $($scope const $setting: $crate::bounds::Setting = $crate::bounds::Setting {
+    (const $list:ident = [$($setting:ident = $name:literal, $default:literal in
+        $least:literal..=$most:literal: $about:literal;)*];) => {
+        $crate::settings!($($setting = $name, $default in $least..=$most: $about;)*);
+        const $list: &[$crate::bounds::Setting] = &[$($setting),*];
+    };
+    ($($(#[$doc:meta])* $scope:vis $setting:ident = $name:literal, $default:literal in
+        $least:literal..=$most:literal: $about:literal;)*) => {
+        $($(#[$doc])* $scope const $setting: $crate::bounds::Setting = $crate::bounds::Setting {
             name: $name,
             about: $about,
             default: $default,

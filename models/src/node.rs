@@ -308,13 +308,14 @@ impl<'a, M: Machine> Running<'a, M> {
         }
     }
 
+    fn context(&self) -> Context<'a, M> {
+        let (config, clock) = (self.host.config, self.node.clock);
+        Context { config, clock }
+    }
+
     fn step(&mut self, input: Input<M>) {
         let mut outputs = Outputs::new();
-        let context = Context {
-            config: self.host.config,
-            clock: self.node.clock,
-        };
-        self.node.machine.step(context, input, &mut outputs);
+        self.node.machine.step(self.context(), input, &mut outputs);
         self.take(outputs.take());
     }
 
@@ -399,15 +400,9 @@ impl<'a, M: Machine> Running<'a, M> {
         if !matches!(visible.next(), Some(Output::Persist(_))) {
             return false;
         }
-        let gated = |output: &Output<M>| {
-            matches!(output, Output::Persist(_))
-                || matches!(
-                    output,
-                    Output::Send {
-                        gate: Gate::Durable,
-                        ..
-                    }
-                )
+        let gated = |output: &Output<M>| match output {
+            Output::Send { gate, .. } => *gate == Gate::Durable,
+            other => matches!(other, Output::Persist(_)),
         };
         let sends = outputs
             .iter()
@@ -419,11 +414,7 @@ impl<'a, M: Machine> Running<'a, M> {
         let mut told = self.node.machine.clone();
         let mut forgot = self.node.machine.clone();
         let mut outputs = Outputs::new();
-        let context = Context {
-            config: self.host.config,
-            clock: self.node.clock,
-        };
-        told.step(context, Input::Persisted(1), &mut outputs);
+        told.step(self.context(), Input::Persisted(1), &mut outputs);
         forgot.forget_outstanding(1);
         outputs.is_empty() && told == forgot
     }

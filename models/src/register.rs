@@ -94,6 +94,14 @@ pub fn unticketed(operation: &Operation) -> Call {
     }
 }
 
+/// The call of a planned operation in a system whose reads can be in the log. They need no ticket.
+pub fn logged_call(bounds: &Bounds, index: usize, operation: &Operation) -> Call {
+    match operation {
+        Operation::Read { .. } => unticketed(operation),
+        _ => call(bounds, index, operation),
+    }
+}
+
 /// A response that contains an answer of the object.
 pub trait Answered {
     /// The answer.

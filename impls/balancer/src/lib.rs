@@ -18,7 +18,7 @@ use tribunal_own::objects::{At, Counter, CounterCall, Keyed};
 use tribunal_own::replicated::{self, COMPACT, Kept, LOG};
 use tribunal_own::{
     Added, Answered, Bounds, Bug, Cluster, Disk, Has, Host, IS_ANSWERED, Limit, Node, NodeId,
-    Outcome, Part, Profile, Property, Protocol, Replicated, RequestId, Setting, Span,
+    Outcome, Part, Profile, Property, Protocol, Replicated, RequestId, Setting, Span, settings,
 };
 
 pub use self::policy::by_key;
@@ -31,31 +31,15 @@ type Numbers = Keyed<Counter>;
 type Call = At<CounterCall>;
 type Store = Replicated<Once<Numbers>>;
 
-const POLICY: Setting = Setting {
-    most: 4,
-    ..Setting::new(
-        "policy",
+settings! {
+    POLICY = "policy", 1 in 0..=4:
         "which back end is next: 0 random, 1 round robin, 2 weighted round robin, 3 fewest open \
-         requests, 4 consistent hashing",
-        1,
-    )
-};
-const WEIGHT: Setting = Setting {
-    least: 1,
-    ..Setting::new(
-        "weight",
-        "weight of n1 under policy 2; all other back ends have 1",
-        5,
-    )
-};
-const PATIENCE: Setting = Setting {
-    least: 1,
-    ..Setting::new(
-        "patience",
-        "number of missed heartbeats after which a back end is suspected",
-        10,
-    )
-};
+         requests, 4 consistent hashing";
+    WEIGHT = "weight", 5 in 1..=255:
+        "weight of n1 under policy 2; all other back ends have 1";
+    PATIENCE = "patience", 10 in 1..=255:
+        "number of missed heartbeats after which a back end is suspected";
+}
 
 /// The messages between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -21,7 +21,7 @@ use tribunal_own::objects::{At, Keyed};
 use tribunal_own::replicated::{self, COMPACT, Kept, LOG};
 use tribunal_own::{
     Added, Answered, Bounds, Bug, Cluster, Disk, Has, Host, Limit, Node, NodeId, Outcome, Part,
-    Profile, Property, Protocol, Replicated, RequestId, Setting, Setup, Span,
+    Profile, Property, Protocol, Replicated, RequestId, Setting, Setup, Span, settings,
 };
 
 use self::code::Code;
@@ -32,29 +32,18 @@ use self::texts::{Text, TextCall};
 use tribunal_balancer::by_key;
 use tribunal_balancer::watch::Watch;
 
-/// The number of pieces that may be missing.
-pub const PARITY: Setting = Setting::new(
-    "parity",
-    "number of pieces that may be missing: 0 as in RAID 0, 1 as in RAID 5, 2 as in RAID 6; all but \
-     one as in RAID 1, where each node has the whole text",
-    2,
-);
-/// The number of missed heartbeats before a node is excluded.
-pub const PATIENCE: Setting = Setting {
-    least: 1,
-    ..Setting::new(
-        "patience",
-        "number of missed heartbeats after which a node is excluded",
-        40,
-    )
-};
-
-/// The number of nodes that keep pieces.
-pub const KEEPERS: Setting = Setting::new(
-    "keepers",
-    "number of nodes, the first ones, that keep pieces; 0 for all",
-    0,
-);
+settings! {
+    /// The number of pieces that may be missing.
+    pub PARITY = "parity", 2 in 0..=255:
+        "number of pieces that may be missing: 0 as in RAID 0, 1 as in RAID 5, 2 as in RAID 6; all but \
+         one as in RAID 1, where each node has the whole text";
+    /// The number of missed heartbeats before a node is excluded.
+    pub PATIENCE = "patience", 40 in 1..=255:
+        "number of missed heartbeats after which a node is excluded";
+    /// The number of nodes that keep pieces.
+    pub KEEPERS = "keepers", 0 in 0..=255:
+        "number of nodes, the first ones, that keep pieces; 0 for all";
+}
 
 const REPAIRS: usize = 16;
 

@@ -16,17 +16,16 @@ use tribunal_own::objects::transactions::{Committed, NUMBERS, Operation, Seen, T
 use tribunal_own::replicated::{self, COMPACT, Kept, LOG};
 use tribunal_own::{
     Added, Answered, Bounds, Bug, Cluster, Goal, Has, Host, Limit, Node, NodeId, Outcome, Part,
-    Profile, Property, Protocol, Replicated, RequestId, Setting, beginning_with,
+    Profile, Property, Protocol, Replicated, RequestId, Setting, beginning_with, settings,
 };
 
 pub use self::versions::{Call, Outcome as Ended, Versions};
 
-/// The number of recent commits whose versions are kept.
-const KEEP: Setting = Setting::new(
-    "keep",
-    "number of recent commits whose versions are kept; older versions are vacuumed",
-    100,
-);
+settings! {
+    /// The number of recent commits whose versions are kept.
+    KEEP = "keep", 100 in 0..=255:
+        "number of recent commits whose versions are kept; older versions are vacuumed";
+}
 
 /// The request number of a vacuum, which no client uses.
 const VACUUM: RequestId = RequestId(u64::MAX);

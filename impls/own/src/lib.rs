@@ -43,5 +43,5 @@ pub use tribunal_machine::machine::{
     Channel, Clock, ClockUse, NodeId, Outcome, Plain, RequestId, Span, Wire,
 };
 pub use tribunal_runtime::Bulk;
-pub use tribunal_search::bounds::{Bounds, Limit, Profile, Setting};
+pub use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, settings};
 pub use tribunal_search::system::{Check, IS_ANSWERED, Judgement, Recovery};

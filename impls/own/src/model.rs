@@ -6,7 +6,7 @@ use std::sync::{Mutex, PoisonError};
 
 use tribunal_machine::bugs::Bug;
 use tribunal_machine::machine::NodeId;
-use tribunal_search::bounds::{Bounds, Limit, Profile, SETTINGS_MAX, Setting};
+use tribunal_search::bounds::{Bounds, Limit, Profile, SETTINGS_MAX, Setting, settings};
 use tribunal_search::object;
 use tribunal_search::system::{
     self, Broken, Check, Draft, Draws, IS_ANSWERED, Judgement, ModelSystem, Planned, Recovery, Seen,
@@ -19,12 +19,11 @@ use crate::object::Object;
 use crate::protocol::{CallOf, Protocol, ReturnOf, Setup};
 use crate::replicated::COMPACT;
 
-/// The first of the object's changes that clients make.
-const FIRST: Setting = Setting::new(
-    "first-change",
-    "the kind of operation with which clients begin, by number",
-    0,
-);
+settings! {
+    /// The first of the object's changes that clients make.
+    FIRST = "first-change", 0 in 0..=255:
+        "the kind of operation with which clients begin, by number";
+}
 
 /// Returns bounds in which clients start at a later change of the object ([`Object::change`]), for
 /// searches with other kinds of operations.

@@ -59,13 +59,8 @@ impl<Q: Protocol> Part<Q> {
         call: CallOf<Q>,
         host: &mut Host<'_, P>,
     ) -> Answered<ReturnOf<Q>> {
-        let request = call;
-        react(
-            &mut self.0,
-            host.setup,
-            Input::Request { id, request },
-            host,
-        )
+        let input = Input::Request { id, request: call };
+        react(&mut self.0, host.setup, input, host)
     }
 
     /// Passes on a message.
@@ -75,12 +70,8 @@ impl<Q: Protocol> Part<Q> {
         message: Q::Message,
         host: &mut Host<'_, P>,
     ) -> Answered<ReturnOf<Q>> {
-        react(
-            &mut self.0,
-            host.setup,
-            Input::Message { from, message },
-            host,
-        )
+        let input = Input::Message { from, message };
+        react(&mut self.0, host.setup, input, host)
     }
 
     /// Passes on an expired timer.

@@ -6,7 +6,9 @@ use tribunal_runtime::adapter::{Capability, Client, ClientOptions, NodePlan};
 use tribunal_runtime::client::{ObjectClient, TransactionsClient};
 use tribunal_runtime::service::{Body, Code, Refusal, Service};
 use tribunal_runtime::settings::Setting;
-use tribunal_runtime::systems::{BuiltIn, Playable, Refused, client_ports};
+use tribunal_runtime::systems::{
+    BuiltIn, Playable, Refused, client_ports, everybody, wrong_version,
+};
 use tribunal_runtime::trace::Role;
 
 use crate::host::ABORTED;
@@ -70,15 +72,7 @@ impl<P: Protocol> Service for Node<P> {
 
 impl<P: Protocol> Playable for Node<P> {
     fn config(role: &Role) -> Result<Setup, Refused> {
-        let bug = role.bug.as_deref().map(|name| {
-            let known = P::BUGS.iter().find(|bug| bug.name == name);
-            known
-                .map(|bug| bug.name)
-                .ok_or_else(|| Refused::UnknownBug {
-                    name: name.to_owned(),
-                    known: P::BUGS,
-                })
-        });
+        let named = |name: &str| P::BUGS.iter().map(|bug| bug.name).find(|it| *it == name);
         let settings = P::SETTINGS.iter().map(|setting| {
             let Some(text) = role.settings.get(setting.name) else {
                 return Ok((setting.name, setting.default));
@@ -94,8 +88,8 @@ impl<P: Protocol> Playable for Node<P> {
         });
         Ok(Setup {
             id: role.node,
-            nodes: role.peers.iter().copied().chain([role.node]).collect(),
-            bug: bug.transpose()?,
+            nodes: everybody(role).collect(),
+            bug: wrong_version(role, P::BUGS, named)?,
             settings: settings.collect::<Result<_, _>>()?,
             is_process: true,
         })

@@ -306,9 +306,7 @@ impl Paxos {
             });
             outputs.persist(step.records);
         }
-        for output in step.outputs.take() {
-            outputs.push(output);
-        }
+        outputs.append(step.outputs);
     }
 }
 
@@ -436,10 +434,8 @@ impl Machine for Paxos {
             committed: self.decided,
             applied: self.decided,
             digest: Some(self.store.digest()),
-            suspects: BTreeSet::new(),
             compacted: self.log.base(),
-            members: None,
-            transactions: None,
+            ..View::default()
         }
     }
 }

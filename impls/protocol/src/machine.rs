@@ -372,6 +372,11 @@ impl<M: Machine> Outputs<M> {
         self.list.push(output);
     }
 
+    /// Adds all outputs of another collection after the others.
+    pub fn append(&mut self, mut other: Self) {
+        self.list.append(&mut other.list);
+    }
+
     /// Requests to make `records` durable, all or none. Does nothing if there are none.
     pub fn persist(&mut self, records: Vec<M::Record>) {
         if !records.is_empty() {

@@ -157,20 +157,10 @@ pub struct Store {
 impl Store {
     /// An empty store. Clients need not register the sessions `1..=sessions_founding`.
     pub fn new(sessions_founding: u64) -> Self {
-        let mut store = Store {
-            values: BTreeMap::new(),
-            sessions: BTreeMap::new(),
-            sessions_founding,
-            digest: 0,
-        };
+        let mut store = Self::from_parts(sessions_founding, &[]);
         for id in 1..=sessions_founding {
-            store.put_session(
-                SessionId(id),
-                Session {
-                    latest: None,
-                    used: 0,
-                },
-            );
+            let (latest, used) = (None, 0);
+            store.put_session(SessionId(id), Session { latest, used });
         }
         store
     }

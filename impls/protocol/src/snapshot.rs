@@ -26,6 +26,15 @@ pub struct Chunk<H> {
     pub is_last: bool,
 }
 
+impl<H> Chunk<H> {
+    /// Describes which parts it has, for paths.
+    pub fn describe_parts(&self) -> String {
+        let (first, end) = (self.offset + 1, self.offset + self.parts.len() as u64);
+        let last = if self.is_last { ", the last" } else { "" };
+        format!("parts {first} to {end}{last}")
+    }
+}
+
 impl<H> Snapshot<H> {
     /// The current object. `forgets_answers` wrongly omits the last answers of the sessions.
     pub fn of(head: H, store: &Store, forgets_answers: bool) -> Self {

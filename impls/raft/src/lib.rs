@@ -354,9 +354,7 @@ impl Raft {
             self.outstanding.push(Outstanding { vote, log_from });
             outputs.persist(records);
         }
-        for output in step.outputs.take() {
-            outputs.push(output);
-        }
+        outputs.append(step.outputs);
     }
 }
 
@@ -482,10 +480,9 @@ impl Machine for Raft {
             committed: self.commit,
             applied: self.commit,
             digest: Some(self.store.digest()),
-            suspects: BTreeSet::new(),
             compacted: self.log.base().index,
             members: Some(self.members()),
-            transactions: None,
+            ..View::default()
         }
     }
 }

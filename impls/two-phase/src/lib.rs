@@ -257,9 +257,7 @@ impl TwoPhase {
             self.outstanding.push(step.to_itself_once_durable);
             outputs.persist(step.records);
         }
-        for output in step.outputs.take() {
-            outputs.push(output);
-        }
+        outputs.append(step.outputs);
     }
 }
 

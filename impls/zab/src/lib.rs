@@ -552,9 +552,7 @@ impl Zab {
             self.outstanding.push(outstanding);
             outputs.persist(records);
         }
-        for output in step.outputs.take() {
-            outputs.push(output);
-        }
+        outputs.append(step.outputs);
     }
 }
 
@@ -702,10 +700,8 @@ impl Machine for Zab {
             committed: self.committed.number(),
             applied: self.committed.number(),
             digest: Some(self.store.digest()),
-            suspects: BTreeSet::new(),
             compacted: self.history.base().number(),
-            members: None,
-            transactions: None,
+            ..View::default()
         }
     }
 }

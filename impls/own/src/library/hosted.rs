@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use tribunal_machine::bugs::Bug;
 use tribunal_machine::machine::{Channel, NodeId, RequestId, Span};
-use tribunal_search::bounds::{Bounds, Profile, Setting};
+use tribunal_search::bounds::{Bounds, Profile, Setting, settings};
 
 use super::fingerprint::{Tried, compare};
 use super::live::{Act, Input, Kept, Live, Past, State, are_refusals};
@@ -16,25 +16,14 @@ use crate::host::Host;
 use crate::model::{Cluster, Model, Property};
 use crate::protocol::{CallOf, Protocol, Setup};
 
-/// Whether nodes count ticks.
-pub const HEARTBEATS: Setting = Setting {
-    most: 1,
-    ..Setting::new(
-        "heartbeats",
-        "whether nodes count ticks; if not, each timeout is an election or a leader's heartbeat",
-        1,
-    )
-};
-
-/// Whether a check uses the library's fingerprint.
-pub const FINGERPRINT: Setting = Setting {
-    most: 1,
-    ..Setting::new(
-        "fingerprint",
-        "whether states with the same fingerprint are equal; if not, those with the same inputs",
-        0,
-    )
-};
+settings! {
+    /// Whether nodes count ticks.
+    pub HEARTBEATS = "heartbeats", 1 in 0..=1:
+        "whether nodes count ticks; if not, each timeout is an election or a leader's heartbeat";
+    /// Whether a check uses the library's fingerprint.
+    pub FINGERPRINT = "fingerprint", 0 in 0..=1:
+        "whether states with the same fingerprint are equal; if not, those with the same inputs";
+}
 
 /// A node of a library.
 pub struct Hosted<L: Library> {

@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use tribunal_machine::machine::{Input, Machine, NodeId, RequestId, Span, Wire};
 use tribunal_machine::object::{self, Part};
 use tribunal_raft::{self as raft, Command, Raft};
-use tribunal_search::bounds::{Bounds, Limit, Profile, Setting};
+use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, settings};
 
 use self::copy::Copy;
 use crate::host::Host;
@@ -28,29 +28,17 @@ use crate::object::Object;
 use crate::part::{Has, react};
 use crate::protocol::{Disk, Protocol, Setup};
 
-/// The setting for the nodes that keep the log.
-pub const LOG: Setting = Setting {
-    most: 1,
-    ..Setting::new(
-        "log",
-        "where the log is kept: 1 for all nodes, by Raft; 0 for only n1, which leaves fewer states",
-        1,
-    )
-};
+settings! {
+    /// The setting for the nodes that keep the log.
+    pub LOG = "log", 1 in 0..=1:
+        "where the log is kept: 1 for all nodes, by Raft; 0 for only n1, which leaves fewer states";
+    /// The setting for the number of entries after which a node replaces them with a snapshot.
+    pub COMPACT = "compact", 13 in 1..=32:
+        "number of log entries after which a node replaces them with a snapshot, as a power of two";
+}
 
 /// The node that keeps the log if only one does.
 const KEEPER: NodeId = NodeId(1);
-
-/// The setting for the number of entries after which a node replaces them with a snapshot.
-pub const COMPACT: Setting = Setting {
-    least: 1,
-    most: 32,
-    ..Setting::new(
-        "compact",
-        "number of log entries after which a node replaces them with a snapshot, as a power of two",
-        13,
-    )
-};
 
 /// A compacted log keeps one in this many entries, for nodes that lag slightly.
 const KEPT: u64 = 8;

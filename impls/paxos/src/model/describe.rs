@@ -1,6 +1,6 @@
 //! Nodes and messages in words, for paths.
 
-use crate::{Command, Durable, Lease, Log, Message, Paxos};
+use crate::{Accepted, Command, Durable, Lease, Log, Message, Paxos, Slot};
 use tribunal_machine::object::{Call, Operation};
 
 use tribunal_search::register::KEY;
@@ -26,17 +26,16 @@ pub(super) fn node(machine: &Paxos, durable: &Durable) -> String {
 }
 
 fn log(log: &Log) -> String {
-    let slots = log.from(0).map(|(slot, accepted)| {
-        format!(
-            "{slot}:{} in {}",
-            command(&accepted.command),
-            accepted.ballot
-        )
-    });
-    let slots: Vec<String> = slots.collect();
-    match log.base() {
-        0 => format!("[{}]", slots.join(", ")),
-        base => format!("behind {base} [{}]", slots.join(", ")),
+    slots(log.base(), log.from(0))
+}
+
+fn slots<'a>(base: Slot, accepted: impl Iterator<Item = (Slot, &'a Accepted)>) -> String {
+    let slots =
+        accepted.map(|(slot, it)| format!("{slot}:{} in {}", command(&it.command), it.ballot));
+    let slots = slots.collect::<Vec<_>>().join(", ");
+    match base {
+        0 => format!("[{slots}]"),
+        base => format!("behind {base} [{slots}]"),
     }
 }
 
@@ -64,18 +63,8 @@ pub(super) fn message(message: &Message) -> String {
             base,
             accepted,
         } => {
-            let reported = accepted.iter().map(|(slot, value)| {
-                format!("{slot}:{} in {}", command(&value.command), value.ballot)
-            });
-            let reported: Vec<String> = reported.collect();
-            let behind = match base {
-                0 => String::new(),
-                base => format!(" behind {base}"),
-            };
-            format!(
-                "promise {ballot}, accepted{behind} [{}] (1b)",
-                reported.join(", ")
-            )
+            let reported = slots(*base, accepted.iter().map(|(slot, it)| (*slot, it)));
+            format!("promise {ballot}, accepted {reported} (1b)")
         }
         Message::Accept {
             ballot,
@@ -117,13 +106,8 @@ pub(super) fn message(message: &Message) -> String {
             }
         },
         Message::Install { chunk } => {
-            let (first, count) = (chunk.offset + 1, chunk.parts.len() as u64);
-            let last = if chunk.is_last { ", the last" } else { "" };
-            format!(
-                "install a snapshot up to slot {}: parts {first} to {}{last}",
-                chunk.head,
-                chunk.offset + count
-            )
+            let (head, parts) = (chunk.head, chunk.describe_parts());
+            format!("install a snapshot up to slot {head}: {parts}")
         }
     }
 }

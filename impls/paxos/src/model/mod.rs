@@ -34,46 +34,47 @@ pub struct PaxosSystem {
 }
 
 settings! {
-    PHASE_1 = "phase1", 0 in 0..=9:
-        "number of nodes in a quorum of phase 1; 0 for a majority, or for the number that fits phase2";
-    PHASE_2 = "phase2", 0 in 0..=9:
-        "number of nodes in a quorum of phase 2; 0 for a majority, or for the number that fits phase1";
-    WINDOW = "window", 1 in 1..=255:
-        "largest number of slots that are open at the same time";
-    LEASE = "lease", 0 in 0..=255:
-        "length of a leader's lease in ticks; 0 for reads that take a slot";
-    SHORTER = "shorter", 0 in 0..=255:
-        "number of ticks by which the leases of all nodes except n1 are shorter";
-    SKEW = "skew", 0 in 0..=64:
-        "number of ticks by which each node's clock is ahead of the previous one, from the start";
-    CHECK_QUORUM = "check-quorum", 0 in 0..=1:
-        "a leader that cannot reach a quorum gives up its role, 0 or 1";
-    CHUNK = "chunk", 2 in 1..=255:
-        "largest number of parts of a snapshot in one message";
-    KEEP = "keep", 0 in 0..=255:
-        "number of decided slots that an automatic compaction leaves";
-    COMPACT_AFTER = "compact-after", 0 in 0..=255:
-        "number of decided slots after which a node compacts its log by itself; 0 for never";
-    CAS = "cas", 0 in 0..=1:
-        "every second write is a compare-and-swap, 0 or 1";
+    const SETTINGS = [
+        PHASE_1 = "phase1", 0 in 0..=9:
+            "number of nodes in a quorum of phase 1; 0 for a majority, or for the number that fits phase2";
+        PHASE_2 = "phase2", 0 in 0..=9:
+            "number of nodes in a quorum of phase 2; 0 for a majority, or for the number that fits phase1";
+        WINDOW = "window", 1 in 1..=255:
+            "largest number of slots that are open at the same time";
+        LEASE = "lease", 0 in 0..=255:
+            "length of a leader's lease in ticks; 0 for reads that take a slot";
+        SHORTER = "shorter", 0 in 0..=255:
+            "number of ticks by which the leases of all nodes except n1 are shorter";
+        SKEW = "skew", 0 in 0..=64:
+            "number of ticks by which each node's clock is ahead of the previous one, from the start";
+        CHECK_QUORUM = "check-quorum", 0 in 0..=1:
+            "a leader that cannot reach a quorum gives up its role, 0 or 1";
+        CHUNK = "chunk", 2 in 1..=255:
+            "largest number of parts of a snapshot in one message";
+        KEEP = "keep", 0 in 0..=255:
+            "number of decided slots that an automatic compaction leaves";
+        COMPACT_AFTER = "compact-after", 0 in 0..=255:
+            "number of decided slots after which a node compacts its log by itself; 0 for never";
+        CAS = "cas", 0 in 0..=1:
+            "every second write is a compare-and-swap, 0 or 1";
+    ];
 }
 
 impl PaxosSystem {
     fn setting(&self, setting: &Setting) -> u8 {
-        self.bounds.setting(Self::settings(), setting.name)
+        self.bounds.setting(SETTINGS, setting.name)
     }
 }
 
 fn planned(bounds: &Bounds) -> Vec<Planned<Operation>> {
-    match bounds.setting(PaxosSystem::settings(), CAS.name) {
+    match bounds.setting(SETTINGS, CAS.name) {
         0 => register::plan_of_writes(bounds),
         _ => register::plan(bounds),
     }
 }
 
 fn quorums(bounds: &Bounds) -> Result<Quorums, QuorumError> {
-    let size =
-        |setting: &Setting| usize::from(bounds.setting(PaxosSystem::settings(), setting.name));
+    let size = |setting: &Setting| usize::from(bounds.setting(SETTINGS, setting.name));
     let count = usize::from(bounds.nodes);
     let rest = |given: usize| (count + 1).saturating_sub(given);
     let rule = match (size(&PHASE_1), size(&PHASE_2)) {
@@ -125,19 +126,7 @@ impl ModelSystem for PaxosSystem {
     }
 
     fn settings() -> &'static [Setting] {
-        &[
-            PHASE_1,
-            PHASE_2,
-            WINDOW,
-            LEASE,
-            SHORTER,
-            SKEW,
-            CHECK_QUORUM,
-            CHUNK,
-            KEEP,
-            COMPACT_AFTER,
-            CAS,
-        ]
+        SETTINGS
     }
 
     fn bugs() -> &'static [Bug] {
@@ -145,7 +134,7 @@ impl ModelSystem for PaxosSystem {
     }
 
     fn refuses(bounds: &Bounds) -> Option<String> {
-        let set = |setting: &Setting| bounds.setting(Self::settings(), setting.name);
+        let set = |setting: &Setting| bounds.setting(SETTINGS, setting.name);
         let apart = quorums(bounds).err().map(|why| why.to_string());
         let lease = u64::from(set(&LEASE));
         let least = lease.saturating_sub(u64::from(set(&SHORTER)));
@@ -163,18 +152,12 @@ impl ModelSystem for PaxosSystem {
 
     fn new(bounds: &Bounds, bug: Option<&'static str>) -> Self {
         let plan = planned(bounds).into_iter().enumerate();
-        let wanted = plan.map(|(index, planned)| {
-            let call = match planned.read {
-                true => register::unticketed(&planned.operation),
-                false => register::call(bounds, index, &planned.operation),
-            };
-            Command::Call(call)
-        });
+        let calls = plan.map(|(index, it)| register::logged_call(bounds, index, &it.operation));
         PaxosSystem {
             bounds: *bounds,
             bug: bug.and_then(Wrong::named),
             quorums: quorums(bounds).expect("bounds that are not refused"),
-            wanted: wanted.collect(),
+            wanted: calls.map(Command::Call).collect(),
         }
     }
 

@@ -77,13 +77,8 @@ pub(super) fn message(message: &Message) -> String {
             result: Appended::Rejected { previous, next },
         } => format!("append in term {term}: no match at {previous}, try {next}, round {round}"),
         Message::Install { term, round, chunk } => {
-            let (first, count) = (chunk.offset + 1, chunk.parts.len() as u64);
-            let last = if chunk.is_last { ", the last" } else { "" };
-            let of = place(chunk.head.last);
-            format!(
-                "install in term {term} a snapshot up to {of}: parts {first} to {}{last}, round {round}",
-                chunk.offset + count
-            )
+            let (of, parts) = (place(chunk.head.last), chunk.describe_parts());
+            format!("install in term {term} a snapshot up to {of}: {parts}, round {round}")
         }
         Message::InstallReply {
             term,

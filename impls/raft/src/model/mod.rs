@@ -56,27 +56,29 @@ impl From<RaftElectionSystem> for RaftSystem {
 }
 
 settings! {
-    PRE_VOTE = "pre-vote", 0 in 0..=1:
-        "hold a pre-vote before each election, 0 or 1";
-    CHECK_QUORUM = "check-quorum", 0 in 0..=1:
-        "a leader that cannot reach a majority steps down, 0 or 1";
-    BATCH = "batch", 2 in 1..=255:
-        "largest number of entries in one append";
-    SPARES = "spares", 0 in 0..=15:
-        "number of nodes, the last ones, that are not members at first";
-    CHUNK = "chunk", 2 in 1..=255:
-        "largest number of parts of a snapshot in one message";
-    COMPACT_AFTER = "compact-after", 0 in 0..=255:
-        "number of committed entries after which a node compacts its log, 0 for never";
-    KEEP = "keep", 0 in 0..=255:
-        "number of committed entries that such a compaction leaves in the log";
-    SESSIONS = "sessions", 0 in 0..=255:
-        "number of idle client sessions that are open from the start";
+    const SETTINGS = [
+        PRE_VOTE = "pre-vote", 0 in 0..=1:
+            "hold a pre-vote before each election, 0 or 1";
+        CHECK_QUORUM = "check-quorum", 0 in 0..=1:
+            "a leader that cannot reach a majority steps down, 0 or 1";
+        BATCH = "batch", 2 in 1..=255:
+            "largest number of entries in one append";
+        SPARES = "spares", 0 in 0..=15:
+            "number of nodes, the last ones, that are not members at first";
+        CHUNK = "chunk", 2 in 1..=255:
+            "largest number of parts of a snapshot in one message";
+        SESSIONS = "sessions", 0 in 0..=255:
+            "number of idle client sessions that are open from the start";
+        COMPACT_AFTER = "compact-after", 0 in 0..=255:
+            "number of committed entries after which a node compacts its log, 0 for never";
+        KEEP = "keep", 0 in 0..=255:
+            "number of committed entries that such a compaction leaves in the log";
+    ];
 }
 
 impl<A: Aspect> RaftModel<A> {
     fn setting(&self, setting: &Setting) -> u8 {
-        self.bounds.setting(Self::settings(), setting.name)
+        self.bounds.setting(SETTINGS, setting.name)
     }
 
     fn nodes(&self) -> impl Iterator<Item = NodeId> + use<A> {
@@ -130,16 +132,7 @@ impl<A: Aspect> ModelSystem for RaftModel<A> {
     }
 
     fn settings() -> &'static [Setting] {
-        &[
-            PRE_VOTE,
-            CHECK_QUORUM,
-            BATCH,
-            SPARES,
-            CHUNK,
-            SESSIONS,
-            COMPACT_AFTER,
-            KEEP,
-        ]
+        SETTINGS
     }
 
     fn bugs() -> &'static [Bug] {
@@ -147,7 +140,7 @@ impl<A: Aspect> ModelSystem for RaftModel<A> {
     }
 
     fn refuses(bounds: &Bounds) -> Option<String> {
-        let set = |setting: &Setting| bounds.setting(Self::settings(), setting.name);
+        let set = |setting: &Setting| bounds.setting(SETTINGS, setting.name);
         register::refuses_compaction(set(&COMPACT_AFTER), set(&KEEP))
     }
 

@@ -61,12 +61,7 @@ pub(super) fn message(message: &Message) -> String {
             format!("ACKEPOCH: epoch {current}, history ends at {last}{counts}")
         }
         Message::Trunc { to } => format!("TRUNC after {to}"),
-        Message::Snap(chunk) => {
-            let last = if chunk.is_last { ", the last" } else { "" };
-            let (first, count) = (chunk.offset + 1, chunk.parts.len() as u64);
-            let end = chunk.offset + count;
-            format!("SNAP up to {}: parts {first} to {end}{last}", chunk.head)
-        }
+        Message::Snap(chunk) => format!("SNAP up to {}: {}", chunk.head, chunk.describe_parts()),
         Message::Diff(txns) => format!("DIFF {}", zxids(txns)),
         Message::NewLeader { epoch } => format!("NEWLEADER {epoch}"),
         Message::AckNewLeader { epoch } => format!("ACK of NEWLEADER {epoch}"),

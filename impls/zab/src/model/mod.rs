@@ -58,33 +58,35 @@ impl From<ZabElectionSystem> for ZabSystem {
 }
 
 settings! {
-    CHECK_QUORUM = "check-quorum", 0 in 0..=1:
-        "a leader that cannot reach a quorum gives up its role, 0 or 1";
-    SETTLE_LATE = "settle-late", 0 in 0..=1:
-        "once a quorum agrees on a leader, wait a little for a better vote, 0 or 1";
-    OBSERVERS = "observers", 0 in 0..=8:
-        "number of nodes, the last ones, that receive what is committed, but never vote";
-    ROUNDS = "rounds", 1 in 0..=255:
-        "number of election rounds that a check covers beyond the first ones";
-    LOCAL_READS = "local-reads", 0 in 0..=1:
-        "every node answers reads from its own copy of the data, 0 or 1";
-    COUNTER_MAX = "counter-max", 0 in 0..=255:
-        "number of proposals after which a leader must begin a new epoch; 0 for no limit";
-    BATCH = "batch", 2 in 1..=255:
-        "largest number of transactions of a history in one message";
-    CHUNK = "chunk", 2 in 1..=255:
-        "largest number of parts of a snapshot in one message";
-    COMPACT_AFTER = "compact-after", 0 in 0..=255:
-        "number of committed transactions after which a node compacts its history; 0 for never";
-    KEEP = "keep", 0 in 0..=255:
-        "number of committed transactions that such a compaction leaves";
-    CAS = "cas", 0 in 0..=1:
-        "every second write is a compare-and-swap, 0 or 1";
+    const SETTINGS = [
+        CHECK_QUORUM = "check-quorum", 0 in 0..=1:
+            "a leader that cannot reach a quorum gives up its role, 0 or 1";
+        SETTLE_LATE = "settle-late", 0 in 0..=1:
+            "once a quorum agrees on a leader, wait a little for a better vote, 0 or 1";
+        OBSERVERS = "observers", 0 in 0..=8:
+            "number of nodes, the last ones, that receive what is committed, but never vote";
+        ROUNDS = "rounds", 1 in 0..=255:
+            "number of election rounds that a check covers beyond the first ones";
+        LOCAL_READS = "local-reads", 0 in 0..=1:
+            "every node answers reads from its own copy of the data, 0 or 1";
+        COUNTER_MAX = "counter-max", 0 in 0..=255:
+            "number of proposals after which a leader must begin a new epoch; 0 for no limit";
+        BATCH = "batch", 2 in 1..=255:
+            "largest number of transactions of a history in one message";
+        CHUNK = "chunk", 2 in 1..=255:
+            "largest number of parts of a snapshot in one message";
+        COMPACT_AFTER = "compact-after", 0 in 0..=255:
+            "number of committed transactions after which a node compacts its history; 0 for never";
+        KEEP = "keep", 0 in 0..=255:
+            "number of committed transactions that such a compaction leaves";
+        CAS = "cas", 0 in 0..=1:
+            "every second write is a compare-and-swap, 0 or 1";
+    ];
 }
 
 impl<A: Aspect> ZabModel<A> {
     fn setting(&self, setting: &Setting) -> u8 {
-        self.bounds.setting(Self::settings(), setting.name)
+        self.bounds.setting(SETTINGS, setting.name)
     }
 
     fn reads_locally(&self) -> bool {
@@ -154,19 +156,7 @@ impl<A: Aspect> ModelSystem for ZabModel<A> {
     }
 
     fn settings() -> &'static [Setting] {
-        &[
-            CHECK_QUORUM,
-            SETTLE_LATE,
-            OBSERVERS,
-            ROUNDS,
-            LOCAL_READS,
-            COUNTER_MAX,
-            BATCH,
-            CHUNK,
-            COMPACT_AFTER,
-            KEEP,
-            CAS,
-        ]
+        SETTINGS
     }
 
     fn bugs() -> &'static [Bug] {
@@ -174,7 +164,7 @@ impl<A: Aspect> ModelSystem for ZabModel<A> {
     }
 
     fn refuses(bounds: &Bounds) -> Option<String> {
-        let set = |setting: &Setting| bounds.setting(Self::settings(), setting.name);
+        let set = |setting: &Setting| bounds.setting(SETTINGS, setting.name);
         let nobody = set(&OBSERVERS) >= bounds.nodes;
         let nobody = nobody.then(|| {
             format!(
@@ -194,7 +184,7 @@ impl<A: Aspect> ModelSystem for ZabModel<A> {
 
     fn new(bounds: &Bounds, bug: Option<&'static str>) -> Self {
         let plan = planned(bounds).into_iter().enumerate();
-        let wanted = plan.map(|(index, planned)| asked(bounds, index, &planned.operation));
+        let wanted = plan.map(|(index, it)| register::logged_call(bounds, index, &it.operation));
         ZabModel {
             is_election_only: false,
             aspect: PhantomData,
@@ -233,7 +223,7 @@ impl<A: Aspect> ModelSystem for ZabModel<A> {
                 key: *key,
                 seen: self.seen_before(index),
             },
-            _ => Request::Call(asked(&self.bounds, index, operation)),
+            _ => Request::Call(register::logged_call(&self.bounds, index, operation)),
         }
     }
 
@@ -285,7 +275,7 @@ impl<A: Aspect> ModelSystem for ZabModel<A> {
 
     /// The first election has most of the states, and a separate system checks elections.
     fn usual_start(bounds: &Bounds) -> Option<&'static str> {
-        let observers = bounds.setting(Self::settings(), OBSERVERS.name);
+        let observers = bounds.setting(SETTINGS, OBSERVERS.name);
         let fits = bounds.nodes == 3 && observers == 0;
         (fits && A::BEGINS_BEHIND_ELECTION).then_some(prefixes::ESTABLISHED)
     }
@@ -335,7 +325,7 @@ impl<A: Aspect> Object<ZabModel<A>> for UnlessLocal {
     }
 
     fn call(system: &ZabModel<A>, operation: &Operation) -> Option<CallOf<ZabModel<A>>> {
-        let is_local = system.reads_locally() && is_read(operation);
+        let is_local = system.reads_locally() && matches!(operation, Operation::Read { .. });
         OneKey::call(system, operation).filter(|_| !is_local)
     }
 
@@ -350,21 +340,10 @@ fn latest_round<A: Aspect>(cluster: &Cluster<ZabModel<A>>) -> u64 {
 }
 
 fn planned(bounds: &Bounds) -> Vec<Planned<Operation>> {
-    match bounds.setting(ZabSystem::settings(), CAS.name) {
+    match bounds.setting(SETTINGS, CAS.name) {
         0 => register::plan_of_writes(bounds),
         _ => register::plan(bounds),
     }
-}
-
-fn asked(bounds: &Bounds, index: usize, operation: &Operation) -> Call {
-    match is_read(operation) {
-        true => register::unticketed(operation),
-        false => register::call(bounds, index, operation),
-    }
-}
-
-fn is_read(operation: &Operation) -> bool {
-    matches!(operation, Operation::Read { .. })
 }
 
 impl register::Answered for crate::Reply {
