@@ -92,7 +92,7 @@ pub fn of_three<S: ModelSystem, const N: usize>(
 ) -> Prefix<S> {
     Prefix::new(name, about)
         .with_needs(needs)
-        .then(&acts.concat())
+        .then(acts.concat())
 }
 
 /// The same bounds with the highest limit on every counted event.

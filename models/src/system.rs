@@ -574,8 +574,10 @@ impl<S: ModelSystem> Prefix<S> {
     }
 
     /// Appends steps.
-    pub fn then(mut self, cues: &[Cue<S::Machine>]) -> Self {
-        self.cues.extend_from_slice(cues);
+    // Lists of prefixes call it dozens of times, and inlining it slows down the build.
+    #[inline(never)]
+    pub fn then(mut self, cues: impl IntoIterator<Item = Cue<S::Machine>>) -> Self {
+        self.cues.extend(cues);
         self
     }
 }

@@ -17,126 +17,126 @@ pub(super) fn prefixes<S: ModelSystem<Machine = Raft>>() -> Vec<Prefix<S>> {
             "elected",
             "n1 leads term 1, and all nodes know that its first entry is committed",
         )
-        .then(&elected()),
+        .then(elected()),
         Prefix::new(
             "leading",
             "n1 leads term 1 with n3's vote; its first appends and heartbeats are in flight",
         )
-        .then(&elect(N1, N3))
-        .then(&[Cue::Expire(N1, Timer::Heartbeat)]),
+        .then(elect(N1, N3))
+        .then([Cue::Expire(N1, Timer::Heartbeat)]),
         Prefix::new(
             "late-grant",
             "n1 is a candidate in term 2, and n2's vote for term 1 is in flight to it",
         )
-        .then(&[Cue::Expire(N1, Timer::Election)])
-        .then(&[Cue::Deliver(N1, N2, is_vote), Cue::Lose(N1, N3, any)])
-        .then(&[Cue::Expire(N1, Timer::Election)]),
+        .then([Cue::Expire(N1, Timer::Election)])
+        .then([Cue::Deliver(N1, N2, is_vote), Cue::Lose(N1, N3, any)])
+        .then([Cue::Expire(N1, Timer::Election)]),
         Prefix::new(
             "rivals",
             "n1 led term 1 and n2 leads term 2, each with an entry that no other \
              node has; n2's appends are in flight",
         )
-        .then(&rivals()),
+        .then(rivals()),
         Prefix::new(
             "figure-8",
             "n1 led term 1, n2 led term 2, n1 leads term 3 with n3's vote; both have entries \
              that no other node has",
         )
-        .then(&rivals())
-        .then(&[Cue::LoseAll])
-        .then(&elect(N1, N3))
-        .then(&[Cue::Persist(N1)]),
+        .then(rivals())
+        .then([Cue::LoseAll])
+        .then(elect(N1, N3))
+        .then([Cue::Persist(N1)]),
         Prefix::new(
             "contest",
             "n1 leads term 1 with n2's vote; n3 is a candidate, too, and its request to n2 is in \
              flight; only with --set pre-vote=1",
         )
-        .then(&pre_vote(N1, N2))
-        .then(&pre_vote(N3, N2))
-        .then(&vote(N1, N2))
-        .then(&[(N1, N2), (N1, N3), (N3, N1)].map(|(from, to)| Cue::Lose(from, to, any))),
+        .then(pre_vote(N1, N2))
+        .then(pre_vote(N3, N2))
+        .then(vote(N1, N2))
+        .then([(N1, N2), (N1, N3), (N3, N1)].map(|(from, to)| Cue::Lose(from, to, any))),
         Prefix::new(
             "behind",
             "n1 leads term 1 and has committed its first entry with n2; n3 received nothing",
         )
-        .then(&behind()),
+        .then(behind()),
         Prefix::new(
             "fallen",
             "n1 led term 1, committed its first entry with n2, and crashed; n3 received nothing",
         )
-        .then(&behind())
-        .then(&[Cue::Crash(N1, 0), Cue::LoseAll]),
+        .then(behind())
+        .then([Cue::Crash(N1, 0), Cue::LoseAll]),
         Prefix::new(
             "contested",
             "n1 and n3 are candidates in term 1; n2 has voted for n1, and does not know of n3 yet",
         )
-        .then(&[Cue::Expire(N1, Timer::Election)])
-        .then(&[Cue::Expire(N3, Timer::Election)])
-        .then(&[Cue::Persist(N1), Cue::Persist(N3)])
-        .then(&[Cue::Deliver(N1, N2, is_vote), Cue::Persist(N2)])
-        .then(&[Cue::Lose(N1, N3, any), Cue::Lose(N3, N1, any)]),
+        .then([Cue::Expire(N1, Timer::Election)])
+        .then([Cue::Expire(N3, Timer::Election)])
+        .then([Cue::Persist(N1), Cue::Persist(N3)])
+        .then([Cue::Deliver(N1, N2, is_vote), Cue::Persist(N2)])
+        .then([Cue::Lose(N1, N3, any), Cue::Lose(N3, N1, any)]),
         Prefix::new(
             "shrunk",
             "n1 leads term 1 and has committed the removal of n2, which n3 has in its log",
         )
-        .then(&elected())
-        .then(&[reconfigure(N1, Change::Remove(N2))])
-        .then(&[Cue::Lose(N1, N2, any), Cue::Settle(vec![N1, N3])]),
+        .then(elected())
+        .then([reconfigure(N1, Change::Remove(N2))])
+        .then([Cue::Lose(N1, N2, any), Cue::Settle(vec![N1, N3])]),
         Prefix::new(
             "restored",
             "n1 led term 1, committed two operations, compacted its log and crashed",
         )
         .with_needs(&[(Limit::Operations, 2), (Limit::Retries, 1)])
-        .then(&elected())
-        .then(&[Cue::Request(0, N1), settle(), Cue::Request(1, N1), settle()])
-        .then(&[Cue::Expire(N1, Timer::Heartbeat), settle()])
-        .then(&[Cue::Administer(N1, Request::Compact), Cue::Persist(N1)])
-        .then(&[Cue::Crash(N1, 0)]),
+        .then(elected())
+        .then([Cue::Request(0, N1), settle(), Cue::Request(1, N1), settle()])
+        .then([Cue::Expire(N1, Timer::Heartbeat), settle()])
+        .then([Cue::Administer(N1, Request::Compact), Cue::Persist(N1)])
+        .then([Cue::Crash(N1, 0)]),
         Prefix::new(
             "deposed",
             "n1 led term 1 and received a read; n2 confirmed that n1 still leads, and then \
              became leader of term 2 with n3's vote",
         )
         .with_needs(&[(Limit::Operations, 1), (Limit::Reads, 2)])
-        .then(&elected())
-        .then(&[Cue::Request(1, N1), Cue::Deliver(N1, N2, any)])
-        .then(&[Cue::Lose(N1, N3, any)])
-        .then(&elect(N2, N3))
-        .then(&[Cue::Lose(N2, N1, is_vote)]),
+        .then(elected())
+        .then([Cue::Request(1, N1), Cue::Deliver(N1, N2, any)])
+        .then([Cue::Lose(N1, N3, any)])
+        .then(elect(N2, N3))
+        .then([Cue::Lose(N2, N1, is_vote)]),
         Prefix::new(
             "overtaken",
             "n1 led term 1, and only n1 has two operations; n2 leads term 2, has committed its \
              first entry with n3, and compacted its log",
         )
         .with_needs(&[(Limit::Operations, 2)])
-        .then(&elected())
-        .then(&[Cue::Request(0, N1), Cue::Request(1, N1), Cue::Persist(N1)])
-        .then(&[Cue::LoseAll])
-        .then(&elect(N2, N3))
-        .then(&[Cue::Lose(N2, N1, any), Cue::Settle(vec![N2, N3])])
-        .then(&[Cue::Administer(N2, Request::Compact), Cue::Persist(N2)])
-        .then(&[Cue::LoseAll]),
+        .then(elected())
+        .then([Cue::Request(0, N1), Cue::Request(1, N1), Cue::Persist(N1)])
+        .then([Cue::LoseAll])
+        .then(elect(N2, N3))
+        .then([Cue::Lose(N2, N1, any), Cue::Settle(vec![N2, N3])])
+        .then([Cue::Administer(N2, Request::Compact), Cue::Persist(N2)])
+        .then([Cue::LoseAll]),
         Prefix::new(
             "split-change",
             "n1 led term 1, and only n1 has the entry that removes n4; n2 leads term 2 with the \
              votes of n3 and n4, and its first appends are in flight",
         )
         .with_nodes(4)
-        .then(&elected_by_all())
-        .then(&[reconfigure(N1, Change::Remove(N4))])
-        .then(&[Cue::Persist(N1), Cue::LoseAll])
-        .then(&elect(N2, N3))
-        .then(&vote(N2, N4))
-        .then(&[Cue::Deliver(N2, N1, is_vote), Cue::Persist(N1)]),
+        .then(elected_by_all())
+        .then([reconfigure(N1, Change::Remove(N4))])
+        .then([Cue::Persist(N1), Cue::LoseAll])
+        .then(elect(N2, N3))
+        .then(vote(N2, N4))
+        .then([Cue::Deliver(N2, N1, is_vote), Cue::Persist(N1)]),
         Prefix::new(
             "joined",
             "n1 leads term 1, and n4 is a learner with the whole log; only with --set spares=1",
         )
         .with_nodes(4)
-        .then(&elected_by_all())
-        .then(&[reconfigure(N1, Change::AddLearner(N4))])
-        .then(&[Cue::Expire(N1, Timer::Heartbeat)])
-        .then(&[Cue::Settle(vec![N1, N2, N3, N4])]),
+        .then(elected_by_all())
+        .then([reconfigure(N1, Change::AddLearner(N4))])
+        .then([Cue::Expire(N1, Timer::Heartbeat)])
+        .then([Cue::Settle(vec![N1, N2, N3, N4])]),
         Prefix::new(
             "leaving",
             "n1 leads term 1, and has received a command, and then a request to remove itself; \
@@ -144,10 +144,10 @@ pub(super) fn prefixes<S: ModelSystem<Machine = Raft>>() -> Vec<Prefix<S>> {
         )
         .with_nodes(4)
         .with_needs(&[(Limit::Operations, 1)])
-        .then(&elected_by_all())
-        .then(&[Cue::Request(0, N1), Cue::Persist(N1)])
-        .then(&[reconfigure(N1, Change::Remove(N1))])
-        .then(&[Cue::Persist(N1)]),
+        .then(elected_by_all())
+        .then([Cue::Request(0, N1), Cue::Persist(N1)])
+        .then([reconfigure(N1, Change::Remove(N1))])
+        .then([Cue::Persist(N1)]),
     ]
 }
 

@@ -18,7 +18,7 @@ pub(super) fn prefixes() -> Vec<Prefix<TwoPhaseSystem>> {
             "n1 coordinates the first transaction; n2 has executed it, but n3 has not",
         )
         .with_needs(&[(Limit::Operations, 1)])
-        .then(&[Cue::Request(0, N1), Cue::Settle(vec![N1, N2])]),
+        .then([Cue::Request(0, N1), Cue::Settle(vec![N1, N2])]),
         prefix(
             "executed",
             "n1 coordinates the first transaction, n2 and n3 have executed it and are asked to \
@@ -47,6 +47,6 @@ fn prefix(
 ) -> Prefix<TwoPhaseSystem> {
     Prefix::new(name, about)
         .with_needs(&[(Limit::Operations, 1)])
-        .then(&[Cue::Request(0, N1)])
-        .then(&[Cue::SettleBefore(vec![N1, N2, N3], stay)])
+        .then([Cue::Request(0, N1)])
+        .then([Cue::SettleBefore(vec![N1, N2, N3], stay)])
 }

@@ -19,77 +19,77 @@ pub(super) fn prefixes<S: ModelSystem<Machine = Zab>>() -> Vec<Prefix<S>> {
             ESTABLISHED,
             "n2 is established as the leader of the first epoch, and both others follow it",
         )
-        .then(&settle()),
+        .then(settle()),
         Prefix::new(
             "deposed",
             "n2 led the first epoch, and does not know that its sessions have broken; n3 leads the \
              second epoch, and n1 follows it",
         )
-        .then(&settle())
-        .then(&[Cue::Break(N1, N2), Cue::Break(N2, N3)])
-        .then(&[Cue::Tell(N1, N2), Cue::Tell(N3, N2)])
-        .then(&settle_among([N1, N3])),
+        .then(settle())
+        .then([Cue::Break(N1, N2), Cue::Break(N2, N3)])
+        .then([Cue::Tell(N1, N2), Cue::Tell(N3, N2)])
+        .then(settle_among([N1, N3])),
         Prefix::new(
             "behind",
             "n2 leads the first epoch, n3 has lost its sessions, and the first operation was \
              delivered without it",
         )
         .with_needs(&[(Limit::Operations, 1)])
-        .then(&without_n3(0)),
+        .then(without_n3(0)),
         Prefix::new(
             "handing-over",
             "n2 led the first epoch and delivered the first operation with n1, then crashed; n1 \
              leads the second epoch, and NEWLEADER is in flight to n3, which has missed all that",
         )
         .with_needs(&[(Limit::Operations, 1)])
-        .then(&without_n3(0))
-        .then(&crash(N2, N1))
-        .then(&meet(N1, N3))
-        .then(&[Cue::SettleBefore(vec![N1, N3], is_newleader)]),
+        .then(without_n3(0))
+        .then(crash(N2, N1))
+        .then(meet(N1, N3))
+        .then([Cue::SettleBefore(vec![N1, N3], is_newleader)]),
         Prefix::new(
             "uncommitted",
             "n2 led the first epoch and lost its sessions, and only n2 has the first operation; \
              n3 leads the second epoch, and n1 follows it",
         )
         .with_needs(&[(Limit::Operations, 1)])
-        .then(&settle())
-        .then(&[Cue::Request(0, N2), Cue::Persist(N2)])
-        .then(&cut_off(N2, [N1, N3]))
-        .then(&settle_among([N1, N3])),
+        .then(settle())
+        .then([Cue::Request(0, N2), Cue::Persist(N2)])
+        .then(cut_off(N2, [N1, N3]))
+        .then(settle_among([N1, N3])),
         Prefix::new(
             "compacted",
             "n2 leads the first epoch, n3 has lost its sessions, and two operations were \
              delivered without it; n2 has compacted the first one",
         )
         .with_needs(&[(Limit::Operations, 2)])
-        .then(&without_n3(0))
-        .then(&[Cue::Administer(N2, Request::Compact), Cue::Persist(N2)])
-        .then(&deliver(1, N2, N1)),
+        .then(without_n3(0))
+        .then([Cue::Administer(N2, Request::Compact), Cue::Persist(N2)])
+        .then(deliver(1, N2, N1)),
         Prefix::new(
             "tail",
             "n2 led the first epoch, compacted the first operation, which n3 has missed, and wrote \
              the second one, which no other node has; it has lost n1, and found n3",
         )
         .with_needs(&[(Limit::Operations, 2)])
-        .then(&without_n3(0))
-        .then(&[Cue::Administer(N2, Request::Compact), Cue::Persist(N2)])
-        .then(&[Cue::Request(1, N2), Cue::Persist(N2)])
-        .then(&cut_off(N2, [N1]))
-        .then(&meet(N2, N3)),
+        .then(without_n3(0))
+        .then([Cue::Administer(N2, Request::Compact), Cue::Persist(N2)])
+        .then([Cue::Request(1, N2), Cue::Persist(N2)])
+        .then(cut_off(N2, [N1]))
+        .then(meet(N2, N3)),
         Prefix::new(
             "passed-on",
             "n2 led the first epoch and wrote the first operation, which n1 took over from it in \
              the second epoch; n2 crashed, and n1 has found n3, which has missed all that",
         )
         .with_needs(&[(Limit::Operations, 1)])
-        .then(&settle())
-        .then(&[Cue::Request(0, N2), Cue::Persist(N2)])
-        .then(&cut_off(N2, [N1, N3]))
-        .then(&cut_off(N3, [N1]))
-        .then(&settle_among([N1, N2]))
-        .then(&crash(N2, N1))
-        .then(&meet(N1, N3))
-        .then(&settle_among([N1, N3])),
+        .then(settle())
+        .then([Cue::Request(0, N2), Cue::Persist(N2)])
+        .then(cut_off(N2, [N1, N3]))
+        .then(cut_off(N3, [N1]))
+        .then(settle_among([N1, N2]))
+        .then(crash(N2, N1))
+        .then(meet(N1, N3))
+        .then(settle_among([N1, N3])),
     ]
 }
 
