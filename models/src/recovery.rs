@@ -46,7 +46,7 @@ use crate::cluster::{ALL, AnyCluster};
 use crate::model::AnyModel;
 use crate::shared::content_hash;
 use crate::store::Known;
-use crate::subject::{AnyProperty, Cause, CheckKind, Outline, WayRules};
+use crate::subject::{AnyProperty, CheckKind, Outline, WayRules};
 use crate::system::Broken;
 use crate::tally::Kind;
 
@@ -105,7 +105,16 @@ impl AnyModel {
                 let bounds = granted(rules, self.settings.bounds);
                 let mut model = self.within(bounds, (outline.within)(&bounds, bug));
                 model.only = Some(property.name);
-                Some(Ways::new(property, rules, model).into())
+                Some(Arc::new(Ways {
+                    property: property.name,
+                    place: property.place,
+                    rules,
+                    model,
+                    is_own: true,
+                    known: Arc::new(Known::new()),
+                    asked: AtomicU64::new(0),
+                    open: AtomicU64::new(0),
+                }))
             }
             _ => None,
         };
@@ -121,30 +130,15 @@ fn granted(rules: WayRules, bounds: Bounds) -> Bounds {
 }
 
 impl Ways {
-    fn new(property: &AnyProperty, rules: WayRules, model: AnyModel) -> Self {
-        Ways {
-            property: property.name,
-            place: property.place,
-            rules,
-            model,
-            is_own: true,
-            known: Arc::new(Known::new()),
-            asked: AtomicU64::new(0),
-            open: AtomicU64::new(0),
-        }
-    }
-
     /// Drops the cache, but not the known fates: excluding a path can take minutes.
     pub(crate) fn replaying(&self) -> Self {
         Ways {
-            property: self.property,
-            place: self.place,
-            rules: self.rules,
             model: self.model.clone(),
             is_own: false,
             known: Arc::clone(&self.known),
             asked: AtomicU64::new(0),
             open: AtomicU64::new(0),
+            ..*self
         }
     }
 
@@ -254,21 +248,14 @@ impl Ways {
     /// Restarts stopped nodes from their disks. Outstanding persists are lost: keeping some would
     /// equal stopping later.
     fn repaired(&self, mut state: AnyCluster) -> AnyCluster {
-        let stopped: Vec<NodeId> = state
-            .nodes()
-            .filter(|node| state.is_halted(*node))
-            .collect();
+        let stopped = state.nodes().filter(|node| state.is_halted(*node));
+        let stopped: Vec<NodeId> = stopped.collect();
         state.halted = 0;
         for node in stopped {
             let once = self.model.settings.bounds.with(Limit::Crashes, 1);
             state.refill(&once);
-            let reaction = self.model.react(&state, node, Cause::Crash(0));
-            let step = Step::Crash {
-                node,
-                kept: 0,
-                damaged: false,
-            };
-            state = self.model.perform(&state, &Action::with(step, reaction));
+            let restart = self.model.action(&state, Step::crash(node, 0, false));
+            state = self.model.perform(&state, &restart);
         }
         state
     }

@@ -8,7 +8,7 @@ use tribunal_machine::NodeId;
 use tribunal_machine::bugs::Bug;
 
 use crate::bounds::{Bounds, Limit, Profile, Setting, WHOLE};
-use crate::check::{Case, CheckError, CheckOptions, chosen_bug};
+use crate::check::{Case, CheckError, CheckOptions, known_bug};
 use crate::report::{PropertyKind, Report};
 use crate::search::{Explored, Progress};
 use crate::simulate::{self, Fault, SimulateOptions};
@@ -176,6 +176,16 @@ pub fn erased<S: ModelSystem>() -> Box<dyn System> {
     Box::new(Outline::of::<S>())
 }
 
+/// Like [`erased`], for a part `S` of a system `W`. The part converts into the whole system, so the
+/// model is compiled only once for both.
+pub fn erased_as<S, W>() -> Box<dyn System>
+where
+    S: ModelSystem,
+    W: ModelSystem<Machine = S::Machine> + From<S>,
+{
+    Box::new(Outline::converted::<S, W>())
+}
+
 impl System for Outline {
     fn name(&self) -> &'static str {
         self.name
@@ -246,7 +256,7 @@ impl System for Outline {
         bug: Option<&str>,
         node: NodeId,
     ) -> Option<Box<dyn Any + Send>> {
-        let bug = chosen_bug(self, bug).ok()?;
+        let bug = known_bug(bug, self.name, self.bugs()).ok()?;
         Some((self.config)(bounds, bug, node))
     }
 

@@ -24,7 +24,7 @@ use self::ghost::Ghost;
 use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, settings};
 use tribunal_search::cluster::Cluster;
 use tribunal_search::register;
-use tribunal_search::registry::{System, erased};
+use tribunal_search::registry::{System, erased, erased_as};
 use tribunal_search::system::{
     Administration, Broken, Draft, Draws, Goal, ModelSystem, Planned, Prefix, Property, Response,
     Seen,
@@ -35,6 +35,8 @@ use tribunal_search::system::{
 pub struct RaftModel<A: Aspect> {
     bounds: Bounds,
     bug: Option<Wrong>,
+    /// Whether only elections are checked, whatever the aspect.
+    is_election_only: bool,
     aspect: PhantomData<A>,
 }
 
@@ -43,28 +45,40 @@ pub type RaftSystem = RaftModel<Whole>;
 /// Raft's elections.
 pub type RaftElectionSystem = RaftModel<Elections>;
 
+impl From<RaftElectionSystem> for RaftSystem {
+    fn from(elections: RaftElectionSystem) -> Self {
+        RaftModel {
+            bug: elections.bug,
+            is_election_only: true,
+            ..Self::new(&elections.bounds, None)
+        }
+    }
+}
+
 settings! {
-    PRE_VOTE = "pre-vote", 0 in 0..=1:
-        "hold a pre-vote before each election, 0 or 1";
-    CHECK_QUORUM = "check-quorum", 0 in 0..=1:
-        "a leader that cannot reach a majority steps down, 0 or 1";
-    BATCH = "batch", 2 in 1..=255:
-        "largest number of entries in one append";
-    SPARES = "spares", 0 in 0..=15:
-        "number of nodes, the last ones, that are not members at first";
-    CHUNK = "chunk", 2 in 1..=255:
-        "largest number of parts of a snapshot in one message";
-    COMPACT_AFTER = "compact-after", 0 in 0..=255:
-        "number of committed entries after which a node compacts its log, 0 for never";
-    KEEP = "keep", 0 in 0..=255:
-        "number of committed entries that such a compaction leaves in the log";
-    SESSIONS = "sessions", 0 in 0..=255:
-        "number of idle client sessions that are open from the start";
+    const SETTINGS = [
+        PRE_VOTE = "pre-vote", 0 in 0..=1:
+            "hold a pre-vote before each election, 0 or 1";
+        CHECK_QUORUM = "check-quorum", 0 in 0..=1:
+            "a leader that cannot reach a majority steps down, 0 or 1";
+        BATCH = "batch", 2 in 1..=255:
+            "largest number of entries in one append";
+        SPARES = "spares", 0 in 0..=15:
+            "number of nodes, the last ones, that are not members at first";
+        CHUNK = "chunk", 2 in 1..=255:
+            "largest number of parts of a snapshot in one message";
+        SESSIONS = "sessions", 0 in 0..=255:
+            "number of idle client sessions that are open from the start";
+        COMPACT_AFTER = "compact-after", 0 in 0..=255:
+            "number of committed entries after which a node compacts its log, 0 for never";
+        KEEP = "keep", 0 in 0..=255:
+            "number of committed entries that such a compaction leaves in the log";
+    ];
 }
 
 impl<A: Aspect> RaftModel<A> {
     fn setting(&self, setting: &Setting) -> u8 {
-        self.bounds.setting(Self::settings(), setting.name)
+        self.bounds.setting(SETTINGS, setting.name)
     }
 
     fn nodes(&self) -> impl Iterator<Item = NodeId> + use<A> {
@@ -118,16 +132,7 @@ impl<A: Aspect> ModelSystem for RaftModel<A> {
     }
 
     fn settings() -> &'static [Setting] {
-        &[
-            PRE_VOTE,
-            CHECK_QUORUM,
-            BATCH,
-            SPARES,
-            CHUNK,
-            SESSIONS,
-            COMPACT_AFTER,
-            KEEP,
-        ]
+        SETTINGS
     }
 
     fn bugs() -> &'static [Bug] {
@@ -135,7 +140,7 @@ impl<A: Aspect> ModelSystem for RaftModel<A> {
     }
 
     fn refuses(bounds: &Bounds) -> Option<String> {
-        let set = |setting: &Setting| bounds.setting(Self::settings(), setting.name);
+        let set = |setting: &Setting| bounds.setting(SETTINGS, setting.name);
         register::refuses_compaction(set(&COMPACT_AFTER), set(&KEEP))
     }
 
@@ -143,6 +148,7 @@ impl<A: Aspect> ModelSystem for RaftModel<A> {
         RaftModel {
             bounds: *bounds,
             bug: bug.and_then(Wrong::named),
+            is_election_only: false,
             aspect: PhantomData,
         }
     }
@@ -225,11 +231,17 @@ impl<A: Aspect> ModelSystem for RaftModel<A> {
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        A::properties()
+        match self.is_election_only {
+            true => aspect::election_properties(),
+            false => A::properties(),
+        }
     }
 
     fn goals(&self) -> Vec<Goal<Self>> {
-        let mut goals = A::goals();
+        let mut goals = match self.is_election_only {
+            true => aspect::election_goals(),
+            false => A::goals(),
+        };
         if self.bounds.nodes == 1 {
             // A single node has no other for transfers, changes, or a crashed leader's entries.
             let takes_two = |(limit, _): &(Limit, u8)| {
@@ -328,5 +340,5 @@ pub fn system() -> Box<dyn System> {
 
 /// Its elections, compiled here so that other crates need not.
 pub fn elections() -> Box<dyn System> {
-    erased::<RaftElectionSystem>()
+    erased_as::<RaftElectionSystem, RaftSystem>()
 }

@@ -24,7 +24,7 @@ use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, settings};
 use tribunal_search::cluster::Cluster;
 use tribunal_search::object::{CallOf, Object, ReturnOf};
 use tribunal_search::register::{self, OneKey};
-use tribunal_search::registry::{System, erased};
+use tribunal_search::registry::{System, erased, erased_as};
 use tribunal_search::system::{
     Administration, Broken, Draft, Draws, Goal, ModelSystem, Planned, Prefix, Property, Response,
     Seen,
@@ -37,6 +37,8 @@ pub struct ZabModel<A: Aspect> {
     bug: Option<Wrong>,
     /// The operations that clients may request.
     wanted: Vec<Call>,
+    /// Whether only elections are checked, whatever the aspect.
+    is_election_only: bool,
     aspect: PhantomData<A>,
 }
 
@@ -45,34 +47,46 @@ pub type ZabSystem = ZabModel<Whole>;
 /// Zab's elections.
 pub type ZabElectionSystem = ZabModel<Elections>;
 
+impl From<ZabElectionSystem> for ZabSystem {
+    fn from(elections: ZabElectionSystem) -> Self {
+        ZabModel {
+            bug: elections.bug,
+            is_election_only: true,
+            ..Self::new(&elections.bounds, None)
+        }
+    }
+}
+
 settings! {
-    CHECK_QUORUM = "check-quorum", 0 in 0..=1:
-        "a leader that cannot reach a quorum gives up its role, 0 or 1";
-    SETTLE_LATE = "settle-late", 0 in 0..=1:
-        "once a quorum agrees on a leader, wait a little for a better vote, 0 or 1";
-    OBSERVERS = "observers", 0 in 0..=8:
-        "number of nodes, the last ones, that receive what is committed, but never vote";
-    ROUNDS = "rounds", 1 in 0..=255:
-        "number of election rounds that a check covers beyond the first ones";
-    LOCAL_READS = "local-reads", 0 in 0..=1:
-        "every node answers reads from its own copy of the data, 0 or 1";
-    COUNTER_MAX = "counter-max", 0 in 0..=255:
-        "number of proposals after which a leader must begin a new epoch; 0 for no limit";
-    BATCH = "batch", 2 in 1..=255:
-        "largest number of transactions of a history in one message";
-    CHUNK = "chunk", 2 in 1..=255:
-        "largest number of parts of a snapshot in one message";
-    COMPACT_AFTER = "compact-after", 0 in 0..=255:
-        "number of committed transactions after which a node compacts its history; 0 for never";
-    KEEP = "keep", 0 in 0..=255:
-        "number of committed transactions that such a compaction leaves";
-    CAS = "cas", 0 in 0..=1:
-        "every second write is a compare-and-swap, 0 or 1";
+    const SETTINGS = [
+        CHECK_QUORUM = "check-quorum", 0 in 0..=1:
+            "a leader that cannot reach a quorum gives up its role, 0 or 1";
+        SETTLE_LATE = "settle-late", 0 in 0..=1:
+            "once a quorum agrees on a leader, wait a little for a better vote, 0 or 1";
+        OBSERVERS = "observers", 0 in 0..=8:
+            "number of nodes, the last ones, that receive what is committed, but never vote";
+        ROUNDS = "rounds", 1 in 0..=255:
+            "number of election rounds that a check covers beyond the first ones";
+        LOCAL_READS = "local-reads", 0 in 0..=1:
+            "every node answers reads from its own copy of the data, 0 or 1";
+        COUNTER_MAX = "counter-max", 0 in 0..=255:
+            "number of proposals after which a leader must begin a new epoch; 0 for no limit";
+        BATCH = "batch", 2 in 1..=255:
+            "largest number of transactions of a history in one message";
+        CHUNK = "chunk", 2 in 1..=255:
+            "largest number of parts of a snapshot in one message";
+        COMPACT_AFTER = "compact-after", 0 in 0..=255:
+            "number of committed transactions after which a node compacts its history; 0 for never";
+        KEEP = "keep", 0 in 0..=255:
+            "number of committed transactions that such a compaction leaves";
+        CAS = "cas", 0 in 0..=1:
+            "every second write is a compare-and-swap, 0 or 1";
+    ];
 }
 
 impl<A: Aspect> ZabModel<A> {
     fn setting(&self, setting: &Setting) -> u8 {
-        self.bounds.setting(Self::settings(), setting.name)
+        self.bounds.setting(SETTINGS, setting.name)
     }
 
     fn reads_locally(&self) -> bool {
@@ -142,19 +156,7 @@ impl<A: Aspect> ModelSystem for ZabModel<A> {
     }
 
     fn settings() -> &'static [Setting] {
-        &[
-            CHECK_QUORUM,
-            SETTLE_LATE,
-            OBSERVERS,
-            ROUNDS,
-            LOCAL_READS,
-            COUNTER_MAX,
-            BATCH,
-            CHUNK,
-            COMPACT_AFTER,
-            KEEP,
-            CAS,
-        ]
+        SETTINGS
     }
 
     fn bugs() -> &'static [Bug] {
@@ -162,7 +164,7 @@ impl<A: Aspect> ModelSystem for ZabModel<A> {
     }
 
     fn refuses(bounds: &Bounds) -> Option<String> {
-        let set = |setting: &Setting| bounds.setting(Self::settings(), setting.name);
+        let set = |setting: &Setting| bounds.setting(SETTINGS, setting.name);
         let nobody = set(&OBSERVERS) >= bounds.nodes;
         let nobody = nobody.then(|| {
             format!(
@@ -182,8 +184,9 @@ impl<A: Aspect> ModelSystem for ZabModel<A> {
 
     fn new(bounds: &Bounds, bug: Option<&'static str>) -> Self {
         let plan = planned(bounds).into_iter().enumerate();
-        let wanted = plan.map(|(index, planned)| asked(bounds, index, &planned.operation));
+        let wanted = plan.map(|(index, it)| register::logged_call(bounds, index, &it.operation));
         ZabModel {
+            is_election_only: false,
             aspect: PhantomData,
             bounds: *bounds,
             bug: bug.and_then(Wrong::named),
@@ -220,7 +223,7 @@ impl<A: Aspect> ModelSystem for ZabModel<A> {
                 key: *key,
                 seen: self.seen_before(index),
             },
-            _ => Request::Call(asked(&self.bounds, index, operation)),
+            _ => Request::Call(register::logged_call(&self.bounds, index, operation)),
         }
     }
 
@@ -248,11 +251,17 @@ impl<A: Aspect> ModelSystem for ZabModel<A> {
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        A::properties()
+        match self.is_election_only {
+            true => aspect::election_properties(),
+            false => A::properties(),
+        }
     }
 
     fn goals(&self) -> Vec<Goal<Self>> {
-        A::goals()
+        match self.is_election_only {
+            true => aspect::election_goals(),
+            false => A::goals(),
+        }
     }
 
     /// With the worst timing, nodes may never agree, so the number of rounds is bounded.
@@ -266,7 +275,7 @@ impl<A: Aspect> ModelSystem for ZabModel<A> {
 
     /// The first election has most of the states, and a separate system checks elections.
     fn usual_start(bounds: &Bounds) -> Option<&'static str> {
-        let observers = bounds.setting(Self::settings(), OBSERVERS.name);
+        let observers = bounds.setting(SETTINGS, OBSERVERS.name);
         let fits = bounds.nodes == 3 && observers == 0;
         (fits && A::BEGINS_BEHIND_ELECTION).then_some(prefixes::ESTABLISHED)
     }
@@ -316,7 +325,7 @@ impl<A: Aspect> Object<ZabModel<A>> for UnlessLocal {
     }
 
     fn call(system: &ZabModel<A>, operation: &Operation) -> Option<CallOf<ZabModel<A>>> {
-        let is_local = system.reads_locally() && is_read(operation);
+        let is_local = system.reads_locally() && matches!(operation, Operation::Read { .. });
         OneKey::call(system, operation).filter(|_| !is_local)
     }
 
@@ -331,21 +340,10 @@ fn latest_round<A: Aspect>(cluster: &Cluster<ZabModel<A>>) -> u64 {
 }
 
 fn planned(bounds: &Bounds) -> Vec<Planned<Operation>> {
-    match bounds.setting(ZabSystem::settings(), CAS.name) {
+    match bounds.setting(SETTINGS, CAS.name) {
         0 => register::plan_of_writes(bounds),
         _ => register::plan(bounds),
     }
-}
-
-fn asked(bounds: &Bounds, index: usize, operation: &Operation) -> Call {
-    match is_read(operation) {
-        true => register::unticketed(operation),
-        false => register::call(bounds, index, operation),
-    }
-}
-
-fn is_read(operation: &Operation) -> bool {
-    matches!(operation, Operation::Read { .. })
 }
 
 impl register::Answered for crate::Reply {
@@ -361,5 +359,5 @@ pub fn system() -> Box<dyn System> {
 
 /// Its elections, compiled here so that other crates need not.
 pub fn elections() -> Box<dyn System> {
-    erased::<ZabElectionSystem>()
+    erased_as::<ZabElectionSystem, ZabSystem>()
 }
