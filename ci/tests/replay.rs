@@ -56,6 +56,8 @@ const WRONG: [(&str, [&str; 5]); 4] = [
 fn refuted(bug: &Value) -> Value {
     let word = |name: &str| bug[name].as_str().unwrap();
     let mut arguments = vec!["check", word("system"), "--bug", word("name")];
+    // Several threads may meet another violation first.
+    arguments.extend(["--threads", "1"]);
     let more = bug["check_args"].as_array().unwrap().iter();
     arguments.extend(more.map(|word| word.as_str().unwrap()));
     support::json(&arguments).1
@@ -112,7 +114,13 @@ fn a_correct_version_does_not_follow_the_path_of_a_wrong_one() {
     let folder = tempfile::tempdir().unwrap();
     let page = folder.path().join("way.html");
     let page = page.to_string_lossy();
-    let wrong = ["check", "raft", "--bug", "vote-not-persisted"];
+    let wrong = [
+        "check",
+        "raft",
+        "--bug",
+        "vote-not-persisted",
+        "--threads=1",
+    ];
     let drawn = support::tribunal(&[&wrong[..], &["--html", &page]].concat());
     assert!(drawn.stderr.contains("replay"), "{}", drawn.stderr);
 

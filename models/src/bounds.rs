@@ -4,11 +4,9 @@
 //! would exceed one is not enabled. A bound on depth would be unsound: a state first met at the end
 //! of a long path would hide everything behind it.
 
-use std::fmt;
-
 use serde::{Deserialize, Serialize};
 
-use crate::named::named_enum;
+use tribunal_histories::named_enum;
 
 named_enum! {
     /// Something that a model limits.
@@ -44,12 +42,6 @@ named_enum! {
         Halts = "halts",
         /// Crashes that damage data outside the journal.
         Damages = "damages",
-    }
-}
-
-impl fmt::Display for Limit {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
     }
 }
 

@@ -50,7 +50,6 @@ pub mod judge;
 mod labels;
 mod memo;
 pub mod model;
-mod named;
 pub mod network;
 pub mod node;
 mod note;

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 use thread_local::ThreadLocal;
 
 use crate::bounds::Limit;
-use crate::named::named_enum;
 use crate::network::slots;
+use tribunal_histories::named_enum;
 
 named_enum! {
     /// The kinds of action.

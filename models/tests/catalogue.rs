@@ -80,6 +80,8 @@ pub fn options<S: ModelSystem>(bug: &Bug, granularity: Granularity) -> CheckOpti
         granularity,
         from,
         property,
+        // Several threads may meet another violation first.
+        threads: 1,
         ..CheckOptions::new(bounds)
     }
 }

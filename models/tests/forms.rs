@@ -91,6 +91,8 @@ fn raft_is_the_same_in_both_forms() {
 fn a_violation_is_the_same_in_both_forms() {
     let usual = CheckOptions {
         bug: Some("vote-not-persisted".to_owned()),
+        // Several threads may meet another violation first.
+        threads: 1,
         ..CheckOptions::new(
             Bounds::of(3)
                 .with(Limit::Elections, 2)

@@ -46,9 +46,9 @@ pub(crate) use self::recent::Recent;
 use self::seen::Seen;
 pub(crate) use self::spill::Spill;
 use crate::check::CheckError;
-use crate::named::named_enum;
 use crate::search::{Counts, Explored, Plan, Underway};
 use crate::store::lock;
+use tribunal_histories::named_enum;
 
 const KEPT_EVERY: Duration = match cfg!(test) {
     true => Duration::from_millis(1),

@@ -6,8 +6,8 @@
 //! leaves out most kinds of trouble and overdoes others.
 
 use crate::bounds::{Bounds, Limit, Setting};
-use crate::named::named_enum;
 use crate::subject::Outline;
+use tribunal_histories::named_enum;
 
 use super::dice::Dice;
 use super::features::{self, Feature};
