@@ -391,6 +391,7 @@ fn forgets_what_is_over(spec: Spec, put: &str, get: &str) {
         assert_eq!(online.event(&event), Ok(None), "{spec}");
         said = said.max(online.bytes());
     }
+    assert_eq!(online.flush(), Ok(None), "{spec}");
     assert_eq!((online.given_up(), online.waiting()), (0, 0), "{spec}");
     let most = HELD_MOST.load(Ordering::Relaxed) - held;
     println!("{spec}, as it is recorded: {most} bytes, said to be {said}");

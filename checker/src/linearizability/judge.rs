@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::guard::Guard;
+use super::meter::Meter;
 use crate::in_order::by_number;
 use crate::linearizability::calls::object::{Call, Object};
 use crate::linearizability::engines::depth_first::{DepthFirst, depth_first, relaxed};
@@ -111,6 +112,12 @@ impl Judge {
             Judge::Refuted(_) => Progress::Refuted,
             Judge::Searches(it) => it.run(moves, goes_on),
         }
+    }
+
+    /// The same within the limits of `meter`.
+    pub(crate) fn decide_within(&mut self, moves: u64, meter: &Meter<'_>) -> Progress {
+        let mut share = meter.share();
+        self.decide(moves, &mut |bytes| share.goes_on(bytes))
     }
 
     pub(crate) fn is_exhausted(&self) -> bool {

@@ -1,9 +1,10 @@
 //! Checks the history of a run while it is recorded, if its operations need a valid order. A
 //! violation can end the run early, but the verdict comes from the whole history after the run.
 
+use std::sync::mpsc::RecvTimeoutError;
 use std::sync::{Arc, Mutex};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
 use tribunal_checker::Online;
@@ -14,6 +15,12 @@ use super::report::Note;
 use crate::units::Human;
 use crate::workload::Judge;
 use tribunal_checker::oracle::Oracle;
+
+/// The minimum pause before the checker judges all events that wait.
+const FLUSH_INTERVAL: Duration = Duration::from_millis(10);
+
+/// The pause is also this many times as long as the last flush took.
+const FLUSH_BACKOFF: u32 = 20;
 
 pub struct Watch {
     seen: Arc<Mutex<Seen>>,
@@ -73,14 +80,32 @@ impl Watch {
         let mut online = Online::new(header, spec);
         // The thread ends with the recorder.
         thread::spawn(move || {
-            for event in events {
-                let violation = match online.event(&event) {
+            let (mut next_flush, mut index, mut is_over) = (Instant::now(), 0, false);
+            while !is_over {
+                let received = match next_flush.checked_duration_since(Instant::now()) {
+                    Some(pause) => events.recv_timeout(pause),
+                    None => Err(RecvTimeoutError::Timeout),
+                };
+                let result = match received {
+                    Ok(event) => {
+                        index = event.index;
+                        online.event(&event)
+                    }
+                    Err(error) => {
+                        is_over = error == RecvTimeoutError::Disconnected;
+                        let began = Instant::now();
+                        let result = online.flush();
+                        let pause = FLUSH_INTERVAL.max(FLUSH_BACKOFF * began.elapsed());
+                        next_flush = Instant::now() + pause;
+                        result
+                    }
+                };
+                let violation = match result {
                     Ok(violation) => violation,
                     // The check after the run reports this too.
                     Err(expected) => {
-                        tracing::warn!(expected, index = event.index, "not judged online");
-                        let mut seen = lock(&shared);
-                        seen.ended = Some(format!("{expected}, at event {}", event.index));
+                        tracing::warn!(expected, index, "not judged online");
+                        lock(&shared).ended = Some(format!("{expected}, by event {index}"));
                         return;
                     }
                 };
@@ -90,7 +115,7 @@ impl Watch {
                 if let Some(violation) = violation {
                     let key = violation.key.map(|key| key.to_string());
                     let place = (key.unwrap_or_default(), violation.event);
-                    // Keys with open operations are decided late.
+                    // Violations may be found in another order.
                     let all = seen.violation.take().into_iter().chain([place]);
                     seen.violation = all.min_by_key(|(_, event)| *event);
                     tell.send_replace(true);

@@ -9,8 +9,7 @@ use rustc_hash::FxHashMap;
 use tribunal_histories::Value;
 
 use super::extended::Extended;
-use super::object::{Class, Does, ELSEWHERE, Numbers, Object, State, Steps};
-use crate::bytes;
+use super::object::{Class, ELSEWHERE, Object, State, Steps};
 use crate::linearizability::guard::Bytes;
 use crate::specification::{Effect, Kv, KvCall, RegisterCall, RegisterReturn, Specification};
 use crate::symbols::{Known, Symbol, Symbols};
@@ -60,36 +59,11 @@ impl KvNaming {
     }
 
     pub(crate) fn initial(&self) -> Symbol {
-        self.steps.kv.value_initial()
+        self.steps.kv.initial()
     }
 
     pub(crate) fn name(&mut self, value: &Value) -> Symbol {
         self.steps.kv.symbols_mut().name(value)
-    }
-
-    /// Assigns new numbers to only these calls and states. Returns them in the given order.
-    pub(crate) fn again(&self, numbers: Numbers<&[u32]>) -> (KvNaming, Numbers<Vec<u32>>) {
-        let symbols = self.steps.kv.symbols();
-        let mut named = KvNaming::new(&symbols.value(self.initial()));
-        let again = |named: &mut KvNaming, symbol| named.name(&symbols.value(symbol));
-        let mut class = |&class: &u32| {
-            let (call, returned) = self.steps.asked[class as usize];
-            let call = call.map(|symbol| again(&mut named, symbol));
-            let returned = returned.map(|it| it.map(|symbol| again(&mut named, symbol)));
-            named.class(call, returned)
-        };
-        let classes = numbers.classes.iter().map(&mut class).collect();
-        let state = |&state: &State| again(&mut named, Symbol::numbered(state)).number();
-        let states = numbers.states.iter().map(state).collect();
-        (named, Numbers { classes, states })
-    }
-
-    pub(crate) fn bytes(&self) -> usize {
-        self.steps.kv.symbols().bytes()
-            + self.classes.capacity() * size_of::<Class>()
-            + self.by_value.capacity() * size_of::<[u32; 2]>()
-            + bytes::table::<(Asked, u32)>(self.others.capacity(), self.others.len())
-            + self.steps.asked.capacity() * size_of::<Asked>()
     }
 
     pub(crate) fn class(&mut self, call: KvCall, returned: Option<RegisterReturn<Symbol>>) -> u32 {
@@ -194,16 +168,6 @@ impl KvNaming {
         }
         let are_texts = are_all(Symbols::is_text) && are_texts.all(|is_text| is_text);
         are_texts.then(|| Extended::texts(symbols, &written, &appended))
-    }
-}
-
-impl Does for KvNaming {
-    fn effect(&self, class: u32) -> Effect<State> {
-        self.classes[class as usize].effect
-    }
-
-    fn step(&self, class: u32, state: State) -> Option<State> {
-        self.classes[class as usize].step(class, state, &self.steps)
     }
 }
 

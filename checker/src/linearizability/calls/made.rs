@@ -34,8 +34,7 @@ pub fn check_calls<S: Specification>(
     let meter = Meter::new(limits);
     let (object, numbered) = Object::of_calls(specification.clone(), calls);
     let mut judge = Judge::new(&Arc::new(object), numbered, None);
-    let mut share = meter.share();
-    let progress = judge.decide(u64::MAX, &mut |bytes| share.goes_on(bytes));
+    let progress = judge.decide_within(u64::MAX, &meter);
     let place = |call: u32| call as usize;
     let order = match progress {
         Progress::Refuted => return Order::None(judge.blamed().map(place)),

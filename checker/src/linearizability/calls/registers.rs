@@ -5,10 +5,10 @@ use std::sync::Arc;
 use tribunal_histories::{FailedCas, Header, Nil, Value};
 
 use super::kv::KvNaming;
-use super::object::{Does, Numbers, Object, State};
+use super::object::Object;
 use super::reading::{Answer, Class, Reading, Unexpected};
 use crate::specification::reading::{done, done_or_refused, old_and_new};
-use crate::specification::{Asked, Effect, KvCall, RegisterCall, RegisterReturn};
+use crate::specification::{Asked, KvCall, RegisterCall, RegisterReturn};
 use crate::symbols::Symbol;
 
 pub(super) struct KvReading {
@@ -79,30 +79,7 @@ impl Reading for KvReading {
         Ok(Class::Said(self.naming.class(call, Some(returned))))
     }
 
-    fn initial(&self) -> State {
-        self.naming.initial().number()
-    }
-
-    fn again(&self, numbers: Numbers<&[u32]>) -> (Box<dyn Reading>, Numbers<Vec<u32>>) {
-        let (naming, numbers) = self.naming.again(numbers);
-        (Box::new(KvReading { naming, ..*self }), numbers)
-    }
-
-    fn bytes(&self) -> usize {
-        self.naming.bytes()
-    }
-
     fn finish(self: Box<Self>) -> Arc<Object> {
         Arc::new(self.naming.object())
-    }
-}
-
-impl Does for KvReading {
-    fn effect(&self, class: u32) -> Effect<State> {
-        self.naming.effect(class)
-    }
-
-    fn step(&self, class: u32, state: State) -> Option<State> {
-        self.naming.step(class, state)
     }
 }

@@ -54,6 +54,13 @@ pub(crate) enum Progress {
     Paused,
 }
 
+impl Progress {
+    /// `None` if the search has not ended.
+    pub(crate) fn is_refuted(self) -> Option<bool> {
+        (self != Progress::Paused).then_some(self == Progress::Refuted)
+    }
+}
+
 pub(crate) struct Search<B> {
     pub(super) object: Arc<Object>,
     pub(super) timeline: Arc<Timeline>,

@@ -208,11 +208,7 @@ impl<'a> Elements<'a> {
         if self.held.is_seen_whole {
             let alone = self.alone(calls, these, part)?;
             let mut judge = Judge::new(&alone.object, alone.calls, None);
-            return match self.decide(&mut judge) {
-                Progress::Refuted => Some(true),
-                Progress::Explained => Some(false),
-                Progress::Paused => None,
-            };
+            return self.decide(&mut judge).is_refuted();
         }
         let owed = |call: u32| self.object.owes(&calls[call as usize]);
         let part = SubHistory::of(calls, &these, owed);
@@ -253,8 +249,7 @@ impl<'a> Elements<'a> {
     }
 
     fn decide(&mut self, judge: &mut Judge) -> Progress {
-        let mut share = self.meter.share();
-        let progress = judge.decide(MOVES_EACH, &mut |bytes| share.goes_on(bytes));
+        let progress = judge.decide_within(MOVES_EACH, self.meter);
         if progress == Progress::Paused {
             self.left = self.left.saturating_sub(CONFIGURATIONS_EACH);
         }

@@ -104,8 +104,7 @@ fn order_without(
     };
     let begun = timeline.calls.iter().take_while(|it| it.invoked <= until);
     let mut judge = Judge::new(object, begun.map(opened).collect(), None);
-    let mut share = meter.share();
-    match judge.decide(moves, &mut |bytes| share.goes_on(bytes)) {
+    match judge.decide_within(moves, meter) {
         Progress::Explained => judge.order(),
         Progress::Paused | Progress::Refuted => None,
     }

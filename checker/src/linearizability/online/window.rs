@@ -1,0 +1,274 @@
+//! The recent operations on one key.
+//!
+//! Once a window has an order, it forgets the operations that later ones cannot depend on, so that
+//! a history can continue forever. Forgetting never removes an order, so a violation in a window is
+//! one of the history. There are two cases:
+//!
+//! - A write hides everything that completed before it began. An operation with unknown outcome
+//!   stays, because it may take effect at any later time, unless it certainly has already.
+//! - If no operation is open and every order ends in the same state, that is the new initial state.
+//!
+//! The first case can add orders: an operation with unknown outcome may have taken effect before
+//! the write without proof, and forgotten reads no longer say which of two writes came first.
+
+use rustc_hash::FxHashMap;
+use tribunal_histories::{Event, Header, Kind, Value};
+
+use crate::bytes;
+use crate::linearizability::Limits;
+use crate::linearizability::calls::dialect::{KeyHistory, KeyReader};
+use crate::linearizability::calls::object::{Call, NEVER, Object, State};
+use crate::linearizability::engines::search::Progress;
+use crate::linearizability::judge::Judge;
+use crate::linearizability::meter::Meter;
+use crate::linearizability::why::first_refuted::is_refuted;
+use crate::spec::Spec;
+use crate::specification::{Asked, Effect};
+
+/// A key is given up if its window has more operations, or its search needs more moves or bytes.
+const OPERATIONS_MAX: usize = 1 << 18;
+const MOVES_MAX: u64 = 1 << 18;
+const MOVES_PER_OPERATION: u64 = 1 << 8;
+const MEMORY_MAX: usize = 1 << 28;
+
+/// A write hides nothing until this many calls have begun after all that overlap it.
+const CALLS_KEPT: usize = 8;
+
+/// The number of recent writes among which one is looked for that hides earlier calls.
+const WRITES_TRIED: usize = 256;
+
+#[derive(Default)]
+pub(super) struct Window {
+    /// The state before the operations, if it is not that of the header.
+    initial: Option<Value>,
+    /// By invocation.
+    operations: Vec<Operation>,
+    /// The number of events on the key, which is the position of the next one.
+    events: u32,
+    judged_events: u32,
+}
+
+struct Operation {
+    process: u64,
+    f: &'static str,
+    argument: Value,
+    invoked: u32,
+    /// [`NEVER`] while it is open.
+    completed: u32,
+    /// The kind, value and index of the completion.
+    completion: Option<(Kind, Value, u64)>,
+}
+
+pub(super) enum Outcome {
+    Explained,
+    /// With the index of the event that excluded the last order.
+    Refuted(u64),
+    GivenUp,
+}
+
+impl Window {
+    pub(super) fn len(&self) -> usize {
+        self.operations.len()
+    }
+
+    pub(super) fn is_judged(&self) -> bool {
+        self.judged_events == self.events
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        let answers = self.operations.iter().flat_map(|it| &it.completion);
+        let arguments = self.operations.iter().map(|it| &it.argument);
+        let values = arguments.chain(answers.map(|(_, value, _)| value));
+        self.operations.capacity() * size_of::<Operation>()
+            + values.map(bytes::value).sum::<usize>()
+    }
+
+    pub(super) fn invoke(&mut self, process: u64, f: &'static str, argument: &Value) {
+        self.operations.push(Operation {
+            process,
+            f,
+            argument: argument.clone(),
+            invoked: self.events,
+            completed: NEVER,
+            completion: None,
+        });
+        self.events += 1;
+    }
+
+    pub(super) fn complete(&mut self, process: u64, event: &Event) {
+        let mut operations = self.operations.iter_mut();
+        if let Some(operation) = operations.rfind(|it| it.process == process) {
+            operation.completed = self.events;
+            operation.completion = Some((event.kind, event.value.clone(), event.index));
+        }
+        self.events += 1;
+    }
+
+    /// Judges the operations, and forgets what is settled.
+    ///
+    /// # Errors
+    ///
+    /// The expected input, if an operation does not belong to such a history.
+    pub(super) fn judge(&mut self, spec: Spec, header: &Header) -> Result<Outcome, String> {
+        if self.len() > OPERATIONS_MAX || self.events > NEVER / 2 {
+            return Ok(Outcome::GivenUp);
+        }
+        let parts = self.parts(spec, header)?;
+        let limits = Limits {
+            memory: Some(MEMORY_MAX),
+            ..Limits::default()
+        };
+        let meter = Meter::new(&limits);
+        let moves = MOVES_MAX + MOVES_PER_OPERATION * self.len() as u64;
+        let (mut order, mut is_explained) = (Vec::new(), true);
+        for part in &parts {
+            let mut judge = Judge::new(&part.object, part.all_calls().collect(), None);
+            match judge.decide_within(moves, &meter) {
+                Progress::Refuted => return Ok(self.first_violation(&parts, moves, &meter)),
+                Progress::Explained if let Some(found) = judge.order() => order = found,
+                Progress::Explained | Progress::Paused => is_explained = false,
+            }
+        }
+        if !is_explained {
+            return Ok(Outcome::GivenUp);
+        }
+        self.judged_events = self.events;
+        if let [whole @ KeyHistory { part: None, .. }] = &parts[..] {
+            self.forget_settled(whole, &order);
+        }
+        Ok(Outcome::Explained)
+    }
+
+    fn parts(&self, spec: Spec, header: &Header) -> Result<Vec<KeyHistory>, String> {
+        let header = Header {
+            initial: self.initial.as_ref().unwrap_or(&header.initial).clone(),
+            ..header.clone()
+        };
+        let mut reader = KeyReader::new(spec, None, &header, header.nil)?;
+        for (number, it) in (0..).zip(&self.operations) {
+            let asked = Asked {
+                process: it.process,
+                f: it.f,
+                argument: &it.argument,
+            };
+            let completion = it
+                .completion
+                .as_ref()
+                .map(|(kind, value, _)| (*kind, value));
+            let pushed = reader.push(number, asked, completion, it.invoked, it.completed);
+            pushed.map_err(|unexpected| unexpected.expected)?;
+        }
+        Ok(reader.parts())
+    }
+
+    /// The first new completion after which a part has no order. One has none after the last.
+    fn first_violation(&self, parts: &[KeyHistory], moves: u64, meter: &Meter<'_>) -> Outcome {
+        let end = |it: &Operation| Some((it.completed, it.completion.as_ref()?.2));
+        let mut ends: Vec<(u32, u64)> = self.operations.iter().filter_map(end).collect();
+        ends.retain(|&(position, _)| position >= self.judged_events);
+        ends.sort_unstable();
+        let first = ends.partition_point(|&(position, _)| {
+            let mut parts = parts.iter();
+            parts.all(|part| is_refuted(part, position, moves, meter) != Some(true))
+        });
+        let first = ends.get(first).or(ends.last());
+        first.map_or(Outcome::GivenUp, |&(_, event)| Outcome::Refuted(event))
+    }
+
+    /// Forgets operations as the module describes. `order` is an order of the calls of `key`.
+    fn forget_settled(&mut self, key: &KeyHistory, order: &[u32]) {
+        let (calls, operations) = key.calls(NEVER - 1);
+        let mut is_kept = vec![false; self.len()];
+        let is_settled = match settled_prefix(key, &calls, order) {
+            Some((length, state)) => {
+                self.initial = Some(state);
+                (0..calls.len()).map(|call| call < length).collect()
+            }
+            None => {
+                let open = self.operations.iter().find(|it| it.completed == NEVER);
+                hidden_calls(&key.object, &calls, open.map_or(NEVER, |it| it.invoked))
+            }
+        };
+        // An operation that is not a call reveals nothing, and neither does a read that gave up.
+        for ((call, operation), is_settled) in calls.iter().zip(operations).zip(is_settled) {
+            let has_given_up =
+                call.is_unknown() && self.operations[operation as usize].completed != NEVER;
+            let is_void = has_given_up && key.object.effect(call.class).is_read_only();
+            is_kept[operation as usize] = !is_settled && !is_void;
+        }
+        let mut is_kept = is_kept.into_iter();
+        self.operations.retain(|_| is_kept.next() == Some(true));
+        self.operations.shrink_to_fit();
+    }
+}
+
+/// The most calls that complete before all others begin, and their state, if all orders agree on it.
+fn settled_prefix(key: &KeyHistory, calls: &[Call], order: &[u32]) -> Option<(usize, Value)> {
+    use Spec::*;
+    // The state of these depends only on which calls took effect, and so does a container's size.
+    let is_commutative = matches!(
+        key.spec,
+        Counter | Mutex | OwnedMutex | ReentrantMutex | FencedLock | Semaphore | ReadersWriterLock
+    );
+    if !is_commutative && !key.spec.is_container() {
+        return None;
+    }
+    let (mut length, mut completed) = (None, 0);
+    for (place, call) in calls.iter().enumerate() {
+        completed = completed.max(call.completed);
+        if completed < calls.get(place + 1).map_or(NEVER, |next| next.invoked) {
+            length = Some(place + 1);
+        }
+    }
+    let state = key.object.left_by(calls, order.get(..length?)?)?;
+    match key.object.steps.show(state) {
+        Value::List(elements) if !is_commutative && !elements.is_empty() => None,
+        // A number beyond 64 bits is not an initial value.
+        Value::Text(_) => None,
+        state => Some((length?, state)),
+    }
+}
+
+/// Whether the last suitable write hides each call. No call is open before the position `open`.
+fn hidden_calls(object: &Object, calls: &[Call], open: u32) -> Vec<bool> {
+    let effect = |call: &Call| object.effect(call.class);
+    let is_write = |call: &Call| matches!(effect(call), Effect::Replace(_));
+    let first_kept = calls.iter().rev().nth(CALLS_KEPT - 1);
+    let until = first_kept.map_or(0, |call| call.invoked).min(open);
+    // A call that overlaps the write may come before it, and so must not need an earlier state.
+    let can_hide = |write: &&Call| {
+        let begun = calls.partition_point(|call| call.invoked < write.completed);
+        let overlaps = |call: &&Call| !call.is_unknown() && call.completed > write.invoked;
+        let mut overlapping = calls[..begun].iter().rev().filter(overlaps);
+        overlapping.all(|it| it.completed < until && (is_write(it) || effect(it).is_read_only()))
+    };
+    let writes = calls
+        .iter()
+        .filter(|it| is_write(it) && it.completed < until);
+    let Some(write) = writes.rev().take(WRITES_TRIED).find(can_hide) else {
+        return vec![false; calls.len()];
+    };
+    // For each state, the number of calls that may leave it, and whether a hidden call needs it.
+    let mut states: FxHashMap<Option<State>, (u32, bool)> = FxHashMap::default();
+    for call in calls {
+        if !effect(call).is_read_only() {
+            states.entry(effect(call).leaves()).or_default().0 += 1;
+        }
+        if let Some(state) = effect(call)
+            .needs()
+            .filter(|_| call.completed < write.invoked)
+        {
+            states.entry(Some(state)).or_default().1 = true;
+        }
+    }
+    let has_taken_effect = |call: &Call| {
+        let state = effect(call).leaves();
+        !states.contains_key(&None) && state != Some(object.initial) && states[&state] == (1, true)
+    };
+    let is_hidden = |call: &Call| match effect(call).is_read_only() {
+        true => call.invoked < write.completed,
+        false if call.is_unknown() => has_taken_effect(call),
+        false => call.completed < write.invoked,
+    };
+    calls.iter().map(is_hidden).collect()
+}
