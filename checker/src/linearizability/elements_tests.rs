@@ -10,7 +10,7 @@ use super::{Limits, dialect};
 use crate::linearizability::calls::object::NEVER;
 use crate::linearizability::engines::subhistory::Start;
 use crate::linearizability::engines::timeline::Timeline;
-use crate::linearizability::why::elements::{Elements, Enough};
+use crate::linearizability::why::elements::Elements;
 use crate::linearizability::why::evidence::evidence;
 use crate::monitors::simulation::Random;
 use crate::spec::{Spec, by_type};
@@ -81,8 +81,8 @@ fn agree<S: Recorded>(spec: Spec, histories: usize) -> Counts {
         let enough = elements.shrink(&calls, part).expect("it is known which");
         let mut starts = vec![specification.initial()];
         let (of, told) = match &enough {
-            Enough::These(these) => (these.len(), timed),
-            Enough::Alone(alone) => {
+            alone if spec.is_container() => (alone.calls.len(), timed),
+            alone => {
                 let history = of_elements(&history, &alone.elements);
                 // What can be told from others, and what cannot.
                 let lists = history

@@ -17,8 +17,6 @@ use tribunal_histories::Value;
 use crate::linearizability::calls::dialect::KeyHistory;
 use crate::linearizability::calls::object::{About, Call, Held, Object};
 use crate::linearizability::engines::search::Progress;
-use crate::linearizability::engines::subhistory::SubHistory;
-use crate::linearizability::guard::Guard;
 use crate::linearizability::judge::Judge;
 use crate::linearizability::meter::Meter;
 
@@ -32,7 +30,7 @@ const MOVES_EACH: u64 = 1 << 16;
 /// The maximum number of elements among which sufficient ones are searched.
 const ELEMENTS_MAX: usize = 64;
 
-/// The elements of an object, with a budget. Visited states are forgotten before each question.
+/// The elements of an object, with a budget.
 pub(crate) struct Elements<'a> {
     object: &'a Arc<Object>,
     meter: &'a Meter<'a>,
@@ -47,15 +45,10 @@ pub(crate) struct Part {
     with_empty: bool,
 }
 
-/// Calls that are enough to refute the history.
-pub(crate) enum Enough {
-    These(Vec<u32>),
-    /// The calls on some elements, with only these in their answers.
-    Alone(Alone),
-}
-
+/// The calls on some elements, with only these in their answers.
 pub(crate) struct Alone {
     pub(crate) object: Arc<Object>,
+    /// Empty unless answers list all elements.
     pub(crate) elements: Vec<Value>,
     pub(crate) calls: Vec<Call>,
     /// The number of each call in the whole object.
@@ -125,7 +118,7 @@ impl<'a> Elements<'a> {
     }
 
     /// Leaves out unnecessary elements, and returns the remaining calls.
-    pub(crate) fn shrink(&mut self, calls: &[Call], mut part: Part) -> Option<Enough> {
+    pub(crate) fn shrink(&mut self, calls: &[Call], mut part: Part) -> Option<Alone> {
         self.left = CONFIGURATIONS_MAX;
         let mut elements: Vec<u32> = part.elements.iter().copied().collect();
         elements.sort_unstable();
@@ -135,16 +128,12 @@ impl<'a> Elements<'a> {
                 part.elements.insert(element);
             }
         }
-        let these = self.calls_of(calls, &part);
-        if !self.held.is_seen_whole {
-            return Some(Enough::These(these));
-        }
-        let mut alone = self.alone(calls, these, &part)?;
+        let mut alone = self.alone(calls, &part)?;
         let mut judge = Judge::new(&alone.object, alone.calls.clone(), None);
         if self.decide(&mut judge) == Progress::Refuted {
             alone.blame = judge.blame();
         }
-        Some(Enough::Alone(alone))
+        Some(alone)
     }
 
     fn about(&self, call: &Call) -> &About<u32> {
@@ -204,26 +193,14 @@ impl<'a> Elements<'a> {
         if self.left == 0 || !self.meter.goes_on() {
             return None;
         }
-        let these = self.calls_of(calls, part);
-        if self.held.is_seen_whole {
-            let alone = self.alone(calls, these, part)?;
-            let mut judge = Judge::new(&alone.object, alone.calls, None);
-            return self.decide(&mut judge).is_refuted();
-        }
-        let owed = |call: u32| self.object.owes(&calls[call as usize]);
-        let part = SubHistory::of(calls, &these, owed);
-        let given = self.left.min(CONFIGURATIONS_EACH);
-        let mut left = given;
-        let object = self.object;
-        let judge = |guard: &mut Guard<'_>| part.is_refuted(object, &mut left, guard);
-        let refuted = self.meter.guarding(object, judge);
-        self.left -= given - left;
-        object.steps.forget();
-        refuted
+        let alone = self.alone(calls, part)?;
+        let mut judge = Judge::new(&alone.object, alone.calls, None);
+        self.decide(&mut judge).is_refuted()
     }
 
-    /// The given calls with only the elements of a part, if the object supports this.
-    fn alone(&self, calls: &[Call], these: Vec<u32>, part: &Part) -> Option<Alone> {
+    /// The calls on a part, as an object with only its elements.
+    fn alone(&self, calls: &[Call], part: &Part) -> Option<Alone> {
+        let these = self.calls_of(calls, part);
         let mut elements: Vec<u32> = part.elements.iter().copied().collect();
         elements.sort_unstable();
         let elements = elements.iter().map(|&it| &self.held.elements[it as usize]);
@@ -239,9 +216,10 @@ impl<'a> Elements<'a> {
         let calls = of()
             .zip(classes)
             .map(|(call, class)| Call { class, ..call });
+        let shown = elements.into_iter().filter(|_| self.held.is_seen_whole);
         Some(Alone {
             object: Arc::new(object),
-            elements: elements.into_iter().cloned().collect(),
+            elements: shown.cloned().collect(),
             calls: calls.collect(),
             whose: these,
             blame: Vec::new(),
