@@ -11,7 +11,8 @@
 //! | `sessions` | the session guarantees |
 //! | `causal` | causal consistency, of three strengths |
 //! | `saturation` | all that can be inferred of an order without guessing |
-//! | `sequential` | whether there is one order, by search |
+//! | `search` | the search for an order that `sequential` and `staleness` share |
+//! | `sequential` | whether there is one order |
 //! | `staleness` | how many writes a read may have missed |
 //! | `states` | states that a search has visited |
 //! | `budget` | the limits |
@@ -72,6 +73,7 @@ mod graph;
 mod property;
 mod regular;
 mod saturation;
+mod search;
 mod sequential;
 mod sessions;
 mod sources;
@@ -94,7 +96,7 @@ use crate::verdict::Verdict;
 use acts::Acts;
 use budget::Budget;
 pub use property::Property;
-use sessions::Judged;
+use sessions::{Judged, Stop};
 use sources::Sources;
 pub use staleness::Staleness;
 use witness::Witness;
@@ -165,9 +167,8 @@ pub fn check(
         Property::KAtomicity => {
             let linearizable = is_linearizable(history, nil, &budget)?;
             let judged = staleness::judge(&acts, linearizable == Some(true), &budget);
-            let found = judged.concluded(&acts, options.staleness);
             staleness = Some(judged.staleness);
-            found
+            judged.concluded(options.staleness)
         }
         _ if property.is_searched() && is_linearizable(history, nil, &budget)? == Some(true) => {
             Found::Valid
@@ -195,7 +196,7 @@ fn decide(acts: &Acts<'_>, property: Property, budget: &Budget<'_>) -> Found {
     let judge: fn(&Sources, &Budget<'_>) -> Judged = match property {
         Property::Sequential => return sequential::judge(acts, property, budget),
         Property::PerKeySequential => return sequential::per_key(acts, budget),
-        Property::KAtomicity => return staleness::judge(acts, false, budget).concluded(acts, 1),
+        Property::KAtomicity => return staleness::judge(acts, false, budget).concluded(1),
         Property::Regular => return regular::judge(acts, regular::Register::Regular),
         Property::Safe => return regular::judge(acts, regular::Register::Safe),
         Property::CausalConvergence => causal::convergence,
@@ -206,16 +207,28 @@ fn decide(acts: &Acts<'_>, property: Property, budget: &Budget<'_>) -> Found {
         Property::MonotonicWrites => sessions::monotonic_writes,
         Property::WritesFollowReads => sessions::writes_follow_reads,
     };
+    with_sources(acts, property, &|sources| {
+        judge(sources, budget).map(|()| match sources.left_out {
+            0 => Found::Valid,
+            reads => Found::Ambiguous(reads),
+        })
+    })
+}
+
+/// Runs `judge`, unless a read returned a value that nothing wrote.
+fn with_sources(
+    acts: &Acts<'_>,
+    property: Property,
+    judge: &dyn Fn(&Sources) -> Result<Found, Stop>,
+) -> Found {
     let sources = Sources::of(acts);
     if let Some(read) = sources.unexplained {
         return Found::Invalid(witness::thin_air(acts, property, read));
     }
-    match judge(&sources, budget) {
-        Some(Some(broken)) => Found::Invalid(witness::broken(acts, &sources, property, &broken)),
-        Some(None) if sources.left_out > 0 => Found::Ambiguous(sources.left_out),
-        Some(None) => Found::Valid,
-        None => Found::GaveUp,
-    }
+    judge(&sources).unwrap_or_else(|stop| match stop {
+        Stop::Limit => Found::GaveUp,
+        Stop::Broken(broken) => Found::Invalid(witness::broken(acts, &sources, property, &broken)),
+    })
 }
 
 /// What is concluded where so many operations do not tell what they saw: what

@@ -171,15 +171,6 @@ impl<'a> Acts<'a> {
         }
         parts
     }
-
-    /// The acts of each key, as numbers in this list.
-    pub(super) fn acts_of_keys(&self) -> Vec<Vec<u32>> {
-        let mut keys = vec![Vec::new(); self.keys()];
-        for (number, act) in (0..).zip(&self.list) {
-            keys[act.key as usize].push(number);
-        }
-        keys
-    }
 }
 
 struct Intake<'a> {

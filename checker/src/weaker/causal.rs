@@ -17,7 +17,7 @@ use std::ops::Range;
 use super::budget::Budget;
 use super::clocks::Clocks;
 use super::graph::{Graph, Why};
-use super::sessions::{Broken, Judged, Shows, arbitrated, last_seen, read_from};
+use super::sessions::{Broken, Judged, Shows, Stop, arbitrated, last_seen, read_from};
 use super::sources::{Kind, Places, Sources};
 
 pub(super) fn order(sources: &Sources) -> Graph {
@@ -34,27 +34,23 @@ pub(super) fn order(sources: &Sources) -> Graph {
 /// (WriteCOInitRead), and no read of a write after another one that followed it (WriteCORead).
 pub(super) fn plain(sources: &Sources, budget: &Budget<'_>) -> Judged {
     let graph = order(sources);
-    let order = match graph.order() {
-        Ok(order) => order,
-        Err(cycle) => return Some(Some(Broken::Cycle(graph, cycle))),
-    };
-    let clocks = Clocks::of(sources, &graph, &order, &|_| true, budget)?;
+    let clocks = Clocks::of(sources, &graph, &|_| true, budget)?;
     let places = Places::of(sources, &|node| Shows::Writes.has(node));
     for (read, source) in sources.reads() {
         if !budget.allows_move(|| clocks.bytes()) {
-            return None;
+            return Err(Stop::Limit);
         }
         for write in last_seen(sources, &clocks, &places, read) {
             let Some(source) = source else {
-                return Some(Some(Broken::Initial(graph, write, read)));
+                return Err(Stop::Broken(Broken::Initial(graph, write, read)));
             };
             if write != source && precedes(sources, &clocks, source, write) {
                 let broken = Broken::Overwritten(graph, [source, write, read]);
-                return Some(Some(broken));
+                return Err(Stop::Broken(broken));
             }
         }
     }
-    Some(None)
+    Ok(())
 }
 
 /// CCv: CC, and no cycle of causal order and "seen by a read that returned the other" (CyclicCF).
@@ -74,22 +70,18 @@ pub(super) fn memory(sources: &Sources, budget: &Budget<'_>) -> Judged {
     for nodes in sources.sessions.iter().filter(reads) {
         let mut graph = first.clone();
         loop {
-            let order = match graph.order() {
-                Ok(order) => order,
-                Err(cycle) => return Some(Some(Broken::Cycle(graph, cycle))),
-            };
-            let clocks = Clocks::of(sources, &graph, &order, &|_| true, budget)?;
+            let clocks = Clocks::of(sources, &graph, &|_| true, budget)?;
             let known = graph.edges.len();
             for read in nodes.clone() {
                 let Kind::Read(source) = sources.node(read).kind else {
                     continue;
                 };
                 if !budget.allows_move(|| clocks.bytes()) {
-                    return None;
+                    return Err(Stop::Limit);
                 }
                 for write in last_seen(sources, &clocks, &places, read) {
                     let Some(source) = source else {
-                        return Some(Some(Broken::Initial(graph, write, read)));
+                        return Err(Stop::Broken(Broken::Initial(graph, write, read)));
                     };
                     if write != source && !precedes(sources, &clocks, write, source) {
                         graph.add(write, source, Why::Seen(read));
@@ -101,7 +93,7 @@ pub(super) fn memory(sources: &Sources, budget: &Budget<'_>) -> Judged {
             }
         }
     }
-    Some(None)
+    Ok(())
 }
 
 pub(super) fn precedes(sources: &Sources, clocks: &Clocks, one: u32, other: u32) -> bool {

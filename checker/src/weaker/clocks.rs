@@ -2,6 +2,7 @@
 
 use super::budget::Budget;
 use super::graph::Graph;
+use super::sessions::{Stop, sorted};
 use super::sources::{Node, Sources};
 
 /// By node and session, the length of the shortest prefix that contains all earlier nodes.
@@ -11,28 +12,27 @@ pub(super) struct Clocks {
 }
 
 impl Clocks {
-    /// The clocks of the nodes, unless a limit was reached. `counts` selects the counted nodes.
+    /// The clocks of the nodes, unless they form a cycle. `counts` selects the counted nodes.
     pub(super) fn of(
         sources: &Sources,
         graph: &Graph,
-        order: &[u32],
         counts: &dyn Fn(&Node) -> bool,
         budget: &Budget<'_>,
-    ) -> Option<Self> {
+    ) -> Result<Self, Stop> {
+        let order = sorted(graph)?;
         let sessions = sources.sessions.len();
-        let size = (graph.vertices as usize).checked_mul(sessions)?;
+        let size = graph.vertices().saturating_mul(sessions);
         if !budget.allows(size.saturating_mul(size_of::<u32>())) {
-            return None;
+            return Err(Stop::Limit);
         }
         let mut clocks = Clocks {
             sessions,
             counts: vec![0; size],
         };
-        let leaving = graph.index(&|edge| edge.from);
         let mut own = vec![0_u32; sessions];
         for (done, &vertex) in order.iter().enumerate() {
             if done % 4096 == 0 && !budget.allows(0) {
-                return None;
+                return Err(Stop::Limit);
             }
             own.copy_from_slice(clocks.before(vertex));
             let node = sources.node(vertex);
@@ -40,15 +40,14 @@ impl Clocks {
                 let count = &mut own[node.session as usize];
                 *count = (*count).max(node.place + 1);
             }
-            for &edge in leaving.of(vertex) {
-                let to = graph.edges[edge as usize].to as usize;
-                let later = &mut clocks.counts[to * sessions..][..sessions];
+            for (_, to) in graph.leaving(vertex) {
+                let later = &mut clocks.counts[to as usize * sessions..][..sessions];
                 for (later, own) in later.iter_mut().zip(&own) {
                     *later = (*later).max(*own);
                 }
             }
         }
-        Some(clocks)
+        Ok(clocks)
     }
 
     pub(super) fn bytes(&self) -> usize {

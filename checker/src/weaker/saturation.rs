@@ -9,26 +9,19 @@ use super::budget::Budget;
 use super::causal::{order, precedes};
 use super::clocks::Clocks;
 use super::graph::{Graph, Why};
-use super::sessions::{Broken, Shows, last_seen};
+use super::sessions::{Shows, Stop, last_seen};
 use super::sources::{Kind, Places, Sources};
 
-/// `None` if a limit was reached.
-pub(super) type Saturated = Option<Result<Clocks, Broken>>;
-
-pub(super) fn saturate(sources: &Sources, budget: &Budget<'_>) -> Saturated {
+pub(super) fn saturate(sources: &Sources, budget: &Budget<'_>) -> Result<Clocks, Stop> {
     let places = Places::of(sources, &|node| Shows::Writes.has(node));
     let mut graph = order(sources);
     add_initial(sources, &places, &mut graph);
     loop {
-        let order = match graph.order() {
-            Ok(order) => order,
-            Err(cycle) => return Some(Err(Broken::Cycle(graph, cycle))),
-        };
-        let clocks = Clocks::of(sources, &graph, &order, &|_| true, budget)?;
+        let clocks = Clocks::of(sources, &graph, &|_| true, budget)?;
         let known = graph.edges.len();
         for (read, source) in sources.reads() {
             if !budget.allows_move(|| clocks.bytes()) {
-                return None;
+                return Err(Stop::Limit);
             }
             let Some(source) = source else { continue };
             for write in last_seen(sources, &clocks, &places, read) {
@@ -42,7 +35,7 @@ pub(super) fn saturate(sources: &Sources, budget: &Budget<'_>) -> Saturated {
             }
         }
         if graph.edges.len() == known {
-            return Some(Ok(clocks));
+            return Ok(clocks);
         }
     }
 }

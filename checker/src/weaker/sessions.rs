@@ -43,8 +43,13 @@ pub(super) enum Broken {
     Overwritten(Graph, [u32; 3]),
 }
 
-/// `None` if a limit was reached. Otherwise, the violation, if there is one.
-pub(super) type Judged = Option<Option<Broken>>;
+/// The reason why a check ends early.
+pub(super) enum Stop {
+    Limit,
+    Broken(Broken),
+}
+
+pub(super) type Judged = Result<(), Stop>;
 
 /// The nodes that prove that a write to their key was seen.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -77,7 +82,7 @@ pub(super) fn monotonic_reads(sources: &Sources) -> Judged {
                 continue;
             };
             match source {
-                None => return Some(Some(Broken::Initial(graph, write, number))),
+                None => return Err(Stop::Broken(Broken::Initial(graph, write, number))),
                 Some(source) if source != write => seen.push((write, source, number)),
                 Some(_) => {}
             }
@@ -87,7 +92,7 @@ pub(super) fn monotonic_reads(sources: &Sources) -> Judged {
         graph.add(write, source, Why::Seen(read));
     }
     add_own_writes(sources, &mut graph);
-    Some(acyclic(graph))
+    sorted(&graph).map(drop)
 }
 
 pub(super) fn read_your_writes(sources: &Sources) -> Judged {
@@ -100,8 +105,7 @@ pub(super) fn read_your_writes(sources: &Sources) -> Judged {
             let own = own.entry(key).or_default();
             let last = own.last().copied();
             let Kind::Read(source) = kind else {
-                let all = graph.vertices;
-                graph.vertices += 1;
+                let all = graph.add_vertex();
                 graph.add(number, all, Why::Session);
                 if let Some((_, before)) = last {
                     graph.add(before, all, Why::Session);
@@ -112,7 +116,7 @@ pub(super) fn read_your_writes(sources: &Sources) -> Judged {
             let Some((write, all)) = last else { continue };
             graph.add(all, number, Why::Session);
             let Some(source) = source else {
-                return Some(Some(Broken::Initial(graph, write, number)));
+                return Err(Stop::Broken(Broken::Initial(graph, write, number)));
             };
             let place = own.iter().rposition(|(write, _)| *write == source);
             let later = place.map_or(&[][..], |place| &own[place + 1..]);
@@ -126,7 +130,7 @@ pub(super) fn read_your_writes(sources: &Sources) -> Judged {
         }
     }
     add_own_writes(sources, &mut graph);
-    Some(acyclic(graph))
+    sorted(&graph).map(drop)
 }
 
 pub(super) fn monotonic_writes(sources: &Sources, budget: &Budget<'_>) -> Judged {
@@ -178,26 +182,22 @@ pub(super) fn arbitrated(
     shows: Shows,
     budget: &Budget<'_>,
 ) -> Judged {
-    let order = match graph.order() {
-        Ok(order) => order,
-        Err(cycle) => return Some(Some(Broken::Cycle(graph, cycle))),
-    };
-    let clocks = Clocks::of(sources, &graph, &order, &|node| shows.has(node), budget)?;
+    let clocks = Clocks::of(sources, &graph, &|node| shows.has(node), budget)?;
     let places = Places::of(sources, &|node| shows.has(node));
     for (read, source) in sources.reads() {
         if !budget.allows_move(|| clocks.bytes()) {
-            return None;
+            return Err(Stop::Limit);
         }
         for write in last_seen(sources, &clocks, &places, read) {
             match source {
-                None => return Some(Some(Broken::Initial(graph, write, read))),
+                None => return Err(Stop::Broken(Broken::Initial(graph, write, read))),
                 Some(source) if source != write => graph.add(write, source, Why::Seen(read)),
                 Some(_) => {}
             }
         }
     }
     add_own_writes(sources, &mut graph);
-    Some(acyclic(graph))
+    sorted(&graph).map(drop)
 }
 
 /// Adds the order of each session's writes to each key. It does not mean that a write is seen, so
@@ -237,7 +237,8 @@ pub(super) fn last_seen(
     })
 }
 
-pub(super) fn acyclic(graph: Graph) -> Option<Broken> {
-    let cycle = graph.order().err()?;
-    Some(Broken::Cycle(graph, cycle))
+/// A topological order of the vertices.
+pub(super) fn sorted(graph: &Graph) -> Result<Vec<u32>, Stop> {
+    let broken = |cycle| Stop::Broken(Broken::Cycle(graph.clone(), cycle));
+    graph.order().map_err(broken)
 }

@@ -7,9 +7,7 @@
 //!
 //! - The number of writes that lie completely between a read and its write is a lower bound.
 //! - Any order that was found is an upper bound.
-//! - Between the two, a search tries orders for each k, write by write. A read is placed as soon as
-//!   possible. A state consists of the operations that are not placed, and which of the k newest
-//!   values still have reads; none is visited twice. This is exponential only in the number of
+//! - Between the two, `search` tries orders for each k. This is exponential only in the number of
 //!   overlapping writes, and does not need distinct values.
 //!
 //! If a search reaches a limit, the result is an interval. A cas must find the newest value
@@ -19,15 +17,13 @@ use std::fmt;
 
 use serde::Serialize;
 
-use super::acts::{Acts, Does, Slot};
+use super::acts::{Acts, Does};
 use super::budget::Budget;
+use super::search::{Op, Precedence, Progress, Search};
 use super::sources::Sources;
-use super::{Found, Property, witness};
+use super::witness::{self, Witness};
+use super::{Found, Property};
 use crate::in_order::by_number;
-
-mod search;
-
-use search::{Progress, Search};
 
 /// The known bounds of the smallest k.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -61,30 +57,12 @@ impl fmt::Display for Staleness {
 /// The bounds for all keys, with the proof of the lower one.
 pub(super) struct Judged {
     pub(super) staleness: Staleness,
-    proof: Option<Proof>,
-}
-
-/// The proof of a lower bound on one key.
-enum Proof {
-    /// A read returned a value that was not written yet.
-    Impossible(u32),
-    /// A read, its write, and the writes between them.
-    Between(u32, Option<u32>, Vec<u32>),
-    Tried {
-        /// The number of operations.
-        of: usize,
-        /// The number of newest values that reads may return; `None` for any.
-        k: Option<usize>,
-        /// The number of operations in the longest partial order.
-        placed: usize,
-        /// The operations that cannot follow it.
-        next: Vec<u32>,
-    },
+    proof: Option<Box<Witness>>,
 }
 
 impl Judged {
     /// Whether reads are at most as stale as allowed.
-    pub(super) fn concluded(&self, acts: &Acts<'_>, allowed: usize) -> Found {
+    pub(super) fn concluded(self, allowed: usize) -> Found {
         let Staleness { at_least, at_most } = self.staleness;
         if at_most.is_some_and(|most| most <= allowed) {
             return Found::Valid;
@@ -93,27 +71,8 @@ impl Judged {
             return Found::GaveUp;
         }
         // The bound that k is at least one has no proof, but is always allowed.
-        let Some(proof) = &self.proof else {
+        let Some(mut witness) = self.proof else {
             return Found::GaveUp;
-        };
-        let property = Property::KAtomicity;
-        let mut witness = match proof {
-            Proof::Impossible(read) => witness::thin_air_or_early(acts, property, *read),
-            Proof::Between(read, source, between) => witness::stale(acts, *read, *source, between),
-            Proof::Tried {
-                of,
-                k,
-                placed,
-                next,
-            } => {
-                let newest = match k {
-                    Some(1) => " in which reads return the newest value".to_owned(),
-                    Some(k) => format!(" in which reads return one of the {k} newest values"),
-                    None => String::new(),
-                };
-                let of = format!("the {of} operations of the key{newest}");
-                witness::stuck(acts, property, &of, *placed, next)
-            }
         };
         witness.staleness = Some(self.staleness);
         Found::Invalid(witness)
@@ -132,7 +91,7 @@ pub(super) fn judge(acts: &Acts<'_>, linearizable: bool, budget: &Budget<'_>) ->
     if linearizable {
         return all;
     }
-    for (part, key) in acts.by_key().iter().zip(acts.acts_of_keys()) {
+    for part in &acts.by_key() {
         if !budget.allows(0) {
             all.staleness.at_most = None;
             break;
@@ -147,7 +106,7 @@ pub(super) fn judge(acts: &Acts<'_>, linearizable: bool, budget: &Budget<'_>) ->
         };
         if is_staler {
             all.staleness.at_least = staleness.at_least;
-            all.proof = proof.map(|proof| proof.renamed(&key));
+            all.proof = proof;
         }
     }
     if all.staleness.at_least.is_none() {
@@ -156,68 +115,20 @@ pub(super) fn judge(acts: &Acts<'_>, linearizable: bool, budget: &Budget<'_>) ->
     all
 }
 
-impl Proof {
-    /// Replaces the numbers of acts on one key with those of the whole history.
-    fn renamed(self, acts: &[u32]) -> Self {
-        let act = |act: u32| acts[act as usize];
-        let all = |list: Vec<u32>| list.into_iter().map(act).collect();
-        match self {
-            Proof::Impossible(read) => Proof::Impossible(act(read)),
-            Proof::Between(read, source, between) => {
-                Proof::Between(act(read), source.map(act), all(between))
-            }
-            Proof::Tried {
-                of,
-                k,
-                placed,
-                next,
-            } => Proof::Tried {
-                of,
-                k,
-                placed,
-                next: all(next),
-            },
-        }
-    }
-}
-
-/// The completion of an operation that may never end.
-pub(super) const NEVER: u64 = u64::MAX;
-
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Op {
-    pub(super) act: u32,
-    pub(super) does: Does,
-    pub(super) invoked: u64,
-    /// For a write, at the latest the end of a read that returned it.
-    pub(super) completed: u64,
-    /// Whether it must be in the order.
-    pub(super) needed: bool,
-}
-
-struct Key {
+struct Key<'a> {
+    acts: &'a Acts<'a>,
+    /// A write ends with the first read that returned it, at the latest.
     ops: Vec<Op>,
-    initial: Slot,
-    slots: usize,
     /// The reads that reveal their write, with it.
     sources: Vec<(usize, Option<usize>)>,
     /// An act that returned a value that no operation can have written.
     impossible: Option<u32>,
 }
 
-impl Key {
-    fn of(acts: &Acts<'_>) -> Self {
+impl<'a> Key<'a> {
+    fn of(acts: &'a Acts<'a>) -> Self {
         let known = Sources::of(acts);
-        let mut ops: Vec<Op> = (0..)
-            .zip(&acts.list)
-            .map(|(number, act)| Op {
-                act: number,
-                does: act.does,
-                invoked: act.invoked,
-                completed: act.completed.unwrap_or(NEVER),
-                needed: act.is_sure(),
-            })
-            .collect();
+        let mut ops = Op::of_acts(acts);
         let act = |node: u32| known.node(node).act as usize;
         let reads = known.reads();
         let mut sources: Vec<(usize, Option<usize>)> = reads
@@ -269,42 +180,42 @@ impl Key {
             *source = source.map(|source| places[source]);
         }
         Key {
+            acts,
             ops: kept,
-            initial: acts.initial[0],
-            slots: acts.key_of.len(),
             sources,
             impossible: known.unexplained.or(early),
         }
     }
 
-    fn judge(&self, budget: &Budget<'_>) -> (Staleness, Option<Proof>) {
+    fn judge(&self, budget: &Budget<'_>) -> (Staleness, Option<Box<Witness>>) {
         let none = Staleness {
             at_least: None,
             at_most: None,
         };
         if let Some(act) = self.impossible {
-            return (none, Some(Proof::Impossible(act)));
+            let proof = witness::thin_air_or_early(self.acts, Property::KAtomicity, act);
+            return (none, Some(proof));
         }
         let (mut least, mut proof) = self.least(budget);
         let mut most = None;
         let mut moves = MOVES_IN_FIRST_ROUND;
         loop {
             if most.is_none() {
-                let mut search = Search::new(&self.ops, self.initial, self.slots, usize::MAX);
-                match search.run(moves, budget) {
+                let mut search = self.search(usize::MAX);
+                match search.run(moves, 0, budget) {
                     Progress::Found(stale) => most = Some(stale.max(least)),
-                    Progress::Refuted => return (none, Some(self.tried(&search, None))),
+                    Progress::Refuted => return (none, Some(tried(&search, None))),
                     Progress::Paused => {}
                 }
             }
             let mut k = least;
             while most.is_none_or(|most| k < most) && k <= self.ops.len() && budget.allows(0) {
-                let mut search = Search::new(&self.ops, self.initial, self.slots, k);
-                match search.run(moves, budget) {
+                let mut search = self.search(k);
+                match search.run(moves, 0, budget) {
                     Progress::Found(_) => most = Some(k),
                     Progress::Refuted if k == least => {
                         least += 1;
-                        proof = Some(self.tried(&search, Some(k)));
+                        proof = Some(tried(&search, Some(k)));
                     }
                     Progress::Refuted | Progress::Paused => {}
                 }
@@ -321,18 +232,12 @@ impl Key {
         }
     }
 
-    fn tried(&self, search: &Search<'_>, k: Option<usize>) -> Proof {
-        let stuck = search.stuck.iter().map(|&op| self.ops[op as usize].act);
-        Proof::Tried {
-            of: self.ops.iter().filter(|op| op.needed).count(),
-            k,
-            placed: search.furthest,
-            next: stuck.collect(),
-        }
+    fn search(&self, k: usize) -> Search<'_> {
+        Search::new(self.acts, &self.ops, k, Box::new(RealTime::new(&self.ops)))
     }
 
     /// One more than the maximum number of writes that lie completely between a read and its write.
-    fn least(&self, budget: &Budget<'_>) -> (usize, Option<Proof>) {
+    fn least(&self, budget: &Budget<'_>) -> (usize, Option<Box<Witness>>) {
         let is_write =
             |op: &&Op| op.needed && !matches!(op.does, Does::Read(_) | Does::ReadOther(_));
         let mut ended: Vec<&Op> = self.ops.iter().filter(is_write).collect();
@@ -353,11 +258,98 @@ impl Key {
             let count = between.clone().count();
             if count >= least {
                 least = count + 1;
-                let between = between.map(|op| op.act).collect();
-                proof = Some(Proof::Between(read.act, source.map(|op| op.act), between));
+                let between: Vec<u32> = between.map(|op| op.act).collect();
+                proof = Some(witness::stale(
+                    self.acts,
+                    read.act,
+                    source.map(|op| op.act),
+                    &between,
+                ));
             }
         }
         (least, proof)
+    }
+}
+
+/// The evidence that there is no order in which reads return one of the `k` newest values, or any.
+fn tried(search: &Search<'_>, k: Option<usize>) -> Box<Witness> {
+    let newest = match k {
+        Some(1) => " in which reads return the newest value".to_owned(),
+        Some(k) => format!(" in which reads return one of the {k} newest values"),
+        None => String::new(),
+    };
+    search.witness(Property::KAtomicity, &format!(" of the key{newest}"))
+}
+
+/// An operation comes after all that ended before it began.
+struct RealTime<'a> {
+    ops: &'a [Op],
+    /// A linked list of the remaining operations: the next and the previous one of each. After the
+    /// last operation is the list's head, with the first and the last one.
+    next: Vec<u32>,
+    before: Vec<u32>,
+    /// For each number of placed operations, one more than the last of them.
+    reached: Vec<u32>,
+}
+
+impl<'a> RealTime<'a> {
+    fn new(ops: &'a [Op]) -> Self {
+        let end = ops.len() as u32;
+        RealTime {
+            ops,
+            next: (1..=end).chain([0]).collect(),
+            before: [end].into_iter().chain(0..end).collect(),
+            reached: vec![0],
+        }
+    }
+
+    fn unplaced(&self) -> impl Iterator<Item = u32> {
+        let end = self.ops.len() as u32;
+        let first = Some(self.next[end as usize]);
+        let all = std::iter::successors(first, |&op| Some(self.next[op as usize]));
+        all.take_while(move |&op| op != end)
+    }
+}
+
+impl Precedence for RealTime<'_> {
+    /// The remaining operations that began before any remaining one ended.
+    fn candidates(&self) -> Vec<u32> {
+        let mut end = u64::MAX;
+        let mut open = Vec::new();
+        for number in self.unplaced() {
+            let op = self.ops[number as usize];
+            if op.invoked > end {
+                break;
+            }
+            open.push(number);
+            if op.needed {
+                end = end.min(op.completed);
+            }
+        }
+        open.retain(|&number| self.ops[number as usize].invoked <= end);
+        open
+    }
+
+    fn place(&mut self, op: u32) {
+        let (before, next) = (self.before[op as usize], self.next[op as usize]);
+        self.next[before as usize] = next;
+        self.before[next as usize] = before;
+        let reached = self.reached.last().copied().unwrap_or(0);
+        self.reached.push(reached.max(op + 1));
+    }
+
+    fn undo(&mut self, op: u32) {
+        let (before, next) = (self.before[op as usize], self.next[op as usize]);
+        self.next[before as usize] = op;
+        self.before[next as usize] = op;
+        self.reached.pop();
+    }
+
+    /// The remaining operations up to the last placed one.
+    fn write_state(&self, row: &mut Vec<u32>) {
+        let last = self.reached.last().copied().unwrap_or(0);
+        row.push(last);
+        row.extend(self.unplaced().take_while(|&op| op < last));
     }
 }
 

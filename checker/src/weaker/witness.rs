@@ -300,10 +300,12 @@ pub(super) fn broken(
     property: Property,
     broken: &Broken,
 ) -> Box<Witness> {
-    let (graph, mut proof) = match broken {
-        Broken::Cycle(graph, _) | Broken::Initial(graph, ..) | Broken::Overwritten(graph, _) => {
-            (graph, Proof::of(graph, sources))
-        }
+    let (Broken::Cycle(graph, _) | Broken::Initial(graph, ..) | Broken::Overwritten(graph, _)) =
+        broken;
+    let mut proof = Proof {
+        graph,
+        nodes: sources.nodes.len() as u32,
+        steps: Vec::new(),
     };
     let all = graph.edges.len() as u32;
     match broken {
@@ -314,7 +316,8 @@ pub(super) fn broken(
             proof.add_path(*second, *read, all);
         }
     }
-    let proved = proof.finish();
+    let claimed = proof.steps.len();
+    let (steps, is_cut) = proof.finish();
     let operation = |node: u32| acts.list[sources.node(node).act as usize].operation;
     let of_edge = |edge: &Edge| {
         let third = match edge.why {
@@ -330,7 +333,7 @@ pub(super) fn broken(
         Broken::Initial(_, write, read) => vec![*write, *read],
         Broken::Overwritten(_, nodes) => nodes.to_vec(),
     };
-    let nodes = proved.steps.iter().flat_map(of_edge).chain(ends);
+    let nodes = steps.iter().flat_map(of_edge).chain(ends);
     let cast = Cast::of(acts.operations, nodes.map(operation).collect());
     let name = |node: u32| cast.name(operation(node));
     let is_plain = |steps: &[Edge]| {
@@ -339,7 +342,7 @@ pub(super) fn broken(
     };
     let (why, patterns) = match broken {
         Broken::Cycle(..) => {
-            let cycle = &proved.steps[..proved.first];
+            let cycle = &steps[..claimed];
             let mut names: Vec<String> = cycle.iter().map(|edge| name(edge.from)).collect();
             names.dedup();
             let why = match names.as_slice() {
@@ -360,7 +363,7 @@ pub(super) fn broken(
             let why = format!(
                 "{read} read the initial value of its key, though {write} had to come before it"
             );
-            let pattern = match is_plain(&proved.steps) {
+            let pattern = match is_plain(&steps) {
                 true => "WriteCOInitRead",
                 false => "WriteHBInitRead",
             };
@@ -378,10 +381,11 @@ pub(super) fn broken(
     let mut witness = cast.witness(property, why);
     witness.pattern = is_causal(property).then_some(patterns);
     // It is obvious that the read of a cas comes before its write.
-    let steps = proved.steps.iter();
-    let steps = steps.filter(|edge| operation(edge.from) != operation(edge.to));
+    let steps = steps
+        .iter()
+        .filter(|edge| operation(edge.from) != operation(edge.to));
     witness.steps = steps.map(|edge| step(edge, &name)).collect();
-    if proved.is_cut {
+    if is_cut {
         witness.steps.push("(more steps are not shown)".to_owned());
     }
     Box::new(witness)
@@ -413,32 +417,13 @@ fn step(edge: &Edge, name: &dyn Fn(u32) -> String) -> String {
 struct Proof<'a> {
     graph: &'a Graph,
     nodes: u32,
-    leaving: super::graph::Index,
     /// The edges with their positions in the graph.
     steps: Vec<(Edge, u32)>,
-    first: usize,
 }
 
-struct Proved {
-    steps: Vec<Edge>,
-    /// The number of `steps` that are the claim itself.
-    first: usize,
-    is_cut: bool,
-}
-
-impl<'a> Proof<'a> {
-    fn of(graph: &'a Graph, sources: &Sources) -> Self {
-        Proof {
-            graph,
-            nodes: sources.nodes.len() as u32,
-            leaving: graph.index(&|edge| edge.from),
-            steps: Vec::new(),
-            first: 0,
-        }
-    }
-
+impl Proof<'_> {
     fn add_path(&mut self, from: u32, to: u32, bound: u32) {
-        if let Some(path) = self.graph.path(&self.leaving, from, to, bound) {
+        if let Some(path) = self.graph.path(from, to, bound) {
             self.add(&path);
         }
     }
@@ -471,27 +456,19 @@ impl<'a> Proof<'a> {
         }
     }
 
-    fn finish(mut self) -> Proved {
-        let mut proved = Proved {
-            steps: Vec::new(),
-            first: self.steps.len(),
-            is_cut: false,
-        };
-        self.first = self.steps.len();
-        let mut done = 0;
-        while let Some(&(edge, place)) = self.steps.get(done) {
-            done += 1;
-            if done > self.first.max(STEPS_MAX) {
-                proved.is_cut = true;
-                break;
-            }
-            proved.steps.push(edge);
+    /// The steps so far and those that justify them, and whether more were left out.
+    fn finish(mut self) -> (Vec<Edge>, bool) {
+        let most = self.steps.len().max(STEPS_MAX);
+        let mut steps = Vec::new();
+        while let Some(&(edge, place)) = self.steps.get(steps.len()).filter(|_| steps.len() < most)
+        {
+            steps.push(edge);
             match edge.why {
                 Why::Seen(read) => self.add_path(edge.from, read, place),
                 Why::Overwritten(write) => self.add_path(write, edge.to, place),
                 Why::Session | Why::ReadFrom | Why::Initial => {}
             }
         }
-        proved
+        (steps, self.steps.len() > most)
     }
 }

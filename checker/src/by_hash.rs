@@ -9,20 +9,20 @@ use crate::bytes;
 const NONE: u32 = u32::MAX;
 
 #[derive(Default)]
-pub(super) struct ByHash {
+pub(crate) struct ByHash {
     /// The last value with each hash.
     last: FxHashMap<u64, u32>,
     /// The previous value with the same hash.
     before: Vec<u32>,
 }
 
-pub(super) fn hash_of(thing: &impl Hash) -> u64 {
+pub(crate) fn hash_of(thing: &impl Hash) -> u64 {
     FxBuildHasher.hash_one(thing)
 }
 
 impl ByHash {
     /// The number of a value with this `hash`. `is_it` compares the value with that of a number.
-    pub(super) fn find(&self, hash: u64, is_it: impl Fn(u32) -> bool) -> Option<u32> {
+    pub(crate) fn find(&self, hash: u64, is_it: impl Fn(u32) -> bool) -> Option<u32> {
         let mut number = self.last(hash);
         while number != NONE && !is_it(number) {
             number = self.before[number as usize];
@@ -35,20 +35,20 @@ impl ByHash {
     }
 
     /// Assigns the next number to a new value with this `hash`.
-    pub(super) fn add(&mut self, hash: u64) -> u32 {
+    pub(crate) fn add(&mut self, hash: u64) -> u32 {
         let number = self.before.len() as u32;
         let before = self.last.insert(hash, number);
         self.before.push(before.unwrap_or(NONE));
         number
     }
 
-    pub(super) fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         bytes::table::<(u64, u32)>(self.last.capacity(), self.last.len())
             + self.before.capacity() * size_of::<u32>()
     }
 
     /// Forgets all numbers from `count` on.
-    pub(super) fn keep_only(&mut self, count: usize) {
+    pub(crate) fn keep_only(&mut self, count: usize) {
         self.last.retain(|_, last| {
             while *last != NONE && *last as usize >= count {
                 *last = self.before[*last as usize];

@@ -1,0 +1,164 @@
+//! A directed graph that grows, with topological orders, shortest paths and short cycles.
+
+use std::collections::VecDeque;
+
+const NONE: u32 = u32::MAX;
+
+/// The number of cycles that are compared for the shortest.
+const CYCLES_MAX: usize = 64;
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Edge<R> {
+    pub(crate) from: u32,
+    pub(crate) to: u32,
+    pub(crate) why: R,
+}
+
+/// Each edge has a reason of type `R`. Edges are numbered in the order in which they were added.
+#[derive(Clone, Debug)]
+pub(crate) struct Digraph<R> {
+    pub(crate) edges: Vec<Edge<R>>,
+    /// The last edge from each vertex.
+    last: Vec<u32>,
+    /// For each edge, the previous one from the same vertex.
+    previous: Vec<u32>,
+}
+
+impl<R> Digraph<R> {
+    pub(crate) fn new(vertices: usize) -> Self {
+        Digraph {
+            edges: Vec::new(),
+            last: vec![NONE; vertices],
+            previous: Vec::new(),
+        }
+    }
+
+    pub(crate) fn vertices(&self) -> usize {
+        self.last.len()
+    }
+
+    pub(crate) fn add_vertex(&mut self) -> u32 {
+        self.last.push(NONE);
+        self.last.len() as u32 - 1
+    }
+
+    pub(crate) fn add(&mut self, from: u32, to: u32, why: R) {
+        let number = self.edges.len() as u32;
+        let previous = std::mem::replace(&mut self.last[from as usize], number);
+        self.previous.push(previous);
+        self.edges.push(Edge { from, to, why });
+    }
+
+    /// The number and the end of each edge from a vertex, the last one first.
+    pub(crate) fn leaving(&self, vertex: u32) -> impl Iterator<Item = (u32, u32)> {
+        let mut next = self.last[vertex as usize];
+        std::iter::from_fn(move || {
+            let (edge, to) = (next, self.edges.get(next as usize)?.to);
+            next = self.previous[edge as usize];
+            Some((edge, to))
+        })
+    }
+
+    /// A topological order of the vertices.
+    ///
+    /// # Errors
+    ///
+    /// The edges of a short cycle.
+    pub(crate) fn order(&self) -> Result<Vec<u32>, Vec<u32>> {
+        let mut before = vec![0_u32; self.vertices()];
+        for edge in &self.edges {
+            before[edge.to as usize] += 1;
+        }
+        let is_free = |vertex: &u32| before[*vertex as usize] == 0;
+        let mut order: Vec<u32> = (0..before.len() as u32).filter(is_free).collect();
+        let mut done = 0;
+        while let Some(&vertex) = order.get(done) {
+            done += 1;
+            for (_, to) in self.leaving(vertex) {
+                before[to as usize] -= 1;
+                if before[to as usize] == 0 {
+                    order.push(to);
+                }
+            }
+        }
+        match before.iter().position(|&count| count > 0) {
+            None => Ok(order),
+            Some(first) => Err(self.cycle(first as u32, &before)),
+        }
+    }
+
+    /// A short cycle among the vertices with edges `left`, each of which has one from another.
+    fn cycle(&self, mut vertex: u32, left: &[u32]) -> Vec<u32> {
+        let mut before = vec![NONE; left.len()];
+        let edges = self.edges.iter().rev();
+        for edge in edges.filter(|edge| left[edge.from as usize] > 0) {
+            before[edge.to as usize] = edge.from;
+        }
+        // Going backwards, the first repeated vertex is on a cycle.
+        let mut seen = vec![false; left.len()];
+        while !std::mem::replace(&mut seen[vertex as usize], true) {
+            vertex = before[vertex as usize];
+        }
+        let previous = |&start: &u32| Some(before[start as usize]).filter(|&it| it != vertex);
+        let starts = std::iter::successors(Some(vertex), previous).take(CYCLES_MAX);
+        let cycles = starts.filter_map(|start| self.path(start, start, NONE));
+        cycles.min_by_key(Vec::len).unwrap_or_default()
+    }
+
+    /// A shortest path of at least one edge, by edges before `bound`. Earlier edges are preferred.
+    pub(crate) fn path(&self, from: u32, to: u32, bound: u32) -> Option<Vec<u32>> {
+        // One more than the edge by which each vertex was reached.
+        let mut by = vec![0; self.vertices()];
+        let mut open = VecDeque::from([from]);
+        let mut leaving = Vec::new();
+        while by[to as usize] == 0 {
+            leaving.extend(self.leaving(open.pop_front()?));
+            for (edge, next) in leaving.drain(..).rev() {
+                if edge < bound && by[next as usize] == 0 {
+                    by[next as usize] = edge + 1;
+                    open.push_back(next);
+                }
+            }
+        }
+        let previous = |&edge: &u32| {
+            let vertex = self.edges[edge as usize].from;
+            (vertex != from).then(|| by[vertex as usize] - 1)
+        };
+        let mut path: Vec<u32> =
+            std::iter::successors(Some(by[to as usize] - 1), previous).collect();
+        path.reverse();
+        Some(path)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn graph(vertices: usize, edges: &[(u32, u32)]) -> Digraph<()> {
+        let mut graph = Digraph::new(vertices);
+        for &(from, to) in edges {
+            graph.add(from, to, ());
+        }
+        graph
+    }
+
+    #[test]
+    fn an_order_leads_all_edges_forward() {
+        let graph = graph(5, &[(3, 1), (1, 0), (3, 0), (4, 3)]);
+        let order = graph.order().unwrap();
+        let place = |vertex: u32| order.iter().position(|&it| it == vertex);
+        assert_eq!(order.len(), 5);
+        for edge in &graph.edges {
+            assert!(place(edge.from) < place(edge.to));
+        }
+    }
+
+    #[test]
+    fn of_two_cycles_the_shorter_is_found() {
+        let edges = [(0, 1), (1, 2), (2, 3), (3, 0), (2, 1), (4, 0), (3, 5)];
+        let mut cycle = graph(6, &edges).order().unwrap_err();
+        cycle.sort_unstable();
+        assert_eq!(cycle, [1, 4]);
+    }
+}
