@@ -26,6 +26,29 @@ pub(crate) fn places(count: usize, number: &dyn Fn(usize) -> u64) -> Vec<u32> {
     }
 }
 
+/// Sorts things by their groups, which are numbered below `groups`, in linear time. Returns where
+/// each group begins and the last one ends, and the things.
+pub(crate) fn grouped<T>(
+    groups: usize,
+    things: impl Iterator<Item = (u32, T)> + Clone,
+) -> (Vec<u32>, Vec<T>) {
+    let mut begins = vec![0_u32; groups + 1];
+    let mut sorted = Vec::with_capacity(things.size_hint().0);
+    for (group, thing) in things.clone() {
+        begins[group as usize + 1] += 1;
+        sorted.push(thing);
+    }
+    for group in 0..groups {
+        begins[group + 1] += begins[group];
+    }
+    let mut next = begins.clone();
+    for (group, thing) in things {
+        sorted[next[group as usize] as usize] = thing;
+        next[group as usize] += 1;
+    }
+    (begins, sorted)
+}
+
 /// A number, and the place of what has it.
 type Key = (u64, u32);
 

@@ -7,7 +7,7 @@ use tribunal_histories::{History, HistoryError, Nil};
 
 use super::anomaly::{Anomaly, Evidence};
 use super::cycles::{self, RO};
-use super::graph::{Builder, Graph, Outline, RW, Sketch};
+use super::graph::{Builder, Graph, Outline, RW};
 use super::level::{Guarantee, KeepsTo, Level, Levels};
 use super::small::Small;
 use super::versions::Versions;
@@ -38,7 +38,7 @@ impl Repeated {
 }
 
 /// What is known of a level.
-enum Found {
+pub(super) enum Found {
     Holds,
     Broken(Anomaly, Evidence),
     /// Neither is known; which limit was met, if one was.
@@ -198,8 +198,8 @@ impl<'a> Case<'a> {
             self.part_readers(level, &mut graph);
             match cycles::find(&graph, level) {
                 cycles::Found::Cycle(cycle) => {
-                    let evidence = explain::evidence(versions.all, &graph, &cycle);
-                    return Found::Broken(cycle.anomaly, evidence);
+                    let (anomaly, evidence) = explain::evidence(versions.all, &graph, &cycle);
+                    return Found::Broken(anomaly, evidence);
                 }
                 cycles::Found::Ended => is_open = true,
                 cycles::Found::None => {}
@@ -210,11 +210,8 @@ impl<'a> Case<'a> {
             ReadUncommitted | ReadCommitted if !versions.has_doubts() => return Found::Holds,
             MonotonicAtomicView | ReadAtomic | Causal => {
                 match visible::find(versions, outline, level) {
-                    visible::Found::Holds => return Found::Holds,
-                    visible::Found::Broken(anomaly, evidence) => {
-                        return Found::Broken(anomaly, evidence);
-                    }
-                    visible::Found::Open => is_open = true,
+                    Found::Open(_) => is_open = true,
+                    found => return found,
                 }
             }
             CursorStability => {
@@ -279,20 +276,19 @@ impl<'a> Case<'a> {
     /// Whether a level holds if versions whose order nobody knows came in that of time.
     fn is_guessed_rightly(&self, level: Level) -> bool {
         let versions = &self.versions;
-        let count = versions.all.txns.len() as u32;
-        let mut sketch = Sketch::new(count);
-        if !versions.guess(level, &mut sketch) {
+        if versions.has_doubts() {
             return false;
         }
-        if !cycles::may_have(&sketch.finish(), level) {
+        let (count, guess) = (versions.all.txns.len(), |sink: &mut Builder| {
+            versions.guess(level, sink)
+        });
+        if !cycles::may_have(&Builder::outline(count, &guess), level) {
             return true;
         }
         if cycles::is_decided_by_kinds(level.guarantee) {
             return false;
         }
-        let mut builder = Builder::new(count);
-        versions.guess(level, &mut builder);
-        let mut graph = builder.build();
+        let mut graph = Builder::graph(count, &guess);
         self.part_readers(level, &mut graph);
         matches!(cycles::find(&graph, level), cycles::Found::None)
     }

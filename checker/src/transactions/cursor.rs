@@ -16,16 +16,9 @@ pub(super) fn find(versions: &Versions<'_>) -> Option<(Anomaly, Evidence)> {
         (next.position < mine.position).then_some((read, mine, next))
     });
     let (read, mine, next) = overtaken.next()?;
-    let edge = |kind, [from, to]: [(u32, u32); 2]| Edge {
-        from: from.0,
-        to: to.0,
-        kind,
-        front: from.1,
-        back: to.1,
-    };
     let theirs = (next.txn, next.place);
-    let missed = edge(RW, [(read.txn, read.place), theirs]);
-    let overtaken = edge(WW, [theirs, (mine.txn, mine.place)]);
+    let missed = Edge::new(RW, (read.txn, read.place), theirs);
+    let overtaken = Edge::new(WW, theirs, (mine.txn, mine.place));
     let anomaly = Anomaly::Cycle {
         kind: CycleKind::GSingle,
         realtime: false,

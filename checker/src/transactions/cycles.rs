@@ -15,7 +15,7 @@ use std::collections::{BinaryHeap, VecDeque};
 
 use super::anomaly::{Anomaly, CycleKind};
 use super::graph::{
-    Components, Edge, Graph, Kinds, Links, ON, RT, RW, SO, UW, WR, WW, Walk, components,
+    Components, Edge, Graph, Kinds, ON, Outline, RT, RW, SO, UW, WR, WW, Walk, components,
 };
 use super::level::{Guarantee, KeepsTo, Level};
 use super::nonadjacent;
@@ -28,20 +28,12 @@ pub(super) const RO: Kinds = 128;
 /// Read-write edges of all.
 const MISSED: Kinds = RW | RO;
 
-/// A cycle: its kind, and its edges, by place, each from where the one before
-/// leads.
-#[derive(Clone, Debug)]
-pub(super) struct Cycle {
-    pub(super) anomaly: Anomaly,
-    pub(super) edges: Vec<u32>,
-}
-
 /// What is said of the cycles that a level forbids.
 pub(super) enum Found {
     /// There is none.
     None,
-    /// The plainest.
-    Cycle(Cycle),
+    /// The plainest: its edges, by place, each from where the one before leads.
+    Cycle(Vec<u32>),
     /// It took too long to look at all.
     Ended,
 }
@@ -119,7 +111,7 @@ pub(super) const fn is_decided_by_kinds(guarantee: Guarantee) -> bool {
 }
 
 /// Whether there may be a cycle that the level forbids, which [`find`] then tells.
-pub(super) fn may_have(links: &impl Links, level: Level) -> bool {
+pub(super) fn may_have(links: &Outline, level: Level) -> bool {
     components(links, &walk(level.guarantee, beside(level.keeps_to))).has_cycle
 }
 
@@ -130,12 +122,8 @@ pub(super) fn find(graph: &Graph, level: Level) -> Found {
             break;
         }
         match find_beside(graph, beside(keeps_to), level.guarantee) {
-            Found::Cycle(mut cycle) => {
-                cycle.anomaly = named(graph, &cycle.edges);
-                return Found::Cycle(cycle);
-            }
-            Found::Ended => return Found::Ended,
             Found::None => {}
+            found => return found,
         }
     }
     Found::None
@@ -143,14 +131,10 @@ pub(super) fn find(graph: &Graph, level: Level) -> Found {
 
 /// The plainest cycle, whatever it has of these kinds of edges.
 fn find_beside(graph: &Graph, beside: Kinds, guarantee: Guarantee) -> Found {
-    let whole = components(graph, &walk(guarantee, beside));
+    let whole = components(&graph.outline(), &walk(guarantee, beside));
     if !whole.has_cycle {
         return Found::None;
     }
-    let found = |edges: Vec<u32>| {
-        let anomaly = Anomaly::NoOrder;
-        Found::Cycle(Cycle { anomaly, edges })
-    };
     let dependencies = dependencies(guarantee);
     for (closing, back) in [(WW | UW, dependencies & !WR), (WR, dependencies)] {
         let back = back | beside;
@@ -158,7 +142,7 @@ fn find_beside(graph: &Graph, beside: Kinds, guarantee: Guarantee) -> Found {
         if components.has_cycle
             && let (Some(edges), _) = Search::new(graph, &components, back, None).shortest(closing)
         {
-            return found(edges);
+            return Found::Cycle(edges);
         }
     }
     if !forbids_what_is_missed(guarantee) {
@@ -168,12 +152,12 @@ fn find_beside(graph: &Graph, beside: Kinds, guarantee: Guarantee) -> Found {
     let whole = graph.components(back | MISSED);
     if guarantee == Guarantee::Prefix {
         let edges = nonadjacent::find(graph, &whole, &walk(guarantee, beside));
-        return edges.map_or(Found::None, found);
+        return edges.map_or(Found::None, Found::Cycle);
     }
     let ranks_of_back = Some(ranks(graph, back));
     let (single, has_ended) = Search::new(graph, &whole, back, ranks_of_back).shortest(MISSED);
     if let Some(edges) = single {
-        return found(edges);
+        return Found::Cycle(edges);
     }
     match guarantee {
         Guarantee::ParallelSnapshotIsolation if has_ended => return Found::Ended,
@@ -189,7 +173,7 @@ fn find_beside(graph: &Graph, beside: Kinds, guarantee: Guarantee) -> Found {
                 }
             };
             return match edges {
-                Some(edges) => found(edges),
+                Some(edges) => Found::Cycle(edges),
                 None if has_ended => Found::Ended,
                 None => Found::None,
             };
@@ -198,10 +182,10 @@ fn find_beside(graph: &Graph, beside: Kinds, guarantee: Guarantee) -> Found {
     }
     let snapshots = walk(Guarantee::SnapshotIsolation, beside);
     if let Some(edges) = nonadjacent::find(graph, &whole, &snapshots) {
-        return found(edges);
+        return Found::Cycle(edges);
     }
     match shortest(graph, &whole, RW | back, RW) {
-        Some(edges) if guarantee != Guarantee::SnapshotIsolation => found(edges),
+        Some(edges) if guarantee != Guarantee::SnapshotIsolation => Found::Cycle(edges),
         _ => Found::None,
     }
 }

@@ -3,8 +3,8 @@
 use tribunal_histories::Value;
 use tribunal_histories::transactions::Transactions;
 
-use super::anomaly::Evidence;
-use super::cycles::{Cycle, RO};
+use super::anomaly::{Anomaly, Evidence};
+use super::cycles::{RO, named};
 use super::graph::{Edge, Graph, Kinds, RT, RW, SO, UW, WR, WW};
 use super::told::Link;
 use super::versions::written;
@@ -13,9 +13,10 @@ use crate::brief;
 /// A step of a cycle: one transaction stands before another. Its first edge and its last one.
 pub(super) type Step = [Edge; 2];
 
-/// Why each transaction of a cycle stands before the next.
-pub(super) fn evidence(all: &Transactions, graph: &Graph, cycle: &Cycle) -> Evidence {
-    of_steps(all, &shortened(all, steps(graph, cycle)))
+/// The name of a cycle with these edges, and why each of its transactions stands before the next.
+pub(super) fn evidence(all: &Transactions, graph: &Graph, cycle: &[u32]) -> (Anomaly, Evidence) {
+    let steps = shortened(all, steps(graph, cycle));
+    (named(graph, cycle), of_steps(all, &steps))
 }
 
 /// The same of steps that are known.
@@ -62,9 +63,8 @@ pub(super) fn way(
 }
 
 /// The steps from transaction to transaction, whatever lies between them.
-fn steps(graph: &Graph, cycle: &Cycle) -> Vec<Step> {
-    let edges = cycle.edges.iter();
-    let mut edges: Vec<Edge> = edges.map(|&at| graph.edges[at as usize]).collect();
+fn steps(graph: &Graph, cycle: &[u32]) -> Vec<Step> {
+    let mut edges: Vec<Edge> = cycle.iter().map(|&at| graph.edges[at as usize]).collect();
     let first = edges.iter().position(|it| graph.is_transaction(it.from));
     edges.rotate_left(first.unwrap_or(0));
     between_transactions(graph, &edges)

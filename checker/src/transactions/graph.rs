@@ -6,9 +6,12 @@
 //! next; of a key one between those that read or wrote its last version that
 //! anybody read and those that wrote a later one.
 
+use std::ops::Range;
+
 use tribunal_histories::transactions::{Fate, Transactions};
 
-use super::versions::{Act, Sink};
+use super::versions::Act;
+use crate::in_order::grouped;
 
 /// Sets of kinds of edges.
 pub(super) type Kinds = u8;
@@ -43,13 +46,17 @@ pub(super) struct Edge {
     pub(super) back: u32,
 }
 
-/// Vertices, and where each leads.
-pub(super) trait Links {
-    fn vertices(&self) -> u32;
-    /// The links from a vertex, by place.
-    fn from(&self, vertex: u32) -> std::ops::Range<u32>;
-    /// Where one leads, and as what.
-    fn link(&self, at: u32) -> (u32, Kinds);
+impl Edge {
+    /// An edge between two micro-operations, each with its transaction.
+    pub(super) fn new(kind: Kinds, (from, front): Act, (to, back): Act) -> Edge {
+        Edge {
+            from,
+            to,
+            kind,
+            front,
+            back,
+        }
+    }
 }
 
 /// The graph: transactions by number, then the vertices between them.
@@ -62,12 +69,29 @@ pub(super) struct Graph {
 }
 
 impl Graph {
-    /// A graph of edges in the order of the vertices where they begin.
-    pub(super) fn sorted(transactions: u32, vertices: u32, edges: Vec<Edge>) -> Self {
+    /// Edges that begin at the same vertex keep their order.
+    pub(super) fn new(transactions: u32, vertices: u32, edges: Vec<Edge>) -> Self {
+        let (begins, edges) = grouped(vertices as usize, edges.iter().map(|it| (it.from, *it)));
         Graph {
             transactions,
-            begins: begins(vertices, edges.iter().map(|edge| edge.from)),
             edges,
+            begins,
+        }
+    }
+
+    pub(super) fn vertices(&self) -> u32 {
+        self.begins.len() as u32 - 1
+    }
+
+    /// The edges from a vertex, by place.
+    pub(super) fn from(&self, vertex: u32) -> Range<u32> {
+        self.begins[vertex as usize]..self.begins[vertex as usize + 1]
+    }
+
+    pub(super) fn outline(&self) -> Outline {
+        Outline {
+            begins: self.begins.clone(),
+            links: self.edges.iter().map(|it| link(it.to, it.kind)).collect(),
         }
     }
 
@@ -77,22 +101,7 @@ impl Graph {
 
     /// The strongly connected components of the graph of these kinds of edges.
     pub(super) fn components(&self, kinds: Kinds) -> Components {
-        components(self, &Walk::along(kinds))
-    }
-}
-
-impl Links for Graph {
-    fn vertices(&self) -> u32 {
-        self.begins.len() as u32 - 1
-    }
-
-    fn from(&self, vertex: u32) -> std::ops::Range<u32> {
-        self.begins[vertex as usize]..self.begins[vertex as usize + 1]
-    }
-
-    fn link(&self, at: u32) -> (u32, Kinds) {
-        let Edge { to, kind, .. } = self.edges[at as usize];
-        (to, kind)
+        components(&self.outline(), &Walk::along(kinds))
     }
 }
 
@@ -106,62 +115,26 @@ pub(super) struct Outline {
 /// The bits of a link that say where it leads.
 const TO_BITS: u32 = 29;
 
-impl Links for Outline {
-    fn vertices(&self) -> u32 {
+const fn link(to: u32, kind: Kinds) -> u32 {
+    to | kind.trailing_zeros() << TO_BITS
+}
+
+impl Outline {
+    pub(super) fn vertices(&self) -> u32 {
         self.begins.len() as u32 - 1
     }
 
+    /// The links from a vertex, by place.
     #[inline]
-    fn from(&self, vertex: u32) -> std::ops::Range<u32> {
+    pub(super) fn from(&self, vertex: u32) -> Range<u32> {
         self.begins[vertex as usize]..self.begins[vertex as usize + 1]
     }
 
+    /// Where one leads, and as what.
     #[inline]
-    fn link(&self, at: u32) -> (u32, Kinds) {
+    pub(super) fn link(&self, at: u32) -> (u32, Kinds) {
         let link = self.links[at as usize];
         (link & ((1 << TO_BITS) - 1), 1 << (link >> TO_BITS))
-    }
-}
-
-/// An outline that is being made.
-pub(super) struct Sketch {
-    vertices: u32,
-    links: Vec<(u32, u32)>,
-}
-
-impl Sketch {
-    pub(super) fn new(transactions: u32) -> Self {
-        Sketch {
-            vertices: transactions,
-            links: Vec::new(),
-        }
-    }
-
-    pub(super) fn finish(self) -> Outline {
-        let begins = begins(self.vertices, self.links.iter().map(|&(from, _)| from));
-        let mut next = begins.clone();
-        let mut links = vec![0; self.links.len()];
-        for (from, link) in self.links {
-            let place = &mut next[from as usize];
-            links[*place as usize] = link;
-            *place += 1;
-        }
-        Outline { begins, links }
-    }
-}
-
-impl Sink for Sketch {
-    #[inline]
-    fn add(&mut self, kind: Kinds, (from, _): Act, (to, _): Act) {
-        if from != to {
-            self.links
-                .push((from, to | kind.trailing_zeros() << TO_BITS));
-        }
-    }
-
-    fn between(&mut self) -> Act {
-        self.vertices += 1;
-        (self.vertices - 1, NOWHERE)
     }
 }
 
@@ -219,7 +192,7 @@ impl Components {
 
 /// The strongly connected component of each vertex in each state, and whether any has more
 /// than one. Tarjan 1972, without recursion: a history can be one long cycle.
-pub(super) fn components(links: &impl Links, walk: &Walk) -> Components {
+pub(super) fn components(links: &Outline, walk: &Walk) -> Components {
     let count = links.vertices() * walk.states;
     let mut tarjan = Tarjan {
         links,
@@ -244,8 +217,8 @@ pub(super) fn components(links: &impl Links, walk: &Walk) -> Components {
 
 const UNSEEN: u32 = u32::MAX;
 
-struct Tarjan<'a, L> {
-    links: &'a L,
+struct Tarjan<'a> {
+    links: &'a Outline,
     walk: &'a Walk,
     /// The first vertex met of those that are known to be in the same component.
     low: Vec<u32>,
@@ -257,7 +230,7 @@ struct Tarjan<'a, L> {
     found: Components,
 }
 
-impl<L: Links> Tarjan<'_, L> {
+impl Tarjan<'_> {
     fn visit(&mut self, root: u32) {
         let states = self.walk.states;
         self.enter(root);
@@ -315,55 +288,52 @@ impl<L: Links> Tarjan<'_, L> {
     }
 }
 
-/// A graph that is being made.
+/// A graph or an outline that is being made.
+#[derive(Default)]
 pub(super) struct Builder {
-    transactions: u32,
     vertices: u32,
+    is_outline: bool,
     edges: Vec<Edge>,
+    /// Those of an outline instead, each after the vertex where it begins.
+    links: Vec<(u32, u32)>,
 }
 
 impl Builder {
-    pub(super) fn new(transactions: u32) -> Self {
-        Builder {
-            transactions,
-            vertices: transactions,
-            edges: Vec::new(),
+    /// The graph of the edges that `relate` adds.
+    pub(super) fn graph(transactions: usize, relate: &dyn Fn(&mut Builder)) -> Graph {
+        let built = Builder::run(transactions, false, relate);
+        Graph::new(transactions as u32, built.vertices, built.edges)
+    }
+
+    /// The outline of the same.
+    pub(super) fn outline(transactions: usize, relate: &dyn Fn(&mut Builder)) -> Outline {
+        let built = Builder::run(transactions, true, relate);
+        let (begins, links) = grouped(built.vertices as usize, built.links.iter().copied());
+        Outline { begins, links }
+    }
+
+    fn run(transactions: usize, is_outline: bool, relate: &dyn Fn(&mut Builder)) -> Builder {
+        let mut builder = Builder {
+            vertices: transactions as u32,
+            is_outline,
+            ..Builder::default()
+        };
+        relate(&mut builder);
+        builder
+    }
+
+    /// Adds an edge between two micro-operations, each with its transaction.
+    #[inline]
+    pub(super) fn add(&mut self, kind: Kinds, front: Act, back: Act) {
+        match self.is_outline {
+            _ if front.0 == back.0 => {}
+            true => self.links.push((front.0, link(back.0, kind))),
+            false => self.edges.push(Edge::new(kind, front, back)),
         }
     }
 
-    /// The graph of all that was added.
-    pub(super) fn build(self) -> Graph {
-        let begins = begins(self.vertices, self.edges.iter().map(|edge| edge.from));
-        // Where each begins is known already.
-        let mut next = begins.clone();
-        let mut order = vec![0; self.edges.len()];
-        for (number, edge) in self.edges.iter().enumerate() {
-            let place = &mut next[edge.from as usize];
-            order[*place as usize] = number;
-            *place += 1;
-        }
-        Graph {
-            transactions: self.transactions,
-            edges: order.iter().map(|&number| self.edges[number]).collect(),
-            begins,
-        }
-    }
-}
-
-impl Sink for Builder {
-    fn add(&mut self, kind: Kinds, (from, front): Act, (to, back): Act) {
-        if from != to {
-            self.edges.push(Edge {
-                from,
-                to,
-                kind,
-                front,
-                back,
-            });
-        }
-    }
-
-    fn between(&mut self) -> Act {
+    /// Adds a vertex between transactions.
+    pub(super) fn between(&mut self) -> Act {
         self.vertices += 1;
         (self.vertices - 1, NOWHERE)
     }
@@ -371,7 +341,7 @@ impl Sink for Builder {
 
 /// Tells that whoever completed before another began stands before it, of the transactions
 /// that took effect.
-pub(super) fn relate_by_time(all: &Transactions, took_effect: &[bool], sink: &mut impl Sink) {
+pub(super) fn relate_by_time(all: &Transactions, took_effect: &[bool], sink: &mut Builder) {
     let took_effect = |number: &u32| took_effect[*number as usize];
     let numbers = (0..all.txns.len() as u32).filter(took_effect);
     let ends = |number: u32| {
@@ -400,16 +370,4 @@ pub(super) fn relate_by_time(all: &Transactions, took_effect: &[bool], sink: &mu
             sink.add(RT, between, (number, NOWHERE));
         }
     }
-}
-
-/// Where the edges of each vertex begin, once they are in order.
-fn begins(vertices: u32, from: impl Iterator<Item = u32>) -> Vec<u32> {
-    let mut begins = vec![0; vertices as usize + 1];
-    for vertex in from {
-        begins[vertex as usize + 1] += 1;
-    }
-    for vertex in 0..vertices as usize {
-        begins[vertex + 1] += begins[vertex];
-    }
-    begins
 }

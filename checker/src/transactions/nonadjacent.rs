@@ -6,7 +6,7 @@
 //! read-write edge, from which no other leads on, and as one that is not.
 
 use super::cycles::shortest;
-use super::graph::{Components, Edge, Graph, Kinds, Links, RW, Walk, components};
+use super::graph::{Components, Edge, Graph, Kinds, RW, Walk};
 
 /// All kinds of edges.
 const ALL: Kinds = Kinds::MAX;
@@ -15,7 +15,7 @@ const ALL: Kinds = Kinds::MAX;
 /// the places of its edges; `whole` has the components of the graph.
 pub(super) fn find(graph: &Graph, whole: &Components, walk: &Walk) -> Option<Vec<u32>> {
     let (twice, places) = doubled(graph, whole, walk);
-    let components = components(&twice, &Walk::along(ALL));
+    let components = twice.components(ALL);
     if !components.has_cycle {
         return None;
     }
@@ -45,6 +45,6 @@ fn doubled(graph: &Graph, whole: &Components, walk: &Walk) -> (Graph, Vec<u32>) 
         }
     }
     let transactions = walk.states * graph.transactions;
-    let twice = Graph::sorted(transactions, walk.states * graph.vertices(), edges);
+    let twice = Graph::new(transactions, walk.states * graph.vertices(), edges);
     (twice, places)
 }

@@ -27,8 +27,6 @@ use crate::brief;
 use crate::in_order::by_number;
 use by_value::ByValue;
 
-pub(super) use related::Sink;
-
 /// No write: what was there before all.
 pub(super) const FIRST: u32 = u32::MAX;
 

@@ -16,12 +16,13 @@ mod line;
 
 use rustc_hash::FxHashMap;
 
-use super::anomaly::{Anomaly, Evidence};
-use super::cycles::{self, Cycle, beside};
+use super::case::Found;
+use super::cycles::{self, beside};
 use super::explain::{self, Numbers};
-use super::graph::{Builder, Graph, Kinds, Links, NOWHERE, Outline, RW, Sketch, WR, WW};
+use super::graph::{Builder, Graph, Kinds, NOWHERE, Outline, RW, WR, WW};
 use super::level::{Guarantee, KeepsTo, Level};
-use super::versions::{FIRST, Read, Sink, Versions, written};
+use super::versions::{FIRST, Read, Versions, written};
+use crate::in_order::grouped;
 use line::Line;
 
 /// How many numbers one pass over the sessions may hold.
@@ -32,16 +33,6 @@ const STEPS_MAX: usize = 50_000_000;
 
 /// After so many guesses, all that follows is taken into the next one.
 const GUESSES_MAX: usize = 16;
-
-/// What was found.
-pub(super) enum Found {
-    /// Everything that must be seen is.
-    Holds,
-    /// Something is not.
-    Broken(Anomaly, Evidence),
-    /// Nobody can say.
-    Open,
-}
 
 /// A write, and before it where its transaction stands in its session: searching that asks for
 /// nothing else.
@@ -83,7 +74,7 @@ pub(super) fn find(versions: &Versions<'_>, outline: &Outline, level: Level) -> 
             return Found::Holds;
         }
     }
-    Found::Open
+    Found::Open(None)
 }
 
 struct Looking<'a, 'b> {
@@ -109,22 +100,9 @@ struct Looking<'a, 'b> {
 
 impl<'a, 'b> Looking<'a, 'b> {
     fn new(versions: &'b Versions<'a>, level: Level) -> Self {
-        let count = versions.all.txns.len();
-        let sound = || (0..).zip(&versions.reads).filter(|(_, read)| read.is_sound);
-        let mut begins = vec![0_u32; count + 1];
-        for (_, read) in sound() {
-            begins[read.txn as usize + 1] += 1;
-        }
-        for txn in 0..count {
-            begins[txn + 1] += begins[txn];
-        }
-        let mut next = begins.clone();
-        let mut reads = vec![0_u32; begins[count] as usize];
-        for (number, read) in sound() {
-            let place = &mut next[read.txn as usize];
-            reads[*place as usize] = number;
-            *place += 1;
-        }
+        let sound = (0..).zip(&versions.reads).filter(|(_, read)| read.is_sound);
+        let sound = sound.map(|(number, read)| (read.txn, number));
+        let (begins, reads) = grouped(versions.all.txns.len(), sound);
         Looking {
             versions,
             level,
@@ -394,11 +372,11 @@ impl<'a, 'b> Looking<'a, 'b> {
 
     /// What follows of the order of registers, as a graph.
     fn followed(&self) -> Outline {
-        let mut sketch = Sketch::new(self.versions.all.txns.len() as u32);
-        for &(one, other) in self.follows.keys() {
-            sketch.add(WW, (one, NOWHERE), (other, NOWHERE));
-        }
-        sketch.finish()
+        Builder::outline(self.versions.all.txns.len(), &|sink| {
+            for &(one, other) in self.follows.keys() {
+                sink.add(WW, (one, NOWHERE), (other, NOWHERE));
+            }
+        })
     }
 
     /// The cycle that what follows of the order of registers makes with all that is known.
@@ -407,9 +385,9 @@ impl<'a, 'b> Looking<'a, 'b> {
         let along = WW | WR | beside(self.level.keeps_to);
         let components = graph.components(along);
         let Some(edges) = cycles::shortest(&graph, &components, along, WW) else {
-            return Found::Open;
+            return Found::Open(None);
         };
-        let (anomaly, mut evidence) = self.explained(&graph, edges.clone());
+        let (anomaly, mut evidence) = explain::evidence(self.versions.all, &graph, &edges);
         let mut numbers = Numbers(std::mem::take(&mut evidence.transactions));
         for edge in edges.iter().map(|&at| graph.edges[at as usize]) {
             let missed = self.follows.get(&(edge.from, edge.to));
@@ -433,7 +411,7 @@ impl<'a, 'b> Looking<'a, 'b> {
         )
     }
 
-    fn relate(&self, sink: &mut impl Sink) {
+    fn relate(&self, sink: &mut Builder) {
         let versions = self.versions;
         versions.relate_all(self.level.keeps_to, sink);
         let mut follows: Vec<_> = self.follows.iter().collect();
@@ -448,12 +426,12 @@ impl<'a, 'b> Looking<'a, 'b> {
 
     fn graph(&self, missed: Option<Missed>) -> Graph {
         let all = self.versions.all;
-        let mut builder = Builder::new(all.txns.len() as u32);
-        self.relate(&mut builder);
-        if let Some(Missed { read, write }) = missed {
-            builder.add(RW, (all.txn_of(read), read), (all.txn_of(write), write));
-        }
-        builder.build()
+        Builder::graph(all.txns.len(), &|sink| {
+            self.relate(sink);
+            if let Some(Missed { read, write }) = missed {
+                sink.add(RW, (all.txn_of(read), read), (all.txn_of(write), write));
+            }
+        })
     }
 
     /// The cycle that a transaction makes with one that it must have seen.
@@ -467,16 +445,10 @@ impl<'a, 'b> Looking<'a, 'b> {
         let edges = place.and_then(|place| cycles::through(&graph, place as u32, back));
         match edges {
             Some(edges) => {
-                let (anomaly, evidence) = self.explained(&graph, edges);
+                let (anomaly, evidence) = explain::evidence(self.versions.all, &graph, &edges);
                 Found::Broken(anomaly, evidence)
             }
-            None => Found::Open,
+            None => Found::Open(None),
         }
-    }
-
-    fn explained(&self, graph: &Graph, edges: Vec<u32>) -> (Anomaly, Evidence) {
-        let anomaly = cycles::named(graph, &edges);
-        let cycle = Cycle { anomaly, edges };
-        (anomaly, explain::evidence(self.versions.all, graph, &cycle))
     }
 }

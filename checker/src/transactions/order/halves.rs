@@ -13,7 +13,7 @@
 //! Where updates may be lost (prefix) those that write the same key may overlap: one only
 //! writes after the other.
 
-use super::super::graph::{Edge, Graph, Links, NOWHERE, ON, RT, RW, UW, WW};
+use super::super::graph::{Edge, Graph, NOWHERE, ON, RT, RW, UW, WW};
 use super::super::level::Guarantee;
 use super::super::versions::Versions;
 use super::{Puzzle, Written};
@@ -84,13 +84,8 @@ fn in_halves(graph: &Graph, may_overlap: bool) -> Graph {
         let is_between = !graph.is_transaction(vertex);
         for which in [READS, WRITES] {
             if which == READS && !is_between {
-                edges.push(Edge {
-                    from: half(vertex, READS),
-                    to: half(vertex, WRITES),
-                    kind: ON,
-                    front: NOWHERE,
-                    back: NOWHERE,
-                });
+                let [reads, writes] = [READS, WRITES].map(|it| (half(vertex, it), NOWHERE));
+                edges.push(Edge::new(ON, reads, writes));
             }
             for at in graph.from(vertex) {
                 let edge = graph.edges[at as usize];
@@ -112,5 +107,5 @@ fn in_halves(graph: &Graph, may_overlap: bool) -> Graph {
             }
         }
     }
-    Graph::sorted(2 * graph.transactions, 2 * graph.vertices(), edges)
+    Graph::new(2 * graph.transactions, 2 * graph.vertices(), edges)
 }

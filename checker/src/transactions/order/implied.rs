@@ -9,15 +9,15 @@
 //! Who stands before whom is known by chains, as sessions are: of each, how many stand before
 //! a vertex. Only what is new since the last round is looked at.
 
-use std::collections::VecDeque;
 use std::ops::Range;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::super::cycles::ranks;
-use super::super::graph::{Edge, Graph, Links as _, NOWHERE, ON, SO};
+use super::super::graph::{Edge, Graph, NOWHERE, ON, SO};
 use super::super::level::Guarantee;
 use super::{ALL, Puzzle, Written};
+use crate::digraph::Digraph;
 
 /// No vertex, edge or write.
 const NONE: u32 = u32::MAX;
@@ -30,7 +30,7 @@ const VERTICES_AT_ONCE: usize = 1 << 12;
 
 /// Edges that follow from a puzzle's reads.
 pub(super) struct Implied {
-    links: Links,
+    links: Digraph<()>,
     /// So many of them were given.
     given: usize,
     /// Of the others, why they follow.
@@ -54,22 +54,25 @@ impl Implied {
         puzzle: &Puzzle,
         goes_on: &mut dyn FnMut(usize) -> bool,
     ) -> (Self, Option<Vec<u32>>) {
-        let links = Links::of(&puzzle.graph);
+        let mut links = Digraph::new(puzzle.graph.vertices() as usize);
+        for edge in &puzzle.graph.edges {
+            links.add(edge.from, edge.to, ());
+        }
         let mut implied = Implied {
-            given: links.all.len(),
+            given: links.edges.len(),
             links,
             reasons: Vec::new(),
         };
         let mut met = FxHashSet::default();
         let mut graph = None;
         loop {
-            let known = implied.links.all.len();
+            let known = implied.links.edges.len();
             let chains = Chains::of(graph.as_ref().unwrap_or(&puzzle.graph));
             if let Err(cycle) = implied.follow(puzzle, &chains, &mut met, goes_on) {
                 return (implied, Some(cycle));
             }
             // What is known by now makes longer chains.
-            if chains.are_all || implied.links.all.len() == known || !goes_on(implied.bytes()) {
+            if chains.are_all || implied.links.edges.len() == known || !goes_on(implied.bytes()) {
                 return (implied, None);
             }
             graph = Some(implied.graph(puzzle));
@@ -88,12 +91,12 @@ impl Implied {
         let mut clocks = Clocks::new(chains, puzzle.graph.vertices());
         loop {
             clocks.update(&self.links)?;
-            let known = self.links.all.len();
+            let known = self.links.edges.len();
             let changed = std::mem::take(&mut clocks.changed);
             for some in changed.chunks(VERTICES_AT_ONCE) {
                 keys.follow(&mut clocks, some, &mut |edge: (u32, u32), way, reader| {
                     if met.insert(edge) {
-                        self.links.add(edge);
+                        self.links.add(edge.0, edge.1, ());
                         self.reasons.push(Reason { way, reader, known });
                     }
                 });
@@ -101,29 +104,22 @@ impl Implied {
                     return Ok(());
                 }
             }
-            if self.links.all.len() == known {
+            if self.links.edges.len() == known {
                 return Ok(());
             }
         }
     }
 
     fn bytes(&self) -> usize {
-        (size_of::<Link>() + size_of::<Reason>() + 2 * size_of::<(u32, u32)>())
-            * self.links.all.len()
+        (size_of::<Reason>() + 7 * size_of::<u32>()) * self.links.edges.len()
     }
 
     /// The puzzle's graph with all that follows.
     pub(super) fn graph(&self, puzzle: &Puzzle) -> Graph {
         let mut edges = puzzle.graph.edges.clone();
-        edges.extend(self.links.all[self.given..].iter().map(|link| Edge {
-            from: link.from,
-            to: link.to,
-            kind: ON,
-            front: NOWHERE,
-            back: NOWHERE,
-        }));
-        edges.sort_by_key(|edge| edge.from);
-        Graph::sorted(puzzle.graph.transactions, puzzle.graph.vertices(), edges)
+        let implied = self.links.edges[self.given..].iter();
+        edges.extend(implied.map(|it| Edge::new(ON, (it.from, NOWHERE), (it.to, NOWHERE))));
+        Graph::new(puzzle.graph.transactions, puzzle.graph.vertices(), edges)
     }
 
     /// These vertices, and all that the edges between them are due to.
@@ -135,17 +131,18 @@ impl Implied {
             known.extend(&new);
             let mut more = Vec::new();
             for &vertex in &known {
-                for number in self.links.from(vertex) {
-                    let link = &self.links.all[number as usize];
+                for (number, to) in self.links.leaving(vertex) {
                     let Some(place) = (number as usize).checked_sub(self.given) else {
                         continue;
                     };
-                    if !known.contains(&link.to) || !told.insert(number) {
+                    if !known.contains(&to) || !told.insert(number) {
                         continue;
                     }
                     let reason = self.reasons[place];
-                    let way = self.links.way(reason.way, reason.known);
-                    more.extend(way.into_iter().chain([reason.reader]));
+                    let (first, last) = reason.way;
+                    let path = self.links.path(first, last, reason.known as u32);
+                    more.extend(sources(&self.links, path.unwrap_or_default()));
+                    more.extend([last, reason.reader]);
                 }
             }
             more.retain(|vertex| *vertex != NONE && !known.contains(vertex));
@@ -157,104 +154,12 @@ impl Implied {
     }
 }
 
-/// Edges that become more.
-struct Links {
-    all: Vec<Link>,
-    /// By vertex, the last one from it.
-    last: Vec<u32>,
-}
-
-struct Link {
-    from: u32,
-    to: u32,
-    /// The one before it from the same vertex.
-    before: u32,
-}
-
-impl Links {
-    fn of(graph: &Graph) -> Self {
-        let mut links = Links {
-            all: Vec::with_capacity(2 * graph.edges.len()),
-            last: vec![NONE; graph.vertices() as usize],
-        };
-        for edge in &graph.edges {
-            links.add((edge.from, edge.to));
-        }
-        links
-    }
-
-    fn add(&mut self, (from, to): (u32, u32)) {
-        let number = self.all.len() as u32;
-        let before = std::mem::replace(&mut self.last[from as usize], number);
-        self.all.push(Link { from, to, before });
-    }
-
-    /// The edges from a vertex, the last one first.
-    fn from(&self, vertex: u32) -> impl Iterator<Item = u32> {
-        let is_one = |number: &u32| *number != NONE;
-        let last = Some(self.last[vertex as usize]).filter(is_one);
-        std::iter::successors(last, move |&number| {
-            Some(self.all[number as usize].before).filter(is_one)
-        })
-    }
-
-    /// The vertices so that each stands before those to which it leads; those of a cycle if
-    /// there is one.
-    fn order(&self) -> Result<Vec<u32>, Vec<u32>> {
-        let count = self.last.len();
-        let mut missing = vec![0_u32; count];
-        for link in &self.all {
-            missing[link.to as usize] += 1;
-        }
-        let free = (0..count as u32).filter(|&it| missing[it as usize] == 0);
-        let mut order: Vec<u32> = free.collect();
-        let mut next = 0;
-        while let Some(&vertex) = order.get(next) {
-            next += 1;
-            for number in self.from(vertex) {
-                let to = self.all[number as usize].to;
-                missing[to as usize] -= 1;
-                if missing[to as usize] == 0 {
-                    order.push(to);
-                }
-            }
-        }
-        if order.len() == count {
-            return Ok(order);
-        }
-        // Whoever is left has somebody before it who is left.
-        let mut before = vec![NONE; count];
-        for link in self.all.iter().filter(|it| missing[it.from as usize] > 0) {
-            before[link.to as usize] = link.from;
-        }
-        let left = missing.iter().position(|&missing| missing > 0);
-        let mut vertex = left.unwrap_or_default() as u32;
-        for _ in 0..count {
-            vertex = before[vertex as usize];
-        }
-        let mut cycle = vec![vertex];
-        while before[vertex as usize] != cycle[0] {
-            vertex = before[vertex as usize];
-            cycle.push(vertex);
-        }
-        Err(cycle)
-    }
-
-    /// The vertices of the shortest way along the first edges, so many.
-    fn way(&self, (from, to): (u32, u32), known: usize) -> Vec<u32> {
-        let mut by: FxHashMap<u32, u32> = FxHashMap::default();
-        let mut queue = VecDeque::from([from]);
-        while let Some(vertex) = queue.pop_front().filter(|_| !by.contains_key(&to)) {
-            for number in self.from(vertex).filter(|&it| (it as usize) < known) {
-                let next = self.all[number as usize].to;
-                if next != from && !by.contains_key(&next) {
-                    by.insert(next, vertex);
-                    queue.push_back(next);
-                }
-            }
-        }
-        std::iter::successors(Some(to), |vertex| by.get(vertex).copied()).collect()
-    }
+/// The vertices at which these edges begin.
+fn sources(links: &Digraph<()>, edges: Vec<u32>) -> Vec<u32> {
+    edges
+        .iter()
+        .map(|&at| links.edges[at as usize].from)
+        .collect()
 }
 
 /// Chains of transactions, each of which stands before the next.
@@ -391,24 +296,23 @@ impl<'a> Clocks<'a> {
     }
 
     /// Lets them know of all edges; the vertices of a cycle if there is one.
-    fn update(&mut self, links: &Links) -> Result<(), Vec<u32>> {
+    fn update(&mut self, links: &Digraph<()>) -> Result<(), Vec<u32>> {
         let is_first = self.known == 0;
-        let mut is_changed = vec![is_first; links.last.len()];
+        let mut is_changed = vec![is_first; links.vertices()];
         let mut mine = Vec::new();
         self.changed.clear();
-        for vertex in links.order()? {
+        for vertex in links.order().map_err(|cycle| sources(links, cycle))? {
             let is_new = is_changed[vertex as usize];
             if is_new && (vertex as usize) < self.chains.of.len() {
                 self.changed.push(vertex);
             }
             mine.clear();
             mine.extend_from_slice(&self.counts[self.row(vertex)]);
-            for number in links.from(vertex) {
+            for (number, to) in links.leaving(vertex) {
                 // The last ones come first.
                 if !is_new && (number as usize) < self.known {
                     break;
                 }
-                let to = links.all[number as usize].to;
                 let theirs = self.row(to);
                 let mut more = false;
                 for (theirs, &mine) in self.counts[theirs].iter_mut().zip(&mine) {
@@ -418,7 +322,7 @@ impl<'a> Clocks<'a> {
                 is_changed[to as usize] |= more;
             }
         }
-        self.known = links.all.len();
+        self.known = links.edges.len();
         Ok(())
     }
 

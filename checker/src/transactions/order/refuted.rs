@@ -13,9 +13,10 @@ use tribunal_histories::transactions::Transactions;
 use super::super::anomaly::{Anomaly, Evidence};
 use super::super::cycles;
 use super::super::explain::{self, Numbers};
-use super::super::graph::{Edge, Graph, Links, RW, WR, WW};
+use super::super::graph::{Edge, Graph, RW, WR, WW};
 use super::super::level::Guarantee;
 use super::{Puzzle, Seen, Solved, Written, halves};
+use crate::digraph::Digraph;
 
 /// Of more vertices than these no cycle is looked for.
 const VERTICES_MAX: u32 = 256;
@@ -31,7 +32,7 @@ pub(super) fn explained(
     if puzzle.is_halved() {
         vertices = halves::completed(&vertices);
     }
-    let (few, names) = puzzle.of_these(&vertices);
+    let few = puzzle.of_these(&vertices);
     let halves = if puzzle.is_halved() { 2 } else { 1 };
     // Where time ran out there may be far too many to go on.
     let is_small = few.graph.vertices() <= VERTICES_MAX;
@@ -44,7 +45,7 @@ pub(super) fn explained(
         }
     };
     for txn in &mut evidence.transactions {
-        *txn = names[(*txn * halves) as usize] / halves;
+        *txn = vertices[(*txn * halves) as usize] / halves;
     }
     (anomaly, evidence)
 }
@@ -58,7 +59,7 @@ fn fewer(puzzle: &Puzzle, mut left: Vec<u32>, goes_on: &mut dyn FnMut(usize) -> 
         while begin < left.len() {
             let end = left.len().min(begin + size);
             let without: Vec<u32> = left[..begin].iter().chain(&left[end..]).copied().collect();
-            let (few, _) = puzzle.of_these(&without);
+            let few = puzzle.of_these(&without);
             match few.solve(goes_on) {
                 Solved::Refuted(_) => left = without,
                 Solved::Unknown => return left,
@@ -75,7 +76,7 @@ fn fewer(puzzle: &Puzzle, mut left: Vec<u32>, goes_on: &mut dyn FnMut(usize) -> 
 impl Puzzle {
     /// The same of some vertices alone, in their order. Reads of what is left out say
     /// nothing any more.
-    fn of_these(&self, vertices: &[u32]) -> (Puzzle, Vec<u32>) {
+    fn of_these(&self, vertices: &[u32]) -> Puzzle {
         let place = |vertex: u32| vertices.binary_search(&vertex).ok().map(|it| it as u32);
         let mut edges = Vec::new();
         for (from, &vertex) in (0..).zip(vertices) {
@@ -103,20 +104,19 @@ impl Puzzle {
                 ..*write
             })
         });
-        let few = Puzzle {
+        Puzzle {
             reads: reads.collect(),
             writes: writes.collect(),
-            graph: Graph::sorted(transactions as u32, vertices.len() as u32, edges),
+            graph: Graph::new(transactions as u32, vertices.len() as u32, edges),
             level: self.level,
-        };
-        (few, vertices.to_vec())
+        }
     }
 }
 
 /// A puzzle whose edges become more until they close a cycle.
 struct Closing<'a> {
     puzzle: &'a Puzzle,
-    edges: Vec<Edge>,
+    graph: Digraph<Edge>,
     /// Of the edges that were not there at first, why they are.
     grounds: Vec<Ground>,
 }
@@ -132,22 +132,26 @@ struct Ground {
 /// The graph in which there is a cycle.
 struct Closed {
     graph: Graph,
-    cycle: cycles::Cycle,
+    cycle: Vec<u32>,
     grounds: Vec<(Edge, Ground)>,
 }
 
 impl<'a> Closing<'a> {
     fn of(puzzle: &'a Puzzle) -> Self {
+        let mut graph = Digraph::new(puzzle.graph.vertices() as usize);
+        for &edge in &puzzle.graph.edges {
+            graph.add(edge.from, edge.to, edge);
+        }
         Closing {
             puzzle,
-            edges: puzzle.graph.edges.clone(),
+            graph,
             grounds: Vec::new(),
         }
     }
 
     fn cycle(mut self) -> Option<Closed> {
         loop {
-            let before = self.edges.len();
+            let before = self.grounds.len();
             let may_not_overlap = self.puzzle.level.guarantee == Guarantee::SnapshotIsolation;
             if may_not_overlap && self.parts() {
                 return self.closed();
@@ -169,7 +173,7 @@ impl<'a> Closing<'a> {
                     }
                 }
             }
-            if self.edges.len() == before {
+            if self.grounds.len() == before {
                 return None;
             }
         }
@@ -177,21 +181,14 @@ impl<'a> Closing<'a> {
 
     /// Adds what follows for a read, the write that it saw and another one.
     fn relate(&mut self, read: &Seen, seen: &Written, other: &Written) -> Option<Closed> {
-        let edge = |kind, (from, front), (to, back)| Edge {
-            from,
-            to,
-            kind,
-            front,
-            back,
-        };
         let reader = (read.txn, read.place);
         let overwrites = (seen.since, seen.place);
         let (seen, other) = ((seen.txn, seen.place), (other.txn, other.place));
         for (from, to, new) in [
-            (seen.0, other.0, edge(RW, reader, other)),
-            (other.0, reader.0, edge(WW, other, overwrites)),
+            (seen.0, other.0, Edge::new(RW, reader, other)),
+            (other.0, reader.0, Edge::new(WW, other, overwrites)),
         ] {
-            if self.follows((from, to), new, Some(edge(WR, seen, reader))) {
+            if self.follows((from, to), new, Some(Edge::new(WR, seen, reader))) {
                 return self.closed();
             }
         }
@@ -207,13 +204,7 @@ impl<'a> Closing<'a> {
             let others = writes.iter();
             let mut others = others.filter(|it| it.key == one.key && it.txn != one.txn);
             others.any(|other| {
-                let new = Edge {
-                    from: one.txn,
-                    to: other.since,
-                    kind: WW,
-                    front: one.place,
-                    back: other.place,
-                };
+                let new = Edge::new(WW, (one.txn, one.place), (other.since, other.place));
                 self.follows((one.since, other.txn), new, None)
             })
         })
@@ -221,40 +212,29 @@ impl<'a> Closing<'a> {
 
     /// Adds an edge that is new if there is a way; whether it closes a cycle.
     fn follows(&mut self, (from, to): (u32, u32), new: Edge, read: Option<Edge>) -> bool {
-        let is_there = |it: &Edge| (it.from, it.to) == (new.from, new.to);
-        if self.edges.iter().any(is_there) {
+        if self.graph.leaving(new.from).any(|(_, to)| to == new.to) {
             return false;
         }
         let Some(way) = self.way(from, to) else {
             return false;
         };
         let closes = self.way(new.to, new.from).is_some();
-        self.edges.push(new);
+        self.graph.add(new.from, new.to, new);
         self.grounds.push(Ground { read, way });
         closes
     }
 
     /// The shortest way from one vertex to another.
     fn way(&self, from: u32, to: u32) -> Option<Vec<Edge>> {
-        let mut by: Vec<Option<Edge>> = vec![None; self.puzzle.graph.vertices() as usize];
-        let mut queue = VecDeque::from([from]);
-        while let Some(vertex) = queue.pop_front() {
-            for edge in self.edges.iter().filter(|edge| edge.from == vertex) {
-                if edge.to != from && by[edge.to as usize].is_none() {
-                    by[edge.to as usize] = Some(*edge);
-                    queue.push_back(edge.to);
-                }
-            }
-        }
-        let mut way = Vec::new();
-        let mut vertex = to;
-        while vertex != from {
-            let edge = by[vertex as usize]?;
-            way.push(edge);
-            vertex = edge.from;
-        }
-        way.reverse();
-        Some(way)
+        let path = match from == to {
+            true => Vec::new(),
+            false => self.graph.path(from, to, u32::MAX)?,
+        };
+        Some(
+            path.iter()
+                .map(|&at| self.graph.edges[at as usize].why)
+                .collect(),
+        )
     }
 
     fn closed(&self) -> Option<Closed> {
@@ -264,8 +244,11 @@ impl<'a> Closing<'a> {
             true => halves::joined(edge),
             false => Some(*edge),
         };
-        let first = self.edges.len() - self.grounds.len();
-        let grounds = self.edges[first..].iter().zip(&self.grounds);
+        let edges = self.graph.edges.iter().map(|edge| &edge.why);
+        let grounds = edges
+            .clone()
+            .skip(self.puzzle.graph.edges.len())
+            .zip(&self.grounds);
         let grounds = grounds.filter_map(|(edge, ground)| {
             let ground = Ground {
                 read: ground.read.as_ref().and_then(whole),
@@ -274,12 +257,10 @@ impl<'a> Closing<'a> {
             Some((whole(edge)?, ground))
         });
         let grounds = grounds.collect();
-        let mut edges: Vec<Edge> = self.edges.iter().filter_map(whole).collect();
-        edges.sort_by_key(|edge| edge.from);
-        let graph = Graph::sorted(
+        let graph = Graph::new(
             self.puzzle.graph.transactions / halves,
             self.puzzle.graph.vertices() / halves,
-            edges,
+            edges.filter_map(whole).collect(),
         );
         let cycles::Found::Cycle(cycle) = cycles::find(&graph, self.puzzle.level) else {
             return None;
@@ -295,9 +276,9 @@ impl<'a> Closing<'a> {
 impl Closed {
     /// The cycle in words, and then why its edges are there where no read shows it.
     fn evidence(&self, all: &Transactions) -> (Anomaly, Evidence) {
-        let mut evidence = explain::evidence(all, &self.graph, &self.cycle);
+        let (anomaly, mut evidence) = explain::evidence(all, &self.graph, &self.cycle);
         let mut numbers = Numbers(std::mem::take(&mut evidence.transactions));
-        let edges = self.cycle.edges.iter();
+        let edges = self.cycle.iter();
         let mut left: VecDeque<Edge> = edges.map(|&at| self.graph.edges[at as usize]).collect();
         let mut met = Vec::new();
         while let Some(edge) = left.pop_front() {
@@ -319,6 +300,6 @@ impl Closed {
             left.extend(&ground.way);
         }
         evidence.transactions = numbers.0;
-        (self.cycle.anomaly, evidence)
+        (anomaly, evidence)
     }
 }

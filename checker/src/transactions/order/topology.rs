@@ -7,7 +7,7 @@
 
 use std::collections::VecDeque;
 
-use super::super::graph::{Edge, Graph, Links};
+use super::super::graph::{Edge, Graph};
 
 /// A graph without cycles, and an order that agrees with it.
 pub(super) struct Topology {
@@ -195,7 +195,7 @@ mod tests {
     #[test]
     fn the_order_agrees_with_all_edges() {
         const COUNT: u32 = 12;
-        let none = Graph::sorted(COUNT, COUNT, Vec::new());
+        let none = Graph::new(COUNT, COUNT, Vec::new());
         let mut topology = Topology::new(&none, (0..COUNT).collect());
         let mut edges: Vec<(u32, u32)> = Vec::new();
         let mut random = 1_u32;

@@ -5,6 +5,7 @@ use tribunal_histories::transactions::atoms::Atom;
 use tribunal_histories::transactions::{Does, Fate, Seen, Transactions};
 
 use super::{FIRST, Key, Read, UNREAD, Versions, Write};
+use crate::in_order::grouped;
 use crate::transactions::anomaly::{Anomaly, Findings};
 
 impl<'a> Versions<'a> {
@@ -29,52 +30,36 @@ impl<'a> Versions<'a> {
 
     fn collect_writes(&mut self) {
         let all = self.all;
-        let mut next = vec![0_u32; all.keys.len() + 1];
-        for (place, micro) in (0..).zip(&all.micros) {
-            next[micro.key as usize + 1] += u32::from(all.is_write(place));
-        }
-        sum_up(&mut next);
-        self.keys = next
-            .iter()
-            .map(|&writes| Key {
-                writes,
-                ..Key::default()
-            })
-            .collect();
-        let blank = Write {
-            txn: FIRST,
-            place: 0,
-            ordinal: 0,
-            position: UNREAD,
-            is_final: true,
-            is_read: false,
-        };
-        self.writes = vec![blank; next.last().map_or(0, |&count| count as usize)];
-        for txn in 0..all.txns.len() as u32 {
-            for place in all.micros_of(txn) {
-                if !all.is_write(place) {
-                    continue;
-                }
-                let next = &mut next[all.micros[place as usize].key as usize];
-                let number = *next as usize;
-                *next += 1;
-                let mut ordinal = 0;
-                // That of another key has another transaction, or one that is blank still.
-                if let Some(before) = number.checked_sub(1).map(|it| &mut self.writes[it])
-                    && before.txn == txn
-                    && all.micros[before.place as usize].key == all.micros[place as usize].key
-                {
-                    before.is_final = false;
-                    ordinal = before.ordinal + 1;
-                }
-                self.writes[number] = Write {
+        let writes = (0..all.txns.len() as u32).flat_map(|txn| {
+            let places = all.micros_of(txn).filter(|&place| all.is_write(place));
+            places.map(move |place| {
+                let write = Write {
                     txn,
                     place,
-                    ordinal,
-                    ..blank
+                    ordinal: 0,
+                    position: UNREAD,
+                    is_final: true,
+                    is_read: false,
                 };
+                (all.micros[place as usize].key, write)
+            })
+        });
+        let (begins, mut writes) = grouped(all.keys.len(), writes);
+        for range in begins.windows(2) {
+            let of_key = &mut writes[range[0] as usize..range[1] as usize];
+            for own in of_key.chunk_by_mut(|one, next| one.txn == next.txn) {
+                let count = own.len() as u32;
+                for (ordinal, write) in (0..).zip(own) {
+                    (write.ordinal, write.is_final) = (ordinal, ordinal + 1 == count);
+                }
             }
         }
+        let key = |writes| Key {
+            writes,
+            ..Key::default()
+        };
+        self.keys = begins.into_iter().map(key).collect();
+        self.writes = writes;
     }
 
     fn collect_reads(&mut self) {
@@ -85,20 +70,11 @@ impl<'a> Versions<'a> {
                 self.read_by(txn, &mut own, &mut reads);
             }
         }
-        let mut next = vec![0_u32; self.all.keys.len() + 1];
-        for read in &reads {
-            next[read.key as usize + 1] += 1;
+        let (begins, reads) = grouped(self.all.keys.len(), reads.iter().map(|it| (it.key, *it)));
+        for (key, begin) in self.keys.iter_mut().zip(begins) {
+            key.reads = begin;
         }
-        sum_up(&mut next);
-        for (key, &reads) in self.keys.iter_mut().zip(&next) {
-            key.reads = reads;
-        }
-        self.reads = reads.clone();
-        for read in reads {
-            let next = &mut next[read.key as usize];
-            self.reads[*next as usize] = read;
-            *next += 1;
-        }
+        self.reads = reads;
     }
 
     /// What a transaction saw of others, and whether that fits what it did
@@ -192,15 +168,6 @@ impl<'a> Versions<'a> {
                 ),
             }
         });
-    }
-}
-
-/// Makes of how many each has where each begins.
-fn sum_up(counts: &mut [u32]) {
-    let mut sum = 0;
-    for count in counts {
-        sum += *count;
-        *count = sum;
     }
 }
 

@@ -5,49 +5,32 @@ use tribunal_histories::transactions::Fate;
 use super::{Act, FIRST, Read, Versions};
 use crate::in_order::by_number;
 use crate::transactions::graph::{
-    Builder, Graph, Kinds, NOWHERE, ON, Outline, RW, SO, Sketch, UW, WR, WW, relate_by_time,
+    Builder, Graph, Kinds, NOWHERE, ON, Outline, RW, SO, UW, WR, WW, relate_by_time,
 };
 use crate::transactions::level::{KeepsTo, Level};
-
-/// What takes edges.
-pub(in super::super) trait Sink {
-    /// An edge between two micro-operations, each with its transaction.
-    fn add(&mut self, kind: Kinds, front: Act, back: Act);
-    /// A vertex between transactions.
-    fn between(&mut self) -> Act;
-}
 
 impl Versions<'_> {
     /// The graph of who must stand before whom.
     pub(in super::super) fn graph(&self, keeps_to: KeepsTo) -> Graph {
-        let mut builder = Builder::new(self.all.txns.len() as u32);
-        self.relate_all(keeps_to, &mut builder);
-        builder.build()
+        Builder::graph(self.all.txns.len(), &|sink| self.relate_all(keeps_to, sink))
     }
 
     /// The same without what shows it.
     pub(in super::super) fn outline(&self, keeps_to: KeepsTo) -> Outline {
-        let mut sketch = Sketch::new(self.all.txns.len() as u32);
-        self.relate_all(keeps_to, &mut sketch);
-        sketch.finish()
+        Builder::outline(self.all.txns.len(), &|sink| self.relate_all(keeps_to, sink))
     }
 
     /// Tells who must stand before whom if versions of which nobody knows the order came in
-    /// that of time: most stores keep to it. False if it is not known either which of them were
-    /// read.
-    pub(in super::super) fn guess(&self, level: Level, sink: &mut impl Sink) -> bool {
+    /// that of time: most stores keep to it. It must be known which of them were read.
+    pub(in super::super) fn guess(&self, level: Level, sink: &mut Builder) {
         self.relate_all(level.keeps_to, sink);
         let keys = 0..self.all.keys.len() as u32;
         for key in keys.filter(|&key| self.is_unordered(key, level)) {
-            if !self.ambiguous(key).is_empty() {
-                return false;
-            }
             self.relate_by_guess(key, sink);
         }
-        true
     }
 
-    fn relate_by_guess(&self, key: u32, sink: &mut impl Sink) {
+    fn relate_by_guess(&self, key: u32, sink: &mut Builder) {
         let is_list = self.all.is_list(key);
         let mut writers = self.writers(key, &|write| match is_list {
             true => !write.is_read,
@@ -80,7 +63,7 @@ impl Versions<'_> {
     }
 
     /// Tells who must stand before whom, and whose order counts beside.
-    pub(in super::super) fn relate_all(&self, keeps_to: KeepsTo, sink: &mut impl Sink) {
+    pub(in super::super) fn relate_all(&self, keeps_to: KeepsTo, sink: &mut Builder) {
         self.relate(sink);
         if keeps_to >= KeepsTo::Sessions {
             self.relate_sessions(sink);
@@ -91,7 +74,7 @@ impl Versions<'_> {
     }
 
     /// Tells who must stand before whom, whatever the order of what nobody can tell.
-    fn relate(&self, sink: &mut impl Sink) {
+    fn relate(&self, sink: &mut Builder) {
         for key in 0..self.all.keys.len() as u32 {
             match self.all.is_list(key) {
                 true => self.relate_list(key, sink),
@@ -101,7 +84,7 @@ impl Versions<'_> {
     }
 
     /// The order of each client's own transactions.
-    fn relate_sessions(&self, sink: &mut impl Sink) {
+    fn relate_sessions(&self, sink: &mut Builder) {
         let mut last = vec![None; self.all.clients.len()];
         let txns = (0..).zip(&self.all.txns);
         for (number, txn) in txns.filter(|(number, _)| self.took_effect[*number as usize]) {
@@ -112,7 +95,7 @@ impl Versions<'_> {
         }
     }
 
-    fn relate_list(&self, key: u32, sink: &mut impl Sink) {
+    fn relate_list(&self, key: u32, sink: &mut Builder) {
         let order = &self.keys[key as usize].order;
         for pair in order.windows(2) {
             self.join(sink, WW, self.act(pair[0]), self.act(pair[1]));
@@ -133,7 +116,7 @@ impl Versions<'_> {
         self.precede(sink, order.last().map(|&it| self.act(it)), &last, &unread);
     }
 
-    fn relate_register(&self, key: u32, sink: &mut impl Sink) {
+    fn relate_register(&self, key: u32, sink: &mut Builder) {
         let reads = self.reads[self.reads_of(key)].iter();
         let mut reads: Vec<&Read> = reads.filter(|read| read.is_sound).collect();
         by_number(&mut reads, |read| u64::from(read.version.wrapping_add(1)));
@@ -164,7 +147,7 @@ impl Versions<'_> {
     }
 
     /// An edge between two transactions that took effect.
-    fn join(&self, sink: &mut impl Sink, kind: Kinds, front: Act, back: Act) {
+    fn join(&self, sink: &mut Builder, kind: Kinds, front: Act, back: Act) {
         if self.took_effect[front.0 as usize] && self.took_effect[back.0 as usize] {
             sink.add(kind, front, back);
         }
@@ -172,7 +155,7 @@ impl Versions<'_> {
 
     /// Whoever wrote or read a version stands before those who wrote any later
     /// one.
-    fn precede(&self, sink: &mut impl Sink, wrote: Option<Act>, read: &[Act], later: &[Act]) {
+    fn precede(&self, sink: &mut Builder, wrote: Option<Act>, read: &[Act], later: &[Act]) {
         if later.is_empty() {
             return;
         }
@@ -214,7 +197,7 @@ impl Versions<'_> {
     }
 
     /// Each of some that read a version stands before all others among them, which wrote later ones.
-    fn precede_each_other(&self, sink: &mut impl Sink, both: &[Act], later: &[Act]) {
+    fn precede_each_other(&self, sink: &mut Builder, both: &[Act], later: &[Act]) {
         let wrote = |txn: u32| later[later.partition_point(|act| act.0 < txn)];
         for is_forward in [true, false] {
             // Leads to all that were met.

@@ -7,7 +7,7 @@
 use tribunal_histories::transactions::Transactions;
 
 use super::{FIRST, Read, Versions};
-use crate::transactions::graph::{Kinds, Links, NOWHERE, Outline};
+use crate::transactions::graph::{Kinds, NOWHERE, Outline};
 
 /// A line of transactions.
 #[derive(Default)]
