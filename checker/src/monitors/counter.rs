@@ -1,20 +1,11 @@
 //! Counters whose adds all have the same delta.
 //!
-//! Adds are counted as late as possible: when an add ends that is not counted yet, or a read that
-//! saw a higher number. The add that ends first is counted first, and one with an unknown outcome
-//! only if there is no other. No valid order has counted fewer adds at any time. So the history is
-//! invalid if a read begins after the counter has passed its value, or ends before enough adds have
-//! begun.
+//! Such a counter is a [`log`] of equal entries, whose reads return its length.
 //!
 //! Different deltas would lead to sums of subsets, and with both signs, counting late would not
 //! keep the counter low. Both cases need a search.
 
-use std::cmp::Reverse;
-use std::collections::{BinaryHeap, HashMap};
-
-use rustc_hash::FxBuildHasher;
-
-use super::{Decided, End, Interval, NONE, ends, go_on};
+use super::{Decided, Interval, log};
 use crate::linearizability::guard::Guard;
 
 /// An operation on a counter.
@@ -27,7 +18,7 @@ pub enum Operation {
 }
 
 /// Approximate memory for each operation, in bytes.
-const BYTES: usize = 48;
+const BYTES: usize = 136;
 
 /// Decides the history of one counter that begins with `initial`, in O(n log n). `None` if the adds
 /// have different deltas, or one of 0.
@@ -44,38 +35,33 @@ pub(crate) fn decide_within(
     if !guard.holds(BYTES * intervals.len()) {
         return None;
     }
-    let mut sweep = Sweep {
-        intervals,
-        count: 0,
-        completed: 0,
-        adds: BinaryHeap::new(),
-        optional: Vec::new(),
-        reads: HashMap::default(),
-        done: vec![false; intervals.len()],
-        order: Vec::with_capacity(intervals.len()),
-        moved_by: NONE,
-    };
-    for end in ends(intervals) {
-        go_on(guard, 0).ok()?;
-        let interval = &intervals[end.operation as usize];
-        let seen = match interval.operation {
-            Operation::Add(_) => None,
-            Operation::Read(_) if interval.completed.is_none() => continue,
-            Operation::Read(value) => match adds_seen(value, initial, step) {
-                Some(count) => Some(count),
-                None => return Some(Decided::refuted(vec![end.operation])),
-            },
-        };
-        let ok = match seen {
-            None => sweep.add(end),
-            Some(count) => sweep.read(end, count),
-        };
-        if let Err(Wrong { read, before }) = ok {
-            let blame = [read, before].into_iter().filter(|&it| it != NONE);
-            return Some(Decided::refuted(blame.collect()));
-        }
+    let is_add = |it: &&Interval<Operation>| matches!(it.operation, Operation::Add(_));
+    let entries = vec![0; intervals.iter().filter(is_add).count()];
+    let mut on_log = Vec::with_capacity(intervals.len());
+    let mut longest = 0;
+    for (number, interval) in (0..).zip(intervals) {
+        on_log.push(interval.with(match interval.operation {
+            Operation::Add(_) => log::Operation::Append(0),
+            Operation::Read(_) if interval.completed.is_none() => log::Operation::Read(&[][..]),
+            Operation::Read(value) => {
+                let seen = adds_seen(value, initial, step).and_then(|count| entries.get(..count));
+                let Some(seen) = seen else {
+                    return Some(Decided::refuted(vec![number]));
+                };
+                longest = longest.max(seen.len());
+                log::Operation::Read(seen)
+            }
+        }));
     }
-    Some(Decided::Order(sweep.order))
+    Some(
+        match log::order(&on_log, &entries[..longest], guard).ok()? {
+            Ok(order) => Decided::Order(order),
+            Err(mut blame) => {
+                blame.retain(|&it| intervals.get(it as usize).is_some_and(|it| !is_add(&it)));
+                Decided::refuted(blame)
+            }
+        },
+    )
 }
 
 /// The common delta, or 1 if there are no adds.
@@ -92,95 +78,12 @@ fn step(intervals: &[Interval<Operation>]) -> Option<i64> {
 }
 
 /// The number of adds after which the counter has this value.
-fn adds_seen(value: i64, initial: i64, step: i64) -> Option<u64> {
+fn adds_seen(value: i64, initial: i64, step: i64) -> Option<usize> {
     let moved = i128::from(value) - i128::from(initial);
     let step = i128::from(step);
     match moved % step {
-        0 => u64::try_from(moved / step).ok(),
+        0 => usize::try_from(moved / step).ok(),
         _ => None,
-    }
-}
-
-/// A read that contradicts the operations around it, and possibly a second read.
-struct Wrong {
-    read: u32,
-    before: u32,
-}
-
-struct Sweep<'a> {
-    intervals: &'a [Interval<Operation>],
-    /// The number of adds in the order.
-    count: u64,
-    /// The number of completed adds.
-    completed: u64,
-    /// Running adds, the next to end on top.
-    adds: BinaryHeap<Reverse<(u32, u32)>>,
-    /// Adds with an unknown outcome.
-    optional: Vec<u32>,
-    /// Reads that wait for a higher count, by the count that they saw.
-    reads: HashMap<u64, Vec<u32>, FxBuildHasher>,
-    done: Vec<bool>,
-    order: Vec<u32>,
-    /// The last read that forced an add.
-    moved_by: u32,
-}
-
-impl Sweep<'_> {
-    fn add(&mut self, end: End) -> Result<(), Wrong> {
-        match self.intervals[end.operation as usize].completed {
-            None => self.optional.push(end.operation),
-            Some(until) if !end.completes => self.adds.push(Reverse((until, end.operation))),
-            Some(_) => {
-                self.completed += 1;
-                while !self.done[end.operation as usize] && self.count_one() {}
-            }
-        }
-        Ok(())
-    }
-
-    fn read(&mut self, end: End, seen: u64) -> Result<(), Wrong> {
-        let read = end.operation;
-        if !end.completes {
-            if seen < self.count {
-                let before = if seen < self.completed {
-                    NONE
-                } else {
-                    self.moved_by
-                };
-                return Err(Wrong { read, before });
-            }
-            match seen == self.count {
-                true => self.emit(read),
-                false => self.reads.entry(seen).or_default().push(read),
-            }
-            return Ok(());
-        }
-        while !self.done[read as usize] {
-            self.moved_by = read;
-            if !self.count_one() {
-                return Err(Wrong { read, before: NONE });
-            }
-        }
-        Ok(())
-    }
-
-    /// Counts one add, if there is one.
-    fn count_one(&mut self) -> bool {
-        let first = self.adds.pop().map(|Reverse((_, add))| add);
-        let Some(add) = first.or_else(|| self.optional.pop()) else {
-            return false;
-        };
-        self.emit(add);
-        self.count += 1;
-        for read in self.reads.remove(&self.count).unwrap_or_default() {
-            self.emit(read);
-        }
-        true
-    }
-
-    fn emit(&mut self, operation: u32) {
-        self.done[operation as usize] = true;
-        self.order.push(operation);
     }
 }
 

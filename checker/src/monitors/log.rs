@@ -18,7 +18,7 @@ use std::collections::{BinaryHeap, VecDeque};
 
 use rustc_hash::FxHashMap;
 
-use super::{Decided, End, Interval, NONE, Place, ends, go_on};
+use super::{Decided, End, Interval, NONE, Place, Stopped, ends, go_on};
 use crate::linearizability::guard::Guard;
 
 /// An operation on a list that is empty at first. `L` is any type of list.
@@ -67,20 +67,34 @@ pub(crate) fn decide_within<L: AsRef<[u32]>>(
             return Some(Decided::refuted(vec![read, by]));
         }
     }
-    let wrong = |blame: Vec<u32>| {
-        let blame = blame.into_iter().chain([by]).filter(|&it| it != NONE);
-        Some(Decided::refuted(blame.collect()))
-    };
+    Some(match order(intervals, list, guard).ok()? {
+        Ok(order) => Decided::Order(order),
+        Err(blame) => {
+            let blame = blame.into_iter().chain([by]).filter(|&it| it != NONE);
+            Decided::refuted(blame.collect())
+        }
+    })
+}
+
+/// An order of operations whose reads are all prefixes of `list`, or the operations to blame.
+pub(super) fn order<L: AsRef<[u32]>>(
+    intervals: &[Interval<Operation<L>>],
+    list: &[u32],
+    guard: &mut Guard<'_>,
+) -> Result<Result<Vec<u32>, Vec<u32>>, Stopped> {
     let mut sweep = match Sweep::new(intervals, list) {
         Ok(sweep) => sweep,
-        Err(blame) => return wrong(blame),
+        Err(blame) => return Ok(Err(blame)),
     };
     for end in ends(intervals) {
-        go_on(guard, 0).ok()?;
+        go_on(guard, 0)?;
         let interval = &intervals[end.operation as usize];
         let is_known = interval.completed.is_some();
         let ok = match &interval.operation {
-            Operation::AppendAt { index, .. } if is_known => sweep.append_at(end, *index),
+            Operation::AppendAt { index, .. } if is_known && end.completes => {
+                sweep.make(index + 1, end.operation)
+            }
+            Operation::AppendAt { .. } if is_known => continue,
             Operation::Append(value) | Operation::AppendAt { value, .. } => {
                 sweep.append(end, *value)
             }
@@ -88,10 +102,10 @@ pub(crate) fn decide_within<L: AsRef<[u32]>>(
             Operation::Read(seen) => sweep.read(end, seen.as_ref().len()),
         };
         if let Err(blame) = ok {
-            return wrong(blame);
+            return Ok(Err(blame));
         }
     }
-    Some(Decided::Order(sweep.order))
+    Ok(Ok(sweep.order))
 }
 
 impl<L: AsRef<[u32]>> Operation<L> {
@@ -187,13 +201,6 @@ impl<'a, L: AsRef<[u32]>> Sweep<'a, L> {
             order: Vec::with_capacity(intervals.len()),
             moved_by: NONE,
         })
-    }
-
-    fn append_at(&mut self, end: End, index: usize) -> Result<(), Vec<u32>> {
-        match end.completes {
-            true => self.make(index + 1, end.operation),
-            false => Ok(()),
-        }
     }
 
     fn append(&mut self, end: End, value: u32) -> Result<(), Vec<u32>> {
