@@ -37,6 +37,8 @@ mod oracle;
 pub(crate) mod simulation;
 mod trees;
 
+pub(crate) use container::Role;
+
 use crate::linearizability::guard::Guard;
 
 /// An operation and when it ran.

@@ -9,8 +9,9 @@ use super::{Decided, Interval, NEVER, NONE, Place, Stopped};
 use crate::in_order::by_number;
 use crate::linearizability::guard::Guard;
 
+/// An operation on any container.
 #[derive(Clone, Copy)]
-pub(super) enum Role {
+pub(crate) enum Role {
     Put(u32),
     /// Takes the value, or finds the container empty.
     Take(Option<u32>),

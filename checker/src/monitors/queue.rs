@@ -33,19 +33,17 @@ pub enum Operation {
 /// Decides the history of one queue, in O(n log n). `None` if a value is enqueued twice, and for
 /// some histories with dequeues of unknown outcome.
 pub fn decide(intervals: &[Interval<Operation>]) -> Option<Decided> {
-    decide_within(intervals, &mut Guard::none())
-}
-
-pub(crate) fn decide_within(
-    intervals: &[Interval<Operation>],
-    guard: &mut Guard<'_>,
-) -> Option<Decided> {
     let role = |operation: &Operation| match *operation {
         Operation::Enqueue(value) => Role::Put(value),
         Operation::Dequeue(value) => Role::Take(value),
         Operation::Peek(value) => Role::Look(value),
     };
-    container::decide(&roles(intervals, role, guard)?, &order, guard)
+    let guard = &mut Guard::none();
+    decide_within(&roles(intervals, role, guard)?, guard)
+}
+
+pub(crate) fn decide_within(roles: &[Interval<Role>], guard: &mut Guard<'_>) -> Option<Decided> {
+    container::decide(roles, &order, guard)
 }
 
 fn order(contents: &Contents, guard: &mut Guard<'_>) -> Result<Vec<u32>, Fault> {

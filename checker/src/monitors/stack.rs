@@ -31,18 +31,16 @@ pub enum Operation {
 /// Decides the history of one stack, in O(n log n). `None` if a value is pushed twice, and for some
 /// histories with pops of unknown outcome.
 pub fn decide(intervals: &[Interval<Operation>]) -> Option<Decided> {
-    decide_within(intervals, &mut Guard::none())
-}
-
-pub(crate) fn decide_within(
-    intervals: &[Interval<Operation>],
-    guard: &mut Guard<'_>,
-) -> Option<Decided> {
     let role = |operation: &Operation| match *operation {
         Operation::Push(value) => Role::Put(value),
         Operation::Pop(value) => Role::Take(value),
     };
-    container::decide(&roles(intervals, role, guard)?, &order, guard)
+    let guard = &mut Guard::none();
+    decide_within(&roles(intervals, role, guard)?, guard)
+}
+
+pub(crate) fn decide_within(roles: &[Interval<Role>], guard: &mut Guard<'_>) -> Option<Decided> {
+    container::decide(roles, &order, guard)
 }
 
 fn order(contents: &Contents, guard: &mut Guard<'_>) -> Result<Vec<u32>, Fault> {
