@@ -2,98 +2,65 @@
 //!
 //! A key with `[1]` may later have `[1,2]`, which a read returns. So it matters that the key had
 //! `[1]`, but not that it had `[2]`, unless a read returns a value that begins with it. The
-//! prefixes of a list have numbers already. The prefixes of a text that consist of written and
-//! appended pieces get theirs here.
+//! prefixes of a list have symbols already. Those of a text get numbers when a search reaches them.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use rustc_hash::FxHashMap;
 use tribunal_histories::Value;
 
-use crate::symbols::{SYMBOL_BYTES, Symbol, Symbols};
+use super::object::{PREFIXES, State};
+use crate::bytes;
+use crate::symbols::{Symbol, Symbols};
 
-/// The maximum size of names for the prefixes of texts, in relation to the size of the texts.
-/// Beyond it, the prefixes stay unknown.
-const NAMED: Budget = Budget {
-    times: 16,
-    more: 1 << 20,
-    most: 64 << 20,
-};
-
-const COMPARED: Budget = Budget {
-    times: 64,
-    more: 1 << 20,
-    most: 256 << 20,
-};
-
-/// A maximum number of bytes, in relation to the recorded ones.
-struct Budget {
-    times: usize,
-    more: usize,
-    most: usize,
-}
-
-impl Budget {
-    fn of(&self, recorded: usize) -> usize {
-        let times = recorded.saturating_mul(self.times);
-        times.saturating_add(self.more).min(self.most)
-    }
-}
-
-#[derive(Debug, Default)]
 pub(super) enum Extended {
-    #[default]
-    Unknown,
     Lists,
     Texts(Texts),
 }
 
-#[derive(Debug, Default)]
 pub(super) struct Texts {
-    /// Each text with its longest prefix. Longer texts come before their prefixes.
+    /// The recorded texts in alphabetical order, so those with a common prefix follow each other.
+    sorted: Vec<Symbol>,
+    /// Each of them as a prefix. Nil is equivalent to the empty text.
+    recorded: FxHashMap<Symbol, Prefix>,
+    /// Each with its longest recorded prefix. Longer texts come before their prefixes.
     fronts: Vec<(Symbol, Symbol)>,
-    appended: FxHashMap<(Symbol, Symbol), Symbol>,
-    /// The empty text, which is equivalent to nil.
-    empty: Symbol,
+    reached: Mutex<ReachedPrefixes>,
+}
+
+/// The first `length` bytes of the texts `sorted[first..end]`, and of no others.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+struct Prefix {
+    first: usize,
+    end: usize,
+    length: usize,
+}
+
+/// The prefixes that are not recorded. Their states begin with [`PREFIXES`].
+#[derive(Default)]
+struct ReachedPrefixes {
+    list: Vec<Prefix>,
+    states: FxHashMap<Prefix, State>,
 }
 
 impl Extended {
-    /// Finds the prefixes of all named texts that consist of these `written` and `appended` texts.
-    pub(super) fn texts(symbols: &mut Symbols, written: &[Symbol], appended: &[Symbol]) -> Self {
-        let pieces = Pieces::new(symbols, written, appended);
-        let texts = pieces.take_apart(symbols);
-        texts.map_or(Extended::Unknown, Extended::Texts)
-    }
-
-    pub(super) fn is_known(&self) -> bool {
-        !matches!(self, Extended::Unknown)
-    }
-
-    /// The result of appending `last` to `state`, if it is known and has a name.
-    pub(super) fn append(&self, symbols: &Symbols, state: Symbol, last: Symbol) -> Option<Symbol> {
-        let texts = match self {
-            Extended::Unknown => return None,
-            Extended::Lists => return symbols.pushed(state, last),
-            Extended::Texts(texts) => texts,
-        };
-        let state = match state {
-            Symbol::NULL => texts.empty,
-            text => text,
-        };
-        match last == texts.empty {
-            true => Some(state),
-            false => texts.appended.get(&(state, last)).copied(),
+    /// The result of appending `last` to `state`, if a recorded value begins with it.
+    pub(super) fn append(&self, symbols: &Symbols, state: State, last: Symbol) -> Option<State> {
+        match self {
+            Extended::Lists => symbols
+                .pushed(Symbol::numbered(state), last)
+                .map(Symbol::number),
+            Extended::Texts(texts) => texts.append(symbols, state, symbols.text(last)?.as_bytes()),
         }
     }
 
-    /// If a value matters up to some moment, so do its prefixes. Returns whether these are known.
-    pub(super) fn spread(&self, symbols: &Symbols, lasts: &mut Vec<u32>) -> bool {
-        if lasts.is_empty() {
-            return self.is_known();
-        }
+    /// If a value matters up to some moment, so do its prefixes.
+    pub(super) fn spread(&self, symbols: &Symbols, lasts: &mut Vec<u32>) {
         // The prefixes of a list have lower numbers, but those of a text need not.
-        if let Extended::Texts(_) = self {
+        if matches!(self, Extended::Texts(_)) && !lasts.is_empty() {
             lasts.resize(lasts.len().max(symbols.len()), 0);
         }
-        let mut spread = |(longer, shorter): (Symbol, Symbol)| {
+        let spread = |(longer, shorter): (Symbol, Symbol)| {
             let last = |symbol: Symbol| symbol.number() as usize;
             let longer = lasts.get(last(longer)).copied().unwrap_or_default();
             if let Some(shorter) = lasts.get_mut(last(shorter)) {
@@ -101,192 +68,89 @@ impl Extended {
             }
         };
         match self {
-            Extended::Unknown => return false,
             Extended::Lists => symbols.fronts().for_each(spread),
-            Extended::Texts(texts) => texts.fronts.iter().copied().for_each(&mut spread),
-        }
-        true
-    }
-}
-
-struct Pieces {
-    written: FxHashMap<String, Symbol>,
-    /// The lengths in bytes.
-    written_lengths: Vec<usize>,
-    appended: FxHashMap<String, Symbol>,
-    appended_lengths: Vec<usize>,
-}
-
-/// An append: the length before it, the appended text, and the length after it.
-type Appending = (usize, Symbol, usize);
-
-struct Left {
-    named: usize,
-    compared: usize,
-}
-
-impl Pieces {
-    fn new(symbols: &Symbols, written: &[Symbol], appended: &[Symbol]) -> Self {
-        let texts = |of: &[Symbol]| -> FxHashMap<String, Symbol> {
-            let text = |&symbol: &Symbol| match symbols.value(symbol) {
-                Value::Text(text) => Some((text, symbol)),
-                _ => None,
-            };
-            of.iter().filter_map(text).collect()
-        };
-        let lengths = |of: &FxHashMap<String, Symbol>| {
-            let mut lengths: Vec<usize> = of.keys().map(String::len).collect();
-            lengths.sort_unstable();
-            lengths.dedup();
-            lengths
-        };
-        let (written, appended) = (texts(written), texts(appended));
-        Pieces {
-            written_lengths: lengths(&written),
-            appended_lengths: lengths(&appended),
-            written,
-            appended,
+            Extended::Texts(texts) => texts.fronts.iter().copied().for_each(spread),
         }
     }
+}
 
-    /// All texts with their prefixes, unless there are too many. Texts with a common beginning
-    /// follow each other, so that their common prefixes are found once.
-    fn take_apart(&self, symbols: &mut Symbols) -> Option<Texts> {
+impl Texts {
+    pub(super) fn new(symbols: &mut Symbols) -> Self {
         // The empty text comes first, and is a prefix of all others.
         let empty = symbols.name(&Value::Text(String::new()));
-        let mut texts = symbols.texts();
+        let mut texts: Vec<(&str, Symbol)> = symbols.texts().collect();
         texts.sort_unstable();
-        let mut known = Texts {
-            empty,
-            ..Texts::default()
+        let (mut recorded, mut fronts) = (FxHashMap::default(), Vec::new());
+        // The positions of the previous text and of its prefixes.
+        let mut open: Vec<usize> = Vec::new();
+        for end in 0..=texts.len() {
+            let has_ended = |first: &mut usize| {
+                let next = texts.get(end);
+                next.is_none_or(|(next, _)| !next.starts_with(texts[*first].0))
+            };
+            while let Some(first) = open.pop_if(has_ended) {
+                let (length, symbol) = (texts[first].0.len(), texts[first].1);
+                recorded.insert(symbol, Prefix { first, end, length });
+                fronts.push((symbol, open.last().map_or(Symbol::NULL, |&it| texts[it].1)));
+            }
+            open.push(end);
+        }
+        recorded.insert(Symbol::NULL, recorded[&empty]);
+        Texts {
+            sorted: texts.into_iter().map(|(_, symbol)| symbol).collect(),
+            recorded,
+            fronts,
+            reached: Mutex::default(),
+        }
+    }
+
+    fn reached(&self) -> MutexGuard<'_, ReachedPrefixes> {
+        self.reached.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn append(&self, symbols: &Symbols, state: State, piece: &[u8]) -> Option<State> {
+        let mut reached = self.reached();
+        let prefix = match state.checked_sub(PREFIXES) {
+            Some(number) => reached.list[number as usize],
+            None => *self.recorded.get(&Symbol::numbered(state))?,
         };
-        // The prefixes of the previous text, with their lengths.
-        let mut cuts: Vec<(usize, Symbol)> = Vec::new();
-        let mut before = "";
-        let recorded = texts.iter().map(|(text, _)| text.len()).sum();
-        let mut left = Left {
-            named: NAMED.of(recorded),
-            compared: COMPARED.of(recorded),
+        let rest =
+            |&text: &Symbol| &symbols.text(text).unwrap_or_default().as_bytes()[prefix.length..];
+        let texts = &self.sorted[prefix.first..prefix.end];
+        let texts = &texts[texts.partition_point(|text| rest(text) < piece)..];
+        let shortest = texts.first().filter(|text| rest(text).starts_with(piece))?;
+        if rest(shortest).len() == piece.len() {
+            return Some(shortest.number());
+        }
+        let first = prefix.end - texts.len();
+        let longer = Prefix {
+            first,
+            end: first + texts.partition_point(|text| rest(text).starts_with(piece)),
+            length: prefix.length + piece.len(),
         };
-        let mut appending: Vec<Appending> = Vec::new();
-        for (text, symbol) in &texts {
-            let same = common(before, text);
-            while let Some(&(cut, longer)) = cuts.last()
-                && cut > same
-            {
-                cuts.pop();
-                known.fronts.push((longer, shorter(&cuts)));
-            }
-            appending.clear();
-            for cut in self.new_cuts(text, &cuts, same, &mut appending, &mut left)? {
-                let begin = match cut == text.len() {
-                    true => *symbol,
-                    false => {
-                        left.named = left.named.checked_sub(SYMBOL_BYTES)?;
-                        symbols.begin(*symbol, cut)?
-                    }
-                };
-                cuts.push((cut, begin));
-            }
-            let cut = |at: usize| {
-                let place = cuts.binary_search_by_key(&at, |(cut, _)| *cut).ok()?;
-                Some(cuts[place].1)
-            };
-            for &(from, last, until) in &appending {
-                if let (Some(front), Some(whole)) = (cut(from), cut(until)) {
-                    known.appended.insert((front, last), whole);
-                }
-            }
-            before = text;
-        }
-        while let Some((_, longer)) = cuts.pop() {
-            known.fronts.push((longer, shorter(&cuts)));
-        }
-        Some(known)
+        let ReachedPrefixes { list, states } = &mut *reached;
+        Some(*states.entry(longer).or_insert_with(|| {
+            list.push(longer);
+            PREFIXES + list.len() as State - 1
+        }))
     }
 
-    /// The new prefixes of a text whose first `same` bytes are known, and the appends there.
-    /// Includes the whole text. `None` if the budget is too small.
-    fn new_cuts(
-        &self,
-        text: &str,
-        known: &[(usize, Symbol)],
-        same: usize,
-        appended: &mut Vec<Appending>,
-        left: &mut Left,
-    ) -> Option<Vec<usize>> {
-        let mut cuts = Vec::new();
-        let longer = self.written_lengths.partition_point(|&cut| cut <= same);
-        for &cut in &self.written_lengths[longer..] {
-            let Some(begin) = text.get(..cut) else {
-                continue;
-            };
-            left.compared = left.compared.checked_sub(cut)?;
-            if self.written.contains_key(begin) {
-                insert(&mut cuts, cut);
-            }
-        }
-        // Appends to a known prefix may end in the new part.
-        let longest = self.appended_lengths.last().copied().unwrap_or_default();
-        let near = known.iter().rev().map(|(cut, _)| *cut);
-        let near = near.take_while(|cut| cut + longest > same);
-        for cut in near {
-            self.extend(text, cut, same, &mut cuts, appended, left)?;
-        }
-        // New prefixes are never shorter than the current one.
-        let mut next = 0;
-        while let Some(&cut) = cuts.get(next) {
-            self.extend(text, cut, same, &mut cuts, appended, left)?;
-            next += 1;
-        }
-        if text.len() > same || text.is_empty() {
-            insert(&mut cuts, text.len());
-        }
-        Some(cuts)
+    /// The text of a state that is a reached prefix.
+    pub(super) fn show(&self, symbols: &Symbols, state: State) -> Option<Value> {
+        let prefix = *self
+            .reached()
+            .list
+            .get(state.checked_sub(PREFIXES)? as usize)?;
+        Some(symbols.text(self.sorted[prefix.first])?[..prefix.length].into())
     }
 
-    /// Adds the prefixes that consist of the one with length `from` and an appended text, unless
-    /// they end in the first `same` bytes.
-    fn extend(
-        &self,
-        text: &str,
-        from: usize,
-        same: usize,
-        cuts: &mut Vec<usize>,
-        appended: &mut Vec<Appending>,
-        left: &mut Left,
-    ) -> Option<()> {
-        for &length in &self.appended_lengths {
-            // Even the check of the length takes time.
-            left.compared = left.compared.checked_sub(1)?;
-            let until = from + length;
-            let Some(piece) = text.get(from..until).filter(|_| until > same) else {
-                continue;
-            };
-            left.compared = left.compared.checked_sub(length)?;
-            if let Some(&last) = self.appended.get(piece) {
-                left.named = left.named.checked_sub(size_of::<Appending>())?;
-                insert(cuts, until);
-                appended.push((from, last, until));
-            }
-        }
-        Some(())
+    /// The size of the reached prefixes in bytes.
+    pub(super) fn bytes(&self) -> usize {
+        let ReachedPrefixes { list, states } = &*self.reached();
+        bytes::list(list) + bytes::table::<(Prefix, State)>(states.capacity(), states.len())
     }
-}
 
-fn insert(cuts: &mut Vec<usize>, cut: usize) {
-    let place = cuts.partition_point(|&other| other < cut);
-    if cuts.get(place) != Some(&cut) {
-        cuts.insert(place, cut);
+    pub(super) fn forget(&self) {
+        *self.reached() = ReachedPrefixes::default();
     }
-}
-
-/// The longest proper prefix. Nil is equivalent to the empty text.
-fn shorter(cuts: &[(usize, Symbol)]) -> Symbol {
-    cuts.last().map_or(Symbol::NULL, |(_, begin)| *begin)
-}
-
-fn common(one: &str, other: &str) -> usize {
-    let both = one.bytes().zip(other.bytes());
-    both.take_while(|(one, other)| one == other).count()
 }

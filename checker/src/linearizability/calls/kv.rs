@@ -1,39 +1,33 @@
 //! Assigns numbers to the calls of a register, or of one key of a store.
 //!
 //! [`Naming`](super::naming::Naming) does the same for any specification. But most histories are of
-//! registers, and most of their calls have one or two values, which identify them without a hash.
+//! registers, whose values are their states here, so that an append copies nothing.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use rustc_hash::FxHashMap;
 use tribunal_histories::Value;
 
-use super::extended::Extended;
-use super::object::{Class, ELSEWHERE, Object, State, Steps};
+use super::extended::{Extended, Texts};
+use super::object::{Class, ELSEWHERE, Object, PREFIXES, State, Steps};
 use crate::linearizability::guard::Bytes;
 use crate::specification::{Effect, Kv, KvCall, RegisterCall, RegisterReturn, Specification};
 use crate::symbols::{Known, Symbol, Symbols};
 
-const NONE: u32 = u32::MAX;
-
 type Asked = (KvCall, Option<RegisterReturn<Symbol>>);
 
-#[derive(Debug)]
 pub(crate) struct KvNaming {
     steps: KvSteps,
     classes: Vec<Class>,
-    /// A read and a write of each value, with known answers. The next class has an unknown one.
-    by_value: Vec<[u32; 2]>,
-    others: FxHashMap<Asked, u32>,
+    numbers: FxHashMap<Asked, u32>,
 }
 
 /// The steps of a key. A state has the number of its symbol.
-#[derive(Debug)]
 struct KvSteps {
     kv: Kv,
     asked: Vec<Asked>,
     appends: bool,
-    extended: Extended,
+    extended: Option<Extended>,
     named: Known,
     /// Their additional size now, which is checked before every move.
     grown: AtomicUsize,
@@ -48,13 +42,12 @@ impl KvNaming {
                 kv: Kv::new(initial, symbols),
                 asked: Vec::new(),
                 appends: false,
-                extended: Extended::Unknown,
+                extended: None,
                 named: Known::default(),
                 grown: AtomicUsize::new(0),
             },
             classes: Vec::new(),
-            by_value: Vec::new(),
-            others: FxHashMap::default(),
+            numbers: FxHashMap::default(),
         }
     }
 
@@ -67,71 +60,31 @@ impl KvNaming {
     }
 
     pub(crate) fn class(&mut self, call: KvCall, returned: Option<RegisterReturn<Symbol>>) -> u32 {
-        use RegisterCall::{Read, Write};
-        let about = match (call, returned) {
-            (KvCall::Register(Read), Some(RegisterReturn::Value(seen))) => Some((seen, 0)),
-            (KvCall::Register(Write(value)), Some(RegisterReturn::Done) | None) => Some((value, 1)),
-            _ => None,
-        };
-        let Some((value, kind)) = about else {
-            return self.other((call, returned));
-        };
-        let value = value.number() as usize;
-        if self.by_value.len() <= value {
-            self.by_value.resize(value + 1, [NONE; 2]);
-        }
-        if self.by_value[value][kind] == NONE {
-            let known = match kind {
-                0 => returned,
-                _ => Some(RegisterReturn::Done),
-            };
-            let unknown = self.classes.len() as u32 + 1;
-            self.by_value[value][kind] = self.add(call, known, unknown);
-            self.add(call, None, unknown);
-        }
-        self.by_value[value][kind] + u32::from(returned.is_none())
-    }
-
-    fn other(&mut self, (call, returned): Asked) -> u32 {
-        if let Some(&class) = self.others.get(&(call, returned)) {
+        if let Some(&class) = self.numbers.get(&(call, returned)) {
             return class;
         }
-        // Calls with different answers are equal if the answer is unknown.
-        let unknown = match self.others.get(&(call, None)) {
-            Some(&unknown) => unknown,
-            None => self.add(call, None, self.classes.len() as u32),
-        };
-        self.others.insert((call, None), unknown);
-        if returned.is_none() {
-            return unknown;
-        }
-        let class = self.add(call, returned, unknown);
-        self.others.insert((call, returned), class);
-        class
-    }
-
-    /// Adds a class. `unknown` is the class of the same call with an unknown answer.
-    fn add(&mut self, call: KvCall, returned: Option<RegisterReturn<Symbol>>, unknown: u32) -> u32 {
+        let unknown = returned.map(|_| self.class(call, None));
         let number = self.classes.len() as u32;
         let effect = self.steps.kv.effect(&call, returned.as_ref());
         self.classes.push(Class {
             effect: effect.map(Symbol::number),
             is_known: returned.is_some(),
-            unknown,
+            unknown: unknown.unwrap_or(number),
         });
+        self.numbers.insert((call, returned), number);
         self.steps.asked.push((call, returned));
         self.steps.appends |= matches!(call, KvCall::Append(_));
         number
     }
 
     pub(crate) fn object(mut self) -> Object {
-        if let Some(extended) = self.extended() {
+        self.steps.extended = self.extended();
+        if self.steps.extended.is_some() {
             for (class, (call, _)) in self.classes.iter_mut().zip(&self.steps.asked) {
                 if matches!(call, KvCall::Append(_)) {
                     class.effect = Effect::Total;
                 }
             }
-            self.steps.extended = extended;
         }
         self.steps.named = self.steps.kv.symbols().known();
         Object {
@@ -167,13 +120,20 @@ impl KvNaming {
             return Some(Extended::Lists);
         }
         let are_texts = are_all(Symbols::is_text) && are_texts.all(|is_text| is_text);
-        are_texts.then(|| Extended::texts(symbols, &written, &appended))
+        are_texts.then(|| Extended::Texts(Texts::new(symbols)))
     }
 }
 
 impl KvSteps {
+    fn texts(&self) -> Option<&Texts> {
+        match &self.extended {
+            Some(Extended::Texts(texts)) => Some(texts),
+            Some(Extended::Lists) | None => None,
+        }
+    }
+
     fn note_growth(&self) {
-        let bytes = self.kv.symbols().bytes();
+        let bytes = self.kv.symbols().bytes() + self.texts().map_or(0, Texts::bytes);
         let grown = bytes.saturating_sub(self.named.bytes);
         self.grown.store(grown, Ordering::Relaxed);
     }
@@ -186,21 +146,24 @@ impl Bytes for KvSteps {
 }
 
 impl Steps for KvSteps {
-    /// If the prefixes of values are known, every state that can lead to an answer has a name. So
+    /// If the prefixes of values are known, every state that can lead to an answer has a number. So
     /// an append to any other state leaves another such state.
     fn step(&self, state: State, class: u32) -> Option<State> {
-        let (KvCall::Append(last), true) = (self.asked[class as usize].0, self.extended.is_known())
+        let (KvCall::Append(last), Some(extended)) = (self.asked[class as usize].0, &self.extended)
         else {
             return self.step_exactly(state, class);
         };
         if state == ELSEWHERE {
             return Some(ELSEWHERE);
         }
-        let state = Symbol::numbered(state);
-        let next = self.extended.append(&self.kv.symbols(), state, last);
+        let next = extended.append(&self.kv.symbols(), state, last);
+        if next >= Some(PREFIXES) {
+            self.note_growth();
+            return next;
+        }
         // The answers of calls do not contain later names.
-        let next = next.filter(|&next| self.named.includes(next));
-        Some(next.map_or(ELSEWHERE, Symbol::number))
+        let next = next.filter(|&next| self.named.includes(Symbol::numbered(next)));
+        Some(next.unwrap_or(ELSEWHERE))
     }
 
     fn step_exactly(&self, state: State, class: u32) -> Option<State> {
@@ -219,9 +182,7 @@ impl Steps for KvSteps {
         let mut held = state;
         let mut growing: Option<String> = None;
         for class in classes {
-            if let (KvCall::Append(last), Extended::Texts(_)) =
-                (self.asked[class as usize].0, &self.extended)
-            {
+            if let (KvCall::Append(last), Some(_)) = (self.asked[class as usize].0, self.texts()) {
                 let symbols = self.kv.symbols();
                 let text = |symbol| symbols.text(symbol).unwrap_or_default();
                 let front = || text(Symbol::numbered(held)).to_owned();
@@ -255,15 +216,21 @@ impl Steps for KvSteps {
     }
 
     fn spread(&self, lasts: &mut Vec<u32>) -> bool {
-        self.extended.spread(&self.kv.symbols(), lasts)
+        if let Some(extended) = &self.extended {
+            extended.spread(&self.kv.symbols(), lasts);
+        }
+        self.extended.is_some()
     }
 
     fn forget(&self) {
         self.kv.symbols().keep_only(self.named);
+        self.texts().into_iter().for_each(Texts::forget);
         self.note_growth();
     }
 
     fn show(&self, state: State) -> Value {
-        self.kv.symbols().value(Symbol::numbered(state))
+        let symbols = self.kv.symbols();
+        let prefix = self.texts().and_then(|texts| texts.show(&symbols, state));
+        prefix.unwrap_or_else(|| symbols.value(Symbol::numbered(state)))
     }
 }

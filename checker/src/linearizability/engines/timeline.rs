@@ -6,7 +6,7 @@ use std::collections::BinaryHeap;
 use super::slots::Slots;
 use super::unknown::Unknown;
 use crate::in_order::by_number;
-use crate::linearizability::calls::object::{Call, ELSEWHERE, NEVER, Object, State};
+use crate::linearizability::calls::object::{Call, ELSEWHERE, NEVER, Object, PREFIXES, State};
 use crate::linearizability::guard::Guard;
 use crate::specification::{Effect, Sees};
 
@@ -118,16 +118,14 @@ impl Timeline {
     /// The last moment at which a call may see `state`; 0 for none.
     #[inline]
     pub(crate) fn seen_until(&self, state: State) -> u32 {
-        let seen = self.seen_until.get(state as usize).copied();
-        seen.unwrap_or_default().max(self.any_seen_until)
+        last_moment(&self.seen_until, state).max(self.any_seen_until)
     }
 
     /// The last moment at which a call may be possible in every state except `state`, which makes
     /// it useful to leave this one; 0 for none.
     #[inline]
     pub(crate) fn avoided_until(&self, state: State) -> u32 {
-        let avoided = self.avoided_until.get(state as usize).copied();
-        avoided.unwrap_or_default()
+        last_moment(&self.avoided_until, state)
     }
 
     #[inline]
@@ -258,6 +256,17 @@ impl Timeline {
             self.any_seen_until = self.any_seen_until.max(extended_until);
         }
     }
+}
+
+/// The time until which `state` matters. For a prefix, this is at most that of nil, state 0.
+#[inline]
+fn last_moment(lasts: &[u32], state: State) -> u32 {
+    let nil = || {
+        lasts
+            .first()
+            .filter(|_| (PREFIXES..ELSEWHERE).contains(&state))
+    };
+    lasts.get(state as usize).or_else(nil).copied().unwrap_or(0)
 }
 
 /// Extends the time at which `state` matters.
