@@ -13,7 +13,6 @@ use tribunal_histories::{
     Event, FailedCas, Header, History, Kind, Nil, Operation, Outcome, Process, Value,
 };
 
-use super::judge::Judge;
 use super::rounds::Job;
 use super::{Limits, Options, Report, check};
 use super::{Prepared, Recording, explain, refuted_by};
@@ -641,9 +640,9 @@ fn a_refutation_that_does_not_hold_is_unknown() {
         let meter = Meter::new(&options.limits);
         // As a wrong engine would have it.
         for key in &prepared.keys {
-            let mut job = Job::new(&key.object, 0, || Judge::Refuted(vec![0]));
+            let mut job = Job::new(key, None);
             job.progress = Progress::Refuted;
-            let mut witnesses = explain::witnesses(&recording, vec![(key, &job)], &meter);
+            let mut witnesses = explain::witnesses(&recording, vec![&job], &meter);
             let Some(witness) = witnesses.pop() else {
                 continue;
             };

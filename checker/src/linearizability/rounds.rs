@@ -4,20 +4,23 @@
 //! previous round. So an obvious violation does not wait for a difficult key. The results are read
 //! only after a round, so the verdict does not depend on the number of threads.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 use super::judge::Judge;
 use super::meter::Meter;
-use crate::bytes;
-use crate::linearizability::calls::object::Object;
+use crate::linearizability::calls::dialect::KeyHistory;
+use crate::linearizability::calls::object::Call;
+use crate::linearizability::engines::engine::Engine;
 use crate::linearizability::engines::search::Progress;
 
 const MOVES_IN_FIRST_ROUND: u64 = 1 << 16;
 
 pub(crate) struct Job<'a> {
-    object: &'a Object,
-    search: Search<'a>,
+    pub(crate) key: &'a KeyHistory,
+    /// The only allowed engine.
+    engine: Option<Engine>,
+    /// It exists only from the first turn to the last, so that the next key can reuse its memory.
+    judge: Option<Judge>,
     pub(crate) progress: Progress,
     /// The call whose completion no order has explained so far.
     pub(crate) furthest: Option<u32>,
@@ -25,62 +28,47 @@ pub(crate) struct Job<'a> {
     pub(crate) blame: Vec<u32>,
     /// Whether the order that was found is correct.
     pub(crate) sound: bool,
-    /// Whether no remaining engine can decide.
-    pub(crate) exhausted: bool,
     bytes: usize,
 }
 
-impl Job<'_> {
-    pub(crate) fn blamed(&self) -> Option<u32> {
-        self.blame.last().copied()
-    }
-}
-
-/// A key's search needs memory only during its turns, so that the next key can reuse it.
-enum Search<'a> {
-    /// With its initial size in bytes.
-    Waits(usize, Box<dyn FnOnce() -> Judge + Send + 'a>),
-    Works(Judge),
-    Over,
-}
-
 impl<'a> Job<'a> {
-    /// The size in bytes before the first turn, with the closure that creates the judge.
-    pub(crate) const BYTES: usize = size_of::<Self>() + bytes::allocated(4 * size_of::<usize>());
-
-    /// The job for a key with this `object`. `begin` creates its judge, which needs `bytes`.
-    pub(crate) fn new(
-        object: &'a Object,
-        bytes: usize,
-        begin: impl FnOnce() -> Judge + Send + 'a,
-    ) -> Self {
+    pub(crate) fn new(key: &'a KeyHistory, engine: Option<Engine>) -> Self {
         Job {
-            object,
-            search: Search::Waits(bytes, Box::new(begin)),
+            key,
+            engine,
+            judge: None,
             progress: Progress::Paused,
             furthest: None,
             blame: Vec::new(),
             sound: true,
-            exhausted: false,
             bytes: 0,
         }
     }
 
+    pub(crate) fn blamed(&self) -> Option<u32> {
+        self.blame.last().copied()
+    }
+
+    /// Whether the key is undecided, and a remaining engine may decide it.
+    fn needs_turn(&self) -> bool {
+        self.progress == Progress::Paused && !self.judge.as_ref().is_some_and(Judge::is_exhausted)
+    }
+
     fn take_turn(&mut self, moves: u64, meter: &Meter<'_>) {
-        if self.progress != Progress::Paused || self.exhausted || !meter.goes_on() {
+        if self.judge.is_none() && meter.goes_on() {
+            meter.account(
+                &mut self.bytes,
+                self.key.operations.len() * size_of::<Call>(),
+            );
+        }
+        if !meter.goes_on() {
             return;
         }
-        let mut judge = match std::mem::replace(&mut self.search, Search::Over) {
-            Search::Waits(bytes, begin) => {
-                meter.account(&mut self.bytes, bytes);
-                if !meter.goes_on() {
-                    return;
-                }
-                begin()
-            }
-            Search::Works(judge) => judge,
-            Search::Over => return,
-        };
+        let mut judge = self.judge.take().unwrap_or_else(|| {
+            let mut calls = Vec::with_capacity(self.key.operations.len());
+            calls.extend(self.key.all_calls());
+            Judge::new(&self.key.object, calls, self.engine)
+        });
         let bytes = &mut self.bytes;
         self.progress = judge.decide(moves, &mut |held| {
             meter.account(bytes, held);
@@ -89,8 +77,7 @@ impl<'a> Job<'a> {
         self.furthest = judge.furthest();
         match self.progress {
             Progress::Paused => {
-                self.exhausted = judge.is_exhausted();
-                self.search = Search::Works(judge);
+                self.judge = Some(judge);
                 return;
             }
             // The judge is not needed any more.
@@ -100,16 +87,15 @@ impl<'a> Job<'a> {
             }
             Progress::Refuted => self.blame = judge.blame(),
         }
-        self.object.steps.forget();
+        self.key.object.steps.forget();
         meter.account(&mut self.bytes, 0);
     }
 }
 
 /// Runs the jobs until all are decided, one is refuted, or a limit is reached.
-pub(crate) fn run(jobs: &mut Vec<Job<'_>>, meter: &Meter<'_>) {
+pub(crate) fn run(jobs: &mut [Job<'_>], meter: &Meter<'_>) {
     let mut moves = MOVES_IN_FIRST_ROUND;
-    let goes_on = |job: &Job| job.progress == Progress::Paused && !job.exhausted;
-    while meter.goes_on() && jobs.iter().any(goes_on) {
+    while meter.goes_on() && jobs.iter().any(Job::needs_turn) {
         round(jobs, moves, meter);
         if jobs.iter().any(|job| job.progress == Progress::Refuted) {
             return;
@@ -118,27 +104,21 @@ pub(crate) fn run(jobs: &mut Vec<Job<'_>>, meter: &Meter<'_>) {
     }
 }
 
-fn round(jobs: &mut Vec<Job<'_>>, moves: u64, meter: &Meter<'_>) {
-    let paused = jobs.iter().filter(|job| job.progress == Progress::Paused);
-    let threads = meter.limits.threads.clamp(1, paused.count().max(1));
-    if threads == 1 {
-        for job in jobs {
-            job.take_turn(moves, meter);
-        }
-        return;
-    }
-    let next = AtomicUsize::new(0);
-    let shared: Vec<Mutex<Job<'_>>> = std::mem::take(jobs).into_iter().map(Mutex::new).collect();
+fn round(jobs: &mut [Job<'_>], moves: u64, meter: &Meter<'_>) {
+    let threads = jobs.iter().filter(|job| job.needs_turn()).count();
+    let threads = threads.min(meter.limits.threads);
+    let waiting = Mutex::new(jobs.iter_mut().filter(|job| job.needs_turn()));
+    let next = || {
+        waiting
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .next()
+    };
+    let work = || std::iter::from_fn(next).for_each(|job| job.take_turn(moves, meter));
     std::thread::scope(|scope| {
-        for _ in 0..threads {
-            scope.spawn(|| {
-                while let Some(job) = shared.get(next.fetch_add(1, Ordering::Relaxed)) {
-                    let mut job = job.lock().unwrap_or_else(PoisonError::into_inner);
-                    job.take_turn(moves, meter);
-                }
-            });
+        for _ in 1..threads {
+            scope.spawn(work);
         }
+        work();
     });
-    let unlocked = |job: Mutex<_>| job.into_inner().unwrap_or_else(PoisonError::into_inner);
-    *jobs = shared.into_iter().map(unlocked).collect();
 }

@@ -105,16 +105,8 @@ impl<'a> Elements<'a> {
     /// The first of these prefixes in which `part` has no order. It has none in the last one.
     pub(crate) fn first_refuted(&mut self, key: &KeyHistory, part: &Part, ends: &[u32]) -> usize {
         self.left = CONFIGURATIONS_MAX;
-        let (mut low, mut high) = (0, ends.len().saturating_sub(1));
-        while low < high {
-            let middle = low + (high - low) / 2;
-            let (calls, _) = key.calls(ends[middle]);
-            match self.is_refuted(&calls, part) {
-                Some(true) => high = middle,
-                Some(false) | None => low = middle + 1,
-            }
-        }
-        high
+        let ends = &ends[..ends.len().saturating_sub(1)];
+        ends.partition_point(|&end| self.is_refuted(&key.calls(end).0, part) != Some(true))
     }
 
     /// Leaves out unnecessary elements, and returns the remaining calls.
