@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use super::search::{Progress, Search};
-use super::slots::Slots;
-use super::timeline::{Leeway, Moment, Timeline};
+use super::timeline::{Leeway, Timeline};
 use crate::linearizability::calls::object::{Object, State};
 use crate::linearizability::guard::Guard;
 
 pub(crate) trait DepthFirst: Send {
     /// Tries at most `moves` more, while `guard` allows it, and subtracts them.
     fn run(&mut self, moves: &mut u64, guard: &mut Guard<'_>) -> Progress;
+    /// The size in bytes, without the history.
     fn bytes(&self) -> usize;
     /// The call whose completion no order has explained so far.
     fn furthest(&self) -> Option<u32>;
@@ -60,32 +60,5 @@ pub(crate) fn with_leeway(
     match timeline.slots {
         0..=64 => Box::new(Search::<u64>::new(object, timeline, leeway, watch)),
         _ => Box::new(Search::<Box<[u64]>>::new(object, timeline, leeway, watch)),
-    }
-}
-
-impl<B: Slots> DepthFirst for Search<B> {
-    fn run(&mut self, moves: &mut u64, guard: &mut Guard<'_>) -> Progress {
-        self.run(moves, guard)
-    }
-
-    fn bytes(&self) -> usize {
-        self.bytes()
-    }
-
-    fn furthest(&self) -> Option<u32> {
-        let moment = self.furthest().moment;
-        match self.timeline.moments.get(moment as usize) {
-            Some(&Moment::End(call)) => Some(call),
-            _ => None,
-        }
-    }
-
-    fn states(&self) -> Vec<State> {
-        let states = self.furthest().states.iter();
-        states.map(|(state, _)| *state).collect()
-    }
-
-    fn orders(&mut self) -> Vec<Vec<u32>> {
-        self.orders()
     }
 }

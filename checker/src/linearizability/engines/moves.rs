@@ -1,7 +1,8 @@
 //! The possible decisions and their consequences. [`super::search`] contains the rules, and
 //! explains why they miss no order.
 
-use super::search::{Configuration, Goals, Move, Search, Trace};
+use super::order::Trace;
+use super::search::{Configuration, Goals, Move, Search};
 use super::slots::Slots;
 use super::timeline::{End, Moment};
 use crate::linearizability::calls::object::State;
@@ -31,7 +32,7 @@ impl<B: Slots> Search<B> {
         &mut self,
         configuration: &mut Configuration<B>,
         next: Move,
-        trace: &mut Trace<'_>,
+        trace: &mut Trace,
     ) {
         match next {
             Move::Place(call) => self.place(configuration, call, trace),
@@ -55,7 +56,7 @@ impl<B: Slots> Search<B> {
     }
 
     /// Places possible reads, and passes explained completions, until a decision is needed.
-    pub(super) fn settle(&mut self, configuration: &mut Configuration<B>, trace: &mut Trace<'_>) {
+    pub(super) fn settle(&mut self, configuration: &mut Configuration<B>, trace: &mut Trace) {
         self.place_reads(configuration, trace);
         while let Some(&moment) = self.timeline.moments.get(self.cursor.at as usize) {
             match moment {
@@ -120,7 +121,7 @@ impl<B: Slots> Search<B> {
         matches!(self.effect(call), Effect::Replace(_))
     }
 
-    fn place(&mut self, configuration: &mut Configuration<B>, call: u32, trace: &mut Trace<'_>) {
+    fn place(&mut self, configuration: &mut Configuration<B>, call: u32, trace: &mut Trace) {
         let End { moment, slot } = self.end(call);
         let owed = !configuration.optional.contains(slot);
         configuration.placed.insert(slot);
@@ -135,7 +136,7 @@ impl<B: Slots> Search<B> {
         &mut self,
         configuration: &mut Configuration<B>,
         call: u32,
-        trace: &mut Trace<'_>,
+        trace: &mut Trace,
     ) {
         if self.is_write(call) {
             self.make_writes_optional(configuration, trace);
@@ -146,7 +147,7 @@ impl<B: Slots> Search<B> {
         trace.placed(call);
     }
 
-    fn make_writes_optional(&self, configuration: &mut Configuration<B>, trace: &mut Trace<'_>) {
+    fn make_writes_optional(&self, configuration: &mut Configuration<B>, trace: &mut Trace) {
         let optional = &mut configuration.optional;
         self.cursor
             .open
@@ -159,19 +160,14 @@ impl<B: Slots> Search<B> {
             });
     }
 
-    fn place_reads(&self, configuration: &mut Configuration<B>, trace: &mut Trace<'_>) {
+    fn place_reads(&self, configuration: &mut Configuration<B>, trace: &mut Trace) {
         let before = configuration.placed.clone();
         self.cursor.open.each_without(&before, |slot| {
             self.place_if_read(configuration, self.cursor.holder(slot), trace);
         });
     }
 
-    fn place_if_read(
-        &self,
-        configuration: &mut Configuration<B>,
-        call: u32,
-        trace: &mut Trace<'_>,
-    ) {
+    fn place_if_read(&self, configuration: &mut Configuration<B>, call: u32, trace: &mut Trace) {
         let End { slot, .. } = self.end(call);
         if self.effect(call).is_read_only() && self.step(call, configuration.state).is_some() {
             configuration.placed.insert(slot);

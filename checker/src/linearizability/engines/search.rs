@@ -39,9 +39,10 @@ use std::sync::Arc;
 use rustc_hash::FxHashSet;
 
 use super::crashed::{Used, UsedSets};
-use super::order::Order;
+use super::depth_first::DepthFirst;
+use super::order::Trace;
 use super::slots::Slots;
-use super::timeline::{Cursor, Leeway, Timeline};
+use super::timeline::{Cursor, Leeway, Moment, Timeline};
 use crate::bytes;
 use crate::in_order::by_number;
 use crate::linearizability::calls::object::{ELSEWHERE, Object, State};
@@ -136,26 +137,6 @@ pub(super) struct Goals {
     pub(super) any: bool,
 }
 
-/// Records the order, if one is needed.
-pub(super) struct Trace<'a>(Option<&'a mut Order>);
-
-impl Trace<'_> {
-    #[inline]
-    pub(super) fn placed(&mut self, call: u32) {
-        if let Some(order) = &mut self.0 {
-            order.placed(call);
-        }
-    }
-
-    /// Puts the call before the next one, unless it is placed later.
-    #[inline]
-    pub(super) fn became_optional(&mut self, call: u32) {
-        if let Some(order) = &mut self.0 {
-            order.became_optional(call);
-        }
-    }
-}
-
 impl<B: Slots> Search<B> {
     /// Prepares a search, which keeps the longest orders up to the completion `watch`.
     pub(crate) fn new(
@@ -184,7 +165,7 @@ impl<B: Slots> Search<B> {
         for place in 0..search.leeway.starts.len() {
             search.cursor.go_to(&search.timeline, 0);
             let mut configuration = search.start(search.leeway.starts[place]);
-            search.settle(&mut configuration, &mut Trace(None));
+            search.settle(&mut configuration, &mut Trace::default());
             search.enter(configuration);
             if search.progress == Progress::Explained {
                 break;
@@ -193,48 +174,9 @@ impl<B: Slots> Search<B> {
         search
     }
 
-    pub(crate) fn furthest(&self) -> &Furthest {
-        &self.furthest
-    }
-
-    /// The size in bytes, without the history.
-    pub(crate) fn bytes(&self) -> usize {
-        // Each configuration has two sets of slots.
-        let beside = 2 * self.cursor.open.heap();
-        bytes::table::<Configuration<B>>(self.seen.capacity(), self.seen.len())
-            + (self.seen.len() + self.frames.len()) * beside
-            + bytes::list(&self.frames)
-            + bytes::list(&self.path)
-            + bytes::list(&self.moves)
-            + self.used_sets.bytes()
-    }
-
-    /// Tries at most `moves` more, while `guard` allows it, and subtracts them.
-    pub(crate) fn run(&mut self, moves: &mut u64, guard: &mut Guard<'_>) -> Progress {
-        while *moves > 0 && self.progress == Progress::Paused && guard.allows(|| self.bytes()) {
-            self.try_next();
-            *moves -= 1;
-        }
-        self.progress
-    }
-
-    /// The complete order if there is one. Otherwise, the orders that come furthest, longest first.
-    pub(crate) fn orders(&mut self) -> Vec<Vec<u32>> {
-        let paths = match self.progress {
-            Progress::Explained => vec![self.path.clone()],
-            Progress::Refuted | Progress::Paused => {
-                let states = self.furthest.states.iter();
-                states.map(|(_, moves)| moves.clone()).collect()
-            }
-        };
-        let mut orders: Vec<Vec<u32>> = paths.iter().map(|path| self.retrace(path)).collect();
-        by_number(&mut orders, |order| (usize::MAX - order.len()) as u64);
-        orders
-    }
-
     fn retrace(&mut self, moves: &[Move]) -> Vec<u32> {
-        let mut order = Order::of(self.timeline.calls.len());
-        let trace = &mut Trace(Some(&mut order));
+        let mut order = Trace::of(self.timeline.calls.len());
+        let trace = &mut order;
         self.cursor.go_to(&self.timeline, 0);
         let mut configuration = self.start(self.object.initial);
         self.settle(&mut configuration, trace);
@@ -266,7 +208,7 @@ impl<B: Slots> Search<B> {
             self.frames.pop();
         }
         self.cursor.go_to(&self.timeline, configuration.at);
-        self.carry_out(&mut configuration, next, &mut Trace(None));
+        self.carry_out(&mut configuration, next, &mut Trace::default());
         if self.is_at_end() || !self.seen.contains(&self.as_seen(&configuration)) {
             self.path.push(next);
             self.enter(configuration);
@@ -335,5 +277,54 @@ impl<B: Slots> Search<B> {
         {
             states[place].1.clone_from(&self.path);
         }
+    }
+}
+
+impl<B: Slots> DepthFirst for Search<B> {
+    fn bytes(&self) -> usize {
+        // Each configuration has two sets of slots.
+        let beside = 2 * self.cursor.open.heap();
+        bytes::table::<Configuration<B>>(self.seen.capacity(), self.seen.len())
+            + (self.seen.len() + self.frames.len()) * beside
+            + bytes::list(&self.frames)
+            + bytes::list(&self.path)
+            + bytes::list(&self.moves)
+            + self.used_sets.bytes()
+    }
+
+    fn run(&mut self, moves: &mut u64, guard: &mut Guard<'_>) -> Progress {
+        while *moves > 0 && self.progress == Progress::Paused && guard.allows(|| self.bytes()) {
+            self.try_next();
+            *moves -= 1;
+        }
+        self.progress
+    }
+
+    fn orders(&mut self) -> Vec<Vec<u32>> {
+        let paths = match self.progress {
+            Progress::Explained => vec![self.path.clone()],
+            Progress::Refuted | Progress::Paused => {
+                let states = self.furthest.states.iter();
+                states.map(|(_, moves)| moves.clone()).collect()
+            }
+        };
+        let mut orders: Vec<Vec<u32>> = paths.iter().map(|path| self.retrace(path)).collect();
+        by_number(&mut orders, |order| (usize::MAX - order.len()) as u64);
+        orders
+    }
+
+    fn furthest(&self) -> Option<u32> {
+        match self.timeline.moments.get(self.furthest.moment as usize) {
+            Some(&Moment::End(call)) => Some(call),
+            _ => None,
+        }
+    }
+
+    fn states(&self) -> Vec<State> {
+        self.furthest
+            .states
+            .iter()
+            .map(|(state, _)| *state)
+            .collect()
     }
 }
