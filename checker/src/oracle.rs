@@ -1,7 +1,7 @@
 //! Every checker of recorded histories behind one door: by its name, with what it
 //! found as data and in words.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::Value as Json;
 use tribunal_histories::transactions::Transactions;
@@ -414,7 +414,7 @@ fn by_transactions(history: &History, options: &Options) -> Result<Judged, Histo
     if matches!(history.header.initial, Value::Map(_)) {
         return by_order(history, options);
     }
-    let begun = Instant::now();
+    let meter = Meter::new(&options.limits);
     let level = Level::StrictSerializable;
     let found = Transactions::of(history).ok().and_then(|all| {
         let judged = at_level(&all, level, options.nil, &options.limits);
@@ -427,7 +427,7 @@ fn by_transactions(history: &History, options: &Options) -> Result<Judged, Histo
         return Ok(found);
     }
     let mut left = options.clone();
-    left.limits = limited(&options.limits, begun);
+    left.limits = limited(&meter);
     let shown = by_order(history, &left)?;
     Ok(match shown.verdict {
         Conclusion::Invalid => shown,
@@ -534,11 +534,11 @@ pub fn of_transactions(
     nil: Option<Nil>,
     limits: &Limits,
 ) -> Result<Judged, transactions::Repeated> {
-    let begun = Instant::now();
+    let meter = Meter::new(limits);
     let (mut judged, case) = at_level(all, level, nil, limits)?;
     if let Some(case) = case.filter(|_| judged.verdict != Conclusion::Valid) {
         let known = (judged.verdict == Conclusion::Invalid).then_some((level, false));
-        let levels = case.levels(known.as_slice(), &limited(limits, begun));
+        let levels = case.levels(known.as_slice(), &limited(&meter));
         // An undecided level may follow from a stronger one, or a weaker one may be violated already.
         let is_open = judged.verdict == Conclusion::Unknown;
         let weaker = levels.broken.iter().find(|it| level.implies(**it));
@@ -546,7 +546,7 @@ pub fn of_transactions(
             (judged.verdict, judged.reason) = (Conclusion::Valid, None);
             (judged.limited, judged.ran_out) = (false, None);
         } else if let Some(weaker) = weaker.filter(|_| is_open) {
-            let (other, _) = at_level(all, *weaker, nil, &limited(limits, begun))?;
+            let (other, _) = at_level(all, *weaker, nil, &limited(&meter))?;
             if other.verdict == Conclusion::Invalid {
                 let about = judged.about;
                 judged = Judged { about, ..other };
@@ -605,12 +605,10 @@ fn at_level<'a>(
 }
 
 /// What is left of the limits to show more than was asked for.
-fn limited(limits: &Limits, begun: Instant) -> Limits {
-    let left = limits.time.map(|time| time.saturating_sub(begun.elapsed()));
-    Limits {
-        time: Some(left.map_or(TIME_TO_SHOW, |left| left.min(TIME_TO_SHOW))),
-        ..limits.clone()
-    }
+fn limited(meter: &Meter<'_>) -> Limits {
+    let mut limits = meter.remaining();
+    limits.time = Some(limits.time.unwrap_or(TIME_TO_SHOW).min(TIME_TO_SHOW));
+    limits
 }
 
 /// Judges a bank by its totals, and by the order of reads and transfers.
@@ -620,7 +618,7 @@ fn by_balances(
     snapshots: bool,
     limits: &Limits,
 ) -> Result<Judged, HistoryError> {
-    let begun = Instant::now();
+    let meter = Meter::new(limits);
     let options = bank::Options {
         negative_balances: overdrafts,
         initial: None,
@@ -631,7 +629,7 @@ fn by_balances(
     };
     let has_snapshots = match &judged.verdict {
         Verdict::Invalid(witness) if witness.anomaly.is_of_order() && !snapshots => {
-            let judged = bank::decide_snapshots(history, &options, &limited(limits, begun))?;
+            let judged = bank::decide_snapshots(history, &options, &limited(&meter))?;
             judged.verdict == Verdict::Valid
         }
         _ => false,

@@ -15,7 +15,6 @@
 //! | `sequential` | whether there is one order |
 //! | `staleness` | how many writes a read may have missed |
 //! | `states` | states that a search has visited |
-//! | `budget` | the limits |
 //! | [`witness`] | why a history has not the property |
 //!
 //! # The histories
@@ -66,7 +65,6 @@
 //! read-your-writes: key by key) is valid, and any other is unknown.
 
 mod acts;
-mod budget;
 mod causal;
 mod clocks;
 mod graph;
@@ -90,11 +88,11 @@ mod oracle_tests;
 
 use tribunal_histories::{History, HistoryError, Nil, Operation, Outcome};
 
+use crate::linearizability::meter::Meter;
 use crate::linearizability::{self, Limits, Prepared};
 use crate::spec::Spec;
 use crate::verdict::Verdict;
 use acts::Acts;
-use budget::Budget;
 pub use property::Property;
 use sessions::{Judged, Stop};
 use sources::Sources;
@@ -158,47 +156,46 @@ pub fn check(
     property: Property,
     options: &Options,
 ) -> Result<Report, HistoryError> {
-    let budget = Budget::new(&options.limits);
+    let meter = Meter::new(&options.limits);
     let operations = history.operations()?;
     let nil = options.nil.unwrap_or(history.header.nil);
     let acts = Acts::of(history, &operations, nil)?;
     let mut staleness = None;
     let found = match property {
         Property::KAtomicity => {
-            let linearizable = is_linearizable(history, nil, &budget)?;
-            let judged = staleness::judge(&acts, linearizable == Some(true), &budget);
+            let linearizable = is_linearizable(history, nil, &meter)?;
+            let judged = staleness::judge(&acts, linearizable == Some(true), &meter);
             staleness = Some(judged.staleness);
             judged.concluded(options.staleness)
         }
-        _ if property.is_searched() && is_linearizable(history, nil, &budget)? == Some(true) => {
+        _ if property.is_searched() && is_linearizable(history, nil, &meter)? == Some(true) => {
             Found::Valid
         }
-        _ => match decide(&acts, property, &budget) {
-            Found::Ambiguous(reads) => or_stronger(history, &acts, property, reads, nil, &budget)?,
+        _ => match decide(&acts, property, &meter) {
+            Found::Ambiguous(reads) => or_stronger(history, &acts, property, reads, nil, &meter)?,
             found => found,
         },
     };
-    let limited = budget.reason().is_some() && !matches!(found, Found::Valid | Found::Invalid(_));
+    let limited = meter.reason().is_some() && !matches!(found, Found::Valid | Found::Invalid(_));
     let is_ok = |operation: &&Operation| matches!(operation.outcome, Outcome::Ok(_));
     Ok(Report {
         operations: operations.len(),
         completed_ok: operations.iter().filter(is_ok).count(),
         keys: acts.keys(),
         sessions: acts.sessions.len(),
-        verdict: verdict(found, staleness, &budget),
+        verdict: verdict(found, staleness, &meter),
         staleness,
         limited,
     })
 }
 
 /// Decides a property by its own checker alone; of `k-atomicity` that k is 1.
-fn decide(acts: &Acts<'_>, property: Property, budget: &Budget<'_>) -> Found {
-    let judge: fn(&Sources, &Budget<'_>) -> Judged = match property {
-        Property::Sequential => return sequential::judge(acts, property, budget),
-        Property::PerKeySequential => return sequential::per_key(acts, budget),
-        Property::KAtomicity => return staleness::judge(acts, false, budget).concluded(1),
-        Property::Regular => return regular::judge(acts, regular::Register::Regular),
-        Property::Safe => return regular::judge(acts, regular::Register::Safe),
+fn decide(acts: &Acts<'_>, property: Property, meter: &Meter<'_>) -> Found {
+    let judge: fn(&Sources, &Meter<'_>) -> Judged = match property {
+        Property::Sequential => return sequential::judge(acts, property, meter),
+        Property::PerKeySequential => return sequential::per_key(acts, meter),
+        Property::KAtomicity => return staleness::judge(acts, false, meter).concluded(1),
+        Property::Regular | Property::Safe => return regular::judge(acts, property),
         Property::CausalConvergence => causal::convergence,
         Property::CausalMemory => causal::memory,
         Property::Causal => causal::plain,
@@ -208,7 +205,7 @@ fn decide(acts: &Acts<'_>, property: Property, budget: &Budget<'_>) -> Found {
         Property::WritesFollowReads => sessions::writes_follow_reads,
     };
     with_sources(acts, property, &|sources| {
-        judge(sources, budget).map(|()| match sources.left_out {
+        judge(sources, meter).map(|()| match sources.left_out {
             0 => Found::Valid,
             reads => Found::Ambiguous(reads),
         })
@@ -239,19 +236,19 @@ fn or_stronger(
     property: Property,
     reads: usize,
     nil: Nil,
-    budget: &Budget<'_>,
+    meter: &Meter<'_>,
 ) -> Result<Found, HistoryError> {
-    if is_linearizable(history, nil, budget)? == Some(true) {
+    if is_linearizable(history, nil, meter)? == Some(true) {
         return Ok(Found::Valid);
     }
-    if !budget.allows(0) {
+    if !meter.allows(0) {
         return Ok(Found::Ambiguous(reads));
     }
     let stronger = match property {
         Property::MonotonicReads | Property::ReadYourWrites => Property::PerKeySequential,
         _ => Property::Sequential,
     };
-    Ok(match decide(acts, stronger, budget) {
+    Ok(match decide(acts, stronger, meter) {
         Found::Valid => Found::Valid,
         _ => Found::Ambiguous(reads),
     })
@@ -263,9 +260,9 @@ fn or_stronger(
 fn is_linearizable(
     history: &History,
     nil: Nil,
-    budget: &Budget<'_>,
+    meter: &Meter<'_>,
 ) -> Result<Option<bool>, HistoryError> {
-    if !budget.allows(0) {
+    if !meter.allows(0) {
         return Ok(None);
     }
     let mut options = linearizability::Options {
@@ -275,7 +272,8 @@ fn is_linearizable(
         limits: Limits::default(),
     };
     let prepared = Prepared::new(history, &options)?;
-    options.limits = budget.part(2);
+    options.limits = meter.remaining();
+    options.limits.time = options.limits.time.map(|time| time / 2);
     Ok(match prepared.check(&options).verdict {
         Verdict::Valid => Some(true),
         Verdict::Invalid(_) => Some(false),
@@ -283,12 +281,8 @@ fn is_linearizable(
     })
 }
 
-fn verdict(
-    found: Found,
-    staleness: Option<Staleness>,
-    budget: &Budget<'_>,
-) -> Verdict<Box<Witness>> {
-    let limit = budget.reason();
+fn verdict(found: Found, staleness: Option<Staleness>, meter: &Meter<'_>) -> Verdict<Box<Witness>> {
+    let limit = meter.reason();
     let reason = match found {
         Found::Valid => return Verdict::Valid,
         Found::Invalid(witness) => return Verdict::Invalid(witness),

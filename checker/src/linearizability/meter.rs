@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use tribunal_histories::limits::{describe_bytes, describe_time};
 
@@ -12,10 +12,14 @@ use super::guard::Guard;
 use crate::interrupt;
 use crate::verdict::Resource;
 
+/// [`Meter::allows_move`] checks the limits once for this many moves.
+const MOVES_IN_SLICE: usize = 16;
+
 pub(crate) struct Meter<'a> {
     pub(super) limits: &'a Limits,
     begun: Instant,
     bytes: AtomicUsize,
+    moves: AtomicUsize,
     stop: AtomicBool,
     met: Mutex<Option<Resource>>,
 }
@@ -26,6 +30,7 @@ impl<'a> Meter<'a> {
             limits,
             begun: Instant::now(),
             bytes: AtomicUsize::new(0),
+            moves: AtomicUsize::new(0),
             stop: AtomicBool::new(false),
             met: Mutex::new(None),
         }
@@ -50,22 +55,51 @@ impl<'a> Meter<'a> {
         })
     }
 
+    /// Whether the accounts are within the limits. Once they are not, every check ends.
     pub(crate) fn goes_on(&self) -> bool {
-        if self.stop.load(Ordering::Relaxed) {
-            return false;
+        let goes_on =
+            !self.stop.load(Ordering::Relaxed) && self.allows(self.bytes.load(Ordering::Relaxed));
+        if !goes_on {
+            self.stop.store(true, Ordering::Relaxed);
         }
-        let spent = self.begun.elapsed();
-        let bytes = self.bytes.load(Ordering::Relaxed);
+        goes_on
+    }
+
+    /// Whether this size is allowed, and there is time left.
+    pub(crate) fn allows(&self, bytes: usize) -> bool {
         let met = match (self.limits.time, self.limits.memory) {
             _ if interrupt::is_asked() => Resource::Time,
-            (Some(time), _) if spent >= time => Resource::Time,
+            (Some(time), _) if self.begun.elapsed() >= time => Resource::Time,
             (_, Some(memory)) if bytes >= memory => Resource::Memory,
             _ => return true,
         };
         let mut first = self.met.lock().unwrap_or_else(PoisonError::into_inner);
         first.get_or_insert(met);
-        self.stop.store(true, Ordering::Relaxed);
         false
+    }
+
+    /// Whether a search with this size may make another move. The moves of all searches count
+    /// together, so that many small ones are also limited.
+    pub(crate) fn allows_move(&self, bytes: impl FnOnce() -> usize) -> bool {
+        let moves = self.moves.load(Ordering::Relaxed);
+        let is_allowed = !moves.is_multiple_of(MOVES_IN_SLICE) || self.allows(bytes());
+        self.moves
+            .store(moves + usize::from(is_allowed), Ordering::Relaxed);
+        is_allowed
+    }
+
+    #[cfg(test)]
+    pub(crate) fn moves(&self) -> u64 {
+        self.moves.load(Ordering::Relaxed) as u64
+    }
+
+    /// The limits with the time that is left.
+    pub(crate) fn remaining(&self) -> Limits {
+        let left = |time: Duration| time.saturating_sub(self.begun.elapsed());
+        Limits {
+            time: self.limits.time.map(left),
+            ..self.limits.clone()
+        }
     }
 
     pub(crate) fn share(&self) -> Share<'_> {

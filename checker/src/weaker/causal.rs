@@ -14,11 +14,11 @@
 
 use std::ops::Range;
 
-use super::budget::Budget;
 use super::clocks::Clocks;
 use super::graph::{Graph, Why};
 use super::sessions::{Broken, Judged, Shows, Stop, arbitrated, last_seen, read_from};
 use super::sources::{Kind, Places, Sources};
+use crate::linearizability::meter::Meter;
 
 pub(super) fn order(sources: &Sources) -> Graph {
     let mut graph = read_from(sources);
@@ -32,12 +32,12 @@ pub(super) fn order(sources: &Sources) -> Graph {
 
 /// CC: no cycle of causal order (CyclicCO), no read of the initial value after a write
 /// (WriteCOInitRead), and no read of a write after another one that followed it (WriteCORead).
-pub(super) fn plain(sources: &Sources, budget: &Budget<'_>) -> Judged {
+pub(super) fn plain(sources: &Sources, meter: &Meter<'_>) -> Judged {
     let graph = order(sources);
-    let clocks = Clocks::of(sources, &graph, &|_| true, budget)?;
+    let clocks = Clocks::of(sources, &graph, &|_| true, meter)?;
     let places = Places::of(sources, &|node| Shows::Writes.has(node));
     for (read, source) in sources.reads() {
-        if !budget.allows_move(|| clocks.bytes()) {
+        if !meter.allows_move(|| clocks.bytes()) {
             return Err(Stop::Limit);
         }
         for write in last_seen(sources, &clocks, &places, read) {
@@ -54,13 +54,13 @@ pub(super) fn plain(sources: &Sources, budget: &Budget<'_>) -> Judged {
 }
 
 /// CCv: CC, and no cycle of causal order and "seen by a read that returned the other" (CyclicCF).
-pub(super) fn convergence(sources: &Sources, budget: &Budget<'_>) -> Judged {
-    arbitrated(sources, order(sources), Shows::Writes, budget)
+pub(super) fn convergence(sources: &Sources, meter: &Meter<'_>) -> Judged {
+    arbitrated(sources, order(sources), Shows::Writes, meter)
 }
 
 /// CM: CC, and for each session no cycle in the order of writes that its reads imply (CyclicHB),
 /// and no read of the initial value after a write in that order (WriteHBInitRead).
-pub(super) fn memory(sources: &Sources, budget: &Budget<'_>) -> Judged {
+pub(super) fn memory(sources: &Sources, meter: &Meter<'_>) -> Judged {
     let places = Places::of(sources, &|node| Shows::Writes.has(node));
     let first = order(sources);
     let reads = |nodes: &&Range<u32>| {
@@ -70,13 +70,13 @@ pub(super) fn memory(sources: &Sources, budget: &Budget<'_>) -> Judged {
     for nodes in sources.sessions.iter().filter(reads) {
         let mut graph = first.clone();
         loop {
-            let clocks = Clocks::of(sources, &graph, &|_| true, budget)?;
+            let clocks = Clocks::of(sources, &graph, &|_| true, meter)?;
             let known = graph.edges.len();
             for read in nodes.clone() {
                 let Kind::Read(source) = sources.node(read).kind else {
                     continue;
                 };
-                if !budget.allows_move(|| clocks.bytes()) {
+                if !meter.allows_move(|| clocks.bytes()) {
                     return Err(Stop::Limit);
                 }
                 for write in last_seen(sources, &clocks, &places, read) {

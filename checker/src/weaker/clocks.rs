@@ -1,9 +1,9 @@
 //! Vector clocks over an acyclic graph: how many operations of each session precede a node.
 
-use super::budget::Budget;
 use super::graph::Graph;
 use super::sessions::{Stop, sorted};
 use super::sources::{Node, Sources};
+use crate::linearizability::meter::Meter;
 
 /// By node and session, the length of the shortest prefix that contains all earlier nodes.
 pub(super) struct Clocks {
@@ -17,12 +17,12 @@ impl Clocks {
         sources: &Sources,
         graph: &Graph,
         counts: &dyn Fn(&Node) -> bool,
-        budget: &Budget<'_>,
+        meter: &Meter<'_>,
     ) -> Result<Self, Stop> {
         let order = sorted(graph)?;
         let sessions = sources.sessions.len();
         let size = graph.vertices().saturating_mul(sessions);
-        if !budget.allows(size.saturating_mul(size_of::<u32>())) {
+        if !meter.allows(size.saturating_mul(size_of::<u32>())) {
             return Err(Stop::Limit);
         }
         let mut clocks = Clocks {
@@ -31,7 +31,7 @@ impl Clocks {
         };
         let mut own = vec![0_u32; sessions];
         for (done, &vertex) in order.iter().enumerate() {
-            if done % 4096 == 0 && !budget.allows(0) {
+            if done % 4096 == 0 && !meter.allows(0) {
                 return Err(Stop::Limit);
             }
             own.copy_from_slice(clocks.before(vertex));

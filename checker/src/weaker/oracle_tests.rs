@@ -3,7 +3,7 @@
 
 use tribunal_histories::{Event, FailedCas, Header, History, Kind, Nil, Process, Value};
 
-use super::{Acts, Budget, Found, Options, Property, Staleness, check, decide, definitions};
+use super::{Acts, Found, Meter, Options, Property, Staleness, check, decide, definitions};
 use crate::linearizability::{self, Limits};
 use crate::spec::Spec;
 use crate::verdict::Verdict;
@@ -148,7 +148,7 @@ fn alone(history: &History, property: Property) -> Option<bool> {
     let operations = history.operations().expect("operations");
     let acts = Acts::of(history, &operations, Nil::Initial).expect("registers");
     let limits = options().limits;
-    match decide(&acts, property, &Budget::new(&limits)) {
+    match decide(&acts, property, &Meter::new(&limits)) {
         Found::Valid => Some(true),
         Found::Invalid(witness) => {
             assert!(
@@ -190,7 +190,7 @@ fn smallest(history: &History) -> Option<usize> {
     let acts = Acts::of(history, &operations, Nil::Initial).expect("registers");
     let limits = options().limits;
     let Staleness { at_least, at_most } =
-        super::staleness::judge(&acts, false, &Budget::new(&limits)).staleness;
+        super::staleness::judge(&acts, false, &Meter::new(&limits)).staleness;
     assert_eq!(at_least, at_most, "{}", shown(history));
     at_least
 }

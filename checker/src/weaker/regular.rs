@@ -16,24 +16,14 @@ use super::acts::{Act, Acts, Does, Slot};
 use super::{Found, Property, witness};
 use crate::in_order::by_number;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Register {
-    Regular,
-    Safe,
-}
-
-pub(super) fn judge(acts: &Acts<'_>, register: Register) -> Found {
+pub(super) fn judge(acts: &Acts<'_>, property: Property) -> Found {
     for acts in &acts.by_key() {
         let writes = Writes::of(acts);
         for (number, act) in (0..).zip(&acts.list) {
-            if !act.is_sure() || writes.explain(number, act, register) {
+            if !act.is_sure() || writes.explain(number, act, property) {
                 continue;
             }
-            let property = match register {
-                Register::Regular => Property::Regular,
-                Register::Safe => Property::Safe,
-            };
-            let between = writes.between(acts, act);
+            let between = writes.between(act);
             return Found::Invalid(witness::overwritten(acts, property, number, between));
         }
     }
@@ -122,12 +112,12 @@ impl Writes {
     }
 
     /// Whether the value that an act returned is allowed.
-    fn explain(&self, number: u32, act: &Act, register: Register) -> bool {
+    fn explain(&self, number: u32, act: &Act, property: Property) -> bool {
         let Some(completed) = act.completed.map(|at| at + 1) else {
             return true;
         };
         let has_begun = |write: &Write| write.invoked < completed;
-        if register == Register::Safe {
+        if property == Property::Safe {
             // Without the write of the initial value.
             let begun = self.begun.partition_point(|(write, _)| has_begun(write)) - 1;
             let own = usize::from(act.writes().is_some());
@@ -158,7 +148,7 @@ impl Writes {
     }
 
     /// A write that the act may have returned, and one that overwrote it before the act began.
-    fn between(&self, acts: &Acts<'_>, act: &Act) -> (Option<u32>, Option<u32>) {
+    fn between(&self, act: &Act) -> (Option<u32>, Option<u32>) {
         let completed = act.completed.map_or(NEVER, |at| at + 1);
         let source = act.saw().and_then(|slot| {
             let writes = self.by_slot[slot as usize].iter().map(|(write, _)| *write);
@@ -166,7 +156,7 @@ impl Writes {
             begun.max_by_key(|write| write.completed)
         });
         let last = self.last_before(act).map(|last| last.act);
-        let last = last.filter(|&last| (last as usize) < acts.list.len());
+        let last = last.filter(|&last| last != u32::MAX);
         (source.map(|write| write.act), last)
     }
 }

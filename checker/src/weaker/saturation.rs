@@ -5,22 +5,22 @@
 //! and Korach, "Testing Shared Memories", 1997, §5, have the rules). A cycle refutes the history,
 //! and `sequential` searches the rest. No write comes between the two parts of a cas.
 
-use super::budget::Budget;
 use super::causal::{order, precedes};
 use super::clocks::Clocks;
 use super::graph::{Graph, Why};
 use super::sessions::{Shows, Stop, last_seen};
 use super::sources::{Kind, Places, Sources};
+use crate::linearizability::meter::Meter;
 
-pub(super) fn saturate(sources: &Sources, budget: &Budget<'_>) -> Result<Clocks, Stop> {
+pub(super) fn saturate(sources: &Sources, meter: &Meter<'_>) -> Result<Clocks, Stop> {
     let places = Places::of(sources, &|node| Shows::Writes.has(node));
     let mut graph = order(sources);
     add_initial(sources, &places, &mut graph);
     loop {
-        let clocks = Clocks::of(sources, &graph, &|_| true, budget)?;
+        let clocks = Clocks::of(sources, &graph, &|_| true, meter)?;
         let known = graph.edges.len();
         for (read, source) in sources.reads() {
-            if !budget.allows_move(|| clocks.bytes()) {
+            if !meter.allows_move(|| clocks.bytes()) {
                 return Err(Stop::Limit);
             }
             let Some(source) = source else { continue };

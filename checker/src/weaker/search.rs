@@ -9,10 +9,10 @@
 
 use super::Property;
 use super::acts::{Acts, Does, Slot};
-use super::budget::Budget;
 use super::states::States;
 use super::witness::{self, Witness};
 use crate::in_order::by_number;
+use crate::linearizability::meter::Meter;
 
 /// The completion of an operation that may never end.
 const NEVER: u64 = u64::MAX;
@@ -142,7 +142,7 @@ impl<'a> Search<'a> {
     }
 
     /// Makes at most this many moves. `beside` is the size of the caller's data in bytes.
-    pub(super) fn run(&mut self, moves: u64, beside: usize, budget: &Budget<'_>) -> Progress {
+    pub(super) fn run(&mut self, moves: u64, beside: usize, meter: &Meter<'_>) -> Progress {
         let mut frames = Vec::new();
         frames.extend(self.frame());
         let mut made = 0;
@@ -156,7 +156,7 @@ impl<'a> Search<'a> {
                 frames.pop();
                 continue;
             };
-            if made >= moves || !budget.allows_move(|| beside + self.bytes(&frames)) {
+            if made >= moves || !meter.allows_move(|| beside + self.bytes(&frames)) {
                 return Progress::Paused;
             }
             made += 1;

@@ -6,23 +6,23 @@
 //! decides a single key with distinct values. Then, `search` tries orders session by session.
 
 use super::acts::Acts;
-use super::budget::Budget;
 use super::clocks::Clocks;
 use super::saturation::{first_of, saturate};
 use super::search::{Op, Precedence, Progress, Search};
 use super::sources::Sources;
 use super::{Found, Property, with_sources};
+use crate::linearizability::meter::Meter;
 
-pub(super) fn judge(acts: &Acts<'_>, property: Property, budget: &Budget<'_>) -> Found {
+pub(super) fn judge(acts: &Acts<'_>, property: Property, meter: &Meter<'_>) -> Found {
     with_sources(acts, property, &|sources| {
-        let (clocks, ops) = (saturate(sources, budget)?, Op::of_acts(acts));
+        let (clocks, ops) = (saturate(sources, meter)?, Op::of_acts(acts));
         let sessions = SessionOrder::new(acts, sources, &clocks);
         let mut search = Search::new(acts, &ops, 1, Box::new(sessions));
         let scope = match property {
             Property::PerKeySequential => " of the key",
             _ => "",
         };
-        Ok(match search.run(u64::MAX, clocks.bytes(), budget) {
+        Ok(match search.run(u64::MAX, clocks.bytes(), meter) {
             Progress::Found(_) => Found::Valid,
             Progress::Refuted => Found::Invalid(search.witness(property, scope)),
             Progress::Paused => Found::GaveUp,
@@ -30,11 +30,11 @@ pub(super) fn judge(acts: &Acts<'_>, property: Property, budget: &Budget<'_>) ->
     })
 }
 
-pub(super) fn per_key(acts: &Acts<'_>, budget: &Budget<'_>) -> Found {
+pub(super) fn per_key(acts: &Acts<'_>, meter: &Meter<'_>) -> Found {
     let property = Property::PerKeySequential;
     let mut found = Found::Valid;
     for acts in &acts.by_key() {
-        match judge(acts, property, budget) {
+        match judge(acts, property, meter) {
             Found::Valid => {}
             Found::Invalid(witness) => return Found::Invalid(witness),
             gave_up => found = gave_up,

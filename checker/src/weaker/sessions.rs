@@ -29,10 +29,10 @@
 
 use rustc_hash::FxHashMap;
 
-use super::budget::Budget;
 use super::clocks::Clocks;
 use super::graph::{Graph, Why};
 use super::sources::{Kind, Node, Places, Sources};
+use crate::linearizability::meter::Meter;
 
 pub(super) enum Broken {
     /// Nodes that each come before the next, as edges of the graph.
@@ -133,7 +133,7 @@ pub(super) fn read_your_writes(sources: &Sources) -> Judged {
     sorted(&graph).map(drop)
 }
 
-pub(super) fn monotonic_writes(sources: &Sources, budget: &Budget<'_>) -> Judged {
+pub(super) fn monotonic_writes(sources: &Sources, meter: &Meter<'_>) -> Judged {
     let mut graph = read_from(sources);
     for nodes in &sources.sessions {
         let mut last = [None; 2];
@@ -144,10 +144,10 @@ pub(super) fn monotonic_writes(sources: &Sources, budget: &Budget<'_>) -> Judged
             }
         }
     }
-    arbitrated(sources, graph, Shows::Writes, budget)
+    arbitrated(sources, graph, Shows::Writes, meter)
 }
 
-pub(super) fn writes_follow_reads(sources: &Sources, budget: &Budget<'_>) -> Judged {
+pub(super) fn writes_follow_reads(sources: &Sources, meter: &Meter<'_>) -> Judged {
     let mut graph = read_from(sources);
     for nodes in &sources.sessions {
         let mut read = None;
@@ -160,7 +160,7 @@ pub(super) fn writes_follow_reads(sources: &Sources, budget: &Budget<'_>) -> Jud
             }
         }
     }
-    arbitrated(sources, graph, Shows::Reads, budget)
+    arbitrated(sources, graph, Shows::Reads, meter)
 }
 
 /// The graph in which each write comes before its reads.
@@ -180,12 +180,12 @@ pub(super) fn arbitrated(
     sources: &Sources,
     mut graph: Graph,
     shows: Shows,
-    budget: &Budget<'_>,
+    meter: &Meter<'_>,
 ) -> Judged {
-    let clocks = Clocks::of(sources, &graph, &|node| shows.has(node), budget)?;
+    let clocks = Clocks::of(sources, &graph, &|node| shows.has(node), meter)?;
     let places = Places::of(sources, &|node| shows.has(node));
     for (read, source) in sources.reads() {
-        if !budget.allows_move(|| clocks.bytes()) {
+        if !meter.allows_move(|| clocks.bytes()) {
             return Err(Stop::Limit);
         }
         for write in last_seen(sources, &clocks, &places, read) {

@@ -18,12 +18,12 @@ use std::fmt;
 use serde::Serialize;
 
 use super::acts::{Acts, Does};
-use super::budget::Budget;
 use super::search::{Op, Precedence, Progress, Search};
 use super::sources::Sources;
 use super::witness::{self, Witness};
 use super::{Found, Property};
 use crate::in_order::by_number;
+use crate::linearizability::meter::Meter;
 
 /// The known bounds of the smallest k.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -80,7 +80,7 @@ impl Judged {
 }
 
 /// Measures the staleness. `linearizable` says that there is none.
-pub(super) fn judge(acts: &Acts<'_>, linearizable: bool, budget: &Budget<'_>) -> Judged {
+pub(super) fn judge(acts: &Acts<'_>, linearizable: bool, meter: &Meter<'_>) -> Judged {
     let mut all = Judged {
         staleness: Staleness {
             at_least: Some(1),
@@ -92,11 +92,11 @@ pub(super) fn judge(acts: &Acts<'_>, linearizable: bool, budget: &Budget<'_>) ->
         return all;
     }
     for part in &acts.by_key() {
-        if !budget.allows(0) {
+        if !meter.allows(0) {
             all.staleness.at_most = None;
             break;
         }
-        let (staleness, proof) = Key::of(part).judge(budget);
+        let (staleness, proof) = Key::of(part).judge(meter);
         let most = all.staleness.at_most.zip(staleness.at_most);
         all.staleness.at_most = most.map(|(one, other)| one.max(other));
         let is_staler = match (staleness.at_least, all.staleness.at_least) {
@@ -187,7 +187,7 @@ impl<'a> Key<'a> {
         }
     }
 
-    fn judge(&self, budget: &Budget<'_>) -> (Staleness, Option<Box<Witness>>) {
+    fn judge(&self, meter: &Meter<'_>) -> (Staleness, Option<Box<Witness>>) {
         let none = Staleness {
             at_least: None,
             at_most: None,
@@ -196,22 +196,22 @@ impl<'a> Key<'a> {
             let proof = witness::thin_air_or_early(self.acts, Property::KAtomicity, act);
             return (none, Some(proof));
         }
-        let (mut least, mut proof) = self.least(budget);
+        let (mut least, mut proof) = self.least(meter);
         let mut most = None;
         let mut moves = MOVES_IN_FIRST_ROUND;
         loop {
             if most.is_none() {
                 let mut search = self.search(usize::MAX);
-                match search.run(moves, 0, budget) {
+                match search.run(moves, 0, meter) {
                     Progress::Found(stale) => most = Some(stale.max(least)),
                     Progress::Refuted => return (none, Some(tried(&search, None))),
                     Progress::Paused => {}
                 }
             }
             let mut k = least;
-            while most.is_none_or(|most| k < most) && k <= self.ops.len() && budget.allows(0) {
+            while most.is_none_or(|most| k < most) && k <= self.ops.len() && meter.allows(0) {
                 let mut search = self.search(k);
-                match search.run(moves, 0, budget) {
+                match search.run(moves, 0, meter) {
                     Progress::Found(_) => most = Some(k),
                     Progress::Refuted if k == least => {
                         least += 1;
@@ -221,7 +221,7 @@ impl<'a> Key<'a> {
                 }
                 k += 1;
             }
-            if most == Some(least) || !budget.allows(0) || moves == u64::MAX {
+            if most == Some(least) || !meter.allows(0) || moves == u64::MAX {
                 let staleness = Staleness {
                     at_least: Some(least),
                     at_most: most,
@@ -237,7 +237,7 @@ impl<'a> Key<'a> {
     }
 
     /// One more than the maximum number of writes that lie completely between a read and its write.
-    fn least(&self, budget: &Budget<'_>) -> (usize, Option<Box<Witness>>) {
+    fn least(&self, meter: &Meter<'_>) -> (usize, Option<Box<Witness>>) {
         let is_write =
             |op: &&Op| op.needed && !matches!(op.does, Does::Read(_) | Does::ReadOther(_));
         let mut ended: Vec<&Op> = self.ops.iter().filter(is_write).collect();
@@ -245,7 +245,7 @@ impl<'a> Key<'a> {
         let mut least = 1;
         let mut proof = None;
         for &(read, source) in &self.sources {
-            if !budget.allows(0) {
+            if !meter.allows(0) {
                 break;
             }
             let read = &self.ops[read];
@@ -397,9 +397,9 @@ mod tests {
         let history = hard();
         let operations = history.operations().expect("a history");
         let acts = Acts::of(&history, &operations, Nil::Initial).expect("of registers");
-        let budget = Budget::new(limits);
-        let judged = Key::of(&acts).judge(&budget).0;
-        (judged, budget.moves())
+        let meter = Meter::new(limits);
+        let judged = Key::of(&acts).judge(&meter).0;
+        (judged, meter.moves())
     }
 
     #[test]
