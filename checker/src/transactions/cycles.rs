@@ -10,12 +10,12 @@
 //! read-write edge may have been taken for one with several. That there is a
 //! cycle is certain all the same.
 
-use std::cmp::Reverse;
-use std::collections::{BinaryHeap, VecDeque};
+use std::collections::VecDeque;
 
 use super::anomaly::{Anomaly, CycleKind};
 use super::graph::{
     Components, Edge, Graph, Kinds, ON, Outline, RT, RW, SO, UW, WR, WW, Walk, components,
+    in_order, positions,
 };
 use super::level::{Guarantee, KeepsTo, Level};
 use super::nonadjacent;
@@ -241,34 +241,9 @@ pub(super) fn shortest(
 /// A place for each vertex, such that edges of these kinds, which make no
 /// cycle, lead to later ones; close to the order of invocation.
 pub(super) fn ranks(graph: &Graph, kinds: Kinds) -> Vec<u32> {
-    let count = graph.vertices() as usize;
-    let mut before = vec![0_u32; count];
-    for edge in graph.edges.iter().filter(|edge| edge.kind & kinds != 0) {
-        before[edge.to as usize] += 1;
-    }
-    // What lies between transactions comes as soon as it can.
-    let entry = |vertex: u32| match graph.is_transaction(vertex) {
-        true => Reverse((vertex + 1, vertex)),
-        false => Reverse((0, vertex)),
-    };
-    let free = (0..graph.vertices()).filter(|vertex| before[*vertex as usize] == 0);
-    let mut free: BinaryHeap<_> = free.map(entry).collect();
-    let mut ranks = vec![0; count];
-    let mut next = 0;
-    while let Some(Reverse((_, vertex))) = free.pop() {
-        ranks[vertex as usize] = next;
-        next += 1;
-        for Edge { to, kind, .. } in graph.from(vertex).map(|at| graph.edges[at as usize]) {
-            if kind & kinds == 0 {
-                continue;
-            }
-            before[to as usize] -= 1;
-            if before[to as usize] == 0 {
-                free.push(entry(to));
-            }
-        }
-    }
-    ranks
+    let told: Vec<u32> = (0..graph.transactions).collect();
+    let order = in_order(&told, &[&graph.outline()], kinds);
+    positions(&order, graph.vertices() as usize)
 }
 
 /// A search for the shortest cycle with an edge that closes it.

@@ -138,6 +138,50 @@ impl Outline {
     }
 }
 
+/// The vertices in an order that edges of these kinds agree with, and otherwise as the transactions
+/// are `told`. What lies between transactions comes as soon as it can. Cycles are left out, with
+/// what follows them. The first graph has all vertices.
+pub(super) fn in_order(told: &[u32], graphs: &[&Outline], along: Kinds) -> Vec<u32> {
+    let leads = |vertex: u32| {
+        let graphs = graphs.iter().filter(move |graph| vertex < graph.vertices());
+        let links = graphs.flat_map(move |graph| graph.from(vertex).map(|at| graph.link(at)));
+        links.filter_map(move |(to, kind)| (kind & along != 0).then_some(to))
+    };
+    let vertices = graphs[0].vertices();
+    let mut before = vec![0_u32; vertices as usize];
+    for to in (0..vertices).flat_map(leads) {
+        before[to as usize] += 1;
+    }
+    let mut order = Vec::with_capacity(before.len());
+    let mut was_asked = vec![false; before.len()];
+    let mut ready = Vec::new();
+    for vertex in (told.len() as u32..vertices).chain(told.iter().copied()) {
+        was_asked[vertex as usize] = true;
+        if before[vertex as usize] == 0 {
+            ready.push(vertex);
+        }
+        while let Some(vertex) = ready.pop() {
+            order.push(vertex);
+            for to in leads(vertex) {
+                before[to as usize] -= 1;
+                if before[to as usize] == 0 && was_asked[to as usize] {
+                    ready.push(to);
+                }
+            }
+        }
+    }
+    order
+}
+
+/// The place of each of so many vertices in an order.
+pub(super) fn positions(order: &[u32], vertices: usize) -> Vec<u32> {
+    let mut positions = vec![0; vertices];
+    for (place, &vertex) in (0..).zip(order) {
+        positions[vertex as usize] = place;
+    }
+    positions
+}
+
 /// What may follow what on a way: a state for each vertex, and what each kind of edge makes of
 /// it.
 pub(super) struct Walk {

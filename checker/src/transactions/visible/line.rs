@@ -7,7 +7,7 @@
 use tribunal_histories::transactions::Transactions;
 
 use super::{FIRST, Read, Versions};
-use crate::transactions::graph::{Kinds, NOWHERE, Outline};
+use crate::transactions::graph::{Kinds, NOWHERE, Outline, in_order, positions};
 
 /// A line of transactions.
 #[derive(Default)]
@@ -26,14 +26,13 @@ pub(super) struct Line {
 impl Line {
     /// A line that agrees with edges of these kinds, unless they make a cycle.
     pub(super) fn of(versions: &Versions<'_>, graphs: [&Outline; 2], along: Kinds) -> Option<Self> {
-        let order = in_order(&told(versions.all), graphs, along)?;
-        let mut places = vec![0; order.len()];
-        for (place, &vertex) in (0..).zip(&order) {
-            places[vertex as usize] = place;
+        let order = in_order(&told(versions.all), &graphs, along);
+        if order.len() < graphs[0].vertices() as usize {
+            return None;
         }
         let mut line = Line {
+            places: positions(&order, order.len()),
             order,
-            places,
             writes: Vec::with_capacity(versions.writes.len()),
             unread: vec![NOWHERE; versions.all.keys.len()],
         };
@@ -109,42 +108,4 @@ fn told(all: &Transactions) -> Vec<u32> {
         told.sort_by_key(|&txn| nth[txn as usize]);
     }
     told
-}
-
-/// The vertices in an order that edges of these kinds agree with, and otherwise as they were
-/// told; nothing if they make a cycle.
-fn in_order(told: &[u32], graphs: [&Outline; 2], along: Kinds) -> Option<Vec<u32>> {
-    let leads = |vertex: u32| {
-        let graphs = graphs
-            .into_iter()
-            .filter(move |graph| vertex < graph.vertices());
-        let links = graphs.flat_map(move |graph| graph.from(vertex).map(|at| graph.link(at)));
-        links
-            .filter(move |(_, kind)| kind & along != 0)
-            .map(|(to, _)| to)
-    };
-    let vertices = graphs[0].vertices();
-    let mut before = vec![0_u32; vertices as usize];
-    for to in (0..vertices).flat_map(leads) {
-        before[to as usize] += 1;
-    }
-    let mut order = Vec::with_capacity(before.len());
-    let mut was_asked = vec![false; before.len()];
-    let mut ready = Vec::new();
-    for vertex in (told.len() as u32..vertices).chain(told.iter().copied()) {
-        was_asked[vertex as usize] = true;
-        if before[vertex as usize] == 0 {
-            ready.push(vertex);
-        }
-        while let Some(vertex) = ready.pop() {
-            order.push(vertex);
-            for to in leads(vertex) {
-                before[to as usize] -= 1;
-                if before[to as usize] == 0 && was_asked[to as usize] {
-                    ready.push(to);
-                }
-            }
-        }
-    }
-    (order.len() == before.len()).then_some(order)
 }
