@@ -1,61 +1,50 @@
 //! The specifications by name, as the command line and headers take them.
 
-use std::fmt;
 use std::str::FromStr;
 
 use tribunal_histories::objects;
 
 use crate::added_spec::Own;
+use crate::named_enum::named_enum;
 use crate::specification::Recorded;
 use crate::verdict::named;
 
-/// A specification for the operations of a recorded history.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Spec {
-    /// Registers: read, write.
-    Register,
-    /// Registers with compare-and-set: read, write, cas.
-    CasRegister,
-    /// A key-value store: get, put, cas, delete, append.
-    Kv,
-    /// Registers that count their writes, as etcd does: read, write and cas on the version.
-    VersionedRegister,
-    /// Registers that are also changed in one step: read, write, cas, swap and add.
-    RmwRegister,
-    /// Several registers that transactions read and write at once: txn.
-    MultiRegister,
-    /// A list that only grows: append and read.
-    Log,
-    /// A set: add, remove, contains, read and size.
-    Set,
-    /// A multiset: add, remove, contains, count, read and size.
-    Multiset,
-    /// A counter: add, increment, decrement and read.
-    Counter,
-    /// A FIFO queue: enqueue, dequeue and peek.
-    Queue,
-    /// A stack: push, pop and peek.
-    Stack,
-    /// A double-ended queue: push, pop and peek at either end.
-    Deque,
-    /// A priority queue: insert, poll and peek, the largest first.
-    PriorityQueue,
-    /// A lock without owners: acquire and release.
-    Mutex,
-    /// A lock that only the process that holds it releases: acquire and release.
-    OwnedMutex,
-    /// A lock that its holder may take again: acquire and release.
-    ReentrantMutex,
-    /// A lock that gives out growing tokens: acquire and release.
-    FencedLock,
-    /// A lock that may be lost at any time: acquire, renew and release, with terms.
-    Lease,
-    /// Permits: acquire and release; how many there are at first is --initial.
-    Semaphore,
-    /// A lock for several readers or one writer.
-    ReadersWriterLock,
-    /// One that a program added ([`Spec::own`]).
-    Own(Own),
+named_enum! {
+    /// A specification for the operations of a recorded history.
+    pub enum Spec {
+        Register: "register", "registers: read and write";
+        CasRegister: "cas-register", "registers with compare-and-set: read, write and cas";
+        Kv: "kv", "a key-value store: get, put, cas, delete and append";
+        VersionedRegister: "versioned-register",
+            "registers that count their writes, as etcd does: read, write and cas on the version";
+        RmwRegister: "rmw-register",
+            "registers that are also changed in one step: read, write, cas, swap and add";
+        MultiRegister: "multi-register",
+            "several registers that transactions read and write at once: txn";
+        Log: "log", "a list that only grows: append and read";
+        Set: "set", "a set: add, remove, contains, read and size";
+        Multiset: "multiset", "a multiset: add, remove, contains, count, read and size";
+        Counter: "counter", "a counter: add, increment, decrement and read";
+        Queue: "queue", "a FIFO queue: enqueue, dequeue and peek";
+        Stack: "stack", "a stack: push, pop and peek";
+        Deque: "deque", "a double-ended queue: push, pop and peek at either end";
+        PriorityQueue: "priority-queue",
+            "a priority queue: insert, poll and peek, the largest first";
+        Mutex: "mutex", "a lock without owners: acquire and release";
+        OwnedMutex: "owned-mutex",
+            "a lock that only the process that holds it releases: acquire and release";
+        ReentrantMutex: "reentrant-mutex",
+            "a lock that its holder may take again, and releases as often: acquire and release";
+        FencedLock: "fenced-lock", "a lock with growing fencing tokens: acquire and release";
+        Lease: "lease",
+            "a lease that may expire at any time: acquire, renew and release, with terms";
+        Semaphore: "semaphore",
+            "a semaphore: acquire and release; --initial is the number of permits";
+        ReadersWriterLock: "readers-writer-lock",
+            "a lock for several readers or one writer: read-acquire, read-release, write-acquire and write-release";
+        /// One that a program added ([`Spec::own`]).
+        Own(Own);
+    }
 }
 
 /// Calls a generic function with the type behind a specification, unless it is
@@ -121,78 +110,6 @@ impl Spec {
         functions: &'static [&'static str],
     ) -> Spec {
         Spec::Own(Own::new::<S>(name, about, functions))
-    }
-
-    /// Its name on the command line.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Spec::Register => "register",
-            Spec::CasRegister => "cas-register",
-            Spec::Kv => "kv",
-            Spec::VersionedRegister => "versioned-register",
-            Spec::RmwRegister => "rmw-register",
-            Spec::MultiRegister => "multi-register",
-            Spec::Log => "log",
-            Spec::Set => "set",
-            Spec::Multiset => "multiset",
-            Spec::Counter => "counter",
-            Spec::Queue => "queue",
-            Spec::Stack => "stack",
-            Spec::Deque => "deque",
-            Spec::PriorityQueue => "priority-queue",
-            Spec::Mutex => "mutex",
-            Spec::OwnedMutex => "owned-mutex",
-            Spec::ReentrantMutex => "reentrant-mutex",
-            Spec::FencedLock => "fenced-lock",
-            Spec::Lease => "lease",
-            Spec::Semaphore => "semaphore",
-            Spec::ReadersWriterLock => "readers-writer-lock",
-            Spec::Own(own) => own.name(),
-        }
-    }
-
-    /// What it describes, in a line.
-    pub const fn about(self) -> &'static str {
-        match self {
-            Spec::Register => "registers: read and write",
-            Spec::CasRegister => "registers with compare-and-set: read, write and cas",
-            Spec::Kv => "a key-value store: get, put, cas, delete and append",
-            Spec::VersionedRegister => {
-                "registers that count their writes, as etcd does: read, write and cas on the version"
-            }
-            Spec::RmwRegister => {
-                "registers that are also changed in one step: read, write, cas, swap and add"
-            }
-            Spec::MultiRegister => {
-                "several registers that transactions read and write at once: txn"
-            }
-            Spec::Log => "a list that only grows: append and read",
-            Spec::Set => "a set: add, remove, contains, read and size",
-            Spec::Multiset => "a multiset: add, remove, contains, count, read and size",
-            Spec::Counter => "a counter: add, increment, decrement and read",
-            Spec::Queue => "a FIFO queue: enqueue, dequeue and peek",
-            Spec::Stack => "a stack: push, pop and peek",
-            Spec::Deque => "a double-ended queue: push, pop and peek at either end",
-            Spec::PriorityQueue => "a priority queue: insert, poll and peek, the largest first",
-            Spec::Mutex => "a lock without owners: acquire and release",
-            Spec::OwnedMutex => {
-                "a lock that only the process that holds it releases: acquire and release"
-            }
-            Spec::ReentrantMutex => {
-                "a lock that its holder may take again, and releases as often: acquire and release"
-            }
-            Spec::FencedLock => "a lock with growing fencing tokens: acquire and release",
-            Spec::Lease => {
-                "a lease that may expire at any time: acquire, renew and release, with terms"
-            }
-            Spec::Semaphore => {
-                "a semaphore: acquire and release; --initial is the number of permits"
-            }
-            Spec::ReadersWriterLock => {
-                "a lock for several readers or one writer: read-acquire, read-release, write-acquire and write-release"
-            }
-            Spec::Own(own) => own.about(),
-        }
     }
 
     /// Where it stands among all, which seeds what tests draw of it.
@@ -305,12 +222,6 @@ impl Spec {
 
 fn functions<S: Recorded>() -> &'static [&'static str] {
     S::FUNCTIONS
-}
-
-impl fmt::Display for Spec {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
-    }
 }
 
 impl FromStr for Spec {

@@ -1,35 +1,32 @@
-use std::fmt;
 use std::str::FromStr;
 
+use crate::named_enum::named_enum;
 use crate::verdict::named;
 
-/// The properties of a history, other than linearizability.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Property {
-    /// A single order of all operations respects each session.
-    Sequential,
-    /// The same for each key separately.
-    PerKeySequential,
-    /// The operations that causally precede a read explain it, with a single order of all writes.
-    CausalConvergence,
-    /// For each session, a single order of the causally preceding operations explains its reads.
-    CausalMemory,
-    /// The operations that causally precede a read explain it.
-    Causal,
-    /// A session that saw a write never sees an older one.
-    MonotonicReads,
-    /// A session that sees a write also sees the earlier writes of the same session.
-    MonotonicWrites,
-    /// A session sees its own writes.
-    ReadYourWrites,
-    /// A session that sees a write also sees everything that its writer had seen.
-    WritesFollowReads,
-    /// Reads return one of the last k values.
-    KAtomicity,
-    /// Reads return the last value, or one of an overlapping write.
-    Regular,
-    /// Reads without an overlapping write return the last value.
-    Safe,
+named_enum! {
+    /// The properties of a history, other than linearizability.
+    pub enum Property {
+        Sequential: "sequential",
+            "registers: all operations have one order that respects every session, but not real time";
+        PerKeySequential: "per-key-sequential",
+            "registers: the operations on each key have an order that respects every session";
+        CausalConvergence: "causal-convergence",
+            "registers: causal, and all sessions agree on one order of writes";
+        CausalMemory: "causal-memory",
+            "registers: causal, and each session sticks to one order of what it has seen";
+        Causal: "causal", "registers: no read misses what it causally depends on";
+        MonotonicReads: "monotonic-reads",
+            "registers: a session never reads an older value than before";
+        MonotonicWrites: "monotonic-writes",
+            "registers: a session that reads a write also sees the earlier writes of its writer";
+        ReadYourWrites: "read-your-writes", "registers: a session sees its own writes";
+        WritesFollowReads: "writes-follow-reads",
+            "registers: a session that reads a write also sees what its writer had seen";
+        KAtomicity: "k-atomicity",
+            "registers: linearizable, but reads may return any of the last k values";
+        Regular: "regular", "registers: reads return the last value, or one that is being written";
+        Safe: "safe", "registers: reads that overlap no write return the last value";
+    }
 }
 
 impl Property {
@@ -48,60 +45,6 @@ impl Property {
         Property::Regular,
         Property::Safe,
     ];
-
-    /// The name on the command line.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Property::Sequential => "sequential",
-            Property::PerKeySequential => "per-key-sequential",
-            Property::CausalConvergence => "causal-convergence",
-            Property::CausalMemory => "causal-memory",
-            Property::Causal => "causal",
-            Property::MonotonicReads => "monotonic-reads",
-            Property::MonotonicWrites => "monotonic-writes",
-            Property::ReadYourWrites => "read-your-writes",
-            Property::WritesFollowReads => "writes-follow-reads",
-            Property::KAtomicity => "k-atomicity",
-            Property::Regular => "regular",
-            Property::Safe => "safe",
-        }
-    }
-
-    /// A description in one line.
-    pub const fn about(self) -> &'static str {
-        match self {
-            Property::Sequential => {
-                "registers: all operations have one order that respects every session, but not real time"
-            }
-            Property::PerKeySequential => {
-                "registers: the operations on each key have an order that respects every session"
-            }
-            Property::CausalConvergence => {
-                "registers: causal, and all sessions agree on one order of writes"
-            }
-            Property::CausalMemory => {
-                "registers: causal, and each session sticks to one order of what it has seen"
-            }
-            Property::Causal => "registers: no read misses what it causally depends on",
-            Property::MonotonicReads => {
-                "registers: a session never reads an older value than before"
-            }
-            Property::MonotonicWrites => {
-                "registers: a session that reads a write also sees the earlier writes of its writer"
-            }
-            Property::ReadYourWrites => "registers: a session sees its own writes",
-            Property::WritesFollowReads => {
-                "registers: a session that reads a write also sees what its writer had seen"
-            }
-            Property::KAtomicity => {
-                "registers: linearizable, but reads may return any of the last k values"
-            }
-            Property::Regular => {
-                "registers: reads return the last value, or one that is being written"
-            }
-            Property::Safe => "registers: reads that overlap no write return the last value",
-        }
-    }
 
     /// The source of the definition.
     pub const fn source(self) -> &'static str {
@@ -162,12 +105,6 @@ impl Property {
     /// Whether a check can reach a limit.
     pub const fn is_limited(self) -> bool {
         !matches!(self, Property::Regular | Property::Safe)
-    }
-}
-
-impl fmt::Display for Property {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
     }
 }
 

@@ -1,19 +1,20 @@
 //! The engines by name.
 
-use std::fmt;
 use std::str::FromStr;
 
+use crate::named_enum::named_enum;
 use crate::verdict::named;
 
-/// An algorithm that finds an order, or proves that there is none.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Engine {
-    /// Sorting, for registers and parts of other objects that never have the same value twice.
-    Zones,
-    /// Sorting, for containers, counters and logs; see [`crate::monitors`].
-    Monitor,
-    /// A search that tries one order after another.
-    DepthFirst,
+named_enum! {
+    /// An algorithm that finds an order, or proves that there is none. See also [`crate::monitors`].
+    pub enum Engine {
+        Zones: "zones",
+            "sorting; for objects that never hold a value twice, such as registers with distinct values";
+        Monitor: "monitor",
+            "sorting; for containers, counters and logs, mostly with distinct values";
+        DepthFirst: "depth-first",
+            "one order after another; for everything else that is not too large";
+    }
 }
 
 /// Earlier names, which now mean [`Engine::DepthFirst`].
@@ -35,36 +36,6 @@ impl Engine {
 impl Engine {
     /// All engines.
     pub const ALL: [Engine; 3] = [Engine::Zones, Engine::Monitor, Engine::DepthFirst];
-
-    /// The name on the command line.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Engine::Zones => "zones",
-            Engine::Monitor => "monitor",
-            Engine::DepthFirst => "depth-first",
-        }
-    }
-
-    /// A description in one line.
-    pub const fn about(self) -> &'static str {
-        match self {
-            Engine::Zones => {
-                "sorting; for objects that never hold a value twice, such as registers with distinct values"
-            }
-            Engine::Monitor => {
-                "sorting; for containers, counters and logs, mostly with distinct values"
-            }
-            Engine::DepthFirst => {
-                "one order after another; for everything else that is not too large"
-            }
-        }
-    }
-}
-
-impl fmt::Display for Engine {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
-    }
 }
 
 impl FromStr for Engine {
