@@ -31,6 +31,9 @@ const MOVES_MAX: u64 = 1 << 18;
 const MOVES_PER_OPERATION: u64 = 1 << 8;
 const MEMORY_MAX: usize = 1 << 28;
 
+/// The usual memory for each operation while it is judged, in bytes.
+const BYTES_TO_JUDGE: usize = 256;
+
 /// A write hides nothing until this many calls have begun after all that overlap it.
 const CALLS_KEPT: usize = 8;
 
@@ -79,8 +82,10 @@ impl Window {
         let answers = self.operations.iter().flat_map(|it| &it.completion);
         let arguments = self.operations.iter().map(|it| &it.argument);
         let values = arguments.chain(answers.map(|(_, value, _)| value));
+        let to_judge = if self.is_judged() { 0 } else { self.len() };
         self.operations.capacity() * size_of::<Operation>()
             + values.map(bytes::value).sum::<usize>()
+            + to_judge * BYTES_TO_JUDGE
     }
 
     pub(super) fn invoke(&mut self, process: u64, f: &'static str, argument: &Value) {
