@@ -2,15 +2,12 @@
 //!
 //! A key with `[1]` may later have `[1,2]`, which a read returns. So it matters that the key had
 //! `[1]`, but not that it had `[2]`, unless a read returns a value that begins with it. The
-//! prefixes of a list have symbols already. Those of a text get numbers when a search reaches them.
-
-use std::sync::{Mutex, MutexGuard, PoisonError};
+//! prefixes of a list have symbols already. Those of a text are numbered by their lengths.
 
 use rustc_hash::FxHashMap;
 use tribunal_histories::Value;
 
-use super::object::{PREFIXES, State};
-use crate::bytes;
+use super::object::{ELSEWHERE, Prefixes, State};
 use crate::symbols::{Symbol, Symbols};
 
 pub(super) enum Extended {
@@ -19,28 +16,14 @@ pub(super) enum Extended {
 }
 
 pub(super) struct Texts {
-    /// The recorded texts in alphabetical order, so those with a common prefix follow each other.
-    sorted: Vec<Symbol>,
-    /// Each of them as a prefix. Nil is equivalent to the empty text.
-    recorded: FxHashMap<Symbol, Prefix>,
-    /// Each with its longest recorded prefix. Longer texts come before their prefixes.
+    /// In alphabetical order, so that a text is followed by those that begin with it.
+    pub(super) prefixes: Prefixes,
+    /// For each of them, the position after the last one that begins with it.
+    ends: Vec<usize>,
+    /// The position of each. Nil is equivalent to the empty text.
+    positions: FxHashMap<State, usize>,
+    /// Each with its longest prefix among them. Longer texts come before their prefixes.
     fronts: Vec<(Symbol, Symbol)>,
-    reached: Mutex<ReachedPrefixes>,
-}
-
-/// The first `length` bytes of the texts `sorted[first..end]`, and of no others.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
-struct Prefix {
-    first: usize,
-    end: usize,
-    length: usize,
-}
-
-/// The prefixes that are not recorded. Their states begin with [`PREFIXES`].
-#[derive(Default)]
-struct ReachedPrefixes {
-    list: Vec<Prefix>,
-    states: FxHashMap<Prefix, State>,
 }
 
 impl Extended {
@@ -50,7 +33,7 @@ impl Extended {
             Extended::Lists => symbols
                 .pushed(Symbol::numbered(state), last)
                 .map(Symbol::number),
-            Extended::Texts(texts) => texts.append(symbols, state, symbols.text(last)?.as_bytes()),
+            Extended::Texts(texts) => texts.append(symbols, state, symbols.text(last)?),
         }
     }
 
@@ -75,12 +58,18 @@ impl Extended {
 }
 
 impl Texts {
-    pub(super) fn new(symbols: &mut Symbols) -> Self {
-        // The empty text comes first, and is a prefix of all others.
-        let empty = symbols.name(&Value::Text(String::new()));
-        let mut texts: Vec<(&str, Symbol)> = symbols.texts().collect();
-        texts.sort_unstable();
-        let (mut recorded, mut fronts) = (FxHashMap::default(), Vec::new());
+    /// `None` if the texts have more prefixes than there are states.
+    pub(super) fn new(symbols: &mut Symbols) -> Option<Self> {
+        // With a symbol wherever two texts part, all texts with a prefix begin with the first one.
+        let forks = sorted(symbols);
+        let forks = forks
+            .windows(2)
+            .map(|pair| common(pair[0].0, pair[1].0).into());
+        for fork in forks.chain(["".into()]).collect::<Vec<Value>>() {
+            symbols.name(&fork);
+        }
+        let texts = sorted(symbols);
+        let (mut ends, mut fronts) = (vec![0; texts.len()], Vec::new());
         // The positions of the previous text and of its prefixes.
         let mut open: Vec<usize> = Vec::new();
         for end in 0..=texts.len() {
@@ -89,68 +78,65 @@ impl Texts {
                 next.is_none_or(|(next, _)| !next.starts_with(texts[*first].0))
             };
             while let Some(first) = open.pop_if(has_ended) {
-                let (length, symbol) = (texts[first].0.len(), texts[first].1);
-                recorded.insert(symbol, Prefix { first, end, length });
-                fronts.push((symbol, open.last().map_or(Symbol::NULL, |&it| texts[it].1)));
+                ends[first] = end;
+                let front = open.last().map_or(Symbol::NULL, |&it| texts[it].1);
+                fronts.push((texts[first].1, front));
             }
             open.push(end);
         }
-        recorded.insert(Symbol::NULL, recorded[&empty]);
-        Texts {
-            sorted: texts.into_iter().map(|(_, symbol)| symbol).collect(),
-            recorded,
+        let (mut prefixes, mut next) = (Vec::new(), Prefixes::FIRST);
+        for (text, symbol) in texts {
+            prefixes.push((next, symbol.number()));
+            next = State::try_from(next as usize + text.len())
+                .ok()
+                .filter(|&it| it < ELSEWHERE)?;
+        }
+        let positions = prefixes.iter().map(|&(_, text)| text).zip(0..);
+        Some(Texts {
+            positions: positions.chain([(Symbol::NULL.number(), 0)]).collect(),
+            prefixes: Prefixes(prefixes.into()),
+            ends,
             fronts,
-            reached: Mutex::default(),
-        }
+        })
     }
 
-    fn reached(&self) -> MutexGuard<'_, ReachedPrefixes> {
-        self.reached.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn append(&self, symbols: &Symbols, state: State, piece: &[u8]) -> Option<State> {
-        let mut reached = self.reached();
-        let prefix = match state.checked_sub(PREFIXES) {
-            Some(number) => reached.list[number as usize],
-            None => *self.recorded.get(&Symbol::numbered(state))?,
+    /// The value of a state, with the position of the first text that begins with it.
+    pub(super) fn text<'a>(&self, symbols: &'a Symbols, state: State) -> Option<(usize, &'a str)> {
+        let Some(position) = self.prefixes.position(state) else {
+            let position = *self.positions.get(&state)?;
+            return Some((
+                position,
+                symbols.text(Symbol::numbered(state)).unwrap_or_default(),
+            ));
         };
-        let rest =
-            |&text: &Symbol| &symbols.text(text).unwrap_or_default().as_bytes()[prefix.length..];
-        let texts = &self.sorted[prefix.first..prefix.end];
-        let texts = &texts[texts.partition_point(|text| rest(text) < piece)..];
-        let shortest = texts.first().filter(|text| rest(text).starts_with(piece))?;
-        if rest(shortest).len() == piece.len() {
-            return Some(shortest.number());
-        }
-        let first = prefix.end - texts.len();
-        let longer = Prefix {
-            first,
-            end: first + texts.partition_point(|text| rest(text).starts_with(piece)),
-            length: prefix.length + piece.len(),
-        };
-        let ReachedPrefixes { list, states } = &mut *reached;
-        Some(*states.entry(longer).or_insert_with(|| {
-            list.push(longer);
-            PREFIXES + list.len() as State - 1
-        }))
+        let (first, text) = self.prefixes.0[position];
+        Some((
+            position,
+            &symbols.text(Symbol::numbered(text))?[..(state - first) as usize],
+        ))
     }
 
-    /// The text of a state that is a reached prefix.
-    pub(super) fn show(&self, symbols: &Symbols, state: State) -> Option<Value> {
-        let prefix = *self
-            .reached()
-            .list
-            .get(state.checked_sub(PREFIXES)? as usize)?;
-        Some(symbols.text(self.sorted[prefix.first])?[..prefix.length].into())
+    fn append(&self, symbols: &Symbols, state: State, piece: &str) -> Option<State> {
+        let (position, front) = self.text(symbols, state)?;
+        let rest = |text| &symbols.text(Symbol::numbered(text)).unwrap_or_default()[front.len()..];
+        let texts = &self.prefixes.0[position..self.ends[position]];
+        let &(first, text) = texts.get(texts.partition_point(|&(_, text)| rest(text) < piece))?;
+        Some(match rest(text).strip_prefix(piece)? {
+            "" => text,
+            _ => first + (front.len() + piece.len()) as State,
+        })
     }
+}
 
-    /// The size of the reached prefixes in bytes.
-    pub(super) fn bytes(&self) -> usize {
-        let ReachedPrefixes { list, states } = &*self.reached();
-        bytes::list(list) + bytes::table::<(Prefix, State)>(states.capacity(), states.len())
-    }
+fn sorted(symbols: &Symbols) -> Vec<(&str, Symbol)> {
+    let mut texts: Vec<(&str, Symbol)> = symbols.texts().collect();
+    texts.sort_unstable();
+    texts
+}
 
-    pub(super) fn forget(&self) {
-        *self.reached() = ReachedPrefixes::default();
-    }
+/// The longest common prefix.
+fn common<'a>(one: &'a str, other: &str) -> &'a str {
+    let both = one.bytes().zip(other.bytes());
+    let length = both.take_while(|(one, other)| one == other).count();
+    &one[..one.floor_char_boundary(length)]
 }

@@ -9,7 +9,7 @@ use rustc_hash::FxHashMap;
 use tribunal_histories::Value;
 
 use super::extended::{Extended, Texts};
-use super::object::{Class, ELSEWHERE, Object, PREFIXES, State, Steps};
+use super::object::{Class, ELSEWHERE, Object, Prefixes, State, Steps};
 use crate::linearizability::guard::Bytes;
 use crate::specification::{Effect, Kv, KvCall, RegisterCall, RegisterReturn, Specification};
 use crate::symbols::{Known, Symbol, Symbols};
@@ -120,7 +120,7 @@ impl KvNaming {
             return Some(Extended::Lists);
         }
         let are_texts = are_all(Symbols::is_text) && are_texts.all(|is_text| is_text);
-        are_texts.then(|| Extended::Texts(Texts::new(symbols)))
+        are_texts.then(|| Texts::new(symbols))?.map(Extended::Texts)
     }
 }
 
@@ -133,7 +133,7 @@ impl KvSteps {
     }
 
     fn note_growth(&self) {
-        let bytes = self.kv.symbols().bytes() + self.texts().map_or(0, Texts::bytes);
+        let bytes = self.kv.symbols().bytes();
         let grown = bytes.saturating_sub(self.named.bytes);
         self.grown.store(grown, Ordering::Relaxed);
     }
@@ -157,12 +157,9 @@ impl Steps for KvSteps {
             return Some(ELSEWHERE);
         }
         let next = extended.append(&self.kv.symbols(), state, last);
-        if next >= Some(PREFIXES) {
-            self.note_growth();
-            return next;
-        }
         // The answers of calls do not contain later names.
-        let next = next.filter(|&next| self.named.includes(Symbol::numbered(next)));
+        let next =
+            next.filter(|&it| it >= Prefixes::FIRST || self.named.includes(Symbol::numbered(it)));
         Some(next.unwrap_or(ELSEWHERE))
     }
 
@@ -215,22 +212,26 @@ impl Steps for KvSteps {
         !self.appends
     }
 
-    fn spread(&self, lasts: &mut Vec<u32>) -> bool {
-        if let Some(extended) = &self.extended {
-            extended.spread(&self.kv.symbols(), lasts);
-        }
-        self.extended.is_some()
+    fn spread(&self, lasts: &mut Vec<u32>) -> Option<Prefixes> {
+        self.extended.as_ref()?.spread(&self.kv.symbols(), lasts);
+        Some(
+            self.texts()
+                .map(|texts| texts.prefixes.clone())
+                .unwrap_or_default(),
+        )
     }
 
     fn forget(&self) {
         self.kv.symbols().keep_only(self.named);
-        self.texts().into_iter().for_each(Texts::forget);
         self.note_growth();
     }
 
     fn show(&self, state: State) -> Value {
         let symbols = self.kv.symbols();
-        let prefix = self.texts().and_then(|texts| texts.show(&symbols, state));
-        prefix.unwrap_or_else(|| symbols.value(Symbol::numbered(state)))
+        let texts = self.texts().filter(|_| state >= Prefixes::FIRST);
+        match texts.and_then(|texts| texts.text(&symbols, state)) {
+            Some((_, prefix)) => prefix.into(),
+            None => symbols.value(Symbol::numbered(state)),
+        }
     }
 }

@@ -6,7 +6,7 @@ use std::collections::BinaryHeap;
 use super::slots::Slots;
 use super::unknown::Unknown;
 use crate::in_order::by_number;
-use crate::linearizability::calls::object::{Call, ELSEWHERE, NEVER, Object, PREFIXES, State};
+use crate::linearizability::calls::object::{Call, ELSEWHERE, NEVER, Object, Prefixes, State};
 use crate::linearizability::guard::Guard;
 use crate::specification::{Effect, Sees};
 
@@ -28,6 +28,7 @@ pub(crate) struct Timeline {
     avoided_until: Vec<u32>,
     /// The last moment at which any state can matter.
     any_seen_until: u32,
+    prefixes: Prefixes,
 }
 
 /// Relaxed rules for an order.
@@ -81,6 +82,7 @@ impl Timeline {
             seen_until: Vec::new(),
             avoided_until: Vec::new(),
             any_seen_until: 0,
+            prefixes: Prefixes::default(),
         };
         if !timeline.arrange(object, guard) {
             return Err(timeline.calls);
@@ -118,14 +120,24 @@ impl Timeline {
     /// The last moment at which a call may see `state`; 0 for none.
     #[inline]
     pub(crate) fn seen_until(&self, state: State) -> u32 {
-        last_moment(&self.seen_until, state).max(self.any_seen_until)
+        self.last_moment(&self.seen_until, state)
+            .max(self.any_seen_until)
     }
 
     /// The last moment at which a call may be possible in every state except `state`, which makes
     /// it useful to leave this one; 0 for none.
     #[inline]
     pub(crate) fn avoided_until(&self, state: State) -> u32 {
-        last_moment(&self.avoided_until, state)
+        self.last_moment(&self.avoided_until, state)
+    }
+
+    #[inline]
+    fn last_moment(&self, lasts: &[u32], state: State) -> u32 {
+        let text = || lasts.get(self.prefixes.0[self.prefixes.position(state)?].1 as usize);
+        lasts
+            .get(state as usize)
+            .or_else(text)
+            .map_or(0, |&last| last)
     }
 
     #[inline]
@@ -250,23 +262,12 @@ impl Timeline {
         }
         // A state also matters if it leads to one that a call sees or avoids. If the successors are
         // unknown, every state matters.
-        let is_known = object.steps.spread(&mut self.seen_until)
-            && object.steps.spread(&mut self.avoided_until);
-        if !is_known {
-            self.any_seen_until = self.any_seen_until.max(extended_until);
+        object.steps.spread(&mut self.avoided_until);
+        match object.steps.spread(&mut self.seen_until) {
+            Some(prefixes) => self.prefixes = prefixes,
+            None => self.any_seen_until = self.any_seen_until.max(extended_until),
         }
     }
-}
-
-/// The time until which `state` matters. For a prefix, this is at most that of nil, state 0.
-#[inline]
-fn last_moment(lasts: &[u32], state: State) -> u32 {
-    let nil = || {
-        lasts
-            .first()
-            .filter(|_| (PREFIXES..ELSEWHERE).contains(&state))
-    };
-    lasts.get(state as usize).or_else(nil).copied().unwrap_or(0)
 }
 
 /// Extends the time at which `state` matters.
