@@ -4,11 +4,13 @@
 //! are left out, and each value of a key becomes a *slot* with a number.
 
 use rustc_hash::FxHashMap;
-use tribunal_histories::{FailedCas, History, HistoryError, Nil, Operation, Outcome, Value};
+use tribunal_histories::{History, HistoryError, Nil, Operation, Outcome, Value};
 
+use crate::linearizability::calls::reading::Answer;
+use crate::linearizability::calls::registers::RegisterParser;
 use crate::spec::Spec;
-use crate::specification::reading::{done, done_or_refused, old_and_new};
-use crate::symbols::{Symbol, Symbols};
+use crate::specification::{Asked, KvCall, RegisterCall, RegisterReturn};
+use crate::symbols::Symbol;
 
 /// The number of a value of a key.
 pub(super) type Slot = u32;
@@ -103,10 +105,7 @@ impl<'a> Acts<'a> {
     ) -> Result<Self, HistoryError> {
         let mut intake = Intake {
             acts: Acts::none(operations),
-            nil,
-            failed_cas: history.header.failed_cas,
-            first: history.header.initial.clone(),
-            symbols: Symbols::default(),
+            parser: RegisterParser::new(&history.header, nil),
             slots: FxHashMap::default(),
             keys: FxHashMap::default(),
             processes: FxHashMap::default(),
@@ -175,10 +174,7 @@ impl<'a> Acts<'a> {
 
 struct Intake<'a> {
     acts: Acts<'a>,
-    nil: Nil,
-    failed_cas: FailedCas,
-    first: Value,
-    symbols: Symbols,
+    parser: RegisterParser,
     slots: FxHashMap<(u32, Symbol), Slot>,
     keys: FxHashMap<Option<&'a Value>, u32>,
     processes: FxHashMap<u64, u32>,
@@ -191,20 +187,16 @@ impl<'a> Intake<'a> {
     fn add(&mut self, number: u32, operation: &'a Operation) -> Result<(), Misread> {
         let key = self.key(operation.key.as_ref());
         let session = self.session(operation.process);
-        let does = self.does(key, operation)?;
-        let (does, completed) = match (&operation.outcome, does) {
-            (Outcome::Ok(_), Some(does)) => (does, operation.completed),
-            (Outcome::Info, Some(does)) if !matches!(does, Does::Read(_)) => (does, None),
-            (Outcome::Fail, Some(Does::Cas { from, .. }))
-                if self.failed_cas == FailedCas::Observed =>
-            {
-                (Does::ReadOther(from), operation.completed)
-            }
-            (Outcome::Fail, Some(Does::Cas { to: slot, .. } | Does::Write(slot))) => {
+        let Some(does) = self.does(key, operation)? else {
+            return Ok(());
+        };
+        let completed = match (&operation.outcome, does.writes()) {
+            (Outcome::Info, _) => None,
+            (Outcome::Fail, Some(slot)) => {
                 self.acts.failed.insert(slot, number);
                 return Ok(());
             }
-            _ => return Ok(()),
+            _ => operation.completed,
         };
         let act = self.acts.list.len() as u32;
         self.acts.sessions[session as usize].push(act);
@@ -221,53 +213,46 @@ impl<'a> Intake<'a> {
 
     /// The effect of an operation; `None` for a read without information.
     fn does(&mut self, key: u32, operation: &Operation) -> Result<Option<Does>, Misread> {
-        let argument = &operation.argument;
-        let answer = match &operation.outcome {
-            Outcome::Ok(value) => Some(value),
-            Outcome::Fail | Outcome::Info => None,
+        let Some(f) = Spec::CasRegister.function(&operation.f) else {
+            let known = "an operation of registers (read, write, cas; get, put)";
+            return Err((
+                operation.invoked,
+                format!("{known}, found {:?}", operation.f),
+            ));
         };
-        let misasked = |expected: String| (operation.invoked, expected);
-        let misanswered =
-            |expected: String| (operation.completed.unwrap_or(operation.invoked), expected);
-        Ok(match Spec::CasRegister.function(&operation.f) {
-            Some("read") => match answer {
-                Some(Value::Null) if self.nil == Nil::Unknown => None,
-                Some(value) => Some(Does::Read(self.slot(key, value))),
-                None => None,
+        let asked = Asked {
+            process: operation.process,
+            f,
+            argument: &operation.argument,
+        };
+        let answer = match &operation.outcome {
+            Outcome::Ok(value) => Answer::Ok(value),
+            Outcome::Fail => Answer::Failed,
+            Outcome::Info => Answer::Unknown,
+        };
+        let parsed = self.parser.parse(asked, answer).map_err(|unexpected| {
+            let event = operation.completed.filter(|_| unexpected.is_answer);
+            (event.unwrap_or(operation.invoked), unexpected.expected)
+        })?;
+        let Some((KvCall::Register(call), returned)) = parsed else {
+            return Ok(None);
+        };
+        let mut slot = |symbol| self.slot(key, symbol);
+        Ok(Some(match (call, returned) {
+            (RegisterCall::Read, Some(RegisterReturn::Value(seen))) => Does::Read(slot(seen)),
+            (RegisterCall::Read, _) => return Ok(None),
+            (RegisterCall::Write(to), _) => Does::Write(slot(to)),
+            (RegisterCall::Cas { from, .. }, Some(RegisterReturn::Mismatch)) => {
+                Does::ReadOther(slot(from))
+            }
+            (RegisterCall::Cas { from, to }, _) => Does::Cas {
+                from: slot(from),
+                to: slot(to),
             },
-            Some("write") => {
-                if let Some(answer) = answer {
-                    done(answer, argument).map_err(misanswered)?;
-                }
-                Some(Does::Write(self.slot(key, argument)))
-            }
-            Some(_) => {
-                let (from, to) = old_and_new(argument).map_err(misasked)?;
-                let (from, to) = (self.slot(key, from), self.slot(key, to));
-                let done = match answer {
-                    Some(answer) => done_or_refused(answer, argument).map_err(misanswered)?,
-                    None => true,
-                };
-                Some(match done {
-                    true => Does::Cas { from, to },
-                    false => Does::ReadOther(from),
-                })
-            }
-            None => {
-                return Err(misasked(format!(
-                    "an operation of registers (read, write, cas; get, put), found {:?}",
-                    operation.f
-                )));
-            }
-        })
+        }))
     }
 
-    /// Nil means the initial value, unless the history defines it as no information.
-    fn slot(&mut self, key: u32, value: &Value) -> Slot {
-        if *value == Value::Null && self.nil == Nil::Initial {
-            return self.acts.initial[key as usize];
-        }
-        let symbol = self.symbols.name(value);
+    fn slot(&mut self, key: u32, symbol: Symbol) -> Slot {
         let next = self.acts.key_of.len() as Slot;
         let slot = *self.slots.entry((key, symbol)).or_insert(next);
         if slot == next {
@@ -282,10 +267,7 @@ impl<'a> Intake<'a> {
         }
         let number = self.keys.len() as u32;
         self.keys.insert(key, number);
-        let symbol = self.symbols.name(&self.first);
-        let slot = self.acts.key_of.len() as Slot;
-        self.slots.insert((number, symbol), slot);
-        self.acts.key_of.push(number);
+        let slot = self.slot(number, self.parser.initial);
         self.acts.initial.push(slot);
         number
     }

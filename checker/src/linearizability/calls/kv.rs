@@ -1,11 +1,10 @@
-//! Assigns numbers to the calls of a register, or of one key of a store.
+//! The steps of a register, or of one key of a store.
 //!
 //! [`Naming`](super::naming::Naming) does the same for any specification. But most histories are of
 //! registers, whose values are their states here, so that an append copies nothing.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use rustc_hash::FxHashMap;
 use tribunal_histories::Value;
 
 use super::extended::{Extended, Texts};
@@ -14,18 +13,13 @@ use crate::linearizability::guard::Bytes;
 use crate::specification::{Effect, Kv, KvCall, RegisterCall, RegisterReturn, Specification};
 use crate::symbols::{Known, Symbol, Symbols};
 
-type Asked = (KvCall, Option<RegisterReturn<Symbol>>);
-
-pub(crate) struct KvNaming {
-    steps: KvSteps,
-    classes: Vec<Class>,
-    numbers: FxHashMap<Asked, u32>,
-}
+/// A call, with its answer if it is known.
+pub(crate) type Exchange = (KvCall, Option<RegisterReturn<Symbol>>);
 
 /// The steps of a key. A state has the number of its symbol.
 struct KvSteps {
     kv: Kv,
-    asked: Vec<Asked>,
+    asked: Vec<Exchange>,
     appends: bool,
     extended: Option<Extended>,
     named: Known,
@@ -33,94 +27,59 @@ struct KvSteps {
     grown: AtomicUsize,
 }
 
-impl KvNaming {
-    pub(crate) fn new(initial: &Value) -> Self {
-        let mut symbols = Symbols::default();
-        let initial = symbols.name(initial);
-        KvNaming {
-            steps: KvSteps {
-                kv: Kv::new(initial, symbols),
-                asked: Vec::new(),
-                appends: false,
-                extended: None,
-                named: Known::default(),
-                grown: AtomicUsize::new(0),
-            },
-            classes: Vec::new(),
-            numbers: FxHashMap::default(),
-        }
+/// The object with these classes, each with the number of the same call with an unknown answer.
+pub(super) fn object(initial: Symbol, mut symbols: Symbols, classes: &[(Exchange, u32)]) -> Object {
+    let asked: Vec<Exchange> = classes.iter().map(|&(exchange, _)| exchange).collect();
+    let appends = asked
+        .iter()
+        .any(|(call, _)| matches!(call, KvCall::Append(_)));
+    let steps = KvSteps {
+        extended: appends
+            .then(|| extended(initial, &mut symbols, &asked))
+            .flatten(),
+        named: symbols.known(),
+        kv: Kv::new(initial, symbols),
+        asked,
+        appends,
+        grown: AtomicUsize::new(0),
+    };
+    let class = |&((call, returned), unknown): &(Exchange, u32)| Class {
+        effect: match call {
+            KvCall::Append(_) if steps.extended.is_some() => Effect::Total,
+            _ => steps
+                .kv
+                .effect(&call, returned.as_ref())
+                .map(Symbol::number),
+        },
+        is_known: returned.is_some(),
+        unknown,
+    };
+    Object {
+        initial: initial.number(),
+        classes: classes.iter().map(class).collect(),
+        steps: Box::new(steps),
     }
+}
 
-    pub(crate) fn initial(&self) -> Symbol {
-        self.steps.kv.initial()
-    }
-
-    pub(crate) fn name(&mut self, value: &Value) -> Symbol {
-        self.steps.kv.symbols_mut().name(value)
-    }
-
-    pub(crate) fn class(&mut self, call: KvCall, returned: Option<RegisterReturn<Symbol>>) -> u32 {
-        if let Some(&class) = self.numbers.get(&(call, returned)) {
-            return class;
-        }
-        let unknown = returned.map(|_| self.class(call, None));
-        let number = self.classes.len() as u32;
-        let effect = self.steps.kv.effect(&call, returned.as_ref());
-        self.classes.push(Class {
-            effect: effect.map(Symbol::number),
-            is_known: returned.is_some(),
-            unknown: unknown.unwrap_or(number),
-        });
-        self.numbers.insert((call, returned), number);
-        self.steps.asked.push((call, returned));
-        self.steps.appends |= matches!(call, KvCall::Append(_));
-        number
-    }
-
-    pub(crate) fn object(mut self) -> Object {
-        self.steps.extended = self.extended();
-        if self.steps.extended.is_some() {
-            for (class, (call, _)) in self.classes.iter_mut().zip(&self.steps.asked) {
-                if matches!(call, KvCall::Append(_)) {
-                    class.effect = Effect::Total;
-                }
+/// The prefixes of values, if no append can be refused: all values are lists, or all are texts.
+fn extended(initial: Symbol, symbols: &mut Symbols, asked: &[Exchange]) -> Option<Extended> {
+    let (mut are_lists, mut are_texts) = (true, true);
+    let first = KvCall::Register(RegisterCall::Write(initial));
+    for call in asked.iter().map(|&(call, _)| call).chain([first]) {
+        match call {
+            KvCall::Register(RegisterCall::Write(to) | RegisterCall::Cas { to, .. }) => {
+                are_lists &= to == Symbol::NULL || symbols.is_list(to);
+                are_texts &= to == Symbol::NULL || symbols.text(to).is_some();
             }
-        }
-        self.steps.named = self.steps.kv.symbols().known();
-        Object {
-            initial: self.initial().number(),
-            classes: self.classes,
-            steps: Box::new(self.steps),
+            KvCall::Register(RegisterCall::Read) => {}
+            KvCall::Append(last) if symbols.text(last).is_some() => are_lists = false,
+            KvCall::Append(_) => are_texts = false,
         }
     }
-
-    /// The prefixes of values, if there are appends and none can be refused: all values are lists,
-    /// or all are texts.
-    fn extended(&mut self) -> Option<Extended> {
-        if !self.steps.appends {
-            return None;
-        }
-        let (mut written, mut appended) = (vec![self.initial()], Vec::new());
-        for (call, _) in &self.steps.asked {
-            match *call {
-                KvCall::Register(RegisterCall::Write(to) | RegisterCall::Cas { to, .. }) => {
-                    written.push(to);
-                }
-                KvCall::Register(RegisterCall::Read) => {}
-                KvCall::Append(last) => appended.push(last),
-            }
-        }
-        let symbols = self.steps.kv.symbols_mut();
-        let are_all = |is: fn(&Symbols, Symbol) -> bool| {
-            let mut written = written.iter();
-            written.all(|&it| it == Symbol::NULL || is(symbols, it))
-        };
-        let mut are_texts = appended.iter().map(|&last| symbols.is_text(last));
-        if are_all(Symbols::is_list) && are_texts.clone().all(|is_text| !is_text) {
-            return Some(Extended::Lists);
-        }
-        let are_texts = are_all(Symbols::is_text) && are_texts.all(|is_text| is_text);
-        are_texts.then(|| Texts::new(symbols))?.map(Extended::Texts)
+    match (are_lists, are_texts) {
+        (true, _) => Some(Extended::Lists),
+        (_, true) => Texts::new(symbols).map(Extended::Texts),
+        _ => None,
     }
 }
 
@@ -214,11 +173,8 @@ impl Steps for KvSteps {
 
     fn spread(&self, lasts: &mut Vec<u32>) -> Option<Prefixes> {
         self.extended.as_ref()?.spread(&self.kv.symbols(), lasts);
-        Some(
-            self.texts()
-                .map(|texts| texts.prefixes.clone())
-                .unwrap_or_default(),
-        )
+        let prefixes = self.texts().map(|texts| texts.prefixes.clone());
+        Some(prefixes.unwrap_or_default())
     }
 
     fn forget(&self) {
