@@ -10,6 +10,8 @@
 
 mod copies;
 
+use std::collections::BTreeSet;
+
 use super::container::{self, BYTES, Contents, Fault, Held, Role, roles};
 use super::cover::{Stretch, chain};
 use super::trees::Counts;
@@ -110,11 +112,13 @@ fn order(
     let empty = contents.moments_empty()?;
     if held.iter().any(Held::may_stay) {
         // Values that may stay leave just before they would block another one.
-        let mut needed = Needed::new(empty.iter().map(|(place, _)| *place), &moments);
+        let mut needed: BTreeSet<Place> = empty.iter().map(|(place, _)| *place).collect();
         for &value in by_rank.iter().rev() {
-            match held[value].may_stay() {
-                true => moments[value] = needed.after(held[value].put_until),
-                false => needed.add(moments[value]),
+            if held[value].may_stay() {
+                let next = needed.range(held[value].put_until + 1..).next();
+                moments[value] = next.copied().unwrap_or(NEVER);
+            } else {
+                needed.insert(moments[value]);
             }
         }
     }
@@ -148,45 +152,6 @@ fn order(
     events.sort_unstable();
     let operations = events.iter().flat_map(|event| [event.put, event.take]);
     Ok(operations.filter(|&operation| operation != NONE).collect())
-}
-
-/// The moments at which values that may stay must be gone.
-struct Needed {
-    /// All candidates, sorted.
-    moments: Vec<Place>,
-    /// Zero for the moments that are needed.
-    free: Counts,
-}
-
-impl Needed {
-    /// Creates the moments that are needed at first, and candidates for later ones.
-    fn new(first: impl Iterator<Item = Place> + Clone, later: &[Place]) -> Self {
-        let mut moments = later.to_vec();
-        moments.extend(first.clone());
-        moments.sort_unstable();
-        moments.dedup();
-        let mut needed = Needed {
-            free: Counts::new(moments.len()),
-            moments,
-        };
-        needed.free.add(0, needed.moments.len(), 1);
-        first.for_each(|moment| needed.add(moment));
-        needed
-    }
-
-    fn add(&mut self, moment: Place) {
-        let place = self.moments.partition_point(|other| *other < moment);
-        if self.free.first_free(place, place + 1).is_none() {
-            self.free.add(place, place + 1, -1);
-        }
-    }
-
-    /// The first needed moment after a place.
-    fn after(&self, place: Place) -> Place {
-        let begin = self.moments.partition_point(|moment| *moment <= place);
-        let next = self.free.first_free(begin, self.moments.len());
-        next.map_or(NEVER, |next| self.moments[next])
-    }
 }
 
 /// When a value is inside if no poll of unknown outcome takes it.
