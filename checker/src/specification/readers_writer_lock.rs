@@ -18,7 +18,8 @@
 
 use tribunal_histories::{Value, objects};
 
-use super::reading::{done_or_refused, natural, number, unknown};
+use super::mutex::answer;
+use super::reading::{natural, number, unknown};
 use super::{Asked, Effect, Recorded, Specification};
 
 /// A lock for readers and a writer; see the module.
@@ -50,13 +51,7 @@ pub enum ReadersWriterCall {
 }
 
 /// The answer of such a lock.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum ReadersWriterReturn {
-    /// The call took effect.
-    Done,
-    /// The call failed, and changed nothing.
-    Refused,
-}
+pub use super::mutex::MutexReturn as ReadersWriterReturn;
 
 use Holders::{Readers, Writer};
 use ReadersWriterCall::{ReadAcquire, ReadRelease, WriteAcquire, WriteRelease};
@@ -146,10 +141,7 @@ impl Recorded for ReadersWriterLock {
         _: &ReadersWriterCall,
         value: &Value,
     ) -> Result<Option<ReadersWriterReturn>, String> {
-        Ok(Some(match done_or_refused(value, &Value::Null)? {
-            true => ReadersWriterReturn::Done,
-            false => ReadersWriterReturn::Refused,
-        }))
+        answer(value)
     }
 
     fn refused(&self, _: &ReadersWriterCall) -> Option<ReadersWriterReturn> {
