@@ -3,13 +3,11 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | `by_value` | the writes of one key by their values |
 //! | `collected` | writes and reads, key by key, and what contradicts its own transaction |
 //! | `lists` | the order of a list's versions |
 //! | `registers` | which version of a register was read |
 //! | `related` | who must stand before whom |
 
-mod by_value;
 mod collected;
 mod lists;
 mod registers;
@@ -17,6 +15,7 @@ mod related;
 
 use std::ops::Range;
 
+use rustc_hash::FxHashMap;
 use tribunal_histories::Nil;
 use tribunal_histories::transactions::atoms::Atom;
 use tribunal_histories::transactions::{Does, Fate, Seen, Transactions};
@@ -25,13 +24,15 @@ use super::anomaly::{Anomaly, Findings};
 use super::level::{Guarantee, Level};
 use crate::brief;
 use crate::in_order::by_number;
-use by_value::ByValue;
 
 /// No write: what was there before all.
 pub(super) const FIRST: u32 = u32::MAX;
 
 /// A micro-operation of a transaction.
 pub(super) type Act = (u32, u32);
+
+/// The last write of each value to a key.
+type ByValue = FxHashMap<Atom, u32>;
 
 /// What is known of the versions of every key.
 pub(super) struct Versions<'a> {
@@ -115,11 +116,10 @@ impl<'a> Versions<'a> {
     /// a value which is not new to its list.
     pub(super) fn of(all: &'a Transactions, nil: Nil) -> Result<Self, u32> {
         let mut versions = Versions::collected(all, nil);
-        let mut by_value = ByValue::default();
         for key in 0..all.keys.len() as u32 {
             match all.is_list(key) {
-                true => versions.order_list(key, &mut by_value)?,
-                false => versions.find_versions(key, &mut by_value),
+                true => versions.order_list(key)?,
+                false => versions.find_versions(key),
             }
             versions.find_lost_updates(key);
         }

@@ -1,5 +1,7 @@
 //! Writes and reads, key by key.
 
+use rustc_hash::FxHashMap;
+use smallvec::SmallVec;
 use tribunal_histories::Nil;
 use tribunal_histories::transactions::atoms::Atom;
 use tribunal_histories::transactions::{Does, Fate, Seen, Transactions};
@@ -63,11 +65,10 @@ impl<'a> Versions<'a> {
     }
 
     fn collect_reads(&mut self) {
-        let mut own = Own::new(self.all.keys.len());
         let mut reads = Vec::new();
         for txn in 0..self.all.txns.len() as u32 {
             if self.is(Fate::Committed, txn) {
-                self.read_by(txn, &mut own, &mut reads);
+                self.read_by(txn, &mut reads);
             }
         }
         let (begins, reads) = grouped(self.all.keys.len(), reads.iter().map(|it| (it.key, *it)));
@@ -79,29 +80,29 @@ impl<'a> Versions<'a> {
 
     /// What a transaction saw of others, and whether that fits what it did
     /// itself.
-    fn read_by(&mut self, txn: u32, own: &mut Own, reads: &mut Vec<Read>) {
+    fn read_by(&mut self, txn: u32, reads: &mut Vec<Read>) {
         let all = self.all;
         let begin = reads.len();
-        own.begin(txn);
+        let mut own: FxHashMap<u32, KeyUse> = FxHashMap::default();
         for place in all.micros_of(txn) {
             let key = all.micros[place as usize].key;
             let is_list = all.is_list(key);
             let seen = match all.does(place) {
                 Does::Writes(value) => {
                     let value = if is_list { value } else { self.value(place) };
-                    own.of(key).written.push(value);
+                    own.entry(key).or_default().written.push(value);
                     continue;
                 }
                 Does::Reads(Seen::Unknown) => continue,
                 Does::Reads(Seen::Nothing) if self.nil == Nil::Unknown => continue,
                 Does::Reads(seen) => seen,
             };
-            let mine = own.of(key);
+            let mine = own.entry(key).or_default();
             // What it shows of others; a length alone where that is a register.
             let others = match (is_list, seen) {
                 (true, Seen::List(list)) => {
                     let others = list.len().checked_sub(mine.written.len());
-                    others.filter(|&others| list[others..] == mine.written)
+                    others.filter(|&others| list[others..] == mine.written[..])
                 }
                 (true, Seen::Nothing) => Some(0).filter(|_| mine.written.is_empty()),
                 (true, _) => None,
@@ -126,16 +127,16 @@ impl<'a> Versions<'a> {
                 updates: false,
                 is_sound: true,
             };
-            if mine.read == NONE {
-                mine.read = reads.len() as u32;
+            let Some(first) = mine.read else {
+                mine.read = Some(reads.len());
                 reads.push(read);
                 continue;
-            }
+            };
             let is_same = |before: &Read| match is_list {
                 true => self.seen(before) == self.seen(&read),
                 false => self.value(before.place) == self.value(place),
             };
-            let is_as_first = is_same(&reads[mine.read as usize]);
+            let is_as_first = is_same(&reads[first]);
             // What it had seen of others meanwhile counts for this one as well.
             let says_more = |last: &Read| last.key != key || !is_same(last);
             if reads.last().is_some_and(says_more) {
@@ -146,7 +147,7 @@ impl<'a> Versions<'a> {
             }
         }
         for read in &mut reads[begin..] {
-            read.updates = !own.of(read.key).written.is_empty();
+            read.updates = !own[&read.key].written.is_empty();
         }
     }
 
@@ -171,54 +172,10 @@ impl<'a> Versions<'a> {
     }
 }
 
-/// No read.
-const NONE: u32 = u32::MAX;
-
-/// What one transaction has done with each key so far.
-struct Own {
-    txn: u32,
-    /// By key, the last transaction that was here, and its part.
-    places: Vec<(u32, u32)>,
-    parts: Vec<Part>,
-    used: usize,
-}
-
-struct Part {
+/// What one transaction has done with a key so far.
+#[derive(Default)]
+struct KeyUse {
     /// Its first read of what others made.
-    read: u32,
-    written: Vec<Atom>,
-}
-
-impl Own {
-    fn new(keys: usize) -> Self {
-        Own {
-            txn: NONE,
-            places: vec![(NONE, 0); keys],
-            parts: Vec::new(),
-            used: 0,
-        }
-    }
-
-    fn begin(&mut self, txn: u32) {
-        (self.txn, self.used) = (txn, 0);
-    }
-
-    fn of(&mut self, key: u32) -> &mut Part {
-        let place = &mut self.places[key as usize];
-        if place.0 != self.txn {
-            *place = (self.txn, self.used as u32);
-            self.used += 1;
-            match self.parts.get_mut(self.used - 1) {
-                Some(part) => {
-                    part.read = NONE;
-                    part.written.clear();
-                }
-                None => self.parts.push(Part {
-                    read: NONE,
-                    written: Vec::new(),
-                }),
-            }
-        }
-        &mut self.parts[place.1 as usize]
-    }
+    read: Option<usize>,
+    written: SmallVec<[Atom; 2]>,
 }

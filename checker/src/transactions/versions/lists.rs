@@ -4,17 +4,16 @@
 //! order of all that were ever read (Kingsbury & Alvaro 2020, §3). What nobody read was
 //! appended later, or never.
 
-use rustc_hash::{FxHashMap, FxHashSet};
+use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 use tribunal_histories::transactions::Fate;
 
 use super::{ByValue, FIRST, Read, UNREAD, Versions, written};
 use crate::transactions::anomaly::Anomaly;
 
 impl Versions<'_> {
-    pub(super) fn order_list(&mut self, key: u32, by_value: &mut ByValue) -> Result<(), u32> {
+    pub(super) fn order_list(&mut self, key: u32) -> Result<(), u32> {
         let range = self.writes_of(key);
-        let writes = self.writes[range.clone()].iter();
-        by_value.begin(writes.map(|write| self.appended(write.place)));
+        let by_value = &mut ByValue::with_capacity_and_hasher(range.len(), FxBuildHasher);
         for number in range {
             let write = &self.writes[number];
             let value = self.appended(write.place);
@@ -79,7 +78,7 @@ impl Versions<'_> {
         let mut met: FxHashSet<u32> = FxHashSet::default();
         let mut counts: FxHashMap<u32, u32> = FxHashMap::default();
         for &value in seen {
-            let Some(number) = by_value.get(value) else {
+            let Some(&number) = by_value.get(&value) else {
                 self.is_broken = true;
                 self.garbage(key, read.txn, value);
                 continue;

@@ -3,6 +3,7 @@
 //! That a version came directly before another is known only where somebody read the one and
 //! wrote the other, and of the initial one that it came before all.
 
+use rustc_hash::FxBuildHasher;
 use tribunal_histories::transactions::Fate;
 use tribunal_histories::transactions::atoms::Atom;
 
@@ -10,10 +11,9 @@ use super::{Ambiguous, ByValue, FIRST, Read, UNREAD, Versions, Write};
 
 impl Versions<'_> {
     /// The version that each read of a register saw.
-    pub(super) fn find_versions(&mut self, key: u32, by_value: &mut ByValue) {
+    pub(super) fn find_versions(&mut self, key: u32) {
         let range = self.writes_of(key);
-        let writes = self.writes[range.clone()].iter();
-        by_value.begin(writes.map(|write| self.value(write.place)));
+        let by_value = &mut ByValue::with_capacity_and_hasher(range.len(), FxBuildHasher);
         for number in range {
             let value = self.value(self.writes[number].place);
             let same = by_value.insert(value, number as u32);
@@ -53,7 +53,7 @@ impl Versions<'_> {
     /// The version of a register that a read of `value` saw, or those that it can have
     /// seen. If it can have seen none, one that was written all the same.
     fn versions_of(&self, read: &Read, value: Atom, by_value: &ByValue) -> Result<u32, Ambiguous> {
-        let last = by_value.get(value);
+        let last = by_value.get(&value).copied();
         let write = |number: u32| self.writes[number as usize];
         let same = |number: u32| Some(write(number).position).filter(|&it| it != UNREAD);
         let is_initial = value == self.all.initial;
