@@ -14,11 +14,11 @@
 
 use std::ops::Range;
 
-use super::budget::Budget;
 use super::clocks::Clocks;
 use super::graph::{Graph, Why};
-use super::sessions::{Broken, Judged, Shows, arbitrated, last_seen, read_from};
+use super::sessions::{Broken, Judged, Shows, Stop, arbitrated, last_seen, read_from};
 use super::sources::{Kind, Places, Sources};
+use crate::linearizability::meter::Meter;
 
 pub(super) fn order(sources: &Sources) -> Graph {
     let mut graph = read_from(sources);
@@ -32,39 +32,35 @@ pub(super) fn order(sources: &Sources) -> Graph {
 
 /// CC: no cycle of causal order (CyclicCO), no read of the initial value after a write
 /// (WriteCOInitRead), and no read of a write after another one that followed it (WriteCORead).
-pub(super) fn plain(sources: &Sources, budget: &Budget<'_>) -> Judged {
+pub(super) fn plain(sources: &Sources, meter: &Meter<'_>) -> Judged {
     let graph = order(sources);
-    let order = match graph.order() {
-        Ok(order) => order,
-        Err(cycle) => return Some(Some(Broken::Cycle(graph, cycle))),
-    };
-    let clocks = Clocks::of(sources, &graph, &order, &|_| true, budget)?;
+    let clocks = Clocks::of(sources, &graph, &|_| true, meter)?;
     let places = Places::of(sources, &|node| Shows::Writes.has(node));
     for (read, source) in sources.reads() {
-        if !budget.allows_move(|| clocks.bytes()) {
-            return None;
+        if !meter.allows_move(|| clocks.bytes()) {
+            return Err(Stop::Limit);
         }
         for write in last_seen(sources, &clocks, &places, read) {
             let Some(source) = source else {
-                return Some(Some(Broken::Initial(graph, write, read)));
+                return Err(Stop::Broken(Broken::Initial(graph, write, read)));
             };
             if write != source && precedes(sources, &clocks, source, write) {
                 let broken = Broken::Overwritten(graph, [source, write, read]);
-                return Some(Some(broken));
+                return Err(Stop::Broken(broken));
             }
         }
     }
-    Some(None)
+    Ok(())
 }
 
 /// CCv: CC, and no cycle of causal order and "seen by a read that returned the other" (CyclicCF).
-pub(super) fn convergence(sources: &Sources, budget: &Budget<'_>) -> Judged {
-    arbitrated(sources, order(sources), Shows::Writes, budget)
+pub(super) fn convergence(sources: &Sources, meter: &Meter<'_>) -> Judged {
+    arbitrated(sources, order(sources), Shows::Writes, meter)
 }
 
 /// CM: CC, and for each session no cycle in the order of writes that its reads imply (CyclicHB),
 /// and no read of the initial value after a write in that order (WriteHBInitRead).
-pub(super) fn memory(sources: &Sources, budget: &Budget<'_>) -> Judged {
+pub(super) fn memory(sources: &Sources, meter: &Meter<'_>) -> Judged {
     let places = Places::of(sources, &|node| Shows::Writes.has(node));
     let first = order(sources);
     let reads = |nodes: &&Range<u32>| {
@@ -74,22 +70,18 @@ pub(super) fn memory(sources: &Sources, budget: &Budget<'_>) -> Judged {
     for nodes in sources.sessions.iter().filter(reads) {
         let mut graph = first.clone();
         loop {
-            let order = match graph.order() {
-                Ok(order) => order,
-                Err(cycle) => return Some(Some(Broken::Cycle(graph, cycle))),
-            };
-            let clocks = Clocks::of(sources, &graph, &order, &|_| true, budget)?;
+            let clocks = Clocks::of(sources, &graph, &|_| true, meter)?;
             let known = graph.edges.len();
             for read in nodes.clone() {
                 let Kind::Read(source) = sources.node(read).kind else {
                     continue;
                 };
-                if !budget.allows_move(|| clocks.bytes()) {
-                    return None;
+                if !meter.allows_move(|| clocks.bytes()) {
+                    return Err(Stop::Limit);
                 }
                 for write in last_seen(sources, &clocks, &places, read) {
                     let Some(source) = source else {
-                        return Some(Some(Broken::Initial(graph, write, read)));
+                        return Err(Stop::Broken(Broken::Initial(graph, write, read)));
                     };
                     if write != source && !precedes(sources, &clocks, write, source) {
                         graph.add(write, source, Why::Seen(read));
@@ -101,7 +93,7 @@ pub(super) fn memory(sources: &Sources, budget: &Budget<'_>) -> Judged {
             }
         }
     }
-    Some(None)
+    Ok(())
 }
 
 pub(super) fn precedes(sources: &Sources, clocks: &Clocks, one: u32, other: u32) -> bool {

@@ -2,98 +2,48 @@
 //!
 //! A key with `[1]` may later have `[1,2]`, which a read returns. So it matters that the key had
 //! `[1]`, but not that it had `[2]`, unless a read returns a value that begins with it. The
-//! prefixes of a list have numbers already. The prefixes of a text that consist of written and
-//! appended pieces get theirs here.
+//! prefixes of a list have symbols already. Those of a text are numbered by their lengths.
 
 use rustc_hash::FxHashMap;
 use tribunal_histories::Value;
 
-use crate::symbols::{SYMBOL_BYTES, Symbol, Symbols};
+use super::object::{ELSEWHERE, Prefixes, State};
+use crate::symbols::{Symbol, Symbols};
 
-/// The maximum size of names for the prefixes of texts, in relation to the size of the texts.
-/// Beyond it, the prefixes stay unknown.
-const NAMED: Budget = Budget {
-    times: 16,
-    more: 1 << 20,
-    most: 64 << 20,
-};
-
-const COMPARED: Budget = Budget {
-    times: 64,
-    more: 1 << 20,
-    most: 256 << 20,
-};
-
-/// A maximum number of bytes, in relation to the recorded ones.
-struct Budget {
-    times: usize,
-    more: usize,
-    most: usize,
-}
-
-impl Budget {
-    fn of(&self, recorded: usize) -> usize {
-        let times = recorded.saturating_mul(self.times);
-        times.saturating_add(self.more).min(self.most)
-    }
-}
-
-#[derive(Debug, Default)]
 pub(super) enum Extended {
-    #[default]
-    Unknown,
     Lists,
     Texts(Texts),
 }
 
-#[derive(Debug, Default)]
 pub(super) struct Texts {
-    /// Each text with its longest prefix. Longer texts come before their prefixes.
+    /// In alphabetical order, so that a text is followed by those that begin with it.
+    pub(super) prefixes: Prefixes,
+    /// For each of them, the position after the last one that begins with it.
+    ends: Vec<usize>,
+    /// The position of each. Nil is equivalent to the empty text.
+    positions: FxHashMap<State, usize>,
+    /// Each with its longest prefix among them. Longer texts come before their prefixes.
     fronts: Vec<(Symbol, Symbol)>,
-    appended: FxHashMap<(Symbol, Symbol), Symbol>,
-    /// The empty text, which is equivalent to nil.
-    empty: Symbol,
 }
 
 impl Extended {
-    /// Finds the prefixes of all named texts that consist of these `written` and `appended` texts.
-    pub(super) fn texts(symbols: &mut Symbols, written: &[Symbol], appended: &[Symbol]) -> Self {
-        let pieces = Pieces::new(symbols, written, appended);
-        let texts = pieces.take_apart(symbols);
-        texts.map_or(Extended::Unknown, Extended::Texts)
-    }
-
-    pub(super) fn is_known(&self) -> bool {
-        !matches!(self, Extended::Unknown)
-    }
-
-    /// The result of appending `last` to `state`, if it is known and has a name.
-    pub(super) fn append(&self, symbols: &Symbols, state: Symbol, last: Symbol) -> Option<Symbol> {
-        let texts = match self {
-            Extended::Unknown => return None,
-            Extended::Lists => return symbols.pushed(state, last),
-            Extended::Texts(texts) => texts,
-        };
-        let state = match state {
-            Symbol::NULL => texts.empty,
-            text => text,
-        };
-        match last == texts.empty {
-            true => Some(state),
-            false => texts.appended.get(&(state, last)).copied(),
+    /// The result of appending `last` to `state`, if a recorded value begins with it.
+    pub(super) fn append(&self, symbols: &Symbols, state: State, last: Symbol) -> Option<State> {
+        match self {
+            Extended::Lists => symbols
+                .pushed(Symbol::numbered(state), last)
+                .map(Symbol::number),
+            Extended::Texts(texts) => texts.append(symbols, state, symbols.text(last)?),
         }
     }
 
-    /// If a value matters up to some moment, so do its prefixes. Returns whether these are known.
-    pub(super) fn spread(&self, symbols: &Symbols, lasts: &mut Vec<u32>) -> bool {
-        if lasts.is_empty() {
-            return self.is_known();
-        }
+    /// If a value matters up to some moment, so do its prefixes.
+    pub(super) fn spread(&self, symbols: &Symbols, lasts: &mut Vec<u32>) {
         // The prefixes of a list have lower numbers, but those of a text need not.
-        if let Extended::Texts(_) = self {
+        if matches!(self, Extended::Texts(_)) && !lasts.is_empty() {
             lasts.resize(lasts.len().max(symbols.len()), 0);
         }
-        let mut spread = |(longer, shorter): (Symbol, Symbol)| {
+        let spread = |(longer, shorter): (Symbol, Symbol)| {
             let last = |symbol: Symbol| symbol.number() as usize;
             let longer = lasts.get(last(longer)).copied().unwrap_or_default();
             if let Some(shorter) = lasts.get_mut(last(shorter)) {
@@ -101,192 +51,92 @@ impl Extended {
             }
         };
         match self {
-            Extended::Unknown => return false,
             Extended::Lists => symbols.fronts().for_each(spread),
-            Extended::Texts(texts) => texts.fronts.iter().copied().for_each(&mut spread),
+            Extended::Texts(texts) => texts.fronts.iter().copied().for_each(spread),
         }
-        true
     }
 }
 
-struct Pieces {
-    written: FxHashMap<String, Symbol>,
-    /// The lengths in bytes.
-    written_lengths: Vec<usize>,
-    appended: FxHashMap<String, Symbol>,
-    appended_lengths: Vec<usize>,
-}
-
-/// An append: the length before it, the appended text, and the length after it.
-type Appending = (usize, Symbol, usize);
-
-struct Left {
-    named: usize,
-    compared: usize,
-}
-
-impl Pieces {
-    fn new(symbols: &Symbols, written: &[Symbol], appended: &[Symbol]) -> Self {
-        let texts = |of: &[Symbol]| -> FxHashMap<String, Symbol> {
-            let text = |&symbol: &Symbol| match symbols.value(symbol) {
-                Value::Text(text) => Some((text, symbol)),
-                _ => None,
+impl Texts {
+    /// `None` if the texts have more prefixes than there are states.
+    pub(super) fn new(symbols: &mut Symbols) -> Option<Self> {
+        // With a symbol wherever two texts part, all texts with a prefix begin with the first one.
+        let forks = sorted(symbols);
+        let forks = forks
+            .windows(2)
+            .map(|pair| common(pair[0].0, pair[1].0).into());
+        for fork in forks.chain(["".into()]).collect::<Vec<Value>>() {
+            symbols.name(&fork);
+        }
+        let texts = sorted(symbols);
+        let (mut ends, mut fronts) = (vec![0; texts.len()], Vec::new());
+        // The positions of the previous text and of its prefixes.
+        let mut open: Vec<usize> = Vec::new();
+        for end in 0..=texts.len() {
+            let has_ended = |first: &mut usize| {
+                let next = texts.get(end);
+                next.is_none_or(|(next, _)| !next.starts_with(texts[*first].0))
             };
-            of.iter().filter_map(text).collect()
-        };
-        let lengths = |of: &FxHashMap<String, Symbol>| {
-            let mut lengths: Vec<usize> = of.keys().map(String::len).collect();
-            lengths.sort_unstable();
-            lengths.dedup();
-            lengths
-        };
-        let (written, appended) = (texts(written), texts(appended));
-        Pieces {
-            written_lengths: lengths(&written),
-            appended_lengths: lengths(&appended),
-            written,
-            appended,
+            while let Some(first) = open.pop_if(has_ended) {
+                ends[first] = end;
+                let front = open.last().map_or(Symbol::NULL, |&it| texts[it].1);
+                fronts.push((texts[first].1, front));
+            }
+            open.push(end);
         }
+        let (mut prefixes, mut next) = (Vec::new(), Prefixes::FIRST);
+        for (text, symbol) in texts {
+            prefixes.push((next, symbol.number()));
+            next = State::try_from(next as usize + text.len())
+                .ok()
+                .filter(|&it| it < ELSEWHERE)?;
+        }
+        let positions = prefixes.iter().map(|&(_, text)| text).zip(0..);
+        Some(Texts {
+            positions: positions.chain([(Symbol::NULL.number(), 0)]).collect(),
+            prefixes: Prefixes(prefixes.into()),
+            ends,
+            fronts,
+        })
     }
 
-    /// All texts with their prefixes, unless there are too many. Texts with a common beginning
-    /// follow each other, so that their common prefixes are found once.
-    fn take_apart(&self, symbols: &mut Symbols) -> Option<Texts> {
-        // The empty text comes first, and is a prefix of all others.
-        let empty = symbols.name(&Value::Text(String::new()));
-        let mut texts = symbols.texts();
-        texts.sort_unstable();
-        let mut known = Texts {
-            empty,
-            ..Texts::default()
+    /// The value of a state, with the position of the first text that begins with it.
+    pub(super) fn text<'a>(&self, symbols: &'a Symbols, state: State) -> Option<(usize, &'a str)> {
+        let Some(position) = self.prefixes.position(state) else {
+            let position = *self.positions.get(&state)?;
+            return Some((
+                position,
+                symbols.text(Symbol::numbered(state)).unwrap_or_default(),
+            ));
         };
-        // The prefixes of the previous text, with their lengths.
-        let mut cuts: Vec<(usize, Symbol)> = Vec::new();
-        let mut before = "";
-        let recorded = texts.iter().map(|(text, _)| text.len()).sum();
-        let mut left = Left {
-            named: NAMED.of(recorded),
-            compared: COMPARED.of(recorded),
-        };
-        let mut appending: Vec<Appending> = Vec::new();
-        for (text, symbol) in &texts {
-            let same = common(before, text);
-            while let Some(&(cut, longer)) = cuts.last()
-                && cut > same
-            {
-                cuts.pop();
-                known.fronts.push((longer, shorter(&cuts)));
-            }
-            appending.clear();
-            for cut in self.new_cuts(text, &cuts, same, &mut appending, &mut left)? {
-                let begin = match cut == text.len() {
-                    true => *symbol,
-                    false => {
-                        left.named = left.named.checked_sub(SYMBOL_BYTES)?;
-                        symbols.begin(*symbol, cut)?
-                    }
-                };
-                cuts.push((cut, begin));
-            }
-            let cut = |at: usize| {
-                let place = cuts.binary_search_by_key(&at, |(cut, _)| *cut).ok()?;
-                Some(cuts[place].1)
-            };
-            for &(from, last, until) in &appending {
-                if let (Some(front), Some(whole)) = (cut(from), cut(until)) {
-                    known.appended.insert((front, last), whole);
-                }
-            }
-            before = text;
-        }
-        while let Some((_, longer)) = cuts.pop() {
-            known.fronts.push((longer, shorter(&cuts)));
-        }
-        Some(known)
+        let (first, text) = self.prefixes.0[position];
+        Some((
+            position,
+            &symbols.text(Symbol::numbered(text))?[..(state - first) as usize],
+        ))
     }
 
-    /// The new prefixes of a text whose first `same` bytes are known, and the appends there.
-    /// Includes the whole text. `None` if the budget is too small.
-    fn new_cuts(
-        &self,
-        text: &str,
-        known: &[(usize, Symbol)],
-        same: usize,
-        appended: &mut Vec<Appending>,
-        left: &mut Left,
-    ) -> Option<Vec<usize>> {
-        let mut cuts = Vec::new();
-        let longer = self.written_lengths.partition_point(|&cut| cut <= same);
-        for &cut in &self.written_lengths[longer..] {
-            let Some(begin) = text.get(..cut) else {
-                continue;
-            };
-            left.compared = left.compared.checked_sub(cut)?;
-            if self.written.contains_key(begin) {
-                insert(&mut cuts, cut);
-            }
-        }
-        // Appends to a known prefix may end in the new part.
-        let longest = self.appended_lengths.last().copied().unwrap_or_default();
-        let near = known.iter().rev().map(|(cut, _)| *cut);
-        let near = near.take_while(|cut| cut + longest > same);
-        for cut in near {
-            self.extend(text, cut, same, &mut cuts, appended, left)?;
-        }
-        // New prefixes are never shorter than the current one.
-        let mut next = 0;
-        while let Some(&cut) = cuts.get(next) {
-            self.extend(text, cut, same, &mut cuts, appended, left)?;
-            next += 1;
-        }
-        if text.len() > same || text.is_empty() {
-            insert(&mut cuts, text.len());
-        }
-        Some(cuts)
-    }
-
-    /// Adds the prefixes that consist of the one with length `from` and an appended text, unless
-    /// they end in the first `same` bytes.
-    fn extend(
-        &self,
-        text: &str,
-        from: usize,
-        same: usize,
-        cuts: &mut Vec<usize>,
-        appended: &mut Vec<Appending>,
-        left: &mut Left,
-    ) -> Option<()> {
-        for &length in &self.appended_lengths {
-            // Even the check of the length takes time.
-            left.compared = left.compared.checked_sub(1)?;
-            let until = from + length;
-            let Some(piece) = text.get(from..until).filter(|_| until > same) else {
-                continue;
-            };
-            left.compared = left.compared.checked_sub(length)?;
-            if let Some(&last) = self.appended.get(piece) {
-                left.named = left.named.checked_sub(size_of::<Appending>())?;
-                insert(cuts, until);
-                appended.push((from, last, until));
-            }
-        }
-        Some(())
+    fn append(&self, symbols: &Symbols, state: State, piece: &str) -> Option<State> {
+        let (position, front) = self.text(symbols, state)?;
+        let rest = |text| &symbols.text(Symbol::numbered(text)).unwrap_or_default()[front.len()..];
+        let texts = &self.prefixes.0[position..self.ends[position]];
+        let &(first, text) = texts.get(texts.partition_point(|&(_, text)| rest(text) < piece))?;
+        Some(match rest(text).strip_prefix(piece)? {
+            "" => text,
+            _ => first + (front.len() + piece.len()) as State,
+        })
     }
 }
 
-fn insert(cuts: &mut Vec<usize>, cut: usize) {
-    let place = cuts.partition_point(|&other| other < cut);
-    if cuts.get(place) != Some(&cut) {
-        cuts.insert(place, cut);
-    }
+fn sorted(symbols: &Symbols) -> Vec<(&str, Symbol)> {
+    let mut texts: Vec<(&str, Symbol)> = symbols.texts().collect();
+    texts.sort_unstable();
+    texts
 }
 
-/// The longest proper prefix. Nil is equivalent to the empty text.
-fn shorter(cuts: &[(usize, Symbol)]) -> Symbol {
-    cuts.last().map_or(Symbol::NULL, |(_, begin)| *begin)
-}
-
-fn common(one: &str, other: &str) -> usize {
+/// The longest common prefix.
+fn common<'a>(one: &'a str, other: &str) -> &'a str {
     let both = one.bytes().zip(other.bytes());
-    both.take_while(|(one, other)| one == other).count()
+    let length = both.take_while(|(one, other)| one == other).count();
+    &one[..one.floor_char_boundary(length)]
 }

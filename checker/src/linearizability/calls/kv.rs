@@ -1,213 +1,96 @@
-//! Assigns numbers to the calls of a register, or of one key of a store.
+//! The steps of a register, or of one key of a store.
 //!
 //! [`Naming`](super::naming::Naming) does the same for any specification. But most histories are of
-//! registers, and most of their calls have one or two values, which identify them without a hash.
+//! registers, whose values are their states here, so that an append copies nothing.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use rustc_hash::FxHashMap;
 use tribunal_histories::Value;
 
-use super::extended::Extended;
-use super::object::{Class, Does, ELSEWHERE, Numbers, Object, State, Steps};
-use crate::bytes;
+use super::extended::{Extended, Texts};
+use super::object::{Class, ELSEWHERE, Object, Prefixes, State, Steps};
 use crate::linearizability::guard::Bytes;
 use crate::specification::{Effect, Kv, KvCall, RegisterCall, RegisterReturn, Specification};
 use crate::symbols::{Known, Symbol, Symbols};
 
-const NONE: u32 = u32::MAX;
-
-type Asked = (KvCall, Option<RegisterReturn<Symbol>>);
-
-#[derive(Debug)]
-pub(crate) struct KvNaming {
-    steps: KvSteps,
-    classes: Vec<Class>,
-    /// A read and a write of each value, with known answers. The next class has an unknown one.
-    by_value: Vec<[u32; 2]>,
-    others: FxHashMap<Asked, u32>,
-}
+/// A call, with its answer if it is known.
+pub(crate) type Exchange = (KvCall, Option<RegisterReturn<Symbol>>);
 
 /// The steps of a key. A state has the number of its symbol.
-#[derive(Debug)]
 struct KvSteps {
     kv: Kv,
-    asked: Vec<Asked>,
+    asked: Vec<Exchange>,
     appends: bool,
-    extended: Extended,
+    extended: Option<Extended>,
     named: Known,
     /// Their additional size now, which is checked before every move.
     grown: AtomicUsize,
 }
 
-impl KvNaming {
-    pub(crate) fn new(initial: &Value) -> Self {
-        let mut symbols = Symbols::default();
-        let initial = symbols.name(initial);
-        KvNaming {
-            steps: KvSteps {
-                kv: Kv::new(initial, symbols),
-                asked: Vec::new(),
-                appends: false,
-                extended: Extended::Unknown,
-                named: Known::default(),
-                grown: AtomicUsize::new(0),
-            },
-            classes: Vec::new(),
-            by_value: Vec::new(),
-            others: FxHashMap::default(),
-        }
-    }
-
-    pub(crate) fn initial(&self) -> Symbol {
-        self.steps.kv.value_initial()
-    }
-
-    pub(crate) fn name(&mut self, value: &Value) -> Symbol {
-        self.steps.kv.symbols_mut().name(value)
-    }
-
-    /// Assigns new numbers to only these calls and states. Returns them in the given order.
-    pub(crate) fn again(&self, numbers: Numbers<&[u32]>) -> (KvNaming, Numbers<Vec<u32>>) {
-        let symbols = self.steps.kv.symbols();
-        let mut named = KvNaming::new(&symbols.value(self.initial()));
-        let again = |named: &mut KvNaming, symbol| named.name(&symbols.value(symbol));
-        let mut class = |&class: &u32| {
-            let (call, returned) = self.steps.asked[class as usize];
-            let call = call.map(|symbol| again(&mut named, symbol));
-            let returned = returned.map(|it| it.map(|symbol| again(&mut named, symbol)));
-            named.class(call, returned)
-        };
-        let classes = numbers.classes.iter().map(&mut class).collect();
-        let state = |&state: &State| again(&mut named, Symbol::numbered(state)).number();
-        let states = numbers.states.iter().map(state).collect();
-        (named, Numbers { classes, states })
-    }
-
-    pub(crate) fn bytes(&self) -> usize {
-        self.steps.kv.symbols().bytes()
-            + self.classes.capacity() * size_of::<Class>()
-            + self.by_value.capacity() * size_of::<[u32; 2]>()
-            + bytes::table::<(Asked, u32)>(self.others.capacity(), self.others.len())
-            + self.steps.asked.capacity() * size_of::<Asked>()
-    }
-
-    pub(crate) fn class(&mut self, call: KvCall, returned: Option<RegisterReturn<Symbol>>) -> u32 {
-        use RegisterCall::{Read, Write};
-        let about = match (call, returned) {
-            (KvCall::Register(Read), Some(RegisterReturn::Value(seen))) => Some((seen, 0)),
-            (KvCall::Register(Write(value)), Some(RegisterReturn::Done) | None) => Some((value, 1)),
-            _ => None,
-        };
-        let Some((value, kind)) = about else {
-            return self.other((call, returned));
-        };
-        let value = value.number() as usize;
-        if self.by_value.len() <= value {
-            self.by_value.resize(value + 1, [NONE; 2]);
-        }
-        if self.by_value[value][kind] == NONE {
-            let known = match kind {
-                0 => returned,
-                _ => Some(RegisterReturn::Done),
-            };
-            let unknown = self.classes.len() as u32 + 1;
-            self.by_value[value][kind] = self.add(call, known, unknown);
-            self.add(call, None, unknown);
-        }
-        self.by_value[value][kind] + u32::from(returned.is_none())
-    }
-
-    fn other(&mut self, (call, returned): Asked) -> u32 {
-        if let Some(&class) = self.others.get(&(call, returned)) {
-            return class;
-        }
-        // Calls with different answers are equal if the answer is unknown.
-        let unknown = match self.others.get(&(call, None)) {
-            Some(&unknown) => unknown,
-            None => self.add(call, None, self.classes.len() as u32),
-        };
-        self.others.insert((call, None), unknown);
-        if returned.is_none() {
-            return unknown;
-        }
-        let class = self.add(call, returned, unknown);
-        self.others.insert((call, returned), class);
-        class
-    }
-
-    /// Adds a class. `unknown` is the class of the same call with an unknown answer.
-    fn add(&mut self, call: KvCall, returned: Option<RegisterReturn<Symbol>>, unknown: u32) -> u32 {
-        let number = self.classes.len() as u32;
-        let effect = self.steps.kv.effect(&call, returned.as_ref());
-        self.classes.push(Class {
-            effect: effect.map(Symbol::number),
-            is_known: returned.is_some(),
-            unknown,
-        });
-        self.steps.asked.push((call, returned));
-        self.steps.appends |= matches!(call, KvCall::Append(_));
-        number
-    }
-
-    pub(crate) fn object(mut self) -> Object {
-        if let Some(extended) = self.extended() {
-            for (class, (call, _)) in self.classes.iter_mut().zip(&self.steps.asked) {
-                if matches!(call, KvCall::Append(_)) {
-                    class.effect = Effect::Total;
-                }
-            }
-            self.steps.extended = extended;
-        }
-        self.steps.named = self.steps.kv.symbols().known();
-        Object {
-            initial: self.initial().number(),
-            classes: self.classes,
-            steps: Box::new(self.steps),
-        }
-    }
-
-    /// The prefixes of values, if there are appends and none can be refused: all values are lists,
-    /// or all are texts.
-    fn extended(&mut self) -> Option<Extended> {
-        if !self.steps.appends {
-            return None;
-        }
-        let (mut written, mut appended) = (vec![self.initial()], Vec::new());
-        for (call, _) in &self.steps.asked {
-            match *call {
-                KvCall::Register(RegisterCall::Write(to) | RegisterCall::Cas { to, .. }) => {
-                    written.push(to);
-                }
-                KvCall::Register(RegisterCall::Read) => {}
-                KvCall::Append(last) => appended.push(last),
-            }
-        }
-        let symbols = self.steps.kv.symbols_mut();
-        let are_all = |is: fn(&Symbols, Symbol) -> bool| {
-            let mut written = written.iter();
-            written.all(|&it| it == Symbol::NULL || is(symbols, it))
-        };
-        let mut are_texts = appended.iter().map(|&last| symbols.is_text(last));
-        if are_all(Symbols::is_list) && are_texts.clone().all(|is_text| !is_text) {
-            return Some(Extended::Lists);
-        }
-        let are_texts = are_all(Symbols::is_text) && are_texts.all(|is_text| is_text);
-        are_texts.then(|| Extended::texts(symbols, &written, &appended))
+/// The object with these classes, each with the number of the same call with an unknown answer.
+pub(super) fn object(initial: Symbol, mut symbols: Symbols, classes: &[(Exchange, u32)]) -> Object {
+    let asked: Vec<Exchange> = classes.iter().map(|&(exchange, _)| exchange).collect();
+    let appends = asked
+        .iter()
+        .any(|(call, _)| matches!(call, KvCall::Append(_)));
+    let steps = KvSteps {
+        extended: appends
+            .then(|| extended(initial, &mut symbols, &asked))
+            .flatten(),
+        named: symbols.known(),
+        kv: Kv::new(initial, symbols),
+        asked,
+        appends,
+        grown: AtomicUsize::new(0),
+    };
+    let class = |&((call, returned), unknown): &(Exchange, u32)| Class {
+        effect: match call {
+            KvCall::Append(_) if steps.extended.is_some() => Effect::Total,
+            _ => steps
+                .kv
+                .effect(&call, returned.as_ref())
+                .map(Symbol::number),
+        },
+        is_known: returned.is_some(),
+        unknown,
+    };
+    Object {
+        initial: initial.number(),
+        classes: classes.iter().map(class).collect(),
+        steps: Box::new(steps),
     }
 }
 
-impl Does for KvNaming {
-    fn effect(&self, class: u32) -> Effect<State> {
-        self.classes[class as usize].effect
+/// The prefixes of values, if no append can be refused: all values are lists, or all are texts.
+fn extended(initial: Symbol, symbols: &mut Symbols, asked: &[Exchange]) -> Option<Extended> {
+    let (mut are_lists, mut are_texts) = (true, true);
+    let first = KvCall::Register(RegisterCall::Write(initial));
+    for call in asked.iter().map(|&(call, _)| call).chain([first]) {
+        match call {
+            KvCall::Register(RegisterCall::Write(to) | RegisterCall::Cas { to, .. }) => {
+                are_lists &= to == Symbol::NULL || symbols.is_list(to);
+                are_texts &= to == Symbol::NULL || symbols.text(to).is_some();
+            }
+            KvCall::Register(RegisterCall::Read) => {}
+            KvCall::Append(last) if symbols.text(last).is_some() => are_lists = false,
+            KvCall::Append(_) => are_texts = false,
+        }
     }
-
-    fn step(&self, class: u32, state: State) -> Option<State> {
-        self.classes[class as usize].step(class, state, &self.steps)
+    match (are_lists, are_texts) {
+        (true, _) => Some(Extended::Lists),
+        (_, true) => Texts::new(symbols).map(Extended::Texts),
+        _ => None,
     }
 }
 
 impl KvSteps {
+    fn texts(&self) -> Option<&Texts> {
+        match &self.extended {
+            Some(Extended::Texts(texts)) => Some(texts),
+            Some(Extended::Lists) | None => None,
+        }
+    }
+
     fn note_growth(&self) {
         let bytes = self.kv.symbols().bytes();
         let grown = bytes.saturating_sub(self.named.bytes);
@@ -222,21 +105,21 @@ impl Bytes for KvSteps {
 }
 
 impl Steps for KvSteps {
-    /// If the prefixes of values are known, every state that can lead to an answer has a name. So
+    /// If the prefixes of values are known, every state that can lead to an answer has a number. So
     /// an append to any other state leaves another such state.
     fn step(&self, state: State, class: u32) -> Option<State> {
-        let (KvCall::Append(last), true) = (self.asked[class as usize].0, self.extended.is_known())
+        let (KvCall::Append(last), Some(extended)) = (self.asked[class as usize].0, &self.extended)
         else {
             return self.step_exactly(state, class);
         };
         if state == ELSEWHERE {
             return Some(ELSEWHERE);
         }
-        let state = Symbol::numbered(state);
-        let next = self.extended.append(&self.kv.symbols(), state, last);
+        let next = extended.append(&self.kv.symbols(), state, last);
         // The answers of calls do not contain later names.
-        let next = next.filter(|&next| self.named.includes(next));
-        Some(next.map_or(ELSEWHERE, Symbol::number))
+        let next =
+            next.filter(|&it| it >= Prefixes::FIRST || self.named.includes(Symbol::numbered(it)));
+        Some(next.unwrap_or(ELSEWHERE))
     }
 
     fn step_exactly(&self, state: State, class: u32) -> Option<State> {
@@ -255,9 +138,7 @@ impl Steps for KvSteps {
         let mut held = state;
         let mut growing: Option<String> = None;
         for class in classes {
-            if let (KvCall::Append(last), Extended::Texts(_)) =
-                (self.asked[class as usize].0, &self.extended)
-            {
+            if let (KvCall::Append(last), Some(_)) = (self.asked[class as usize].0, self.texts()) {
                 let symbols = self.kv.symbols();
                 let text = |symbol| symbols.text(symbol).unwrap_or_default();
                 let front = || text(Symbol::numbered(held)).to_owned();
@@ -290,8 +171,10 @@ impl Steps for KvSteps {
         !self.appends
     }
 
-    fn spread(&self, lasts: &mut Vec<u32>) -> bool {
-        self.extended.spread(&self.kv.symbols(), lasts)
+    fn spread(&self, lasts: &mut Vec<u32>) -> Option<Prefixes> {
+        self.extended.as_ref()?.spread(&self.kv.symbols(), lasts);
+        let prefixes = self.texts().map(|texts| texts.prefixes.clone());
+        Some(prefixes.unwrap_or_default())
     }
 
     fn forget(&self) {
@@ -300,6 +183,11 @@ impl Steps for KvSteps {
     }
 
     fn show(&self, state: State) -> Value {
-        self.kv.symbols().value(Symbol::numbered(state))
+        let symbols = self.kv.symbols();
+        let texts = self.texts().filter(|_| state >= Prefixes::FIRST);
+        match texts.and_then(|texts| texts.text(&symbols, state)) {
+            Some((_, prefix)) => prefix.into(),
+            None => symbols.value(Symbol::numbered(state)),
+        }
     }
 }

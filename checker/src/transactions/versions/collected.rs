@@ -1,10 +1,13 @@
 //! Writes and reads, key by key.
 
+use rustc_hash::FxHashMap;
+use smallvec::SmallVec;
 use tribunal_histories::Nil;
 use tribunal_histories::transactions::atoms::Atom;
 use tribunal_histories::transactions::{Does, Fate, Seen, Transactions};
 
 use super::{FIRST, Key, Read, UNREAD, Versions, Write};
+use crate::in_order::grouped;
 use crate::transactions::anomaly::{Anomaly, Findings};
 
 impl<'a> Versions<'a> {
@@ -29,103 +32,77 @@ impl<'a> Versions<'a> {
 
     fn collect_writes(&mut self) {
         let all = self.all;
-        let mut next = vec![0_u32; all.keys.len() + 1];
-        for (place, micro) in (0..).zip(&all.micros) {
-            next[micro.key as usize + 1] += u32::from(all.is_write(place));
-        }
-        sum_up(&mut next);
-        self.keys = next
-            .iter()
-            .map(|&writes| Key {
-                writes,
-                ..Key::default()
-            })
-            .collect();
-        let blank = Write {
-            txn: FIRST,
-            place: 0,
-            ordinal: 0,
-            position: UNREAD,
-            is_final: true,
-            is_read: false,
-        };
-        self.writes = vec![blank; next.last().map_or(0, |&count| count as usize)];
-        for txn in 0..all.txns.len() as u32 {
-            for place in all.micros_of(txn) {
-                if !all.is_write(place) {
-                    continue;
-                }
-                let next = &mut next[all.micros[place as usize].key as usize];
-                let number = *next as usize;
-                *next += 1;
-                let mut ordinal = 0;
-                // That of another key has another transaction, or one that is blank still.
-                if let Some(before) = number.checked_sub(1).map(|it| &mut self.writes[it])
-                    && before.txn == txn
-                    && all.micros[before.place as usize].key == all.micros[place as usize].key
-                {
-                    before.is_final = false;
-                    ordinal = before.ordinal + 1;
-                }
-                self.writes[number] = Write {
+        let writes = (0..all.txns.len() as u32).flat_map(|txn| {
+            let places = all.micros_of(txn).filter(|&place| all.is_write(place));
+            places.map(move |place| {
+                let write = Write {
                     txn,
                     place,
-                    ordinal,
-                    ..blank
+                    ordinal: 0,
+                    position: UNREAD,
+                    is_final: true,
+                    is_read: false,
                 };
+                (all.micros[place as usize].key, write)
+            })
+        });
+        let (begins, mut writes) = grouped(all.keys.len(), writes);
+        for range in begins.windows(2) {
+            let of_key = &mut writes[range[0] as usize..range[1] as usize];
+            for own in of_key.chunk_by_mut(|one, next| one.txn == next.txn) {
+                let count = own.len() as u32;
+                for (ordinal, write) in (0..).zip(own) {
+                    (write.ordinal, write.is_final) = (ordinal, ordinal + 1 == count);
+                }
             }
         }
+        let key = |writes| Key {
+            writes,
+            ..Key::default()
+        };
+        self.keys = begins.into_iter().map(key).collect();
+        self.writes = writes;
     }
 
     fn collect_reads(&mut self) {
-        let mut own = Own::new(self.all.keys.len());
         let mut reads = Vec::new();
         for txn in 0..self.all.txns.len() as u32 {
             if self.is(Fate::Committed, txn) {
-                self.read_by(txn, &mut own, &mut reads);
+                self.read_by(txn, &mut reads);
             }
         }
-        let mut next = vec![0_u32; self.all.keys.len() + 1];
-        for read in &reads {
-            next[read.key as usize + 1] += 1;
+        let (begins, reads) = grouped(self.all.keys.len(), reads.iter().map(|it| (it.key, *it)));
+        for (key, begin) in self.keys.iter_mut().zip(begins) {
+            key.reads = begin;
         }
-        sum_up(&mut next);
-        for (key, &reads) in self.keys.iter_mut().zip(&next) {
-            key.reads = reads;
-        }
-        self.reads = reads.clone();
-        for read in reads {
-            let next = &mut next[read.key as usize];
-            self.reads[*next as usize] = read;
-            *next += 1;
-        }
+        self.reads = reads;
     }
 
     /// What a transaction saw of others, and whether that fits what it did
     /// itself.
-    fn read_by(&mut self, txn: u32, own: &mut Own, reads: &mut Vec<Read>) {
+    fn read_by(&mut self, txn: u32, reads: &mut Vec<Read>) {
         let all = self.all;
         let begin = reads.len();
-        own.begin(txn);
+        let mut own: FxHashMap<u32, KeyUse> = FxHashMap::default();
         for place in all.micros_of(txn) {
             let key = all.micros[place as usize].key;
             let is_list = all.is_list(key);
             let seen = match all.does(place) {
                 Does::Writes(value) => {
                     let value = if is_list { value } else { self.value(place) };
-                    own.of(key).written.push(value);
+                    own.entry(key).or_default().written.push(value);
                     continue;
                 }
                 Does::Reads(Seen::Unknown) => continue,
                 Does::Reads(Seen::Nothing) if self.nil == Nil::Unknown => continue,
                 Does::Reads(seen) => seen,
             };
-            let mine = own.of(key);
+            let mine = own.entry(key).or_default();
             // What it shows of others; a length alone where that is a register.
             let others = match (is_list, seen) {
                 (true, Seen::List(list)) => {
                     let others = list.len().checked_sub(mine.written.len());
-                    others.filter(|&others| list[others..] == mine.written)
+                    others.filter(|&others| list[others..] == mine.written[..])
                 }
                 (true, Seen::Nothing) => Some(0).filter(|_| mine.written.is_empty()),
                 (true, _) => None,
@@ -150,16 +127,16 @@ impl<'a> Versions<'a> {
                 updates: false,
                 is_sound: true,
             };
-            if mine.read == NONE {
-                mine.read = reads.len() as u32;
+            let Some(first) = mine.read else {
+                mine.read = Some(reads.len());
                 reads.push(read);
                 continue;
-            }
+            };
             let is_same = |before: &Read| match is_list {
                 true => self.seen(before) == self.seen(&read),
                 false => self.value(before.place) == self.value(place),
             };
-            let is_as_first = is_same(&reads[mine.read as usize]);
+            let is_as_first = is_same(&reads[first]);
             // What it had seen of others meanwhile counts for this one as well.
             let says_more = |last: &Read| last.key != key || !is_same(last);
             if reads.last().is_some_and(says_more) {
@@ -170,7 +147,7 @@ impl<'a> Versions<'a> {
             }
         }
         for read in &mut reads[begin..] {
-            read.updates = !own.of(read.key).written.is_empty();
+            read.updates = !own[&read.key].written.is_empty();
         }
     }
 
@@ -195,63 +172,10 @@ impl<'a> Versions<'a> {
     }
 }
 
-/// Makes of how many each has where each begins.
-fn sum_up(counts: &mut [u32]) {
-    let mut sum = 0;
-    for count in counts {
-        sum += *count;
-        *count = sum;
-    }
-}
-
-/// No read.
-const NONE: u32 = u32::MAX;
-
-/// What one transaction has done with each key so far.
-struct Own {
-    txn: u32,
-    /// By key, the last transaction that was here, and its part.
-    places: Vec<(u32, u32)>,
-    parts: Vec<Part>,
-    used: usize,
-}
-
-struct Part {
+/// What one transaction has done with a key so far.
+#[derive(Default)]
+struct KeyUse {
     /// Its first read of what others made.
-    read: u32,
-    written: Vec<Atom>,
-}
-
-impl Own {
-    fn new(keys: usize) -> Self {
-        Own {
-            txn: NONE,
-            places: vec![(NONE, 0); keys],
-            parts: Vec::new(),
-            used: 0,
-        }
-    }
-
-    fn begin(&mut self, txn: u32) {
-        (self.txn, self.used) = (txn, 0);
-    }
-
-    fn of(&mut self, key: u32) -> &mut Part {
-        let place = &mut self.places[key as usize];
-        if place.0 != self.txn {
-            *place = (self.txn, self.used as u32);
-            self.used += 1;
-            match self.parts.get_mut(self.used - 1) {
-                Some(part) => {
-                    part.read = NONE;
-                    part.written.clear();
-                }
-                None => self.parts.push(Part {
-                    read: NONE,
-                    written: Vec::new(),
-                }),
-            }
-        }
-        &mut self.parts[place.1 as usize]
-    }
+    read: Option<usize>,
+    written: SmallVec<[Atom; 2]>,
 }
