@@ -488,7 +488,7 @@ fn online(values: Option<u64>, operations: usize, times: u64, bars: &mut Bars) {
     }
     let count = history.events.len() as u64;
     let before = Counted::restart();
-    let mut online = Online::new(&history.header, Spec::CasRegister);
+    let mut online = Online::new(&history.header, Spec::CasRegister).in_batches();
     for _ in 0..times {
         let begun = processor_time();
         let violations = history.events.iter().filter(|event| {

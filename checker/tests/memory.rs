@@ -385,7 +385,7 @@ fn forgets_what_is_over(spec: Spec, put: &str, get: &str) {
     const MOST: usize = 2 << 20;
     let held = HELD.load(Ordering::Relaxed);
     HELD_MOST.store(held, Ordering::Relaxed);
-    let mut online = Online::new(&Header::new("register"), spec);
+    let mut online = Online::new(&Header::new("register"), spec).in_batches();
     let mut said = 0;
     for event in simple(put, get, 100_000) {
         assert_eq!(online.event(&event), Ok(None), "{spec}");

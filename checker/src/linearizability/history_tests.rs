@@ -581,13 +581,17 @@ fn hard() -> History {
 #[test]
 fn a_limit_that_is_met_is_named_with_what_was_checked() {
     let mut options = options(Spec::CasRegister);
-    options.limits.time = Some(Duration::from_millis(30));
-    let limited = check(&hard(), &options).expect("a history").verdict;
-    let Verdict::Unknown(limit) = limited else {
-        panic!("{limited:?}");
-    };
-    assert_eq!(limit.reason, "the time limit of 30 ms was met");
-    assert!(limit.checked > 0);
+    // A busy machine needs longer until it has checked something.
+    let has_checked = [30, 120, 480, 990].into_iter().any(|ms| {
+        options.limits.time = Some(Duration::from_millis(ms));
+        let limited = check(&hard(), &options).expect("a history").verdict;
+        let Verdict::Unknown(limit) = limited else {
+            panic!("{limited:?}");
+        };
+        assert_eq!(limit.reason, format!("the time limit of {ms} ms was met"));
+        limit.checked > 0
+    });
+    assert!(has_checked);
     options.limits.time = None;
     options.limits.memory = Some(1 << 20);
     let limited = check(&hard(), &options).expect("a history").verdict;

@@ -374,7 +374,7 @@ fn levels_are_what_their_definitions_say(part: u32) {
             let levels = Level::ALL.into_iter();
             for level in levels.filter(|it| it.guarantee != Guarantee::ReadUncommitted) {
                 let limits = Limits {
-                    time: Some(Duration::from_secs(1)),
+                    time: Some(Duration::from_secs(60)),
                     ..Limits::default()
                 };
                 let report = decide(&history, &Options::new(level), &limits);

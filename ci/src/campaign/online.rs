@@ -77,7 +77,7 @@ impl Watch {
         let seen = Arc::new(Mutex::new(Seen::default()));
         let shared = Arc::clone(&seen);
         let events = recorder.watch();
-        let mut online = Online::new(header, spec);
+        let mut online = Online::new(header, spec).in_batches();
         // The thread ends with the recorder.
         thread::spawn(move || {
             let (mut next_flush, mut index, mut is_over) = (Instant::now(), 0, false);
