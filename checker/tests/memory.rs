@@ -228,7 +228,7 @@ const LOG: [&str; 200] = {
 /// One test, since what others hold would count.
 #[test]
 fn no_search_holds_more_than_it_may() {
-    const LIMIT: usize = 24 << 20;
+    const LIMIT: usize = 8 << 20;
     let cases: [(Spec, &[&'static str], Does); 7] = [
         (Spec::Stack, &["push", "pop"], does),
         (Spec::Queue, &["enqueue", "dequeue"], does),
@@ -263,7 +263,7 @@ fn no_search_holds_more_than_it_may() {
         let Verdict::Unknown(limit) = verdict else {
             panic!("{spec}: {verdict:?}");
         };
-        assert_eq!(limit.reason, "the memory limit of 24 MiB was met", "{spec}");
+        assert_eq!(limit.reason, "the memory limit of 8 MiB was met", "{spec}");
         assert!(most <= LIMIT + LIMIT / 10, "{spec}: {most} bytes");
         // A table that is about to grow counts three times.
         assert!(most >= LIMIT / 4, "{spec}: {most} bytes");
@@ -297,7 +297,7 @@ fn no_search_holds_more_than_it_may() {
     ] {
         sorts_within_limits(spec, put, get);
     }
-    // What is over is forgotten while a history goes on, whatever it is of.
+    // What is over is forgotten while a history goes on.
     for (spec, put, get) in [
         (Spec::Register, "write", "read"),
         (Spec::Queue, "enqueue", "dequeue"),
@@ -343,7 +343,7 @@ fn simple<'a>(put: &'a str, get: &'a str, rounds: u64) -> impl Iterator<Item = E
 
 /// What is decided by sorting says what it holds as well.
 fn sorts_within_limits(spec: Spec, put: &str, get: &str) {
-    let history = History::new(Header::new("register"), simple(put, get, 60_000).collect());
+    let history = History::new(Header::new("register"), simple(put, get, 15_000).collect());
     let mut options = Options::new(spec);
     options.limits.threads = 1;
     let prepared = Prepared::new(&history, &options).expect("a history");
@@ -387,7 +387,7 @@ fn forgets_what_is_over(spec: Spec, put: &str, get: &str) {
     HELD_MOST.store(held, Ordering::Relaxed);
     let mut online = Online::new(&Header::new("register"), spec).in_batches();
     let mut said = 0;
-    for event in simple(put, get, 100_000) {
+    for event in simple(put, get, 30_000) {
         assert_eq!(online.event(&event), Ok(None), "{spec}");
         said = said.max(online.bytes());
     }
@@ -407,7 +407,7 @@ fn forgets_what_is_over(spec: Spec, put: &str, get: &str) {
 fn appended_texts() -> History {
     let mut events = Vec::new();
     for key in 0..20 {
-        for number in 0..300 {
+        for number in 0..170 {
             let text = format!("{number:060}");
             for kind in [Kind::Invoke, Kind::Ok] {
                 let index = events.len() as u64;

@@ -178,8 +178,7 @@ pub fn run(args: CheckArgs, format: Format) -> anyhow::Result<Conclusion> {
         return explore(system, &options, address);
     }
     if args.goes_on.is_some() && !args.is_whole() {
-        let why = "--for goes on after the usual searches, with bounds of its own; leave out yours";
-        return Err(usage(why.to_owned()));
+        refuse!("--for goes on after the usual searches, with bounds of its own; leave out yours");
     }
     let mut profiles = args.profiles(system, &options)?;
     let of_all: Vec<String> = profiles.iter().map(|it| args.repeat(it.name)).collect();
@@ -512,9 +511,7 @@ impl CheckArgs {
         let (searches, parts) = (all.len(), shard.1);
         if parts > searches {
             let system = &self.system;
-            return Err(usage(format!(
-                "this check of {system} has {searches} searches, too few for {parts} parts"
-            )));
+            refuse!("this check of {system} has {searches} searches, too few for {parts} parts");
         }
         create(&self.out)?;
         let shipped = Before::read(false);
@@ -586,11 +583,11 @@ fn check_property(system: &dyn System, name: &str) -> anyhow::Result<()> {
         return Ok(());
     }
     if goals.iter().any(is_it) {
-        return Err(usage(format!(
+        refuse!(
             "`{name}` is a goal, which every check includes; leave out --property, or choose \
              one of: {}",
             names.join(", ")
-        )));
+        );
     }
     let what = format!("property of {}", system.name());
     Err(usage(names::unknown(&what, name, &names)))
@@ -618,8 +615,7 @@ impl BoundArgs {
         for (&limit, &given) in &self.limits.0 {
             if let (1.., Some(why)) = (given, system.lacks(limit)) {
                 let flag = limit.name().replace('_', "-");
-                let name = system.name();
-                return Err(usage(format!("{name}: {why}; leave out --{flag}")));
+                refuse!("{}: {why}; leave out --{flag}", system.name());
             }
             bounds = bounds.with(limit, given);
         }
@@ -654,10 +650,12 @@ pub(crate) fn chosen(
     let chosen = set.iter().map(|(name, value)| {
         let found = names::find(&what, name, system.settings(), |setting| setting.name)?;
         if !(found.least..=found.most).contains(value) {
-            return Err(usage(format!(
+            refuse!(
                 "expected --set {name} to be from {} to {}, not {value} ({name}: {})",
-                found.least, found.most, found.about
-            )));
+                found.least,
+                found.most,
+                found.about
+            );
         }
         Ok((found.name, *value))
     });

@@ -11,8 +11,9 @@ use tribunal_search::report::Verdict;
 use tribunal_search::simulate::{Fault, Progress, Report};
 use tribunal_search::{Seeds, SimulateOptions};
 
+use crate::campaign::List;
 use crate::check::{CheckArgs, chosen, explained, parse_setting, set_again, time_and_left};
-use crate::exit::{Conclusion, usage};
+use crate::exit::{Conclusion, unwritten};
 use crate::interrupt::Interrupt;
 use crate::names;
 use crate::output::{self, Format, shell_flag};
@@ -75,7 +76,7 @@ pub fn run(args: &SimulateArgs, format: Format) -> anyhow::Result<Conclusion> {
         let events = system.trace(args.chosen(), &fixed, args.bug.as_deref(), first)?;
         let text = events.iter().map(|event| format!("{event}\n"));
         let written = output::write_whole(file, &text.collect::<String>());
-        written.map_err(|error| usage(format!("cannot write {}: {error}", file.display())))?;
+        written.map_err(|error| unwritten(file, &error))?;
     }
     let repeat = args.repeat(&report);
     let answer = show::answer(&report, &repeat);
@@ -171,12 +172,10 @@ fn parse_faults(text: &str) -> Result<Faults, String> {
     if text == NONE {
         return Ok(Faults(Vec::new()));
     }
-    let named = |name: &str| {
-        let known = Fault::ALL.into_iter().find(|fault| fault.name() == name);
-        let names = || Fault::ALL.map(Fault::name).join(", ");
-        known.ok_or_else(|| format!("expected {NONE} or some of {}, not `{name}`", names()))
-    };
-    let faults = text.split(',').map(|name| named(name.trim()));
+    let known = Fault::ALL.map(Fault::name).join(", ");
+    let wrong = |name| format!("expected {NONE} or some of {known}, not `{name}`");
+    let names = text.split(',').map(str::trim);
+    let faults = names.map(|name| Fault::named(name).ok_or_else(|| wrong(name)));
     faults.collect::<Result<_, _>>().map(Faults)
 }
 
@@ -201,11 +200,8 @@ impl SimulateArgs {
     fn repeat(&self, report: &Report) -> String {
         let mut words = vec![program::name(), "simulate".to_owned(), self.system.clone()];
         words.extend(self.bug.iter().map(|bug| shell_flag("--bug", bug)));
-        words.extend(self.faults.iter().map(|Faults(faults)| {
-            let names: Vec<_> = faults.iter().map(|fault| fault.name()).collect();
-            let names = if names.is_empty() { vec![NONE] } else { names };
-            format!("--faults {}", names.join(","))
-        }));
+        let faults = self.chosen().map(|faults| List(faults.to_vec()));
+        words.extend(faults.map(|faults| format!("--faults {faults}")));
         words.extend(set_again(&self.set));
         let seeds = report.failing.as_ref().map_or(self.seeds, |failing| Seeds {
             first: failing.seed,

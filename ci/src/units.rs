@@ -77,6 +77,23 @@ pub fn grouped(number: u64) -> String {
     }
 }
 
+/// A number with its noun, as in `1 run` and `3 runs`.
+pub fn counted(count: impl Into<u64>, noun: &str) -> String {
+    match count.into() {
+        1 => format!("1 {noun}"),
+        count => format!("{count} {noun}s"),
+    }
+}
+
+/// How often something happened.
+pub fn times(count: u64) -> String {
+    match count {
+        0 => "never".to_owned(),
+        1 => "once".to_owned(),
+        _ => format!("{} times", grouped(count)),
+    }
+}
+
 /// A duration in flags and files: `20s`, `500ms`, `1.5m` or `1h`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Time(pub Duration);

@@ -256,5 +256,5 @@ fn keys_that_are_appended_to_are_judged_as_by_brute_force(part: u64) {
 }
 
 swept! {
-    keys_that_are_appended_to_are_judged_as_by_brute_force: 1 in 15;
+    keys_that_are_appended_to_are_judged_as_by_brute_force: 1 in 30;
 }

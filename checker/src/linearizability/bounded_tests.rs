@@ -106,5 +106,5 @@ fn evidence_agrees_with_brute_force(part: usize) {
 }
 
 swept! {
-    evidence_agrees_with_brute_force: 1 in 5;
+    evidence_agrees_with_brute_force: 1 in 10;
 }

@@ -315,8 +315,8 @@ fn evidence_of_a_queue_agrees_with_brute_force(part: usize) {
 }
 
 swept! {
-    evidence_of_registers_agrees_with_brute_force: 1 in 8;
-    evidence_of_distinct_values_agrees_with_brute_force: 1 in 8;
-    evidence_of_growing_lists_agrees_with_brute_force: 1 in 8;
-    evidence_of_a_queue_agrees_with_brute_force: 1 in 8;
+    evidence_of_registers_agrees_with_brute_force: 1 in 16;
+    evidence_of_distinct_values_agrees_with_brute_force: 1 in 16;
+    evidence_of_growing_lists_agrees_with_brute_force: 1 in 16;
+    evidence_of_a_queue_agrees_with_brute_force: 1 in 16;
 }

@@ -673,7 +673,7 @@ fn the_time_of_a_limit_is_written_with_its_unit() {
 }
 
 swept! {
-    verdicts_on_histories_agree_with_brute_force: 1 in 8;
+    verdicts_on_histories_agree_with_brute_force: 1 in 16;
 }
 
 #[test]

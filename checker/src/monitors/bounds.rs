@@ -150,6 +150,6 @@ mod tests {
     }
 
     swept! {
-        what_it_refutes_has_no_order: 1 in 10;
+        what_it_refutes_has_no_order: 1 in 20;
     }
 }

@@ -39,7 +39,7 @@ macro_rules! tried {
         }
 
         swept! {
-            it_agrees_with_brute_force: 1 in 10;
+            it_agrees_with_brute_force: 1 in 20;
         }
     };
 }

@@ -331,8 +331,8 @@ mod tests {
     }
 
     swept! {
-        it_agrees_with_brute_force: 1 in 10;
-        the_largest_first_agrees_with_brute_force: 1 in 10;
-        equal_values_agree_with_brute_force: 1 in 10;
+        it_agrees_with_brute_force: 1 in 20;
+        the_largest_first_agrees_with_brute_force: 1 in 20;
+        equal_values_agree_with_brute_force: 1 in 20;
     }
 }

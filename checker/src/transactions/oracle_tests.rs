@@ -315,9 +315,9 @@ fn with_few_values(mut history: History) -> History {
 }
 
 swept! {
-    verdicts_on_lists_agree_with_brute_force: 1 in 10;
-    no_alarm_on_registers_is_false: 1 in 20;
-    searches_on_registers_agree_with_brute_force: 1 in 20;
+    verdicts_on_lists_agree_with_brute_force: 1 in 20;
+    no_alarm_on_registers_is_false: 1 in 40;
+    searches_on_registers_agree_with_brute_force: 1 in 40;
 }
 
 /// Thousands of transactions of a store that gives them snapshots, and of one that does

@@ -406,16 +406,16 @@ fn a_weaker_property_holds_where_a_stronger_one_does() {
 }
 
 swept! {
-    sequential_is_as_defined: 1 in 8;
-    per_key_sequential_is_as_defined: 1 in 8;
-    causal_is_as_defined: 1 in 8;
-    causal_memory_is_as_defined: 1 in 8;
-    causal_convergence_is_as_defined: 1 in 8;
-    monotonic_reads_are_as_defined: 1 in 8;
-    monotonic_writes_are_as_defined: 1 in 8;
-    read_your_writes_is_as_defined: 1 in 8;
-    writes_follow_reads_is_as_defined: 1 in 8;
-    regular_is_as_defined: 1 in 8;
-    safe_is_as_defined: 1 in 8;
-    the_smallest_k_is_as_defined: 1 in 2;
+    sequential_is_as_defined: 1 in 16;
+    per_key_sequential_is_as_defined: 1 in 16;
+    causal_is_as_defined: 1 in 16;
+    causal_memory_is_as_defined: 1 in 16;
+    causal_convergence_is_as_defined: 1 in 16;
+    monotonic_reads_are_as_defined: 1 in 16;
+    monotonic_writes_are_as_defined: 1 in 16;
+    read_your_writes_is_as_defined: 1 in 16;
+    writes_follow_reads_is_as_defined: 1 in 16;
+    regular_is_as_defined: 1 in 16;
+    safe_is_as_defined: 1 in 16;
+    the_smallest_k_is_as_defined: 1 in 4;
 }

@@ -113,7 +113,7 @@ pub struct Running {
     pub(super) stage: Arc<Stage>,
     pub(super) exits: mpsc::UnboundedReceiver<ExitEvent>,
     pub(super) record: Record,
-    cpu_before: (Duration, Duration),
+    cpu_before: [f64; 2],
     doubts: Option<Watch<Doubts>>,
     leaders: Option<Watch<Vec<Leadership>>>,
     _leases: Box<dyn Any + Send + Sync>,

@@ -1,35 +1,25 @@
 //! The processor time of this process, and of the nodes that have exited.
 
-use std::time::Duration;
-
 use nix::sys::resource::{UsageWho, getrusage};
-use nix::sys::time::{TimeVal, TimeValLike};
+use nix::sys::time::TimeValLike;
 
 use super::report::Cpu;
 
-/// For the harness, and for its children that have exited.
-pub fn used() -> (Duration, Duration) {
-    (of(UsageWho::RUSAGE_SELF), of(UsageWho::RUSAGE_CHILDREN))
+/// The seconds of the harness, and of its children that have exited.
+pub fn used() -> [f64; 2] {
+    [UsageWho::RUSAGE_SELF, UsageWho::RUSAGE_CHILDREN].map(|who| {
+        let time = getrusage(who).map(|usage| usage.user_time() + usage.system_time());
+        time.map_or(0.0, |time| time.num_microseconds() as f64 / 1e6)
+    })
 }
 
-pub fn since(before: (Duration, Duration)) -> Cpu {
+pub fn since(before: [f64; 2]) -> Cpu {
     let now = used();
-    let harness = now.0.saturating_sub(before.0).as_secs_f64();
-    let nodes = now.1.saturating_sub(before.1).as_secs_f64();
+    let [harness, nodes] = [0, 1].map(|who| (now[who] - before[who]).max(0.0));
     let both = harness + nodes;
     Cpu {
         harness,
         nodes,
         harness_share: if both > 0.0 { harness / both } else { 0.0 },
     }
-}
-
-fn of(who: UsageWho) -> Duration {
-    let Ok(usage) = getrusage(who) else {
-        return Duration::ZERO;
-    };
-    let time = |value: TimeVal| {
-        Duration::from_micros(u64::try_from(value.num_microseconds()).unwrap_or(0))
-    };
-    time(usage.user_time()) + time(usage.system_time())
 }

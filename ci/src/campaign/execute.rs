@@ -2,7 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use tribunal_nemesis::schedule::Schedule;
 use tribunal_nemesis::{FaultReport, node_name};
@@ -26,7 +26,7 @@ use crate::output::{pretty, shell_path};
 use crate::picture::{Picture, REPORT};
 use crate::program;
 use crate::systems;
-use crate::units::Human;
+use crate::units::{Human, unix_ms};
 use crate::workload::Judge;
 
 /// Conducts a run with the faults of its campaign. Returns the cluster too if it keeps running.
@@ -157,8 +157,6 @@ fn summarize(
     // For the user, the run began before the history did.
     let (began, started) = (trial.progress.began, trial.recorder.started());
     let offset = started.saturating_duration_since(began);
-    let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    let began_unix = now.unwrap_or_default().saturating_sub(started.elapsed());
     Report {
         command: "run",
         verdict,
@@ -178,7 +176,7 @@ fn summarize(
         ok_per_second,
         seconds_without_ok_max: meter.longest_without_ok().as_secs_f64(),
         seconds_to_recover: record.recovered.map(|time| time.as_secs_f64()),
-        began_unix_ms: began_unix.as_millis() as u64,
+        began_unix_ms: unix_ms().saturating_sub(started.elapsed().as_millis() as u64),
         beyond_contract: Vec::new(),
         untested: Vec::new(),
         page: Some(folder.shown().join(REPORT)),

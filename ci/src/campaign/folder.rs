@@ -70,11 +70,8 @@ impl Folder {
     /// Creates the folder of a new run, and links `latest` to it. Runs have numbers instead of
     /// dates, so that campaigns that start in the same second do not collide.
     pub fn create(out: &Path, campaign: &Campaign) -> anyhow::Result<Folder> {
-        Folder::named(
-            out,
-            &campaign.known.name,
-            &format!("{SEED}{}", campaign.seed),
-        )
+        let seed = format!("{SEED}{}", campaign.seed);
+        Folder::named(out, &campaign.known.name, &seed)
     }
 
     /// The same for a run of this system, whose name ends in `what`: a seed or [`BY_PATH`].

@@ -104,7 +104,7 @@ pub use report::Leadership;
 pub use start::{
     check_platform, lacking_addresses, lacking_user, replay, run, shrink, soak, try_out,
 };
-pub use values::{Choice, Net, Share};
+pub use values::{Choice, List, Net, Share};
 
 const OUT: &str = "tribunal-runs";
 

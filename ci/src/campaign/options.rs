@@ -310,12 +310,6 @@ impl Options {
         self.0.contains_key(name)
     }
 
-    /// The first of these options that is given, and not turned off.
-    pub fn first_of<'a>(&self, names: &[&'a str]) -> Option<&'a str> {
-        let is_on = |name: &&str| self.0.get(*name).is_some_and(|value| *value != false);
-        names.iter().copied().find(is_on)
-    }
-
     /// These options, with the defaults of the flags for the others.
     pub fn with_defaults(&self) -> anyhow::Result<Campaign> {
         serde_json::from_value(self.0.clone().into()).context("read a campaign from its options")

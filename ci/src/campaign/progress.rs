@@ -55,11 +55,13 @@ impl Progress {
 
     pub fn phase(&self, name: &str) {
         let name = shown_phase(name);
-        self.state().enter(name);
+        let mut state = self.state();
+        (state.phase, state.done) = (name.to_owned(), None);
         if self.terminal {
             let seconds = self.began.elapsed().as_secs_f64();
-            self.renew(&mut self.state(), &format!("{seconds:>6.1} s  {name}"));
+            self.renew(&mut state, &format!("{seconds:>6.1} s  {name}"));
         } else {
+            drop(state);
             self.say(name);
         }
     }
@@ -109,11 +111,16 @@ impl Progress {
         }
     }
 
+    /// Replaces the line on the terminal.
     fn renew(&self, state: &mut State, line: &str) {
-        state.renew(match &self.of_many {
-            Some(place) => format!("{place}  {}", line.trim_start()),
-            None => line.to_owned(),
-        });
+        state.lines += 1;
+        let spinner = SPINNER[state.lines % SPINNER.len()];
+        state.line = match &self.of_many {
+            Some(place) => format!("{spinner} {place}  {}", line.trim_start()),
+            None => format!("{spinner} {line}"),
+        };
+        // The run does not depend on the display.
+        let _ = renew(&state.line);
     }
 
     pub fn finish(&self) {
@@ -138,19 +145,6 @@ pub fn shown_phase(name: &str) -> &str {
 }
 
 impl State {
-    /// Replaces the line on the terminal.
-    fn renew(&mut self, line: String) {
-        self.lines += 1;
-        self.line = format!("{} {line}", SPINNER[self.lines % SPINNER.len()]);
-        // The run does not depend on the display.
-        let _ = renew(&self.line);
-    }
-
-    fn enter(&mut self, phase: &str) {
-        phase.clone_into(&mut self.phase);
-        self.done = None;
-    }
-
     fn line(&mut self, counts: Counts, elapsed: Duration) -> String {
         let since = elapsed.saturating_sub(self.shown).as_secs_f64().max(1e-3);
         let rate = |now: u64, before: u64| (now.saturating_sub(before)) as f64 / since;
@@ -181,13 +175,14 @@ mod tests {
 
     #[test]
     fn a_phase_of_many_parts_says_how_many_are_done() {
-        let mut state = State::default();
-        let line = |state: &mut State| state.line(Counts::default(), Duration::ZERO);
-        state.enter("final reads");
-        assert!(line(&mut state).contains("final reads  0 operations"));
-        state.done = Some((250, 1000));
-        assert!(line(&mut state).contains("final reads 250 of 1000  "));
-        state.enter("digests");
-        assert!(line(&mut state).contains("  digests  "));
+        let progress = Progress::new(Instant::now(), None);
+        let line = || progress.state().line(Counts::default(), Duration::ZERO);
+        progress.phase("final reads");
+        assert!(line().contains("final reads  0 operations"));
+        progress.count_up_to(1000);
+        (0..250).for_each(|_| progress.count());
+        assert!(line().contains("final reads 250 of 1000  "));
+        progress.phase("digests");
+        assert!(line().contains("  digests  "));
     }
 }

@@ -17,15 +17,6 @@ use crate::{names, systems};
 use tribunal_checker::oracle::Oracle;
 use tribunal_checker::transactions::Level;
 
-const BUILT_IN_ONLY: [&str; 6] = [
-    "election-timeout",
-    "heartbeat",
-    "disk-delay",
-    "disk-jitter",
-    "compact-after",
-    "trace",
-];
-
 impl Campaign {
     /// Refuses times with which no operation could succeed, or no node would start.
     pub(super) fn check_times(&self) -> anyhow::Result<()> {
@@ -108,7 +99,8 @@ impl Campaign {
 
     pub(super) fn check_transactions(&self, options: &Options) -> anyhow::Result<()> {
         let has_measures = |entry: &&Entry| entry.usual.txns.is_some();
-        let given = options.first_of(&["txn-keys", "reads", "zipf"]);
+        let mut flags = ["txn-keys", "reads", "zipf"].into_iter();
+        let given = flags.find(|flag| options.has(flag));
         let Some(flag) = given.filter(|_| !has_measures(&self.workload())) else {
             return Ok(());
         };
@@ -119,7 +111,11 @@ impl Campaign {
 
     /// Refuses options for nodes that only built-in systems have.
     pub(super) fn check_described(&self, options: &Options) -> anyhow::Result<()> {
-        if let Some((file, flag)) = self.known.file().zip(options.first_of(&BUILT_IN_ONLY)) {
+        let timing = ["election-timeout", "heartbeat", "disk-delay", "disk-jitter"];
+        let mut flags = timing.into_iter().chain(["compact-after"]);
+        let given = flags.find(|flag| options.has(flag));
+        let given = given.or(self.trace.then_some("trace"));
+        if let Some((file, flag)) = self.known.file().zip(given) {
             let (name, file) = (&self.known.name, file.display());
             refuse!("--{flag} works with built-in systems only; set it for {name} in {file}");
         }

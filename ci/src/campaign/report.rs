@@ -171,6 +171,13 @@ impl Check {
     }
 }
 
+/// The phase `load` in the JSON of a report; `null` if there is none.
+pub fn load_phase(report: &Value) -> &Value {
+    let mut phases = report["phases"].as_array().into_iter().flatten();
+    let load = phases.find(|phase| phase["phase"] == "load");
+    load.unwrap_or(&Value::Null)
+}
+
 /// The combined verdict, with the reason if it is unknown.
 pub fn conclude(checks: &[Check]) -> (Conclusion, Option<String>) {
     let worst = checks.iter().map(|check| check.verdict).max();

@@ -11,6 +11,7 @@ use tribunal_nemesis::{Cluster, node_name};
 
 use super::cluster::Stage;
 use super::lock::lock;
+use crate::units::times;
 
 /// systemd's `RestartSec`.
 const AFTER: Duration = Duration::from_millis(100);
@@ -69,11 +70,7 @@ impl Restarts {
         nodes.sort_unstable();
         let of = |same: &[u8]| {
             let first = all.iter().find(|event| event.node == same[0])?;
-            let times = match same.len() {
-                1 => "once".to_owned(),
-                count => format!("{count} times"),
-            };
-            let (node, exit) = (node_name(same[0]), first.exit);
+            let (node, times, exit) = (node_name(same[0]), times(same.len() as u64), first.exit);
             Some(format!("{node} was restarted {times} after it {exit}"))
         };
         let each = nodes.chunk_by(|one, other| one == other);

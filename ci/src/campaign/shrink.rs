@@ -21,7 +21,7 @@ use super::Campaign;
 use super::folder::{self, CAMPAIGN, LATEST, VERDICT, itself, write};
 use super::judge::LIVENESS;
 use super::progress::Progress;
-use super::report::Report;
+use super::report::{Report, load_phase};
 use super::values::Net;
 use super::{ShrinkArgs, complete, execute, files, net, recorded};
 use crate::exit::{Conclusion, Usage, usage};
@@ -135,9 +135,7 @@ fn refuted(run: &Path, system: &str) -> anyhow::Result<(String, Option<Duration>
             shell_word(system)
         );
     };
-    let phases = report["phases"].as_array().into_iter().flatten();
-    let mut load = phases.filter(|phase| phase["phase"] == "load");
-    let seconds = load.next().and_then(|load| load["seconds"].as_f64());
+    let seconds = load_phase(&report)["seconds"].as_f64();
     let load = seconds.map(|seconds| Duration::from_millis((seconds * 1000.0).ceil() as u64));
     Ok((checker.to_owned(), load))
 }

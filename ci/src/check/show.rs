@@ -18,7 +18,7 @@ use crate::output::{self, Answer, joined, object};
 use crate::program;
 use crate::simulate::Seen;
 use crate::simulate::show::{self as simulate, Simulated};
-use crate::units::{Human, grouped};
+use crate::units::{Human, grouped, times};
 
 /// The fields that only `check` has in its JSON.
 #[derive(Serialize)]
@@ -399,14 +399,6 @@ fn figures(report: &Report) -> Builder {
 pub(crate) fn happened(rows: &mut Builder, actions: impl Iterator<Item = (&'static str, u64)>) {
     for (name, count) in actions.filter(|(_, count)| *count > 0) {
         rows.push_record([name.to_owned(), times(count)]);
-    }
-}
-
-fn times(count: u64) -> String {
-    match count {
-        0 => "never".to_owned(),
-        1 => "once".to_owned(),
-        _ => format!("{} times", grouped(count)),
     }
 }
 

@@ -11,6 +11,7 @@ use serde_json::Value;
 
 use super::file::{Entry, Refused};
 use super::item::Item;
+use crate::campaign::report::load_phase;
 use crate::exit::{Conclusion, unwritten, usage};
 use crate::merge::part;
 
@@ -43,13 +44,11 @@ impl Figures {
                 ..Figures::default()
             };
         }
-        let phases = answer["phases"].as_array();
-        let load = phases.and_then(|all| all.iter().find(|phase| phase["phase"] == "load"));
         Figures {
             seconds,
             states: answer["states"]["unique"].as_u64(),
             operations: answer["operations"]["ok"].as_u64(),
-            availability: load.and_then(|load| load["availability"].as_f64()),
+            availability: load_phase(answer)["availability"].as_f64(),
         }
     }
 

@@ -10,6 +10,7 @@ use tabled::builder::Builder;
 
 use super::item::Item;
 use super::smaller::Shrunk;
+use crate::campaign::report::load_phase;
 use crate::output;
 use crate::page::{FETCHES_NOTHING, Whole, escape};
 use crate::summary::versioned;
@@ -103,10 +104,8 @@ impl Found {
 
 /// The time until a run was refuted, which is the length of its load if it stops at a violation.
 pub fn seconds(answer: &Value) -> Option<f64> {
-    let phases = answer["phases"].as_array().into_iter().flatten();
-    let mut load = phases.filter(|phase| phase["phase"] == "load");
-    let load = load.next().map(|load| &load["seconds"]);
-    load.unwrap_or(&answer["seconds"]).as_f64()
+    let load = load_phase(answer)["seconds"].as_f64();
+    load.or(answer["seconds"].as_f64())
 }
 
 /// The highest rank in `count` sorted values that is below the median with 97.5 % confidence; 0 if

@@ -15,7 +15,7 @@ use crate::child::{self, Answered};
 use crate::interrupt::Interrupt;
 use crate::output::shell_path;
 use crate::program;
-use crate::units::Time;
+use crate::units::{Time, counted};
 
 /// How long a search may take after its time limit to judge its last run.
 const TO_END: Duration = Duration::from_secs(600);
@@ -99,12 +99,9 @@ impl fmt::Display for Shrunk {
                 runs,
                 ..
             } => {
-                let s = |count: &u64| if *count == 1 { "" } else { "s" };
-                let (of_faults, of_nodes, of_runs) = (s(faults), s(nodes), s(runs));
-                write!(
-                    f,
-                    "{faults} fault{of_faults}, {nodes} node{of_nodes}; in {fails} of {runs} run{of_runs}"
-                )
+                let (faults, nodes) = (counted(*faults, "fault"), counted(*nodes, "node"));
+                let runs = counted(*runs, "run");
+                write!(f, "{faults}, {nodes}; in {fails} of {runs}")
             }
             Shrunk::Unknown { reason, .. } => write!(f, "not shrunk: {reason}"),
         }

@@ -1,15 +1,16 @@
 //! The recent operations on one key.
 //!
-//! Once a window has an order, it forgets the operations that later ones cannot depend on, so that
-//! a history can continue forever. Forgetting never removes an order, so a violation in a window is
-//! one of the history. There are two cases:
+//! Once a window has an order, it forgets the operations that later ones cannot depend on.
+//! Forgetting never removes an order, so a violation in a window is one of the history. There are
+//! two cases:
 //!
 //! - A write hides everything that completed before it began. An operation with unknown outcome
 //!   stays, because it may take effect at any later time, unless it certainly has already.
 //! - If no operation is open and every order ends in the same state, that is the new initial state.
 //!
 //! The first case can add orders: an operation with unknown outcome may have taken effect before
-//! the write without proof, and forgotten reads no longer say which of two writes came first.
+//! the write without proof, and forgotten reads no longer say which of two writes came first. Sets
+//! and logs forget nothing, and counters, locks and containers nothing after an unknown outcome.
 
 use rustc_hash::FxHashMap;
 use tribunal_histories::{Event, Header, Kind, Value};

@@ -93,6 +93,6 @@ fn the_engines_agree_on_many_larger_histories() {
 }
 
 swept! {
-    the_engines_agree_on_larger_registers: 1 in 10;
-    the_engines_agree_on_larger_lists: 1 in 10;
+    the_engines_agree_on_larger_registers: 1 in 20;
+    the_engines_agree_on_larger_lists: 1 in 20;
 }

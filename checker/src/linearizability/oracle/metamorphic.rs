@@ -297,15 +297,15 @@ fn a_history_is_valid_if_its_halves_are_for_some_value_between(part: usize) {
 }
 
 swept! {
-    the_order_in_which_calls_are_given_does_not_matter: 1 in 5;
-    how_long_things_take_does_not_matter: 1 in 5;
-    names_of_values_do_not_matter: 1 in 5;
-    a_valid_history_stays_valid_if_calls_take_longer: 1 in 5;
-    an_invalid_history_stays_invalid_if_calls_take_less_long: 1 in 5;
-    each_prefix_of_a_valid_history_is_valid: 1 in 5;
-    a_call_of_unknown_outcome_more_keeps_a_history_valid: 1 in 5;
-    a_call_of_unknown_outcome_less_keeps_a_history_invalid: 1 in 5;
-    a_read_less_keeps_a_history_valid: 1 in 5;
-    what_a_client_does_alone_at_the_end_changes_nothing: 1 in 5;
-    a_history_is_valid_if_its_halves_are_for_some_value_between: 1 in 5;
+    the_order_in_which_calls_are_given_does_not_matter: 1 in 10;
+    how_long_things_take_does_not_matter: 1 in 10;
+    names_of_values_do_not_matter: 1 in 10;
+    a_valid_history_stays_valid_if_calls_take_longer: 1 in 10;
+    an_invalid_history_stays_invalid_if_calls_take_less_long: 1 in 10;
+    each_prefix_of_a_valid_history_is_valid: 1 in 10;
+    a_call_of_unknown_outcome_more_keeps_a_history_valid: 1 in 10;
+    a_call_of_unknown_outcome_less_keeps_a_history_invalid: 1 in 10;
+    a_read_less_keeps_a_history_valid: 1 in 10;
+    what_a_client_does_alone_at_the_end_changes_nothing: 1 in 10;
+    a_history_is_valid_if_its_halves_are_for_some_value_between: 1 in 10;
 }

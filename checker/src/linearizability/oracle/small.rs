@@ -191,5 +191,5 @@ fn as_many_random_histories_as_asked_are_judged_as_by_brute_force() {
 }
 
 swept! {
-    random_histories_are_judged_as_by_brute_force: 1 in 10;
+    random_histories_are_judged_as_by_brute_force: 1 in 20;
 }

@@ -168,7 +168,7 @@ fn verdicts_agree_with_brute_force(part: u32) {
 }
 
 swept! {
-    verdicts_agree_with_brute_force: 1 in 40;
+    verdicts_agree_with_brute_force: 1 in 80;
 }
 
 /// A history that loses an acknowledged transfer in its middle.

@@ -12,7 +12,7 @@ use crate::campaign::asked::FaultOptions;
 use crate::campaign::folder::SCHEDULE;
 use crate::campaign::values::List;
 use crate::exit::usage;
-use crate::units::Time;
+use crate::units::{Time, counted};
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Plan {
@@ -195,19 +195,13 @@ fn count<S: Serializer>(faults: &[ScheduledFault], serializer: S) -> Result<S::O
 
 impl fmt::Display for Plan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let count = |count: u64, what: &str| match count {
-            1 => format!("1 {what}"),
-            _ => format!("{count} {what}s"),
-        };
-        let seconds = self.time.as_secs_f64();
+        let faults = counted(self.faults.len() as u64, "fault");
+        let (seconds, nodes) = (self.time.as_secs_f64(), counted(self.nodes, "node"));
+        let (clients, keys) = (counted(self.clients, "client"), counted(self.keys, "key"));
+        let rate = counted(self.rate.ceil() as u64, "operation");
         write!(
             f,
-            "{}, {seconds:.1} s, {}, {}, {}, {}/s",
-            count(self.faults.len() as u64, "fault"),
-            count(self.nodes.into(), "node"),
-            count(self.clients.into(), "client"),
-            count(self.keys.into(), "key"),
-            count(self.rate.ceil() as u64, "operation"),
+            "{faults}, {seconds:.1} s, {nodes}, {clients}, {keys}, {rate}/s"
         )
     }
 }

@@ -11,7 +11,7 @@ use crate::campaign::report::Report;
 use crate::campaign::{ShrinkArgs, table};
 use crate::output::shell_path;
 use crate::program;
-use crate::units::Time;
+use crate::units::{Time, counted};
 
 /// The smallest failing run, and what was reduced.
 #[derive(Serialize)]
@@ -75,8 +75,7 @@ impl NotAgain {
         let again = format!("try `{program} shrink {run} {more}`");
         let runs = match self.tries {
             0 => return format!("{limit} is too short for a run; {again}"),
-            1 => "1 run".to_owned(),
-            tries => format!("{tries} runs"),
+            tries => counted(tries, "run"),
         };
         format!(
             "the check {checker} did not fail again in {runs}: the failure depends on timing that no seed \
