@@ -19,7 +19,7 @@
 
 use tribunal_histories::{Value, objects};
 
-use super::reading::{done_or_refused, natural, number, whole};
+use super::reading::{done_or_refused, natural, number, unknown, whole};
 use super::{Asked, Effect, Recorded, Specification};
 
 /// A lock with tokens; see the module.
@@ -38,7 +38,13 @@ pub struct Fenced {
 }
 
 /// A call to a lock with tokens.
-pub use super::mutex::MutexCall as FencedCall;
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum FencedCall {
+    /// Acquires it for this process.
+    Acquire(u64),
+    /// Releases it for this process.
+    Release(u64),
+}
 
 /// The answer of a lock with tokens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -110,7 +116,11 @@ impl Recorded for FencedLock {
     }
 
     fn call(&self, asked: Asked<'_>) -> Result<FencedCall, String> {
-        FencedCall::of(asked)
+        match asked.f {
+            "acquire" => Ok(FencedCall::Acquire(asked.process)),
+            "release" => Ok(FencedCall::Release(asked.process)),
+            _ => Err(unknown(asked, Self::FUNCTIONS)),
+        }
     }
 
     fn returned(&self, call: &FencedCall, value: &Value) -> Result<Option<FencedReturn>, String> {

@@ -18,8 +18,7 @@
 
 use tribunal_histories::{Value, objects};
 
-use super::mutex::answer;
-use super::reading::{natural, number, unknown};
+use super::reading::{done_or_refused, natural, number, unknown};
 use super::{Asked, Effect, Recorded, Specification};
 
 /// A lock for readers and a writer; see the module.
@@ -51,7 +50,13 @@ pub enum ReadersWriterCall {
 }
 
 /// The answer of such a lock.
-pub use super::mutex::MutexReturn as ReadersWriterReturn;
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum ReadersWriterReturn {
+    /// The call took effect.
+    Done,
+    /// The call failed, and changed nothing.
+    Refused,
+}
 
 use Holders::{Readers, Writer};
 use ReadersWriterCall::{ReadAcquire, ReadRelease, WriteAcquire, WriteRelease};
@@ -141,7 +146,10 @@ impl Recorded for ReadersWriterLock {
         _: &ReadersWriterCall,
         value: &Value,
     ) -> Result<Option<ReadersWriterReturn>, String> {
-        answer(value)
+        Ok(Some(match done_or_refused(value, &Value::Null)? {
+            true => ReadersWriterReturn::Done,
+            false => ReadersWriterReturn::Refused,
+        }))
     }
 
     fn refused(&self, _: &ReadersWriterCall) -> Option<ReadersWriterReturn> {
