@@ -366,13 +366,12 @@ const IMPLIED: [(Property, Property); 13] = [
     (Property::Regular, Property::Safe),
 ];
 
-#[test]
-fn a_weaker_property_holds_where_a_stronger_one_does() {
+fn a_weaker_property_holds_where_a_stronger_one_does(part: usize) {
     for (number, mut shape) in SHAPES.into_iter().enumerate() {
         shape.operations += 4;
         let mut random = Random(0xacce + number as u64);
         let mut differ = [0; IMPLIED.len()];
-        for _ in 0..HISTORIES / 2 {
+        for _ in 0..HISTORIES / 2 / part {
             let history = draw(&mut random, shape);
             if is_linearizable(&history) {
                 for property in Property::ALL {
@@ -399,13 +398,15 @@ fn a_weaker_property_holds_where_a_stronger_one_does() {
                 differ[place] += usize::from(both == (Some(false), Some(true)));
             }
         }
-        if shape.keys > 1 && shape.values == 0 {
+        // A part of the histories is too few for every pair to differ.
+        if part == 1 && shape.keys > 1 && shape.values == 0 {
             assert!(differ.iter().all(|count| *count > 0), "{differ:?}");
         }
     }
 }
 
 swept! {
+    a_weaker_property_holds_where_a_stronger_one_does: 1 in 8;
     sequential_is_as_defined: 1 in 16;
     per_key_sequential_is_as_defined: 1 in 16;
     causal_is_as_defined: 1 in 16;
