@@ -25,7 +25,7 @@ use crate::output::{self, Answer, Format, joined};
 use crate::page::escape;
 use crate::program;
 use crate::summary::{Kind, Row, Summary, Verdicts};
-use crate::units::{Human, grouped, utc};
+use crate::units::{Human, counted, grouped, utc};
 
 /// Where GitHub reads the summary of a job.
 const GITHUB: &str = "GITHUB_STEP_SUMMARY";
@@ -113,14 +113,11 @@ pub fn run(args: &MergeArgs, format: Format) -> anyhow::Result<Conclusion> {
         merged.join(of, parts, problems.is_empty());
         merged.problems.extend(problems);
     }
-    let (verdict, reason) = merged.summary.verdict();
-    let (verdict, reason) = match merged.problems.is_empty() {
-        true => (verdict, reason),
-        false => (
-            verdict.max(Conclusion::Unknown),
-            Some(merged.problems.join("; ")),
-        ),
-    };
+    let (mut verdict, mut reason) = merged.summary.verdict();
+    if !merged.problems.is_empty() {
+        verdict = verdict.max(Conclusion::Unknown);
+        reason = Some(merged.problems.join("; "));
+    }
     fs::create_dir_all(&args.out).map_err(|error| unwritten(&args.out, &error))?;
     merged.write(verdict, out)?;
     let told = merged.tell_github(verdict);
@@ -223,8 +220,7 @@ impl Merged {
         let (verdicts, problems) = (self.summary.verdicts, self.problems.len());
         let problems = match problems {
             0 => String::new(),
-            1 => "1 problem with the parts; ".to_owned(),
-            count => format!("{count} problems with the parts; "),
+            count => format!("{} with the parts; ", counted(count as u64, "problem")),
         };
         let results = match verdicts.all() {
             1 => "1 result".to_owned(),

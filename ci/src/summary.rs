@@ -19,7 +19,7 @@ use crate::output::{self, joined, shell_path};
 use crate::page::{FETCHES_NOTHING, Whole, escape};
 use crate::picture::REPORT;
 use crate::program;
-use crate::units::{Human, utc};
+use crate::units::{Human, counted, utc};
 
 /// How many valid runs the terminal shows. The file has all of them.
 const VALID_SHOWN: usize = 20;
@@ -109,17 +109,14 @@ impl Summary {
             return None;
         }
         let name = |it: &Kind| (it.verdict, it.system.clone(), it.kind.clone());
-        let known = self.kinds.iter_mut().find(|it| name(it) == name(&new));
-        let count = match known {
+        let mut count = new.runs.len();
+        match self.kinds.iter_mut().find(|it| name(it) == name(&new)) {
             Some(known) => {
+                count += known.runs.len();
                 known.runs.extend(new.runs);
-                known.runs.len()
             }
-            None => {
-                self.kinds.push(new);
-                self.kinds[self.kinds.len() - 1].runs.len()
-            }
-        };
+            None => self.kinds.push(new),
+        }
         let worst = |it: &Kind| std::cmp::Reverse((it.verdict, it.runs.len()));
         self.kinds.sort_by_key(worst);
         Some(count)
@@ -252,8 +249,7 @@ impl Summary {
         let mut body = format!("<h1>{}</h1>\n{first}<ol>\n", escape(heading));
         let titles = self.kinds.iter().map(|kind| {
             let runs = match kind.runs.len() {
-                1 => "1 run".to_owned(),
-                count @ 0..=ON_PAGE => format!("{count} runs"),
+                count @ 0..=ON_PAGE => counted(count as u64, "run"),
                 count => format!("{count} runs, of which {ON_PAGE} are shown"),
             };
             let name = escape(&format!("{}: {}", kind.system, kind.kind));

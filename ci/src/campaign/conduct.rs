@@ -180,7 +180,7 @@ fn tick(trial: &Arc<Trial>) -> JoinSet<()> {
     let tick: Pending<'static, ()> = Box::pin(async move {
         loop {
             sleep(trial.progress.period()).await;
-            let counts = trial.meter().all();
+            let counts = trial.meter().all;
             trial.progress.tick(counts);
         }
     });

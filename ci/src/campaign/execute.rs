@@ -166,13 +166,13 @@ fn summarize(
         bug: campaign.bug.clone(),
         nodes: campaign.nodes,
         seed: campaign.seed,
-        operations: meter.all(),
+        operations: meter.all,
         faults,
         leaders: record.leaders.clone(),
         checks,
         replay: format!("{} replay {}", program::name(), shell_path(folder.shown())),
         seconds: began.elapsed().as_secs_f64(),
-        seconds_to_first_operation: meter.first_ok().map(|at| (offset + at).as_secs_f64()),
+        seconds_to_first_operation: meter.first_ok.map(|at| (offset + at).as_secs_f64()),
         ok_per_second,
         seconds_without_ok_max: meter.longest_without_ok().as_secs_f64(),
         seconds_to_recover: record.recovered.map(|time| time.as_secs_f64()),
@@ -228,7 +228,7 @@ fn notes(
     }));
     notes.extend(record.restarts.notes());
     notes.extend(trial.system.troubles());
-    let operations = trial.meter().all().total();
+    let operations = trial.meter().all.total();
     notes.extend(messages::counted(folder, operations));
     let mut notes: Vec<Note> = notes.into_iter().map(Note::Telling).collect();
     notes.extend(record.online.as_ref().map(Seen::note));

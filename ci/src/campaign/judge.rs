@@ -368,7 +368,7 @@ pub fn activity(
     let effective = faults.iter().filter(|fault| fault.effective).count();
     let mut about = format!(
         "{} operations and {effective} of {} faults took effect",
-        trial.meter().all().ok,
+        trial.meter().all.ok,
         faults.len()
     );
     // `--faults all` needs only one, and a series needs every kind only once in all its runs.

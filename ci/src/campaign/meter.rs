@@ -74,8 +74,8 @@ pub struct Meter {
     answered: BTreeMap<usize, BTreeSet<String>>,
     ever_answered: BTreeSet<usize>,
     by_condition: BTreeMap<String, Tally>,
-    all: Counts,
-    first_ok: Option<Duration>,
+    pub all: Counts,
+    pub first_ok: Option<Duration>,
     last_ok: Option<Duration>,
     /// The earliest invocation of the operations that ended since the last success.
     asked_since: Option<Duration>,
@@ -166,14 +166,6 @@ impl Meter {
         }
         self.last_ok = self.last_ok.max(Some(at));
         self.in_vain = None;
-    }
-
-    pub fn all(&self) -> Counts {
-        self.all
-    }
-
-    pub fn first_ok(&self) -> Option<Duration> {
-        self.first_ok
     }
 
     /// The longest outage, including one that has not ended.
@@ -301,7 +293,7 @@ mod tests {
             fail: 0,
             info: 1,
         };
-        assert_eq!(meter.all(), expected);
+        assert_eq!(meter.all, expected);
         assert_eq!(meter.phase("load").counts, expected);
         assert_eq!(meter.conditions()[0].counts, expected);
         assert_eq!(meter.phase("load").availability(), Some(2.0 / 3.0));
