@@ -80,8 +80,6 @@ pub fn options<S: ModelSystem>(bug: &Bug, granularity: Granularity) -> CheckOpti
         granularity,
         from,
         property,
-        // Several threads may meet another violation first.
-        threads: 1,
         ..CheckOptions::new(bounds)
     }
 }
@@ -109,6 +107,8 @@ fn wrong_versions_break_their_properties<S: ModelSystem>(places: Range<usize>) {
         for granularity in hosts(bug).skip(places.start).take(places.len()) {
             let report = checked::<S>(&CheckOptions {
                 bug: Some(bug.name.to_owned()),
+                // Several threads may meet another violation first.
+                threads: 1,
                 ..options::<S>(bug, granularity)
             });
             let is_named = |each: &&PropertyReport| {

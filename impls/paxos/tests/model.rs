@@ -18,6 +18,8 @@ fn only_what_is_said_too_early_is_pointed_at() {
         let bug = bugs.find(|bug| bug.name == name).expect(name);
         let report = checked::<PaxosSystem>(&CheckOptions {
             bug: Some(name.to_owned()),
+            // Several threads may meet another violation first.
+            threads: 1,
             ..catalogue::options::<PaxosSystem>(bug, Granularity::Staged)
         });
         let violated = report.violated().next().expect("a violation");
