@@ -9,8 +9,8 @@ use std::process::Command;
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
-    println!("cargo::rerun-if-changed=src/means/clock/preload.rs");
-    println!("cargo::rerun-if-changed=src/means/clock/page.rs");
+    println!("cargo::rerun-if-changed=src/mechanisms/clock/preload.rs");
+    println!("cargo::rerun-if-changed=src/mechanisms/clock/page.rs");
     let folder = env::var("OUT_DIR").expect("cargo says where");
     let library = Path::new(&folder).join("clock.so");
     let why = compile(&library).err().unwrap_or_default();
@@ -40,7 +40,7 @@ fn compile(library: &Path) -> Result<(), String> {
         .args(["-O", "-C", "panic=abort", "-C", "strip=symbols"])
         // What it takes of `core` names what unwinds a panic, and it has none.
         .args(["-C", "link-arg=-Wl,--defsym=rust_eh_personality=0"])
-        .arg("src/means/clock/preload.rs");
+        .arg("src/mechanisms/clock/preload.rs");
     let linker = said("RUSTC_LINKER");
     if !linker.is_empty() {
         command.args(["-C", &format!("linker={linker}")]);

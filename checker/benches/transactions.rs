@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 
 use std::path::Path;
 
-use tribunal_checker::transactions::{Case, Level};
+use tribunal_checker::transactions::{Analysis, Level};
 use tribunal_checker::{Limits, Verdict};
 use tribunal_histories::generate::transactions::{Isolation, Object, Shape, history};
-use tribunal_histories::{Event, History, Kind, Reading, Written, transactions};
+use tribunal_histories::{Event, History, Kind, ReadOptions, WriteFormat, transactions};
 
 /// Each is measured.
 const LEVELS: [&str; 6] = [
@@ -46,7 +46,7 @@ fn main() {
             let path =
                 std::env::temp_dir().join(format!("transactions-{}.edn", std::process::id()));
             let mut text = Vec::new();
-            let written = made(object, isolation, count).write_as(Written::Edn, &mut text);
+            let written = made(object, isolation, count).write_as(WriteFormat::Edn, &mut text);
             written.expect("a text in memory");
             // Jepsen's have no header.
             let header = text.iter().position(|&byte| byte == b'\n').expect("a line");
@@ -95,9 +95,9 @@ fn judged(name: &str, path: &Path, level: Level) {
     let mut last = None;
     for _ in 0..3 {
         let begun = Instant::now();
-        let read = transactions::read(path, None, &Reading::default()).expect("a file");
+        let read = transactions::read(path, None, &ReadOptions::default()).expect("a file");
         let all = read.expect("transactions").transactions;
-        let case = Case::of(&all, None).expect("new values");
+        let case = Analysis::of(&all, None).expect("new values");
         last = Some(case.at(level, &Limits::default()));
         best = best.min(begun.elapsed());
     }

@@ -8,16 +8,16 @@ const NONE: u32 = u32::MAX;
 const CYCLES_MAX: usize = 64;
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Edge<R> {
+pub(crate) struct LabeledEdge<R> {
     pub(crate) from: u32,
     pub(crate) to: u32,
-    pub(crate) why: R,
+    pub(crate) label: R,
 }
 
 /// Each edge has a reason of type `R`. Edges are numbered in the order in which they were added.
 #[derive(Clone, Debug)]
 pub(crate) struct Digraph<R> {
-    pub(crate) edges: Vec<Edge<R>>,
+    pub(crate) edges: Vec<LabeledEdge<R>>,
     /// The last edge from each vertex.
     last: Vec<u32>,
     /// For each edge, the previous one from the same vertex.
@@ -46,11 +46,15 @@ impl<R> Digraph<R> {
         let number = self.edges.len() as u32;
         let previous = std::mem::replace(&mut self.last[from as usize], number);
         self.previous.push(previous);
-        self.edges.push(Edge { from, to, why });
+        self.edges.push(LabeledEdge {
+            from,
+            to,
+            label: why,
+        });
     }
 
     /// The number and the end of each edge from a vertex, the last one first.
-    pub(crate) fn leaving(&self, vertex: u32) -> impl Iterator<Item = (u32, u32)> {
+    pub(crate) fn edges_from(&self, vertex: u32) -> impl Iterator<Item = (u32, u32)> {
         let mut next = self.last[vertex as usize];
         std::iter::from_fn(move || {
             let (edge, to) = (next, self.edges.get(next as usize)?.to);
@@ -64,7 +68,7 @@ impl<R> Digraph<R> {
     /// # Errors
     ///
     /// The edges of a short cycle.
-    pub(crate) fn order(&self) -> Result<Vec<u32>, Vec<u32>> {
+    pub(crate) fn toposort(&self) -> Result<Vec<u32>, Vec<u32>> {
         let mut before = vec![0_u32; self.vertices()];
         for edge in &self.edges {
             before[edge.to as usize] += 1;
@@ -74,7 +78,7 @@ impl<R> Digraph<R> {
         let mut done = 0;
         while let Some(&vertex) = order.get(done) {
             done += 1;
-            for (_, to) in self.leaving(vertex) {
+            for (_, to) in self.edges_from(vertex) {
                 before[to as usize] -= 1;
                 if before[to as usize] == 0 {
                     order.push(to);
@@ -83,12 +87,12 @@ impl<R> Digraph<R> {
         }
         match before.iter().position(|&count| count > 0) {
             None => Ok(order),
-            Some(first) => Err(self.cycle(first as u32, &before)),
+            Some(first) => Err(self.find_cycle(first as u32, &before)),
         }
     }
 
     /// A short cycle among the vertices with edges `left`, each of which has one from another.
-    fn cycle(&self, mut vertex: u32, left: &[u32]) -> Vec<u32> {
+    fn find_cycle(&self, mut vertex: u32, left: &[u32]) -> Vec<u32> {
         let mut before = vec![NONE; left.len()];
         let edges = self.edges.iter().rev();
         for edge in edges.filter(|edge| left[edge.from as usize] > 0) {
@@ -101,18 +105,18 @@ impl<R> Digraph<R> {
         }
         let previous = |&start: &u32| Some(before[start as usize]).filter(|&it| it != vertex);
         let starts = std::iter::successors(Some(vertex), previous).take(CYCLES_MAX);
-        let cycles = starts.filter_map(|start| self.path(start, start, NONE));
+        let cycles = starts.filter_map(|start| self.shortest_path(start, start, NONE));
         cycles.min_by_key(Vec::len).unwrap_or_default()
     }
 
     /// A shortest path of at least one edge, by edges before `bound`. Earlier edges are preferred.
-    pub(crate) fn path(&self, from: u32, to: u32, bound: u32) -> Option<Vec<u32>> {
+    pub(crate) fn shortest_path(&self, from: u32, to: u32, bound: u32) -> Option<Vec<u32>> {
         // One more than the edge by which each vertex was reached.
         let mut by = vec![0; self.vertices()];
         let mut open = VecDeque::from([from]);
         let mut leaving = Vec::new();
         while by[to as usize] == 0 {
-            leaving.extend(self.leaving(open.pop_front()?));
+            leaving.extend(self.edges_from(open.pop_front()?));
             for (edge, next) in leaving.drain(..).rev() {
                 if edge < bound && by[next as usize] == 0 {
                     by[next as usize] = edge + 1;
@@ -146,7 +150,7 @@ mod tests {
     #[test]
     fn an_order_leads_all_edges_forward() {
         let graph = graph(5, &[(3, 1), (1, 0), (3, 0), (4, 3)]);
-        let order = graph.order().unwrap();
+        let order = graph.toposort().unwrap();
         let place = |vertex: u32| order.iter().position(|&it| it == vertex);
         assert_eq!(order.len(), 5);
         for edge in &graph.edges {
@@ -157,7 +161,7 @@ mod tests {
     #[test]
     fn of_two_cycles_the_shorter_is_found() {
         let edges = [(0, 1), (1, 2), (2, 3), (3, 0), (2, 1), (4, 0), (3, 5)];
-        let mut cycle = graph(6, &edges).order().unwrap_err();
+        let mut cycle = graph(6, &edges).toposort().unwrap_err();
         cycle.sort_unstable();
         assert_eq!(cycle, [1, 4]);
     }

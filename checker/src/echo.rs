@@ -7,7 +7,7 @@
 use tribunal_histories::{History, HistoryError, Outcome};
 
 use crate::Verdict;
-use crate::verdict::{Told, Witness};
+use crate::verdict::{ValueReport, Witness};
 
 /// The operation that returns its argument.
 pub const ECHO: &str = "echo";
@@ -17,7 +17,7 @@ pub const ECHO: &str = "echo";
 /// # Errors
 ///
 /// If an operation has another name.
-pub fn check(history: &History) -> Result<Told, HistoryError> {
+pub fn check(history: &History) -> Result<ValueReport, HistoryError> {
     let operations = history.operations()?;
     let (mut verdict, mut echoes) = (Verdict::Valid, 0);
     for operation in &operations {
@@ -36,7 +36,7 @@ pub fn check(history: &History) -> Result<Told, HistoryError> {
             verdict = Verdict::Invalid(Witness::new("other-echo", &key, why, one));
         }
     }
-    Ok(Told::new(verdict, &operations, 1, echoes))
+    Ok(ValueReport::new(verdict, &operations, 1, echoes))
 }
 
 #[cfg(test)]

@@ -29,7 +29,7 @@
 
 use smallvec::SmallVec;
 
-use crate::small::{OPERATIONS_MAX, Placed, Search, bits};
+use crate::small::{OPERATIONS_MAX, SmallOrder, SmallSearch, set_bits};
 use crate::specification::Specification;
 
 /// Judges the operations on one object while they are invoked and answered.
@@ -42,17 +42,17 @@ use crate::specification::Specification;
 pub struct Incremental<S: Specification> {
     specification: S,
     /// By their indices; those between that were never invoked, too.
-    operations: SmallVec<[Option<Operation<S>>; 4]>,
+    operations: SmallVec<[Option<TrackedOp<S>>; 4]>,
     /// Those that completed.
     completed: u64,
     /// Those that failed, and are left out.
     failed: u64,
     /// All that completed, and some that are open, if an order explains them.
-    order: Option<Placed>,
+    order: Option<SmallOrder>,
 }
 
 #[derive(Clone, Debug)]
-struct Operation<S: Specification> {
+struct TrackedOp<S: Specification> {
     call: S::Call,
     returned: Option<S::Return>,
     /// Those that had completed when it was invoked.
@@ -67,7 +67,7 @@ impl<S: Specification> Incremental<S> {
             operations: SmallVec::new(),
             completed: 0,
             failed: 0,
-            order: Some(Placed::default()),
+            order: Some(SmallOrder::default()),
         }
     }
 
@@ -93,14 +93,14 @@ impl<S: Specification> Incremental<S> {
         if self.failed >> index & 1 == 1 {
             self.failed &= !(1 << index);
             // With what may have taken effect after all there may be an order.
-            self.order = self.order.or_else(|| self.searched());
+            self.order = self.order.or_else(|| self.find_order());
             return;
         }
         assert!(!self.knows(index), "operation {index} is invoked twice");
         if self.operations.len() <= index {
             self.operations.resize(index + 1, None);
         }
-        self.operations[index] = Some(Operation {
+        self.operations[index] = Some(TrackedOp {
             call,
             returned: None,
             before: self.completed,
@@ -117,14 +117,14 @@ impl<S: Specification> Incremental<S> {
         let operation = self.operations[index].as_mut();
         operation.expect("it was invoked").returned = Some(returned);
         self.completed |= 1 << index;
-        self.change(|judge, mut order| {
+        self.update_order(|judge, mut order| {
             if order.places().any(|placed| placed == index) {
-                if judge.is_right(&order) {
+                if judge.is_legal(&order) {
                     return Some(order);
                 }
                 order.remove(index);
             }
-            judge.with(&order, index)
+            judge.insert_op(&order, index)
         })
     }
 
@@ -137,9 +137,9 @@ impl<S: Specification> Incremental<S> {
     pub fn fail(&mut self, index: usize) -> bool {
         self.assert_open(index);
         self.failed |= 1 << index;
-        self.change(|judge, mut order| {
+        self.update_order(|judge, mut order| {
             let stood = order.remove(index);
-            (!stood || judge.is_right(&order)).then_some(order)
+            (!stood || judge.is_legal(&order)).then_some(order)
         })
     }
 
@@ -147,9 +147,12 @@ impl<S: Specification> Incremental<S> {
     /// So it does where there was none: of a call that does more with its answer
     /// than without, as an acquire of [`crate::specification::Lease`] may, an answer
     /// can explain what nothing explained.
-    fn change(&mut self, adapt: impl FnOnce(&Self, Placed) -> Option<Placed>) -> bool {
+    fn update_order(
+        &mut self,
+        adapt: impl FnOnce(&Self, SmallOrder) -> Option<SmallOrder>,
+    ) -> bool {
         let adapted = self.order.and_then(|order| adapt(self, order));
-        self.order = adapted.or_else(|| self.searched());
+        self.order = adapted.or_else(|| self.find_order());
         self.is_linearizable()
     }
 
@@ -158,42 +161,42 @@ impl<S: Specification> Incremental<S> {
         assert!(is_open, "operation {index} is not open");
     }
 
-    fn operation(&self, index: usize) -> &Operation<S> {
+    fn operation(&self, index: usize) -> &TrackedOp<S> {
         self.operations[index].as_ref().expect("it was invoked")
     }
 
     /// All that may have taken effect.
-    fn all(&self) -> u64 {
+    fn live_ops(&self) -> u64 {
         let invoked = (0..self.operations.len()).filter(|index| self.knows(*index));
         invoked.fold(0, |all, index| all | 1 << index) & !self.failed
     }
 
     fn step(&self, state: &S::State, index: usize) -> Option<S::State> {
-        let Operation { call, returned, .. } = self.operation(index);
+        let TrackedOp { call, returned, .. } = self.operation(index);
         self.specification.step(state, call, returned.as_ref())
     }
 
     /// What the operations leave behind, if they can take effect like this.
-    fn run(&self, state: S::State, places: impl Iterator<Item = usize>) -> Option<S::State> {
+    fn replay(&self, state: S::State, places: impl Iterator<Item = usize>) -> Option<S::State> {
         let mut places = places;
         places.try_fold(state, |state, index| self.step(&state, index))
     }
 
-    fn is_right(&self, order: &Placed) -> bool {
+    fn is_legal(&self, order: &SmallOrder) -> bool {
         let initial = self.specification.initial();
-        self.run(initial, order.places()).is_some()
+        self.replay(initial, order.places()).is_some()
     }
 
     /// The order with one operation more, which has completed.
-    fn with(&self, order: &Placed, index: usize) -> Option<Placed> {
+    fn insert_op(&self, order: &SmallOrder, index: usize) -> Option<SmallOrder> {
         let initial = self.specification.initial();
-        let end = self.run(initial, order.places())?;
-        self.at_the_end(order, index, &end)
-            .or_else(|| self.just_in_time(order, index, &end))
-            .or_else(|| self.further_ahead(order, index))
+        let end = self.replay(initial, order.places())?;
+        self.try_append(order, index, &end)
+            .or_else(|| self.try_after_open(order, index, &end))
+            .or_else(|| self.try_earlier(order, index))
     }
 
-    fn at_the_end(&self, order: &Placed, index: usize, end: &S::State) -> Option<Placed> {
+    fn try_append(&self, order: &SmallOrder, index: usize, end: &S::State) -> Option<SmallOrder> {
         self.step(end, index)?;
         let mut order = *order;
         order.push(index);
@@ -201,18 +204,23 @@ impl<S: Specification> Incremental<S> {
     }
 
     /// At the end, behind another one that is open.
-    fn just_in_time(&self, order: &Placed, index: usize, end: &S::State) -> Option<Placed> {
+    fn try_after_open(
+        &self,
+        order: &SmallOrder,
+        index: usize,
+        end: &S::State,
+    ) -> Option<SmallOrder> {
         let placed = order.places().fold(0, |placed, index| placed | 1 << index);
-        bits(self.all() & !self.completed & !placed).find_map(|open| {
+        set_bits(self.live_ops() & !self.completed & !placed).find_map(|open| {
             let end = self.step(end, open)?;
             let mut order = *order;
             order.push(open);
-            self.at_the_end(&order, index, &end)
+            self.try_append(&order, index, &end)
         })
     }
 
     /// Before others that it overlaps: as few as it may be.
-    fn further_ahead(&self, order: &Placed, index: usize) -> Option<Placed> {
+    fn try_earlier(&self, order: &SmallOrder, index: usize) -> Option<SmallOrder> {
         let before = self.operation(index).before;
         let mut state = self.specification.initial();
         let mut found = None;
@@ -223,7 +231,7 @@ impl<S: Specification> Incremental<S> {
         for (place, next) in order.places().enumerate() {
             if place >= first
                 && let Some(left) = self.step(&state, index)
-                && self.run(left, order.places().skip(place)).is_some()
+                && self.replay(left, order.places().skip(place)).is_some()
             {
                 found = Some(place);
             }
@@ -234,16 +242,16 @@ impl<S: Specification> Incremental<S> {
         Some(order)
     }
 
-    fn searched(&self) -> Option<Placed> {
-        let all = self.all();
-        let mut search = Search::new(&self.specification, all, |index| {
-            let Operation { call, returned, .. } = self.operation(index);
+    fn find_order(&self) -> Option<SmallOrder> {
+        let all = self.live_ops();
+        let mut search = SmallSearch::new(&self.specification, all, |index| {
+            let TrackedOp { call, returned, .. } = self.operation(index);
             (call, returned.as_ref())
         });
-        for index in bits(all) {
+        for index in set_bits(all) {
             search.before[index] = self.operation(index).before;
         }
-        search.finds_order().then_some(search.order)
+        search.find_order().then_some(search.order)
     }
 }
 
@@ -257,7 +265,7 @@ mod tests {
     use super::*;
     use crate::is_linearizable_small;
     use crate::specification::{
-        Asked, Counter, KeyValue, Lease, Queue, Recorded, Register, RegisterCall, RegisterReturn,
+        Counter, KeyValue, Lease, Queue, RawCall, Recorded, Register, RegisterCall, RegisterReturn,
         TimedCall, TimedCallOf,
     };
 
@@ -415,7 +423,7 @@ mod tests {
         let specification = S::holding(&value(initial)).expect("what it holds");
         let read = |&(f, argument, answers): &Sample<'_>| {
             let argument = value(argument);
-            let asked = Asked {
+            let asked = RawCall {
                 process: 0,
                 f,
                 argument: &argument,

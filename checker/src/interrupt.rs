@@ -2,17 +2,20 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-static ASKED: AtomicBool = AtomicBool::new(false);
+static REQUESTED: AtomicBool = AtomicBool::new(false);
 
 /// Lets every search of this process end soon, as if its time were over. What was
 /// decided stays; the rest is unknown. There is no way back.
-pub fn ask() {
-    ASKED.store(true, Ordering::Relaxed);
+pub fn request() {
+    REQUESTED.store(true, Ordering::Relaxed);
 }
 
-pub(crate) fn is_asked() -> bool {
-    ASKED.load(Ordering::Relaxed)
+pub(crate) fn is_requested() -> bool {
+    REQUESTED.load(Ordering::Relaxed)
 }
 
 /// The reason of what is unknown then.
 pub(crate) const REASON: &str = "it was interrupted";
+
+#[doc(hidden)] // former names
+pub use self::request as ask;

@@ -27,7 +27,7 @@
 use rustc_hash::{FxHashMap, FxHashSet};
 use tribunal_histories::{History, HistoryError, Operation, Outcome, Value};
 
-use crate::in_order::{by, by_number};
+use crate::sort::{sort_by_u64, sort_with};
 pub use crate::verdict::Witness;
 use crate::{Verdict, brief};
 
@@ -61,57 +61,57 @@ pub struct Report {
 /// described.
 pub fn check(history: &History) -> Result<Report, HistoryError> {
     let operations = history.operations()?;
-    let mut acts = Vec::new();
+    let mut ops = Vec::new();
     for operation in &operations {
-        let act = Act::of(operation).ok_or_else(|| {
+        let op = LocalOp::parse(operation).ok_or_else(|| {
             let expected = format!("`{GET}` or `{SET}`, with [value, position] where ok");
             history.malformed(operation.invoked, expected)
         })?;
-        acts.push(act);
+        ops.push(op);
     }
-    let keys = keys_of(&acts).map_err(|repeated| {
+    let keys = index_writes(&ops).map_err(|repeated| {
         let expected = "a value that nothing else writes to its key".to_owned();
         history.malformed(repeated, expected)
     })?;
-    let stale = acts.iter().filter(|act| is_stale(act, &keys)).count();
-    let found = write_order(&acts)
-        .or_else(|| session_order(&acts))
-        .or_else(|| local_reads(&acts, &keys));
+    let stale = ops.iter().filter(|op| is_stale(op, &keys)).count();
+    let found = write_order(&ops)
+        .or_else(|| session_order(&ops))
+        .or_else(|| local_reads(&ops, &keys));
     Ok(Report {
         verdict: found.map_or(Verdict::Valid, Verdict::Invalid),
-        operations: acts.len(),
-        completed_ok: acts.iter().filter(|act| act.position().is_some()).count(),
-        reads: acts.iter().filter(|act| act.reads_ok()).count(),
+        operations: ops.len(),
+        completed_ok: ops.iter().filter(|op| op.position().is_some()).count(),
+        reads: ops.iter().filter(|op| op.reads_ok()).count(),
         stale,
         keys: keys.len(),
     })
 }
 
 /// An operation as this checker sees it.
-struct Act<'a> {
+struct LocalOp<'a> {
     process: u64,
     key: &'a Value,
     invoked: u64,
     completed: Option<u64>,
-    does: Does<'a>,
+    kind: LocalKind<'a>,
 }
 
-enum Does<'a> {
+enum LocalKind<'a> {
     /// Writes a value; where it stands, if that is known.
-    Set { value: &'a Value, fate: Fate },
+    Set { value: &'a Value, fate: WriteFate },
     /// Reads, if it completed: what, and as of where.
     Get(Option<(&'a Value, i64)>),
 }
 
 #[derive(Clone, Copy)]
-enum Fate {
+enum WriteFate {
     At(i64),
     Never,
     Open,
 }
 
-impl<'a> Act<'a> {
-    fn of(operation: &'a Operation) -> Option<Self> {
+impl<'a> LocalOp<'a> {
+    fn parse(operation: &'a Operation) -> Option<Self> {
         let result = match &operation.outcome {
             Outcome::Ok(Value::List(pair)) => match pair.as_slice() {
                 [value, Value::Int(position)] => Some((value, *position)),
@@ -120,39 +120,39 @@ impl<'a> Act<'a> {
             Outcome::Ok(_) => return None,
             Outcome::Fail | Outcome::Info => None,
         };
-        let does = match operation.f.as_str() {
-            GET => Does::Get(result),
-            SET => Does::Set {
+        let kind = match operation.f.as_str() {
+            GET => LocalKind::Get(result),
+            SET => LocalKind::Set {
                 value: &operation.argument,
                 fate: match (result, &operation.outcome) {
-                    (Some((_, position)), _) => Fate::At(position),
-                    (None, Outcome::Fail) => Fate::Never,
-                    (None, _) => Fate::Open,
+                    (Some((_, position)), _) => WriteFate::At(position),
+                    (None, Outcome::Fail) => WriteFate::Never,
+                    (None, _) => WriteFate::Open,
                 },
             },
             _ => return None,
         };
-        Some(Act {
+        Some(LocalOp {
             process: operation.process,
             key: operation.key.as_ref()?,
             invoked: operation.invoked,
             completed: operation.completed,
-            does,
+            kind,
         })
     }
 
     fn reads_ok(&self) -> bool {
-        matches!(self.does, Does::Get(Some(_)))
+        matches!(self.kind, LocalKind::Get(Some(_)))
     }
 
     /// The position that the client was told.
     fn position(&self) -> Option<i64> {
-        match self.does {
-            Does::Set {
-                fate: Fate::At(position),
+        match self.kind {
+            LocalKind::Set {
+                fate: WriteFate::At(position),
                 ..
             }
-            | Does::Get(Some((_, position))) => Some(position),
+            | LocalKind::Get(Some((_, position))) => Some(position),
             _ => None,
         }
     }
@@ -160,97 +160,92 @@ impl<'a> Act<'a> {
 
 /// What was written to a key.
 #[derive(Default)]
-struct Key<'a> {
+struct KeyWrites<'a> {
     /// The writes that are known to stand somewhere, in that order.
-    placed: Vec<(i64, &'a Act<'a>)>,
+    placed: Vec<(i64, &'a LocalOp<'a>)>,
     /// Every write, by its value.
-    written: FxHashMap<&'a Value, &'a Act<'a>>,
+    written: FxHashMap<&'a Value, &'a LocalOp<'a>>,
 }
 
-impl<'a> Key<'a> {
+impl<'a> KeyWrites<'a> {
     /// The last write that is known to stand at a position or before.
-    fn last_at(&self, position: i64) -> Option<(i64, &'a Act<'a>)> {
+    fn last_at(&self, position: i64) -> Option<(i64, &'a LocalOp<'a>)> {
         self.until(position).last().copied()
     }
 
     /// The first write that is known to stand behind a position.
-    fn next_after(&self, position: i64) -> Option<&'a Act<'a>> {
+    fn next_after(&self, position: i64) -> Option<&'a LocalOp<'a>> {
         let next = self.placed.get(self.until(position).len());
-        next.map(|&(_, act)| act)
+        next.map(|&(_, op)| op)
     }
 
     /// The writes that are known to stand at a position or before.
-    fn until(&self, position: i64) -> &[(i64, &'a Act<'a>)] {
+    fn until(&self, position: i64) -> &[(i64, &'a LocalOp<'a>)] {
         let count = self.placed.partition_point(|(at, _)| *at <= position);
         &self.placed[..count]
     }
 
     /// Puts the writes in order; of two in one place the last that began stays.
-    fn arrange(&mut self) {
+    fn sort(&mut self) {
         self.placed.reverse();
-        by_number(&mut self.placed, |&(at, _)| place(at));
+        sort_by_u64(&mut self.placed, |&(at, _)| to_unsigned(at));
         self.placed.dedup_by_key(|(at, _)| *at);
     }
 }
 
 /// A position as a number that has no sign.
-fn place(position: i64) -> u64 {
+fn to_unsigned(position: i64) -> u64 {
     position.cast_unsigned() ^ 1 << 63
 }
 
 /// What was written, by key.
-type Keys<'a> = FxHashMap<&'a Value, Key<'a>>;
+type WritesByKey<'a> = FxHashMap<&'a Value, KeyWrites<'a>>;
 
 /// What was written to each key; the beginning of a write that repeats a value
 /// if there is one.
-fn keys_of<'a>(acts: &'a [Act<'a>]) -> Result<Keys<'a>, u64> {
-    let mut keys = Keys::default();
-    for act in acts {
-        let key = keys.entry(act.key).or_default();
-        if let Does::Set { value, fate } = act.does {
-            if key.written.insert(value, act).is_some() {
-                return Err(act.invoked);
+fn index_writes<'a>(ops: &'a [LocalOp<'a>]) -> Result<WritesByKey<'a>, u64> {
+    let mut keys = WritesByKey::default();
+    for op in ops {
+        let key = keys.entry(op.key).or_default();
+        if let LocalKind::Set { value, fate } = op.kind {
+            if key.written.insert(value, op).is_some() {
+                return Err(op.invoked);
             }
-            if let Fate::At(position) = fate {
-                key.placed.push((position, act));
+            if let WriteFate::At(position) = fate {
+                key.placed.push((position, op));
             }
         }
     }
-    keys.values_mut().for_each(Key::arrange);
+    keys.values_mut().for_each(KeyWrites::sort);
     Ok(keys)
 }
 
 /// Whether a read missed the next write, which had completed when it began.
-fn is_stale(act: &Act<'_>, keys: &Keys<'_>) -> bool {
-    let Does::Get(Some((_, position))) = act.does else {
+fn is_stale(op: &LocalOp<'_>, keys: &WritesByKey<'_>) -> bool {
+    let LocalKind::Get(Some((_, position))) = op.kind else {
         return false;
     };
-    let next = keys[act.key].next_after(position);
+    let next = keys[op.key].next_after(position);
     next.and_then(|write| write.completed)
-        .is_some_and(|at| at < act.invoked)
+        .is_some_and(|at| at < op.invoked)
 }
 
-fn witness<const N: usize>(property: &'static str, why: String, acts: [&Act<'_>; N]) -> Witness {
-    Witness::new(
-        property,
-        &Value::Null,
-        why,
-        acts.iter().map(|act| act.invoked),
-    )
+fn witness<const N: usize>(property: &'static str, why: String, ops: [&LocalOp<'_>; N]) -> Witness {
+    Witness::new(property, &Value::Null, why, ops.iter().map(|op| op.invoked))
 }
 
 /// A write that completed before another began stands before it.
-fn write_order(acts: &[Act<'_>]) -> Option<Witness> {
-    let is_placed = |act: &&Act<'_>| act.position().is_some() && !act.reads_ok();
-    let mut begun: Vec<&Act<'_>> = acts.iter().filter(is_placed).collect();
+fn write_order(ops: &[LocalOp<'_>]) -> Option<Witness> {
+    let is_placed = |op: &&LocalOp<'_>| op.position().is_some() && !op.reads_ok();
+    let mut begun: Vec<&LocalOp<'_>> = ops.iter().filter(is_placed).collect();
     let mut ended = begun.clone();
-    by_number(&mut begun, |act| act.invoked);
-    by_number(&mut ended, |act| act.completed.map_or(0, |at| at + 1));
+    sort_by_u64(&mut begun, |op| op.invoked);
+    sort_by_u64(&mut ended, |op| op.completed.map_or(0, |at| at + 1));
     let mut ended = ended.into_iter().peekable();
-    let mut last: Option<&Act<'_>> = None;
-    let mut at: FxHashMap<i64, &Act<'_>> = FxHashMap::default();
+    let mut last: Option<&LocalOp<'_>> = None;
+    let mut at: FxHashMap<i64, &LocalOp<'_>> = FxHashMap::default();
     for write in begun {
-        while let Some(before) = ended.next_if(|act| act.completed < Some(write.invoked)) {
+        while let Some(before) = ended.next_if(|op| op.completed < Some(write.invoked)) {
             if last.is_none_or(|last| last.position() < before.position()) {
                 last = Some(before);
             }
@@ -272,65 +267,65 @@ fn write_order(acts: &[Act<'_>]) -> Option<Witness> {
 }
 
 /// The positions that a client is told never fall.
-fn session_order(acts: &[Act<'_>]) -> Option<Witness> {
-    let mut told: FxHashMap<u64, &Act<'_>> = FxHashMap::default();
-    let mut ended: Vec<&Act<'_>> = acts.iter().filter(|act| act.position().is_some()).collect();
-    by_number(&mut ended, |act| act.completed.map_or(0, |at| at + 1));
-    for act in ended {
-        let Some(before) = told.insert(act.process, act) else {
+fn session_order(ops: &[LocalOp<'_>]) -> Option<Witness> {
+    let mut latest: FxHashMap<u64, &LocalOp<'_>> = FxHashMap::default();
+    let mut ended: Vec<&LocalOp<'_>> = ops.iter().filter(|op| op.position().is_some()).collect();
+    sort_by_u64(&mut ended, |op| op.completed.map_or(0, |at| at + 1));
+    for op in ended {
+        let Some(before) = latest.insert(op.process, op) else {
             continue;
         };
-        if before.position() > act.position() {
+        if before.position() > op.position() {
             let why = format!(
                 "process {} was at position {} and then at {}",
-                act.process,
+                op.process,
                 before.position()?,
-                act.position()?
+                op.position()?
             );
-            return Some(witness("Session Order", why, [before, act]));
+            return Some(witness("Session Order", why, [before, op]));
         }
     }
     None
 }
 
 /// A read returns what all writes up to its position made.
-fn local_reads(acts: &[Act<'_>], keys: &Keys<'_>) -> Option<Witness> {
-    let mut reads: FxHashMap<&Value, Vec<Read<'_>>> = FxHashMap::default();
-    for act in acts {
-        if let Does::Get(Some((value, position))) = act.does {
-            let read = Read {
+fn local_reads(ops: &[LocalOp<'_>], keys: &WritesByKey<'_>) -> Option<Witness> {
+    let mut reads: FxHashMap<&Value, Vec<LocalRead<'_>>> = FxHashMap::default();
+    for op in ops {
+        if let LocalKind::Get(Some((value, position))) = op.kind {
+            let read = LocalRead {
                 value,
                 position,
-                act,
+                op,
             };
-            reads.entry(act.key).or_default().push(read);
+            reads.entry(op.key).or_default().push(read);
         }
     }
     let mut by_key: Vec<_> = reads.into_iter().collect();
-    by(&mut by_key, |one, other| one.0.cmp(other.0));
+    sort_with(&mut by_key, |one, other| one.0.cmp(other.0));
     by_key.into_iter().find_map(|(key, mut reads)| {
-        by_number(&mut reads, |read| read.act.invoked);
-        by_number(&mut reads, |read| place(read.position));
-        reads_of_key(&keys[key], &reads)
+        sort_by_u64(&mut reads, |read| read.op.invoked);
+        sort_by_u64(&mut reads, |read| to_unsigned(read.position));
+        check_key(&keys[key], &reads)
     })
 }
 
 /// A read that completed.
 #[derive(Clone, Copy)]
-struct Read<'a> {
+struct LocalRead<'a> {
     value: &'a Value,
     position: i64,
-    act: &'a Act<'a>,
+    op: &'a LocalOp<'a>,
 }
 
 /// Judges the reads of a key in the order of their positions: each value is
 /// there from its write to the next one, and never again.
-fn reads_of_key(key: &Key<'_>, reads: &[Read<'_>]) -> Option<Witness> {
+fn check_key(key: &KeyWrites<'_>, reads: &[LocalRead<'_>]) -> Option<Witness> {
     let mut over: FxHashSet<&Value> = FxHashSet::default();
     let mut first = reads.first()?;
-    let mut before: Option<&Read<'_>> = None;
+    let mut before: Option<&LocalRead<'_>> = None;
     for read in reads {
-        let Read {
+        let LocalRead {
             value, position, ..
         } = *read;
         if first.value != value {
@@ -344,7 +339,7 @@ fn reads_of_key(key: &Key<'_>, reads: &[Read<'_>]) -> Option<Witness> {
                     "reads at position {position} returned {} and {other}",
                     brief(value)
                 );
-                Some((why, before.act))
+                Some((why, before.op))
             }
             Some(before) if over.contains(value) || *value == Value::Null => {
                 let why = format!(
@@ -353,12 +348,12 @@ fn reads_of_key(key: &Key<'_>, reads: &[Read<'_>]) -> Option<Witness> {
                     before.position,
                     brief(before.value)
                 );
-                Some((why, before.act))
+                Some((why, before.op))
             }
-            before => wrong_at(key, read, first, before),
+            before => check_read(key, read, first, before),
         };
         if let Some((why, other)) = found {
-            return Some(witness("Local Reads", why, [other, first.act, read.act]));
+            return Some(witness("Local Reads", why, [other, first.op, read.op]));
         }
         before = Some(read);
     }
@@ -367,12 +362,12 @@ fn reads_of_key(key: &Key<'_>, reads: &[Read<'_>]) -> Option<Witness> {
 
 /// What is wrong with a read, seen beside what is known to be written, the
 /// first read of the same value, and the last read of another one.
-fn wrong_at<'a>(
-    key: &Key<'a>,
-    read: &Read<'a>,
-    first: &Read<'a>,
-    before: Option<&Read<'a>>,
-) -> Option<(String, &'a Act<'a>)> {
+fn check_read<'a>(
+    key: &KeyWrites<'a>,
+    read: &LocalRead<'a>,
+    first: &LocalRead<'a>,
+    before: Option<&LocalRead<'a>>,
+) -> Option<(String, &'a LocalOp<'a>)> {
     let (value, position) = (brief(read.value), read.position);
     let last = key.last_at(position);
     if *read.value == Value::Null {
@@ -382,29 +377,29 @@ fn wrong_at<'a>(
     }
     let Some(write) = key.written.get(read.value).copied() else {
         let why = format!("a read returned {value}, which was never written");
-        return Some((why, read.act));
+        return Some((why, read.op));
     };
-    let Does::Set { fate, .. } = write.does else {
+    let LocalKind::Set { fate, .. } = write.kind else {
         return None;
     };
-    if read.act.completed < Some(write.invoked) {
+    if read.op.completed < Some(write.invoked) {
         let why = format!("a read returned {value} before its write began");
         return Some((why, write));
     }
     // Where its write can stand at the latest.
     let most = match fate {
-        Fate::Never => {
+        WriteFate::Never => {
             let why = format!("a read returned {value}, whose write had failed");
             return Some((why, write));
         }
-        Fate::At(at) if at > position => {
+        WriteFate::At(at) if at > position => {
             let why = format!("a read at position {position} returned {value}, written at {at}");
             return Some((why, write));
         }
-        Fate::At(at) => at,
-        Fate::Open => first.position,
+        WriteFate::At(at) => at,
+        WriteFate::Open => first.position,
     };
-    let is_later = |(at, other): &(i64, &Act<'_>)| !std::ptr::eq(*other, write) && *at >= most;
+    let is_later = |(at, other): &(i64, &LocalOp<'_>)| !std::ptr::eq(*other, write) && *at >= most;
     if let Some((at, other)) = last.filter(is_later) {
         let why = format!(
             "a read at position {position} returned {value}, though a write had replaced it at {at}"
@@ -417,7 +412,7 @@ fn wrong_at<'a>(
             before.position,
             brief(before.value)
         );
-        return Some((why, before.act));
+        return Some((why, before.op));
     }
     let why = || format!("a read at position {most} returned {value}, before any write");
     (most <= 0).then(|| (why(), write))
@@ -433,9 +428,9 @@ mod tests {
     /// One operation of a history in which each ends before the next begins.
     type Told = (u64, &'static str, i64, Outcome);
 
-    fn history(told: &[Told]) -> History {
+    fn history(latest: &[Told]) -> History {
         let mut events = Vec::new();
-        for (process, f, argument, outcome) in told {
+        for (process, f, argument, outcome) in latest {
             let argument = match *f {
                 SET => Value::Int(*argument),
                 _ => Value::Null,
@@ -463,8 +458,8 @@ mod tests {
         Outcome::Ok(Value::List(vec![value, Value::Int(position)]))
     }
 
-    fn broken(told: &[Told]) -> Option<&'static str> {
-        match check(&history(told)).expect("a history").verdict {
+    fn broken(latest: &[Told]) -> Option<&'static str> {
+        match check(&history(latest)).expect("a history").verdict {
             Verdict::Invalid(witness) => Some(witness.property),
             _ => None,
         }
@@ -480,22 +475,22 @@ mod tests {
 
     #[test]
     fn an_old_read_is_right_as_of_its_position() {
-        let told = [
+        let latest = [
             set(1, 7, 1),
             set(1, 8, 3),
             get(2, Some(7), 2),
             get(2, Some(8), 3),
             get(3, None, 0),
         ];
-        assert_eq!(broken(&told), None);
-        let report = check(&history(&told)).unwrap();
+        assert_eq!(broken(&latest), None);
+        let report = check(&history(&latest)).unwrap();
         assert_eq!((report.reads, report.stale), (3, 2));
     }
 
     #[test]
     fn each_property_can_be_broken() {
         let written = [set(1, 7, 1), set(1, 8, 3)];
-        let then = |told: Told| broken(&[written.clone().to_vec(), vec![told]].concat());
+        let then = |latest: Told| broken(&[written.clone().to_vec(), vec![latest]].concat());
         for wrong in [
             get(2, Some(7), 3),
             get(2, Some(8), 2),
@@ -544,13 +539,13 @@ mod tests {
 
     /// Whether open writes can be put somewhere so that every read is right:
     /// by trying all places.
-    fn reads_fit(told: &[Told]) -> bool {
-        let open: Vec<usize> = (0..told.len())
-            .filter(|place| told[*place].1 == SET && told[*place].3 == Outcome::Info)
+    fn reads_fit(latest: &[Told]) -> bool {
+        let open: Vec<usize> = (0..latest.len())
+            .filter(|place| latest[*place].1 == SET && latest[*place].3 == Outcome::Info)
             .collect();
         let mut chosen = vec![0; open.len()];
         loop {
-            if fits(told, &open, &chosen) {
+            if fits(latest, &open, &chosen) {
                 return true;
             }
             let Some(next) = chosen.iter().position(|place| *place < PLACES) else {
@@ -567,9 +562,9 @@ mod tests {
     /// Places of an open write; the last stands for none.
     const PLACES: i64 = (POSITIONS + 1) * SPREAD;
 
-    fn fits(told: &[Told], open: &[usize], chosen: &[i64]) -> bool {
+    fn fits(latest: &[Told], open: &[usize], chosen: &[i64]) -> bool {
         let mut stands: Vec<(i64, i64)> = Vec::new();
-        for (place, (_, f, value, outcome)) in told.iter().enumerate() {
+        for (place, (_, f, value, outcome)) in latest.iter().enumerate() {
             match outcome {
                 Outcome::Ok(Value::List(pair)) if *f == SET => {
                     let Value::Int(position) = pair[1] else {
@@ -593,24 +588,27 @@ mod tests {
         if places.len() < stands.len() {
             return false;
         }
-        told.iter().enumerate().all(|(place, (_, f, _, outcome))| {
-            let (GET, Outcome::Ok(Value::List(pair))) = (*f, outcome) else {
-                return true;
-            };
-            let Value::Int(position) = pair[1] else {
-                return false;
-            };
-            let seen = stands.iter().filter(|(at, _)| *at <= position * SPREAD);
-            let last = seen.max_by_key(|(at, _)| *at).map(|(_, value)| *value);
-            let is_begun = |value: i64| {
-                let write = told
-                    .iter()
-                    .position(|(_, f, of, _)| *f == SET && *of == value);
-                write.is_some_and(|write| write < place)
-            };
-            let expected = last.map_or(Value::Null, Value::Int);
-            expected == pair[0] && last.is_none_or(is_begun)
-        })
+        latest
+            .iter()
+            .enumerate()
+            .all(|(place, (_, f, _, outcome))| {
+                let (GET, Outcome::Ok(Value::List(pair))) = (*f, outcome) else {
+                    return true;
+                };
+                let Value::Int(position) = pair[1] else {
+                    return false;
+                };
+                let seen = stands.iter().filter(|(at, _)| *at <= position * SPREAD);
+                let last = seen.max_by_key(|(at, _)| *at).map(|(_, value)| *value);
+                let is_begun = |value: i64| {
+                    let write = latest
+                        .iter()
+                        .position(|(_, f, of, _)| *f == SET && *of == value);
+                    write.is_some_and(|write| write < place)
+                };
+                let expected = last.map_or(Value::Null, Value::Int);
+                expected == pair[0] && last.is_none_or(is_begun)
+            })
     }
 
     fn outcome() -> impl Strategy<Value = u8> {
@@ -625,13 +623,13 @@ mod tests {
         fn verdicts_on_reads_agree_with_brute_force(
             drawn in prop::collection::vec((any::<bool>(), outcome(), 0..=POSITIONS, 0..6_i64), 1..7)
         ) {
-            let mut told: Vec<Told> = Vec::new();
+            let mut latest: Vec<Told> = Vec::new();
             let mut position = 0;
             let mut open = 0;
             for (place, (writes, outcome, drawn, value)) in drawn.into_iter().enumerate() {
                 let process = place as u64;
                 let own = place as i64 + 1;
-                told.push(match (writes, outcome) {
+                latest.push(match (writes, outcome) {
                     (true, 0) => (process, SET, own, Outcome::Fail),
                     (true, 1 | 2) if open < 2 => {
                         open += 1;
@@ -644,7 +642,7 @@ mod tests {
                     (false, _) => get(process, (value > 0).then_some(value), drawn),
                 });
             }
-            prop_assert_eq!(broken(&told).is_none(), reads_fit(&told), "{:?}", told);
+            prop_assert_eq!(broken(&latest).is_none(), reads_fit(&latest), "{:?}", latest);
         }
     }
 }

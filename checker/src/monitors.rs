@@ -29,17 +29,17 @@ pub mod queue;
 pub mod set;
 pub mod stack;
 
-mod container;
-mod cover;
 #[cfg(test)]
-mod oracle;
+mod brute_force;
+mod container;
+mod empty_intervals;
+mod segment_tree;
 #[cfg(test)]
 pub(crate) mod simulation;
-mod trees;
 
-pub(crate) use container::Role;
+pub(crate) use container::ContainerOp;
 
-use crate::linearizability::guard::Guard;
+use crate::linearizability::limiter::Limiter;
 
 /// An operation and when it ran.
 ///
@@ -60,7 +60,7 @@ pub struct Interval<O> {
 
 /// What a monitor says of a history that qualifies.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Decided {
+pub enum Decision {
     /// The history has no order.
     Refuted {
         /// The operations to look at, as indexes, in ascending order. Of a
@@ -73,42 +73,42 @@ pub enum Decided {
     Order(Vec<u32>),
 }
 
-impl Decided {
+impl Decision {
     pub(crate) fn refuted(mut blame: Vec<u32>) -> Self {
         blame.sort_unstable();
         blame.dedup();
-        Decided::Refuted { blame }
+        Decision::Refuted { blame }
     }
 
     /// The same of other numbers for the operations; of some there may be none.
-    pub(crate) fn renamed(self, number: impl Fn(u32) -> Option<u32>) -> Self {
+    pub(crate) fn renumber(self, number: impl Fn(u32) -> Option<u32>) -> Self {
         let renamed = |operations: Vec<u32>| operations.into_iter().filter_map(&number).collect();
         match self {
-            Decided::Refuted { blame } => Decided::Refuted {
+            Decision::Refuted { blame } => Decision::Refuted {
                 blame: renamed(blame),
             },
-            Decided::Order(order) => Decided::Order(renamed(order)),
+            Decision::Order(order) => Decision::Order(renamed(order)),
         }
     }
 }
 
 /// A limit was met before anything was known.
-struct Stopped;
+struct LimitReached;
 
 /// Goes on if the limits allow it, of which so many bytes are held.
 #[inline]
-fn go_on(guard: &mut Guard<'_>, bytes: usize) -> Result<(), Stopped> {
-    match guard.allows(|| bytes) {
+fn check_limit(limiter: &mut Limiter<'_>, bytes: usize) -> Result<(), LimitReached> {
+    match limiter.allows(|| bytes) {
         true => Ok(()),
-        false => Err(Stopped),
+        false => Err(LimitReached),
     }
 }
 
 /// A place in time, or [`NEVER`].
-type Place = u64;
+type Time = u64;
 
 /// After all places.
-const NEVER: Place = 1 << 40;
+const NEVER: Time = 1 << 40;
 
 /// No operation.
 const NONE: u32 = u32::MAX;
@@ -123,18 +123,18 @@ impl<O> Interval<O> {
         }
     }
 
-    fn from(&self) -> Place {
+    fn from(&self) -> Time {
         self.invoked.into()
     }
 
-    fn until(&self) -> Place {
-        self.completed.map_or(NEVER, Place::from)
+    fn until(&self) -> Time {
+        self.completed.map_or(NEVER, Time::from)
     }
 }
 
 /// The places at which something begins or ends, in time, with what does.
 /// At one place, beginnings come first.
-fn ends<O>(intervals: &[Interval<O>]) -> impl Iterator<Item = End> + use<O> {
+fn endpoints<O>(intervals: &[Interval<O>]) -> impl Iterator<Item = Endpoint> + use<O> {
     let mut ends = Vec::with_capacity(2 * intervals.len());
     for (operation, interval) in (0..).zip(intervals) {
         ends.push((2 * u64::from(interval.invoked), operation));
@@ -143,7 +143,7 @@ fn ends<O>(intervals: &[Interval<O>]) -> impl Iterator<Item = End> + use<O> {
         }
     }
     ends.sort_unstable();
-    let end = |(place, operation)| End {
+    let end = |(place, operation)| Endpoint {
         completes: place % 2 == 1,
         operation,
     };
@@ -152,7 +152,10 @@ fn ends<O>(intervals: &[Interval<O>]) -> impl Iterator<Item = End> + use<O> {
 
 /// An invocation or a completion.
 #[derive(Clone, Copy)]
-struct End {
+struct Endpoint {
     completes: bool,
     operation: u32,
 }
+
+#[doc(hidden)] // former names
+pub use self::Decision as Decided;

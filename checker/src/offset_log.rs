@@ -39,7 +39,7 @@ use rustc_hash::FxHashMap;
 use tribunal_histories::{History, HistoryError, Operation, Outcome, Value};
 
 use crate::Verdict;
-use crate::verdict::{Told, Witness};
+use crate::verdict::{ValueReport, Witness};
 
 /// The operation that adds a message.
 pub const SEND: &str = "send";
@@ -50,7 +50,7 @@ pub const POLL: &str = "poll";
 const LOST: &str = "lost";
 
 /// The contents of an offset.
-struct Place<'a> {
+struct LogSlot<'a> {
     message: &'a Value,
     /// The first operation that shows it.
     by: &'a Operation,
@@ -58,7 +58,7 @@ struct Place<'a> {
 }
 
 /// The offsets between two messages that a client received in a row.
-struct Gap<'a> {
+struct OffsetGap<'a> {
     after: i64,
     before: i64,
     by: &'a Operation,
@@ -66,25 +66,25 @@ struct Gap<'a> {
 
 /// The messages of a key.
 #[derive(Default)]
-struct Log<'a> {
+struct KeyLog<'a> {
     /// For each message, an operation that sent it, and how many did.
     sent: FxHashMap<&'a Value, (&'a Operation, usize)>,
-    places: BTreeMap<i64, Place<'a>>,
+    places: BTreeMap<i64, LogSlot<'a>>,
     /// The offsets of a message.
     offsets: FxHashMap<&'a Value, Vec<i64>>,
     polled: FxHashMap<&'a Value, &'a Operation>,
-    gaps: Vec<Gap<'a>>,
+    gaps: Vec<OffsetGap<'a>>,
     /// The last offset that was polled by clients that do not name offsets.
     reached: Option<(i64, &'a Operation)>,
 }
 
 /// A violation: the property, the explanation, and the operations that prove it.
-type Wrong<'a> = (&'static str, String, Vec<&'a Operation>);
+type LogViolation<'a> = (&'static str, String, Vec<&'a Operation>);
 
 /// The position of a client.
 #[derive(Default)]
-struct Client<'a> {
-    consumes: Consumes,
+struct LogClient<'a> {
+    mode: ConsumerMode,
     /// The last offset that it polled, for each key whose next poll must follow.
     at: FxHashMap<String, i64>,
     /// The offset of its last `send`, for each key.
@@ -93,9 +93,9 @@ struct Client<'a> {
 
 /// How a client got its keys.
 #[derive(Default, PartialEq)]
-enum Consumes {
+enum ConsumerMode {
     #[default]
-    Untold,
+    Unknown,
     /// It chose them.
     Assigned,
     /// They can change at any time.
@@ -104,20 +104,20 @@ enum Consumes {
 
 /// All logs and clients.
 #[derive(Default)]
-struct Logs<'a> {
-    keys: BTreeMap<String, Log<'a>>,
-    clients: FxHashMap<u64, Client<'a>>,
+struct LogChecker<'a> {
+    keys: BTreeMap<String, KeyLog<'a>>,
+    clients: FxHashMap<u64, LogClient<'a>>,
     /// Whether a `send` that answers with its own message has an unknown offset.
     repeats: bool,
     /// Whether a `send` answered with another number than its message.
-    tells: bool,
+    has_offsets: bool,
     /// The end of the last `send`.
     sends_end: u64,
     /// Whether a poll of unknown outcome may have returned messages.
     is_open: bool,
     /// Whether a poll without an offset found nothing after the last `send`.
     found_nothing: bool,
-    wrong: Option<(String, Wrong<'a>)>,
+    violation: Option<(String, LogViolation<'a>)>,
 }
 
 /// Judges a history.
@@ -125,40 +125,40 @@ struct Logs<'a> {
 /// # Errors
 ///
 /// If an operation is none of those described.
-pub fn check(history: &History) -> Result<Told, HistoryError> {
+pub fn check(history: &History) -> Result<ValueReport, HistoryError> {
     let operations = history.operations()?;
-    let (told, tells) = judge(history, &operations, false)?;
-    let may_repeat = matches!(&told.verdict, Verdict::Invalid(it) if it.property != LOST);
-    match may_repeat && !tells {
-        true => Ok(judge(history, &operations, true)?.0),
-        false => Ok(told),
+    let (report, has_offsets) = check_logs(history, &operations, false)?;
+    let may_repeat = matches!(&report.verdict, Verdict::Invalid(it) if it.property != LOST);
+    match may_repeat && !has_offsets {
+        true => Ok(check_logs(history, &operations, true)?.0),
+        false => Ok(report),
     }
 }
 
-/// Also returns [`Logs::tells`].
-fn judge(
+/// Also returns [`LogChecker::has_offsets`].
+fn check_logs(
     history: &History,
     operations: &[Operation],
     repeats: bool,
-) -> Result<(Told, bool), HistoryError> {
+) -> Result<(ValueReport, bool), HistoryError> {
     let sends = operations.iter().filter(|it| it.f != POLL);
-    let mut logs = Logs {
+    let mut logs = LogChecker {
         repeats,
         sends_end: sends.filter_map(|it| it.completed).max().unwrap_or(0),
-        ..Logs::default()
+        ..LogChecker::default()
     };
     for operation in operations {
-        logs.read(operation)
+        logs.add_op(operation)
             .map_err(|expected| history.malformed(operation.invoked, expected))?;
     }
     let keys = || logs.keys.iter();
-    let wrong = logs.wrong.take().or_else(|| {
+    let wrong = logs.violation.take().or_else(|| {
         keys().find_map(|(key, log)| {
-            let wrong = log.unexpected().or_else(|| log.skipped())?;
+            let wrong = log.find_unexpected().or_else(|| log.find_skipped())?;
             Some((key.clone(), wrong))
         })
     });
-    let unread = || keys().find_map(|(key, log)| Some((key.clone(), log.unread()?)));
+    let unread = || keys().find_map(|(key, log)| Some((key.clone(), log.find_unpolled()?)));
     let verdict = match (wrong, unread) {
         (Some(wrong), _) => Verdict::Invalid(witness(wrong)),
         (None, unread) => match unread() {
@@ -166,7 +166,7 @@ fn judge(
                 "key {key}: {why}; polls of unknown outcome may have returned it"
             )),
             Some(wrong) => Verdict::Invalid(witness(wrong)),
-            None => match keys().find_map(|(key, log)| Some((key, log.unseen()?))) {
+            None => match keys().find_map(|(key, log)| Some((key, log.unpolled_tail()?))) {
                 Some((key, message)) if logs.found_nothing => Verdict::unknown(format!(
                     "key {key}: {message} was acknowledged and never polled, and the last polls found nothing"
                 )),
@@ -176,21 +176,21 @@ fn judge(
     };
     let polled = logs.keys.values().map(|log| log.polled.len()).sum();
     Ok((
-        Told::new(verdict, operations, logs.keys.len(), polled),
-        logs.tells,
+        ValueReport::new(verdict, operations, logs.keys.len(), polled),
+        logs.has_offsets,
     ))
 }
 
-fn witness((key, (property, why, acts)): (String, Wrong<'_>)) -> Witness {
+fn witness((key, (property, why, ops)): (String, LogViolation<'_>)) -> Witness {
     let key = match &*key {
         "" => Value::Null,
         key => key.parse().map_or_else(|_| key.into(), Value::Int),
     };
-    Witness::new(property, &key, why, acts.into_iter().map(|act| act.invoked))
+    Witness::new(property, &key, why, ops.into_iter().map(|op| op.invoked))
 }
 
 /// A key as a map names it.
-fn name(key: Option<&Value>) -> String {
+fn key_name(key: Option<&Value>) -> String {
     match key {
         None | Some(Value::Null) => String::new(),
         Some(Value::Text(key)) => key.clone(),
@@ -199,7 +199,7 @@ fn name(key: Option<&Value>) -> String {
 }
 
 /// The parts of `["send", key, message]` or `["poll", …]`.
-fn micro(value: &Value) -> Option<&[Value]> {
+fn micro_op(value: &Value) -> Option<&[Value]> {
     match value {
         Value::List(parts) => match parts.first() {
             Some(Value::Text(f)) if f == SEND && parts.len() == 3 || f == POLL => Some(parts),
@@ -209,37 +209,37 @@ fn micro(value: &Value) -> Option<&[Value]> {
     }
 }
 
-impl<'a> Logs<'a> {
-    fn read(&mut self, act: &'a Operation) -> Result<(), String> {
-        let answer = match &act.outcome {
+impl<'a> LogChecker<'a> {
+    fn add_op(&mut self, op: &'a Operation) -> Result<(), String> {
+        let answer = match &op.outcome {
             Outcome::Ok(answer) => Some(answer),
             Outcome::Fail | Outcome::Info => None,
         };
-        let (asked, told) = match (&*act.f, &act.argument) {
+        let (asked, answers) = match (&*op.f, &op.argument) {
             ("debug-topic-partitions", _) => return Ok(()),
             ("assign" | "subscribe" | "crash", _) => {
-                let consumes = match &*act.f {
-                    "assign" => Consumes::Assigned,
-                    "subscribe" => Consumes::Subscribed,
-                    _ => Consumes::Untold,
+                let mode = match &*op.f {
+                    "assign" => ConsumerMode::Assigned,
+                    "subscribe" => ConsumerMode::Subscribed,
+                    _ => ConsumerMode::Unknown,
                 };
-                let client = Client {
-                    consumes,
-                    ..Client::default()
+                let client = LogClient {
+                    mode,
+                    ..LogClient::default()
                 };
-                self.clients.insert(act.process, client);
+                self.clients.insert(op.process, client);
                 return Ok(());
             }
-            (SEND | POLL | "txn", asked) if micro(asked).is_some() => (
+            (SEND | POLL | "txn", asked) if micro_op(asked).is_some() => (
                 std::slice::from_ref(asked),
                 answer.map(std::slice::from_ref),
             ),
             (SEND | POLL | "txn", Value::List(all))
-                if !all.is_empty() && all.iter().all(|it| micro(it).is_some()) =>
+                if !all.is_empty() && all.iter().all(|it| micro_op(it).is_some()) =>
             {
                 match answer {
-                    Some(Value::List(told)) if told.len() == all.len() => {
-                        (&all[..], Some(&told[..]))
+                    Some(Value::List(answers)) if answers.len() == all.len() => {
+                        (&all[..], Some(&answers[..]))
                     }
                     None => (&all[..], None),
                     Some(other) => return Err(format!("{} answers, found {other}", all.len())),
@@ -252,23 +252,23 @@ impl<'a> Logs<'a> {
                     Some(other) if other == message => None,
                     Some(other) => return Err(format!("an offset, a whole number, found {other}")),
                 };
-                self.send(name(act.key.as_ref()), message, offset, act);
+                self.send(key_name(op.key.as_ref()), message, offset, op);
                 return Ok(());
             }
-            (POLL, from) => return self.poll(from, answer, act),
+            (POLL, from) => return self.poll(from, answer, op),
             _ => {
                 let all = tribunal_histories::objects::OFFSET_LOG.join(", ");
-                return Err(format!("an operation ({all}), found {:?}", act.f));
+                return Err(format!("an operation ({all}), found {:?}", op.f));
             }
         };
         for (place, asked) in asked.iter().enumerate() {
-            let told = match told {
-                Some(told) => Some(micro(&told[place]).ok_or("the same, completed")?),
+            let answers = match answers {
+                Some(answers) => Some(micro_op(&answers[place]).ok_or("the same, completed")?),
                 None => None,
             };
-            match micro(asked) {
+            match micro_op(asked) {
                 Some([_, key, message]) => {
-                    let offset = match told.and_then(|told| told.get(2)) {
+                    let offset = match answers.and_then(|answers| answers.get(2)) {
                         Some(Value::Int(offset)) => Some(*offset),
                         Some(Value::List(pair)) if pair.get(1) == Some(message) => match pair[0] {
                             Value::Int(offset) => Some(offset),
@@ -276,51 +276,51 @@ impl<'a> Logs<'a> {
                         },
                         _ => None,
                     };
-                    self.send(name(Some(key)), message, offset, act);
+                    self.send(key_name(Some(key)), message, offset, op);
                 }
                 _ => self.poll(
                     &Value::Null,
-                    told.map(|told| told.get(1).unwrap_or(&Value::Null)),
-                    act,
+                    answers.map(|answers| answers.get(1).unwrap_or(&Value::Null)),
+                    op,
                 )?,
             }
         }
-        if let Some(client) = self.clients.get_mut(&act.process)
-            && client.consumes != Consumes::Assigned
+        if let Some(client) = self.clients.get_mut(&op.process)
+            && client.mode != ConsumerMode::Assigned
         {
             client.at.clear();
         }
         Ok(())
     }
 
-    fn send(&mut self, key: String, message: &'a Value, offset: Option<i64>, act: &'a Operation) {
+    fn send(&mut self, key: String, message: &'a Value, offset: Option<i64>, op: &'a Operation) {
         let log = self.keys.entry(key.clone()).or_default();
-        let sent = log.sent.entry(message).or_insert((act, 0));
-        if act.outcome == Outcome::Fail {
+        let sent = log.sent.entry(message).or_insert((op, 0));
+        if op.outcome == Outcome::Fail {
             return;
         }
         // Prefer one that did not fail.
         if sent.1 == 0 {
-            sent.0 = act;
+            sent.0 = op;
         }
         sent.1 += 1;
         let is_repeated = |offset: &i64| *message == Value::Int(*offset);
-        self.tells |= offset.is_some_and(|offset| !is_repeated(&offset));
+        self.has_offsets |= offset.is_some_and(|offset| !is_repeated(&offset));
         let offset = offset.filter(|offset| !(self.repeats && is_repeated(offset)));
         let Some(offset) = offset else { return };
-        let mut wrong = log.holds(offset, message, act, false);
-        let client = self.clients.entry(act.process).or_default();
-        let before = client.sent.insert(key.clone(), (offset, act));
+        let mut wrong = log.record(offset, message, op, false);
+        let client = self.clients.entry(op.process).or_default();
+        let before = client.sent.insert(key.clone(), (offset, op));
         if let Some((last, before)) = before.filter(|(last, _)| *last > offset) {
             let why = format!("a client sent to offset {last}, and then to {offset}");
-            wrong.get_or_insert(("backwards", why, vec![before, act]));
+            wrong.get_or_insert(("backwards", why, vec![before, op]));
         }
-        self.note(&key, wrong);
+        self.report(&key, wrong);
     }
 
-    fn note(&mut self, key: &str, wrong: Option<Wrong<'a>>) {
+    fn report(&mut self, key: &str, wrong: Option<LogViolation<'a>>) {
         if let Some(wrong) = wrong {
-            self.wrong.get_or_insert((key.to_owned(), wrong));
+            self.violation.get_or_insert((key.to_owned(), wrong));
         }
     }
 
@@ -329,13 +329,13 @@ impl<'a> Logs<'a> {
         &mut self,
         from: &Value,
         answer: Option<&'a Value>,
-        act: &'a Operation,
+        op: &'a Operation,
     ) -> Result<(), String> {
         let expected = |found: &Value| format!("a list of [offset, message], found {found}");
         let Some(answer) = answer else {
             self.is_open |= *from == Value::Null;
             // Its position is unknown now.
-            if let Some(client) = self.clients.get_mut(&act.process) {
+            if let Some(client) = self.clients.get_mut(&op.process) {
                 client.at.clear();
             }
             return Ok(());
@@ -348,8 +348,8 @@ impl<'a> Logs<'a> {
                 };
                 all.iter().map(list).collect::<Result<_, _>>()?
             }
-            Value::List(list) => vec![(name(act.key.as_ref()), list)],
-            Value::Null if matches!(from, Value::Int(_)) => vec![(name(act.key.as_ref()), &[])],
+            Value::List(list) => vec![(key_name(op.key.as_ref()), list)],
+            Value::Null if matches!(from, Value::Int(_)) => vec![(key_name(op.key.as_ref()), &[])],
             Value::Null => Vec::new(),
             other => return Err(expected(other)),
         };
@@ -360,7 +360,7 @@ impl<'a> Logs<'a> {
             let missing: Vec<_> = missing.map(|key| (key.clone(), &[][..])).collect();
             all.extend(missing);
         }
-        let is_last = *from == Value::Null && act.invoked > self.sends_end;
+        let is_last = *from == Value::Null && op.invoked > self.sends_end;
         self.found_nothing |= is_last && all.iter().all(|(_, list)| list.is_empty());
         for (key, list) in all {
             let from = match from {
@@ -371,21 +371,21 @@ impl<'a> Logs<'a> {
                 Some(Value::Int(from)) => Some(*from),
                 _ => None,
             };
-            self.returned(key, from, list, act)
+            self.add_polled(key, from, list, op)
                 .map_err(|found| expected(&found))?;
         }
         Ok(())
     }
 
-    fn returned(
+    fn add_polled(
         &mut self,
         key: String,
         from: Option<i64>,
         list: &'a [Value],
-        act: &'a Operation,
+        op: &'a Operation,
     ) -> Result<(), Value> {
         let log = self.keys.entry(key.clone()).or_default();
-        let client = self.clients.entry(act.process).or_default();
+        let client = self.clients.entry(op.process).or_default();
         let mut last = match from {
             Some(from) => Some(from.saturating_sub(1)),
             None => client.at.get(&key).copied(),
@@ -399,17 +399,17 @@ impl<'a> Logs<'a> {
                 },
                 other => return Err(other.clone()),
             };
-            wrong = wrong.or_else(|| log.holds(offset, message, act, true));
-            log.polled.entry(message).or_insert(act);
+            wrong = wrong.or_else(|| log.record(offset, message, op, true));
+            log.polled.entry(message).or_insert(op);
             match last {
                 Some(last) if offset <= last => {
                     let why = format!("a client polled offset {last}, and then {offset}");
-                    wrong.get_or_insert(("backwards", why, vec![act]));
+                    wrong.get_or_insert(("backwards", why, vec![op]));
                 }
-                Some(after) if offset > after.saturating_add(1) => log.gaps.push(Gap {
+                Some(after) if offset > after.saturating_add(1) => log.gaps.push(OffsetGap {
                     after,
                     before: offset,
-                    by: act,
+                    by: op,
                 }),
                 _ => {}
             }
@@ -417,39 +417,39 @@ impl<'a> Logs<'a> {
         }
         match (from, last) {
             (None, Some(last)) => {
-                if client.consumes != Consumes::Subscribed {
+                if client.mode != ConsumerMode::Subscribed {
                     client.at.insert(key.clone(), last);
                 }
                 if log.reached.is_none_or(|(reached, _)| reached < last) {
-                    log.reached = Some((last, act));
+                    log.reached = Some((last, op));
                 }
             }
-            (Some(from), _) if list.is_empty() && act.invoked > self.sends_end => {
-                log.gaps.push(Gap {
+            (Some(from), _) if list.is_empty() && op.invoked > self.sends_end => {
+                log.gaps.push(OffsetGap {
                     after: from.saturating_sub(1),
                     before: i64::MAX,
-                    by: act,
+                    by: op,
                 })
             }
             _ => {}
         }
-        self.note(&key, wrong);
+        self.report(&key, wrong);
         Ok(())
     }
 }
 
-impl<'a> Log<'a> {
+impl<'a> KeyLog<'a> {
     /// Records that an offset holds a message. Returns the violation if it held another one.
-    fn holds(
+    fn record(
         &mut self,
         offset: i64,
         message: &'a Value,
         by: &'a Operation,
         was_polled: bool,
-    ) -> Option<Wrong<'a>> {
+    ) -> Option<LogViolation<'a>> {
         let place = self.places.entry(offset).or_insert_with(|| {
             self.offsets.entry(message).or_default().push(offset);
-            Place {
+            LogSlot {
                 message,
                 by,
                 was_polled,
@@ -463,11 +463,11 @@ impl<'a> Log<'a> {
     }
 
     /// Finds a message that was polled but not sent, or that is at too many offsets.
-    fn unexpected(&self) -> Option<Wrong<'a>> {
+    fn find_unexpected(&self) -> Option<LogViolation<'a>> {
         let mut polled: Vec<_> = self.polled.iter().collect();
         polled.sort_unstable_by_key(|(_, poll)| poll.invoked);
         let unsent = polled.into_iter().find_map(|(message, poll)| {
-            let (why, acts) = match self.sent.get(*message) {
+            let (why, ops) = match self.sent.get(*message) {
                 None => ("but never sent", vec![*poll]),
                 Some((send, 0)) => ("though it had failed to be sent", vec![*send, *poll]),
                 Some((send, _)) if poll.completed < Some(send.invoked) => {
@@ -475,7 +475,7 @@ impl<'a> Log<'a> {
                 }
                 Some(_) => return None,
             };
-            Some(("unexpected", format!("{message} was polled, {why}"), acts))
+            Some(("unexpected", format!("{message} was polled, {why}"), ops))
         });
         unsent.or_else(|| {
             self.places.values().find_map(|place| {
@@ -486,15 +486,15 @@ impl<'a> Log<'a> {
                         "{} is at the offsets {} and {}",
                         place.message, offsets[0], offsets[1]
                     );
-                    let acts = offsets.iter().map(|offset| self.places[offset].by);
-                    ("duplicate", why, acts.collect())
+                    let ops = offsets.iter().map(|offset| self.places[offset].by);
+                    ("duplicate", why, ops.collect())
                 })
             })
         })
     }
 
     /// Finds a message that a client skipped.
-    fn skipped(&self) -> Option<Wrong<'a>> {
+    fn find_skipped(&self) -> Option<LogViolation<'a>> {
         self.gaps.iter().find_map(|gap| {
             let (offset, place) = self.places.range(gap.after + 1..gap.before).next()?;
             let end = match gap.before {
@@ -507,13 +507,13 @@ impl<'a> Log<'a> {
     }
 
     /// The last message, if nobody polled it.
-    fn unseen(&self) -> Option<&'a Value> {
+    fn unpolled_tail(&self) -> Option<&'a Value> {
         let (_, last) = self.places.last_key_value()?;
         (!last.was_polled).then_some(last.message)
     }
 
     /// Finds a message that nobody polled, although a later one was polled.
-    fn unread(&self) -> Option<Wrong<'a>> {
+    fn find_unpolled(&self) -> Option<LogViolation<'a>> {
         let (reached, by) = self.reached?;
         let mut before = self.places.range(..reached);
         let (offset, place) = before.find(|(_, place)| !place.was_polled)?;

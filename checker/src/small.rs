@@ -35,8 +35,8 @@ pub fn is_linearizable_small<S: Specification>(
             Order::Unknown(limit) => panic!("nothing limits it: {limit}"),
         };
     }
-    let all = first(operations.len());
-    let mut search = Search::new(specification, all, |place| {
+    let all = low_bits(operations.len());
+    let mut search = SmallSearch::new(specification, all, |place| {
         let operation = &operations[place];
         (&operation.call, operation.returned())
     });
@@ -48,14 +48,14 @@ pub fn is_linearizable_small<S: Specification>(
             search.before[other] |= u64::from(completed < later.invoked) << place;
         }
     }
-    search.finds_order()
+    search.find_order()
 }
 
 /// The search for an order of a few operations.
-pub(crate) struct Search<'a, S: Specification, F> {
+pub(crate) struct SmallSearch<'a, S: Specification, F> {
     specification: &'a S,
     /// What was asked and answered, by the operation's place.
-    asked: F,
+    call_at: F,
     /// By operation, the set of those that must stand before it. Nothing, until it
     /// is given.
     pub(crate) before: [u64; OPERATIONS_MAX],
@@ -68,28 +68,28 @@ pub(crate) struct Search<'a, S: Specification, F> {
     /// From where no order is left: what was placed, and the state it led to.
     refuted: FxHashSet<(u64, S::State)>,
     /// What was placed, in order.
-    pub(crate) order: Placed,
+    pub(crate) order: SmallOrder,
 }
 
-impl<'a, S: Specification, F> Search<'a, S, F>
+impl<'a, S: Specification, F> SmallSearch<'a, S, F>
 where
     F: Fn(usize) -> (&'a S::Call, Option<&'a S::Return>),
 {
     /// A search among the operations in the places that are set in `all`; those
     /// that were answered must be placed.
-    pub(crate) fn new(specification: &'a S, all: u64, asked: F) -> Self {
-        let mut search = Search {
+    pub(crate) fn new(specification: &'a S, all: u64, call_at: F) -> Self {
+        let mut search = SmallSearch {
             specification,
             before: [0; OPERATIONS_MAX],
             all,
             required: 0,
             read_only: 0,
             refuted: FxHashSet::default(),
-            order: Placed::default(),
-            asked,
+            order: SmallOrder::default(),
+            call_at,
         };
-        for place in bits(all) {
-            let (call, returned) = (search.asked)(place);
+        for place in set_bits(all) {
+            let (call, returned) = (search.call_at)(place);
             let effect = specification.effect(call, returned);
             search.read_only |= u64::from(effect.is_read_only()) << place;
             search.required |= u64::from(returned.is_some()) << place;
@@ -98,7 +98,7 @@ where
     }
 
     /// Whether there is an order, which `order` is then.
-    pub(crate) fn finds_order(&mut self) -> bool {
+    pub(crate) fn find_order(&mut self) -> bool {
         self.explains_rest(0, self.specification.initial())
     }
 
@@ -112,7 +112,7 @@ where
             return false;
         }
         let length = self.order.length;
-        for place in bits(self.all & !self.read_only & !placed) {
+        for place in set_bits(self.all & !self.read_only & !placed) {
             if !self.may_be_next(place, placed) {
                 continue;
             }
@@ -138,7 +138,7 @@ where
     fn place_reads(&mut self, mut placed: u64, state: &S::State) -> u64 {
         loop {
             let before = placed;
-            for place in bits(self.read_only & self.required & !placed) {
+            for place in set_bits(self.read_only & self.required & !placed) {
                 if self.may_be_next(place, placed) && self.step(place, state).is_some() {
                     placed |= 1 << place;
                     self.order.push(place);
@@ -155,28 +155,28 @@ where
     }
 
     fn step(&self, place: usize, state: &S::State) -> Option<S::State> {
-        let (call, returned) = (self.asked)(place);
+        let (call, returned) = (self.call_at)(place);
         self.specification.step(state, call, returned)
     }
 }
 
 /// Operations in the order in which they take effect, by their places.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Placed {
+pub(crate) struct SmallOrder {
     places: [u8; OPERATIONS_MAX],
     length: u8,
 }
 
-impl Default for Placed {
+impl Default for SmallOrder {
     fn default() -> Self {
-        Placed {
+        SmallOrder {
             places: [0; OPERATIONS_MAX],
             length: 0,
         }
     }
 }
 
-impl Placed {
+impl SmallOrder {
     /// One more, behind all others.
     pub(crate) fn push(&mut self, place: usize) {
         self.places[usize::from(self.length)] = place as u8;
@@ -210,12 +210,12 @@ impl Placed {
 }
 
 /// The set of the first places.
-fn first(count: usize) -> u64 {
+fn low_bits(count: usize) -> u64 {
     u64::MAX.checked_shr(64 - count as u32).unwrap_or(0)
 }
 
 /// The places of the bits that are set, from the lowest.
-pub(crate) fn bits(mut set: u64) -> impl Iterator<Item = usize> {
+pub(crate) fn set_bits(mut set: u64) -> impl Iterator<Item = usize> {
     std::iter::from_fn(move || {
         let place = (set != 0).then(|| set.trailing_zeros() as usize)?;
         set &= set - 1;

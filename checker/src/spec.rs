@@ -4,10 +4,10 @@ use std::str::FromStr;
 
 use tribunal_histories::objects;
 
-use crate::added_spec::Own;
+use crate::custom_spec::CustomSpec;
 use crate::named_enum::named_enum;
 use crate::specification::Recorded;
-use crate::verdict::named;
+use crate::verdict::parse_name;
 
 named_enum! {
     /// A specification for the operations of a recorded history.
@@ -43,7 +43,7 @@ named_enum! {
         ReadersWriterLock: "readers-writer-lock",
             "a lock for several readers or one writer: read-acquire, read-release, write-acquire and write-release";
         /// One that a program added ([`Spec::own`]).
-        Own(Own);
+        Own(CustomSpec);
     }
 }
 
@@ -109,7 +109,7 @@ impl Spec {
         about: &'static str,
         functions: &'static [&'static str],
     ) -> Spec {
-        Spec::Own(Own::new::<S>(name, about, functions))
+        Spec::Own(CustomSpec::new::<S>(name, about, functions))
     }
 
     /// Where it stands among all, which seeds what tests draw of it.
@@ -228,7 +228,7 @@ impl FromStr for Spec {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        named(&Spec::ALL, text)
+        parse_name(&Spec::ALL, text)
     }
 }
 

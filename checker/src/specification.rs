@@ -21,7 +21,7 @@
 //! | [`semaphore`] | a number of permits |
 //! | [`readers_writer_lock`] | a lock for several readers or one writer |
 //! | [`recorded`] | what the operations of a history are to a specification |
-//! | `reading` | what their values say, where several agree on it |
+//! | `parse` | what their values say, where several agree on it |
 //!
 //! Each says in a table which operations it has, what they ask and answer.
 //! `laws` holds what tests ask of all of them.
@@ -45,10 +45,10 @@ pub mod log;
 pub mod multi_register;
 pub mod multiset;
 pub mod mutex;
+pub(crate) mod parse;
 pub mod priority_queue;
 pub mod queue;
 pub mod readers_writer_lock;
-pub(crate) mod reading;
 pub mod recorded;
 pub mod reentrant_mutex;
 pub mod register;
@@ -78,7 +78,7 @@ pub use mutex::{Mutex, OwnedMutex};
 pub use priority_queue::PriorityQueue;
 pub use queue::Queue;
 pub use readers_writer_lock::ReadersWriterLock;
-pub use recorded::{Asked, Recorded};
+pub use recorded::{RawCall, Recorded};
 pub use reentrant_mutex::ReentrantMutex;
 pub use register::{Register, RegisterCall, RegisterReturn};
 pub use rmw_register::RmwRegister;
@@ -221,19 +221,19 @@ impl<T> Effect<T> {
     }
 
     /// Which states it tells from others.
-    pub fn sees(self) -> Sees<T> {
+    pub fn sees(self) -> Visibility<T> {
         match self {
-            Effect::Observe(Some(state)) | Effect::Avoid(state) => Sees::One(state),
-            Effect::Change { from, .. } => Sees::One(from),
-            Effect::Replace(_) => Sees::None,
-            Effect::Observe(None) | Effect::Total | Effect::Other => Sees::Any,
+            Effect::Observe(Some(state)) | Effect::Avoid(state) => Visibility::One(state),
+            Effect::Change { from, .. } => Visibility::One(from),
+            Effect::Replace(_) => Visibility::None,
+            Effect::Observe(None) | Effect::Total | Effect::Other => Visibility::Any,
         }
     }
 }
 
 /// Which states a call tells from others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Sees<T> {
+pub enum Visibility<T> {
     /// None: all are alike to it.
     None,
     /// This one from all others.
@@ -266,3 +266,6 @@ impl<C, R> TimedCall<C, R> {
 
 /// An operation on an object with this specification.
 pub type TimedCallOf<S> = TimedCall<<S as Specification>::Call, <S as Specification>::Return>;
+
+#[doc(hidden)] // former names
+pub use self::{RawCall as Asked, Visibility as Sees};

@@ -25,7 +25,7 @@ use tribunal_histories::{History, HistoryError, Operation, Outcome, Value};
 
 use crate::Verdict;
 pub use crate::verdict::Witness;
-use crate::verdict::{NAMED, listed};
+use crate::verdict::{LISTED_MAX, list_values};
 
 /// The operation that puts in.
 pub const ENQUEUE: &str = "enqueue";
@@ -52,7 +52,7 @@ pub struct Report {
 
 /// What became of the elements of one queue.
 #[derive(Default)]
-struct Queue<'a> {
+struct QueueOps<'a> {
     put: FxHashMap<&'a Value, &'a Operation>,
     taken: FxHashMap<&'a Value, &'a Operation>,
     /// The latest beginning of a dequeue that found nothing.
@@ -61,9 +61,9 @@ struct Queue<'a> {
     open: usize,
 }
 
-impl<'a> Queue<'a> {
+impl<'a> QueueOps<'a> {
     /// Nothing was left when this operation had ended.
-    fn is_empty_by(&mut self, operation: &'a Operation) {
+    fn mark_empty(&mut self, operation: &'a Operation) {
         let is_later = |other: &Operation| other.invoked < operation.invoked;
         if self.found_empty.is_none_or(is_later) {
             self.found_empty = Some(operation);
@@ -78,7 +78,7 @@ impl<'a> Queue<'a> {
 /// If an operation is none of those described, or an element is put in twice.
 pub fn check(history: &History) -> Result<Report, HistoryError> {
     let operations = history.operations()?;
-    let mut queues: FxHashMap<&Value, Queue<'_>> = FxHashMap::default();
+    let mut queues: FxHashMap<&Value, QueueOps<'_>> = FxHashMap::default();
     let mut found = None;
     let nameless = Value::Null;
     for operation in &operations {
@@ -100,9 +100,9 @@ pub fn check(history: &History) -> Result<Report, HistoryError> {
             (DEQUEUE | DRAIN, Outcome::Fail) => {}
             (DRAIN, Outcome::Ok(Value::List(elements))) => {
                 elements.iter().for_each(take);
-                queue.is_empty_by(operation);
+                queue.mark_empty(operation);
             }
-            (DEQUEUE | DRAIN, Outcome::Ok(Value::Null)) => queue.is_empty_by(operation),
+            (DEQUEUE | DRAIN, Outcome::Ok(Value::Null)) => queue.mark_empty(operation),
             (DEQUEUE, Outcome::Info) => queue.open += 1,
             // It may have taken everything with it.
             (DRAIN, Outcome::Info) => queue.open = usize::MAX / 2,
@@ -114,14 +114,17 @@ pub fn check(history: &History) -> Result<Report, HistoryError> {
             }
         }
     }
-    let mut keys: Vec<(&Value, &Queue<'_>)> =
+    let mut keys: Vec<(&Value, &QueueOps<'_>)> =
         queues.iter().map(|(key, queue)| (*key, queue)).collect();
     keys.sort_unstable_by_key(|(key, _)| *key);
-    let unexpected = || keys.iter().find_map(|(key, queue)| unexpected(key, queue));
+    let unexpected = || {
+        keys.iter()
+            .find_map(|(key, queue)| find_unexpected(key, queue))
+    };
     let mut unknown = None;
     let lost = || {
         let mut keys = keys.iter();
-        keys.find_map(|(key, queue)| lost(key, queue, &mut unknown))
+        keys.find_map(|(key, queue)| find_lost(key, queue, &mut unknown))
     };
     let verdict = match (found.or_else(unexpected).or_else(lost), unknown) {
         (Some(found), _) => Verdict::Invalid(found),
@@ -138,16 +141,16 @@ pub fn check(history: &History) -> Result<Report, HistoryError> {
     })
 }
 
-fn witness(property: &'static str, key: &Value, why: String, acts: &[&Operation]) -> Witness {
-    Witness::new(property, key, why, acts.iter().map(|act| act.invoked))
+fn witness(property: &'static str, key: &Value, why: String, ops: &[&Operation]) -> Witness {
+    Witness::new(property, key, why, ops.iter().map(|op| op.invoked))
 }
 
 /// An element that came out and was not in.
-fn unexpected(key: &Value, queue: &Queue<'_>) -> Option<Witness> {
+fn find_unexpected(key: &Value, queue: &QueueOps<'_>) -> Option<Witness> {
     let mut taken: Vec<(&&Value, &&Operation)> = queue.taken.iter().collect();
-    taken.sort_unstable_by_key(|(_, act)| act.invoked);
+    taken.sort_unstable_by_key(|(_, op)| op.invoked);
     taken.into_iter().find_map(|(element, out)| {
-        let (how, acts) = match queue.put.get(*element) {
+        let (how, ops) = match queue.put.get(*element) {
             None => (", but never enqueued", vec![*out]),
             Some(put) if put.outcome == Outcome::Fail => {
                 (", though its enqueue had failed", vec![*put, *out])
@@ -158,12 +161,12 @@ fn unexpected(key: &Value, queue: &Queue<'_>) -> Option<Witness> {
             Some(_) => return None,
         };
         let why = format!("{element} was delivered{how}");
-        Some(witness("unexpected", key, why, &acts))
+        Some(witness("unexpected", key, why, &ops))
     })
 }
 
 /// Elements that were acknowledged and are gone; or why that is not known.
-fn lost(key: &Value, queue: &Queue<'_>, unknown: &mut Option<String>) -> Option<Witness> {
+fn find_lost(key: &Value, queue: &QueueOps<'_>, unknown: &mut Option<String>) -> Option<Witness> {
     let is_left = |(element, put): &(&&Value, &&Operation)| {
         matches!(put.outcome, Outcome::Ok(_)) && !queue.taken.contains_key(**element)
     };
@@ -178,11 +181,11 @@ fn lost(key: &Value, queue: &Queue<'_>, unknown: &mut Option<String>) -> Option<
     if gone.len() > queue.open {
         let why = format!(
             "acknowledged, but not delivered by the time the queue was empty: {}",
-            listed(gone.iter().map(|(element, _)| **element))
+            list_values(gone.iter().map(|(element, _)| **element))
         );
-        let mut acts: Vec<&Operation> = gone.iter().take(NAMED).map(|(_, put)| **put).collect();
-        acts.extend(queue.found_empty);
-        return Some(witness("lost", key, why, &acts));
+        let mut ops: Vec<&Operation> = gone.iter().take(LISTED_MAX).map(|(_, put)| **put).collect();
+        ops.extend(queue.found_empty);
+        return Some(witness("lost", key, why, &ops));
     }
     if !left.is_empty() {
         let count = left.len();

@@ -9,8 +9,8 @@
 //! | `visible`, `cursor` | what must be seen once something else was |
 //! | `explain` | a cycle in words |
 //! | `order` | an order where that of versions is not known |
-//! | `small` | the same for a few transactions, at any level |
-//! | `case` | one level after the other |
+//! | `brute_force` | the same for a few transactions, at any level |
+//! | `analysis` | one level after the other |
 //! | `certificate` | an order that shows a level, and who carries it out |
 //! | [`anomaly`] | what can be wrong, by name |
 //! | [`bank`] | transfers between accounts, of which the total never changes |
@@ -46,28 +46,28 @@
 //! But for that, linear in the history apart from sorting, and from the search of a
 //! witness, which is bounded (`cycles` says how).
 
+mod analysis;
 pub mod anomaly;
 pub mod bank;
-mod case;
+mod brute_force;
 mod certificate;
-mod cursor;
 mod cycles;
 mod explain;
 mod graph;
 pub mod level;
+mod lost_update;
 mod nonadjacent;
 mod order;
-mod small;
-mod told;
 mod versions;
 mod visible;
+mod witness;
 
+#[cfg(test)]
+mod anomaly_tests;
 #[cfg(test)]
 mod definitions_tests;
 #[cfg(test)]
-mod named_tests;
-#[cfg(test)]
-mod oracle_tests;
+mod differential_tests;
 
 use std::fmt;
 
@@ -75,16 +75,16 @@ use serde::Serialize;
 use tribunal_histories::transactions::Transactions;
 use tribunal_histories::{History, HistoryError, Nil};
 
-use crate::linearizability::meter::Meter;
+use crate::linearizability::budget::Budget;
 use crate::verdict::began_at;
 use crate::{Limits, Verdict};
 use anomaly::{Anomaly, CycleKind};
 
-pub use case::{Case, Repeated};
+pub use analysis::{Analysis, DuplicateAppend};
 pub use certificate::Certificate;
 pub use level::{Level, Levels};
-pub use told::{Link, Told};
 pub use tribunal_histories::transactions::TXN;
+pub use witness::{Link, WitnessTxn};
 
 /// How to judge a history.
 #[derive(Clone, Copy, Debug)]
@@ -135,7 +135,7 @@ pub struct Witness {
     /// them.
     pub operations: Vec<u64>,
     /// The same transactions, with what each did.
-    pub transactions: Vec<Told>,
+    pub transactions: Vec<WitnessTxn>,
     /// Of a cycle, its edges from T1 on, each explained by the sentence at its place in `why`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub links: Vec<Link>,
@@ -168,7 +168,7 @@ impl fmt::Display for Witness {
 /// If an operation is no transaction as described, or appends a value that is
 /// not new to its key.
 pub fn check(history: &History, options: &Options) -> Result<Report, HistoryError> {
-    of_history(history, options, None)
+    check_history(history, options, None)
 }
 
 /// Judges a history of transactions, and looks for an order where that of versions
@@ -182,30 +182,33 @@ pub fn decide(
     options: &Options,
     limits: &Limits,
 ) -> Result<Report, HistoryError> {
-    of_history(history, options, Some(&Meter::new(limits)))
+    check_history(history, options, Some(&Budget::new(limits)))
 }
 
-fn of_history(
+fn check_history(
     history: &History,
     options: &Options,
-    meter: Option<&Meter<'_>>,
+    budget: Option<&Budget<'_>>,
 ) -> Result<Report, HistoryError> {
     let all = Transactions::of(history)?;
-    let judged = judge(&all, options, meter).map_err(|repeated| repeated.told(history))?;
+    let judged = analyze(&all, options, budget).map_err(|repeated| repeated.into_error(history))?;
     Ok(judged.0)
 }
 
 /// Judges transactions; beside that they are ready to be judged at other levels, unless a limit
 /// was met before.
-pub(crate) fn judge<'a>(
+pub(crate) fn analyze<'a>(
     all: &'a Transactions,
     options: &Options,
-    meter: Option<&Meter<'_>>,
-) -> Result<(Report, Option<Case<'a>>), Repeated> {
-    let case = Case::within(all, options.nil, meter)?;
+    budget: Option<&Budget<'_>>,
+) -> Result<(Report, Option<Analysis<'a>>), DuplicateAppend> {
+    let case = Analysis::within(all, options.nil, budget)?;
     let report = match &case {
-        Some(case) => case.judge(options.level, meter),
-        None => case::unfinished(all, meter),
+        Some(case) => case.check_level(options.level, budget),
+        None => analysis::unfinished(all, budget),
     };
     Ok((report, case))
 }
+
+#[doc(hidden)] // former names
+pub use self::{Analysis as Case, DuplicateAppend as Repeated, WitnessTxn as Told};

@@ -11,7 +11,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use tribunal_histories::{History, HistoryError, Outcome, Value};
 
 use crate::Verdict;
-use crate::verdict::{Told, Witness};
+use crate::verdict::{ValueReport, Witness};
 
 /// The operation that returns a new id.
 pub const GENERATE: &str = "generate";
@@ -21,7 +21,7 @@ pub const GENERATE: &str = "generate";
 /// # Errors
 ///
 /// If an operation has another name, or returns nothing.
-pub fn check(history: &History) -> Result<Told, HistoryError> {
+pub fn check(history: &History) -> Result<ValueReport, HistoryError> {
     let operations = history.operations()?;
     let mut given: FxHashMap<(&Value, &Value), u64> = FxHashMap::default();
     let mut keys = FxHashSet::default();
@@ -45,7 +45,12 @@ pub fn check(history: &History) -> Result<Told, HistoryError> {
             verdict = Verdict::Invalid(Witness::new("duplicate-id", key, why, both));
         }
     }
-    Ok(Told::new(verdict, &operations, keys.len(), given.len()))
+    Ok(ValueReport::new(
+        verdict,
+        &operations,
+        keys.len(),
+        given.len(),
+    ))
 }
 
 #[cfg(test)]

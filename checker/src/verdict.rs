@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use tribunal_histories::{Operation, Outcome, Value, shown};
+use tribunal_histories::{Operation, Outcome, Value, escape};
 
-use crate::linearizability::meter::Meter;
+use crate::linearizability::budget::Budget;
 
 /// What a checker concluded.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -66,7 +66,7 @@ impl fmt::Display for Conclusion {
 }
 
 /// The one of this name, or else the names that there are.
-pub(crate) fn named<T: Copy + fmt::Display>(all: &[T], name: &str) -> Result<T, String> {
+pub(crate) fn parse_name<T: Copy + fmt::Display>(all: &[T], name: &str) -> Result<T, String> {
     let found = all.iter().find(|it| it.to_string() == name);
     found.copied().ok_or_else(|| {
         let names: Vec<String> = all.iter().map(T::to_string).collect();
@@ -78,7 +78,7 @@ pub(crate) fn named<T: Copy + fmt::Display>(all: &[T], name: &str) -> Result<T, 
 pub fn brief(value: &Value) -> String {
     let text = match value {
         Value::Null => "nil".to_owned(),
-        other => shown::brief(other),
+        other => escape::brief(other),
     };
     // Of a long list, the first element that is left may have lost its beginning.
     match (value, text.split_once(',')) {
@@ -119,7 +119,7 @@ impl Witness {
 
 /// What a checker says that holds operations against each other.
 #[derive(Clone, Debug)]
-pub struct Told {
+pub struct ValueReport {
     /// The verdict.
     pub verdict: Verdict<Witness>,
     /// Operations of clients.
@@ -132,15 +132,15 @@ pub struct Told {
     pub values: usize,
 }
 
-impl Told {
+impl ValueReport {
     pub(crate) fn new(
         verdict: Verdict<Witness>,
         operations: &[Operation],
         keys: usize,
         values: usize,
-    ) -> Told {
+    ) -> ValueReport {
         let is_ok = |operation: &&Operation| matches!(operation.outcome, Outcome::Ok(_));
-        Told {
+        ValueReport {
             verdict,
             operations: operations.len(),
             completed_ok: operations.iter().filter(is_ok).count(),
@@ -167,15 +167,15 @@ pub(crate) fn began_at(operations: &[u64]) -> String {
 }
 
 /// How many operations or values of a witness are named.
-pub(crate) const NAMED: usize = 8;
+pub(crate) const LISTED_MAX: usize = 8;
 
 /// The first of some values, and how many more there are.
-pub(crate) fn listed<'a>(values: impl ExactSizeIterator<Item = &'a Value>) -> String {
-    let more = match values.len().saturating_sub(NAMED) {
+pub(crate) fn list_values<'a>(values: impl ExactSizeIterator<Item = &'a Value>) -> String {
+    let more = match values.len().saturating_sub(LISTED_MAX) {
         0 => String::new(),
         more => format!(" and {more} more"),
     };
-    let named: Vec<String> = values.take(NAMED).map(Value::to_string).collect();
+    let named: Vec<String> = values.take(LISTED_MAX).map(Value::to_string).collect();
     named.join(", ") + &more
 }
 
@@ -202,10 +202,10 @@ pub struct Limit {
 
 impl Limit {
     /// What was met before anything was established; `otherwise` is the reason if nothing was.
-    pub(crate) fn of(meter: &Meter<'_>, otherwise: &str) -> Limit {
+    pub(crate) fn from_budget(budget: &Budget<'_>, otherwise: &str) -> Limit {
         Limit {
-            reason: meter.reason().unwrap_or_else(|| otherwise.to_owned()),
-            resource: meter.met(),
+            reason: budget.reason().unwrap_or_else(|| otherwise.to_owned()),
+            resource: budget.exhausted(),
             checked: 0,
         }
     }
@@ -223,3 +223,6 @@ impl fmt::Display for Limit {
         }
     }
 }
+
+#[doc(hidden)] // former names
+pub use self::ValueReport as Told;

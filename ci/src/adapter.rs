@@ -6,12 +6,12 @@ use std::time::Instant;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 use serde_json::json;
-use tribunal_adapter::says::Name;
+use tribunal_adapter::manifest_schema::Name;
 use tribunal_adapter::skeleton::{self, Language};
 
-use crate::campaign::{self, Net};
+use crate::campaign::{self, NetKind};
 use crate::exit::{Conclusion, usage};
-use crate::output::{self, Format, shell_path};
+use crate::output::{self, OutputFormat, shell_path};
 use crate::program;
 use crate::units::one_of;
 
@@ -45,19 +45,19 @@ enum AdapterCommand {
         nodes: Option<u8>,
         /// Links between nodes: switch, proxy or auto [default: auto]
         #[arg(long, value_name = "KIND")]
-        net: Option<Net>,
+        net: Option<NetKind>,
     },
 }
 
 #[derive(Serialize)]
-struct Written {
+struct NewAdapter {
     folder: PathBuf,
     files: Vec<&'static str>,
 }
 
-pub fn run(args: AdapterArgs, format: Format) -> anyhow::Result<Conclusion> {
+pub fn run(args: AdapterArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
     match args.command {
-        AdapterCommand::New { folder, driver } => new(&folder, driver, format),
+        AdapterCommand::New { folder, driver } => create_skeleton(&folder, driver, format),
         AdapterCommand::Check { file, nodes, net } => {
             let file = match file.is_dir() {
                 true => file.join(tribunal_adapter::manifest::FILE),
@@ -75,7 +75,11 @@ pub fn run(args: AdapterArgs, format: Format) -> anyhow::Result<Conclusion> {
     }
 }
 
-fn new(folder: &Path, driver: Language, format: Format) -> anyhow::Result<Conclusion> {
+fn create_skeleton(
+    folder: &Path,
+    driver: Language,
+    format: OutputFormat,
+) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
     let name = folder.file_name().unwrap_or(folder.as_os_str());
     let name = Name::new(name.to_string_lossy().into_owned()).map_err(usage)?;
@@ -94,9 +98,9 @@ fn new(folder: &Path, driver: Language, format: Format) -> anyhow::Result<Conclu
          {program} adapter check {shown}\n  {program} run {shown}",
         files.join(", ")
     );
-    let written = Written {
+    let written = NewAdapter {
         folder: folder.to_owned(),
         files,
     };
-    output::done("adapter", began, written, format, || shown)
+    output::print_done("adapter", began, written, format, || shown)
 }

@@ -1,8 +1,8 @@
 //! `tribunal check`: every state of a bounded cluster.
 
-mod before;
+mod eta;
 mod generated;
-mod part;
+mod shard;
 pub(crate) mod show;
 
 use std::collections::BTreeMap;
@@ -19,18 +19,18 @@ use tribunal_search::report::{PropertyKind, Verdict};
 use tribunal_search::search::{Phase, Progress};
 use tribunal_search::{Bounds, CheckError, CheckOptions, Granularity, Limit, Report};
 
-use self::before::Before;
+use self::eta::EtaCache;
 use crate::exit::{Conclusion, usage};
 use crate::interrupt::Interrupt;
+use crate::lookup;
 use crate::merge;
-use crate::names;
-use crate::output::{self, Format, shell_flag, shell_path};
+use crate::output::{self, OutputFormat, shell_flag, shell_path};
+use crate::path_page;
 use crate::program;
-use crate::progress::Line;
-use crate::sequence;
-use crate::simulate::{self, Seen};
+use crate::progress::ProgressLine;
+use crate::simulate::{self, SimulationRun};
 use crate::systems;
-use crate::units::{Size, Time, grouped, one_of, shard, whole};
+use crate::units::{Size, Time, in_range, one_of, parse_shard, with_commas};
 
 /// `tribunal check`.
 #[derive(Args, Clone, Debug)]
@@ -64,7 +64,7 @@ pub struct CheckArgs {
     #[arg(long = "for", value_name = "TIME", conflicts_with_all = ["timeout", "explore", "profile", "from", "property"])]
     pub goes_on: Option<Time>,
     /// Run only the K-th of N parts of the searches; `merge` joins the results
-    #[arg(long, value_name = "K/N", value_parser = shard, conflicts_with_all = ["explore", "profile", "from"])]
+    #[arg(long, value_name = "K/N", value_parser = parse_shard, conflicts_with_all = ["explore", "profile", "from"])]
     pub shard: Option<(usize, usize)>,
     /// Where to write the results of a part
     #[arg(
@@ -82,7 +82,7 @@ pub struct CheckArgs {
     #[arg(long, value_name = "SIZE")]
     pub memory: Option<Size>,
     /// Number of threads [default: one for each core]
-    #[arg(long, value_name = "N", value_parser = whole(1..=u16::MAX))]
+    #[arg(long, value_name = "N", value_parser = in_range(1..=u16::MAX))]
     pub threads: Option<u16>,
     /// Save the search in this folder every few minutes, and when a limit or Ctrl-C ends it
     #[arg(long, value_name = "DIR", conflicts_with = "explore")]
@@ -120,12 +120,12 @@ pub struct BoundArgs {
     ]))]
     pub wide: bool,
     /// Members of the cluster
-    #[arg(long, value_name = "N", value_parser = whole(0..=u8::MAX))]
+    #[arg(long, value_name = "N", value_parser = in_range(0..=u8::MAX))]
     pub nodes: Option<u8>,
     #[command(flatten)]
-    pub limits: Limits,
+    pub limits: LimitArgs,
     /// How far one clock may get ahead of another [default: as far as the protocol tolerates]
-    #[arg(long, value_name = "N", value_parser = whole(0..=u64::MAX))]
+    #[arg(long, value_name = "N", value_parser = in_range(0..=u64::MAX))]
     pub drift: Option<u64>,
     /// A setting of the system, as in pre-vote=1 (see `tribunal list settings`)
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_setting)]
@@ -134,9 +134,9 @@ pub struct BoundArgs {
 
 /// The bounds given as flags, by name.
 #[derive(Clone, Debug)]
-pub struct Limits(BTreeMap<Limit, u8>);
+pub struct LimitArgs(BTreeMap<Limit, u8>);
 
-impl Args for Limits {
+impl Args for LimitArgs {
     fn augment_args(command: Command) -> Command {
         let flag = |limit: Limit| {
             let (flag, any) = match limit {
@@ -144,104 +144,113 @@ impl Args for Limits {
                 _ => (limit.name(), ""),
             };
             let flag = Arg::new(limit.name()).long(flag).value_name("N");
-            let help = format!("At most N {}{any}", show::spoken(limit).1);
-            flag.value_parser(whole(0..=u8::MAX)).help(help)
+            let help = format!("At most N {}{any}", show::limit_nouns(limit).1);
+            flag.value_parser(in_range(0..=u8::MAX)).help(help)
         };
         command.args(Limit::ALL.map(flag))
     }
 
     fn augment_args_for_update(command: Command) -> Command {
-        Limits::augment_args(command)
+        LimitArgs::augment_args(command)
     }
 }
 
-impl FromArgMatches for Limits {
+impl FromArgMatches for LimitArgs {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let given = |limit: Limit| Some((limit, *matches.get_one(limit.name())?));
-        Ok(Limits(Limit::ALL.into_iter().filter_map(given).collect()))
+        Ok(LimitArgs(
+            Limit::ALL.into_iter().filter_map(given).collect(),
+        ))
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        *self = Limits::from_arg_matches(matches)?;
+        *self = LimitArgs::from_arg_matches(matches)?;
         Ok(())
     }
 }
 
-pub fn run(args: CheckArgs, format: Format) -> anyhow::Result<Conclusion> {
+pub fn run(args: CheckArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
     let model = systems::model(&args.system)?;
     let system = model.as_ref();
     let options = args.options(system)?;
-    args.html.as_deref().map(sequence::check).transpose()?;
-    args.spill.as_deref().map(create).transpose()?;
+    args.html
+        .as_deref()
+        .map(path_page::check_target)
+        .transpose()?;
+    args.spill.as_deref().map(create_folder).transpose()?;
     if let Some(address) = &args.explore {
-        return explore(system, &options, address);
+        return serve_explorer(system, &options, address);
     }
-    if args.goes_on.is_some() && !args.is_whole() {
+    if args.goes_on.is_some() && !args.is_unrestricted() {
         refuse!("--for goes on after the usual searches, with bounds of its own; leave out yours");
     }
     let mut profiles = args.profiles(system, &options)?;
-    let of_all: Vec<String> = profiles.iter().map(|it| args.repeat(it.name)).collect();
+    let of_all: Vec<String> = profiles
+        .iter()
+        .map(|it| args.command_line(it.name))
+        .collect();
     let mut part = None;
     if let Some(shard) = args.shard {
-        profiles = args.part(profiles, shard)?;
-        let begun = part::begun(&args, shard, &of_all);
-        begun.keep(&args.out)?;
+        profiles = args.select_shard(profiles, shard)?;
+        let begun = shard::begin(&args, shard, &of_all);
+        begun.save(&args.out)?;
         part = Some(begun);
     }
-    let folder = args.kept_in(&profiles)?;
-    let command = |profile: &Profile| args.repeat(profile.name);
+    let folder = args.checkpoint_folder(&profiles)?;
+    let command = |profile: &Profile| args.command_line(profile.name);
     let commands: Vec<String> = profiles.iter().map(command).collect();
     let searches = (&profiles[..], &commands[..]);
-    let (mut report, refuting) = search(system, searches, &options, folder, began)?;
+    let (mut report, refuting) = run_searches(system, searches, &options, folder, began)?;
     let missed = args.shard.map(|_| report.defer_goals());
-    let is_whole = args.is_whole() && report.verdict == Verdict::Valid;
-    let seen = (is_whole && system.simulates()).then(|| {
+    let is_whole = args.is_unrestricted() && report.verdict == Verdict::Valid;
+    let seeds = (is_whole && system.simulates()).then(|| {
         let most = report.time.max(SEEDS_TIME);
-        let left = options.timeout.map(|all| remaining(all, began));
+        let left = options.timeout.map(|all| time_left(all, began));
         simulate::after_check(system, &args, left.unwrap_or(most).min(most))
     });
-    let seen = seen.transpose()?;
-    let repeat = args.repeat(refuting);
+    let seeds = seeds.transpose()?;
+    let repeat = args.command_line(refuting);
     if let (Some(part), Some(missed)) = (part, missed) {
-        let part = part::ended(part, &args, (&report, seen.as_ref()), missed);
-        part.keep(&args.out)?;
+        let part = shard::finish(part, &args, (&report, seeds.as_ref()), missed);
+        part.save(&args.out)?;
         let ((number, count), program) = (part.shard, program::name());
         let out = shell_path(&args.out);
         eprintln!("part {number} of {count}: join them with {program} merge {out} …");
     }
-    let is_refuted = seen.as_ref().and_then(Seen::objects).is_some();
-    let time = args.generates(system, began);
+    let is_refuted = seeds.as_ref().and_then(SimulationRun::objection).is_some();
+    let time = args.generation_time(system, began);
     let time = time.filter(|_| is_whole && !is_refuted);
-    let looked = time.map(|time| generated::search(system, &args, time));
-    let (generated, refuted) = looked.transpose()?.unzip();
-    let (report, seen, repeat) = match refuted.flatten() {
+    let searched = time.map(|time| generated::search(system, &args, time));
+    let (generated, refuted) = searched.transpose()?.unzip();
+    let (report, seeds, repeat) = match refuted.flatten() {
         Some((report, repeat)) => (report, None, repeat),
-        None => (report, seen, repeat),
+        None => (report, seeds, repeat),
     };
-    let whole = (&report, seen.as_ref(), generated.as_ref());
+    let results = (&report, seeds.as_ref(), generated.as_ref());
     let go_on = folder.filter(|_| report.is_cut_short && report.verdict != Verdict::Invalid);
-    let go_on = go_on.map(|folder| format!("{} --resume {}", args.repeat(""), shell_path(folder)));
+    let go_on =
+        go_on.map(|folder| format!("{} --resume {}", args.command_line(""), shell_path(folder)));
     let picture = args.html.is_none();
-    let answer = show::answer(whole, &repeat, go_on.as_deref());
-    let known = args.is_plain().then(|| known_mistakes(system));
+    let answer = show::to_json(results, &repeat, go_on.as_deref());
+    let known = args.is_default().then(|| known_mistakes(system));
     output::emit(format, &answer, || {
         let known = known.filter(|_| answer.verdict == Conclusion::Valid);
         let go_on = go_on.map(|command| format!("\ngo on:   {command}"));
         let rest = [known.flatten(), go_on].into_iter().flatten();
-        show::human(whole, &repeat, picture) + &rest.collect::<String>()
+        show::to_text(results, &repeat, picture) + &rest.collect::<String>()
     })?;
-    sequence::draw(args.html.as_deref(), &answer)?;
+    path_page::write_if_asked(args.html.as_deref(), &answer)?;
     if let (Conclusion::Valid, Some(name)) = (answer.verdict, &args.bug) {
-        let bug = names::bug(system.name(), system.bugs(), name)?;
+        let bug = lookup::bug(system.name(), system.bugs(), name)?;
         let host = args.host.name();
-        names::note_what_shows("check", system.name(), bug, host, bug.check_args);
+        lookup::print_bug_hint("check", system.name(), bug, host, bug.check_args);
     }
     Ok(answer.verdict)
 }
 
 /// Runs searches until one refutes the system. Returns the combined report, and that search's name.
-fn search(
+fn run_searches(
     system: &dyn System,
     (profiles, commands): (&[Profile], &[String]),
     options: &CheckOptions,
@@ -249,21 +258,21 @@ fn search(
     began: Instant,
 ) -> anyhow::Result<(Report, &'static str)> {
     let first = "the search stops, and reports the states that it visited";
-    let (interrupt, _runtime) = Interrupt::listen_alone(first)?;
-    let mut line = Line::new();
-    let mut before = Before::read(line.is_watched());
+    let (interrupt, _runtime) = Interrupt::listen_blocking(first)?;
+    let mut line = ProgressLine::new();
+    let mut eta = EtaCache::read(line.is_terminal());
     let mut reports: Vec<(&'static str, Report)> = Vec::new();
     let mut missed = None;
     let (mut visited, mut took, limit) = (0, Duration::ZERO, options.timeout);
     let mut explore = |profile: &Profile, property: Option<&str>, time, folder: Option<&Path>| {
-        let place = profiles.iter().position(|it| it.name == profile.name);
-        let place = place.unwrap_or(0);
+        let index = profiles.iter().position(|it| it.name == profile.name);
+        let index = index.unwrap_or(0);
         let title = match profiles.len() {
             1 => String::new(),
-            all => format!("search {} of {all} ({}), ", place + 1, profile.name),
+            all => format!("search {} of {all} ({}), ", index + 1, profile.name),
         };
         let options = CheckOptions {
-            checkpoint: folder.map(|folder| kept_as(folder, profile)),
+            checkpoint: folder.map(|folder| checkpoint_path(folder, profile)),
             bounds: profile.bounds,
             from: match profile.from {
                 Some(from) => (from != START).then(|| from.to_owned()),
@@ -277,39 +286,40 @@ fn search(
             line.show(|| {
                 let now = progress.states_unique;
                 let time = took.as_secs_f64() + now as f64 / progress.rate.max(1.0);
-                let left = before.left(commands, place, now, time);
-                let most = limit.map_or(Duration::MAX, |all| remaining(all, began));
+                let left = eta.time_left(commands, index, now, time);
+                let most = limit.map_or(Duration::MAX, |all| time_left(all, began));
                 let left = left.map(|left| left.min(most));
-                title.clone() + &text(&progress, visited + now, began.elapsed(), left)
+                title.clone() + &progress_text(&progress, visited + now, began.elapsed(), left)
             });
             interrupt.flow()
         })?;
         visited += report.states_unique;
         took += report.time;
         if !report.is_cut_short && report.violated().next().is_none() {
-            before.keep(commands[place].clone(), report.states_unique, report.time);
+            eta.record(commands[index].clone(), report.states_unique, report.time);
         }
         Ok(report)
     };
-    for (place, profile) in profiles.iter().enumerate() {
+    for (index, profile) in profiles.iter().enumerate() {
         let property = options.property.as_deref().or(profile.property);
-        let time = options.timeout.map(|all| remaining(all, began));
+        let time = options.timeout.map(|all| time_left(all, began));
         let report = match explore(profile, property, time, folder) {
             // Another search may accept the prefix.
             Err(error @ CheckError::PrefixDoesNotFit { prefix, .. }) if profiles.len() > 1 => {
                 missed.get_or_insert((prefix, error.to_string()));
                 continue;
             }
-            report => report.map_err(explained)?,
+            report => report.map_err(check_error)?,
         };
         let is_refuted = report.violated().next().is_some();
         let is_cut_short = report.is_cut_short;
-        let harm = listed(system, &report).filter(|_| is_refuted && options.property.is_none());
+        let harm =
+            listed_property(system, &report).filter(|_| is_refuted && options.property.is_none());
         reports.push((profile.name, report));
         if let Some(property) = harm {
             let begun = Instant::now();
             let most = time.map_or(HARM_TIME_MAX, |time| time.min(HARM_TIME_MAX));
-            let shows = profiles[place..].iter().find_map(|profile| {
+            let shows = profiles[index..].iter().find_map(|profile| {
                 let time = most.checked_sub(begun.elapsed())?;
                 let report = explore(profile, Some(property), Some(time), None).ok()?;
                 let is_shown = report.violated().next().is_some();
@@ -336,7 +346,7 @@ fn search(
     Ok((report, refuting))
 }
 
-fn kept_as(folder: &Path, profile: &Profile) -> PathBuf {
+fn checkpoint_path(folder: &Path, profile: &Profile) -> PathBuf {
     let name = match profile.name {
         "" => "search",
         name => name,
@@ -344,7 +354,7 @@ fn kept_as(folder: &Path, profile: &Profile) -> PathBuf {
     folder.join(format!("{name}.checkpoint"))
 }
 
-fn create(folder: &Path) -> anyhow::Result<()> {
+fn create_folder(folder: &Path) -> anyhow::Result<()> {
     let (name, created) = (shell_path(folder), fs::create_dir_all(folder));
     created.map_err(|error| usage(format!("cannot create the folder {name}: {error}")))
 }
@@ -360,7 +370,7 @@ const HARM_TIME_MAX: Duration = Duration::from_secs(15);
 
 /// The listed property of a wrong version, if the search refuted a different one. A search ends at
 /// the first broken rule, which usually comes long before the harm.
-fn listed(system: &dyn System, report: &Report) -> Option<&'static str> {
+fn listed_property(system: &dyn System, report: &Report) -> Option<&'static str> {
     let mut bugs = system.bugs().iter();
     let listed = bugs.find(|bug| Some(bug.name) == report.bug)?.property;
     let is_known = report.violated().any(|violated| violated.name == listed);
@@ -375,7 +385,7 @@ fn known_mistakes(system: &dyn System) -> Option<String> {
     let (name, program) = (system.name(), program::name());
     let all = || system.bugs().iter().filter(is_checked);
     let (found, all) = (all().filter(is_usual).count(), all().count());
-    (found > 0 && !program::adds(name)).then(|| {
+    (found > 0 && !program::is_own(name)).then(|| {
         format!(
             "\nknown mistakes: these searches find {found} of {all} ({program} list bugs {name})"
         )
@@ -383,12 +393,12 @@ fn known_mistakes(system: &dyn System) -> Option<String> {
 }
 
 /// The rest of a shared time limit, in tenths of a second.
-fn remaining(all: Duration, began: Instant) -> Duration {
+fn time_left(all: Duration, began: Instant) -> Duration {
     let left = all.saturating_sub(began.elapsed()).as_millis();
     Duration::from_millis(u64::try_from(left.next_multiple_of(100)).unwrap_or(u64::MAX))
 }
 
-fn explore(
+fn serve_explorer(
     system: &dyn System,
     options: &CheckOptions,
     address: &str,
@@ -397,10 +407,10 @@ fn explore(
     let announce =
         &mut |address| eprintln!("exploring {name} on http://{address}/; Ctrl-C stops it");
     let served = system.explore(options, address, announce);
-    served.map(|()| Conclusion::Valid).map_err(explained)
+    served.map(|()| Conclusion::Valid).map_err(check_error)
 }
 
-pub(crate) fn explained(error: CheckError) -> anyhow::Error {
+pub(crate) fn check_error(error: CheckError) -> anyhow::Error {
     match error.is_usage() {
         true => usage(error.to_string()),
         false => error.into(),
@@ -422,7 +432,7 @@ impl CheckArgs {
         let wide = self.bounds.wide.then(wide);
         let mut profiles: Vec<Profile> = Vec::new();
         for mut proposed in system.profiles().into_iter().chain(wide) {
-            proposed.bounds = self.bounds.given_in(proposed.bounds, system)?;
+            proposed.bounds = self.bounds.apply_to(proposed.bounds, system)?;
             let asked = |profile: &Profile| (profile.bounds, profile.from, profile.property);
             let is_same = |known: &Profile| asked(known) == asked(&proposed);
             if !profiles.iter().any(is_same) {
@@ -431,16 +441,18 @@ impl CheckArgs {
         }
         if let Some(name) = &self.profile {
             let what = format!("profile of {}", system.name());
-            let only = *names::find(&what, name, &profiles, |profile| profile.name)?;
+            let only = *lookup::find(&what, name, &profiles, |profile| profile.name)?;
             return Ok(vec![only]);
         }
         Ok(profiles)
     }
 
     /// The folder for checkpoints: empty for `--checkpoint`, with saved searches for `--resume`.
-    fn kept_in(&self, profiles: &[Profile]) -> anyhow::Result<Option<&Path>> {
+    fn checkpoint_folder(&self, profiles: &[Profile]) -> anyhow::Result<Option<&Path>> {
         let is_there = |folder: &Path| {
-            let mut files = profiles.iter().map(|profile| kept_as(folder, profile));
+            let mut files = profiles
+                .iter()
+                .map(|profile| checkpoint_path(folder, profile));
             files.any(|file| file.exists())
         };
         match (&self.resume, &self.checkpoint) {
@@ -454,7 +466,7 @@ impl CheckArgs {
                  folder",
                 shell_path(folder)
             ),
-            (None, Some(folder)) => create(folder)?,
+            (None, Some(folder)) => create_folder(folder)?,
             _ => {}
         }
         Ok(self.resume.as_deref().or(self.checkpoint.as_deref()))
@@ -472,8 +484,8 @@ impl CheckArgs {
 
     pub fn options(&self, system: &dyn System) -> anyhow::Result<CheckOptions> {
         if let Some(bug) = &self.bug {
-            let bug = names::bug(system.name(), system.bugs(), bug)?;
-            names::note_where_shown(bug, self.host.name());
+            let bug = lookup::bug(system.name(), system.bugs(), bug)?;
+            lookup::warn_if_hidden(bug, self.host.name());
         }
         let named = self.from.as_deref().filter(|from| *from != START);
         if let Some(prefix) = named {
@@ -481,7 +493,7 @@ impl CheckArgs {
             let prefixes = system.prefixes();
             let own = prefixes.iter().map(|(name, _)| *name);
             let known: Vec<&str> = own.chain([START]).collect();
-            names::find(&what, prefix, &known, |name| name)?;
+            lookup::find(&what, prefix, &known, |name| name)?;
         }
         if let Some(property) = &self.property {
             check_property(system, property)?;
@@ -507,50 +519,54 @@ impl CheckArgs {
     }
 
     /// One part of the searches, which is the same on every machine.
-    fn part(&self, all: Vec<Profile>, shard: (usize, usize)) -> anyhow::Result<Vec<Profile>> {
+    fn select_shard(
+        &self,
+        all: Vec<Profile>,
+        shard: (usize, usize),
+    ) -> anyhow::Result<Vec<Profile>> {
         let (searches, parts) = (all.len(), shard.1);
         if parts > searches {
             let system = &self.system;
             refuse!("this check of {system} has {searches} searches, too few for {parts} parts");
         }
-        create(&self.out)?;
-        let shipped = Before::read(false);
+        create_folder(&self.out)?;
+        let shipped = EtaCache::read(false);
         let known = |profile: &Profile| {
-            let seconds = shipped.shipped(&self.repeat(profile.name));
+            let seconds = shipped.shipped_seconds(&self.command_line(profile.name));
             (seconds, profile.name.to_owned())
         };
-        Ok(merge::part(all, known, shard))
+        Ok(merge::select_shard(all, known, shard))
     }
 
     /// The time for generated searches. Protocols without a written list get a little in any case.
-    fn generates(&self, system: &dyn System, began: Instant) -> Option<Duration> {
+    fn generation_time(&self, system: &dyn System, began: Instant) -> Option<Duration> {
         match self.goes_on {
             Some(time) => Some(time.0.saturating_sub(began.elapsed())),
             None => {
                 let is_short = self.timeout.is_some() || self.shard.is_some();
-                (!is_short && program::adds(system.name())).then_some(OWN_TIME)
+                (!is_short && program::is_own(system.name())).then_some(OWN_TIME)
             }
         }
     }
 
     /// Whether this is the default check of the correct system.
-    fn is_plain(&self) -> bool {
-        self.bug.is_none() && self.shard.is_none() && self.is_whole()
+    fn is_default(&self) -> bool {
+        self.bug.is_none() && self.shard.is_none() && self.is_unrestricted()
     }
 
     /// Whether nothing restricts what is checked.
-    fn is_whole(&self) -> bool {
+    fn is_unrestricted(&self) -> bool {
         let chosen = [&self.profile, &self.from, &self.property];
         chosen.iter().all(|choice| choice.is_none()) && !self.bounds.are_given()
     }
 
-    fn repeat(&self, search: &str) -> String {
+    fn command_line(&self, search: &str) -> String {
         let mut words = vec![program::name(), "check".to_owned(), self.system.clone()];
         words.extend(self.bug.iter().map(|bug| shell_flag("--bug", bug)));
         if self.host == Granularity::Atomic {
             words.push("--host atomic".to_owned());
         }
-        words.extend(self.bounds.words());
+        words.extend(self.bounds.to_flags());
         let search = Some(search).filter(|search| !search.is_empty());
         let search = search.or(self.profile.as_deref());
         words.extend(search.map(|search| shell_flag("--profile", search)));
@@ -590,7 +606,7 @@ fn check_property(system: &dyn System, name: &str) -> anyhow::Result<()> {
         );
     }
     let what = format!("property of {}", system.name());
-    Err(usage(names::unknown(&what, name, &names)))
+    Err(usage(lookup::unknown_name(&what, name, &names)))
 }
 
 impl BoundArgs {
@@ -606,10 +622,10 @@ impl BoundArgs {
             true => system.wide_bounds(),
             false => system.default_bounds(),
         };
-        self.given_in(proposed, system)
+        self.apply_to(proposed, system)
     }
 
-    fn given_in(&self, mut bounds: Bounds, system: &dyn System) -> anyhow::Result<Bounds> {
+    fn apply_to(&self, mut bounds: Bounds, system: &dyn System) -> anyhow::Result<Bounds> {
         bounds.nodes = self.nodes.unwrap_or(bounds.nodes);
         bounds.drift = self.drift.or(bounds.drift);
         for (&limit, &given) in &self.limits.0 {
@@ -619,14 +635,14 @@ impl BoundArgs {
             }
             bounds = bounds.with(limit, given);
         }
-        for (name, value) in chosen(system, &self.set)? {
+        for (name, value) in check_settings(system, &self.set)? {
             bounds = bounds.with_setting(system.settings(), name, value);
         }
         Ok(bounds)
     }
 
     /// The flags as the user typed them: a default of one search may be a change for another.
-    fn words(&self) -> Vec<String> {
+    fn to_flags(&self) -> Vec<String> {
         let flag = |name: &str, value: String| format!("--{} {value}", name.replace('_', "-"));
         let mut words = Vec::new();
         if self.wide {
@@ -636,19 +652,19 @@ impl BoundArgs {
         let limits = self.limits.0.iter();
         words.extend(limits.map(|(limit, given)| flag(limit.name(), given.to_string())));
         words.extend(self.drift.map(|drift| flag("drift", drift.to_string())));
-        words.extend(set_again(&self.set));
+        words.extend(setting_flags(&self.set));
         words
     }
 }
 
 /// The chosen settings; an error if the system has no such setting.
-pub(crate) fn chosen(
+pub(crate) fn check_settings(
     system: &dyn System,
     set: &[(String, u8)],
 ) -> anyhow::Result<Vec<(&'static str, u8)>> {
     let what = format!("setting of {}", system.name());
     let chosen = set.iter().map(|(name, value)| {
-        let found = names::find(&what, name, system.settings(), |setting| setting.name)?;
+        let found = lookup::find(&what, name, system.settings(), |setting| setting.name)?;
         if !(found.least..=found.most).contains(value) {
             refuse!(
                 "expected --set {name} to be from {} to {}, not {value} ({name}: {})",
@@ -663,13 +679,18 @@ pub(crate) fn chosen(
 }
 
 /// Flags that repeat these settings. The last value of each name wins.
-pub(crate) fn set_again(set: &[(String, u8)]) -> impl Iterator<Item = String> {
+pub(crate) fn setting_flags(set: &[(String, u8)]) -> impl Iterator<Item = String> {
     let last: BTreeMap<String, u8> = set.iter().cloned().collect();
     let words = last.into_iter();
     words.map(|(name, value)| format!("--set {name}={value}"))
 }
 
-fn text(progress: &Progress, states: u64, time: Duration, left: Option<Duration>) -> String {
+fn progress_text(
+    progress: &Progress,
+    states: u64,
+    time: Duration,
+    left: Option<Duration>,
+) -> String {
     let mib = progress.memory.map(|bytes| bytes >> 20);
     let memory = mib.map(|mib| format!(", {mib} MiB"));
     let kept = match progress.is_unkept {
@@ -681,7 +702,7 @@ fn text(progress: &Progress, states: u64, time: Duration, left: Option<Duration>
         Phase::Shortening => "found a violation, looking for the shortest path".to_owned(),
         Phase::Exploring => format!(
             "{} states{}{}{kept}",
-            grouped(states),
+            with_commas(states),
             time_and_left(time, left),
             memory.unwrap_or_default()
         ),
@@ -753,7 +774,7 @@ mod tests {
         assert_eq!(bounds, raft.wide_bounds().with(Limit::Elections, 1));
         assert_ne!(raft.wide_bounds(), raft.default_bounds());
         assert_eq!(
-            args.repeat(""),
+            args.command_line(""),
             "tribunal check raft --bounds wide --elections 1"
         );
     }
@@ -765,7 +786,7 @@ mod tests {
             "raft --host atomic --nodes 4 --crashes 3 --set batch=1 --set batch=2 --timeout 3s --salt 7",
         );
         let bounds = |args: &CheckArgs| args.options(raft.as_ref()).expect("valid options").bounds;
-        let words = first.repeat("");
+        let words = first.command_line("");
         let again = parsed(words.strip_prefix("tribunal check ").expect("the command"));
         assert_eq!(
             words,
@@ -778,7 +799,7 @@ mod tests {
     fn a_bound_that_one_search_has_anyway_is_repeated_for_another() {
         let args = parsed("erasure --nodes 3 --reads 1");
         assert_eq!(
-            args.repeat("pieces"),
+            args.command_line("pieces"),
             "tribunal check erasure --nodes 3 --reads 1 --profile pieces"
         );
     }
@@ -795,7 +816,7 @@ mod tests {
         ] {
             let error = parsed(words).options(raft().as_ref()).expect_err(words);
             assert!(
-                error.downcast_ref::<crate::exit::Usage>().is_some(),
+                error.downcast_ref::<crate::exit::UsageError>().is_some(),
                 "{words}: {error}"
             );
         }

@@ -14,13 +14,13 @@ use serde_json::Value;
 use tokio::io::AsyncReadExt;
 use tokio::process::Child;
 use tokio::time::timeout;
-use tribunal_adapter::group::apart;
+use tribunal_adapter::process_group::new_process_group;
 
 use self::system::{ask_to_end, end_with_parent, named_alike};
 use crate::exit::{Conclusion, first_lines};
 
 #[derive(Clone, Debug)]
-pub struct Answered {
+pub struct ChildOutput {
     pub verdict: Option<Conclusion>,
     pub why: Option<String>,
     pub run: Option<PathBuf>,
@@ -28,17 +28,17 @@ pub struct Answered {
 }
 
 /// How long a child may clean up after it was asked to end.
-const TO_END: Duration = Duration::from_secs(60);
+const EXIT_GRACE: Duration = Duration::from_secs(60);
 
 /// Runs a command line, without the program's name. Asks it to end after `limit`, when `stop`
 /// returns, or with this process. An inherited `stderr` shows the child's progress; a piped one
 /// explains a missing answer.
-pub async fn ask(
+pub async fn run(
     words: &[String],
     limit: Duration,
     stop: impl Future<Output = ()>,
     stderr: Stdio,
-) -> anyhow::Result<Answered> {
+) -> anyhow::Result<ChildOutput> {
     let program = std::env::current_exe().context("find this program")?;
     let mut command = tokio::process::Command::new(program);
     command
@@ -49,7 +49,7 @@ pub async fn ask(
         .stderr(stderr)
         .kill_on_drop(true);
     // This process passes on Ctrl-C, so the terminal must not send it too.
-    apart(command.as_std_mut());
+    new_process_group(command.as_std_mut());
     end_with_parent(command.as_std_mut());
     named_alike(command.as_std_mut());
     let child = command.spawn().context("start this program")?;
@@ -57,41 +57,41 @@ pub async fn ask(
     let stop = async {
         is_late = timeout(limit, stop).await.is_err();
     };
-    let ended = timeout(limit.saturating_add(TO_END), output(child, stop)).await;
+    let ended = timeout(limit.saturating_add(EXIT_GRACE), read_output(child, stop)).await;
     let done = ended.map(|done| done.context("wait for this program"));
     let done = done.ok().transpose()?;
     let stdout = done.as_ref().map_or(&[][..], |done| &done.stdout);
     let object: Value = serde_json::from_slice(stdout).unwrap_or_default();
     let Some(done) = done.filter(|_| !is_late) else {
-        return Ok(Answered {
+        return Ok(ChildOutput {
             verdict: None,
             why: Some(format!("it did not finish within {limit:?}")),
             run: object["run"].as_str().map(PathBuf::from),
             object: Value::Null,
         });
     };
-    let said = || {
-        let said = String::from_utf8_lossy(&done.stderr).into_owned();
-        let last: Vec<&str> = said.lines().rev().take(3).collect();
+    let message = || {
+        let message = String::from_utf8_lossy(&done.stderr).into_owned();
+        let last: Vec<&str> = message.lines().rev().take(3).collect();
         first_lines(&last.into_iter().rev().collect::<Vec<_>>().join("\n"), 3)
     };
-    Ok(Answered {
+    Ok(ChildOutput {
         verdict: serde_json::from_value(object["verdict"].clone()).ok(),
-        why: why(&object).or_else(|| object.is_null().then(said)),
+        why: find_reason(&object).or_else(|| object.is_null().then(message)),
         run: object["run"].as_str().map(PathBuf::from),
         object,
     })
 }
 
 /// Reads the output until the child exits. Asks it to end when `stop` returns.
-async fn output(mut child: Child, stop: impl Future<Output = ()>) -> io::Result<Output> {
+async fn read_output(mut child: Child, stop: impl Future<Output = ()>) -> io::Result<Output> {
     let (mut stdout, mut stderr) = (Vec::new(), Vec::new());
     let answer = child.stdout.take();
     let mut answer = answer.ok_or_else(|| io::Error::other("it has no stdout"))?;
-    let told = child.stderr.take();
-    let told = async {
-        match told {
-            Some(mut told) => told.read_to_end(&mut stderr).await,
+    let errors = child.stderr.take();
+    let errors = async {
+        match errors {
+            Some(mut errors) => errors.read_to_end(&mut stderr).await,
             None => Ok(0),
         }
     };
@@ -103,7 +103,7 @@ async fn output(mut child: Child, stop: impl Future<Output = ()>) -> io::Result<
         ask_to_end(&mut child);
         child.wait().await
     };
-    let (status, _, _) = tokio::try_join!(ended, answer.read_to_end(&mut stdout), told)?;
+    let (status, _, _) = tokio::try_join!(ended, answer.read_to_end(&mut stdout), errors)?;
     Ok(Output {
         status,
         stdout,
@@ -111,10 +111,10 @@ async fn output(mut child: Child, stop: impl Future<Output = ()>) -> io::Result<
     })
 }
 
-fn why(object: &Value) -> Option<String> {
+fn find_reason(object: &Value) -> Option<String> {
     let text = |value: &Value| value.as_str().map(str::to_owned);
-    if let Some(said) = text(&object["error"]).or_else(|| text(&object["reason"])) {
-        return Some(said);
+    if let Some(message) = text(&object["error"]).or_else(|| text(&object["reason"])) {
+        return Some(message);
     }
     let checks = [&object["checks"], &object["files"], &object["properties"]];
     let all = checks.into_iter().filter_map(Value::as_array).flatten();
@@ -123,15 +123,15 @@ fn why(object: &Value) -> Option<String> {
     let broken = broken.next()?;
     let witness = &broken["witness"];
     let name = text(&broken["checker"]).or_else(|| text(&broken["name"]));
-    let mut said = ["explanation", "why", "property"].into_iter();
-    let said = said.find_map(|field| match &witness[field] {
+    let mut message = ["explanation", "why", "property"].into_iter();
+    let message = message.find_map(|field| match &witness[field] {
         Value::Array(all) => all.first().and_then(text),
         one => text(one),
     });
-    let said = said.or_else(|| text(&broken["says"]));
-    Some(match (name, said) {
-        (Some(name), Some(said)) => format!("{name}: {said}"),
+    let message = message.or_else(|| text(&broken["says"]));
+    Some(match (name, message) {
+        (Some(name), Some(message)) => format!("{name}: {message}"),
         (Some(name), None) => format!("{name} is violated"),
-        (None, said) => said.unwrap_or_default(),
+        (None, message) => message.unwrap_or_default(),
     })
 }

@@ -10,13 +10,13 @@ use std::ffi::{OsStr, OsString};
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use tracing_subscriber::filter::LevelFilter;
-use tribunal_adapter::near::nearest;
+use tribunal_adapter::did_you_mean::did_you_mean;
 
 use crate::exit::{self, Conclusion};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use crate::{
     adapter, campaign, check, convert, doctor, files, findings, list, log, maelstrom, merge, node,
-    picture, protocols, serve, shell, simulate, suite, verify,
+    protocols, run_report, serve, shell, simulate, suite, verify,
 };
 
 /// Tests distributed systems: checks every reachable state of a small cluster, runs the same code
@@ -42,9 +42,9 @@ pub struct Cli {
         default_value_t,
         value_name = "FORMAT"
     )]
-    pub format: Format,
+    pub format: OutputFormat,
     #[command(subcommand)]
-    command: Command,
+    command: CliCommand,
 }
 
 const HELP: &str = "\
@@ -59,7 +59,7 @@ Start with:
 {all-args}{after-help}";
 
 #[derive(Subcommand, Debug)]
-enum Command {
+enum CliCommand {
     /// Run a system as real processes under faults, and judge what its clients saw
     Run(Box<campaign::RunArgs>),
     /// Check every reachable state of a small cluster
@@ -77,7 +77,7 @@ enum Command {
     /// Run seed after seed until the time is up, and summarize the failures
     Soak(Box<campaign::SoakArgs>),
     /// Write the page of a run again
-    Report(picture::ReportArgs),
+    Report(run_report::ReportArgs),
     /// Show a folder of runs in the browser
     Serve(serve::ServeArgs),
     /// Test a system of your own: create an example that works, or check yours
@@ -113,7 +113,7 @@ enum Command {
 
 /// Runs a command line, and returns the exit code.
 pub fn main(words: &[OsString]) -> u8 {
-    let command = words.get(place_of_command(words));
+    let command = words.get(command_index(words));
     let command = command.map(|word| word.to_string_lossy().into_owned());
     let command = command.unwrap_or_default();
     let cli = match Cli::read(words.iter().cloned()) {
@@ -122,44 +122,44 @@ pub fn main(words: &[OsString]) -> u8 {
             if error.use_stderr() && asks_for_json(words) {
                 let error = error.render().to_string();
                 let error = exit::first_lines(&error, 1);
-                output::tell_error(&command, error.trim_start_matches("error: "));
+                output::print_error(&command, error.trim_start_matches("error: "));
             }
-            return explain(&error);
+            return print_clap_error(&error);
         }
     };
-    if let Command::Node(options) = &cli.command {
+    if let CliCommand::Node(options) = &cli.command {
         return node::run(options);
     }
-    if let Command::Driver { system, arguments } = &cli.command {
+    if let CliCommand::Driver { system, arguments } = &cli.command {
         return match tribunal_adapter::shipped::drive(system, arguments) {
             Ok(true) => 0,
             Ok(false) => 1,
             // A node or a client says it to the user, in its log.
-            Err(error) => exit::failed(&exit::usage(error.to_string())),
+            Err(error) => exit::report_error(&exit::usage(error.to_string())),
         };
     }
-    log::listen(LevelFilter::WARN);
+    log::init(LevelFilter::WARN);
     let format = cli.format;
     match cli.run() {
         Ok(conclusion) => exit::code(conclusion),
         Err(error) => {
-            if format == Format::Json {
-                output::tell_error(&command, &format!("{error:#}"));
+            if format == OutputFormat::Json {
+                output::print_error(&command, &format!("{error:#}"));
             }
-            exit::failed(&error)
+            exit::report_error(&error)
         }
     }
 }
 
 /// The position of the command, which may come after `--format`.
-fn place_of_command(words: &[OsString]) -> usize {
-    let mut place = 1;
-    while let Some(word) = words.get(place).and_then(|word| word.to_str())
+fn command_index(words: &[OsString]) -> usize {
+    let mut index = 1;
+    while let Some(word) = words.get(index).and_then(|word| word.to_str())
         && word.starts_with("--format")
     {
-        place += if word == "--format" { 2 } else { 1 };
+        index += if word == "--format" { 2 } else { 1 };
     }
-    place
+    index
 }
 
 /// Whether a command line asks for JSON, even if the rest of it is wrong.
@@ -169,10 +169,10 @@ fn asks_for_json(words: &[OsString]) -> bool {
 }
 
 /// Why the words behind `tribunal` would be refused, if they would.
-pub fn refused(words: &[String]) -> Option<String> {
+pub fn usage_error(words: &[String]) -> Option<String> {
     let words = words.iter().map(String::as_str);
     match Cli::read(std::iter::once("tribunal").chain(words)) {
-        Ok(cli) => cli.refused(),
+        Ok(cli) => cli.campaign_error(),
         Err(error) => Some(error.to_string()),
     }
 }
@@ -183,11 +183,11 @@ impl Cli {
     /// Parses a command line. Quantities accept `-1`, which clap would take for another flag.
     pub fn read(words: impl IntoIterator<Item = impl Into<OsString>>) -> Result<Cli, clap::Error> {
         let mut words: Vec<OsString> = words.into_iter().map(Into::into).collect();
-        let place = place_of_command(&words);
-        maelstrom::translate(&mut words, place);
+        let index = command_index(&words);
+        maelstrom::translate(&mut words, index);
         let runs = |command: &OsString| command == "run" || command == "soak";
-        if words.get(place).is_some_and(runs) {
-            crate::systems::declare_faults(words[place + 1..].iter().map(OsString::as_os_str));
+        if words.get(index).is_some_and(runs) {
+            crate::systems::declare_faults(words[index + 1..].iter().map(OsString::as_os_str));
         }
         // Without a negative number, a flag that lacks its value must not consume the next flag.
         let negative = words.iter().any(|word| is_negative(word));
@@ -202,48 +202,48 @@ impl Cli {
             })
         });
         let read = command.try_get_matches_from(&words);
-        Cli::from_arg_matches(&read.map_err(|error| with_nearest(error, words.get(place)))?)
+        Cli::from_arg_matches(&read.map_err(|error| with_suggestion(error, words.get(index)))?)
     }
 
     /// Why a campaign would be refused before it starts.
-    pub fn refused(&self) -> Option<String> {
-        let Command::Run(args) = &self.command else {
+    pub fn campaign_error(&self) -> Option<String> {
+        let CliCommand::Run(args) = &self.command else {
             return None;
         };
         let campaign = args.asked.campaign();
-        let drawn = campaign.and_then(|campaign| campaign.faults_of_run());
+        let drawn = campaign.and_then(|campaign| campaign.load_schedule());
         drawn.err().map(|error| format!("{error:#}"))
     }
 
     fn run(self) -> anyhow::Result<Conclusion> {
         match self.command {
-            Command::List(args) => list::run(&args, self.format),
-            Command::Check(args) => check::run(*args, self.format),
-            Command::Simulate(args) => simulate::run(&args, self.format),
-            Command::Run(args) => campaign::run(*args, self.format),
-            Command::Soak(args) => campaign::soak(&args, self.format),
-            Command::Verify(args) => verify::run(*args, self.format),
-            Command::Convert(args) => convert::run(args, self.format),
-            Command::Replay(args) => campaign::replay(args, self.format),
-            Command::Shrink(args) => campaign::shrink(&args, self.format),
-            Command::Adapter(args) => adapter::run(args, self.format),
-            Command::Protocol(args) => protocols::run(args, self.format),
-            Command::Files(args) => files::run(args, self.format),
-            Command::Findings(args) => findings::run(&args, self.format),
-            Command::Report(args) => picture::run(&args, self.format),
-            Command::Serve(args) => serve::run(&args, self.format),
-            Command::Suite(args) => suite::run(args, refused, self.format),
-            Command::Merge(args) => merge::run(&args, self.format),
-            Command::Completions(args) => shell::completions(&args, Cli::command(), self.format),
-            Command::Man(args) => shell::man(&args, Cli::command(), self.format),
-            Command::Doctor => doctor::run(self.format),
-            Command::Node(_) | Command::Driver { .. } => unreachable!("`main` ran them"),
+            CliCommand::List(args) => list::run(&args, self.format),
+            CliCommand::Check(args) => check::run(*args, self.format),
+            CliCommand::Simulate(args) => simulate::run(&args, self.format),
+            CliCommand::Run(args) => campaign::run(*args, self.format),
+            CliCommand::Soak(args) => campaign::soak(&args, self.format),
+            CliCommand::Verify(args) => verify::run(*args, self.format),
+            CliCommand::Convert(args) => convert::run(args, self.format),
+            CliCommand::Replay(args) => campaign::replay(args, self.format),
+            CliCommand::Shrink(args) => campaign::shrink(&args, self.format),
+            CliCommand::Adapter(args) => adapter::run(args, self.format),
+            CliCommand::Protocol(args) => protocols::run(args, self.format),
+            CliCommand::Files(args) => files::run(args, self.format),
+            CliCommand::Findings(args) => findings::run(&args, self.format),
+            CliCommand::Report(args) => run_report::run(&args, self.format),
+            CliCommand::Serve(args) => serve::run(&args, self.format),
+            CliCommand::Suite(args) => suite::run(args, usage_error, self.format),
+            CliCommand::Merge(args) => merge::run(&args, self.format),
+            CliCommand::Completions(args) => shell::completions(&args, Cli::command(), self.format),
+            CliCommand::Man(args) => shell::man(&args, Cli::command(), self.format),
+            CliCommand::Doctor => doctor::run(self.format),
+            CliCommand::Node(_) | CliCommand::Driver { .. } => unreachable!("`main` ran them"),
         }
     }
 }
 
 /// Replaces clap's suggestions with ours: for `version`, clap suggests `verify`.
-fn with_nearest(mut error: clap::Error, command: Option<&OsString>) -> clap::Error {
+fn with_suggestion(mut error: clap::Error, command: Option<&OsString>) -> clap::Error {
     let (typed, proposed) = match error.kind() {
         ErrorKind::InvalidSubcommand => (
             ContextKind::InvalidSubcommand,
@@ -269,7 +269,7 @@ fn with_nearest(mut error: clap::Error, command: Option<&OsString>) -> clap::Err
         let typed = typed.to_string();
         let is_alike = |it: &&str| it.starts_with("--") == typed.starts_with("--");
         let known: Vec<&str> = known.iter().map(String::as_str).filter(is_alike).collect();
-        nearest(&typed, &known)
+        did_you_mean(&typed, &known)
     });
     for kind in [proposed, ContextKind::Suggested, ContextKind::Usage] {
         error.remove(kind);
@@ -286,11 +286,11 @@ fn is_negative(word: &OsStr) -> bool {
 }
 
 /// Prints help to stdout, and errors in a few lines to stderr.
-fn explain(error: &clap::Error) -> u8 {
+fn print_clap_error(error: &clap::Error) -> u8 {
     let text = error.render().to_string();
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => {
-            return output::line(text.trim_end()).map_or(exit::HARNESS, |()| 0);
+            return output::print_line(text.trim_end()).map_or(exit::HARNESS, |()| 0);
         }
         // A new user typed only the program's name.
         ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => eprintln!("{}", text.trim_end()),
@@ -318,8 +318,8 @@ mod tests {
             "--format", "human",
         ]);
         let cli = cli.unwrap();
-        assert_eq!(cli.format, Format::Human);
-        let Command::Run(args) = cli.command else {
+        assert_eq!(cli.format, OutputFormat::Human);
+        let CliCommand::Run(args) = cli.command else {
             panic!("not `run`")
         };
         assert_eq!(args.asked.campaign().unwrap().nodes, 7);
@@ -360,7 +360,7 @@ mod tests {
         let (mut checked, mut run) = (0, 0);
         let is_built = |bug: &Bug| !bug.hosts.is_empty();
         for (system, bug) in rows().filter(|(_, bug)| is_built(bug)) {
-            let Command::Check(args) = words("check", system.name, bug).command else {
+            let CliCommand::Check(args) = words("check", system.name, bug).command else {
                 panic!("not `check`")
             };
             let models = crate::program::models();
@@ -371,14 +371,15 @@ mod tests {
             checked += 1;
         }
         let can_run = |bug: &Bug| bug.hosts.contains(&"run") || !bug.run_args.is_empty();
-        for (system, bug) in rows().filter(|(system, bug)| system.runs.is_some() && can_run(bug)) {
-            let Command::Run(args) = words("run", system.name, bug).command else {
+        for (system, bug) in rows().filter(|(system, bug)| system.server.is_some() && can_run(bug))
+        {
+            let CliCommand::Run(args) = words("run", system.name, bug).command else {
                 panic!("not `run`")
             };
             let drawn = args
                 .asked
                 .campaign()
-                .and_then(|campaign| campaign.faults_of_run());
+                .and_then(|campaign| campaign.load_schedule());
             if let Err(error) = drawn {
                 panic!("{}: {error:#}", bug.name);
             }

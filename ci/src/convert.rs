@@ -7,11 +7,11 @@ use std::time::Instant;
 
 use anyhow::Context as _;
 use serde::Serialize;
-use tribunal_histories::{Event, History, Kind, Nil, Value, Written};
+use tribunal_histories::{Event, History, Kind, Nil, Value, WriteFormat};
 
 use crate::exit::{Conclusion, usage};
 use crate::input;
-use crate::output::{self, Format, shell_path};
+use crate::output::{self, OutputFormat, shell_path};
 use crate::program;
 use crate::units::one_of;
 
@@ -23,22 +23,22 @@ pub struct ConvertArgs {
     pub file: PathBuf,
     /// The new format
     #[arg(long, value_name = "FORMAT", value_parser = one_of([
-        ("jsonl", Written::Jsonl, "JSON Lines with a header, as `run` writes them"),
-        ("edn", Written::Edn, "Jepsen's EDN, with the header in a comment"),
+        ("jsonl", WriteFormat::Jsonl, "JSON Lines with a header, as `run` writes them"),
+        ("edn", WriteFormat::Edn, "Jepsen's EDN, with the header in a comment"),
     ]))]
-    pub to: Written,
+    pub to: WriteFormat,
     /// The format of the file [default: detected]
     #[arg(long, value_parser = input::format_parser(), value_name = "FORMAT")]
     pub from: Option<tribunal_histories::Format>,
     #[command(flatten)]
-    pub said: input::Said,
+    pub said: input::MeaningArgs,
     /// The new file, which must not exist yet [default: stdout]
     #[arg(long, value_name = "FILE")]
     pub out: Option<PathBuf>,
 }
 
 #[derive(Debug, Serialize)]
-struct Converted {
+struct ConvertJson {
     file: PathBuf,
     from: &'static str,
     workload: String,
@@ -46,24 +46,24 @@ struct Converted {
     out: PathBuf,
 }
 
-pub fn run(args: ConvertArgs, format: Format) -> anyhow::Result<Conclusion> {
-    if format == Format::Json && args.out.is_none() {
+pub fn run(args: ConvertArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
+    if format == OutputFormat::Json && args.out.is_none() {
         let why =
             "with --format json, stdout is one object; write the history to a file with --out";
         return Err(usage(why));
     }
     let begun = Instant::now();
-    let path = input::path_of(&args.file, "convert")?;
+    let path = input::history_path(&args.file, "convert")?;
     let to = match args.to {
-        Written::Edn => "edn",
-        Written::Jsonl => "jsonl",
+        WriteFormat::Edn => "edn",
+        WriteFormat::Jsonl => "jsonl",
     };
     let from = args.from.map(|from| format!(" --from {}", from.name()));
-    let typed = from.unwrap_or_default() + &args.said.typed();
+    let typed = from.unwrap_or_default() + &args.said.to_flags();
     let (program, file) = (program::name(), shell_path(&args.file));
     let again = format!("{program} convert {file} --to {to}{typed}");
-    let (history, from) = input::read(&path, args.from, args.said.reading(), &again)?;
-    input::tell(&history, &path);
+    let (history, from) = input::read(&path, args.from, args.said.read_options(), &again)?;
+    input::print_notes(&history, &path);
     if !history.left_out.is_empty() {
         let names = history.left_out.join("`, `");
         eprintln!("note: left out the unknown fields `{names}`");
@@ -94,17 +94,17 @@ pub fn run(args: ConvertArgs, format: Format) -> anyhow::Result<Conclusion> {
         "wrote {events} events of the workload `{workload}` to {} (read as {from})",
         out.display()
     );
-    let converted = Converted {
+    let converted = ConvertJson {
         file: args.file,
         from: from.name(),
         workload,
         events,
         out,
     };
-    output::done("convert", begun, converted, format, || shown)
+    output::print_done("convert", begun, converted, format, || shown)
 }
 
-fn write(history: &History, to: Written, out: &PathBuf) -> anyhow::Result<()> {
+fn write(history: &History, to: WriteFormat, out: &PathBuf) -> anyhow::Result<()> {
     let file = OpenOptions::new().write(true).create_new(true).open(out);
     let file = file.map_err(|error| {
         let out = out.display();

@@ -9,19 +9,19 @@ use std::collections::BTreeSet;
 use serde::Deserialize;
 use serde_json::Value as Json;
 use tribunal_checker::Spec;
+use tribunal_checker::checkers::{CheckerReport, Proof};
 use tribunal_checker::linearizability::witness::Witness;
-use tribunal_checker::oracle::{Judged, Proof};
 use tribunal_histories::{History, Operation, Outcome, Value};
 
-use crate::child::Answered;
+use crate::child::ChildOutput;
+use crate::html::brief;
 use crate::output::joined;
-use crate::page::brief;
 
 /// How a sentence begins if the kind is uncertain.
 pub const NO_ORDER: &str = "No order explains";
 
 /// The anomalies, by the names that the checkers use.
-const KINDS: [(&str, &str); 24] = [
+const ANOMALIES: [(&str, &str); 24] = [
     ("garbage-read", "A garbage read"),
     ("duplicate-elements", "A duplicate element"),
     ("incompatible-order", "Incompatible orders"),
@@ -48,32 +48,32 @@ const KINDS: [(&str, &str); 24] = [
     ("Session Order", "A client that went back"),
 ];
 
-pub fn sentence(history: &History, judged: &Judged) -> Option<String> {
-    Some(of_proof(history, judged.proof()?))
+pub fn sentence(history: &History, judged: &CheckerReport) -> Option<String> {
+    Some(explain_proof(history, judged.proof()?))
 }
 
-pub fn of_proof(history: &History, proof: Proof<'_>) -> String {
+pub fn explain_proof(history: &History, proof: Proof<'_>) -> String {
     let witness = match proof {
         Proof::Order(witness) => witness,
-        Proof::Operations(witness) => return of_data(witness),
+        Proof::Operations(witness) => return explain_anomaly(witness),
     };
-    let said = of_order(history, witness).unwrap_or_else(|| {
+    let text = explain_order(history, witness).unwrap_or_else(|| {
         let (first, rest) = witness.explanation.split_at(1);
         format!("{}{rest}.", first.to_uppercase())
     });
     match answered_by(history, witness) {
-        Some(node) => format!("{said} The answer came from {node}."),
-        None => said,
+        Some(node) => format!("{text} The answer came from {node}."),
+        None => text,
     }
 }
 
 /// The sentence for a command's answer, with its evidence. If no history was refuted, the reason for
 /// the verdict.
-pub fn of_answer(answered: &Answered) -> Option<String> {
-    let all = [&answered.object["checks"], &answered.object["files"]];
+pub fn explain_output(output: &ChildOutput) -> Option<String> {
+    let all = [&output.object["checks"], &output.object["files"]];
     let mut all = all.into_iter().filter_map(Json::as_array).flatten();
     let refuted = all.find(|it| it["verdict"] == "invalid" && it["says"].is_string());
-    refuted.map(with_evidence).or_else(|| answered.why.clone())
+    refuted.map(with_evidence).or_else(|| output.why.clone())
 }
 
 /// The sentence of a check, with a line for each operation that proves it, or each step of a cycle.
@@ -82,12 +82,12 @@ fn with_evidence(check: &Json) -> String {
     let listed = |field: &str| check["witness"][field].as_array().into_iter().flatten();
     let shown = |value: &Json| brief(&Value::deserialize(value).unwrap_or_default());
     let operations = listed("needed").map(|it| {
-        let told = match (&it["value"], it.get("seen")) {
+        let values = match (&it["value"], it.get("seen")) {
             (Json::Null, Some(answer)) => shown(answer),
             (value, Some(answer)) => format!("{} -> {}", shown(value), shown(answer)),
             (value, None) => shown(value),
         };
-        format!("process {} {} {told}", it["process"], text(&it["f"]))
+        format!("process {} {} {values}", it["process"], text(&it["f"]))
     });
     let steps = listed("links").zip(listed("why")).map(|(_, why)| text(why));
     let says = [text(&check["says"])].into_iter();
@@ -95,16 +95,16 @@ fn with_evidence(check: &Json) -> String {
 }
 
 /// The sentence for contradicting operations, from a checker's witness.
-fn of_data(witness: &Json) -> String {
+fn explain_anomaly(witness: &Json) -> String {
     let text = |field: &str| witness[field].as_str();
     let name = text("anomaly").or(text("property")).unwrap_or_default();
     let links = witness["links"].as_array().map_or(&[][..], Vec::as_slice);
     if !links.is_empty() {
-        return of_cycle(name, links);
+        return explain_cycle(name, links);
     }
     let why = witness["why"][0].as_str().or(text("why"));
     let why = why.unwrap_or_default();
-    let kind = KINDS.iter().find(|(it, _)| *it == name).map(|it| it.1);
+    let kind = ANOMALIES.iter().find(|(it, _)| *it == name).map(|it| it.1);
     match (kind, text("pattern"), &witness["key"]) {
         (Some(kind), _, Json::Null) => format!("{kind}: {why}."),
         (Some(kind), _, key) => format!("{kind} (key {key}): {why}."),
@@ -115,13 +115,13 @@ fn of_data(witness: &Json) -> String {
 }
 
 /// The sentence for a cycle of transactions.
-fn of_cycle(name: &str, links: &[Json]) -> String {
+fn explain_cycle(name: &str, links: &[Json]) -> String {
     let kinds = links.iter().filter_map(|link| link["kind"].as_str());
     let mut kinds: Vec<&str> = kinds.collect();
     if kinds.first() != Some(&"rw") {
         kinds.rotate_left(1);
     }
-    let said = match kinds[..] {
+    let text = match kinds[..] {
         ["rw", "rw"] => {
             "A write skew: two transactions each missed what the other wrote, and both took effect."
         }
@@ -151,7 +151,7 @@ fn of_cycle(name: &str, links: &[Json]) -> String {
             return format!("{NO_ORDER} these {count} transactions ({name}).");
         }
     };
-    said.to_owned()
+    text.to_owned()
 }
 
 /// The node that gave the unexplained answer, if the history shows it, even after a redirect.
@@ -163,7 +163,7 @@ fn answered_by<'a>(history: &'a History, witness: &Witness) -> Option<&'a str> {
 }
 
 /// The sentence for a single object without a valid order, if the kind is certain.
-fn of_order(history: &History, witness: &Witness) -> Option<String> {
+fn explain_order(history: &History, witness: &Witness) -> Option<String> {
     let refuted = witness.refuted.as_ref()?;
     let all = history.operations().ok()?;
     let begun = |it: &&Operation| it.key == witness.key && it.invoked <= witness.prefix.last;
@@ -187,16 +187,16 @@ fn of_order(history: &History, witness: &Witness) -> Option<String> {
                 ),
                 None => format!(
                     "A value that nobody wrote to its key: a read of {key} returned {value}{}.",
-                    elsewhere(&all, refuted, answer)
+                    other_key_hint(&all, refuted, answer)
                 ),
             })
         }
         Spec::Register | Spec::CasRegister | Spec::Kv => {
-            stale(&on_key, refuted, &history.header.initial, &named("key"))
+            explain_stale_read(&on_key, refuted, &history.header.initial, &named("key"))
         }
         _ if witness.never_written => {
             let (f, value) = (&refuted.f, brief(answer));
-            let whose = elsewhere(&all, refuted, answer);
+            let whose = other_key_hint(&all, refuted, answer);
             Some(format!("A value that was never added: a {f} returned {value}{whose}."))
         }
         Spec::Queue | Spec::Stack | Spec::Deque | Spec::PriorityQueue
@@ -218,24 +218,24 @@ fn of_order(history: &History, witness: &Witness) -> Option<String> {
             let is_before =
                 |it: &&&Operation| it.process == refuted.process && it.invoked < refuted.invoked;
             let before = on_key.iter().rfind(is_before)?;
-            is_got(before).then(|| {
+            is_acquired(before).then(|| {
                 let (process, lock) = (refuted.process, named("lock"));
                 format!("A lost lock: process {process} held {lock}, and could not release it.")
             })
         }
         Spec::Counter if history.header.initial == Value::Null => {
-            miscounted(&on_key, refuted, &named("counter"))
+            explain_count(&on_key, refuted, &named("counter"))
         }
         Spec::Mutex | Spec::OwnedMutex | Spec::ReentrantMutex | Spec::FencedLock => {
             let is_owned = witness.spec != Spec::Mutex;
-            let holder = holder(&on_key, refuted, witness.prefix.last, is_owned)?;
+            let holder = lock_holder(&on_key, refuted, witness.prefix.last, is_owned)?;
             Some(format!(
                 "Two clients hold {} at once: process {holder} had it when process {} got it.",
                 named("lock"),
                 refuted.process
             ))
         }
-        Spec::Set | Spec::Multiset | Spec::Log => missing(&on_key, refuted).map(|element| {
+        Spec::Set | Spec::Multiset | Spec::Log => missing_element(&on_key, refuted).map(|element| {
             format!(
                 "A missing element: {} was added before the read began, and the read did not return it.",
                 brief(element)
@@ -246,7 +246,7 @@ fn of_order(history: &History, witness: &Witness) -> Option<String> {
 }
 
 /// Where the value of an answer was written instead, if only one operation did that.
-fn elsewhere(all: &[Operation], refuted: &Operation, answer: &Value) -> String {
+fn other_key_hint(all: &[Operation], refuted: &Operation, answer: &Value) -> String {
     let is_put = |it: &&Operation| it.argument == *answer && it.outcome != Outcome::Fail;
     let others: Vec<&Operation> = all.iter().filter(is_put).collect();
     match (
@@ -269,7 +269,7 @@ fn is_read(operation: &Operation) -> bool {
 }
 
 /// A value that a register certainly held at some time during the operation.
-fn held(operation: &Operation) -> Option<&Value> {
+fn certain_value(operation: &Operation) -> Option<&Value> {
     let Outcome::Ok(answer) = &operation.outcome else {
         return None;
     };
@@ -297,7 +297,12 @@ fn may_leave(operation: &Operation, value: &Value) -> bool {
 }
 
 /// A read of a value that had been replaced before the read began.
-fn stale(on_key: &[&Operation], late: &Operation, initial: &Value, key: &str) -> Option<String> {
+fn explain_stale_read(
+    on_key: &[&Operation],
+    late: &Operation,
+    initial: &Value,
+    key: &str,
+) -> Option<String> {
     let (found, did) = match (&late.outcome, &late.argument) {
         (Outcome::Ok(answer), _) if is_read(late) => (answer, None),
         (Outcome::Ok(answer), Value::List(pair))
@@ -318,26 +323,29 @@ fn stale(on_key: &[&Operation], late: &Operation, initial: &Value, key: &str) ->
     }
     // The end of the last write of this value, if all of them are known to have taken effect.
     let last = writers.try_fold(0, |last, writer| {
-        let completed = writer.completed.filter(|_| held(writer).is_some())?;
+        let completed = writer
+            .completed
+            .filter(|_| certain_value(writer).is_some())?;
         Some(last.max(completed))
     })?;
     let is_newer = |it: &&&Operation| {
         let is_over = it.completed.is_some_and(|at| at < late.invoked);
-        it.invoked >= last && is_over && held(it).is_some_and(|value| value != found)
+        it.invoked >= last && is_over && certain_value(it).is_some_and(|value| value != found)
     };
     let newer = on_key.iter().filter(is_newer);
     let newer = newer.max_by_key(|it| it.completed)?;
     let may_replace = |it: &&Operation| {
-        let is_over = it.completed.is_some_and(|at| at < newer.invoked) && held(it).is_some();
+        let is_over =
+            it.completed.is_some_and(|at| at < newer.invoked) && certain_value(it).is_some();
         let is_other = it.invoked != newer.invoked && it.invoked < late.invoked;
         let is_write = !is_read(it) && it.outcome != Outcome::Fail;
-        is_other && is_write && !is_over && held(it) != held(newer)
+        is_other && is_write && !is_over && certain_value(it) != certain_value(newer)
     };
     let when = match on_key.iter().any(may_replace) {
         true => "before",
         false => "when",
     };
-    let (newer, found) = (brief(held(newer)?), brief(found));
+    let (newer, found) = (brief(certain_value(newer)?), brief(found));
     Some(match did {
         None => format!(
             "A stale read: {key} held {newer} {when} the read began, and the read returned {found}."
@@ -351,7 +359,7 @@ fn stale(on_key: &[&Operation], late: &Operation, initial: &Value, key: &str) ->
 
 /// A read of a counter that is only incremented returned less than had been done for certain, or
 /// more than can have been.
-fn miscounted(on_key: &[&Operation], read: &Operation, counter: &str) -> Option<String> {
+fn explain_count(on_key: &[&Operation], read: &Operation, counter: &str) -> Option<String> {
     let Outcome::Ok(Value::Int(found)) = read.outcome else {
         return None;
     };
@@ -383,15 +391,20 @@ fn miscounted(on_key: &[&Operation], read: &Operation, counter: &str) -> Option<
 }
 
 /// Whether an operation got a lock.
-fn is_got(operation: &Operation) -> bool {
+fn is_acquired(operation: &Operation) -> bool {
     operation.f == "acquire"
         && matches!(&operation.outcome, Outcome::Ok(answer) if *answer != Value::Bool(false))
 }
 
 /// The process that held a lock while another one acquired it, and had not begun to release it.
-fn holder(on_key: &[&Operation], second: &Operation, last: u64, is_owned: bool) -> Option<u64> {
+fn lock_holder(
+    on_key: &[&Operation],
+    second: &Operation,
+    last: u64,
+    is_owned: bool,
+) -> Option<u64> {
     let is_first = |it: &&&Operation| {
-        it.process != second.process && is_got(it) && it.completed.is_some_and(|at| at <= last)
+        it.process != second.process && is_acquired(it) && it.completed.is_some_and(|at| at <= last)
     };
     let first = on_key.iter().filter(is_first);
     let first = first.max_by_key(|it| it.completed)?;
@@ -401,11 +414,11 @@ fn holder(on_key: &[&Operation], second: &Operation, last: u64, is_owned: bool) 
             && it.outcome != Outcome::Fail
             && it.completed.is_none_or(|at| at > first.invoked)
     };
-    (is_got(second) && !on_key.iter().any(may_free)).then_some(first.process)
+    (is_acquired(second) && !on_key.iter().any(may_free)).then_some(first.process)
 }
 
 /// An element that was added, never removed, and is missing from a read.
-fn missing<'a>(on_key: &[&'a Operation], read: &Operation) -> Option<&'a Value> {
+fn missing_element<'a>(on_key: &[&'a Operation], read: &Operation) -> Option<&'a Value> {
     let listed: BTreeSet<&Value> = match &read.outcome {
         Outcome::Ok(Value::List(all)) if read.f == "read" => all.iter().collect(),
         _ => return None,
@@ -425,7 +438,7 @@ fn missing<'a>(on_key: &[&'a Operation], read: &Operation) -> Option<&'a Value> 
 #[cfg(test)]
 mod tests {
     use serde_json::json;
-    use tribunal_checker::{Limits, Oracle};
+    use tribunal_checker::{Checker, Limits};
 
     use super::*;
 
@@ -434,7 +447,7 @@ mod tests {
 
     /// The sentence about a history, of which each line is an event: process, kind,
     /// operation and value.
-    fn said(workload: &str, oracle: Oracle, events: &[(u64, &str, &str, &str)]) -> String {
+    fn said(workload: &str, oracle: Checker, events: &[(u64, &str, &str, &str)]) -> String {
         let mut text = format!(
             "{{\"format\":\"tribunal-history\",\"version\":1,\"workload\":\"{workload}\"}}\n"
         );
@@ -452,7 +465,7 @@ mod tests {
     }
 
     fn of_register(events: &[(u64, &str, &str, &str)]) -> String {
-        said("register", Oracle::Order(Spec::CasRegister), events)
+        said("register", Checker::Order(Spec::CasRegister), events)
     }
 
     /// An operation that nothing overlaps.
@@ -484,8 +497,8 @@ mod tests {
         );
         // A cas that never found what it needed has not left the 5.
         let cas = [(1, "invoke", "cas", "[6,5]")];
-        let said = of_register(&[&cas[..], &seven, &read].concat());
-        assert!(said.starts_with(NO_ORDER), "{said}");
+        let text = of_register(&[&cas[..], &seven, &read].concat());
+        assert!(text.starts_with(NO_ORDER), "{text}");
         let failed = [(1, "invoke", "write", "5"), (1, "fail", "write", "5")];
         assert_eq!(
             of_register(&[&failed[..], &read].concat()),
@@ -522,9 +535,9 @@ mod tests {
                 (process, "ok", "acquire", token),
             ]
         };
-        let said = |events: &[_]| said("lock", Oracle::Order(Spec::FencedLock), events);
+        let text = |events: &[_]| said("lock", Checker::Order(Spec::FencedLock), events);
         assert_eq!(
-            said(&[got(1, "1"), got(2, "2")].concat()),
+            text(&[got(1, "1"), got(2, "2")].concat()),
             "Two clients hold lock 3 at once: process 1 had it when process 2 got it."
         );
         // What is wrong here is that the token is smaller.
@@ -532,8 +545,8 @@ mod tests {
             (1, "invoke", "release", "null"),
             (1, "ok", "release", "null"),
         ];
-        let said = said(&[got(1, "5"), freed, got(2, "2")].concat());
-        assert!(said.starts_with(NO_ORDER), "{said}");
+        let text = text(&[got(1, "5"), freed, got(2, "2")].concat());
+        assert!(text.starts_with(NO_ORDER), "{text}");
     }
 
     #[test]
@@ -543,13 +556,13 @@ mod tests {
             alone("release", "null", "false"),
         ];
         assert_eq!(
-            said("lock", Oracle::Order(Spec::OwnedMutex), &lock.concat()),
+            said("lock", Checker::Order(Spec::OwnedMutex), &lock.concat()),
             "A lost lock: process 0 held lock 3, and could not release it."
         );
         let one = alone("increment", "null", "null");
         let counted = |read: &str| {
             let events = [one, one, alone("read", "null", read)].concat();
-            said("counter", Oracle::Order(Spec::Counter), &events)
+            said("counter", Checker::Order(Spec::Counter), &events)
         };
         assert_eq!(
             counted("1"),
@@ -565,13 +578,13 @@ mod tests {
     fn an_element_is_delivered_twice_if_it_was_added_once() {
         let taken = alone("dequeue", "null", "4");
         let once = [alone("enqueue", "4", "4"), taken, taken].concat();
-        let said = |events: &[_]| said("queue", Oracle::Order(Spec::Queue), events);
+        let text = |events: &[_]| said("queue", Checker::Order(Spec::Queue), events);
         assert_eq!(
-            said(&once),
+            text(&once),
             "A double delivery: a dequeue returned 4, which had already been taken out."
         );
         assert_eq!(
-            said(&taken),
+            text(&taken),
             "A value that was never added: a dequeue returned 4."
         );
     }
@@ -584,7 +597,7 @@ mod tests {
             alone("read", "null", "[4]"),
         ];
         assert_eq!(
-            said("set", Oracle::Order(Spec::Set), &events.concat()),
+            said("set", Checker::Order(Spec::Set), &events.concat()),
             "A missing element: 5 was added before the read began, and the read did not return it."
         );
     }
@@ -596,7 +609,7 @@ mod tests {
                 .iter()
                 .map(|kind| json!({ "kind": kind, "key": 1 }))
                 .collect();
-            of_data(&json!({ "anomaly": "G2-item", "why": [], "links": links }))
+            explain_anomaly(&json!({ "anomaly": "G2-item", "why": [], "links": links }))
         };
         for (kinds, kind) in [
             (&["rw", "rw"][..], "A write skew: "),
@@ -612,10 +625,13 @@ mod tests {
             assert!(cycle(kinds).starts_with(kind), "{}", cycle(kinds));
         }
         let aborted = json!({ "anomaly": "G1a", "why": ["T1 read 2"] });
-        assert_eq!(of_data(&aborted), "An aborted read (G1a): T1 read 2.");
+        assert_eq!(
+            explain_anomaly(&aborted),
+            "An aborted read (G1a): T1 read 2."
+        );
         let lost = json!({ "property": "lost", "key": 4, "why": "2 is gone" });
-        assert_eq!(of_data(&lost), "Lost data (key 4): 2 is gone.");
+        assert_eq!(explain_anomaly(&lost), "Lost data (key 4): 2 is gone.");
         let weaker = json!({ "property": "causal", "pattern": "ThinAirRead", "why": "O1" });
-        assert_eq!(of_data(&weaker), "Not causal (ThinAirRead): O1.");
+        assert_eq!(explain_anomaly(&weaker), "Not causal (ThinAirRead): O1.");
     }
 }

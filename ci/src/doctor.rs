@@ -3,17 +3,17 @@
 use std::time::Instant;
 
 use serde::Serialize;
-use tribunal_nemesis::Struck;
-use tribunal_nemesis::inside::{self, Kind};
+use tribunal_nemesis::FaultScope;
+use tribunal_nemesis::netns::{self, Kind};
 
 use crate::campaign::{check_platform, lacking_addresses, lacking_user};
 use crate::exit::Conclusion;
-use crate::output::{self, Format, Items, joined};
+use crate::output::{self, ItemList, OutputFormat, joined};
 
 const NODES: u8 = 5;
 
 #[derive(Serialize)]
-struct Item {
+struct Diagnostic {
     name: &'static str,
     able: bool,
     about: String,
@@ -22,52 +22,52 @@ struct Item {
     mend: Option<String>,
 }
 
-pub fn run(format: Format) -> anyhow::Result<Conclusion> {
+pub fn run(format: OutputFormat) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
-    let mut items = vec![switch(), proxy(), clock(), disk()];
-    items.extend(addresses().into_iter().chain(user()));
-    let shown = |item: &Item| {
+    let mut items = vec![probe_switch(), probe_proxy(), probe_clock(), probe_disk()];
+    items.extend(probe_addresses().into_iter().chain(probe_user()));
+    let shown = |item: &Diagnostic| {
         let able = if item.able { "yes" } else { "no " };
         let mend = item.mend.as_ref();
         let mend = mend.map_or_else(String::new, |mend| format!("\n            try: {mend}"));
         format!("{able}  {:7} {}{mend}", item.name, item.about)
     };
     let text = joined(items.iter().map(shown), "\n");
-    output::done("doctor", began, Items { items }, format, || text)
+    output::print_done("doctor", began, ItemList { items }, format, || text)
 }
 
-fn switch() -> Item {
+fn probe_switch() -> Diagnostic {
     let what = "--net switch: every node gets a network of its own";
-    match inside::probe() {
-        Ok(Kind::Tun) => ability("switch", &format!("{what} (through /dev/net/tun)"), None),
-        Ok(Kind::Packet) => ability("switch", &format!("{what} (through packet sockets)"), None),
-        Err(obstacle) => Item {
+    match netns::probe() {
+        Ok(Kind::Tun) => diagnostic("switch", &format!("{what} (through /dev/net/tun)"), None),
+        Ok(Kind::Packet) => diagnostic("switch", &format!("{what} (through packet sockets)"), None),
+        Err(obstacle) => Diagnostic {
             mend: Some(obstacle.mend().to_owned()),
-            ..ability("switch", what, Some(obstacle.to_string()))
+            ..diagnostic("switch", what, Some(obstacle.to_string()))
         },
     }
 }
 
 /// Proxies need no special support.
-fn proxy() -> Item {
+fn probe_proxy() -> Diagnostic {
     let what = "--net proxy: nodes reach each other through proxies";
     let lacking = check_platform().err().map(|why| why.to_string());
-    ability("proxy", what, lacking)
+    diagnostic("proxy", what, lacking)
 }
 
-fn clock() -> Item {
+fn probe_clock() -> Diagnostic {
     let what = "--faults clock: every node gets a clock of its own";
-    ability("clock", what, Struck::Clocks.lacking(&[]))
+    diagnostic("clock", what, FaultScope::Clocks.lacking(&[]))
 }
 
-fn disk() -> Item {
+fn probe_disk() -> Diagnostic {
     let what =
         "--faults power-loss,disk-error,slow-disk,full-disk: syncs and writes fail or take long";
-    ability("disk", what, Struck::Disks.lacking(&[]))
+    diagnostic("disk", what, FaultScope::Disks.lacking(&[]))
 }
 
-fn ability(name: &'static str, what: &str, lacking: Option<String>) -> Item {
-    Item {
+fn diagnostic(name: &'static str, what: &str, lacking: Option<String>) -> Diagnostic {
+    Diagnostic {
         name,
         able: lacking.is_none(),
         about: lacking.map_or_else(|| what.to_owned(), |why| format!("{what}; {why}")),
@@ -76,9 +76,9 @@ fn ability(name: &'static str, what: &str, lacking: Option<String>) -> Item {
 }
 
 /// Only mentioned if there are too few.
-fn addresses() -> Option<Item> {
+fn probe_addresses() -> Option<Diagnostic> {
     let mend = lacking_addresses(NODES)?;
-    Some(Item {
+    Some(Diagnostic {
         name: "address",
         able: false,
         about: format!("--net proxy for third-party systems: {NODES} local addresses"),
@@ -87,10 +87,10 @@ fn addresses() -> Option<Item> {
 }
 
 /// Only mentioned if it is missing, because most servers run as any user.
-fn user() -> Option<Item> {
+fn probe_user() -> Option<Diagnostic> {
     let what = "`user` under [node] in a system.toml, for servers that refuse to run as root";
-    Some(Item {
-        mend: Some(inside::mend().to_owned()),
-        ..ability("user", what, Some(lacking_user()?))
+    Some(Diagnostic {
+        mend: Some(netns::mend().to_owned()),
+        ..diagnostic("user", what, Some(lacking_user()?))
     })
 }

@@ -26,11 +26,11 @@ pub const HARNESS: u8 = 255;
 /// distinguishes such mistakes from harness failures.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub struct Usage(pub String);
+pub struct UsageError(pub String);
 
 /// A question about a file, which the user can answer with flags.
 #[derive(Debug, Default)]
-pub struct Question {
+pub struct FileQuestion {
     /// Includes the position in the file.
     pub text: String,
     /// The command to repeat with the flags of an answer.
@@ -39,7 +39,7 @@ pub struct Question {
     pub flags: Vec<String>,
 }
 
-impl fmt::Display for Question {
+impl fmt::Display for FileQuestion {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text)?;
         let mut flags = self.flags.iter();
@@ -47,22 +47,22 @@ impl fmt::Display for Question {
     }
 }
 
-impl std::error::Error for Question {}
+impl std::error::Error for FileQuestion {}
 
 pub fn is_usage(error: &anyhow::Error) -> bool {
-    error.is::<Usage>() || error.is::<Question>()
+    error.is::<UsageError>() || error.is::<FileQuestion>()
 }
 
 pub fn usage(sentence: impl Into<String>) -> anyhow::Error {
-    anyhow::Error::new(Usage(sentence.into()))
+    anyhow::Error::new(UsageError(sentence.into()))
 }
 
-pub fn unwritten(path: &Path, error: &io::Error) -> anyhow::Error {
+pub fn write_error(path: &Path, error: &io::Error) -> anyhow::Error {
     usage(format!("cannot write {}: {error}", path.display()))
 }
 
 /// Prints an error to stderr, and returns the exit code.
-pub fn failed(error: &anyhow::Error) -> u8 {
+pub fn report_error(error: &anyhow::Error) -> u8 {
     let (label, code) = match is_usage(error) {
         true => ("error", USAGE),
         false => ("harness failure", HARNESS),
@@ -90,6 +90,6 @@ mod tests {
     #[test]
     fn a_usage_error_keeps_its_kind_under_context() {
         let error = usage("no such file").context("read the schedule");
-        assert!(error.downcast_ref::<Usage>().is_some());
+        assert!(error.downcast_ref::<UsageError>().is_some());
     }
 }

@@ -14,20 +14,20 @@ use clap::{Args, Subcommand};
 use serde::Serialize;
 use tribunal_own::NodeId;
 use tribunal_own::Object;
-use tribunal_own::objects::{At, Keyed};
+use tribunal_own::objects::{Keyed, KeyedCall};
 use tribunal_runtime::adapter::{Client, ClientOptions, Completion, Invocation};
 use tribunal_runtime::client::ObjectClient;
 use tribunal_systems::files::tree::{Tree, TreeCall, TreeReturn};
 
-use crate::campaign::complete;
+use crate::campaign::block_on;
 use crate::exit::{Conclusion, usage};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 
-const PART: usize = 64 << 10;
+const CHUNK_BYTES: usize = 64 << 10;
 /// A read returns the whole file at once.
-const LARGEST: u64 = 16 << 20;
+const FILE_BYTES_MAX: u64 = 16 << 20;
 /// The time limit of one request.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// The tree for users; campaigns use others.
 const KEY: u64 = 0;
 
@@ -72,14 +72,14 @@ enum FilesCommand {
 }
 
 #[derive(Default, Serialize)]
-struct Done {
+struct FilesJson {
     #[serde(skip_serializing_if = "Option::is_none")]
     names: Option<Vec<String>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     bytes: Option<usize>,
 }
 
-pub fn run(args: FilesArgs, format: Format) -> anyhow::Result<Conclusion> {
+pub fn run(args: FilesArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
     let address = |at: &String| at.to_socket_addrs().ok()?.next();
     let at = args.at.as_ref().and_then(address).ok_or_else(|| {
@@ -88,37 +88,37 @@ pub fn run(args: FilesArgs, format: Format) -> anyhow::Result<Conclusion> {
              --time 1s --faults none --leave-running` starts a cluster and prints the addresses",
         )
     })?;
-    if let (Format::Json, FilesCommand::Get { local, .. }) = (format, &args.command)
+    if let (OutputFormat::Json, FilesCommand::Get { local, .. }) = (format, &args.command)
         && local == Path::new("-")
     {
         refuse!("with --format json, standard output is one object; write the file somewhere else");
     }
-    let (done, shown) = complete(Remote::of_node(at, 1).perform(args.command))??;
-    if format == Format::Human && shown.is_empty() {
+    let (done, shown) = block_on(FilesClient::new(at, 1).perform(args.command))??;
+    if format == OutputFormat::Human && shown.is_empty() {
         return Ok(Conclusion::Valid);
     }
-    output::done("files", began, done, format, || shown)
+    output::print_done("files", began, done, format, || shown)
 }
 
-struct Remote {
+struct FilesClient {
     at: SocketAddr,
     client: ObjectClient,
 }
 
-impl Remote {
+impl FilesClient {
     /// Nodes only answer requests with their own number.
-    fn of_node(at: SocketAddr, number: u8) -> Self {
+    fn new(at: SocketAddr, number: u8) -> Self {
         let options = ClientOptions {
-            timeout: PATIENCE,
+            timeout: TIMEOUT,
             retry: false,
         };
         let client = ObjectClient::new(number, BTreeMap::from([(number, at)]), options, None);
-        Remote { at, client }
+        FilesClient { at, client }
     }
 
-    async fn ask(&mut self, call: TreeCall) -> anyhow::Result<TreeReturn> {
+    async fn call(&mut self, call: TreeCall) -> anyhow::Result<TreeReturn> {
         let again = call.clone();
-        let said = Keyed::<Tree>::say(&At { key: KEY, call });
+        let said = Keyed::<Tree>::say(&KeyedCall { key: KEY, call });
         let invocation = Invocation {
             f: said.f,
             key: said.key,
@@ -128,9 +128,9 @@ impl Remote {
             Completion::Ok(value) => serde_json::to_value(value)
                 .and_then(serde_json::from_value)
                 .context("understand the node's answer"),
-            Completion::Fail(why) if told_number(&why).is_some() => {
-                *self = Remote::of_node(self.at, told_number(&why).unwrap_or(1));
-                Box::pin(self.ask(again)).await
+            Completion::Fail(why) if node_number(&why).is_some() => {
+                *self = FilesClient::new(self.at, node_number(&why).unwrap_or(1));
+                Box::pin(self.call(again)).await
             }
             Completion::Fail(why) if why.starts_with("no connection") => {
                 refuse!("no answer from {}; try another node", self.at)
@@ -154,14 +154,14 @@ impl Remote {
             TreeCall::Delete(_) => "the folder is not empty; delete its contents first",
             _ => "it already exists; delete it first, or choose another name",
         };
-        match self.ask(call).await? {
+        match self.call(call).await? {
             TreeReturn::Taken => refuse!("{path}: {taken}"),
-            other => refused(&other, path),
+            other => check_return(&other, path),
         }
     }
 
-    async fn perform(&mut self, command: FilesCommand) -> anyhow::Result<(Done, String)> {
-        let mut done = Done::default();
+    async fn perform(&mut self, command: FilesCommand) -> anyhow::Result<(FilesJson, String)> {
+        let mut done = FilesJson::default();
         let mut shown = String::new();
         match command {
             FilesCommand::Put { local, remote } => {
@@ -170,12 +170,12 @@ impl Remote {
                     let name = local.file_name().unwrap_or_default();
                     remote += &name.to_string_lossy();
                 }
-                let bytes = self.put(&local, &path(&remote)?).await?;
+                let bytes = self.put(&local, &clean_path(&remote)?).await?;
                 done.bytes = Some(bytes);
                 shown = format!("{remote}: {bytes} bytes");
             }
             FilesCommand::Get { remote, local } => {
-                let bytes = self.get(&path(&remote)?).await?;
+                let bytes = self.get(&clean_path(&remote)?).await?;
                 done.bytes = Some(bytes.len());
                 if local == Path::new("-") {
                     stdout().write_all(&bytes).context("write to stdout")?;
@@ -186,27 +186,27 @@ impl Remote {
                 }
             }
             FilesCommand::List { folder } => {
-                match self.ask(TreeCall::List(path(&folder)?)).await? {
+                match self.call(TreeCall::List(clean_path(&folder)?)).await? {
                     TreeReturn::Names(names) => {
                         shown = names.join("\n");
                         done.names = Some(names);
                     }
-                    other => refused(&other, &folder)?,
+                    other => check_return(&other, &folder)?,
                 }
             }
             FilesCommand::MakeFolder { folder } => {
-                let call = TreeCall::MakeFolder(path(&folder)?);
+                let call = TreeCall::MakeFolder(clean_path(&folder)?);
                 self.change(call, &folder).await?;
             }
             FilesCommand::Rename { from, to } => {
                 let call = TreeCall::Rename {
-                    from: path(&from)?,
-                    to: path(&to)?,
+                    from: clean_path(&from)?,
+                    to: clean_path(&to)?,
                 };
                 self.change(call, &format!("{from} to {to}")).await?;
             }
             FilesCommand::Delete { path: deleted } => {
-                let call = TreeCall::Delete(path(&deleted)?);
+                let call = TreeCall::Delete(clean_path(&deleted)?);
                 self.change(call, &deleted).await?;
             }
         }
@@ -217,9 +217,9 @@ impl Remote {
     async fn put(&mut self, local: &Path, remote: &str) -> anyhow::Result<usize> {
         let cannot = |error| usage(format!("cannot read {}: {error}", local.display()));
         let length = fs::metadata(local).map_err(cannot)?.len();
-        if length > LARGEST {
+        if length > FILE_BYTES_MAX {
             let file = local.display();
-            refuse!("{file} has {length} bytes, but a file can have at most {LARGEST}");
+            refuse!("{file} has {length} bytes, but a file can have at most {FILE_BYTES_MAX}");
         }
         let bytes = fs::read(local).map_err(cannot)?;
         let part = format!("{remote}.part-{}", std::process::id());
@@ -227,13 +227,13 @@ impl Remote {
         let written = self.write(&bytes, &part, remote).await;
         if written.is_err() {
             // The rename may have succeeded; then there is nothing to delete.
-            let _ = self.ask(TreeCall::Delete(part)).await;
+            let _ = self.call(TreeCall::Delete(part)).await;
         }
         written.map(|()| bytes.len())
     }
 
     async fn write(&mut self, bytes: &[u8], part: &str, remote: &str) -> anyhow::Result<()> {
-        for bytes in bytes.chunks(PART) {
+        for bytes in bytes.chunks(CHUNK_BYTES) {
             let call = TreeCall::Append {
                 path: part.to_owned(),
                 // File contents are strings, so bytes need an encoding.
@@ -249,9 +249,9 @@ impl Remote {
     }
 
     async fn get(&mut self, remote: &str) -> anyhow::Result<Vec<u8>> {
-        let text = match self.ask(TreeCall::Read(remote.to_owned())).await? {
+        let text = match self.call(TreeCall::Read(remote.to_owned())).await? {
             TreeReturn::Text(text) => text,
-            other => return refused(&other, remote).map(|()| Vec::new()),
+            other => return check_return(&other, remote).map(|()| Vec::new()),
         };
         let parts = text.lines().map(|line| STANDARD.decode(line));
         let parts: Result<Vec<Vec<u8>>, _> = parts.collect();
@@ -261,13 +261,13 @@ impl Remote {
 }
 
 /// The node's number, from its refusal of a request for another one.
-fn told_number(why: &str) -> Option<u8> {
+fn node_number(why: &str) -> Option<u8> {
     let (_, told) = why.split_once("this is ")?;
     NodeId::named(told.split(',').next()?).map(|node| node.0)
 }
 
 /// Removes slashes at both ends.
-fn path(typed: &str) -> anyhow::Result<String> {
+fn clean_path(typed: &str) -> anyhow::Result<String> {
     let path = typed.trim_matches('/');
     match path.split('/').any(str::is_empty) && !path.is_empty() {
         true => refuse!("{typed} contains an empty name"),
@@ -275,7 +275,7 @@ fn path(typed: &str) -> anyhow::Result<String> {
     }
 }
 
-fn refused(returned: &TreeReturn, path: &str) -> anyhow::Result<()> {
+fn check_return(returned: &TreeReturn, path: &str) -> anyhow::Result<()> {
     Err(usage(match returned {
         TreeReturn::Done | TreeReturn::Behind(_) => return Ok(()),
         TreeReturn::Missing => format!("{path}: not found; `list` shows the files and folders"),
@@ -295,14 +295,14 @@ mod tests {
 
     #[test]
     fn a_node_says_who_it_is() {
-        assert_eq!(told_number("n1: this is n3, not n1"), Some(3));
-        assert_eq!(told_number("no leader is known"), None);
+        assert_eq!(node_number("n1: this is n3, not n1"), Some(3));
+        assert_eq!(node_number("no leader is known"), None);
     }
 
     #[test]
     fn paths_have_no_empty_names() {
-        assert_eq!(path("/a/b/").unwrap(), "a/b");
-        assert_eq!(path("/").unwrap(), "");
-        assert!(path("a//b").is_err());
+        assert_eq!(clean_path("/a/b/").unwrap(), "a/b");
+        assert_eq!(clean_path("/").unwrap(), "");
+        assert!(clean_path("a//b").is_err());
     }
 }

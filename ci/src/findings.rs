@@ -10,14 +10,14 @@ use serde::Serialize;
 use tabled::builder::Builder;
 use tribunal_runtime::systems::Tuning;
 
-use crate::campaign::{check_platform, complete};
+use crate::campaign::{block_on, check_platform};
 use crate::child;
 use crate::diagnosis;
-use crate::exit::{Conclusion, Usage};
-use crate::names;
-use crate::output::{self, Answer, Format, Items};
+use crate::exit::{Conclusion, UsageError};
+use crate::lookup;
+use crate::output::{self, CliOutput, ItemList, OutputFormat};
 use crate::systems;
-use crate::units::Human;
+use crate::units::HumanTime;
 
 /// `tribunal findings`.
 #[derive(Args, Debug)]
@@ -121,13 +121,13 @@ const FINDINGS: [Finding; 11] = [
     },
 ];
 
-const LIMIT: Duration = Duration::from_secs(300);
+const RUN_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// A bug that appears under faults may not appear with every seed.
 const SEEDS: [&str; 3] = ["1", "2", "3"];
 
 #[derive(Default, Serialize)]
-struct Item {
+struct FindingResult {
     name: &'static str,
     expected: Conclusion,
     /// A verdict, `not installed` or `not run`.
@@ -140,14 +140,14 @@ struct Item {
     command: String,
 }
 
-pub fn run(args: &FindingsArgs, format: Format) -> anyhow::Result<Conclusion> {
+pub fn run(args: &FindingsArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
     if !args.list {
         check_platform()?;
     }
     let began = Instant::now();
     let mut wanted = Vec::new();
     for name in &args.names {
-        wanted.push(names::find("finding", name, &FINDINGS, |it| it.name)?);
+        wanted.push(lookup::find("finding", name, &FINDINGS, |it| it.name)?);
     }
     if wanted.is_empty() {
         wanted.extend(&FINDINGS);
@@ -155,24 +155,24 @@ pub fn run(args: &FindingsArgs, format: Format) -> anyhow::Result<Conclusion> {
     let mut items = Vec::new();
     for finding in wanted {
         items.push(match args.list {
-            true => finding.item("not run"),
+            true => finding.result("not run"),
             false => finding.reproduce(args)?,
         });
     }
     let verdict = match args.list {
         true => Conclusion::Valid,
-        false => conclude(&items),
+        false => overall_verdict(&items),
     };
     // It is told only where the verdict is unknown.
     let reason = Some("some findings have no verdict".to_owned());
-    let (time, items) = (began.elapsed(), Items { items });
-    let answer = Answer::new("findings", verdict, reason, time, items);
-    answer.tell(format, |all| show(&all.items))
+    let (time, items) = (began.elapsed(), ItemList { items });
+    let answer = CliOutput::new("findings", verdict, reason, time, items);
+    answer.print(format, |all| show(&all.items))
 }
 
 /// Invalid if a result differs from the expected one. Systems that are not installed do not count.
-fn conclude(items: &[Item]) -> Conclusion {
-    let one = |item: &Item| match item.observed {
+fn overall_verdict(items: &[FindingResult]) -> Conclusion {
+    let one = |item: &FindingResult| match item.observed {
         observed if observed == item.expected.word() => Conclusion::Valid,
         "not installed" => Conclusion::Valid,
         "valid" | "invalid" => Conclusion::Invalid,
@@ -182,38 +182,38 @@ fn conclude(items: &[Item]) -> Conclusion {
 }
 
 impl Finding {
-    fn item(&self, observed: &'static str) -> Item {
-        Item {
+    fn result(&self, observed: &'static str) -> FindingResult {
+        FindingResult {
             name: self.name,
             expected: self.expected,
             observed,
             source: self.source,
             command: format!("tribunal run {}", self.run),
-            ..Item::default()
+            ..FindingResult::default()
         }
     }
 
-    fn reproduce(&self, args: &FindingsArgs) -> anyhow::Result<Item> {
+    fn reproduce(&self, args: &FindingsArgs) -> anyhow::Result<FindingResult> {
         let system = self.run.split(' ').next().unwrap_or_default();
-        let system = systems::known(system)?;
+        let system = systems::find(system)?;
         if let Err(error) = systems::start(&system, None, Tuning::default()) {
-            return Ok(Item {
-                reason: Some(error.downcast::<Usage>()?.0),
-                ..self.item("not installed")
+            return Ok(FindingResult {
+                reason: Some(error.downcast::<UsageError>()?.0),
+                ..self.result("not installed")
             });
         }
         eprintln!("running {}, expected verdict: {}", self.name, self.expected);
         let began = Instant::now();
-        let mut item = self.item("not run");
+        let mut item = self.result("not run");
         for seed in SEEDS {
             let line = format!("run {} --seed {seed}", self.run);
             let mut words: Vec<String> = line.split(' ').map(str::to_owned).collect();
             item.command = format!("tribunal {line}");
             words.extend(["--out".to_owned(), args.out.to_string_lossy().into_owned()]);
-            let asked = child::ask(&words, LIMIT, std::future::pending(), Stdio::piped());
-            let answered = complete(asked)??;
+            let asked = child::run(&words, RUN_TIMEOUT, std::future::pending(), Stdio::piped());
+            let answered = block_on(asked)??;
             item.seconds = began.elapsed().as_secs_f64();
-            item.reason = diagnosis::of_answer(&answered);
+            item.reason = diagnosis::explain_output(&answered);
             item.run = answered.run;
             item.observed = answered.verdict.unwrap_or(Conclusion::Unknown).word();
             // A finding may need several seeds. A control must be valid with the first one.
@@ -226,7 +226,7 @@ impl Finding {
     }
 }
 
-fn show(items: &[Item]) -> String {
+fn show(items: &[FindingResult]) -> String {
     let mut rows = Builder::default();
     // `--list` runs nothing.
     let is_run = items.iter().any(|item| item.observed != "not run");
@@ -234,7 +234,7 @@ fn show(items: &[Item]) -> String {
     let titles = ["finding", "expected", "observed", "time"];
     rows.push_record(titles.into_iter().take(columns));
     for item in items {
-        let time = Human(Duration::from_secs_f64(item.seconds)).to_string();
+        let time = HumanTime(Duration::from_secs_f64(item.seconds)).to_string();
         let (expected, observed) = (item.expected.to_string(), item.observed.to_owned());
         let row = [item.name.to_owned(), expected, observed, time];
         rows.push_record(row.into_iter().take(columns));
@@ -253,10 +253,10 @@ mod tests {
 
     #[test]
     fn only_what_was_judged_otherwise_is_news() {
-        let observed = |observed| FINDINGS[0].item(observed);
+        let observed = |observed| FINDINGS[0].result(observed);
         let of = |all: &[&'static str]| {
-            let items: Vec<Item> = all.iter().map(|word| observed(word)).collect();
-            conclude(&items)
+            let items: Vec<FindingResult> = all.iter().map(|word| observed(word)).collect();
+            overall_verdict(&items)
         };
         assert_eq!(of(&["invalid", "not installed"]), Conclusion::Valid);
         assert_eq!(of(&["invalid", "unknown"]), Conclusion::Unknown);

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use tribunal_histories::formats::etcd_robustness;
-use tribunal_histories::{Format, History, HistoryError, Input, Kind, Meanings, Reading};
+use tribunal_histories::{Format, History, HistoryError, Input, Kind, Meanings, ReadOptions};
 
-use crate::campaign::folder::{HISTORY, no_run};
-use crate::exit::{Question, usage};
+use crate::campaign::folder::{HISTORY, no_run_error};
+use crate::exit::{FileQuestion, usage};
 use crate::output::{shell_flag, shell_path};
 use crate::program;
 
@@ -19,89 +19,89 @@ pub fn format_parser() -> impl TypedValueParser<Value = Format> {
 
 /// The meaning of a word in a file: `aborted=fail`.
 #[derive(Clone, Debug)]
-pub struct Means {
+pub struct WordMeaning {
     word: String,
     meaning: String,
 }
 
-impl Means {
+impl WordMeaning {
     fn parse(text: &str, fits: impl Fn(&str, &str) -> bool, wanted: &str) -> Result<Self, String> {
         let parts = text.rsplit_once('=');
         let parts = parts.filter(|(word, meaning)| fits(word, meaning));
         let (word, meaning) = parts.ok_or_else(|| format!("expected {wanted}"))?;
-        Ok(Means {
+        Ok(WordMeaning {
             word: word.to_owned(),
             meaning: meaning.to_owned(),
         })
     }
 }
 
-impl fmt::Display for Means {
+impl fmt::Display for WordMeaning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}={}", self.word, self.meaning)
     }
 }
 
-fn outcome(name: &str) -> Option<Kind> {
+fn parse_kind(name: &str) -> Option<Kind> {
     let all = [("ok", Kind::Ok), ("fail", Kind::Fail), ("info", Kind::Info)];
     Some(all.into_iter().find(|(it, _)| *it == name)?.1)
 }
 
-fn outcome_means(text: &str) -> Result<Means, String> {
-    let fits = |word: &str, meaning: &str| !word.is_empty() && outcome(meaning).is_some();
+fn parse_outcome(text: &str) -> Result<WordMeaning, String> {
+    let fits = |word: &str, meaning: &str| !word.is_empty() && parse_kind(meaning).is_some();
     let wanted = "a word and its meaning (ok, fail or info), such as aborted=fail";
-    Means::parse(text, fits, wanted)
+    WordMeaning::parse(text, fits, wanted)
 }
 
-fn operation_means(text: &str) -> Result<Means, String> {
+fn parse_operation(text: &str) -> Result<WordMeaning, String> {
     let fits = |word: &str, meaning: &str| !word.is_empty() && !meaning.is_empty();
     let wanted = "the file's name for an operation and its meaning, such as 0=read";
-    Means::parse(text, fits, wanted)
+    WordMeaning::parse(text, fits, wanted)
 }
 
-fn field_means(text: &str) -> Result<Means, String> {
+fn parse_field(text: &str) -> Result<WordMeaning, String> {
     let fits = |name: &str, known: &str| Meanings::default().say_field(name, known);
     let wanted = "a field and its meaning (client, op, key, value, result, start, end, duration_ms, \
                   status or none), such as paid_in=value";
-    Means::parse(text, fits, wanted)
+    WordMeaning::parse(text, fits, wanted)
 }
 
 /// What somebody says of a file that it does not say itself.
 #[derive(clap::Args, Clone, Debug, Default)]
-pub struct Said {
+pub struct MeaningArgs {
     /// What a word for an outcome means: ok, fail (it never happened) or info (unknown); repeat
     /// the flag for several words
-    #[arg(long, value_parser = outcome_means, allow_hyphen_values = true, value_name = "WORD=MEANING")]
-    pub outcome: Vec<Means>,
+    #[arg(long, value_parser = parse_outcome, allow_hyphen_values = true, value_name = "WORD=MEANING")]
+    pub outcome: Vec<WordMeaning>,
     /// What an unclear name of an operation means, such as 0=read; repeat the flag for several
     /// names
-    #[arg(long, value_parser = operation_means, allow_hyphen_values = true, value_name = "WORD=OPERATION")]
-    pub op: Vec<Means>,
+    #[arg(long, value_parser = parse_operation, allow_hyphen_values = true, value_name = "WORD=OPERATION")]
+    pub op: Vec<WordMeaning>,
     /// What a field or column with an unclear name means: client, op, key, value, result, start,
     /// end, duration_ms, status, …, or none; repeat the flag for several fields
-    #[arg(long, value_parser = field_means, allow_hyphen_values = true, value_name = "NAME=WHAT")]
-    pub field: Vec<Means>,
+    #[arg(long, value_parser = parse_field, allow_hyphen_values = true, value_name = "NAME=WHAT")]
+    pub field: Vec<WordMeaning>,
 }
 
-impl Said {
+impl MeaningArgs {
     /// The options for the reader.
-    pub fn reading(&self) -> Reading {
-        let mut reading = Reading::default();
+    pub fn read_options(&self) -> ReadOptions {
+        let mut reading = ReadOptions::default();
         let meanings = &mut reading.meanings;
-        for Means { word, meaning } in &self.outcome {
-            meanings.say(word, outcome(meaning).unwrap_or(Kind::Info));
+        for WordMeaning { word, meaning } in &self.outcome {
+            meanings.say(word, parse_kind(meaning).unwrap_or(Kind::Info));
         }
-        for Means { word, meaning } in &self.op {
+        for WordMeaning { word, meaning } in &self.op {
             meanings.say_operation(word, meaning);
         }
-        for Means { word, meaning } in &self.field {
+        for WordMeaning { word, meaning } in &self.field {
             meanings.say_field(word, meaning);
         }
         reading
     }
 
     /// Adds more of these options.
-    pub fn and(mut self, more: Said) -> Said {
+    pub fn merge(mut self, more: MeaningArgs) -> MeaningArgs {
         self.outcome.extend(more.outcome);
         self.op.extend(more.op);
         self.field.extend(more.field);
@@ -109,7 +109,7 @@ impl Said {
     }
 
     /// The flags as the user typed them.
-    pub fn typed(&self) -> String {
+    pub fn to_flags(&self) -> String {
         let mut typed = String::new();
         for (flag, all) in [
             ("--outcome", &self.outcome),
@@ -124,7 +124,7 @@ impl Said {
 }
 
 /// The history file of a path, which can be the folder of a run. `command` is for errors.
-pub fn path_of(file: &Path, command: &str) -> anyhow::Result<PathBuf> {
+pub fn history_path(file: &Path, command: &str) -> anyhow::Result<PathBuf> {
     if let Some(run) = etcd_robustness::run_of(file) {
         refuse!(
             "{} contains the operations of a single client; `{} {command} {}` reads those of all \
@@ -139,7 +139,7 @@ pub fn path_of(file: &Path, command: &str) -> anyhow::Result<PathBuf> {
     }
     let mut here = HISTORIES.iter().map(|name| file.join(name));
     here.find(|path| path.is_file())
-        .ok_or_else(|| no_run(file, HISTORY, command))
+        .ok_or_else(|| no_run_error(file, HISTORY, command))
 }
 
 /// An error this early may come from a wrong format.
@@ -161,10 +161,10 @@ const HISTORIES: [&str; 7] = [
 pub fn read(
     path: &Path,
     from: Option<Format>,
-    reading: Reading,
+    reading: ReadOptions,
     again: &str,
 ) -> anyhow::Result<(History, Format)> {
-    let input = Input::open_within(path, reading).map_err(unreadable)?;
+    let input = Input::open_within(path, reading).map_err(read_error)?;
     let format = from.unwrap_or_else(|| input.guess());
     let history = input.read(format).map_err(|error| match &error {
         // A valid header shows that the format is Tribunal's own.
@@ -180,18 +180,18 @@ pub fn read(
             column,
             question,
             answers,
-        } => anyhow::Error::new(Question {
+        } => anyhow::Error::new(FileQuestion {
             text: format!("{}:{line}:{column}: {question}", path.display()),
             again: again.to_owned(),
             flags: answers.clone(),
         }),
-        _ => unreadable(error),
+        _ => read_error(error),
     })?;
     Ok((history, format))
 }
 
 /// Prints notes on how a file was read, and on a last line that was cut off.
-pub fn tell(history: &History, path: &Path) {
+pub fn print_notes(history: &History, path: &Path) {
     if let Some(truncated) = &history.truncated {
         eprintln!("warning: {}: {truncated}", path.display());
     }
@@ -200,7 +200,7 @@ pub fn tell(history: &History, path: &Path) {
     }
 }
 
-pub fn unreadable(error: HistoryError) -> anyhow::Error {
+pub fn read_error(error: HistoryError) -> anyhow::Error {
     match &error {
         HistoryError::Io { path, source } => {
             usage(format!("cannot read {}: {source}", path.display()))

@@ -11,12 +11,12 @@ use anyhow::Context as _;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
-use tribunal_runtime::adapter::Pending;
+use tribunal_runtime::adapter::BoxFuture;
 
 use crate::exit;
 
 /// Signals within this time count as one: `timeout` signals a command, and then its process group.
-const ONE_WISH: Duration = Duration::from_millis(100);
+const DEBOUNCE: Duration = Duration::from_millis(100);
 
 /// The user's request to end. All clones see it.
 #[derive(Clone)]
@@ -48,15 +48,15 @@ impl Signals {
 impl Interrupt {
     /// Listens for signals in a runtime. The first one prints `first`, and the next one `second`.
     pub fn listen(first: &'static str, second: &'static str) -> anyhow::Result<Interrupt> {
-        let (asked, seen) = watch::channel(false);
+        let (sender, receiver) = watch::channel(false);
         let mut signals = system::listen().context("listen for Ctrl-C")?;
-        let listen: Pending<'static, ()> = Box::pin(async move {
+        let listen: BoxFuture<'static, ()> = Box::pin(async move {
             signals.next().await;
             eprintln!("interrupted: {first}; press Ctrl-C again to quit at once");
-            asked.send_replace(true);
+            sender.send_replace(true);
             // The end of a terminal or a parent is not a second request.
             signals.hangup = None;
-            let once = Instant::now() + ONE_WISH;
+            let once = Instant::now() + DEBOUNCE;
             while timeout_at(once, signals.next()).await.is_ok() {}
             signals.next().await;
             eprintln!("interrupted twice: no verdict{second}");
@@ -64,11 +64,11 @@ impl Interrupt {
             std::process::exit(exit::HARNESS.into());
         });
         tokio::spawn(listen);
-        Ok(Interrupt(seen))
+        Ok(Interrupt(receiver))
     }
 
     /// Like [`Self::listen`], without a runtime. Listens until the returned one is dropped.
-    pub fn listen_alone(first: &'static str) -> anyhow::Result<(Interrupt, Runtime)> {
+    pub fn listen_blocking(first: &'static str) -> anyhow::Result<(Interrupt, Runtime)> {
         let runtime = Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()
@@ -81,17 +81,17 @@ impl Interrupt {
     }
 
     pub fn flow(&self) -> ControlFlow<()> {
-        match self.is_asked() {
+        match self.is_set() {
             true => ControlFlow::Break(()),
             false => ControlFlow::Continue(()),
         }
     }
 
-    pub fn is_asked(&self) -> bool {
+    pub fn is_set(&self) -> bool {
         *self.0.borrow()
     }
 
-    pub async fn asked(&mut self) {
+    pub async fn wait(&mut self) {
         if self.0.wait_for(|asked| *asked).await.is_err() {
             // Without a listener, no signal will ever arrive.
             std::future::pending::<()>().await;

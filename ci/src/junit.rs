@@ -8,7 +8,7 @@ use crate::exit::Conclusion;
 
 /// One result.
 #[derive(Default)]
-pub struct Case {
+pub struct TestCase {
     pub name: String,
     /// `None` if it was not run.
     pub verdict: Option<Conclusion>,
@@ -19,18 +19,18 @@ pub struct Case {
     pub output: String,
 }
 
-impl Case {
-    pub fn valid(name: String, seconds: f64) -> Case {
-        Case {
+impl TestCase {
+    pub fn valid(name: String, seconds: f64) -> TestCase {
+        TestCase {
             name,
             verdict: Some(Conclusion::Valid),
             seconds,
-            ..Case::default()
+            ..TestCase::default()
         }
     }
 }
 
-pub fn write(cases: &[Case], time: Duration) -> String {
+pub fn to_xml(cases: &[TestCase], time: Duration) -> String {
     let count = |verdict| cases.iter().filter(|case| case.verdict == verdict).count();
     let [failed, unknown, skipped] =
         [Some(Conclusion::Invalid), Some(Conclusion::Unknown), None].map(count);

@@ -10,7 +10,7 @@
 //! | `workload` | the operations of clients in a campaign |
 //! | `systems`, `program` | the systems by name, and those that this program adds |
 //! | `input` | history files in all formats |
-//! | `page`, `picture`, `sequence` | HTML pages: a refuted history, a run, the path to a violation |
+//! | `html`, `picture`, `sequence` | HTML pages: a refuted history, a run, the path to a violation |
 //! | `maelstrom` | the flags and workloads of Maelstrom |
 //! | `merge`, `summary` | the results of several machines; failures, grouped by kind |
 //! | `diagnosis` | a refuted history in one sentence |
@@ -32,7 +32,7 @@
 #[cfg(not(test))]
 macro_rules! eprintln {
     ($($words:tt)*) => {
-        crate::output::say(format_args!($($words)*))
+        crate::output::print_stderr(format_args!($($words)*))
     };
 }
 
@@ -54,24 +54,24 @@ mod doctor;
 mod exit;
 mod files;
 mod findings;
+mod html;
 mod input;
 mod interrupt;
 mod junit;
 mod list;
 mod log;
+mod lookup;
 mod maelstrom;
-mod memory;
 mod merge;
 mod messages;
-mod names;
 mod node;
+mod oom;
 mod output;
-mod page;
-mod picture;
+mod path_page;
 mod program;
 mod progress;
 mod protocols;
-mod sequence;
+mod run_report;
 mod serve;
 mod shell;
 mod simulate;
@@ -90,18 +90,18 @@ use std::process::ExitCode;
 /// Everything that a protocol needs.
 pub use tribunal_own as protocol;
 
-pub use self::memory::Memory;
-pub use tribunal_own::Added;
-use tribunal_own::{Hosted, Library, Protocol};
+pub use self::oom::OomAllocator;
+pub use tribunal_own::Registration;
+use tribunal_own::{HostedNode, Library, Protocol};
 
 /// Your own protocol, for [`main_with`].
-pub fn system<P: Protocol>() -> Added {
-    Added::new::<P>()
+pub fn system<P: Protocol>() -> Registration {
+    Registration::new::<P>()
 }
 
 /// A consensus library, for [`main_with`].
-pub fn library<L: Library>() -> Added {
-    Added::new::<Hosted<L>>()
+pub fn library<L: Library>() -> Registration {
+    Registration::new::<HostedNode<L>>()
 }
 
 /// Runs the command line with the built-in systems.
@@ -110,8 +110,8 @@ pub fn main() -> ExitCode {
     // Commands that the program prints begin with its path if the user typed one.
     let typed = words.first().map(Path::new);
     let by_path = typed.filter(|typed| typed.components().count() > 1);
-    program::is(by_path, Vec::new(), false);
-    ExitCode::from(code_of(words))
+    program::init(by_path, Vec::new(), false);
+    ExitCode::from(exit_code(words))
 }
 
 /// Like [`main`], with your own protocols in addition. They replace built-in systems of the same
@@ -123,20 +123,20 @@ pub fn main() -> ExitCode {
 /// tribunal::main_with([tribunal::system::<MyProtocol>()])
 /// # }
 /// ```
-pub fn main_with(systems: impl IntoIterator<Item = Added>) -> ExitCode {
-    main_of(systems, false)
+pub fn main_with(systems: impl IntoIterator<Item = Registration>) -> ExitCode {
+    run_main(systems, false)
 }
 
 /// Like [`main_with`], without the built-in systems.
-pub fn main_with_only(systems: impl IntoIterator<Item = Added>) -> ExitCode {
-    main_of(systems, true)
+pub fn main_with_only(systems: impl IntoIterator<Item = Registration>) -> ExitCode {
+    run_main(systems, true)
 }
 
-fn main_of(systems: impl IntoIterator<Item = Added>, is_alone: bool) -> ExitCode {
+fn run_main(systems: impl IntoIterator<Item = Registration>, is_alone: bool) -> ExitCode {
     let words: Vec<OsString> = std::env::args_os().collect();
     let typed = words.first().map(Path::new);
-    program::is(typed, systems.into_iter().collect(), is_alone);
-    ExitCode::from(code_of(words))
+    program::init(typed, systems.into_iter().collect(), is_alone);
+    ExitCode::from(exit_code(words))
 }
 
 /// Runs a command line in a test of your protocol, and returns the exit code: 0 for valid, 1 for
@@ -152,17 +152,20 @@ fn main_of(systems: impl IntoIterator<Item = Added>, is_alone: bool) -> ExitCode
 ///
 /// `run` does not work in tests: it starts nodes as processes of the running program, which must
 /// begin with [`main_with`].
-pub fn typed(systems: impl IntoIterator<Item = Added>, words: &str) -> u8 {
-    program::is(None, systems.into_iter().collect(), false);
-    output::speak_in_a_test();
+pub fn typed(systems: impl IntoIterator<Item = Registration>, words: &str) -> u8 {
+    program::init(None, systems.into_iter().collect(), false);
+    output::capture_in_tests();
     let words = std::iter::once("tribunal").chain(words.split_whitespace());
-    code_of(words.map(OsString::from).collect())
+    exit_code(words.map(OsString::from).collect())
 }
 
-fn code_of(words: Vec<OsString>) -> u8 {
+fn exit_code(words: Vec<OsString>) -> u8 {
     // A panic of the harness must not look like a verdict on the system.
     panic::catch_unwind(|| cli::main(&words)).unwrap_or_else(|_| {
         eprintln!("harness failure: the harness panicked; see the message above");
         exit::HARNESS
     })
 }
+
+#[doc(hidden)] // former names
+pub use self::{OomAllocator as Memory, Registration as Added};

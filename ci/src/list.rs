@@ -7,16 +7,16 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use tribunal_adapter::{Manifest, shipped};
 use tribunal_checker::Engine;
-use tribunal_checker::oracle::Oracle;
+use tribunal_checker::checkers::Checker;
 use tribunal_nemesis::fault::FaultInfo;
 use tribunal_search::bounds::Profile;
 use tribunal_search::registry::AboutProperty;
 
 use crate::check::show;
 use crate::exit::{Conclusion, usage};
-use crate::names;
-use crate::output::{self, Format, Items, joined};
-use crate::systems::{self, Entry};
+use crate::lookup;
+use crate::output::{self, ItemList, OutputFormat, joined};
+use crate::systems::{self, SystemEntry};
 use crate::workload;
 
 /// `tribunal list`.
@@ -24,14 +24,14 @@ use crate::workload;
 pub struct ListArgs {
     /// The list to print [default: the systems, and the size of each list]
     #[arg(value_enum)]
-    pub what: Option<What>,
+    pub what: Option<ListKind>,
     /// Only the bugs, properties, profiles or settings of this system
     pub system: Option<String>,
 }
 
 /// The lists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum What {
+pub enum ListKind {
     /// Systems to check, simulate or run
     Systems,
     /// Wrong versions of systems
@@ -57,7 +57,7 @@ pub enum What {
 }
 
 #[derive(Serialize)]
-struct Item {
+struct ListItem {
     kind: &'static str,
     name: String,
     about: String,
@@ -65,30 +65,35 @@ struct Item {
     more: Value,
 }
 
-pub fn run(args: &ListArgs, format: Format) -> anyhow::Result<Conclusion> {
+pub fn run(args: &ListArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
-    let wanted: Vec<What> = match args.what {
+    let wanted: Vec<ListKind> = match args.what {
         Some(what) => vec![what],
-        None => What::value_variants().to_vec(),
+        None => ListKind::value_variants().to_vec(),
     };
     let lists = wanted.into_iter().map(|what| (what, what.items()));
-    let mut lists: Vec<(What, Vec<Item>)> = lists.collect();
+    let mut lists: Vec<(ListKind, Vec<ListItem>)> = lists.collect();
     if let Some(system) = &args.system {
-        only_of(system, &mut lists)?;
+        filter_system(system, &mut lists)?;
     }
     let human = match (args.what, &args.system) {
-        (None, None) => contents(&lists),
+        (None, None) => overview(&lists),
         (what, _) => show(&lists, what.is_none()),
     };
     let items = lists.into_iter().flat_map(|(_, items)| items).collect();
-    output::done("list", began, Items { items }, format, || human)
+    output::print_done("list", began, ItemList { items }, format, || human)
 }
 
 /// Keeps only what belongs to one system.
-fn only_of(system: &str, lists: &mut Vec<(What, Vec<Item>)>) -> anyhow::Result<()> {
-    names::find("system", system, &systems::names(), |name| name)?;
-    let is_its = |item: &Item| item.more["system"] == system;
-    let of_systems = [What::Bugs, What::Properties, What::Profiles, What::Settings];
+fn filter_system(system: &str, lists: &mut Vec<(ListKind, Vec<ListItem>)>) -> anyhow::Result<()> {
+    lookup::find("system", system, &systems::names(), |name| name)?;
+    let is_its = |item: &ListItem| item.more["system"] == system;
+    let of_systems = [
+        ListKind::Bugs,
+        ListKind::Properties,
+        ListKind::Profiles,
+        ListKind::Settings,
+    ];
     lists.retain(|(what, _)| of_systems.contains(what));
     if lists.is_empty() {
         return Err(usage(
@@ -102,36 +107,40 @@ fn only_of(system: &str, lists: &mut Vec<(What, Vec<Item>)>) -> anyhow::Result<(
     Ok(())
 }
 
-impl What {
+impl ListKind {
     fn title(self) -> String {
         let value = self.to_possible_value();
         value.map_or_else(String::new, |value| value.get_name().to_owned())
     }
 
-    fn items(self) -> Vec<Item> {
+    fn items(self) -> Vec<ListItem> {
         match self {
-            What::Systems => systems::all().iter().map(system).chain(others()).collect(),
-            What::Bugs => systems::all().iter().flat_map(bugs).collect(),
-            What::Faults => tribunal_nemesis::faults().iter().map(fault).collect(),
-            What::Workloads => workload::all().into_iter().map(workload).collect(),
-            What::Specs => oracles("spec", Oracle::SPECS),
-            What::Properties => systems::all().iter().flat_map(properties).collect(),
-            What::Profiles => systems::all().iter().flat_map(profiles).collect(),
-            What::Settings => (systems::all().iter().flat_map(settings))
-                .chain(settings_of_others())
+            ListKind::Systems => systems::all()
+                .iter()
+                .map(system_item)
+                .chain(shipped_items())
                 .collect(),
-            What::Levels => oracles("level", Oracle::LEVELS),
-            What::Engines => Engine::ALL.into_iter().map(engine).collect(),
-            What::Adapters => adapters(),
+            ListKind::Bugs => systems::all().iter().flat_map(bug_items).collect(),
+            ListKind::Faults => tribunal_nemesis::faults().iter().map(fault_item).collect(),
+            ListKind::Workloads => workload::all().into_iter().map(workload_item).collect(),
+            ListKind::Specs => checker_items("spec", Checker::SPECS),
+            ListKind::Properties => systems::all().iter().flat_map(property_items).collect(),
+            ListKind::Profiles => systems::all().iter().flat_map(profile_items).collect(),
+            ListKind::Settings => (systems::all().iter().flat_map(setting_items))
+                .chain(shipped_settings())
+                .collect(),
+            ListKind::Levels => checker_items("level", Checker::LEVELS),
+            ListKind::Engines => Engine::ALL.into_iter().map(engine_item).collect(),
+            ListKind::Adapters => adapter_items(),
         }
     }
 }
 
-fn item(kind: &'static str, name: &str, about: &str, more: Value) -> Item {
+fn item(kind: &'static str, name: &str, about: &str, more: Value) -> ListItem {
     // The source wraps long sentences.
     let about = joined(about.split_whitespace(), " ");
     let name = name.to_owned();
-    Item {
+    ListItem {
         kind,
         name,
         about,
@@ -139,24 +148,24 @@ fn item(kind: &'static str, name: &str, about: &str, more: Value) -> Item {
     }
 }
 
-fn system(entry: &Entry) -> Item {
+fn system_item(entry: &SystemEntry) -> ListItem {
     let more = json!({
         // Every built-in system has a model.
         "check": true,
         "simulate": entry.simulates,
-        "run": entry.runs.is_some(),
+        "run": entry.server.is_some(),
     });
     item("system", entry.name, entry.about, more)
 }
 
 /// Third-party systems, which must be installed.
-fn others_described() -> impl Iterator<Item = Manifest> {
+fn shipped_manifests() -> impl Iterator<Item = Manifest> {
     let names = shipped::SYSTEMS.iter().map(|(name, _)| *name);
     names.filter_map(|name| Manifest::shipped(name)?.ok())
 }
 
-fn others() -> impl Iterator<Item = Item> {
-    others_described().map(|Manifest { says, .. }| {
+fn shipped_items() -> impl Iterator<Item = ListItem> {
+    shipped_manifests().map(|Manifest { says, .. }| {
         let needs = &says.node.needs;
         let more = json!({ "check": false, "simulate": false, "run": true, "needs": needs });
         let about = format!("{} [{needs}]", says.about);
@@ -164,7 +173,7 @@ fn others() -> impl Iterator<Item = Item> {
     })
 }
 
-fn bugs(entry: &Entry) -> Vec<Item> {
+fn bug_items(entry: &SystemEntry) -> Vec<ListItem> {
     let bugs = entry.bugs.iter();
     bugs.map(|bug| {
         let more = json!({
@@ -180,7 +189,7 @@ fn bugs(entry: &Entry) -> Vec<Item> {
     .collect()
 }
 
-fn fault(info: &FaultInfo) -> Item {
+fn fault_item(info: &FaultInfo) -> ListItem {
     let more = json!({
         "install": info.install,
         "evidence": info.evidence,
@@ -189,14 +198,14 @@ fn fault(info: &FaultInfo) -> Item {
     item("fault", info.fault.name(), info.about, more)
 }
 
-fn workload(entry: &workload::Entry) -> Item {
+fn workload_item(entry: &workload::WorkloadInfo) -> ListItem {
     let spec = entry.judge_of_run().name();
     let more = json!({ "operations": entry.operations, "spec": spec });
     item("workload", entry.name, entry.about, more)
 }
 
-fn oracles(kind: &'static str, oracles: &[Oracle]) -> Vec<Item> {
-    let one = |oracle: &Oracle| {
+fn checker_items(kind: &'static str, oracles: &[Checker]) -> Vec<ListItem> {
+    let one = |oracle: &Checker| {
         let source = oracle.source().map(|source| json!({ "source": source }));
         let more = source.unwrap_or(json!({}));
         item(kind, oracle.name(), oracle.about(), more)
@@ -204,12 +213,12 @@ fn oracles(kind: &'static str, oracles: &[Oracle]) -> Vec<Item> {
     oracles.iter().map(one).collect()
 }
 
-fn engine(engine: Engine) -> Item {
+fn engine_item(engine: Engine) -> ListItem {
     item("engine", engine.name(), engine.about(), json!({}))
 }
 
 /// The settings of a model, then those of its servers.
-fn settings(entry: &Entry) -> Vec<Item> {
+fn setting_items(entry: &SystemEntry) -> Vec<ListItem> {
     let one = |command: &str, name: &str, about: &str| {
         let more = json!({ "system": entry.name, "command": command });
         let about = format!("{about} [{command} {}]", entry.name);
@@ -217,13 +226,13 @@ fn settings(entry: &Entry) -> Vec<Item> {
     };
     let models = entry.settings.iter();
     let models = models.map(|setting| one("check", setting.name, setting.about));
-    let nodes = entry.runs.iter().flat_map(|runs| runs.settings);
+    let nodes = entry.server.iter().flat_map(|runs| runs.settings);
     let nodes = nodes.map(|setting| one("run", setting.name, setting.about));
     models.chain(nodes).collect()
 }
 
-fn settings_of_others() -> impl Iterator<Item = Item> {
-    others_described().flat_map(|Manifest { says, .. }| {
+fn shipped_settings() -> impl Iterator<Item = ListItem> {
+    shipped_manifests().flat_map(|Manifest { says, .. }| {
         let name = says.name.0;
         let one = move |(setting, value): (String, String)| {
             let more = json!({ "system": name, "command": "run" });
@@ -235,13 +244,13 @@ fn settings_of_others() -> impl Iterator<Item = Item> {
 }
 
 /// The searches of a check, each with its bounds and the mistake that it finds.
-fn profiles(entry: &Entry) -> Vec<Item> {
+fn profile_items(entry: &SystemEntry) -> Vec<ListItem> {
     let one = |profile: &Profile| {
         let bounds = profile.bounds.named(entry.settings);
-        let told = show::bounds(&bounds, entry.settings);
+        let limits = show::bounds_text(&bounds, entry.settings);
         let from = profile.from.map(|from| format!(", from {from}"));
         let (about, from) = (profile.about, from.unwrap_or_default());
-        let about = format!("{about} [{}: {told}{from}]", entry.name);
+        let about = format!("{about} [{}: {limits}{from}]", entry.name);
         let more = json!({
             "system": entry.name,
             "from": profile.from,
@@ -252,7 +261,7 @@ fn profiles(entry: &Entry) -> Vec<Item> {
     entry.profiles.iter().map(one).collect()
 }
 
-fn properties(entry: &Entry) -> Vec<Item> {
+fn property_items(entry: &SystemEntry) -> Vec<ListItem> {
     let one = |property: &AboutProperty| {
         let more = json!({ "system": entry.name, "kind": property.kind.word() });
         item("property", property.name, property.about, more)
@@ -260,23 +269,23 @@ fn properties(entry: &Entry) -> Vec<Item> {
     entry.properties.iter().map(one).collect()
 }
 
-fn adapters() -> Vec<Item> {
+fn adapter_items() -> Vec<ListItem> {
     let about = "the built-in systems, through the Rust traits `System` and `Client`";
     let built_in = item("adapter", "built-in", about, json!({}));
     let about = "your own system, through a system.toml and a driver; see `tribunal adapter new`";
     vec![built_in, item("adapter", "manifest", about, json!({}))]
 }
 
-fn contents(lists: &[(What, Vec<Item>)]) -> String {
+fn overview(lists: &[(ListKind, Vec<ListItem>)]) -> String {
     let (systems, others) = lists.split_first().expect("there are lists");
-    let line = |(what, items): &(What, Vec<Item>)| {
+    let line = |(what, items): &(ListKind, Vec<ListItem>)| {
         format!(" {:11} {:4}  tribunal list {0}", what.title(), items.len())
     };
     let others = joined(others.iter().map(line), "\n");
     format!("{}\n\n{others}", table(&systems.1))
 }
 
-fn show(lists: &[(What, Vec<Item>)], titled: bool) -> String {
+fn show(lists: &[(ListKind, Vec<ListItem>)], titled: bool) -> String {
     let parts = lists.iter().map(|(what, items)| match titled {
         true => format!("{}\n{}", what.title().to_uppercase(), table(items)),
         false => table(items),
@@ -284,7 +293,7 @@ fn show(lists: &[(What, Vec<Item>)], titled: bool) -> String {
     joined(parts, "\n\n")
 }
 
-fn table(items: &[Item]) -> String {
+fn table(items: &[ListItem]) -> String {
     if items.is_empty() {
         return "none".to_owned();
     }
@@ -298,14 +307,14 @@ fn table(items: &[Item]) -> String {
     let lines = items.iter().flat_map(|item| {
         // The name stands before the first line only.
         let names = [&*item.name].into_iter().chain(std::iter::repeat(""));
-        let lines = names.zip(output::folded(&about(item), beside));
+        let lines = names.zip(output::wrap_line(&about(item), beside));
         lines.map(move |(name, line)| format!(" {name:name_width$}  {line}"))
     });
     joined(lines, "\n")
 }
 
 /// The description of an item, with the commands that support it.
-fn about(item: &Item) -> String {
+fn about(item: &ListItem) -> String {
     let commands = ["check", "simulate", "run"].into_iter();
     let can: Vec<&str> = match item.more["hosts"].as_array() {
         Some(hosts) => hosts.iter().filter_map(Value::as_str).collect(),
@@ -323,7 +332,7 @@ mod tests {
 
     #[test]
     fn everything_listed_has_a_name_and_says_what_it_is() {
-        for what in What::value_variants() {
+        for what in ListKind::value_variants() {
             for item in what.items() {
                 assert!(!item.name.is_empty(), "{what:?}");
                 assert!(!item.about.is_empty(), "{}", item.name);
@@ -333,7 +342,7 @@ mod tests {
 
     #[test]
     fn a_bug_says_what_shows_it() {
-        let bugs = What::Bugs.items();
+        let bugs = ListKind::Bugs.items();
         assert!(bugs.len() >= 12);
         for bug in bugs {
             for field in [

@@ -10,24 +10,24 @@ use crate::output::plain;
 
 /// Shows messages up to the level `usual`, or those that `TRIBUNAL_LOG` selects by level and
 /// target, such as `tribunal_runtime=debug,warn`.
-pub fn listen(usual: LevelFilter) {
+pub fn init(default: LevelFilter) {
     let asked = std::env::var("TRIBUNAL_LOG").ok().map(|targets| {
         // Accept the old names of these crates.
         let now = targets.replace("tribunal_impls", "tribunal_runtime");
         now.replace("tribunal_models", "tribunal_search")
     });
     let asked = asked.and_then(|targets| targets.parse().ok());
-    let targets = asked.unwrap_or_else(|| Targets::new().with_default(usual));
-    let lines = tracing_subscriber::fmt::layer().with_writer(|| Lines);
+    let targets = asked.unwrap_or_else(|| Targets::new().with_default(default));
+    let lines = tracing_subscriber::fmt::layer().with_writer(|| EscapedStderr);
     let lines = lines.with_ansi(false);
     let all = tracing_subscriber::registry().with(lines).with(targets);
     let _ = all.try_init();
 }
 
 /// Escapes foreign text in messages.
-struct Lines;
+struct EscapedStderr;
 
-impl Write for Lines {
+impl Write for EscapedStderr {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let text = String::from_utf8_lossy(bytes);
         io::stderr().write_all(plain(&text).as_bytes())?;

@@ -22,12 +22,12 @@ const WORKLOADS: [(&str, &str); 10] = [
 
 /// Translates the words behind `run maelstrom`, if these stand at `place`. Words of `run` itself
 /// stay as they are.
-pub fn translate(all: &mut Vec<OsString>, place: usize) {
+pub fn translate(all: &mut Vec<OsString>, index: usize) {
     let is_it = |pair: &[OsString]| (pair[0] == "run" || pair[0] == "soak") && pair[1] == NAME;
-    if all.get(place..place + 2).is_none_or(|pair| !is_it(pair)) {
+    if all.get(index..index + 2).is_none_or(|pair| !is_it(pair)) {
         return;
     }
-    let words = all.split_off(place + 2);
+    let words = all.split_off(index + 2);
     let mut words = words.iter().map(|word| word.to_string_lossy().into_owned());
     while let Some(word) = words.next() {
         let (flag, value) = match word.split_once('=') {

@@ -1,6 +1,6 @@
 //! `tribunal merge`: joins what several machines found into one table, one page and one JUnit file.
 //!
-//! Each part of a suite, a soak or a check leaves a [`Part`] in its folder.
+//! Each part of a suite, a soak or a check leaves a [`ShardResult`] in its folder.
 
 mod record;
 
@@ -17,18 +17,18 @@ use clap::Args;
 use serde::Serialize;
 use tabled::builder::Builder;
 
-use self::record::Found;
-pub use self::record::Part;
-use crate::exit::{Conclusion, unwritten};
-use crate::junit::{self, Case};
-use crate::output::{self, Answer, Format, joined};
-use crate::page::escape;
+use self::record::ShardFile;
+pub use self::record::ShardResult;
+use crate::exit::{Conclusion, write_error};
+use crate::html::escape;
+use crate::junit::{self, TestCase};
+use crate::output::{self, CliOutput, OutputFormat, joined};
 use crate::program;
-use crate::summary::{Kind, Row, Summary, Verdicts};
-use crate::units::{Human, counted, grouped, utc};
+use crate::summary::{FailureGroup, ResultRow, ResultSummary, VerdictCounts};
+use crate::units::{HumanTime, format_utc, plural, with_commas};
 
 /// Where GitHub reads the summary of a job.
-const GITHUB: &str = "GITHUB_STEP_SUMMARY";
+const GITHUB_SUMMARY: &str = "GITHUB_STEP_SUMMARY";
 
 /// `tribunal merge`.
 #[derive(Args, Debug)]
@@ -42,26 +42,26 @@ pub struct MergeArgs {
 }
 
 #[derive(Serialize)]
-struct Merged {
+struct MergeReport {
     /// What was split, with its parts.
-    splits: Vec<Split>,
+    splits: Vec<SplitCommand>,
     /// Missing and doubled parts.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     problems: Vec<String>,
     #[serde(flatten)]
-    summary: Summary,
+    summary: ResultSummary,
     page: PathBuf,
     junit: PathBuf,
 }
 
 #[derive(Serialize)]
-struct Split {
+struct SplitCommand {
     of: String,
     parts: Vec<String>,
     began_unix_ms: u64,
     /// The time of all machines.
     seconds: f64,
-    verdicts: Verdicts,
+    verdicts: VerdictCounts,
     /// Of a check.
     #[serde(skip_serializing_if = "Option::is_none")]
     states: Option<u64>,
@@ -69,7 +69,11 @@ struct Split {
 
 /// The `shard` of all that takes about as long as any other, in the same order. `known` is the time
 /// in seconds and the name. Without known times, the names decide.
-pub fn part<T>(all: Vec<T>, known: impl Fn(&T) -> (f64, String), shard: (usize, usize)) -> Vec<T> {
+pub fn select_shard<T>(
+    all: Vec<T>,
+    known: impl Fn(&T) -> (f64, String),
+    shard: (usize, usize),
+) -> Vec<T> {
     let (part, of) = shard;
     let known: Vec<(f64, String)> = all.iter().map(known).collect();
     let mut order: Vec<usize> = (0..all.len()).collect();
@@ -79,38 +83,38 @@ pub fn part<T>(all: Vec<T>, known: impl Fn(&T) -> (f64, String), shard: (usize, 
     });
     let mut loads = vec![(0, 0); of];
     let mut is_mine = vec![false; all.len()];
-    for place in order {
+    for index in order {
         let least = (0..of).min_by_key(|part| (loads[*part], *part));
         let least = least.unwrap_or(0);
-        loads[least].0 += (known[place].0 * 1000.0) as u64;
+        loads[least].0 += (known[index].0 * 1000.0) as u64;
         loads[least].1 += 1;
-        is_mine[place] = least + 1 == part;
+        is_mine[index] = least + 1 == part;
     }
     let mine = all.into_iter().zip(is_mine).filter(|(_, is_mine)| *is_mine);
     mine.map(|(one, _)| one).collect()
 }
 
-pub fn run(args: &MergeArgs, format: Format) -> anyhow::Result<Conclusion> {
+pub fn run(args: &MergeArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
     let (parts, problems) = record::read_all(&args.folders)?;
     // Parts with another plan do not belong together, even if the command is the same.
-    let mut splits: BTreeMap<(String, String), Vec<Found>> = BTreeMap::new();
+    let mut splits: BTreeMap<(String, String), Vec<ShardFile>> = BTreeMap::new();
     for (file, part) in parts {
         let key = (part.of.clone(), part.plan.clone());
         splits.entry(key).or_default().push((file, part));
     }
     let out = args.out.strip_prefix(".").unwrap_or(&args.out);
-    let mut merged = Merged {
+    let mut merged = MergeReport {
         splits: Vec::new(),
         problems,
-        summary: Summary::default(),
+        summary: ResultSummary::default(),
         page: out.join("merged.html"),
         junit: out.join("merged.xml"),
     };
     for ((of, _), mut parts) in splits {
         parts.sort_by_key(|(_, part)| (part.shard.1, part.shard.0));
         let problems = problems_of(&of, &parts);
-        merged.join(of, parts, problems.is_empty());
+        merged.add_split(of, parts, problems.is_empty());
         merged.problems.extend(problems);
     }
     let (mut verdict, mut reason) = merged.summary.verdict();
@@ -118,16 +122,16 @@ pub fn run(args: &MergeArgs, format: Format) -> anyhow::Result<Conclusion> {
         verdict = verdict.max(Conclusion::Unknown);
         reason = Some(merged.problems.join("; "));
     }
-    fs::create_dir_all(&args.out).map_err(|error| unwritten(&args.out, &error))?;
+    fs::create_dir_all(&args.out).map_err(|error| write_error(&args.out, &error))?;
     merged.write(verdict, out)?;
-    let told = merged.tell_github(verdict);
-    let answer = Answer::new("merge", verdict, reason, began.elapsed(), merged);
-    answer.tell(format, |merged| merged.show(verdict))?;
-    told.map(|()| verdict)
+    let written = merged.write_job_summary(verdict);
+    let answer = CliOutput::new("merge", verdict, reason, began.elapsed(), merged);
+    answer.print(format, |merged| merged.show(verdict))?;
+    written.map(|()| verdict)
 }
 
 /// Parts that are missing, doubled or not complete.
-fn problems_of(of: &str, parts: &[Found]) -> Vec<String> {
+fn problems_of(of: &str, parts: &[ShardFile]) -> Vec<String> {
     let mut problems = Vec::new();
     let counts: BTreeSet<usize> = parts.iter().map(|(_, part)| part.shard.1).collect();
     if counts.len() > 1 {
@@ -140,7 +144,7 @@ fn problems_of(of: &str, parts: &[Found]) -> Vec<String> {
         for number in 1..=*count {
             let shard = (number, *count);
             let same = parts.iter().filter(|(_, part)| part.shard == shard);
-            let same: Vec<&Found> = same.collect();
+            let same: Vec<&ShardFile> = same.collect();
             let name = format!("part {number}/{count} of {of}");
             match &same[..] {
                 [] => problems.push(format!(
@@ -170,14 +174,14 @@ fn problems_of(of: &str, parts: &[Found]) -> Vec<String> {
     problems
 }
 
-impl Merged {
-    fn join(&mut self, of: String, parts: Vec<Found>, is_whole: bool) {
-        let mut split = Split {
+impl MergeReport {
+    fn add_split(&mut self, of: String, parts: Vec<ShardFile>, is_whole: bool) {
+        let mut split = SplitCommand {
             of,
             parts: Vec::new(),
             began_unix_ms: u64::MAX,
             seconds: 0.0,
-            verdicts: Verdicts::default(),
+            verdicts: VerdictCounts::default(),
             states: None,
         };
         let missed = parts.iter().map(|(_, part)| &part.missed).cloned();
@@ -190,26 +194,26 @@ impl Merged {
             split.began_unix_ms = split.began_unix_ms.min(part.began_unix_ms);
             split.seconds += part.seconds;
             split.verdicts.add(part.summary.verdicts);
-            self.summary.join(part.summary);
+            self.summary.merge(part.summary);
         }
         // A search or run that is missing might have reached it.
-        let is_valid = is_whole && split.verdicts.all() == split.verdicts.valid;
+        let is_valid = is_whole && split.verdicts.total() == split.verdicts.valid;
         let (kind, verdict) = match is_check {
             true => ("a goal was never reached", Conclusion::Invalid),
             false => ("a kind of fault never took effect", Conclusion::Unknown),
         };
         for missed in missed.into_iter().flatten().filter(|_| is_valid) {
-            *split.verdicts.of(verdict) += 1;
-            self.summary.enter(Kind {
+            *split.verdicts.count_mut(verdict) += 1;
+            self.summary.add_group(FailureGroup {
                 system: split.of.clone(),
                 kind: kind.to_owned(),
                 verdict,
-                runs: vec![Row {
+                runs: vec![ResultRow {
                     why: format!("{kind}: {missed}"),
                     name: missed,
                     replay: format!("{} {}", program::name(), split.of),
                     began_unix_ms: split.began_unix_ms,
-                    ..Row::default()
+                    ..ResultRow::default()
                 }],
             });
         }
@@ -220,11 +224,11 @@ impl Merged {
         let (verdicts, problems) = (self.summary.verdicts, self.problems.len());
         let problems = match problems {
             0 => String::new(),
-            count => format!("{} with the parts; ", counted(count as u64, "problem")),
+            count => format!("{} with the parts; ", plural(count as u64, "problem")),
         };
-        let results = match verdicts.all() {
+        let results = match verdicts.total() {
             1 => "1 result".to_owned(),
-            count => format!("{} results", grouped(count.into())),
+            count => format!("{} results", with_commas(count.into())),
         };
         format!("{verdict}: {problems}{results}: {verdicts}")
     }
@@ -236,9 +240,9 @@ impl Merged {
                 split.of.clone(),
                 split.parts.join(" "),
                 split.verdicts.to_string(),
-                split.states.map(grouped).unwrap_or_default(),
-                Human(Duration::from_secs_f64(split.seconds)).to_string(),
-                utc(split.began_unix_ms),
+                split.states.map(with_commas).unwrap_or_default(),
+                HumanTime(Duration::from_secs_f64(split.seconds)).to_string(),
+                format_utc(split.began_unix_ms),
             ]
         });
         [heads.map(str::to_owned)].into_iter().chain(rows).collect()
@@ -253,7 +257,7 @@ impl Merged {
         text.push('\n');
         text += &self.summary.failures();
         let (page, junit) = (self.page.display(), self.junit.display());
-        let (text, next) = (text.trim_end(), self.summary.next());
+        let (text, next) = (text.trim_end(), self.summary.shrink_hint());
         format!("{text}\n\npage:    {page}\njunit:   {junit}{next}")
     }
 
@@ -269,17 +273,17 @@ impl Merged {
         }
         let page = self.summary.page(folder, &self.heading(verdict), &first);
         let seconds = self.splits.iter().map(|split| split.seconds).sum();
-        let junit = junit::write(&self.cases(), Duration::from_secs_f64(seconds));
+        let junit = junit::to_xml(&self.test_cases(), Duration::from_secs_f64(seconds));
         for (file, text) in [(&self.page, page), (&self.junit, junit)] {
-            let written = output::write_whole(file, &text);
-            written.map_err(|error| unwritten(file, &error))?;
+            let written = output::write_atomic(file, &text);
+            written.map_err(|error| write_error(file, &error))?;
         }
         Ok(())
     }
 
     /// Adds the result to the summary of a job.
-    fn tell_github(&self, verdict: Conclusion) -> anyhow::Result<()> {
-        if let Some(file) = env::var_os(GITHUB).filter(|file| !file.is_empty()) {
+    fn write_job_summary(&self, verdict: Conclusion) -> anyhow::Result<()> {
+        if let Some(file) = env::var_os(GITHUB_SUMMARY).filter(|file| !file.is_empty()) {
             let writing = || format!("write the summary of the job to {}", file.display());
             let mut file = OpenOptions::new()
                 .append(true)
@@ -293,25 +297,25 @@ impl Merged {
         Ok(())
     }
 
-    fn cases(&self) -> Vec<Case> {
-        let problems = self.problems.iter().map(|problem| Case {
+    fn test_cases(&self) -> Vec<TestCase> {
+        let problems = self.problems.iter().map(|problem| TestCase {
             verdict: Some(Conclusion::Unknown),
             message: problem.clone(),
-            ..Case::valid(problem.clone(), 0.0)
+            ..TestCase::valid(problem.clone(), 0.0)
         });
         let failed = self.summary.kinds.iter().flat_map(|kind| {
-            let case = |row: &Row| Case {
+            let case = |row: &ResultRow| TestCase {
                 verdict: Some(kind.verdict),
                 message: kind.kind.clone(),
                 details: [&*row.why, &row.replay].join("\n"),
-                ..Case::valid(row.title(), row.seconds)
+                ..TestCase::valid(row.title(), row.seconds)
             };
             kind.runs.iter().map(case)
         });
         let valid = self.summary.valid.iter();
-        let valid = valid.map(|row| Case::valid(row.title(), row.seconds));
+        let valid = valid.map(|row| TestCase::valid(row.title(), row.seconds));
         let others = self.summary.verdicts.valid as usize - self.summary.valid.len();
-        let others = (others > 0).then(|| Case::valid(format!("{others} other runs"), 0.0));
+        let others = (others > 0).then(|| TestCase::valid(format!("{others} other runs"), 0.0));
         problems.chain(failed).chain(valid).chain(others).collect()
     }
 }

@@ -9,17 +9,17 @@ use std::path::Path;
 use serde::Deserialize;
 use serde_json::{Map, Value as Json, json};
 
-use crate::sequence;
-use crate::units::grouped;
+use crate::path_page;
+use crate::units::with_commas;
 
 /// The journal in the folder of a run.
 pub const JOURNAL: &str = "messages.jsonl";
 
 /// The most messages of a diagram.
-const DRAWN: usize = 200;
+const DIAGRAM_MAX: usize = 200;
 
 #[derive(Deserialize)]
-struct Carried {
+struct RoutedMessage {
     from: String,
     to: String,
     /// In Unix milliseconds.
@@ -32,17 +32,17 @@ struct Carried {
     message: Json,
 }
 
-impl Carried {
+impl RoutedMessage {
     fn body(&self) -> &Json {
         self.message.get("body").unwrap_or(&self.message)
     }
 
-    fn ended(&self) -> f64 {
+    fn end_time(&self) -> f64 {
         self.arrived.unwrap_or(self.sent)
     }
 
     /// The body, without the numbers that only match answers to requests.
-    fn words(&self) -> String {
+    fn label(&self) -> String {
         let mut body = self.body().clone();
         let kind = body["type"].as_str().unwrap_or("message").to_owned();
         if let Json::Object(fields) = &mut body {
@@ -58,7 +58,7 @@ impl Carried {
 }
 
 /// The messages in the folder of a run. A process may have died while it wrote the last one.
-fn carried(folder: &Path) -> impl Iterator<Item = Carried> {
+fn read_journal(folder: &Path) -> impl Iterator<Item = RoutedMessage> {
     let journal = File::open(folder.join(JOURNAL)).ok().map(BufReader::new);
     let lines = journal.into_iter().flat_map(BufRead::lines);
     let lines = lines.map_while(Result::ok);
@@ -66,15 +66,15 @@ fn carried(folder: &Path) -> impl Iterator<Item = Carried> {
 }
 
 /// How many messages nodes have sent to each other, which some exercises limit.
-pub fn counted(folder: &Path, operations: u64) -> Option<String> {
+pub fn summarize(folder: &Path, operations: u64) -> Option<String> {
     let mut kinds: BTreeMap<String, u64> = BTreeMap::new();
     let (mut sum, mut lost, mut last) = (0, 0, 0);
-    for carried in carried(folder).filter(|it| !it.copy) {
-        let kind = carried.body()["type"].as_str().unwrap_or("message");
+    for message in read_journal(folder).filter(|it| !it.copy) {
+        let kind = message.body()["type"].as_str().unwrap_or("message");
         *kinds.entry(kind.to_owned()).or_default() += 1;
         sum += 1;
-        last += u64::from(carried.arrived.is_none());
-        if carried.arrived.is_some() {
+        last += u64::from(message.arrived.is_none());
+        if message.arrived.is_some() {
             // In the end, the nodes are stopped one after the other, and lose messages.
             lost += std::mem::take(&mut last);
         }
@@ -85,50 +85,53 @@ pub fn counted(folder: &Path, operations: u64) -> Option<String> {
         _ => format!("{each:.1} messages per operation"),
     };
     let kinds = kinds.iter();
-    let kinds = kinds.map(|(kind, count)| format!("{kind} {}", grouped(*count)));
+    let kinds = kinds.map(|(kind, count)| format!("{kind} {}", with_commas(*count)));
     let kinds = kinds.collect::<Vec<_>>().join(", ");
     let lost = match lost {
         0 => String::new(),
         1 => "; one was lost".to_owned(),
-        lost => format!("; {} were lost", grouped(lost)),
+        lost => format!("; {} were lost", with_commas(lost)),
     };
     (sum > 0).then(|| format!("nodes sent each other {amount}: {kinds}{lost}"))
 }
 
 /// A page with the last messages before the violation, or else the first ones. Its times are those
 /// of a run that began at this time, in Unix milliseconds.
-pub fn drawn(folder: &Path, began: f64, violation: Option<f64>) -> Option<String> {
+pub fn diagram(folder: &Path, began: f64, violation: Option<f64>) -> Option<String> {
     let (mut all, mut before, mut lost) = (0_usize, 0_usize, None);
-    for carried in carried(folder) {
-        if carried.arrived.is_none() {
+    for message in read_journal(folder) {
+        if message.arrived.is_none() {
             lost.get_or_insert(all);
         }
         all += 1;
-        if violation.is_some_and(|violation| carried.ended() <= began + violation) {
+        if violation.is_some_and(|violation| message.end_time() <= began + violation) {
             before = all;
         }
     }
     let first = match lost {
         // What shows only in the end may have begun with the first message that was lost.
-        Some(lost) if violation.is_some() && before == all => lost.saturating_sub(DRAWN / 10),
-        _ => before.saturating_sub(DRAWN),
+        Some(lost) if violation.is_some() && before == all => lost.saturating_sub(DIAGRAM_MAX / 10),
+        _ => before.saturating_sub(DIAGRAM_MAX),
     };
-    draw(
-        &mut carried(folder).skip(first).take(DRAWN).collect::<Vec<_>>(),
+    render(
+        &mut read_journal(folder)
+            .skip(first)
+            .take(DIAGRAM_MAX)
+            .collect::<Vec<_>>(),
         began,
     )
 }
 
 /// Each message is a step, in the order of their ends. Its arrow begins where it was sent.
-fn draw(messages: &mut [Carried], began: f64) -> Option<String> {
-    messages.sort_by(|one, other| one.ended().total_cmp(&other.ended()));
+fn render(messages: &mut [RoutedMessage], began: f64) -> Option<String> {
+    messages.sort_by(|one, other| one.end_time().total_cmp(&other.end_time()));
     let first = messages.iter().map(|it| it.sent).min_by(f64::total_cmp)?;
     let mut steps: Vec<(String, Vec<String>)> =
         vec![(format!("after {:.3} s", (first - began) / 1e3), Vec::new())];
-    for carried in messages.iter() {
-        let (from, to, words) = (&carried.from, &carried.to, carried.words());
-        let at = (carried.ended() - began) / 1e3;
-        let lost = if carried.arrived.is_none() {
+    for message in messages.iter() {
+        let (from, to, words) = (&message.from, &message.to, message.label());
+        let at = (message.end_time() - began) / 1e3;
+        let lost = if message.arrived.is_none() {
             " is lost"
         } else {
             ""
@@ -139,13 +142,13 @@ fn draw(messages: &mut [Carried], began: f64) -> Option<String> {
         ));
     }
     // Messages that overlap leave from the last step before them.
-    for carried in messages.iter().filter(|it| it.arrived.is_some()) {
-        let before = messages.partition_point(|it| it.ended() <= carried.sent);
-        let (from, to, words) = (&carried.from, &carried.to, carried.words());
+    for message in messages.iter().filter(|it| it.arrived.is_some()) {
+        let before = messages.partition_point(|it| it.end_time() <= message.sent);
+        let (from, to, words) = (&message.from, &message.to, message.label());
         steps[before].1.push(format!("{from} sends {to}: {words}"));
     }
     let steps = steps
         .iter()
         .map(|(action, changes)| json!({ "action": action, "changes": changes }));
-    Some(sequence::of_messages(steps.collect()))
+    Some(path_page::render_messages(steps.collect()))
 }

@@ -14,14 +14,16 @@ use serde::{Deserialize, Serialize};
 use tracing_subscriber::filter::LevelFilter;
 use tribunal_machine::NodeId;
 use tribunal_runtime::Compaction;
-use tribunal_runtime::options::{CHECKPOINT_BYTES, ClockOptions, Mutant, Options, SlowDisk, Spans};
+use tribunal_runtime::options::{
+    CHECKPOINT_BYTES, ClockOptions, Mutant, Options, SlowDisk, TimerConfig,
+};
 use tribunal_runtime::systems::BuiltIn;
 use tribunal_search::Bounds;
 
-use crate::campaign::Choice;
-use crate::exit::{failed, usage};
+use crate::campaign::SettingArg;
+use crate::exit::{report_error, usage};
 use crate::log;
-use crate::names::{self, find};
+use crate::lookup::{self, find};
 use crate::program;
 use crate::systems;
 
@@ -65,16 +67,16 @@ pub struct NodeOptions {
     pub seed: u64,
 
     /// Time between two heartbeats
-    #[arg(long, value_name = "MS", default_value_t = usual_ms(|spans| spans.heartbeat))]
+    #[arg(long, value_name = "MS", default_value_t = default_ms(|spans| spans.heartbeat))]
     pub heartbeat_ms: u64,
 
     /// Time without a heartbeat after which a node stands for election: from this to twice
     /// this, at random
-    #[arg(long, value_name = "MS", default_value_t = usual_ms(|spans| spans.election))]
+    #[arg(long, value_name = "MS", default_value_t = default_ms(|spans| spans.election))]
     pub election_ms: u64,
 
     /// Time before a message without an answer is sent again
-    #[arg(long, value_name = "MS", default_value_t = usual_ms(|spans| spans.retry))]
+    #[arg(long, value_name = "MS", default_value_t = default_ms(|spans| spans.retry))]
     pub retry_ms: u64,
 
     /// Delay before each write to the disk
@@ -100,7 +102,7 @@ pub struct NodeOptions {
 
     /// Change a setting of the system (see `tribunal list settings`)
     #[arg(long, value_name = "NAME=VALUE")]
-    pub set: Vec<Choice>,
+    pub set: Vec<SettingArg>,
 
     /// Offset of this node's clock, for systems that use clocks
     #[arg(
@@ -138,20 +140,20 @@ pub struct NodeOptions {
 
 /// The model whose configuration a node has while it follows a path.
 #[derive(Deserialize, Serialize)]
-pub struct Led {
+pub struct ScriptedModel {
     pub model: String,
     pub bounds: Bounds,
 }
 
-fn usual_ms(span: fn(Spans) -> Duration) -> u64 {
-    u64::try_from(span(Spans::default()).as_millis()).unwrap_or(u64::MAX)
+fn default_ms(span: fn(TimerConfig) -> Duration) -> u64 {
+    u64::try_from(span(TimerConfig::default()).as_millis()).unwrap_or(u64::MAX)
 }
 
 /// Runs the node, and returns the exit code of [`tribunal_runtime::runtime::serve`].
 pub fn run(options: &NodeOptions) -> u8 {
     // The harness keeps the log, but the node's own messages must not depend on it.
-    log::listen(LevelFilter::INFO);
-    start(options).unwrap_or_else(|error| failed(&error))
+    log::init(LevelFilter::INFO);
+    start(options).unwrap_or_else(|error| report_error(&error))
 }
 
 fn start(options: &NodeOptions) -> anyhow::Result<u8> {
@@ -160,14 +162,14 @@ fn start(options: &NodeOptions) -> anyhow::Result<u8> {
     let runtime_options = runtime_options(options)?;
     #[cfg(unix)]
     if let Some(led) = &options.led {
-        let Led { model, bounds } = serde_json::from_str(led)?;
+        let ScriptedModel { model, bounds } = serde_json::from_str(led)?;
         let model = systems::model(&model)?;
         let config = model.config(&bounds, options.bug.as_deref(), NodeId(options.node));
         let config = config.context("this model configures no process")?;
         return Ok(system.follow(runtime_options, config));
     }
     if let Some(bug) = options.bug.as_deref() {
-        names::bug(system.name, system.bugs, bug)?;
+        lookup::bug(system.name, system.bugs, bug)?;
     }
     serve(system, runtime_options, options.exit_with_parent)
 }
@@ -197,7 +199,7 @@ fn runtime_options(options: &NodeOptions) -> anyhow::Result<Options> {
         client_listen: options.client,
         peers,
         data: options.data.clone(),
-        spans: Spans {
+        spans: TimerConfig {
             heartbeat: Duration::from_millis(options.heartbeat_ms),
             election: Duration::from_millis(options.election_ms),
             retry: Duration::from_millis(options.retry_ms),
@@ -220,7 +222,7 @@ fn runtime_options(options: &NodeOptions) -> anyhow::Result<Options> {
             after: options.compact_after,
             keep: options.compact_keep,
         },
-        settings: Choice::settings(&options.set),
+        settings: SettingArg::settings(&options.set),
         mutant: options.mutant,
     })
 }

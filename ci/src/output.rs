@@ -15,13 +15,13 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 
 pub use self::pretty::pretty;
-pub use self::screen::{Screen, fitted, folded, is_lane, table, width};
+pub use self::screen::{Screen, fit_table, is_lane, table, width, wrap_line};
 use crate::exit::Conclusion;
-pub use tribunal_histories::shown::{plain, shell_flag, shell_path, shell_word, shell_words};
+pub use tribunal_histories::escape::{plain, shell_flag, shell_path, shell_word, shell_words};
 
 /// The format of the output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
-pub enum Format {
+pub enum OutputFormat {
     /// Tables on stdout, progress on stderr.
     #[default]
     Human,
@@ -31,7 +31,7 @@ pub enum Format {
 
 /// The JSON of a command with a verdict: common fields, then its own.
 #[derive(Debug, Serialize)]
-pub struct Answer<T> {
+pub struct CliOutput<T> {
     command: &'static str,
     pub verdict: Conclusion,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -41,7 +41,7 @@ pub struct Answer<T> {
     pub own: T,
 }
 
-impl<T> Answer<T> {
+impl<T> CliOutput<T> {
     pub fn reason(&self) -> Option<&str> {
         self.reason.as_deref()
     }
@@ -54,7 +54,7 @@ impl<T> Answer<T> {
         time: Duration,
         own: T,
     ) -> Self {
-        Answer {
+        CliOutput {
             command,
             verdict,
             reason: reason.filter(|_| verdict == Conclusion::Unknown),
@@ -64,11 +64,11 @@ impl<T> Answer<T> {
     }
 }
 
-impl<T: Serialize> Answer<T> {
+impl<T: Serialize> CliOutput<T> {
     /// Writes the answer, as JSON or as text, and returns its verdict.
-    pub fn tell(
+    pub fn print(
         self,
-        format: Format,
+        format: OutputFormat,
         text: impl FnOnce(&T) -> String,
     ) -> anyhow::Result<Conclusion> {
         emit(format, &self, || text(&self.own))?;
@@ -77,52 +77,52 @@ impl<T: Serialize> Answer<T> {
 }
 
 /// Set after the JSON object was written.
-static HAS_TOLD: AtomicBool = AtomicBool::new(false);
+static HAS_PRINTED: AtomicBool = AtomicBool::new(false);
 
 /// Writes the JSON object for an error, unless there was one already.
-pub fn tell_error(command: &str, error: &str) {
+pub fn print_error(command: &str, error: &str) {
     #[derive(Serialize)]
     struct Failed<'a> {
         command: &'a str,
         error: &'a str,
     }
-    if !HAS_TOLD.load(Ordering::Relaxed) {
+    if !HAS_PRINTED.load(Ordering::Relaxed) {
         // The exit code reports the error in any case.
-        let _ = emit(Format::Json, &Failed { command, error }, String::new);
+        let _ = emit(OutputFormat::Json, &Failed { command, error }, String::new);
     }
 }
 
 /// Writes a command's result, as JSON or as text.
 pub fn emit<T: Serialize>(
-    format: Format,
+    format: OutputFormat,
     object: &T,
     text: impl FnOnce() -> String,
 ) -> anyhow::Result<()> {
     match format {
-        Format::Json => {
-            HAS_TOLD.store(true, Ordering::Relaxed);
+        OutputFormat::Json => {
+            HAS_PRINTED.store(true, Ordering::Relaxed);
             write_line(&plain(&serde_json::to_string(object)?))
         }
-        Format::Human => line(text().trim_end_matches('\n')),
+        OutputFormat::Human => print_line(text().trim_end_matches('\n')),
     }
 }
 
 /// What a command lists.
 #[derive(Serialize)]
-pub struct Items<T> {
+pub struct ItemList<T> {
     pub items: Vec<T>,
 }
 
 /// Writes the result of a command that judges nothing, and has done its work.
-pub fn done<T: Serialize>(
+pub fn print_done<T: Serialize>(
     command: &'static str,
     began: Instant,
     own: T,
-    format: Format,
+    format: OutputFormat,
     text: impl FnOnce() -> String,
 ) -> anyhow::Result<Conclusion> {
-    let answer = Answer::new(command, Conclusion::Valid, None, began.elapsed(), own);
-    answer.tell(format, |_| text())
+    let answer = CliOutput::new(command, Conclusion::Valid, None, began.elapsed(), own);
+    answer.print(format, |_| text())
 }
 
 pub fn object<'a>(fields: impl Iterator<Item = (&'a str, Value)>) -> Map<String, Value> {
@@ -139,22 +139,22 @@ pub fn joined(items: impl IntoIterator<Item = impl ToString>, between: &str) -> 
 /// Set in tests, where the standard macros capture the output.
 static IS_TEST: AtomicBool = AtomicBool::new(false);
 
-pub fn speak_in_a_test() {
+pub fn capture_in_tests() {
     IS_TEST.store(true, Ordering::Relaxed);
 }
 
 /// Writes a line to stderr, and ignores a closed pipe.
 #[cfg_attr(test, expect(dead_code, reason = "unit tests keep the standard macro"))]
-pub fn say(words: fmt::Arguments<'_>) {
-    let words = Screen::dress(Screen::of_stderr(), &words.to_string());
+pub fn print_stderr(words: fmt::Arguments<'_>) {
+    let words = Screen::render(Screen::of_stderr(), &words.to_string());
     if IS_TEST.load(Ordering::Relaxed) {
         return std::eprintln!("{words}");
     }
     let _ = writeln!(io::stderr(), "{words}");
 }
 
-pub fn line(text: &str) -> anyhow::Result<()> {
-    write_line(&Screen::dress(Screen::of_stdout(), text))
+pub fn print_line(text: &str) -> anyhow::Result<()> {
+    write_line(&Screen::render(Screen::of_stdout(), text))
 }
 
 /// Writes a line to stdout. A reader that is gone (`| head`) is no failure.
@@ -173,7 +173,7 @@ fn write_line(text: &str) -> anyhow::Result<()> {
 }
 
 /// Writes a file atomically: if the disk is full, the old content stays.
-pub fn write_whole(path: &Path, text: &str) -> io::Result<()> {
+pub fn write_atomic(path: &Path, text: &str) -> io::Result<()> {
     // Keep symbolic links, and write directly to pipes.
     let target = path.canonicalize().unwrap_or_else(|_| path.to_owned());
     if target.exists() && !target.is_file() {

@@ -4,29 +4,29 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::{PoisonError, RwLock};
 
-use tribunal_own::Added;
+use tribunal_own::Registration;
 use tribunal_runtime::systems::BuiltIn;
 use tribunal_search::registry;
 use tribunal_systems::System;
 
 use crate::output::shell_word;
 
-static PROGRAM: RwLock<Program> = RwLock::new(Program {
+static PROGRAM: RwLock<ProgramInfo> = RwLock::new(ProgramInfo {
     name: String::new(),
     added: Vec::new(),
     is_alone: false,
 });
 
-struct Program {
+struct ProgramInfo {
     /// As the user types it; empty for the shipped program.
     name: String,
-    added: Vec<Added>,
+    added: Vec<Registration>,
     /// Whether the built-in systems are left out.
     is_alone: bool,
 }
 
 /// Sets the name and the protocols of the program. For duplicate names, the first one wins.
-pub fn is(program: Option<&Path>, added: Vec<Added>, is_alone: bool) {
+pub fn init(program: Option<&Path>, added: Vec<Registration>, is_alone: bool) {
     let mut now = PROGRAM.write().unwrap_or_else(PoisonError::into_inner);
     now.name = program.map(shell_word).unwrap_or_default();
     now.is_alone = is_alone;
@@ -37,12 +37,12 @@ pub fn is(program: Option<&Path>, added: Vec<Added>, is_alone: bool) {
     }
 }
 
-fn read<T>(what: impl FnOnce(&Program) -> T) -> T {
+fn with_program<T>(what: impl FnOnce(&ProgramInfo) -> T) -> T {
     what(&PROGRAM.read().unwrap_or_else(PoisonError::into_inner))
 }
 
 pub fn name() -> String {
-    read(|program| match program.name.is_empty() {
+    with_program(|program| match program.name.is_empty() {
         true => "tribunal".to_owned(),
         false => program.name.clone(),
     })
@@ -50,20 +50,20 @@ pub fn name() -> String {
 
 /// All systems, the user's own first. For duplicate names, the first one wins.
 pub fn systems() -> Vec<System> {
-    let (own, is_alone) = read(|program| (program.added.clone(), program.is_alone));
+    let (own, is_alone) = with_program(|program| (program.added.clone(), program.is_alone));
     let shipped = tribunal_systems::all().iter().filter(|_| !is_alone);
     let all = own.into_iter().map(System::from).chain(shipped.copied());
     let mut known = BTreeSet::new();
     all.filter(|system| known.insert(system.name)).collect()
 }
 
-pub fn added() -> Vec<Added> {
+pub fn own_protocols() -> Vec<Registration> {
     let own = systems().into_iter().filter_map(|system| system.own);
     own.collect()
 }
 
-pub fn adds(name: &str) -> bool {
-    read(|program| program.added.iter().any(|own| own.name == name))
+pub fn is_own(name: &str) -> bool {
+    with_program(|program| program.added.iter().any(|own| own.name == name))
 }
 
 pub fn models() -> Vec<Box<dyn registry::System>> {

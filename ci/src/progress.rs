@@ -14,24 +14,24 @@ pub fn period(terminal: bool) -> Duration {
 }
 
 /// Replaces the last line of the terminal. A wrapped line could not be replaced, so it is cut.
-pub fn renew(text: &str) -> io::Result<()> {
+pub fn redraw(text: &str) -> io::Result<()> {
     let text = plain(text).replace('\n', " ");
     let room = Screen::of_stderr().map_or(usize::MAX, |screen| screen.width);
     let text: String = text.chars().take(room).collect();
     write!(io::stderr(), "\r\x1b[K{text}")
 }
 
-pub struct Line {
+pub struct ProgressLine {
     terminal: bool,
     next: Instant,
     shown: bool,
 }
 
-impl Line {
+impl ProgressLine {
     /// Creates a line that appears only if the command takes a while.
     pub fn new() -> Self {
         let terminal = std::io::stderr().is_terminal();
-        Line {
+        ProgressLine {
             terminal,
             next: Instant::now() + period(terminal),
             shown: false,
@@ -39,7 +39,7 @@ impl Line {
     }
 
     /// Whether the line appears on a terminal.
-    pub fn is_watched(&self) -> bool {
+    pub fn is_terminal(&self) -> bool {
         self.terminal
     }
 
@@ -53,14 +53,14 @@ impl Line {
         let text = text();
         // The command does not depend on its progress line.
         let _ = match self.terminal {
-            true => renew(&text),
+            true => redraw(&text),
             false => writeln!(std::io::stderr(), "{}", plain(&text)),
         };
     }
 
     pub fn finish(&mut self) {
         if self.terminal && self.shown {
-            let _ = renew("");
+            let _ = redraw("");
         }
     }
 }

@@ -8,7 +8,7 @@ use serde::Serialize;
 use tribunal_own::skeleton;
 
 use crate::exit::{Conclusion, usage};
-use crate::output::{self, Format, shell_path};
+use crate::output::{self, OutputFormat, shell_path};
 
 /// `tribunal protocol`.
 #[derive(Args, Debug)]
@@ -33,23 +33,23 @@ enum ProtocolCommand {
 }
 
 #[derive(Serialize)]
-struct Written {
+struct NewProtocol {
     folder: PathBuf,
     files: Vec<String>,
 }
 
-pub fn run(args: ProtocolArgs, format: Format) -> anyhow::Result<Conclusion> {
+pub fn run(args: ProtocolArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
     let ProtocolCommand::New {
         name,
         tribunal,
         library: is_library,
     } = args.command;
     let began = Instant::now();
-    check(&name)?;
-    let source = match installed().filter(|_| tribunal.is_none()) {
+    check_name(&name)?;
+    let source = match installed_from().filter(|_| tribunal.is_none()) {
         Some((url, rev)) => vec![("git", url), ("rev", rev)],
         None => {
-            let checkout = library(tribunal.as_deref())?;
+            let checkout = library_path(tribunal.as_deref())?;
             vec![("path", checkout.display().to_string())]
         }
     };
@@ -72,12 +72,12 @@ pub fn run(args: ProtocolArgs, format: Format) -> anyhow::Result<Conclusion> {
         source.map_or("src", String::as_str),
     );
     let folder = name.into();
-    let written = Written { folder, files };
-    output::done("protocol", began, written, format, || shown)
+    let written = NewProtocol { folder, files };
+    output::print_done("protocol", began, written, format, || shown)
 }
 
 /// Names with a special meaning for Rust or cargo, which a crate cannot have.
-const TAKEN: &[&str] = &[
+const RESERVED: &[&str] = &[
     "abstract", "as", "async", "await", "become", "box", "break", "const", "continue", "core",
     "crate", "do", "dyn", "else", "enum", "extern", "false", "final", "fn", "for", "gen", "if",
     "impl", "in", "let", "loop", "macro", "main", "match", "mod", "move", "mut", "override",
@@ -86,7 +86,7 @@ const TAKEN: &[&str] = &[
     "virtual", "where", "while", "yield",
 ];
 
-fn check(name: &str) -> anyhow::Result<()> {
+fn check_name(name: &str) -> anyhow::Result<()> {
     let is_word = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     let begins = name.starts_with(|c: char| c.is_ascii_lowercase());
     if !begins || !name.chars().all(is_word) || name.ends_with('-') || name.contains("--") {
@@ -94,7 +94,7 @@ fn check(name: &str) -> anyhow::Result<()> {
             "expected a name of lower-case letters, digits and dashes, such as token-ring, not `{name}`"
         )));
     }
-    match TAKEN.contains(&name) {
+    match RESERVED.contains(&name) {
         true => Err(usage(format!(
             "`{name}` has another meaning in Rust; try my-{name}"
         ))),
@@ -104,15 +104,15 @@ fn check(name: &str) -> anyhow::Result<()> {
 
 /// The repository and the revision that `cargo install --git` has built this program from. The
 /// sources themselves are in cargo's cache, which is emptied now and then.
-fn installed() -> Option<(String, String)> {
+fn installed_from() -> Option<(String, String)> {
     let program = std::env::current_exe().ok()?;
     let list = program.parent()?.with_file_name(".crates.toml");
-    origin(&std::fs::read_to_string(list).ok()?)
+    parse_origin(&std::fs::read_to_string(list).ok()?)
 }
 
 /// Finds it in cargo's list of what is installed:
 /// `"tribunal 0.1.0 (git+URL?branch=main#REVISION)" = ["tribunal"]`.
-fn origin(list: &str) -> Option<(String, String)> {
+fn parse_origin(list: &str) -> Option<(String, String)> {
     let own = format!("\"{} ", env!("CARGO_PKG_NAME"));
     let line = list.lines().find(|line| line.starts_with(&own))?;
     let source = line.split_once("(git+")?.1.split_once(')')?.0;
@@ -121,7 +121,7 @@ fn origin(list: &str) -> Option<(String, String)> {
     Some((url.to_owned(), revision.to_owned()))
 }
 
-fn library(checkout: Option<&Path>) -> anyhow::Result<PathBuf> {
+fn library_path(checkout: Option<&Path>) -> anyhow::Result<PathBuf> {
     let Some(checkout) = checkout else {
         let own = Path::new(env!("CARGO_MANIFEST_DIR"));
         return match own.join("Cargo.toml").is_file() {
@@ -154,7 +154,7 @@ mod tests {
             let list = format!(
                 "[v1]\n\"other 1.0.0 (git+file:///o#1)\" = []\n\"tribunal 0.1.0 ({source})\" = [\"tribunal\"]\n"
             );
-            origin(&list)
+            parse_origin(&list)
         };
         let expected = Some(("https://host/t.git".to_owned(), "f90d".to_owned()));
         assert_eq!(listed("git+https://host/t.git#f90d"), expected);
@@ -164,11 +164,11 @@ mod tests {
 
     #[test]
     fn a_name_is_one_that_a_crate_can_have() {
-        assert!(check("token-ring").is_ok());
+        assert!(check_name("token-ring").is_ok());
         for wrong in [
             "", "2pc", "Ring", "a_b", "a--b", "a-", "match", "tribunal", "../x",
         ] {
-            assert!(check(wrong).is_err(), "{wrong}");
+            assert!(check_name(wrong).is_err(), "{wrong}");
         }
     }
 }

@@ -25,13 +25,13 @@ use anyhow::Context;
 use clap::Args;
 use serde::Serialize;
 
-use self::http::{Answer as Page, Request};
-use self::runs::Runs;
+use self::http::{HttpRequest, Response as Page};
+use self::runs::RunIndex;
 use crate::campaign::folder::VERDICT;
 use crate::exit::{Conclusion, usage};
+use crate::html::{HtmlPage, escape, fill_template};
 use crate::interrupt::Interrupt;
-use crate::output::{self, Format};
-use crate::page::{Whole, escape, fill};
+use crate::output::{self, OutputFormat};
 use crate::program;
 
 const ADDRESS: &str = "127.0.0.1:8080";
@@ -42,7 +42,7 @@ const POLICY: &str = "default-src 'none'; connect-src 'self'; img-src data:; \
 
 const BODY: &str = include_str!("serve/page.html");
 const STYLE: &str = concat!(
-    include_str!("picture/run.css"),
+    include_str!("run_report/run.css"),
     include_str!("serve/page.css")
 );
 const SCRIPT: &str = include_str!("serve/page.js");
@@ -60,22 +60,22 @@ pub struct ServeArgs {
 }
 
 #[derive(Serialize)]
-struct Served {
+struct ServeJson {
     folder: PathBuf,
     address: String,
 }
 
-pub fn run(args: &ServeArgs, format: Format) -> anyhow::Result<Conclusion> {
+pub fn run(args: &ServeArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
-    let root = folder(&args.folder)?;
+    let root = check_folder(&args.folder)?;
     let (listener, address) = listen(args.address.as_deref())?;
-    let (interrupt, _runtime) = Interrupt::listen_alone("stopping the server")?;
+    let (interrupt, _runtime) = Interrupt::listen_blocking("stopping the server")?;
     eprintln!(
         "runs in {}: http://{address}/ (Ctrl-C stops it)",
         args.folder.display()
     );
-    let site = Arc::new(Site {
-        runs: Mutex::new(Runs::new(root.clone())),
+    let site = Arc::new(RunsSite {
+        runs: Mutex::new(RunIndex::new(root.clone())),
         root,
         shown: args.folder.display().to_string(),
         is_local: address.ip().is_loopback(),
@@ -85,26 +85,26 @@ pub fn run(args: &ServeArgs, format: Format) -> anyhow::Result<Conclusion> {
             // A slow reader must not block others.
             let site = Arc::clone(&site);
             std::thread::spawn(move || {
-                if let Err(error) = http::serve(&stream, |request| site.answer(request)) {
+                if let Err(error) = http::serve(&stream, |request| site.respond(request)) {
                     tracing::debug!(%error, "a reader went away");
                 }
             });
         }
     });
-    while !interrupt.is_asked() {
+    while !interrupt.is_set() {
         std::thread::sleep(Duration::from_millis(100));
     }
-    let served = Served {
+    let served = ServeJson {
         folder: args.folder.clone(),
         address: address.to_string(),
     };
     match format {
-        Format::Human => Ok(Conclusion::Valid),
-        Format::Json => output::done("serve", began, served, format, String::new),
+        OutputFormat::Human => Ok(Conclusion::Valid),
+        OutputFormat::Json => output::print_done("serve", began, served, format, String::new),
     }
 }
 
-fn folder(folder: &Path) -> anyhow::Result<PathBuf> {
+fn check_folder(folder: &Path) -> anyhow::Result<PathBuf> {
     let shown = folder.display();
     if folder.join(VERDICT).is_file() {
         let parent = folder.parent().unwrap_or(Path::new(""));
@@ -154,52 +154,52 @@ fn listen(asked: Option<&str>) -> anyhow::Result<(TcpListener, SocketAddr)> {
     Ok((listener, address))
 }
 
-struct Site {
+struct RunsSite {
     root: PathBuf,
     shown: String,
     /// Whether the server only accepts connections from this machine.
     is_local: bool,
-    runs: Mutex<Runs>,
+    runs: Mutex<RunIndex>,
 }
 
-impl Site {
-    fn answer(&self, request: &Request) -> Page {
+impl RunsSite {
+    fn respond(&self, request: &HttpRequest) -> Page {
         if !matches!(&*request.method, "GET" | "HEAD") {
-            return Page::refused(405, "this server only answers GET and HEAD");
+            return Page::error(405, "this server only answers GET and HEAD");
         }
         // Protects against DNS rebinding: a foreign page must not read this server.
         if self.is_local && !is_this_machine(request) {
-            return Page::refused(
+            return Page::error(
                 403,
                 "open this page under a local address, such as http://localhost",
             );
         }
         match &*request.path {
-            "/" => Page::text(self.page(), "text/html"),
+            "/" => Page::text(self.index_page(), "text/html"),
             "/runs.json" => {
                 let mut runs = self.runs.lock().unwrap_or_else(PoisonError::into_inner);
                 match serde_json::to_string(&runs.rows()) {
                     Ok(rows) => Page::text(rows, "application/json"),
-                    Err(error) => Page::refused(500, &error.to_string()),
+                    Err(error) => Page::error(500, &error.to_string()),
                 }
             }
-            path => self.file(path),
+            path => self.serve_path(path),
         }
     }
 
-    fn page(&self) -> String {
+    fn index_page(&self) -> String {
         let title = format!("Runs in {}", self.shown);
-        let body = fill(BODY, |name| match name {
+        let body = fill_template(BODY, |name| match name {
             "title" => escape(&title),
             other => unreachable!("the page asks for {other}"),
         });
-        whole(&title, &body, SCRIPT)
+        html_page(&title, &body, SCRIPT)
     }
 
     /// A file or a folder of a run: `/run/NAME/…`.
-    fn file(&self, path: &str) -> Page {
-        let missing = || Page::refused(404, "no such run or file");
-        let Some(inner) = path.strip_prefix("/run/").and_then(decoded) else {
+    fn serve_path(&self, path: &str) -> Page {
+        let missing = || Page::error(404, "no such run or file");
+        let Some(inner) = path.strip_prefix("/run/").and_then(url_decode) else {
             return missing();
         };
         let inner = Path::new(&inner);
@@ -213,11 +213,11 @@ impl Site {
         if found.is_dir() {
             return match path.ends_with('/') {
                 true => Page::text(self.listing(&found), "text/html"),
-                false => Page::refused(301, "").with("Location", &format!("{path}/")),
+                false => Page::error(301, "").header("Location", &format!("{path}/")),
             };
         }
         match File::open(&found) {
-            Ok(file) if found.is_file() => served(file, &found),
+            Ok(file) if found.is_file() => file_response(file, &found),
             _ => missing(),
         }
     }
@@ -243,7 +243,7 @@ impl Site {
             };
             format!(
                 "<tr><td><a href=\"./{}\">{}</a></td><td class=\"number\">{size}</td></tr>",
-                encoded(name),
+                url_encode(name),
                 escape(name)
             )
         };
@@ -252,23 +252,23 @@ impl Site {
         let title = inner.display().to_string();
         let (back, name) = ("<p><a href=\"/\">all runs</a></p>", escape(&title));
         let body = format!("{back}<h1>{name}</h1><table>{rows}</table>");
-        whole(&title, &body, "")
+        html_page(&title, &body, "")
     }
 }
 
-fn whole(title: &str, body: &str, script: &str) -> String {
-    let whole = Whole {
+fn html_page(title: &str, body: &str, script: &str) -> String {
+    let whole = HtmlPage {
         policy: POLICY,
         title,
         style: STYLE,
         body,
         script,
     };
-    format!("<!doctype html>\n{}", whole.text())
+    format!("<!doctype html>\n{}", whole.render())
 }
 
 /// Whether the `Host` header names this machine, by number or as `localhost`.
-fn is_this_machine(request: &Request) -> bool {
+fn is_this_machine(request: &HttpRequest) -> bool {
     // Browsers always send the header.
     let Some(host) = request.host.as_deref() else {
         return true;
@@ -282,7 +282,7 @@ fn is_this_machine(request: &Request) -> bool {
 }
 
 /// Serves a file of a run. Scripts in a page run, but cannot load anything.
-fn served(file: File, path: &Path) -> Page {
+fn file_response(file: File, path: &Path) -> Page {
     let kind = match path.extension().and_then(|kind| kind.to_str()) {
         Some("html") => "text/html; charset=utf-8",
         Some("json") => "application/json",
@@ -291,11 +291,11 @@ fn served(file: File, path: &Path) -> Page {
         }
         Some(_) => "application/octet-stream",
     };
-    Page::file(file, kind).with("Content-Security-Policy", "sandbox allow-scripts")
+    Page::file(file, kind).header("Content-Security-Policy", "sandbox allow-scripts")
 }
 
 /// Decodes `%20` and the like.
-fn decoded(path: &str) -> Option<String> {
+fn url_decode(path: &str) -> Option<String> {
     let mut bytes = Vec::new();
     let mut rest = path.bytes();
     while let Some(byte) = rest.next() {
@@ -309,7 +309,7 @@ fn decoded(path: &str) -> Option<String> {
     text.filter(|text| !text.contains('\0'))
 }
 
-fn encoded(name: &str) -> String {
+fn url_encode(name: &str) -> String {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~/".contains(&byte);
     let shown = |byte| match is_plain(byte) {
         true => char::from(byte).to_string(),
@@ -325,10 +325,10 @@ mod tests {
     #[test]
     fn names_come_back_from_addresses() {
         for name in ["raft-0001-seed5", "my runs/50% <b>", "Zähler"] {
-            assert_eq!(decoded(&encoded(name)).as_deref(), Some(name));
+            assert_eq!(url_decode(&url_encode(name)).as_deref(), Some(name));
         }
-        assert_eq!(decoded("%zz"), None);
-        assert_eq!(decoded("a%00"), None);
-        assert_eq!(decoded("a%2"), None);
+        assert_eq!(url_decode("%zz"), None);
+        assert_eq!(url_decode("a%00"), None);
+        assert_eq!(url_decode("a%2"), None);
     }
 }

@@ -11,10 +11,10 @@ use clap_complete::Shell;
 use clap_mangen::Man;
 use serde::Serialize;
 use tribunal_adapter::shipped;
-use tribunal_checker::oracle::Oracle;
+use tribunal_checker::checkers::Checker;
 
 use crate::exit::Conclusion;
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use crate::systems;
 use crate::workload;
 
@@ -39,22 +39,22 @@ pub struct ManArgs {
 }
 
 #[derive(Serialize)]
-struct Text {
+struct TextJson {
     text: String,
 }
 
 pub fn completions(
     args: &CompletionsArgs,
     all: Command,
-    format: Format,
+    format: OutputFormat,
 ) -> anyhow::Result<Conclusion> {
     let mut text = Vec::new();
-    clap_complete::generate(args.shell, &mut named(all), NAME, &mut text);
-    let text = behind_commas(args.shell, &String::from_utf8_lossy(&text), &faults());
-    tell("completions", format, text.into_bytes())
+    clap_complete::generate(args.shell, &mut with_names(all), NAME, &mut text);
+    let text = complete_lists(args.shell, &String::from_utf8_lossy(&text), &fault_names());
+    print_text("completions", format, text.into_bytes())
 }
 
-fn faults() -> Vec<&'static str> {
+fn fault_names() -> Vec<&'static str> {
     let all = tribunal_nemesis::faults().iter();
     let packages = tribunal_nemesis::FaultKind::PACKAGES.iter();
     let packages = packages.map(|(name, _)| *name);
@@ -62,7 +62,7 @@ fn faults() -> Vec<&'static str> {
 }
 
 /// Completes the last name of a comma-separated list. The generated code supports only one name.
-fn behind_commas(shell: Shell, text: &str, names: &[&str]) -> String {
+fn complete_lists(shell: Shell, text: &str, names: &[&str]) -> String {
     let list = names.join(" ");
     let (one, several) = match shell {
         Shell::Bash => (
@@ -80,14 +80,14 @@ fn behind_commas(shell: Shell, text: &str, names: &[&str]) -> String {
 }
 
 /// Adds the known names as possible values of flags.
-fn named(command: Command) -> Command {
+fn with_names(command: Command) -> Command {
     let entries = systems::all();
-    let of = |is_one: fn(&systems::Entry) -> bool| -> Vec<&'static str> {
+    let of = |is_one: fn(&systems::SystemEntry) -> bool| -> Vec<&'static str> {
         let ours = entries.iter().filter(|entry| is_one(entry));
         ours.map(|entry| entry.name).collect()
     };
     let others = shipped::SYSTEMS.iter().map(|(name, _)| *name);
-    let mut runs = of(|entry| entry.runs.is_some());
+    let mut runs = of(|entry| entry.server.is_some());
     runs.extend(others);
     let workloads = workload::all().into_iter().map(|workload| workload.name);
     let workloads: Vec<&str> = workloads.collect();
@@ -96,8 +96,8 @@ fn named(command: Command) -> Command {
     let mut bugs: Vec<&str> = bugs.map(|bug| bug.name).collect();
     bugs.sort_unstable();
     bugs.dedup();
-    let faults = faults();
-    let specs: Vec<&str> = Oracle::SPECS.iter().map(|spec| spec.name()).collect();
+    let faults = fault_names();
+    let specs: Vec<&str> = Checker::SPECS.iter().map(|spec| spec.name()).collect();
     let systems = [
         ("check", of(|_| true)),
         ("simulate", of(|entry| entry.simulates)),
@@ -121,22 +121,26 @@ fn named(command: Command) -> Command {
     })
 }
 
-pub fn man(args: &ManArgs, all: Command, format: Format) -> anyhow::Result<Conclusion> {
+pub fn man(args: &ManArgs, all: Command, format: OutputFormat) -> anyhow::Result<Conclusion> {
     let Some(folder) = &args.folder else {
         let mut text = Vec::new();
         Man::new(all).render(&mut text)?;
-        return tell("man", format, text);
+        return print_text("man", format, text);
     };
     std::fs::create_dir_all(folder)
         .and_then(|()| clap_mangen::generate_to(all, folder))
         .with_context(|| format!("cannot write manual pages to {}", folder.display()))?;
     let text = format!("pages: {}\n", folder.display());
-    tell("man", format, text.into_bytes())
+    print_text("man", format, text.into_bytes())
 }
 
-fn tell(command: &'static str, format: Format, text: Vec<u8>) -> anyhow::Result<Conclusion> {
+fn print_text(
+    command: &'static str,
+    format: OutputFormat,
+    text: Vec<u8>,
+) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
-    if format == Format::Human {
+    if format == OutputFormat::Human {
         let mut stdout = io::stdout().lock();
         match stdout.write_all(&text).and_then(|()| stdout.flush()) {
             Err(error) if error.kind() != io::ErrorKind::BrokenPipe => return Err(error.into()),
@@ -144,5 +148,5 @@ fn tell(command: &'static str, format: Format, text: Vec<u8>) -> anyhow::Result<
         }
     }
     let text = String::from_utf8_lossy(&text).into_owned();
-    output::done(command, began, Text { text }, format, String::new)
+    output::print_done(command, began, TextJson { text }, format, String::new)
 }

@@ -12,16 +12,18 @@ use tribunal_search::simulate::{Fault, Progress, Report};
 use tribunal_search::{Seeds, SimulateOptions};
 
 use crate::campaign::List;
-use crate::check::{CheckArgs, chosen, explained, parse_setting, set_again, time_and_left};
-use crate::exit::{Conclusion, unwritten};
+use crate::check::{
+    CheckArgs, check_error, check_settings, parse_setting, setting_flags, time_and_left,
+};
+use crate::exit::{Conclusion, write_error};
 use crate::interrupt::Interrupt;
-use crate::names;
-use crate::output::{self, Format, shell_flag};
+use crate::lookup;
+use crate::output::{self, OutputFormat, shell_flag};
+use crate::path_page;
 use crate::program;
-use crate::progress::Line;
-use crate::sequence;
+use crate::progress::ProgressLine;
 use crate::systems;
-use crate::units::{Time, grouped, whole};
+use crate::units::{Time, in_range, with_commas};
 
 const SEEDS: Seeds = Seeds {
     first: 1,
@@ -41,7 +43,7 @@ pub struct SimulateArgs {
     pub seeds: Seeds,
     /// Faults that may strike, as in kill,partition, or none [default: all that the system has]
     #[arg(long, value_name = "LIST", value_parser = parse_faults)]
-    pub faults: Option<Faults>,
+    pub faults: Option<FaultList>,
     /// Fix a setting of the system for every seed, as in pre-vote=1 (see `tribunal list settings`)
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_setting)]
     pub set: Vec<(String, u8)>,
@@ -55,39 +57,46 @@ pub struct SimulateArgs {
     #[arg(long, value_name = "FILE")]
     pub trace: Option<PathBuf>,
     /// Number of threads [default: one for each core]
-    #[arg(long, value_name = "N", value_parser = whole(1..=u16::MAX))]
+    #[arg(long, value_name = "N", value_parser = in_range(1..=u16::MAX))]
     pub threads: Option<u16>,
 }
 
-pub fn run(args: &SimulateArgs, format: Format) -> anyhow::Result<Conclusion> {
+pub fn run(args: &SimulateArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
     let system = systems::model(&args.system)?;
     let options = args.options(system.as_ref())?;
-    let fixed = chosen(system.as_ref(), &args.set)?;
-    args.html.as_deref().map(sequence::check).transpose()?;
+    let fixed = check_settings(system.as_ref(), &args.set)?;
+    args.html
+        .as_deref()
+        .map(path_page::check_target)
+        .transpose()?;
     let Seeds { first, last } = args.seeds;
     if args.trace.is_some() && first != last {
         refuse!("--trace writes a single seed: pass it too, as in --seeds 7");
     }
-    if let (None, Some(note)) = (&args.trace, note_of_one(args.seeds)) {
+    if let (None, Some(note)) = (&args.trace, single_seed_hint(args.seeds)) {
         eprintln!("{note}");
     }
-    let report = simulated(system.as_ref(), args.chosen(), &fixed, &options)?;
+    let report = run_seeds(system.as_ref(), args.fault_list(), &fixed, &options)?;
     if let Some(file) = &args.trace {
-        let events = system.trace(args.chosen(), &fixed, args.bug.as_deref(), first)?;
+        let events = system.trace(args.fault_list(), &fixed, args.bug.as_deref(), first)?;
         let text = events.iter().map(|event| format!("{event}\n"));
-        let written = output::write_whole(file, &text.collect::<String>());
-        written.map_err(|error| unwritten(file, &error))?;
+        let written = output::write_atomic(file, &text.collect::<String>());
+        written.map_err(|error| write_error(file, &error))?;
     }
-    let repeat = args.repeat(&report);
-    let answer = show::answer(&report, &repeat);
+    let repeat = args.command_line(&report);
+    let answer = show::to_json(&report, &repeat);
     let picture = args.html.is_none();
-    output::emit(format, &answer, || show::human(&report, &repeat, picture))?;
-    sequence::draw(args.html.as_deref(), &answer)?;
+    output::emit(format, &answer, || show::to_text(&report, &repeat, picture))?;
+    path_page::write_if_asked(args.html.as_deref(), &answer)?;
     Ok(answer.verdict)
 }
 
 /// The default seeds with which a whole check ends, as many as `limit` allows.
-pub fn after_check(system: &dyn System, args: &CheckArgs, limit: Duration) -> anyhow::Result<Seen> {
+pub fn after_check(
+    system: &dyn System,
+    args: &CheckArgs,
+    limit: Duration,
+) -> anyhow::Result<SimulationRun> {
     let (part, parts) = args.shard.unwrap_or((1, 1));
     let before = |part: usize| SEEDS.last * part as u64 / parts as u64;
     let args = SimulateArgs {
@@ -104,9 +113,9 @@ pub fn after_check(system: &dyn System, args: &CheckArgs, limit: Duration) -> an
         trace: None,
         threads: args.threads,
     };
-    let report = simulated(system, None, &[], &args.options(system)?)?;
-    let repeat = args.repeat(&report);
-    Ok(Seen {
+    let report = run_seeds(system, None, &[], &args.options(system)?)?;
+    let repeat = args.command_line(&report);
+    Ok(SimulationRun {
         report,
         repeat,
         limit,
@@ -114,15 +123,15 @@ pub fn after_check(system: &dyn System, args: &CheckArgs, limit: Duration) -> an
 }
 
 /// A simulation, and the command that repeats it, or its failing seed.
-pub struct Seen {
+pub struct SimulationRun {
     pub report: Report,
     pub repeat: String,
     pub limit: Duration,
 }
 
-impl Seen {
+impl SimulationRun {
     /// Its verdict, if a seed failed or Ctrl-C ended it. Without clients nothing is answered.
-    pub fn objects(&self) -> Option<&Verdict> {
+    pub fn objection(&self) -> Option<&Verdict> {
         let Report { verdict, time, .. } = &self.report;
         let are_all = self.report.seeds_run == self.report.seeds.count();
         let is_interrupted = !are_all && *time < self.limit;
@@ -130,24 +139,24 @@ impl Seen {
     }
 }
 
-fn simulated(
+fn run_seeds(
     system: &dyn System,
     faults: Option<&[Fault]>,
     fixed: &[(&'static str, u8)],
     options: &SimulateOptions,
 ) -> anyhow::Result<Report> {
     let first = "no further seed starts, and the report covers those that ran";
-    let (interrupt, _runtime) = Interrupt::listen_alone(first)?;
-    let (began, mut line) = (Instant::now(), Line::new());
+    let (interrupt, _runtime) = Interrupt::listen_blocking(first)?;
+    let (began, mut line) = (Instant::now(), ProgressLine::new());
     let report = system.simulate_under(faults, fixed, options, &mut |progress| {
-        line.show(|| text(&progress, options.seeds, began.elapsed()));
+        line.show(|| progress_text(&progress, options.seeds, began.elapsed()));
         interrupt.flow()
     });
     line.finish();
-    report.map_err(explained)
+    report.map_err(check_error)
 }
 
-fn text(progress: &Progress, seeds: Seeds, time: Duration) -> String {
+fn progress_text(progress: &Progress, seeds: Seeds, time: Duration) -> String {
     if progress.shortening {
         return "found a seed that fails, looking for a shorter path".to_owned();
     }
@@ -155,38 +164,38 @@ fn text(progress: &Progress, seeds: Seeds, time: Duration) -> String {
     let left = all.saturating_sub(progress.seeds) as f64 / progress.seeds_per_second;
     format!(
         "{} of {} seeds{}, {} steps",
-        grouped(progress.seeds),
-        grouped(all),
+        with_commas(progress.seeds),
+        with_commas(all),
         time_and_left(time, Duration::try_from_secs_f64(left).ok()),
-        grouped(progress.steps),
+        with_commas(progress.steps),
     )
 }
 
 /// The faults of `--faults`.
 #[derive(Clone, Debug)]
-pub struct Faults(Vec<Fault>);
+pub struct FaultList(Vec<Fault>);
 
 const NONE: &str = "none";
 
-fn parse_faults(text: &str) -> Result<Faults, String> {
+fn parse_faults(text: &str) -> Result<FaultList, String> {
     if text == NONE {
-        return Ok(Faults(Vec::new()));
+        return Ok(FaultList(Vec::new()));
     }
     let known = Fault::ALL.map(Fault::name).join(", ");
     let wrong = |name| format!("expected {NONE} or some of {known}, not `{name}`");
     let names = text.split(',').map(str::trim);
     let faults = names.map(|name| Fault::named(name).ok_or_else(|| wrong(name)));
-    faults.collect::<Result<_, _>>().map(Faults)
+    faults.collect::<Result<_, _>>().map(FaultList)
 }
 
 impl SimulateArgs {
-    fn chosen(&self) -> Option<&[Fault]> {
-        self.faults.as_ref().map(|Faults(faults)| &**faults)
+    fn fault_list(&self) -> Option<&[Fault]> {
+        self.faults.as_ref().map(|FaultList(faults)| &**faults)
     }
 
     fn options(&self, system: &dyn System) -> anyhow::Result<SimulateOptions> {
         if let Some(bug) = &self.bug {
-            names::bug(system.name(), system.bugs(), bug)?;
+            lookup::bug(system.name(), system.bugs(), bug)?;
         }
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         Ok(SimulateOptions {
@@ -197,12 +206,12 @@ impl SimulateArgs {
         })
     }
 
-    fn repeat(&self, report: &Report) -> String {
+    fn command_line(&self, report: &Report) -> String {
         let mut words = vec![program::name(), "simulate".to_owned(), self.system.clone()];
         words.extend(self.bug.iter().map(|bug| shell_flag("--bug", bug)));
-        let faults = self.chosen().map(|faults| List(faults.to_vec()));
+        let faults = self.fault_list().map(|faults| List(faults.to_vec()));
         words.extend(faults.map(|faults| format!("--faults {faults}")));
-        words.extend(set_again(&self.set));
+        words.extend(setting_flags(&self.set));
         let seeds = report.failing.as_ref().map_or(self.seeds, |failing| Seeds {
             first: failing.seed,
             last: failing.seed,
@@ -213,7 +222,7 @@ impl SimulateArgs {
 }
 
 /// Suggests a range if the user may have meant a number of seeds.
-fn note_of_one(Seeds { first, last }: Seeds) -> Option<String> {
+fn single_seed_hint(Seeds { first, last }: Seeds) -> Option<String> {
     let may_be_meant = first == last && last > 1;
     may_be_meant
         .then(|| format!("note: this runs only seed {last}; for {last} seeds, pass 1..{last}"))
@@ -254,7 +263,7 @@ mod tests {
 
     #[test]
     fn one_seed_may_be_meant_as_many() {
-        let note = |text| note_of_one(parse_seeds(text).unwrap());
+        let note = |text| single_seed_hint(parse_seeds(text).unwrap());
         assert_eq!(
             note("50").as_deref(),
             Some("note: this runs only seed 50; for 50 seeds, pass 1..50")

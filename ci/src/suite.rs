@@ -3,20 +3,20 @@
 //! | module | holds |
 //! |---|---|
 //! | [`file`], [`variants`] | reading the file; entries with variants |
-//! | [`choice`] | which entries to run |
-//! | [`item`] | one entry, with its seeds, retries and time limit |
-//! | [`found`] | in how many seeds a bug was found, and how soon |
-//! | [`smaller`] | the smallest settings that still find a bug |
+//! | [`filter`] | which entries to run |
+//! | [`runner`] | one entry, with its seeds, retries and time limit |
+//! | [`bug_table`] | in how many seeds a bug was found, and how soon |
+//! | [`shrink`] | the smallest settings that still find a bug |
 //! | [`baseline`] | earlier results, for comparisons and for balanced shards |
 //! | [`show`] | the results on the terminal |
 
 mod baseline;
-mod choice;
+mod bug_table;
 mod file;
-mod found;
-mod item;
+mod filter;
+mod runner;
 mod show;
-mod smaller;
+mod shrink;
 mod variants;
 
 use std::collections::VecDeque;
@@ -31,20 +31,20 @@ use serde::Serialize;
 use tokio::task::JoinSet;
 
 use self::baseline::Baseline;
-use self::file::Entry;
-use self::item::Item;
-use self::show::Progress;
-use crate::campaign::complete;
-use crate::campaign::folder::refused;
-use crate::exit::{Conclusion, unwritten};
+use self::file::SuiteEntry;
+use self::runner::EntryResult;
+use self::show::SuiteProgress;
+use crate::campaign::block_on;
+use crate::campaign::folder::create_error;
+use crate::exit::{Conclusion, write_error};
 use crate::interrupt::Interrupt;
 use crate::junit;
-use crate::merge::Part;
-use crate::output::{self, Answer, Format};
-use crate::summary::Summary;
-use crate::units::{Time, shard, whole};
+use crate::merge::ShardResult;
+use crate::output::{self, CliOutput, OutputFormat};
+use crate::summary::ResultSummary;
+use crate::units::{Time, in_range, parse_shard};
 
-const TABLE: &str = "\
+const TABLE_HELP: &str = "\
 The table at the end has a row for each entry with `every_seed`. Its columns:
   found by: how many seeds found the bug. An unknown verdict counts as missed.
   median time: how long the load ran until the bug was found, with the 95 % confidence interval.
@@ -52,7 +52,7 @@ The table at the end has a row for each entry with `every_seed`. Its columns:
 
 /// `tribunal suite`.
 #[derive(Args, Clone, Debug)]
-#[command(after_long_help = TABLE)]
+#[command(after_long_help = TABLE_HELP)]
 pub struct SuiteArgs {
     /// Suites: TOML files with command lines and their expected verdicts
     #[arg(required = true, value_name = "FILE")]
@@ -64,16 +64,16 @@ pub struct SuiteArgs {
     #[arg(long, value_name = "TEXT")]
     pub only: Vec<String>,
     /// Run the K-th of N parts of the suite; the parts are the same on every machine
-    #[arg(long, value_name = "K/N", value_parser = shard)]
+    #[arg(long, value_name = "K/N", value_parser = parse_shard)]
     pub shard: Option<(usize, usize)>,
     /// Run at most N seeds of each entry; the share that must match stays the same
-    #[arg(long, value_name = "N", value_parser = whole(1..=u32::MAX))]
+    #[arg(long, value_name = "N", value_parser = in_range(1..=u32::MAX))]
     pub max_seeds: Option<u32>,
     /// Run N entries at the same time; each of them already uses several processors
-    #[arg(long, short, value_name = "N", default_value_t = 1, value_parser = whole(1..=64_u16))]
+    #[arg(long, short, value_name = "N", default_value_t = 1, value_parser = in_range(1..=64_u16))]
     pub jobs: u16,
     /// Start no more entries after N have failed
-    #[arg(long, value_name = "N", value_parser = whole(1..=u32::MAX))]
+    #[arg(long, value_name = "N", value_parser = in_range(1..=u32::MAX))]
     pub max_fail: Option<u32>,
     /// At the end, shrink the quickest failing run of each entry that expects `invalid`, for at
     /// most TIME each [default: 5m]
@@ -84,7 +84,7 @@ pub struct SuiteArgs {
     pub junit: Option<PathBuf>,
     /// Which run folders to keep
     #[arg(long, value_enum, default_value_t, value_name = "WHICH")]
-    pub keep: Keep,
+    pub keep: KeepRuns,
     /// Where to keep run folders
     #[arg(long, short, value_name = "DIR", default_value = "tribunal-runs")]
     pub out: PathBuf,
@@ -102,7 +102,7 @@ pub struct SuiteArgs {
 
 /// Whose runs' folders are kept.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub enum Keep {
+pub enum KeepRuns {
     /// Those of entries with an unexpected verdict.
     #[default]
     Failed,
@@ -113,71 +113,75 @@ pub enum Keep {
 }
 
 #[derive(Serialize)]
-struct Items {
-    items: Vec<Item>,
+struct SuiteJson {
+    items: Vec<EntryResult>,
     /// The page with the table of bugs.
     #[serde(skip_serializing_if = "Option::is_none")]
     page: Option<PathBuf>,
 }
 
 /// Runs the entries of suites. `refuses` says why a command line is wrong.
-pub fn run(args: SuiteArgs, refuses: file::Refused, format: Format) -> anyhow::Result<Conclusion> {
+pub fn run(
+    args: SuiteArgs,
+    refuses: file::Validator,
+    format: OutputFormat,
+) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
     let mut entries = Vec::new();
     for file in &args.files {
         entries.extend(file::read(file, refuses)?);
     }
     let all = entries.len();
-    entries = choice::chosen(entries, &args.tag, &args.only)?;
+    entries = filter::select(entries, &args.tag, &args.only)?;
     if let Some(most) = args.max_seeds {
         let fewer = entries.into_iter();
         entries = fewer.map(|entry| entry.with_seeds(most as usize)).collect();
     }
     let before = Baseline::read(&args.files, args.compare)?;
     let pieces = entries.len();
-    let part = part(format!("{entries:?} {before:?}"), pieces, &args);
+    let part = empty_result(format!("{entries:?} {before:?}"), pieces, &args);
     if let Some(shard) = args.shard {
-        entries = before.part(entries, shard);
+        entries = before.select_shard(entries, shard);
     }
     if args.list {
-        let items = Items {
-            items: entries.iter().map(Item::not_run).collect(),
+        let items = SuiteJson {
+            items: entries.iter().map(EntryResult::not_run).collect(),
             page: None,
         };
-        return output::done("suite", began, items, format, || show::list(&entries));
+        return output::print_done("suite", began, items, format, || show::list(&entries));
     }
-    fs::create_dir_all(&args.out).map_err(|error| refused(&args.out, &error))?;
-    let baselines = args.files.iter().map(|suite| baseline::beside(suite));
+    fs::create_dir_all(&args.out).map_err(|error| create_error(&args.out, &error))?;
+    let baselines = args.files.iter().map(|suite| baseline::path_for(suite));
     let baselines = baselines.filter(|_| args.save_baseline);
     let has_page = entries.iter().any(|entry| entry.every_seed);
     let page = has_page.then(|| page_path(&args));
     for path in baselines.chain(args.junit.clone()).chain(page) {
-        output::can_write(&path).map_err(|error| unwritten(&path, &error))?;
+        output::can_write(&path).map_err(|error| write_error(&path, &error))?;
     }
-    part.keep(&args.out)?;
+    part.save(&args.out)?;
     let compared = args.compare.then_some(&before);
     let left_out = all - entries.len();
-    let items = complete(run_all(entries, left_out, &args, compared, format))??;
+    let items = block_on(run_all(entries, left_out, &args, compared, format))??;
     let saved = save(&items, part, &args, refuses, began.elapsed());
     // Report a failed write last, after the results.
     let (page, drawn) = match write_page(&items, &args) {
         Ok(page) => (page, Ok(())),
         Err(error) => (None, Err(error)),
     };
-    let verdict = items.iter().map(Item::conclusion).max();
+    let verdict = items.iter().map(EntryResult::conclusion).max();
     let verdict = verdict.unwrap_or(Conclusion::Valid);
     let unknown = count(&items, Conclusion::Unknown);
     let reason = Some(format!("{unknown} of {} entries are unknown", items.len()));
     let time = began.elapsed();
-    let answer = Answer::new("suite", verdict, reason, time, Items { items, page });
-    answer.tell(format, |all| {
+    let answer = CliOutput::new("suite", verdict, reason, time, SuiteJson { items, page });
+    answer.print(format, |all| {
         show::summary(&all.items, all.page.as_deref(), time)
     })?;
     saved.and(drawn).map(|()| verdict)
 }
 
 /// How many items have this conclusion.
-fn count(items: &[Item], conclusion: Conclusion) -> usize {
+fn count(items: &[EntryResult], conclusion: Conclusion) -> usize {
     let some = items.iter().filter(|item| item.conclusion() == conclusion);
     some.count()
 }
@@ -187,85 +191,85 @@ fn page_path(args: &SuiteArgs) -> PathBuf {
     args.out.join(format!("{}.html", suite.to_string_lossy()))
 }
 
-fn write_page(items: &[Item], args: &SuiteArgs) -> anyhow::Result<Option<PathBuf>> {
+fn write_page(items: &[EntryResult], args: &SuiteArgs) -> anyhow::Result<Option<PathBuf>> {
     let path = page_path(args);
     let suite = path.file_stem().unwrap_or_default().to_string_lossy();
-    let Some(text) = found::page(items, &suite) else {
+    let Some(text) = bug_table::page(items, &suite) else {
         return Ok(None);
     };
-    output::write_whole(&path, &text).map_err(|error| unwritten(&path, &error))?;
+    output::write_atomic(&path, &text).map_err(|error| write_error(&path, &error))?;
     Ok(Some(path))
 }
 
 /// Writes all requested files, even if one of them fails.
 fn save(
-    items: &[Item],
-    part: Part,
+    items: &[EntryResult],
+    part: ShardResult,
     args: &SuiteArgs,
-    refuses: file::Refused,
+    refuses: file::Validator,
     time: Duration,
 ) -> anyhow::Result<()> {
     let junit = args.junit.as_ref().map_or(Ok(()), |path| {
-        let cases: Vec<_> = items.iter().map(Item::case).collect();
-        let written = fs::write(path, junit::write(&cases, time));
-        written.map_err(|error| unwritten(path, &error))
+        let cases: Vec<_> = items.iter().map(EntryResult::test_case).collect();
+        let written = fs::write(path, junit::to_xml(&cases, time));
+        written.map_err(|error| write_error(path, &error))
     });
     let baseline = match args.save_baseline {
-        true => Baseline::of(items).write(&args.files, refuses),
+        true => Baseline::new(items).write(&args.files, refuses),
         false => Ok(()),
     };
-    let mut summary = Summary::default();
+    let mut summary = ResultSummary::default();
     for item in items {
-        summary.enter(item.summarized());
+        summary.add_group(item.to_group());
     }
-    let part = Part {
+    let part = ShardResult {
         is_complete: true,
         seconds: time.as_secs_f64(),
         valid: summary.valid.clone(),
         summary,
         ..part
     };
-    junit.and(baseline).and(part.keep(&args.out))
+    junit.and(baseline).and(part.save(&args.out))
 }
 
 /// The results for `merge`, before there are any. `plan` is what all parts must have in common.
-fn part(plan: String, pieces: usize, args: &SuiteArgs) -> Part {
+fn empty_result(plan: String, pieces: usize, args: &SuiteArgs) -> ShardResult {
     let mut words = vec!["suite".to_owned()];
     words.extend(args.files.iter().map(|file| output::shell_path(file)));
     let tags = args.tag.iter().map(|tag| output::shell_flag("--tag", tag));
     let texts = args.only.iter().map(|it| output::shell_flag("--only", it));
     words.extend(tags.chain(texts));
     words.extend(args.max_seeds.map(|most| format!("--max-seeds {most}")));
-    Part {
+    ShardResult {
         is_complete: false,
         pieces,
-        ..Part::new(words.join(" "), plan, args.shard, Summary::default())
+        ..ShardResult::new(words.join(" "), plan, args.shard, ResultSummary::default())
     }
 }
 
 /// Runs the entries, some at the same time, then shrinks failures if requested.
 async fn run_all(
-    entries: Vec<Entry>,
+    entries: Vec<SuiteEntry>,
     left_out: usize,
     args: &SuiteArgs,
     compared: Option<&Baseline>,
-    format: Format,
-) -> anyhow::Result<Vec<Item>> {
+    format: OutputFormat,
+) -> anyhow::Result<Vec<EntryResult>> {
     let first = "stopping the running entries, and starting no more";
     let interrupt = Interrupt::listen(first, "")?;
-    let progress = Progress::begin(entries.len(), left_out, format);
-    let mut waiting: VecDeque<(usize, Entry)> = entries.into_iter().enumerate().collect();
+    let progress = SuiteProgress::begin(entries.len(), left_out, format);
+    let mut waiting: VecDeque<(usize, SuiteEntry)> = entries.into_iter().enumerate().collect();
     let shared = Arc::new(args.clone());
     let mut running = JoinSet::new();
     let (mut items, mut failed) = (Vec::new(), 0);
     loop {
-        let may_begin = !interrupt.is_asked() && args.max_fail.is_none_or(|most| failed < most);
+        let may_begin = !interrupt.is_set() && args.max_fail.is_none_or(|most| failed < most);
         if may_begin
             && running.len() < usize::from(args.jobs)
-            && let Some((place, entry)) = waiting.pop_front()
+            && let Some((index, entry)) = waiting.pop_front()
         {
             let (args, interrupt) = (Arc::clone(&shared), interrupt.clone());
-            running.spawn(async move { item::run(place, &entry, &args, &interrupt).await });
+            running.spawn(async move { runner::run(index, &entry, &args, &interrupt).await });
             continue;
         }
         let Some(done) = running.join_next().await else {
@@ -276,16 +280,16 @@ async fn run_all(
             item.compare(before);
         }
         failed += u32::from(item.conclusion() == Conclusion::Invalid);
-        progress.tell(&item);
+        progress.print_result(&item);
         items.push(item);
     }
-    items.extend(waiting.iter().map(|(place, entry)| Item {
-        place: *place,
-        ..Item::not_run(entry)
+    items.extend(waiting.iter().map(|(index, entry)| EntryResult {
+        place: *index,
+        ..EntryResult::not_run(entry)
     }));
     items.sort_by_key(|item| item.place);
     if let Some(limit) = args.shrink {
-        smaller::shrink(&mut items, limit, &args.out, &interrupt).await;
+        shrink::shrink_all(&mut items, limit, &args.out, &interrupt).await;
     }
     Ok(items)
 }

@@ -11,21 +11,21 @@ use tabled::builder::Builder;
 use tribunal_nemesis::parse_node;
 
 use crate::campaign::folder::CAMPAIGN;
-use crate::campaign::meter::Counts;
-use crate::campaign::report::{Check, Report};
+use crate::campaign::meter::OpCounts;
+use crate::campaign::report::{Check, RunReport};
 use crate::diagnosis::NO_ORDER;
 use crate::exit::Conclusion;
+use crate::html::{HtmlPage, OFFLINE_POLICY, escape};
 use crate::output::{self, joined, shell_path};
-use crate::page::{FETCHES_NOTHING, Whole, escape};
-use crate::picture::REPORT;
 use crate::program;
-use crate::units::{Human, counted, utc};
+use crate::run_report::REPORT;
+use crate::units::{HumanTime, format_utc, plural};
 
 /// How many valid runs the terminal shows. The file has all of them.
 const VALID_SHOWN: usize = 20;
 
 /// How many runs of one kind the terminal shows.
-const ALIKE_SHOWN: usize = 5;
+const GROUP_SHOWN: usize = 5;
 
 /// How many runs of one kind the page shows. A longer page opens slowly.
 const ON_PAGE: usize = 1000;
@@ -33,16 +33,16 @@ const ON_PAGE: usize = 1000;
 const STYLE: &str = include_str!("summary.css");
 
 #[derive(Default, Serialize, Deserialize)]
-pub struct Summary {
-    pub verdicts: Verdicts,
+pub struct ResultSummary {
+    pub verdicts: VerdictCounts,
     /// Requested kinds of fault that took effect in no run.
     #[serde(skip)]
     pub missed: BTreeSet<String>,
     /// Runs without a valid verdict: the worst kind first, then the most frequent.
-    pub kinds: Vec<Kind>,
+    pub kinds: Vec<FailureGroup>,
     /// Valid runs whose folders still exist.
     #[serde(skip)]
-    pub valid: Vec<Row>,
+    pub valid: Vec<ResultRow>,
     #[serde(skip)]
     pub time: Duration,
     #[serde(skip)]
@@ -50,7 +50,7 @@ pub struct Summary {
 }
 
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
-pub struct Verdicts {
+pub struct VerdictCounts {
     pub invalid: u32,
     pub unknown: u32,
     pub valid: u32,
@@ -58,24 +58,24 @@ pub struct Verdicts {
 
 /// Runs that failed in the same way.
 #[derive(Serialize, Deserialize)]
-pub struct Kind {
+pub struct FailureGroup {
     /// Includes the name of a wrong version.
     pub system: String,
     pub kind: String,
     pub verdict: Conclusion,
-    pub runs: Vec<Row>,
+    pub runs: Vec<ResultRow>,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Row {
+pub struct ResultRow {
     /// The name of a suite's entry or of a search. Runs have a seed.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub name: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub seed: Option<u64>,
     pub why: String,
-    pub operations: Counts,
+    pub operations: OpCounts,
     /// How many faults had an effect, and their kinds.
     pub faults: String,
     pub struck: String,
@@ -85,30 +85,30 @@ pub struct Row {
     pub replay: String,
 }
 
-impl Summary {
+impl ResultSummary {
     /// Counts a run, and returns the number of runs of its kind. `None` for a valid run.
-    pub fn add(&mut self, report: &Report, time: Duration) -> Option<usize> {
+    pub fn add_run(&mut self, report: &RunReport, time: Duration) -> Option<usize> {
         self.time = time;
         for fault in report.faults.iter().filter(|fault| fault.effective) {
             self.missed.remove(fault.fault.name());
         }
         let bug = report.bug.as_deref();
-        self.enter(Kind {
-            system: versioned(&report.system, bug),
-            kind: kind(report),
+        self.add_group(FailureGroup {
+            system: system_label(&report.system, bug),
+            kind: failure_kind(report),
             verdict: report.verdict,
-            runs: vec![Row::of(report)],
+            runs: vec![ResultRow::new(report)],
         })
     }
 
     /// Adds results of one kind, and returns how many of it there are. `None` for valid ones.
-    pub fn enter(&mut self, new: Kind) -> Option<usize> {
-        *self.verdicts.of(new.verdict) += new.runs.len() as u32;
+    pub fn add_group(&mut self, new: FailureGroup) -> Option<usize> {
+        *self.verdicts.count_mut(new.verdict) += new.runs.len() as u32;
         if new.verdict == Conclusion::Valid {
             self.valid.extend(new.runs);
             return None;
         }
-        let name = |it: &Kind| (it.verdict, it.system.clone(), it.kind.clone());
+        let name = |it: &FailureGroup| (it.verdict, it.system.clone(), it.kind.clone());
         let mut count = new.runs.len();
         match self.kinds.iter_mut().find(|it| name(it) == name(&new)) {
             Some(known) => {
@@ -117,21 +117,21 @@ impl Summary {
             }
             None => self.kinds.push(new),
         }
-        let worst = |it: &Kind| std::cmp::Reverse((it.verdict, it.runs.len()));
+        let worst = |it: &FailureGroup| std::cmp::Reverse((it.verdict, it.runs.len()));
         self.kinds.sort_by_key(worst);
         Some(count)
     }
 
     /// Adds the results of another summary.
-    pub fn join(&mut self, other: Summary) {
+    pub fn merge(&mut self, other: ResultSummary) {
         self.verdicts.valid += other.verdicts.valid;
         self.valid.extend(other.valid);
         for kind in other.kinds {
-            self.enter(kind);
+            self.add_group(kind);
         }
     }
 
-    pub fn rows(&self) -> impl Iterator<Item = &Row> {
+    pub fn rows(&self) -> impl Iterator<Item = &ResultRow> {
         let failed = self.kinds.iter().flat_map(|kind| &kind.runs);
         failed.chain(&self.valid)
     }
@@ -141,9 +141,9 @@ impl Summary {
         let worst = self.kinds.first().map(|kind| kind.verdict);
         let rows = self.kinds.iter().flat_map(|kind| &kind.runs);
         let reasons = rows.map(|row| format!("{}: {}", row.title(), row.why));
-        let none = (self.verdicts.all() == 0).then(|| "no run finished".to_owned());
+        let none = (self.verdicts.total() == 0).then(|| "no run finished".to_owned());
         let none = none.or_else(|| self.without_effect());
-        let reasons: Vec<String> = reasons.take(ALIKE_SHOWN).chain(none).collect();
+        let reasons: Vec<String> = reasons.take(GROUP_SHOWN).chain(none).collect();
         match worst {
             Some(Conclusion::Invalid) => (Conclusion::Invalid, None),
             _ if reasons.is_empty() => (Conclusion::Valid, None),
@@ -158,7 +158,7 @@ impl Summary {
 
     /// The numbers of runs by verdict.
     pub fn heading(&self) -> String {
-        let runs = self.verdicts.all();
+        let runs = self.verdicts.total();
         let cut = match self.planned.filter(|planned| *planned != runs) {
             None => String::new(),
             Some(planned) => format!(" of {planned}"),
@@ -167,27 +167,27 @@ impl Summary {
             1 => "run",
             _ => "runs",
         };
-        let (time, verdicts) = (Human(self.time), self.verdicts);
+        let (time, verdicts) = (HumanTime(self.time), self.verdicts);
         let missed = self.without_effect().map(|missed| format!("; {missed}"));
         let missed = missed.unwrap_or_default();
         format!("{runs}{cut} {noun} in {time}: {verdicts}{missed}")
     }
 
     pub fn show(&self) -> String {
-        self.headed(ALIKE_SHOWN, VALID_SHOWN)
+        self.with_heading(GROUP_SHOWN, VALID_SHOWN)
     }
 
-    pub fn whole(&self) -> String {
-        self.headed(usize::MAX, usize::MAX) + "\n"
+    pub fn full_text(&self) -> String {
+        self.with_heading(usize::MAX, usize::MAX) + "\n"
     }
 
-    fn headed(&self, alike_max: usize, valid_max: usize) -> String {
+    fn with_heading(&self, alike_max: usize, valid_max: usize) -> String {
         let text = format!("{}\n\n{}", self.heading(), self.text(alike_max, valid_max));
         text.trim_end().to_owned()
     }
 
     /// What to do about the worst failure, if it is a run.
-    pub fn next(&self) -> String {
+    pub fn shrink_hint(&self) -> String {
         let worst = self.kinds.first();
         let worst = worst.filter(|kind| kind.verdict == Conclusion::Invalid);
         let run = worst.map(|kind| &kind.runs[0].run);
@@ -199,7 +199,7 @@ impl Summary {
 
     /// The failures only.
     pub fn failures(&self) -> String {
-        self.text(ALIKE_SHOWN, 0)
+        self.text(GROUP_SHOWN, 0)
     }
 
     fn text(&self, alike_max: usize, valid_max: usize) -> String {
@@ -227,7 +227,7 @@ impl Summary {
         let mut table = Builder::default();
         table.push_record(["seed", "ok", "fail", "info", "faults", "seconds", "run"]);
         for row in self.valid.iter().take(valid_max) {
-            let Counts { ok, fail, info } = row.operations;
+            let OpCounts { ok, fail, info } = row.operations;
             table.push_record([
                 row.seed.unwrap_or_default().to_string(),
                 ok.to_string(),
@@ -249,22 +249,22 @@ impl Summary {
         let mut body = format!("<h1>{}</h1>\n{first}<ol>\n", escape(heading));
         let titles = self.kinds.iter().map(|kind| {
             let runs = match kind.runs.len() {
-                count @ 0..=ON_PAGE => counted(count as u64, "run"),
+                count @ 0..=ON_PAGE => plural(count as u64, "run"),
                 count => format!("{count} runs, of which {ON_PAGE} are shown"),
             };
             let name = escape(&format!("{}: {}", kind.system, kind.kind));
             format!("<bdi>{name}</bdi>, {runs}")
         });
         let titles: Vec<String> = titles.collect();
-        for (place, title) in titles.iter().enumerate() {
-            let _ = writeln!(body, "<li><a href=\"#kind{place}\">{title}</a>");
+        for (index, title) in titles.iter().enumerate() {
+            let _ = writeln!(body, "<li><a href=\"#kind{index}\">{title}</a>");
         }
         body += "</ol>\n<table>\n<tr><th>verdict<th>run<th>why, and how to run it again<th>ok\
                  <th>fail<th>info<th>faults<th>seconds<th>began\n";
-        for (place, (kind, title)) in self.kinds.iter().zip(titles).enumerate() {
+        for (index, (kind, title)) in self.kinds.iter().zip(titles).enumerate() {
             let _ = writeln!(
                 body,
-                "<tr class=\"kind\" id=\"kind{place}\"><th colspan=\"9\">{title}"
+                "<tr class=\"kind\" id=\"kind{index}\"><th colspan=\"9\">{title}"
             );
             for row in kind.runs.iter().take(ON_PAGE) {
                 row.write_into(&mut body, kind.verdict, folder);
@@ -274,19 +274,19 @@ impl Summary {
             row.write_into(&mut body, Conclusion::Valid, folder);
         }
         body += "</table>";
-        let whole = Whole {
-            policy: FETCHES_NOTHING,
+        let whole = HtmlPage {
+            policy: OFFLINE_POLICY,
             title: heading,
             style: STYLE,
             body: &body,
             script: "",
         };
-        format!("<!doctype html>\n{}", whole.text())
+        format!("<!doctype html>\n{}", whole.render())
     }
 }
 
-impl Verdicts {
-    pub fn of(&mut self, verdict: Conclusion) -> &mut u32 {
+impl VerdictCounts {
+    pub fn count_mut(&mut self, verdict: Conclusion) -> &mut u32 {
         match verdict {
             Conclusion::Invalid => &mut self.invalid,
             Conclusion::Unknown => &mut self.unknown,
@@ -294,31 +294,31 @@ impl Verdicts {
         }
     }
 
-    pub fn all(self) -> u32 {
+    pub fn total(self) -> u32 {
         self.invalid + self.unknown + self.valid
     }
 
-    pub fn add(&mut self, other: Verdicts) {
+    pub fn add(&mut self, other: VerdictCounts) {
         self.invalid += other.invalid;
         self.unknown += other.unknown;
         self.valid += other.valid;
     }
 }
 
-impl fmt::Display for Verdicts {
+impl fmt::Display for VerdictCounts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (invalid, unknown, valid) = (self.invalid, self.unknown, self.valid);
         write!(f, "{invalid} invalid, {unknown} unknown, {valid} valid")
     }
 }
 
-impl Row {
-    fn of(report: &Report) -> Row {
-        let broken = report.first(Conclusion::Invalid);
-        let said = broken.map(|check| says(check).unwrap_or(&check.about).to_owned());
+impl ResultRow {
+    fn new(report: &RunReport) -> ResultRow {
+        let broken = report.first_check(Conclusion::Invalid);
+        let said = broken.map(|check| check_sentence(check).unwrap_or(&check.about).to_owned());
         let effective = report.faults.iter().filter(|fault| fault.effective);
         let struck: BTreeSet<String> = effective.clone().map(|it| it.fault.to_string()).collect();
-        Row {
+        ResultRow {
             name: String::new(),
             seed: Some(report.seed),
             why: said.or_else(|| report.reason.clone()).unwrap_or_default(),
@@ -338,14 +338,14 @@ impl Row {
     }
 
     fn write_into(&self, body: &mut String, verdict: Conclusion, folder: &Path) {
-        let Counts { ok, fail, info } = self.operations;
+        let OpCounts { ok, fail, info } = self.operations;
         let counts = [ok, fail, info].map(|count| match self.operations.total() {
             0 => "<td>".to_owned(),
             _ => format!("<td>{count}"),
         });
         let faults = [&*self.faults, &*self.struck].join(" ");
         let (title, faults, seconds) = (escape(&self.title()), escape(&faults), self.seconds);
-        let began = utc(self.began_unix_ms);
+        let began = format_utc(self.began_unix_ms);
         let again = match verdict {
             Conclusion::Valid => String::new(),
             _ => format!(
@@ -373,29 +373,29 @@ impl Row {
     }
 }
 
-fn says(check: &Check) -> Option<&str> {
+fn check_sentence(check: &Check) -> Option<&str> {
     check.says.as_deref().or(check.reason.as_deref())
 }
 
 /// A system with the name of its wrong version, if it is one.
-pub fn versioned(system: &str, bug: Option<&str>) -> String {
+pub fn system_label(system: &str, bug: Option<&str>) -> String {
     joined([system].into_iter().chain(bug), " ")
 }
 
 /// How a run failed: `linearizability: A stale read`.
-pub fn kind(report: &Report) -> String {
-    let Some(check) = report.first(report.verdict) else {
+pub fn failure_kind(report: &RunReport) -> String {
+    let Some(check) = report.first_check(report.verdict) else {
         return String::new();
     };
     let anomaly = check.witness.as_ref().and_then(|it| it["anomaly"].as_str());
-    match way(says(check).unwrap_or_default(), anomaly) {
+    match normalize(check_sentence(check).unwrap_or_default(), anomaly) {
         way if way.is_empty() => check.checker.to_owned(),
         way => format!("{}: {way}", check.checker),
     }
 }
 
 /// The part of a sentence that is the same for all runs with this failure: no details or numbers.
-pub fn way(sentence: &str, anomaly: Option<&str>) -> String {
+pub fn normalize(sentence: &str, anomaly: Option<&str>) -> String {
     if sentence.starts_with(NO_ORDER) {
         // This sentence is used for many anomalies.
         return anomaly.unwrap_or("no order").to_owned();
@@ -450,27 +450,27 @@ mod tests {
             ),
             ("", None, ""),
         ] {
-            assert_eq!(way(sentence, anomaly), name);
+            assert_eq!(normalize(sentence, anomaly), name);
         }
     }
 
     #[test]
     fn what_did_not_end_well_is_told_first_with_its_reason_and_its_replay() {
-        let row = |seed: u64| Row {
+        let row = |seed: u64| ResultRow {
             seed: Some(seed),
             why: "<b>a stale read</b>".to_owned(),
             run: PathBuf::from(format!("runs/raft-0001-seed{seed}")),
             replay: format!("tribunal replay runs/raft-0001-seed{seed}"),
-            ..Row::default()
+            ..ResultRow::default()
         };
-        let kind = |kind: &str, verdict, seeds: &[u64]| Kind {
+        let kind = |kind: &str, verdict, seeds: &[u64]| FailureGroup {
             system: "raft".to_owned(),
             kind: kind.to_owned(),
             verdict,
             runs: seeds.iter().copied().map(row).collect(),
         };
-        let summary = Summary {
-            verdicts: Verdicts {
+        let summary = ResultSummary {
+            verdicts: VerdictCounts {
                 invalid: 2,
                 unknown: 1,
                 valid: 2,
@@ -491,8 +491,8 @@ mod tests {
                       unknown: raft: activity\n";
         assert!(text.starts_with(begins), "{text}");
         assert!(text.ends_with("the 2 others are valid"), "{text}");
-        assert!(summary.whole().contains("raft-0001-seed9"));
-        assert!(summary.whole().contains("runs/raft-0001-seed2"));
+        assert!(summary.full_text().contains("raft-0001-seed9"));
+        assert!(summary.full_text().contains("runs/raft-0001-seed2"));
         let page = summary.page(Path::new("runs"), &summary.heading(), "");
         assert!(page.contains("&lt;b&gt;a stale read") && !page.contains("<b>a stale"));
         assert_eq!(summary.verdict(), (Conclusion::Invalid, None));
@@ -500,13 +500,13 @@ mod tests {
 
     #[test]
     fn a_kind_of_fault_needs_an_effect_in_one_run_of_all() {
-        let mut summary = Summary {
-            verdicts: Verdicts {
+        let mut summary = ResultSummary {
+            verdicts: VerdictCounts {
                 valid: 2,
-                ..Verdicts::default()
+                ..VerdictCounts::default()
             },
             missed: BTreeSet::from(["power-loss".to_owned()]),
-            ..Summary::default()
+            ..ResultSummary::default()
         };
         let why = "no power-loss took effect in any run";
         assert!(summary.heading().ends_with(why), "{}", summary.heading());

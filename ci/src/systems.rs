@@ -7,27 +7,27 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::Context;
-use tribunal_adapter::says::{FaultTable, Program, Runs};
+use tribunal_adapter::manifest_schema::{Deployment, FaultTable, Program};
 use tribunal_adapter::settings::Settings;
 use tribunal_adapter::{
-    Capability, Contract, Foreign, Manifest, System, manifest, shipped, toml_fields,
+    Capability, Contract, Manifest, ManifestSystem, System, manifest, shipped, toml_fields,
 };
 use tribunal_machine::NodeId;
 use tribunal_machine::bugs::Bug;
 use tribunal_nemesis::{CrashChoice, FaultKind, OwnFault};
-use tribunal_runtime::systems::{BuiltIn, Local, Tuning};
+use tribunal_runtime::systems::{BuiltIn, LocalSystem, Tuning};
 use tribunal_search::bounds::{Profile, Setting};
 use tribunal_search::registry::{self, AboutProperty};
 
 use crate::campaign::faults_named;
 use crate::exit::usage;
+use crate::lookup;
 use crate::maelstrom;
-use crate::names;
 use crate::output::{joined, shell_word};
 use crate::program;
 use crate::workload::{self, WORKLOADS};
 
-pub struct Entry {
+pub struct SystemEntry {
     pub name: &'static str,
     pub about: &'static str,
     /// The system that contains it as a part.
@@ -40,15 +40,15 @@ pub struct Entry {
     pub profiles: Vec<Profile>,
     pub simulates: bool,
     /// Its server, if it can run as processes.
-    pub runs: Option<&'static BuiltIn>,
+    pub server: Option<&'static BuiltIn>,
 }
 
 /// All systems, except toys that can only be served.
-pub fn all() -> Vec<Entry> {
+pub fn all() -> Vec<SystemEntry> {
     let systems = program::systems().into_iter();
     let entry = |system: tribunal_systems::System| {
         let model = system.model?();
-        Some(Entry {
+        Some(SystemEntry {
             name: model.name(),
             about: model.about(),
             part_of: model.part_of(),
@@ -57,7 +57,7 @@ pub fn all() -> Vec<Entry> {
             settings: model.settings(),
             profiles: model.profiles(),
             simulates: model.simulates(),
-            runs: system.server.filter(|_| !system.is_toy),
+            server: system.server.filter(|_| !system.is_toy),
         })
     };
     systems.filter_map(entry).collect()
@@ -82,17 +82,17 @@ pub fn model(name: &str) -> anyhow::Result<Box<dyn registry::System>> {
             program::name(),
             shell_word(name)
         ),
-        false => names::unknown("system", name, &names()),
+        false => lookup::unknown_name("system", name, &names()),
     }))
 }
 
 /// The server of a system, or a usage error that lists what else the system supports.
-fn served(name: &str) -> anyhow::Result<&'static BuiltIn> {
+fn find_server(name: &str) -> anyhow::Result<&'static BuiltIn> {
     let Some(entry) = all().into_iter().find(|entry| entry.name == name) else {
-        let unknown = names::unknown("system", name, &names());
+        let unknown = lookup::unknown_name("system", name, &names());
         refuse!("{unknown}\nfor a system of your own, name the folder with its system.toml");
     };
-    if let Some(server) = entry.runs {
+    if let Some(server) = entry.server {
         return Ok(server);
     }
     let program = program::name();
@@ -106,7 +106,7 @@ fn served(name: &str) -> anyhow::Result<&'static BuiltIn> {
 
 /// What a campaign knows of a system before it starts.
 #[derive(Clone, Debug)]
-pub struct Known {
+pub struct SystemInfo {
     /// For a system with a manifest, the name in it.
     pub name: String,
     pub capabilities: &'static [Capability],
@@ -115,61 +115,61 @@ pub struct Known {
     pub nodes: u8,
     pub faults: Vec<FaultKind>,
     pub contract: Contract,
-    pub by: By,
+    pub source: SystemSource,
 }
 
 #[derive(Clone, Debug)]
-pub enum By {
+pub enum SystemSource {
     /// A built-in system.
-    Us(&'static BuiltIn),
+    BuiltIn(&'static BuiltIn),
     File(Arc<Manifest>),
 }
 
 /// A placeholder until the system is found.
-impl Default for Known {
-    fn default() -> Known {
-        Known::built_in(&tribunal_raft::SERVER)
+impl Default for SystemInfo {
+    fn default() -> SystemInfo {
+        SystemInfo::built_in(&tribunal_raft::SERVER)
     }
 }
 
-impl PartialEq for Known {
-    fn eq(&self, other: &Known) -> bool {
+impl PartialEq for SystemInfo {
+    fn eq(&self, other: &SystemInfo) -> bool {
         self.name == other.name
     }
 }
 
 /// Finds a system by its name, or by the path of its manifest.
-pub fn known(system: &str) -> anyhow::Result<Known> {
-    known_with(system, &Settings::new())
+pub fn find(system: &str) -> anyhow::Result<SystemInfo> {
+    find_with(system, &Settings::new())
 }
 
-/// Like [`known`], with chosen settings. Built-in systems check theirs later.
-pub fn known_with(system: &str, chosen: &Settings) -> anyhow::Result<Known> {
+/// Like [`find`], with chosen settings. Built-in systems check theirs later.
+pub fn find_with(system: &str, chosen: &Settings) -> anyhow::Result<SystemInfo> {
     let path = Path::new(system);
     let shipped = Manifest::shipped_with(system, chosen);
     let is_ours = program::server(system).is_some();
     // A folder without a manifest is read too, for an error that names the missing file.
     let is_place = path.join(manifest::FILE).is_file() || path.is_dir() && shipped.is_none();
     if Manifest::is_file(system) || !is_ours && is_place {
-        return described(Manifest::read_with(path, chosen).map_err(usage)?);
+        return from_manifest(Manifest::read_with(path, chosen).map_err(usage)?);
     }
     if system == maelstrom::NAME && !chosen.contains_key("program") {
         refuse!("expected your node, as in {system} --program ./node");
     }
     if let Some(manifest) = shipped {
-        return described(manifest.map_err(usage)?);
+        return from_manifest(manifest.map_err(usage)?);
     }
-    served(system).map(Known::built_in)
+    find_server(system).map(SystemInfo::built_in)
 }
 
-fn described(manifest: Manifest) -> anyhow::Result<Known> {
+fn from_manifest(manifest: Manifest) -> anyhow::Result<SystemInfo> {
     let operations = &manifest.says.operations;
     let mut fitting: Vec<_> = WORKLOADS.iter().filter(|it| it.fits(operations)).collect();
     fitting.sort_by_key(|entry| !entry.operations.contains(&operations[0].as_str()));
     let Some(workload) = fitting.first() else {
-        let asked = |entry: &&workload::Entry| entry.needs.is_none();
+        let asked = |entry: &&workload::WorkloadInfo| entry.needs.is_none();
         let needs = WORKLOADS.iter().filter(asked);
-        let needs = needs.map(|it| format!("{} ({})", it.name, joined(required(it), ", ")));
+        let needs = needs.map(|it| format!("{} ({})", it.name, joined(required_ops(it), ", ")));
         refuse!(
             "{}: no workload uses only its operations, {}; the workloads use: {}",
             manifest.path.display(),
@@ -178,34 +178,34 @@ fn described(manifest: Manifest) -> anyhow::Result<Known> {
         );
     };
     if let Some(name) = &manifest.says.level {
-        names::level(name).map_err(|error| usage(manifest.mistake("level", error)))?;
+        lookup::level(name).map_err(|error| usage(manifest.mistake("level", error)))?;
     }
-    Ok(Known {
+    Ok(SystemInfo {
         name: manifest.says.name.0.clone(),
         capabilities: manifest.capabilities(),
         workload: workload.name,
         nodes: manifest.says.nodes.count(),
-        faults: usual_faults(&manifest)?,
+        faults: default_faults(&manifest)?,
         contract: contract(&manifest)?,
-        by: By::File(Arc::new(manifest)),
+        source: SystemSource::File(Arc::new(manifest)),
     })
 }
 
-fn required(entry: &workload::Entry) -> impl Iterator<Item = &'static str> {
+fn required_ops(entry: &workload::WorkloadInfo) -> impl Iterator<Item = &'static str> {
     let all = entry.operations.iter().copied();
     all.filter(|f| !entry.optional.contains(f))
 }
 
 /// The default faults of a third-party system; all that have a command if its nodes run elsewhere.
-fn usual_faults(manifest: &Manifest) -> anyhow::Result<Vec<FaultKind>> {
+fn default_faults(manifest: &Manifest) -> anyhow::Result<Vec<FaultKind>> {
     let own = own_faults(manifest)?;
     Ok(match &manifest.says.node.runs {
         // Most of these nodes keep everything in memory, so a kill would prove nothing.
-        Runs::Here(_) if manifest.says.name.0 == maelstrom::NAME => {
+        Deployment::Here(_) if manifest.says.name.0 == maelstrom::NAME => {
             vec![FaultKind::Pause, FaultKind::Partition]
         }
-        Runs::Here(_) => FaultKind::USUAL.to_vec(),
-        Runs::Elsewhere(commands) => {
+        Deployment::Here(_) => FaultKind::USUAL.to_vec(),
+        Deployment::Elsewhere(commands) => {
             let kill = commands.kill.as_ref().map(|_| FaultKind::Kill);
             let pause = commands.pause.as_ref().map(|_| FaultKind::Pause);
             kill.into_iter().chain(pause).chain(own).collect()
@@ -216,13 +216,13 @@ fn usual_faults(manifest: &Manifest) -> anyhow::Result<Vec<FaultKind>> {
 /// The contract of a manifest, fault by fault. A package means all its faults, and a kill means
 /// all faults that end nodes, unless they are listed themselves.
 fn contract(manifest: &Manifest) -> anyhow::Result<Contract> {
-    let said = &manifest.says.contract;
+    let declared = &manifest.says.contract;
     let mut stands = BTreeMap::new();
-    for (name, extent) in &said.stands {
+    for (name, extent) in &declared.stands {
         let faults = faults_named(name);
         let faults = faults.map_err(|error| usage(manifest.mistake("stands", error)))?;
         for fault in faults.iter().map(|fault| fault.name()) {
-            if fault == name || !said.stands.contains_key(fault) {
+            if fault == name || !declared.stands.contains_key(fault) {
                 stands.insert(fault.to_owned(), *extent);
             }
         }
@@ -234,7 +234,7 @@ fn contract(manifest: &Manifest) -> anyhow::Result<Contract> {
     }
     Ok(Contract {
         stands,
-        ..said.clone()
+        ..declared.clone()
     })
 }
 
@@ -276,36 +276,40 @@ pub fn declare_faults<'a>(words: impl IntoIterator<Item = &'a OsStr>) {
 }
 
 /// Prepares a system to run, with the mistake named by `bug`.
-pub fn start(known: &Known, bug: Option<&str>, tuning: Tuning) -> anyhow::Result<Arc<dyn System>> {
-    let served = match &known.by {
-        By::Us(served) => *served,
-        By::File(manifest) => {
-            let foreign = Foreign::new(Arc::clone(manifest)).map_err(usage)?;
+pub fn start(
+    info: &SystemInfo,
+    bug: Option<&str>,
+    tuning: Tuning,
+) -> anyhow::Result<Arc<dyn System>> {
+    let server = match &info.source {
+        SystemSource::BuiltIn(server) => *server,
+        SystemSource::File(manifest) => {
+            let foreign = ManifestSystem::new(Arc::clone(manifest)).map_err(usage)?;
             return Ok(Arc::new(foreign));
         }
     };
-    let local = Local::new(served).context("find this program")?;
+    let local = LocalSystem::new(server).context("find this program")?;
     let local = local.with_bug(bug.map(str::to_owned));
     Ok(Arc::new(local.with_tuning(tuning)))
 }
 
-impl Known {
-    fn built_in(served: &'static BuiltIn) -> Known {
-        Known {
-            name: served.name.to_owned(),
-            capabilities: served.capabilities,
-            workload: served.workload,
+impl SystemInfo {
+    fn built_in(server: &'static BuiltIn) -> SystemInfo {
+        SystemInfo {
+            name: server.name.to_owned(),
+            capabilities: server.capabilities,
+            workload: server.workload,
             nodes: 5,
             faults: FaultKind::USUAL.to_vec(),
             contract: Contract::default(),
-            by: By::Us(served),
+            source: SystemSource::BuiltIn(server),
         }
     }
 
     pub fn manifest(&self) -> Option<&Manifest> {
-        match &self.by {
-            By::Us(_) => None,
-            By::File(manifest) => Some(manifest),
+        match &self.source {
+            SystemSource::BuiltIn(_) => None,
+            SystemSource::File(manifest) => Some(manifest),
         }
     }
 
@@ -340,27 +344,27 @@ impl Known {
     }
 
     /// Whether the other nodes must serve when these are gone for good.
-    pub fn does_without(&self, nodes: u8, away: &[u8]) -> bool {
-        let By::Us(served) = self.by else {
+    pub fn serves_without(&self, nodes: u8, away: &[u8]) -> bool {
+        let SystemSource::BuiltIn(server) = self.source else {
             return away.len() <= self.contract.serves_without.of(nodes.into());
         };
         // Simulations check the same promise.
         let models = program::models().into_iter();
         let mut own = models.filter(|model| model.name() == self.name);
         let away: Vec<NodeId> = away.iter().copied().map(NodeId).collect();
-        own.any(|model| model.does_without(nodes, &away, served.as_model))
+        own.any(|model| model.does_without(nodes, &away, server.as_model))
     }
 
     /// Refuses settings with which a cluster of this size would not start.
     pub fn check_settings(&self, nodes: u8, tuning: &Tuning) -> anyhow::Result<()> {
-        let By::Us(system) = self.by else {
+        let SystemSource::BuiltIn(system) = self.source else {
             return Ok(());
         };
         let checked = system.check_settings(nodes, &tuning.settings, tuning.spans());
         checked.map_err(|why| usage(format!("--set: {why}")))
     }
 
-    pub fn is_elsewhere(&self) -> bool {
+    pub fn is_remote(&self) -> bool {
         self.manifest().is_some() && self.program().is_none()
     }
 
@@ -368,10 +372,10 @@ impl Known {
     pub fn has_command_for(&self, fault: FaultKind) -> bool {
         match (fault, self.manifest().map(|it| &it.says.node.runs)) {
             (FaultKind::Own(_), _) => self.own_fault(fault).is_some(),
-            (FaultKind::Terminate, Some(Runs::Elsewhere(commands))) => {
+            (FaultKind::Terminate, Some(Deployment::Elsewhere(commands))) => {
                 commands.stop.is_some() && commands.start.is_some()
             }
-            (_, Some(Runs::Elsewhere(_))) => self.faults.contains(&fault),
+            (_, Some(Deployment::Elsewhere(_))) => self.faults.contains(&fault),
             _ => true,
         }
     }
@@ -385,40 +389,44 @@ impl Known {
         own.and_then(Result::ok).unwrap_or_default()
     }
 
-    pub fn of_the_cluster(&self) -> Vec<FaultKind> {
+    pub fn cluster_faults(&self) -> Vec<FaultKind> {
         let mut own = self.own_faults();
         own.retain(|fault| self.own_fault(*fault).is_some_and(|own| !own.is_of_nodes()));
         own
     }
 
     /// The default places for `crash-at`; empty for any output.
-    pub fn crashes(&self) -> Vec<CrashChoice> {
+    pub fn crash_points(&self) -> Vec<CrashChoice> {
         let mut outputs = CrashChoice::any();
         // Few protocols that users write have outputs that do not wait for the disk.
-        let is_own = program::added().iter().any(|own| own.name == self.name);
+        let is_own = program::own_protocols()
+            .iter()
+            .any(|own| own.name == self.name);
         outputs.retain(|choice| is_own && !choice.output.after.is_early());
         outputs
     }
 
     pub fn bug(&self, name: &str) -> anyhow::Result<&'static Bug> {
-        match &self.by {
-            By::Us(served) => names::bug(served.name, model(served.name)?.bugs(), name),
-            By::File(_) => refuse!(
+        match &self.source {
+            SystemSource::BuiltIn(server) => {
+                lookup::bug(server.name, model(server.name)?.bugs(), name)
+            }
+            SystemSource::File(_) => refuse!(
                 "{} has no wrong versions; leave out --bug {name}",
                 self.name
             ),
         }
     }
 
-    pub fn lacks(&self, asked: &workload::Entry) -> String {
+    pub fn why_unsupported(&self, workload: &workload::WorkloadInfo) -> String {
         let Some(manifest) = self.manifest() else {
             return String::new();
         };
-        if asked.needs.is_some() {
+        if workload.needs.is_some() {
             return ", which no driver can serve".to_owned();
         }
         let is_missing = |f: &&str| !manifest.says.operations.iter().any(|own| own == f);
-        let missing: Vec<&str> = required(asked).filter(is_missing).collect();
+        let missing: Vec<&str> = required_ops(workload).filter(is_missing).collect();
         match missing.is_empty() {
             true => String::new(),
             false => format!(
@@ -429,13 +437,13 @@ impl Known {
         }
     }
 
-    pub fn answers(&self, asked: &workload::Entry) -> bool {
+    pub fn supports(&self, workload: &workload::WorkloadInfo) -> bool {
         match self.manifest() {
-            Some(manifest) => asked.fits(&manifest.says.operations),
+            Some(manifest) => workload.fits(&manifest.says.operations),
             None => {
                 let mut all = workload::all().into_iter();
                 let usual = all.find(|entry| entry.name == self.workload);
-                usual.is_some_and(|usual| usual.asks == asked.asks)
+                usual.is_some_and(|usual| usual.object == workload.object)
             }
         }
     }

@@ -22,7 +22,7 @@ const SIZES: [(&str, u64); 9] = [
 ];
 
 /// Parses the part that one of several machines does, such as `1/4`.
-pub fn shard(text: &str) -> Result<(usize, usize), String> {
+pub fn parse_shard(text: &str) -> Result<(usize, usize), String> {
     let parts = text.split_once('/');
     let parts = parts.and_then(|(part, of)| Some((part.parse().ok()?, of.parse().ok()?)));
     let part = parts.filter(|(part, of)| (1..=*of).contains(part));
@@ -30,9 +30,9 @@ pub fn shard(text: &str) -> Result<(usize, usize), String> {
 }
 
 /// Shows a time with three significant digits and a unit.
-pub struct Human(pub Duration);
+pub struct HumanTime(pub Duration);
 
-impl fmt::Display for Human {
+impl fmt::Display for HumanTime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let seconds = self.0.as_secs_f64();
         // Round first: 59.7 s must not become `60 s`.
@@ -56,7 +56,7 @@ pub fn unix_ms() -> u64 {
 
 /// Shows the minute of a time in milliseconds since 1970, as in `2026-11-02 07:05 UTC`. The days
 /// of a year are counted from March, so that a leap day is the last one.
-pub fn utc(unix_ms: u64) -> String {
+pub fn format_utc(unix_ms: u64) -> String {
     let minutes = unix_ms / 60_000;
     let days = minutes / 1440 + 719_468;
     let (era, day) = (days / 146_097, days % 146_097);
@@ -70,15 +70,15 @@ pub fn utc(unix_ms: u64) -> String {
 }
 
 /// Groups the digits of a number, as in `1,204,113`.
-pub fn grouped(number: u64) -> String {
+pub fn with_commas(number: u64) -> String {
     match number {
         0..1000 => number.to_string(),
-        _ => format!("{},{:03}", grouped(number / 1000), number % 1000),
+        _ => format!("{},{:03}", with_commas(number / 1000), number % 1000),
     }
 }
 
 /// A number with its noun, as in `1 run` and `3 runs`.
-pub fn counted(count: impl Into<u64>, noun: &str) -> String {
+pub fn plural(count: impl Into<u64>, noun: &str) -> String {
     match count.into() {
         1 => format!("1 {noun}"),
         count => format!("{count} {noun}s"),
@@ -90,7 +90,7 @@ pub fn times(count: u64) -> String {
     match count {
         0 => "never".to_owned(),
         1 => "once".to_owned(),
-        _ => format!("{} times", grouped(count)),
+        _ => format!("{} times", with_commas(count)),
     }
 }
 
@@ -155,7 +155,7 @@ impl fmt::Display for Size {
 as_typed!(Time, Size);
 
 /// Parses an integer within a range, for flags.
-pub fn whole<N>(range: RangeInclusive<N>) -> impl Fn(&str) -> Result<N, String> + Clone
+pub fn in_range<N>(range: RangeInclusive<N>) -> impl Fn(&str) -> Result<N, String> + Clone
 where
     N: FromStr + PartialOrd + fmt::Display + Clone,
 {
@@ -206,7 +206,7 @@ mod tests {
 
     #[test]
     fn a_time_is_rounded_before_it_is_split() {
-        let shown = |seconds| Human(Duration::from_secs_f64(seconds)).to_string();
+        let shown = |seconds| HumanTime(Duration::from_secs_f64(seconds)).to_string();
         assert_eq!(shown(239.7), "4 m 00 s");
         assert_eq!(shown(7199.6), "2 h 00 m");
         assert_eq!(shown(10_799.0), "3 h 00 m");
@@ -215,13 +215,13 @@ mod tests {
 
     #[test]
     fn digits_are_grouped_by_three() {
-        let shown = [0, 999, 1_000, 12_345, 1_204_113].map(grouped);
+        let shown = [0, 999, 1_000, 12_345, 1_204_113].map(with_commas);
         assert_eq!(shown, ["0", "999", "1,000", "12,345", "1,204,113"]);
     }
 
     #[test]
     fn a_number_out_of_its_range_is_refused_with_the_range() {
-        let read = whole(1..=64_u8);
+        let read = in_range(1..=64_u8);
         assert_eq!(read("64"), Ok(64));
         for wrong in ["0", "65", "-1", "1.5", "abc", "", "99999999999999999999"] {
             let error = read(wrong).unwrap_err();

@@ -6,35 +6,35 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | [`answer`] | the joint verdict, and files that cannot be read |
+//! | [`joint`] | the joint verdict, and files that cannot be read |
 //! | [`certificate`] | orders that prove the level of transactions |
 //! | [`clients`] | the names that a file has for its clients |
-//! | [`first`] | what the keys held at first |
-//! | [`meant`] | the specification of a file that does not name one, and questions |
+//! | [`initial_values`] | what the keys held at first |
+//! | [`infer_spec`] | the specification of a file that does not name one, and questions |
 //! | [`own_writes`] | transactions that do not see their own writes |
-//! | [`plain`] | files that contain only transactions |
+//! | [`transactions_only`] | files that contain only transactions |
 //! | [`pages`] | the pages of refuted histories |
-//! | [`readings`] | files that can be read in several ways |
+//! | [`interpretations`] | files that can be read in several ways |
 //! | [`recorded`] | the verdict of a run, from its folder |
 //! | [`sessions`] | files with the order of each session, but without times |
 //! | [`show`] | the report for the terminal |
 //! | [`trace`] | the actions of nodes, compared with their machine |
-//! | [`watch`] | progress and Ctrl-C |
+//! | [`progress`] | progress and Ctrl-C |
 
-mod answer;
 mod certificate;
 mod clients;
-mod first;
-mod meant;
+mod infer_spec;
+mod initial_values;
+mod interpretations;
+mod joint;
 mod own_writes;
 mod pages;
-mod plain;
-mod readings;
+mod progress;
 mod recorded;
 mod sessions;
 mod show;
 mod trace;
-mod watch;
+mod transactions_only;
 
 use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
@@ -45,28 +45,28 @@ use std::time::{Duration, Instant};
 use clap::Parser;
 use serde::Serialize;
 use serde_json::Value as Json;
+use tribunal_checker::consistency::{Property, Staleness};
 use tribunal_checker::transactions::Levels;
-use tribunal_checker::weaker::{Property, Staleness};
 use tribunal_checker::{Engine, Limits, Resource, Spec};
 use tribunal_histories::transactions::Transactions;
 use tribunal_histories::{
-    Ended, FailedCas, Format, History, HistoryError, Nil, Reading as Limited, Value,
+    FailedCas, Format, History, HistoryError, LimitReached, Nil, ReadOptions as Limited, Value,
 };
 
-use self::answer::{Report, SetAside, finish, of_all};
-use self::first::Initial;
-use self::readings::{Reading, Ways};
-use self::recorded::Recorded;
+use self::initial_values::InitialArg;
+use self::interpretations::{Agreement, FlagVerdict};
+use self::joint::{FileErrors, JointReport, joint_report, print_report};
+use self::recorded::RecordedRun;
 use crate::campaign::detection;
 use crate::campaign::folder::{VERDICT, level_of};
-use crate::exit::{Conclusion, Question, usage};
-use crate::input::{self, unreadable};
-use crate::names;
+use crate::exit::{Conclusion, FileQuestion, usage};
+use crate::input::{self, read_error};
+use crate::lookup;
 use crate::output::{shell_flag, shell_words};
 use crate::units::{Size, Time};
 use crate::workload::{self, Judge};
-use crate::{diagnosis, memory, output};
-use tribunal_checker::oracle::{Oracle, of_transactions};
+use crate::{diagnosis, oom, output};
+use tribunal_checker::checkers::{Checker, of_transactions};
 
 /// How long an order is searched for, where nobody says.
 const TIMEOUT: Duration = Duration::from_secs(300);
@@ -114,13 +114,13 @@ pub struct VerifyArgs {
     /// What the keys held at first, as JSON: one value, or {"key": value, …}; `unknown` if the store was
     /// in use before; for a bank, {"account": balance, …} [default: by the file's header, else null]
     #[arg(long, value_name = "VALUE", allow_negative_numbers = true)]
-    pub initial: Option<Initial>,
+    pub initial: Option<InitialArg>,
     /// Use only this search engine, to compare engines; `tribunal list engines` shows all [default:
     /// the most suitable ones]
     #[arg(long, value_name = "ENGINE")]
     pub engine: Option<String>,
     #[command(flatten)]
-    pub said: input::Said,
+    pub said: input::MeaningArgs,
     /// Give up on a file after this time, once for reading it and once for checking it [default: 5m]
     #[arg(long, value_name = "TIME")]
     pub timeout: Option<Time>,
@@ -166,7 +166,7 @@ struct FileReport {
     reason: Option<String>,
     /// The ways to read it, where the verdict depends on that.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    readings: Vec<Reading>,
+    readings: Vec<FlagVerdict>,
     /// What is wrong, in a sentence.
     #[serde(skip_serializing_if = "Option::is_none")]
     says: Option<String>,
@@ -193,7 +193,7 @@ struct FileReport {
     page: Option<PathBuf>,
     /// What the run concluded whose folder this is.
     #[serde(skip_serializing_if = "Option::is_none")]
-    recorded: Option<Recorded>,
+    recorded: Option<RecordedRun>,
     /// What was typed to judge it so.
     #[serde(skip)]
     typed: String,
@@ -219,14 +219,14 @@ impl FileReport {
             format: args.from.map_or("–", Format::name),
             spec: "–",
             checker: "–",
-            typed: args.typed(),
+            typed: args.to_flags(),
             ..FileReport::default()
         }
     }
 }
 
 /// A history that was read, and what to judge it by.
-struct Case {
+struct LoadedFile {
     file: PathBuf,
     history: History,
     /// Its operations, where they were read without a history: it has no events then.
@@ -240,9 +240,9 @@ struct Case {
     warning: Option<String>,
 }
 
-impl Case {
-    fn new(file: &Path, history: History, format: Format, judge: Judge) -> Case {
-        Case {
+impl LoadedFile {
+    fn new(file: &Path, history: History, format: Format, judge: Judge) -> LoadedFile {
+        LoadedFile {
             file: file.to_owned(),
             history,
             transactions: None,
@@ -255,7 +255,7 @@ impl Case {
 }
 
 /// Judges the histories and prints what was concluded.
-pub fn run(args: VerifyArgs, format: output::Format) -> anyhow::Result<Conclusion> {
+pub fn run(args: VerifyArgs, format: output::OutputFormat) -> anyhow::Result<Conclusion> {
     if args.trace {
         return trace::run(&args.files, format);
     }
@@ -263,8 +263,8 @@ pub fn run(args: VerifyArgs, format: output::Format) -> anyhow::Result<Conclusio
     let oracle = args.oracle()?;
     args.engine()?;
     certificate::check(&args)?;
-    memory::say_if_it_runs_out(format);
-    let mut set_aside = SetAside::default();
+    oom::report_as_unknown(format);
+    let mut set_aside = FileErrors::default();
     let mut cases = Vec::new();
     let html = args.html.as_deref();
     let pages = html.map(|html| pages::targets(html, &args.files));
@@ -272,93 +272,97 @@ pub fn run(args: VerifyArgs, format: output::Format) -> anyhow::Result<Conclusio
     // What took too long to read has its report already.
     let mut unread = Vec::new();
     // What cannot be judged without an answer is judged with each.
-    let mut asked = Vec::new();
+    let mut ambiguous = Vec::new();
     for (number, file) in args.files.iter().enumerate() {
-        let case = read(file, &args, oracle)
-            .and_then(|case| sessions::keep_to(case, &args))
+        let case = load_file(file, &args, oracle)
+            .and_then(|case| sessions::adapt_level(case, &args))
             .map(|case| match args.own_writes_unseen {
-                true => own_writes::hide(case),
+                true => own_writes::put_reads_first(case),
                 false => case,
             });
         let read = match case {
             Err(error) if let Some(&HistoryError::Ended { ended, .. }) = error.downcast_ref() => {
-                unread.push(ended_in(file, ended, &args));
+                unread.push(cut_short_report(file, ended, &args));
                 continue;
             }
-            Err(error) if error.is::<Question>() => {
-                asked.push((file, error));
+            Err(error) if error.is::<FileQuestion>() => {
+                ambiguous.push((file, error));
                 continue;
             }
             other => other,
         };
-        if let Some(mut case) = set_aside.unless_read(file, read) {
+        if let Some(mut case) = set_aside.catch_error(file, read) {
             case.page = pages.get(number).cloned();
             cases.push(case);
         }
     }
     let names = cases.iter().map(|case| case.file.as_path());
-    let names = names.chain(asked.iter().map(|(file, _)| file.as_path()));
+    let names = names.chain(ambiguous.iter().map(|(file, _)| file.as_path()));
     let names: Vec<&Path> = names.collect();
-    let mut files = watch::during(&names, |place| {
+    let mut files = progress::show_during(&names, |current| {
         let mut files = Vec::new();
         for (number, case) in cases.iter().enumerate() {
-            place.store(number, Ordering::Relaxed);
-            files.extend(set_aside.unless_broken(&case.file, || judge(case, &args)));
+            current.store(number, Ordering::Relaxed);
+            files.extend(set_aside.catch_panic(&case.file, || judge_file(case, &args)));
         }
-        for (number, (file, error)) in asked.iter_mut().enumerate() {
-            place.store(cases.len() + number, Ordering::Relaxed);
-            let question = error.downcast_mut::<Question>().map(std::mem::take);
-            let settle = || readings::settle(file, question.unwrap_or_default(), &args);
-            files.extend(set_aside.unless_broken(file, settle));
+        for (number, (file, error)) in ambiguous.iter_mut().enumerate() {
+            current.store(cases.len() + number, Ordering::Relaxed);
+            let question = error.downcast_mut::<FileQuestion>().map(std::mem::take);
+            let settle = || interpretations::try_answers(file, question.unwrap_or_default(), &args);
+            files.extend(set_aside.catch_panic(file, settle));
         }
         anyhow::Ok(files)
     })?;
     files.extend(unread);
-    let report = of_all(begun, files, |file| (file.verdict, file.reason.as_ref()));
+    let report = joint_report(begun, files, |file| (file.verdict, file.reason.as_ref()));
     let rows =
         |files: &[FileReport]| format!("{}\n{}", show::files(files), show::pages(files, html));
-    let shown = |report: &Report<FileReport>| show::report(report, html);
-    finish(format, &report, &set_aside, shown, rows)
+    let shown = |report: &JointReport<FileReport>| show::report(report, html);
+    print_report(format, &report, &set_aside, shown, rows)
 }
 
-fn read(file: &Path, args: &VerifyArgs, oracle: Option<Oracle>) -> anyhow::Result<Case> {
-    let path = input::path_of(file, "verify")?;
-    let again = format!("{}{}", show::command(file), args.typed());
-    if let Some(case) = plain::read(file, &path, args, oracle, &again)? {
+fn load_file(
+    file: &Path,
+    args: &VerifyArgs,
+    oracle: Option<Checker>,
+) -> anyhow::Result<LoadedFile> {
+    let path = input::history_path(file, "verify")?;
+    let again = format!("{}{}", show::command(file), args.to_flags());
+    if let Some(case) = transactions_only::read(file, &path, args, oracle, &again)? {
         return Ok(case);
     }
-    let (mut history, format) = input::read(&path, args.from, args.reading(), &again)?;
+    let (mut history, format) = input::read(&path, args.from, args.read_options(), &again)?;
     if args.tried == 0 {
-        input::tell(&history, &path);
+        input::print_notes(&history, &path);
     }
-    meant::in_order(&mut history, args.order.as_deref(), &path, &again)?;
-    let warning = meant::numbers(&mut history, args.as_numbers);
+    infer_spec::order_events(&mut history, args.order.as_deref(), &path, &again)?;
+    let warning = infer_spec::unify_numbers(&mut history, args.as_numbers);
     let judge = judge_for(oracle, &mut history, &path, &again)?;
-    meant::call_as(judge, &mut history);
-    meant::who(judge, &history, &path, &again)?;
+    infer_spec::rename_operations(judge, &mut history);
+    infer_spec::require_clients(judge, &history, &path, &again)?;
     if judge == Judge::Detection && !file.is_dir() {
         refuse!(
             "{}: a failure detector is checked against the faults of its run; pass the run's folder",
             path.display()
         );
     }
-    let judge = args.dialect(judge, &mut history)?;
-    let is_semaphore = judge == Judge::History(Oracle::Order(Spec::Semaphore));
+    let judge = args.apply_flags(judge, &mut history)?;
+    let is_semaphore = judge == Judge::History(Checker::Order(Spec::Semaphore));
     if is_semaphore && history.header.initial == Value::Null {
         let question = "the initial number of permits is unknown; is it 1?";
         let answers = ["--initial 1".to_owned()];
-        return Err(meant::ask(&path, question, &again, answers));
+        return Err(infer_spec::ask_user(&path, question, &again, answers));
     }
-    Ok(Case {
+    Ok(LoadedFile {
         warning,
-        ..Case::new(file, history, format, judge)
+        ..LoadedFile::new(file, history, format, judge)
     })
 }
 
 /// The judge of a history: the requested one, or by its header or its operations, at the level of
 /// its run. Refuses a level that does not apply to its workload.
 fn judge_for(
-    oracle: Option<Oracle>,
+    oracle: Option<Checker>,
     history: &mut History,
     path: &Path,
     again: &str,
@@ -366,14 +370,14 @@ fn judge_for(
     let judge = match oracle {
         Some(oracle) => Judge::History(oracle.meant_for(history)),
         None => {
-            let judge = meant::judge_of(history, path, again)?;
+            let judge = infer_spec::infer_judge(history, path, again)?;
             level_of(path).map_or(judge, |level| judge.at_level(&level))
         }
     };
     let mut entries = workload::WORKLOADS.iter();
     let entry = entries.find(|entry| entry.name == history.header.workload);
     match (judge, entry) {
-        (Judge::History(oracle), Some(entry)) => match entry.refuses(oracle) {
+        (Judge::History(oracle), Some(entry)) => match entry.level_error(oracle) {
             Some(why) => Err(usage(why)),
             None => Ok(judge),
         },
@@ -383,10 +387,10 @@ fn judge_for(
 
 impl VerifyArgs {
     /// What is to judge every file, if that is said.
-    fn oracle(&self) -> anyhow::Result<Option<Oracle>> {
+    fn oracle(&self) -> anyhow::Result<Option<Checker>> {
         match (&self.spec, &self.level) {
-            (Some(name), _) => names::specification(name).map(Some),
-            (None, Some(name)) => names::level(name).map(Some),
+            (Some(name), _) => lookup::specification(name).map(Some),
+            (None, Some(name)) => lookup::level(name).map(Some),
             (None, None) => Ok(None),
         }
     }
@@ -398,24 +402,24 @@ impl VerifyArgs {
         };
         // An engine that there was is named still.
         let engine = name.parse().ok();
-        let found = || names::find("engine", name, &Engine::ALL, |it| it.name()).copied();
+        let found = || lookup::find("engine", name, &Engine::ALL, |it| it.name()).copied();
         engine.map_or_else(found, Ok).map(Some)
     }
 
     /// Lets flags about values outrank the header, and refuses those that do not apply to `judge`.
-    fn dialect(&self, mut judge: Judge, history: &mut History) -> anyhow::Result<Judge> {
+    fn apply_flags(&self, mut judge: Judge, history: &mut History) -> anyhow::Result<Judge> {
         let oracle = match judge {
             Judge::History(oracle) => Some(oracle),
             Judge::Detection => None,
         };
         let spec = match oracle {
-            Some(Oracle::Order(spec)) => Some(spec),
+            Some(Checker::Order(spec)) => Some(spec),
             _ => None,
         };
-        let is_level = matches!(oracle, Some(Oracle::Level(_)));
-        let is_bank = matches!(oracle, Some(Oracle::Bank { .. }));
+        let is_level = matches!(oracle, Some(Checker::Level(_)));
+        let is_bank = matches!(oracle, Some(Checker::Bank { .. }));
         let is_txn = is_level || spec == Some(Spec::MultiRegister);
-        let has_keys = is_level || spec.is_some() || matches!(oracle, Some(Oracle::Weaker { .. }));
+        let has_keys = is_level || spec.is_some() || matches!(oracle, Some(Checker::Weaker { .. }));
         let is_stale = oracle.is_some_and(|it| it.name() == Property::KAtomicity.name());
         let may_be_unknown = spec.is_none_or(Spec::has_unknown_values);
         let is_unknown = self.nil() == Some(Nil::Unknown);
@@ -445,10 +449,12 @@ impl VerifyArgs {
             refuse!("{misplaced}, but the history is checked as {name}");
         }
         match &mut judge {
-            Judge::History(Oracle::Weaker { staleness, .. }) => {
+            Judge::History(Checker::Weaker { staleness, .. }) => {
                 *staleness = self.staleness.map_or(*staleness, NonZeroUsize::get);
             }
-            Judge::History(Oracle::Bank { overdrafts, .. }) => *overdrafts = self.negative_balances,
+            Judge::History(Checker::Bank { overdrafts, .. }) => {
+                *overdrafts = self.negative_balances
+            }
             _ => {}
         }
         let header = &mut history.header;
@@ -458,10 +464,10 @@ impl VerifyArgs {
             None => {}
         }
         if let (Some(initial), Some(oracle)) = (&self.initial, oracle) {
-            first::hold(history, initial, oracle).map_err(usage)?;
+            initial_values::apply(history, initial, oracle).map_err(usage)?;
         }
         if spec == Some(Spec::Counter) && !is_unknown {
-            first::count_nothing(history);
+            initial_values::fill_nil_counts(history);
         }
         Ok(judge)
     }
@@ -484,7 +490,7 @@ impl VerifyArgs {
     }
 
     /// The same with more flags, as if they had been typed: one of several ways to read a file.
-    fn with(&self, flags: &str) -> Option<VerifyArgs> {
+    fn with_flags(&self, flags: &str) -> Option<VerifyArgs> {
         #[derive(clap::Parser)]
         struct Line {
             #[command(flatten)]
@@ -498,7 +504,7 @@ impl VerifyArgs {
             nil: more.nil.or(self.nil.clone()),
             initial: more.initial.or(self.initial.clone()),
             order: more.order.or(self.order.clone()),
-            said: self.said.clone().and(more.said),
+            said: self.said.clone().merge(more.said),
             certificate: None,
             html: None,
             tried: self.tried + 1,
@@ -507,16 +513,16 @@ impl VerifyArgs {
     }
 
     /// What a reader is told beside the file.
-    fn reading(&self) -> Limited {
+    fn read_options(&self) -> Limited {
         Limited {
             time: Some(self.time()),
             memory: Some(self.memory()),
-            ..self.said.reading()
+            ..self.said.read_options()
         }
     }
 
     /// The flags that give more of the resource that ran out, or of both if that is unknown.
-    fn more(&self, ran_out: Option<Resource>) -> String {
+    fn higher_limits(&self, ran_out: Option<Resource>) -> String {
         let time = match ran_out {
             Some(Resource::Memory) => self.timeout,
             _ => Some(Time(self.time().saturating_mul(12))),
@@ -531,7 +537,7 @@ impl VerifyArgs {
     }
 
     /// The flags that decide a verdict, as they were typed.
-    fn typed(&self) -> String {
+    fn to_flags(&self) -> String {
         let once = [
             ("--spec", self.spec.clone()),
             ("--level", self.level.clone()),
@@ -547,7 +553,7 @@ impl VerifyArgs {
         for (flag, value) in once {
             typed.extend(value.map(|value| format!(" {}", shell_flag(flag, value))));
         }
-        typed += &self.said.typed();
+        typed += &self.said.to_flags();
         for (flag, is_given) in [
             ("--negative-balances", self.negative_balances),
             ("--own-writes-unseen", self.own_writes_unseen),
@@ -559,7 +565,7 @@ impl VerifyArgs {
     }
 }
 
-fn judge(case: &Case, args: &VerifyArgs) -> anyhow::Result<FileReport> {
+fn judge_file(case: &LoadedFile, args: &VerifyArgs) -> anyhow::Result<FileReport> {
     match case.judge {
         Judge::History(oracle) => judge_history(case, oracle, args),
         Judge::Detection => judge_detection(case, args),
@@ -567,20 +573,20 @@ fn judge(case: &Case, args: &VerifyArgs) -> anyhow::Result<FileReport> {
 }
 
 /// What is said of a file that was not read to its end.
-fn ended_in(file: &Path, ended: Ended, args: &VerifyArgs) -> FileReport {
+fn cut_short_report(file: &Path, ended: LimitReached, args: &VerifyArgs) -> FileReport {
     let resource = match ended {
-        Ended::Time(_) => Resource::Time,
-        Ended::Memory(_) => Resource::Memory,
+        LimitReached::Time(_) => Resource::Time,
+        LimitReached::Memory(_) => Resource::Memory,
     };
     FileReport {
         reason: Some(ended.to_string()),
-        limited: Some(args.more(Some(resource))),
+        limited: Some(args.higher_limits(Some(resource))),
         ..FileReport::new(file, args)
     }
 }
 
 /// Holds a run's history against its faults once more.
-fn judge_detection(case: &Case, args: &VerifyArgs) -> anyhow::Result<FileReport> {
+fn judge_detection(case: &LoadedFile, args: &VerifyArgs) -> anyhow::Result<FileReport> {
     let begun = Instant::now();
     let path = case.file.join(VERDICT);
     let (file, kept) = (path.display(), std::fs::read_to_string(&path));
@@ -591,14 +597,14 @@ fn judge_detection(case: &Case, args: &VerifyArgs) -> anyhow::Result<FileReport>
     })?;
     let check = detection::check_again(&case.history, &kept);
     let mut check = check.map_err(|error| usage(format!("{file}: {error:#}")))?;
-    let recorded = Recorded::of(&case.file, check.verdict);
+    let recorded = RecordedRun::read(&case.file, check.verdict);
     if let Some(recorded) = &recorded {
         let seen = check.says.as_ref().unwrap_or(&check.about);
         recorded.excuse(&mut check.verdict, &mut check.reason, seen);
     }
-    let operations = case.history.operations().map_err(unreadable)?;
+    let operations = case.history.operations().map_err(read_error)?;
     if let Some(recorded) = &recorded {
-        recorded.count(operations.len(), &mut check.verdict, &mut check.reason);
+        recorded.check_count(operations.len(), &mut check.verdict, &mut check.reason);
     }
     let keys: BTreeSet<_> = operations.iter().map(|operation| &operation.key).collect();
     Ok(FileReport {
@@ -621,13 +627,17 @@ fn judge_detection(case: &Case, args: &VerifyArgs) -> anyhow::Result<FileReport>
 }
 
 /// The whole history of a file of which only the transactions were kept.
-fn read_again(case: &Case, args: &VerifyArgs) -> anyhow::Result<History> {
-    let path = input::path_of(&case.file, "verify")?;
+fn read_again(case: &LoadedFile, args: &VerifyArgs) -> anyhow::Result<History> {
+    let path = input::history_path(&case.file, "verify")?;
     let again = show::command(&case.file);
-    Ok(input::read(&path, args.from, args.reading(), &again)?.0)
+    Ok(input::read(&path, args.from, args.read_options(), &again)?.0)
 }
 
-fn judge_history(case: &Case, oracle: Oracle, args: &VerifyArgs) -> anyhow::Result<FileReport> {
+fn judge_history(
+    case: &LoadedFile,
+    oracle: Checker,
+    args: &VerifyArgs,
+) -> anyhow::Result<FileReport> {
     let begun = Instant::now();
     let nil = args.nil();
     let limits = Limits {
@@ -638,17 +648,17 @@ fn judge_history(case: &Case, oracle: Oracle, args: &VerifyArgs) -> anyhow::Resu
     let engine = args.engine()?;
     let judge = |history: &History, nil| oracle.judge(history, nil, engine, limits.clone());
     let mut judged = match (&case.transactions, oracle) {
-        (Some(all), Oracle::Level(level)) => match of_transactions(all, level, nil, &limits) {
+        (Some(all), Checker::Level(level)) => match of_transactions(all, level, nil, &limits) {
             Ok(judged) => judged,
             // What is wrong with it is told with its place.
-            Err(_) => judge(&read_again(case, args)?, nil).map_err(unreadable)?,
+            Err(_) => judge(&read_again(case, args)?, nil).map_err(read_error)?,
         },
-        _ => judge(&case.history, nil).map_err(unreadable)?,
+        _ => judge(&case.history, nil).map_err(read_error)?,
     };
     let (mut readings, mut more) = (Vec::new(), None);
-    match readings::compare(case, oracle, &judged, args) {
-        Some(Ways::Agree(where_to_look)) => more = Some(where_to_look),
-        Some(Ways::Differ(reason, differing)) => {
+    match interpretations::compare(case, oracle, &judged, args) {
+        Some(Agreement::Agree(where_to_look)) => more = Some(where_to_look),
+        Some(Agreement::Differ(reason, differing)) => {
             judged.verdict = Conclusion::Unknown;
             judged.reason = Some(reason);
             (judged.witness, judged.unordered) = (None, None);
@@ -657,14 +667,14 @@ fn judge_history(case: &Case, oracle: Oracle, args: &VerifyArgs) -> anyhow::Resu
         None => {}
     }
     let says = diagnosis::sentence(&case.history, &judged);
-    let says = says.map(|says| recorded::whole(&case.file, says));
+    let says = says.map(|says| recorded::full_sentence(&case.file, says));
     // What was judged is told, also where a disk is full.
     let page = pages::write(case, &judged, says.as_ref(), args).unwrap_or_else(|error| {
         eprintln!("error: {error:#}");
         None
     });
     // A page has the clients' numbers.
-    let named = |text: String| clients::named(&text, &case.history.clients);
+    let named = |text: String| clients::with_names(&text, &case.history.clients);
     let says = says.map(named);
     certificate::write(case, oracle, &judged, args, &limits)?;
     let (mut verdict, mut reason) = match judged.verdict {
@@ -677,16 +687,16 @@ fn judge_history(case: &Case, oracle: Oracle, args: &VerifyArgs) -> anyhow::Resu
     let (witness, shown) = judged.witness.unzip();
     // Another level is another question than the run's.
     let is_asked = args.spec.is_some() || args.level.is_some();
-    let recorded = Recorded::of(&case.file, verdict);
+    let recorded = RecordedRun::read(&case.file, verdict);
     if let Some(recorded) = &recorded {
         let seen = says.as_deref().unwrap_or_default();
         recorded.excuse(&mut verdict, &mut reason, seen);
         // Else it has operations that say what the keys held at first.
         if !matches!(
             args.initial,
-            Some(Initial::Unknown | Initial::Value(Value::Map(_)))
+            Some(InitialArg::Unknown | InitialArg::Value(Value::Map(_)))
         ) {
-            recorded.count(judged.operations, &mut verdict, &mut reason);
+            recorded.check_count(judged.operations, &mut verdict, &mut reason);
         }
     }
     let recorded = recorded.filter(|_| !is_asked);
@@ -695,9 +705,10 @@ fn judge_history(case: &Case, oracle: Oracle, args: &VerifyArgs) -> anyhow::Resu
         "no operation is known to have taken effect, so any order explains the history".to_owned()
     });
     Ok(FileReport {
-        limited: (judged.limited && judged.operations > 0).then(|| args.more(judged.ran_out)),
+        limited: (judged.limited && judged.operations > 0)
+            .then(|| args.higher_limits(judged.ran_out)),
         staleness: judged.staleness,
-        levels: (judged.levels).map(|levels| sessions::known(levels, &case.history)),
+        levels: (judged.levels).map(|levels| sessions::session_levels(levels, &case.history)),
         format: case.format.name(),
         operations: judged.operations,
         keys: judged.keys,
@@ -739,7 +750,7 @@ mod tests {
             failed_cas: None,
             initial: None,
             engine: None,
-            said: input::Said::default(),
+            said: input::MeaningArgs::default(),
             timeout: None,
             memory: None,
             order: None,
@@ -756,7 +767,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         std::fs::write(folder.path().join("history.jsonl"), lines.join("\n")).unwrap();
         let args = args(folder.path());
-        judge(&read(folder.path(), &args, None)?, &args)
+        judge_file(&load_file(folder.path(), &args, None)?, &args)
     }
 
     const HEADER: &str = r#"{"format":"tribunal-history","version":1,"workload":"register"}"#;
@@ -800,6 +811,8 @@ mod tests {
         let other = HEADER.replace("register", "echo");
         assert!(is_usage(judge_lines(&[&other, WRITE]).err().unwrap()));
         let missing = Path::new("/no/such/file");
-        assert!(is_usage(read(missing, &args(missing), None).err().unwrap()));
+        assert!(is_usage(
+            load_file(missing, &args(missing), None).err().unwrap()
+        ));
     }
 }

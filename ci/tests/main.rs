@@ -2,9 +2,9 @@
 //! linked once.
 
 mod adapters;
-mod brought;
 mod browser;
 mod campaign;
+mod environment;
 mod explorer;
 mod findings;
 mod maelstrom;
@@ -19,6 +19,6 @@ mod specifications;
 mod suite;
 mod suites;
 mod support;
-mod surroundings;
 mod usage;
+mod user_histories;
 mod verify;

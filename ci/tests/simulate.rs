@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::support::{interrupted, json as answered, json_until, tribunal};
 
-fn simulated(arguments: &[&str]) -> (i32, Value) {
+fn run_seeds(arguments: &[&str]) -> (i32, Value) {
     let (code, object, _) = answered(&[&["simulate", "raft"], arguments].concat());
     (code, object)
 }
@@ -18,11 +18,11 @@ fn timeless(mut answer: Value) -> Value {
 
 #[test]
 fn the_same_seeds_give_the_same_answer_on_any_number_of_threads() {
-    let (code, first) = simulated(&["--seeds", "1..100"]);
+    let (code, first) = run_seeds(&["--seeds", "1..100"]);
     assert_eq!((code, &first["verdict"]), (0, &"valid".into()), "{first}");
     assert_eq!(first["seeds"]["run"], 100);
     assert!(first["seeds_per_second"].as_f64() > Some(0.0));
-    let (_, again) = simulated(&["--seeds", "1..100", "--threads", "3"]);
+    let (_, again) = run_seeds(&["--seeds", "1..100", "--threads", "3"]);
     assert_eq!(timeless(first), timeless(again));
 }
 
@@ -34,7 +34,7 @@ fn a_refutation_ends_in_the_command_that_repeats_it() {
         "--bug",
         "stale-append-truncates-suffix",
     ];
-    let (code, answer) = simulated(&seeds);
+    let (code, answer) = run_seeds(&seeds);
     assert_eq!(
         (code, &answer["verdict"]),
         (1, &"invalid".into()),
@@ -78,7 +78,7 @@ fn a_long_path_gives_way_to_a_shorter_one_of_another_seed() {
 
 #[test]
 fn a_setting_that_is_fixed_is_the_same_in_every_seed() {
-    let (_, drawn) = simulated(&["--seeds", "1..5"]);
+    let (_, drawn) = run_seeds(&["--seeds", "1..5"]);
     assert_eq!(drawn["settings"]["pre-vote"], json!([0, 1]), "{drawn}");
     let set = ["--set", "pre-vote=0", "--set", "pre-vote=1"];
     let bug = [
@@ -87,7 +87,7 @@ fn a_setting_that_is_fixed_is_the_same_in_every_seed() {
         "--bug",
         "prevote-reply-counted-as-vote",
     ];
-    let (code, answer) = simulated(&[&bug[..], &set].concat());
+    let (code, answer) = run_seeds(&[&bug[..], &set].concat());
     assert_eq!(code, 1, "{answer}");
     assert_eq!(answer["settings"]["pre-vote"], json!([1]));
     assert_eq!(answer["failing"]["conditions"]["pre-vote"], "1");

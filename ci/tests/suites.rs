@@ -113,7 +113,7 @@ fn the_workflows_type_what_there_is() {
             assert_eq!(asked.code, 0, "{name}: {line}: {}", asked.stderr);
             count += 1;
         }
-        let mends = text.contains(tribunal_nemesis::inside::ON_UBUNTU);
+        let mends = text.contains(tribunal_nemesis::netns::ON_UBUNTU);
         assert_eq!(mends, name == "github.yml");
     }
     assert_eq!(count, 10);

@@ -6,7 +6,7 @@ use std::io::BufWriter;
 use std::path::Path;
 use std::time::Instant;
 
-use tribunal_histories::{Format, Header, History, Input, Kind, Recorder, Value, Written};
+use tribunal_histories::{Format, Header, History, Input, Kind, Recorder, Value, WriteFormat};
 
 const OPERATIONS: u64 = 500_000;
 const THREADS: u64 = 4;
@@ -27,7 +27,7 @@ fn main() {
     let edn = folder.path().join("history.edn");
     let begun = Instant::now();
     let file = File::create(&edn).expect("a file");
-    let written = history.write_as(Written::Edn, BufWriter::new(file));
+    let written = history.write_as(WriteFormat::Edn, BufWriter::new(file));
     written.expect("written");
     rate("written as EDN", begun, history.events.len() as u64);
     read("read as EDN", &edn, Format::Edn);

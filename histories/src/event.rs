@@ -60,7 +60,7 @@ impl Header {
     }
 
     /// Finds a field that this version does not support, and what is expected of it.
-    pub(crate) fn check(&self) -> Result<(), (&'static str, String)> {
+    pub(crate) fn validate(&self) -> Result<(), (&'static str, String)> {
         let Header {
             format, version, ..
         } = self;

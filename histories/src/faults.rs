@@ -33,22 +33,22 @@ impl FaultSpan<'_> {
 /// without those that were skipped.
 pub fn faults(history: &History, until: u64) -> Vec<FaultSpan<'_>> {
     let mut numbered: BTreeMap<u64, Vec<&Event>> = BTreeMap::new();
-    let mut others = Others::default();
+    let mut others = JepsenFaults::default();
     for event in history.nemesis() {
         match event.fault {
             Some(number) => numbered.entry(number).or_default().push(event),
-            None => others.hear(event),
+            None => others.add_event(event),
         }
     }
     let mut faults = others.faults;
-    faults.extend(numbered.values().filter_map(|events| span(events)));
+    faults.extend(numbered.values().filter_map(|events| numbered_span(events)));
     faults.retain(|fault| fault.first.index <= until);
     faults.sort_by_key(|fault| fault.first.index);
     faults
 }
 
 /// A fault that is healed late can have several end events.
-fn span<'a>(events: &[&'a Event]) -> Option<FaultSpan<'a>> {
+fn numbered_span<'a>(events: &[&'a Event]) -> Option<FaultSpan<'a>> {
     let (&first, rest) = events.split_first()?;
     let last = rest.last().copied();
     let of_last = |name: &str| last.and_then(|last| last.field(name));
@@ -70,26 +70,26 @@ fn span<'a>(events: &[&'a Event]) -> Option<FaultSpan<'a>> {
 
 /// Faults without a number, from other nemeses.
 #[derive(Default)]
-struct Others<'a> {
+struct JepsenFaults<'a> {
     faults: Vec<FaultSpan<'a>>,
     /// The latest fault that each name ends.
     ended_by: BTreeMap<String, usize>,
-    said_last: &'a str,
+    last_name: &'a str,
 }
 
-impl<'a> Others<'a> {
+impl<'a> JepsenFaults<'a> {
     /// Processes the next event. Jepsen records everything twice: the request, and its completion.
-    fn hear(&mut self, event: &'a Event) {
-        let is_said_again = std::mem::replace(&mut self.said_last, &event.f) == event.f;
+    fn add_event(&mut self, event: &'a Event) {
+        let is_completion = std::mem::replace(&mut self.last_name, &event.f) == event.f;
         if let Some(place) = self.ended_by.get(&event.f) {
             let fault = &mut self.faults[*place];
-            if fault.last.is_none() || is_said_again {
+            if fault.last.is_none() || is_completion {
                 fault.last = Some(event);
                 return;
             }
         }
         let Some(end) = end_of(&event.f) else {
-            self.faults.push(told(event, true));
+            self.faults.push(open_span(event, true));
             return;
         };
         match self.ended_by.get(&end) {
@@ -97,20 +97,20 @@ impl<'a> Others<'a> {
                 // The completion has the result.
                 let words = &mut self.faults[*place].words;
                 if words.is_empty() {
-                    *words = told(event, false).words;
+                    *words = open_span(event, false).words;
                 }
             }
             _ => {
                 self.ended_by.insert(end, self.faults.len());
-                self.faults.push(told(event, false));
+                self.faults.push(open_span(event, false));
             }
         }
     }
 }
 
 /// The name with which Jepsen's nemeses end this fault.
-fn end_of(begins: &str) -> Option<String> {
-    match begins {
+fn end_of(start: &str) -> Option<String> {
+    match start {
         "start" => Some("stop".to_owned()),
         "kill" => Some("start".to_owned()),
         "pause" => Some("resume".to_owned()),
@@ -118,7 +118,7 @@ fn end_of(begins: &str) -> Option<String> {
     }
 }
 
-fn told(event: &Event, is_moment: bool) -> FaultSpan<'_> {
+fn open_span(event: &Event, is_moment: bool) -> FaultSpan<'_> {
     FaultSpan {
         first: event,
         last: None,

@@ -33,22 +33,22 @@
 //! A reader makes a single pass over a file. Any input gives a history, or an error with its
 //! position: nesting, texts, names and lines have maximum sizes.
 
-mod ask;
+mod ambiguity;
 mod calls;
 pub mod dbcop;
 pub mod edn;
 pub mod etcd_robustness;
+mod fields;
+mod import;
 pub mod jepsen_edn;
 pub mod jepsen_log;
-mod joined;
 pub mod json;
 pub mod jsonl;
 pub mod limo;
 mod lines;
-mod names;
+mod merge_records;
 pub mod outcome;
 mod pairs;
-mod passes;
 pub mod plume;
 pub mod polylin;
 pub mod porcupine_kv;
@@ -65,11 +65,11 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 pub use self::outcome::Meanings;
-use self::outcome::Words;
-use self::source::{Fault, Source};
-use crate::limits::{Limited, Reading};
+use self::outcome::Vocabulary;
+use self::source::{ByteReader, ParseError};
+use crate::decompress::{self, ByteStream};
+use crate::limits::{LimitedReader, ReadOptions};
 use crate::transactions::{Transactions, sessions};
-use crate::unpacked::{self, Bytes};
 use crate::{History, HistoryError, Nil};
 
 crate::named_enum! {
@@ -107,7 +107,7 @@ crate::named_enum! {
 
 /// The formats that can also be written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Written {
+pub enum WriteFormat {
     /// JSON Lines with a header.
     Jsonl,
     /// Jepsen's EDN, with the header in a comment.
@@ -117,21 +117,21 @@ pub enum Written {
 impl Format {
     /// Guesses the format of a file from its first bytes, or else from its name; the default is
     /// `jsonl`. The guess is never `knossos`, which looks like `edn`.
-    pub fn guess(begins: &[u8], path: &Path) -> Format {
-        let begins = String::from_utf8_lossy(begins);
+    pub fn guess(prefix: &[u8], path: &Path) -> Format {
+        let prefix = String::from_utf8_lossy(prefix);
         let lines = || {
-            begins
+            prefix
                 .split(['\n', '\r'])
                 .map(str::trim)
                 .filter(|line| !line.is_empty())
         };
-        if dbcop::begins(&begins) {
+        if dbcop::is_dbcop(&prefix) {
             return Format::Dbcop;
         }
-        if etcd_robustness::begins(&begins) {
+        if etcd_robustness::is_report(&prefix) {
             return Format::EtcdRobustness;
         }
-        if let Some(format) = lines().find_map(of_line) {
+        if let Some(format) = lines().find_map(detect_format) {
             return format;
         }
         let unpacked = path.file_stem().map(Path::new);
@@ -155,13 +155,13 @@ fn without_blanks(text: &str, count: usize) -> String {
 }
 
 /// What a line shows its file to be written in, if it does.
-fn of_line(line: &str) -> Option<Format> {
+fn detect_format(line: &str) -> Option<Format> {
     let rest = |begin: &str| line.strip_prefix(begin).map(str::trim_start);
     if let Some(rest) = rest("#") {
         let is_comment = !line.starts_with("#_") && !rest.contains('{');
         return match is_comment {
             true if rest.starts_with("@object") => Some(Format::Limo),
-            true if polylin::object(rest.trim_end()).is_some() => Some(Format::Polylin),
+            true if polylin::workload_of(rest.trim_end()).is_some() => Some(Format::Polylin),
             true => None,
             false => Some(Format::Edn),
         };
@@ -185,7 +185,7 @@ fn of_line(line: &str) -> Option<Format> {
     }
     if line.starts_with('"') {
         let is_field = line.contains("\":") || line.contains("\" :");
-        return match table::separator(line) {
+        return match table::find_separator(line) {
             Some(_) => Some(Format::Csv),
             None => is_field.then_some(Format::Json),
         };
@@ -215,42 +215,42 @@ fn of_line(line: &str) -> Option<Format> {
     if jepsen_log::is_line(line) {
         return Some(Format::JepsenLog);
     }
-    table::separator(line).map(|_| Format::Csv)
+    table::find_separator(line).map(|_| Format::Csv)
 }
 
 /// A file that is about to be read.
 pub struct Input {
     path: PathBuf,
-    begins: Vec<u8>,
-    bytes: Bytes,
-    reading: Reading,
+    prefix: Vec<u8>,
+    bytes: ByteStream,
+    reading: ReadOptions,
 }
 
 /// How much of a file is looked at to guess its format, in bytes.
-const LOOKED_AT: u64 = 1 << 12;
+const SNIFF_BYTES: u64 = 1 << 12;
 
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 impl Input {
     /// Opens a file and reads its beginning. `-` stands for standard input.
     pub fn open(path: &Path) -> Result<Self, HistoryError> {
-        Input::open_within(path, Reading::default())
+        Input::open_within(path, ReadOptions::default())
     }
 
     /// Opens a file with limits, or with meanings for its words and fields.
-    pub fn open_within(path: &Path, reading: Reading) -> Result<Self, HistoryError> {
+    pub fn open_within(path: &Path, reading: ReadOptions) -> Result<Self, HistoryError> {
         let failed = |source| HistoryError::of_io(path, source);
         let begun = Instant::now();
-        let bytes = unpacked::open(path, begun, reading.time).map_err(failed)?;
-        let mut bytes: Bytes = Box::new(Limited::new(bytes, begun, &reading));
-        let mut begins = unpacked::first(&mut bytes, LOOKED_AT).map_err(failed)?;
+        let bytes = decompress::open(path, begun, reading.time).map_err(failed)?;
+        let mut bytes: ByteStream = Box::new(LimitedReader::new(bytes, begun, &reading));
+        let mut prefix = decompress::read_prefix(&mut bytes, SNIFF_BYTES).map_err(failed)?;
         // Some editors put a mark there that says no more than "UTF-8".
-        if begins.starts_with(BYTE_ORDER_MARK) {
-            begins.drain(..BYTE_ORDER_MARK.len());
+        if prefix.starts_with(BYTE_ORDER_MARK) {
+            prefix.drain(..BYTE_ORDER_MARK.len());
         }
         Ok(Input {
             path: path.to_owned(),
-            begins,
+            prefix,
             bytes,
             reading,
         })
@@ -258,28 +258,28 @@ impl Input {
 
     /// The probable format.
     pub fn guess(&self) -> Format {
-        Format::guess(&self.begins, &self.path)
+        Format::guess(&self.prefix, &self.path)
     }
 
     /// Its text, from the beginning.
-    pub(crate) fn text(self) -> impl Read {
-        Cursor::new(self.begins).chain(self.bytes)
+    pub(crate) fn into_reader(self) -> impl Read {
+        Cursor::new(self.prefix).chain(self.bytes)
     }
 
     /// Reads the history.
     pub fn read(self, format: Format) -> Result<History, HistoryError> {
-        let whole = Cursor::new(self.begins).chain(self.bytes);
-        read_as_said(whole, &self.path, format, self.reading.meanings)
+        let whole = Cursor::new(self.prefix).chain(self.bytes);
+        read_with(whole, &self.path, format, self.reading.meanings)
     }
 }
 
 /// Reads a history. Errors name the source as `path`.
 pub fn read(source: impl Read, path: &Path, format: Format) -> Result<History, HistoryError> {
-    read_as_said(source, path, format, Meanings::default())
+    read_with(source, path, format, Meanings::default())
 }
 
 /// The same, with words that somebody has said the meaning of.
-fn read_as_said(
+fn read_with(
     source: impl Read,
     path: &Path,
     format: Format,
@@ -288,18 +288,18 @@ fn read_as_said(
     let has_code_page = Cell::new(false);
     let source: Box<dyn Read> = match format {
         Format::Jsonl => Box::new(source),
-        _ => Box::new(unpacked::decode_code_page(source, &has_code_page)),
+        _ => Box::new(decompress::decode_code_page(source, &has_code_page)),
     };
-    let words = Words::new(meanings);
+    let words = Vocabulary::new(meanings);
     let history = match format {
         Format::Jsonl => jsonl::read(BufReader::new(source)),
         Format::Edn | Format::Knossos => jepsen_edn::read(source, words),
-        Format::Json => passes::read(json::Json::new(Source::new(source)), words),
+        Format::Json => import::read(json::JsonReader::new(ByteReader::new(source)), words),
         Format::Csv => {
-            table::Table::new(source, &words).and_then(|table| passes::read(table, words))
+            table::TableReader::new(source, &words).and_then(|table| import::read(table, words))
         }
-        Format::Dbcop => dbcop::transactions(source).map(of_sessions),
-        Format::Plume => plume::transactions(BufReader::new(source)).map(of_sessions),
+        Format::Dbcop => dbcop::read_sessions(source).map(sessions_history),
+        Format::Plume => plume::read_sessions(BufReader::new(source)).map(sessions_history),
         Format::EtcdRobustness => etcd_robustness::read(source),
         Format::PorcupineKv => porcupine_kv::read(source),
         Format::JepsenLog | Format::PorcupineEtcd => {
@@ -322,17 +322,17 @@ fn read_as_said(
     Ok(history)
 }
 
-fn error_in(path: &Path, fault: Fault) -> HistoryError {
+fn error_in(path: &Path, fault: ParseError) -> HistoryError {
     match fault {
-        Fault::Io(source) => HistoryError::of_io(path, source),
-        Fault::Asks(place, question, answers) => HistoryError::Unclear {
+        ParseError::Io(source) => HistoryError::of_io(path, source),
+        ParseError::Ambiguous(place, question, answers) => HistoryError::Unclear {
             path: path.to_owned(),
             line: place.line,
             column: place.column,
             question,
             answers,
         },
-        Fault::At(place, expected) => HistoryError::Malformed {
+        ParseError::At(place, expected) => HistoryError::Malformed {
             path: path.to_owned(),
             line: place.line,
             column: place.column,
@@ -343,15 +343,15 @@ fn error_in(path: &Path, fault: Fault) -> HistoryError {
 
 /// The transactions of a text of Plume's; nothing if something is wrong with it, which [`read`]
 /// tells.
-pub(crate) fn of_plume(source: impl BufRead) -> io::Result<Option<Transactions>> {
-    match plume::transactions(source) {
-        Err(Fault::Io(error)) => Err(error),
+pub(crate) fn read_plume(source: impl BufRead) -> io::Result<Option<Transactions>> {
+    match plume::read_sessions(source) {
+        Err(ParseError::Io(error)) => Err(error),
         read => Ok(read.ok()),
     }
 }
 
 /// Transactions that say no times, as a history.
-fn of_sessions(all: Transactions) -> History {
+fn sessions_history(all: Transactions) -> History {
     let mut history = History::new(sessions::header(), Vec::new());
     history.because = Some("its sessions hold transactions".to_owned());
     // No checker finds fault with the line of one: what can be wrong was seen while reading.
@@ -361,13 +361,16 @@ fn of_sessions(all: Transactions) -> History {
     history
 }
 
+#[doc(hidden)] // former names
+pub use self::WriteFormat as Written;
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
 
     use super::*;
     use crate::value::tests::any_value;
-    use crate::{Event, FailedCas, Header, Kind, Process, Value, Written};
+    use crate::{Event, FailedCas, Header, Kind, Process, Value, WriteFormat};
 
     fn any_header() -> impl Strategy<Value = Header> {
         let nil = prop_oneof![Just(Nil::Initial), Just(Nil::Unknown)];
@@ -441,7 +444,7 @@ mod tests {
             events in prop::collection::vec(any_event(), 0..6),
         ) {
             let history = History::new(header, events);
-            for (written, format) in [(Written::Jsonl, Format::Jsonl), (Written::Edn, Format::Edn)] {
+            for (written, format) in [(WriteFormat::Jsonl, Format::Jsonl), (WriteFormat::Edn, Format::Edn)] {
                 let mut bytes = Vec::new();
                 history.write_as(written, &mut bytes).expect("written");
                 prop_assert_eq!(Format::guess(&bytes, Path::new("h")), format);

@@ -68,7 +68,7 @@ impl Object {
 
 /// Generates a linearizable history. Each number of the script is one move of a client.
 pub fn linearizable(shape: &Shape, script: &[u32]) -> crate::History {
-    let mut cluster = Cluster::new(shape);
+    let mut cluster = RegisterSim::new(shape);
     for &number in script {
         cluster.step(number);
     }
@@ -150,36 +150,36 @@ impl EventLog {
     }
 }
 
-struct Cluster<'a> {
+struct RegisterSim<'a> {
     shape: &'a Shape,
     values: BTreeMap<i64, Value>,
-    clients: Vec<State>,
+    clients: Vec<ClientPhase>,
     /// Operations that ended with `info` and may still take effect.
-    late: Vec<Call>,
+    late: Vec<GeneratedOp>,
     value_next: i64,
     log: EventLog,
 }
 
-enum State {
+enum ClientPhase {
     Idle,
-    Waiting(Call),
-    Done(Call, Option<Value>),
+    Waiting(GeneratedOp),
+    Done(GeneratedOp, Option<Value>),
 }
 
 #[derive(Clone)]
-struct Call {
+struct GeneratedOp {
     f: &'static str,
     key: i64,
     value: Value,
 }
 
-impl<'a> Cluster<'a> {
+impl<'a> RegisterSim<'a> {
     fn new(shape: &'a Shape) -> Self {
         let clients = shape.processes.max(1);
-        Cluster {
+        RegisterSim {
             shape,
             values: BTreeMap::new(),
-            clients: (0..clients).map(|_| State::Idle).collect(),
+            clients: (0..clients).map(|_| ClientPhase::Idle).collect(),
             late: Vec::new(),
             value_next: 0,
             log: EventLog::new(clients),
@@ -189,30 +189,34 @@ impl<'a> Cluster<'a> {
     fn step(&mut self, number: u32) {
         let count = self.clients.len() as u32;
         let (at, choice) = ((number % count) as usize, number / count);
-        match std::mem::replace(&mut self.clients[at], State::Idle) {
-            State::Idle if choice % 11 == 1 && !self.late.is_empty() => {
+        match std::mem::replace(&mut self.clients[at], ClientPhase::Idle) {
+            ClientPhase::Idle if choice % 11 == 1 && !self.late.is_empty() => {
                 let call = self.late.swap_remove(choice as usize % self.late.len());
-                self.carry_out(&call);
+                self.apply(&call);
             }
-            State::Idle => {
-                let call = self.draw(choice);
+            ClientPhase::Idle => {
+                let call = self.draw_op(choice);
                 self.record(at, Kind::Invoke, &call);
-                self.clients[at] = State::Waiting(call);
+                self.clients[at] = ClientPhase::Waiting(call);
             }
-            State::Waiting(call) if self.is_lost(choice) => {
+            ClientPhase::Waiting(call) if self.is_lost(choice) => {
                 self.record(at, Kind::Info, &call);
                 self.late.push(call);
             }
-            State::Waiting(call) if choice % 7 == 1 && call.f != "cas" => {
+            ClientPhase::Waiting(call) if choice % 7 == 1 && call.f != "cas" => {
                 self.record(at, Kind::Fail, &call);
             }
-            State::Waiting(call) => {
-                let answer = self.carry_out(&call);
-                self.clients[at] = State::Done(call, answer);
+            ClientPhase::Waiting(call) => {
+                let answer = self.apply(&call);
+                self.clients[at] = ClientPhase::Done(call, answer);
             }
-            State::Done(call, _) if self.is_lost(choice) => self.record(at, Kind::Info, &call),
-            State::Done(call, Some(value)) => self.record(at, Kind::Ok, &Call { value, ..call }),
-            State::Done(call, None) => self.record(at, Kind::Fail, &call),
+            ClientPhase::Done(call, _) if self.is_lost(choice) => {
+                self.record(at, Kind::Info, &call)
+            }
+            ClientPhase::Done(call, Some(value)) => {
+                self.record(at, Kind::Ok, &GeneratedOp { value, ..call })
+            }
+            ClientPhase::Done(call, None) => self.record(at, Kind::Fail, &call),
         }
     }
 
@@ -222,7 +226,7 @@ impl<'a> Cluster<'a> {
         one_in != 0 && choice % (2 * one_in) == 2
     }
 
-    fn draw(&mut self, choice: u32) -> Call {
+    fn draw_op(&mut self, choice: u32) -> GeneratedOp {
         let functions = self.shape.object.functions();
         let f = functions[choice as usize % functions.len()];
         let choice = choice / functions.len() as u32;
@@ -233,14 +237,14 @@ impl<'a> Cluster<'a> {
             "read" | "get" | "delete" => Value::Null,
             "cas" => {
                 let old = self.cas_from(key, choice);
-                Value::List(vec![old, self.value(choice / 7)])
+                Value::List(vec![old, self.draw_value(choice / 7)])
             }
-            _ => self.value(choice),
+            _ => self.draw_value(choice),
         };
-        Call { f, key, value }
+        GeneratedOp { f, key, value }
     }
 
-    fn value(&mut self, choice: u32) -> Value {
+    fn draw_value(&mut self, choice: u32) -> Value {
         if self.shape.values > 0 {
             return i64::from(choice % self.shape.values).into();
         }
@@ -260,7 +264,7 @@ impl<'a> Cluster<'a> {
     }
 
     /// The result of the operation; `None` if it fails.
-    fn carry_out(&mut self, call: &Call) -> Option<Value> {
+    fn apply(&mut self, call: &GeneratedOp) -> Option<Value> {
         let held = self.values.entry(call.key).or_default();
         match call.f {
             "read" | "get" => return Some(held.clone()),
@@ -278,7 +282,7 @@ impl<'a> Cluster<'a> {
         Some(call.value.clone())
     }
 
-    fn record(&mut self, at: usize, kind: Kind, call: &Call) {
+    fn record(&mut self, at: usize, kind: Kind, call: &GeneratedOp) {
         let key = Some(call.key.into());
         self.log.record(at, kind, call.f, key, call.value.clone());
     }

@@ -5,9 +5,9 @@ use std::fmt;
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
-use crate::formats::{self, Format, Input, Written};
-use crate::limits::Ended;
-use crate::operation::{Pair, pair};
+use crate::formats::{self, Format, Input, WriteFormat};
+use crate::limits::LimitReached;
+use crate::operation::{Pair, pair_events};
 use crate::{Event, Header, Operation, Process};
 
 /// A recorded history.
@@ -109,7 +109,7 @@ pub enum HistoryError {
         /// The file.
         path: PathBuf,
         /// The limit that was reached.
-        ended: Ended,
+        ended: LimitReached,
     },
 }
 
@@ -123,7 +123,7 @@ impl HistoryError {
     pub(crate) fn of_io(path: &Path, source: io::Error) -> Self {
         let path = path.to_owned();
         let inner = source.get_ref();
-        match inner.and_then(|inner| inner.downcast_ref::<Ended>()) {
+        match inner.and_then(|inner| inner.downcast_ref::<LimitReached>()) {
             Some(&ended) => HistoryError::Ended { path, ended },
             None => HistoryError::Io { path, source },
         }
@@ -192,14 +192,14 @@ impl History {
 
     /// Writes JSON Lines.
     pub fn write(&self, sink: impl Write) -> io::Result<()> {
-        self.write_as(Written::Jsonl, sink)
+        self.write_as(WriteFormat::Jsonl, sink)
     }
 
     /// Writes the history in the given format.
-    pub fn write_as(&self, format: Written, mut sink: impl Write) -> io::Result<()> {
+    pub fn write_as(&self, format: WriteFormat, mut sink: impl Write) -> io::Result<()> {
         match format {
-            Written::Jsonl => formats::jsonl::write(self, &mut sink)?,
-            Written::Edn => formats::jepsen_edn::write(self, &mut sink)?,
+            WriteFormat::Jsonl => formats::jsonl::write(self, &mut sink)?,
+            WriteFormat::Edn => formats::jepsen_edn::write(self, &mut sink)?,
         }
         sink.flush()
     }
@@ -208,18 +208,18 @@ impl History {
     /// completions do not match.
     pub fn operations(&self) -> Result<Vec<Operation>, HistoryError> {
         let pairs = self.pairs()?;
-        let operation = |pair| Operation::of(&self.events, pair);
+        let operation = |pair| Operation::from_pair(&self.events, pair);
         Ok(pairs.into_iter().map(operation).collect())
     }
 
     /// Like [`History::operations`], but returns only the positions of the events.
     pub fn pairs(&self) -> Result<Vec<Pair>, HistoryError> {
-        pair(self)
+        pair_events(self)
     }
 
     /// The operation at these positions.
     pub fn operation(&self, pair: Pair) -> Operation {
-        Operation::of(&self.events, pair)
+        Operation::from_pair(&self.events, pair)
     }
 
     /// The error for an unexpected event with this index.

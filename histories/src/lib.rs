@@ -10,39 +10,45 @@
 //! | [`objects`] | the names of operations |
 //! | [`recorder`] | records a history while it happens |
 //! | [`transactions`] | transactions in flat arrays, for histories with millions of them |
-//! | [`shown`] | makes untrusted text safe for terminals and shells |
+//! | [`escape`] | makes untrusted text safe for terminals and shells |
 //! | [`formats`] | file formats: Tribunal's own, and those of other tools |
-//! | `unpacked` | decompresses and decodes files |
+//! | `decompress` | decompresses and decodes files |
 //! | [`limits`] | limits on time and memory for reading a file |
 //! | [`generate`] | generates histories with a known verdict, for tests of checkers |
 //! | `strategies` | the same for proptest (feature `strategies`) |
 //!
 //! This crate never judges a history; `tribunal-checker` does.
 
+pub mod datetime;
+mod decompress;
+pub mod escape;
 pub mod event;
 pub mod faults;
 pub mod formats;
 pub mod generate;
 pub mod history;
 pub mod limits;
-pub mod moment;
 mod named;
 pub mod objects;
 pub mod operation;
 pub mod recorder;
-pub mod shown;
 #[cfg(feature = "strategies")]
 pub mod strategies;
+mod synonyms;
 pub mod transactions;
-mod unpacked;
 pub mod value;
-mod words;
 
 pub use event::{Event, FailedCas, Header, Kind, Nil, Order, Process};
 pub use faults::FaultSpan;
-pub use formats::{Format, Input, Meanings, Written};
+pub use formats::{Format, Input, Meanings, WriteFormat};
 pub use history::{History, HistoryError, Truncated};
-pub use limits::{Ended, Reading};
+pub use limits::{LimitReached, ReadOptions};
 pub use operation::{Operation, Outcome, Pair};
-pub use recorder::{Invoked, Recorder};
+pub use recorder::{Invocation, Recorder};
 pub use value::Value;
+
+#[doc(hidden)] // former names
+pub use self::{
+    Invocation as Invoked, LimitReached as Ended, ReadOptions as Reading, WriteFormat as Written,
+    datetime as moment, escape as shown,
+};

@@ -5,12 +5,12 @@ use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use crate::decompress::read_chunks;
 use crate::formats::Meanings;
-use crate::unpacked::read_chunks;
 
 /// Options for reading a file.
 #[derive(Clone, Debug, Default)]
-pub struct Reading {
+pub struct ReadOptions {
     /// Meanings for words and fields of the file.
     pub meanings: Meanings,
     /// The time limit, if there is one.
@@ -21,7 +21,7 @@ pub struct Reading {
 
 /// The limit that stopped a reader before the end of the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Ended {
+pub enum LimitReached {
     /// The time limit.
     #[error("the time limit of {} was met while reading", describe_time(*.0))]
     Time(Duration),
@@ -30,17 +30,17 @@ pub enum Ended {
     Memory(usize),
 }
 
-impl From<Ended> for io::Error {
-    fn from(ended: Ended) -> Self {
+impl From<LimitReached> for io::Error {
+    fn from(ended: LimitReached) -> Self {
         io::Error::other(ended)
     }
 }
 
 /// The approximate memory for each byte of text, including the fixed size of events.
-const HELD_FOR_EACH: usize = 7;
+const MEMORY_PER_BYTE: usize = 7;
 
 /// A source that returns an error when it reaches a limit.
-pub(crate) struct Limited<R> {
+pub(crate) struct LimitedReader<R> {
     source: R,
     begun: Instant,
     time: Option<Duration>,
@@ -48,9 +48,9 @@ pub(crate) struct Limited<R> {
     read: usize,
 }
 
-impl<R> Limited<R> {
-    pub(crate) fn new(source: R, begun: Instant, reading: &Reading) -> Self {
-        Limited {
+impl<R> LimitedReader<R> {
+    pub(crate) fn new(source: R, begun: Instant, reading: &ReadOptions) -> Self {
+        LimitedReader {
             source,
             begun,
             time: reading.time,
@@ -60,14 +60,14 @@ impl<R> Limited<R> {
     }
 }
 
-impl<R: Read> Read for Limited<R> {
+impl<R: Read> Read for LimitedReader<R> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         if let Some(time) = self.time.filter(|time| self.begun.elapsed() >= *time) {
-            return Err(Ended::Time(time).into());
+            return Err(LimitReached::Time(time).into());
         }
-        let held = self.read.saturating_mul(HELD_FOR_EACH);
+        let held = self.read.saturating_mul(MEMORY_PER_BYTE);
         if let Some(memory) = self.memory.filter(|memory| held > *memory) {
-            return Err(Ended::Memory(memory).into());
+            return Err(LimitReached::Memory(memory).into());
         }
         let count = self.source.read(into)?;
         self.read += count;
@@ -98,7 +98,7 @@ pub(crate) fn read_pipe(
     read_chunks(
         move || match parts.recv_timeout(time.saturating_sub(begun.elapsed())) {
             Ok(part) => Ok(Some(part?).filter(|part| !part.is_empty())),
-            Err(RecvTimeoutError::Timeout) => Err(Ended::Time(time).into()),
+            Err(RecvTimeoutError::Timeout) => Err(LimitReached::Time(time).into()),
             Err(RecvTimeoutError::Disconnected) => Ok(None),
         },
     )
@@ -133,3 +133,6 @@ pub fn describe_bytes(bytes: usize) -> String {
         None => format!("{bytes} bytes"),
     }
 }
+
+#[doc(hidden)] // former names
+pub use self::{LimitReached as Ended, ReadOptions as Reading};

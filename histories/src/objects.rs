@@ -1,7 +1,7 @@
 //! The names of the operations of each object: the standard ones, and common alternatives.
 
 use crate::Event;
-use crate::words::{self, plain};
+use crate::synonyms::{self, normalize};
 
 /// Registers.
 pub const REGISTER: &[&str] = &["read", "write"];
@@ -106,39 +106,39 @@ pub(crate) const ALL: [&[&str]; 18] = [
 ];
 
 /// The object's standard name for an operation that may have another name.
-pub fn usual(object: &[&'static str], f: &str) -> Option<&'static str> {
-    let plain = plain(f);
-    let is_other = |usual: &&&str| words::is("call", usual, &plain);
-    let same = object.iter().find(|usual| self::plain(usual) == plain);
+pub fn canonical_name(object: &[&'static str], f: &str) -> Option<&'static str> {
+    let plain = normalize(f);
+    let is_other = |usual: &&&str| synonyms::means("call", usual, &plain);
+    let same = object.iter().find(|usual| self::normalize(usual) == plain);
     same.or_else(|| object.iter().find(is_other)).copied()
 }
 
 /// Whether some object has an operation that may be called so.
 pub fn is_known(f: &str) -> bool {
-    another(f).is_some() || ALL.iter().any(|object| usual(object, f).is_some())
+    general_form(f).is_some() || ALL.iter().any(|object| canonical_name(object, f).is_some())
 }
 
 /// Replaces the name of an event's operation by the standard name.
-pub fn spell(event: &mut Event, object: &[&'static str]) {
+pub fn canonicalize(event: &mut Event, object: &[&'static str]) {
     if !object.contains(&event.f.as_str())
-        && let Some(usual) = usual(object, &event.f)
+        && let Some(usual) = canonical_name(object, &event.f)
     {
         event.f = usual.to_owned();
     }
 }
 
 /// Whether an operation only reads, so that the single value of a call is its answer.
-pub(crate) fn is_asking(f: &str) -> bool {
+pub(crate) fn is_read_only(f: &str) -> bool {
     match f {
         "read" | "get" => true,
         "write" | "cas" | "txn" | "put" | "append" | "delete" => false,
-        _ => words::meaning("takes", &plain(f)) == Some("asks"),
+        _ => synonyms::meaning("takes", &normalize(f)) == Some("asks"),
     }
 }
 
 /// The number of arguments besides the key.
-pub(crate) fn takes(f: &str) -> usize {
-    match words::meaning("takes", &plain(f)) {
+pub(crate) fn argument_count(f: &str) -> usize {
+    match synonyms::meaning("takes", &normalize(f)) {
         Some("asks" | "nothing") => 0,
         Some("pair") => 2,
         Some(_) => 3,
@@ -147,9 +147,9 @@ pub(crate) fn takes(f: &str) -> usize {
 }
 
 /// Translates an operation that is a special case of another one, with the change to its value.
-pub(crate) fn another(f: &str) -> Option<(&'static str, Argument)> {
-    use Argument::{IfAbsent, Same, Times};
-    Some(match &*plain(f) {
+pub(crate) fn general_form(f: &str) -> Option<(&'static str, ArgumentChange)> {
+    use ArgumentChange::{IfAbsent, Same, Times};
+    Some(match &*normalize(f) {
         "getandincrement" | "fetchandincrement" | "fetchadd" | "fetchandadd" | "getandadd" => {
             ("get-and-add", Times(1))
         }
@@ -176,10 +176,13 @@ pub(crate) fn another(f: &str) -> Option<(&'static str, Argument)> {
 
 /// The change to the value of an operation that [another] one replaces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Argument {
+pub(crate) enum ArgumentChange {
     Same,
     /// The value times this factor. A missing value counts as 1.
     Times(i64),
     /// The value is written only if there is none.
     IfAbsent,
 }
+
+#[doc(hidden)] // former names
+pub use self::{canonical_name as usual, canonicalize as spell};

@@ -50,7 +50,7 @@ pub struct Pair {
 }
 
 impl Operation {
-    pub(crate) fn of(events: &[Event], pair: Pair) -> Operation {
+    pub(crate) fn from_pair(events: &[Event], pair: Pair) -> Operation {
         let invocation = &events[pair.invoked as usize];
         let completion = pair.completed.map(|place| &events[place as usize]);
         let process = match invocation.process {
@@ -75,10 +75,10 @@ impl Operation {
 }
 
 /// Pairs invocations and completions, in the order of invocation.
-pub(crate) fn pair(history: &History) -> Result<Vec<Pair>, HistoryError> {
+pub(crate) fn pair_events(history: &History) -> Result<Vec<Pair>, HistoryError> {
     let events = &history.events;
     let mut pairs: Vec<Pair> = Vec::with_capacity(events.len() / 2);
-    let mut clients = Clients::default();
+    let mut clients = ProcessStates::default();
     let mut index_last = None;
     for (place, event) in (0..).zip(events) {
         let refuse = |expected| Err(history.malformed_at(place as usize, expected));
@@ -91,32 +91,32 @@ pub(crate) fn pair(history: &History) -> Result<Vec<Pair>, HistoryError> {
         let Process::Client(process) = event.process else {
             continue;
         };
-        let client = clients.of(process);
+        let client = clients.get_mut(process);
         match (event.kind, *client) {
-            (Kind::Invoke, Client::Idle) => {
-                *client = Client::Open(pairs.len() as u32);
+            (Kind::Invoke, ProcessState::Idle) => {
+                *client = ProcessState::Open(pairs.len() as u32);
                 pairs.push(Pair {
                     invoked: place,
                     completed: None,
                 });
             }
-            (Kind::Invoke, Client::Open(pair)) => {
+            (Kind::Invoke, ProcessState::Open(pair)) => {
                 let open = pairs[pair as usize].invoked as usize;
                 let (f, line) = (&events[open].f, history.line(open));
                 return refuse(format!(
                     "process {process} to complete its {f} from line {line} before it invokes again"
                 ));
             }
-            (Kind::Invoke, Client::Retired(retired)) => {
+            (Kind::Invoke, ProcessState::Retired(retired)) => {
                 let line = history.line(retired as usize);
                 return refuse(format!(
                     "another process, since process {process} ended with info on line {line}"
                 ));
             }
-            (kind, Client::Open(pair)) => {
+            (kind, ProcessState::Open(pair)) => {
                 *client = match kind {
-                    Kind::Info => Client::Retired(place),
-                    _ => Client::Idle,
+                    Kind::Info => ProcessState::Retired(place),
+                    _ => ProcessState::Idle,
                 };
                 let pair = &mut pairs[pair as usize];
                 pair.completed = Some(place);
@@ -128,7 +128,7 @@ pub(crate) fn pair(history: &History) -> Result<Vec<Pair>, HistoryError> {
                     ));
                 }
             }
-            (_, Client::Idle | Client::Retired(_)) => {
+            (_, ProcessState::Idle | ProcessState::Retired(_)) => {
                 return refuse(format!(
                     "an invocation of {f} by process {process} before its completion"
                 ));
@@ -149,7 +149,7 @@ fn find_mismatch(invocation: &Event, completion: &Event) -> Option<(String, Stri
 }
 
 #[derive(Clone, Copy, Default)]
-pub(crate) enum Client {
+pub(crate) enum ProcessState {
     #[default]
     Idle,
     /// The number of the operation.
@@ -160,22 +160,22 @@ pub(crate) enum Client {
 
 /// The state of each client. Most of them have small numbers, which need no map.
 #[derive(Default)]
-pub(crate) struct Clients {
-    small: Vec<Client>,
-    others: HashMap<u64, Client>,
+pub(crate) struct ProcessStates {
+    small: Vec<ProcessState>,
+    others: HashMap<u64, ProcessState>,
 }
 
-const SMALL: u64 = 1 << 18;
+const DENSE_MAX: u64 = 1 << 18;
 
-impl Clients {
+impl ProcessStates {
     #[inline]
-    pub(crate) fn of(&mut self, process: u64) -> &mut Client {
-        if process >= SMALL {
+    pub(crate) fn get_mut(&mut self, process: u64) -> &mut ProcessState {
+        if process >= DENSE_MAX {
             return self.others.entry(process).or_default();
         }
         let place = process as usize;
         if self.small.len() <= place {
-            self.small.resize(place + 1, Client::Idle);
+            self.small.resize(place + 1, ProcessState::Idle);
         }
         &mut self.small[place]
     }

@@ -24,21 +24,21 @@ use crate::{Event, Header, Kind, Process, Value};
 #[derive(Clone, Debug)]
 pub struct Recorder {
     started: Instant,
-    writer: Arc<Mutex<Writer>>,
+    writer: Arc<Mutex<HistoryWriter>>,
 }
 
 /// A recorded invocation. Pass it to [`Recorder::complete`]; if it is dropped, the operation stays
 /// open in the history, which has the same meaning as `info`.
 #[derive(Debug)]
 #[must_use = "an operation that is never completed stays open forever"]
-pub struct Invoked {
+pub struct Invocation {
     process: u64,
     f: String,
     key: Option<Value>,
 }
 
 #[derive(Debug)]
-struct Writer {
+struct HistoryWriter {
     file: File,
     index: u64,
     line: Vec<u8>,
@@ -56,7 +56,7 @@ impl Recorder {
             .append(true)
             .create_new(true)
             .open(path)?;
-        let mut writer = Writer {
+        let mut writer = HistoryWriter {
             file,
             index: 0,
             line: Vec::with_capacity(256),
@@ -91,13 +91,13 @@ impl Recorder {
         key: Option<&Value>,
         value: &Value,
         node: Option<&str>,
-    ) -> io::Result<Invoked> {
+    ) -> io::Result<Invocation> {
         self.record(Event {
             key: key.cloned(),
             node: node.map(str::to_owned),
             ..Event::new(Process::Client(process), Kind::Invoke, f, value.clone())
         })?;
-        Ok(Invoked {
+        Ok(Invocation {
             process,
             f: f.to_owned(),
             key: key.cloned(),
@@ -108,7 +108,7 @@ impl Recorder {
     /// [`Kind::Info`], do not use the process again. Panics if `kind` is [`Kind::Invoke`].
     pub fn complete(
         &self,
-        invoked: Invoked,
+        invoked: Invocation,
         kind: Kind,
         value: &Value,
         error: Option<&str>,
@@ -155,13 +155,13 @@ impl Recorder {
         Ok(())
     }
 
-    fn lock(&self) -> MutexGuard<'_, Writer> {
+    fn lock(&self) -> MutexGuard<'_, HistoryWriter> {
         // No code panics in the middle of a line, so a poisoned writer is still usable.
         self.writer.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Writer {
+impl HistoryWriter {
     fn write(&mut self, line: &impl Serialize) -> io::Result<()> {
         if let Some(kind) = self.broken {
             return Err(io::Error::new(
@@ -177,6 +177,9 @@ impl Writer {
             .inspect_err(|error| self.broken = Some(error.kind()))
     }
 }
+
+#[doc(hidden)] // former names
+pub use self::Invocation as Invoked;
 
 #[cfg(test)]
 mod tests {
@@ -283,7 +286,7 @@ mod tests {
             return;
         }
         let file = OpenOptions::new().append(true).open(full).expect("a file");
-        let mut writer = Writer {
+        let mut writer = HistoryWriter {
             file,
             index: 0,
             line: Vec::new(),

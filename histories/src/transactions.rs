@@ -3,8 +3,8 @@
 //! | module | holds |
 //! |---|---|
 //! | [`atoms`] | values as numbers |
-//! | `collecting` | collects transactions one by one |
-//! | `plain` | reads them directly from a text, without a history |
+//! | `builder` | collects transactions one by one |
+//! | `fast_reader` | reads them directly from a text, without a history |
 //! | `sessions` | transactions whose order is known only within a session |
 //!
 //! A transaction is an operation [`TXN`] whose value is a list of micro-operations, as in Elle:
@@ -15,23 +15,23 @@
 //! that was read, and a read only has the length of its prefix.
 
 pub mod atoms;
-mod collecting;
-mod plain;
+mod builder;
+mod fast_reader;
 pub(crate) mod sessions;
 
 use std::io::BufReader;
 use std::ops::Range;
 use std::path::Path;
 
-use crate::{Ended, Format, Header, History, HistoryError, Input, Nil, Reading, Value};
-use atoms::{Atom, Atoms};
-use collecting::Collecting;
+use crate::{Format, Header, History, HistoryError, Input, LimitReached, Nil, ReadOptions, Value};
+use atoms::{Atom, AtomTable};
+use builder::TxnBuilder;
 
 /// The name of a transaction's operation.
 pub const TXN: &str = "txn";
 
 /// A file that contains only transactions.
-pub struct Plain {
+pub struct TransactionFile {
     /// The header.
     pub header: Header,
     /// The format.
@@ -42,33 +42,38 @@ pub struct Plain {
 
 /// How much more text fits into the memory limit here than as a [`History`]: a byte of text takes
 /// less than one byte here, and several there.
-const MORE: usize = 5;
+const MEMORY_FACTOR: usize = 5;
 
 /// Reads a file that contains only transactions, with one event per line. For any other file it
 /// soon returns `None`; use [`Input`] for those. Reaching a limit is an error.
 pub fn read(
     path: &Path,
     format: Option<Format>,
-    reading: &Reading,
-) -> Result<Option<Plain>, HistoryError> {
-    let more = Reading {
-        memory: reading.memory.map(|memory| memory.saturating_mul(MORE)),
+    reading: &ReadOptions,
+) -> Result<Option<TransactionFile>, HistoryError> {
+    let more = ReadOptions {
+        memory: reading
+            .memory
+            .map(|memory| memory.saturating_mul(MEMORY_FACTOR)),
         ..reading.clone()
     };
     // Errors name the limit that the caller gave.
-    let told = |mut error| {
+    let restore_limit = |mut error| {
         if let HistoryError::Ended { ended, .. } = &mut error
-            && let (Ended::Memory(limit), Some(given)) = (ended, reading.memory)
+            && let (LimitReached::Memory(limit), Some(given)) = (ended, reading.memory)
         {
             *limit = given;
         }
         error
     };
-    let input = Input::open_within(path, more).map_err(told)?;
+    let input = Input::open_within(path, more).map_err(restore_limit)?;
     let format = format.unwrap_or_else(|| input.guess());
-    let read = plain::read(BufReader::with_capacity(1 << 18, input.text()), format);
-    let read = read.map_err(|source| told(HistoryError::of_io(path, source)))?;
-    Ok(read.map(|(header, transactions)| Plain {
+    let read = fast_reader::read(
+        BufReader::with_capacity(1 << 18, input.into_reader()),
+        format,
+    );
+    let read = read.map_err(|source| restore_limit(HistoryError::of_io(path, source)))?;
+    Ok(read.map(|(header, transactions)| TransactionFile {
         header,
         format,
         transactions,
@@ -92,7 +97,7 @@ pub struct Transactions {
     pub clients: Vec<u64>,
     /// Lists that were read and are not prefixes of the longest one of their key.
     others: Vec<Box<[Atom]>>,
-    atoms: Atoms,
+    atoms: AtomTable,
 }
 
 /// A transaction.
@@ -103,7 +108,7 @@ pub struct Txn {
     /// Its first micro-operation.
     first: u32,
     /// Its outcome.
-    pub fate: Fate,
+    pub fate: TxnOutcome,
     /// The index of its invocation.
     pub invoked: u64,
     completed: u64,
@@ -120,7 +125,7 @@ impl Txn {
 
 /// The outcome of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fate {
+pub enum TxnOutcome {
     /// It took effect.
     Committed,
     /// It did not take effect, and never will.
@@ -135,14 +140,14 @@ pub struct Key {
     /// Its name.
     pub name: Atom,
     /// Its type, if a write, an append or a read of a list shows it.
-    pub holds: Option<Holds>,
+    pub holds: Option<KeyType>,
     /// The longest list that was read of it.
     longest: Vec<Atom>,
 }
 
 /// The type of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Holds {
+pub enum KeyType {
     /// A list, with appends.
     List,
     /// A register, with writes.
@@ -154,12 +159,12 @@ pub enum Holds {
 pub struct Micro {
     /// Its key, by number.
     pub key: u32,
-    tag: Tag,
+    tag: MicroTag,
     value: Atom,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Tag {
+enum MicroTag {
     Writes,
     /// A read with an unknown result.
     Reads,
@@ -173,16 +178,16 @@ enum Tag {
 
 /// The effect of a micro-operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Does<'a> {
+pub enum MicroEffect<'a> {
     /// It reads.
-    Reads(Seen<'a>),
+    Reads(ReadResult<'a>),
     /// It writes or appends a value.
     Writes(Atom),
 }
 
 /// The result of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Seen<'a> {
+pub enum ReadResult<'a> {
     /// Unknown.
     Unknown,
     /// Nil.
@@ -196,12 +201,12 @@ pub enum Seen<'a> {
 impl Transactions {
     /// The transactions of a history; an error if a client's operation is not a transaction.
     pub fn of(history: &History) -> Result<Self, HistoryError> {
-        let mut collecting = Collecting::new(&history.header);
+        let mut collecting = TxnBuilder::new(&history.header);
         for pair in history.pairs()? {
             let invocation = &history.events[pair.invoked as usize];
             let completion = pair.completed.map(|place| &history.events[place as usize]);
             collecting
-                .operation(invocation, completion)
+                .add_operation(invocation, completion)
                 .map_err(|expected| history.malformed(invocation.index, expected))?;
         }
         let first = history.events.first().map_or(0, |event| event.index);
@@ -216,7 +221,7 @@ impl Transactions {
         for txn in 0..self.txns.len() as u32 {
             let places = self.micros_of(txn);
             let micros = &mut self.micros[places.start as usize..places.end as usize];
-            micros.sort_by_key(|micro| micro.tag == Tag::Writes);
+            micros.sort_by_key(|micro| micro.tag == MicroTag::Writes);
         }
     }
 
@@ -236,30 +241,30 @@ impl Transactions {
     /// Whether a micro-operation writes.
     #[inline]
     pub fn is_write(&self, place: u32) -> bool {
-        self.micros[place as usize].tag == Tag::Writes
+        self.micros[place as usize].tag == MicroTag::Writes
     }
 
     /// The effect of a micro-operation.
     #[inline]
-    pub fn does(&self, place: u32) -> Does<'_> {
+    pub fn does(&self, place: u32) -> MicroEffect<'_> {
         let Micro { key, tag, value } = self.micros[place as usize];
-        Does::Reads(match tag {
-            Tag::Writes => return Does::Writes(value),
-            Tag::Reads => Seen::Unknown,
-            Tag::SawNothing => Seen::Nothing,
-            Tag::SawValue => Seen::Value(value),
-            Tag::SawBeginning => {
+        MicroEffect::Reads(match tag {
+            MicroTag::Writes => return MicroEffect::Writes(value),
+            MicroTag::Reads => ReadResult::Unknown,
+            MicroTag::SawNothing => ReadResult::Nothing,
+            MicroTag::SawValue => ReadResult::Value(value),
+            MicroTag::SawBeginning => {
                 let longest = &self.keys[key as usize].longest;
-                Seen::List(&longest[..value.bits() as usize])
+                ReadResult::List(&longest[..value.bits() as usize])
             }
-            Tag::SawOther => Seen::List(&self.others[value.bits() as usize]),
+            MicroTag::SawOther => ReadResult::List(&self.others[value.bits() as usize]),
         })
     }
 
     /// Whether a key is a list.
     #[inline]
     pub fn is_list(&self, key: u32) -> bool {
-        self.keys[key as usize].holds == Some(Holds::List)
+        self.keys[key as usize].holds == Some(KeyType::List)
     }
 
     /// The name of a key.
@@ -276,11 +281,11 @@ impl Transactions {
     pub fn shown(&self, place: u32) -> Value {
         let Micro { key, .. } = self.micros[place as usize];
         let (f, value) = match self.does(place) {
-            Does::Writes(value) if self.is_list(key) => ("append", self.value(value)),
-            Does::Writes(value) => ("w", self.value(value)),
-            Does::Reads(Seen::Unknown | Seen::Nothing) => ("r", Value::Null),
-            Does::Reads(Seen::Value(value)) => ("r", self.value(value)),
-            Does::Reads(Seen::List(list)) => {
+            MicroEffect::Writes(value) if self.is_list(key) => ("append", self.value(value)),
+            MicroEffect::Writes(value) => ("w", self.value(value)),
+            MicroEffect::Reads(ReadResult::Unknown | ReadResult::Nothing) => ("r", Value::Null),
+            MicroEffect::Reads(ReadResult::Value(value)) => ("r", self.value(value)),
+            MicroEffect::Reads(ReadResult::List(list)) => {
                 let list = list.iter().map(|&atom| self.value(atom)).collect();
                 ("r", Value::List(list))
             }
@@ -299,19 +304,25 @@ impl Transactions {
     }
 }
 
+#[doc(hidden)] // former names
+pub use self::{
+    KeyType as Holds, MicroEffect as Does, ReadResult as Seen, TransactionFile as Plain,
+    TxnOutcome as Fate,
+};
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
 
     use super::*;
     use crate::generate::transactions::{Isolation, Object, Shape, history};
-    use crate::{Format, Written, formats};
+    use crate::{Format, WriteFormat, formats};
 
     /// Everything that can be asked of them.
     fn told(all: &Transactions) -> Vec<String> {
         let txns = (0..).zip(&all.txns).map(|(number, txn)| {
             let micros = all.micros_of(number).map(|place| {
-                let nothing = all.does(place) == Does::Reads(Seen::Unknown);
+                let nothing = all.does(place) == MicroEffect::Reads(ReadResult::Unknown);
                 format!("{}{}", all.shown(place), if nothing { "?" } else { "" })
             });
             let micros: Vec<String> = micros.collect();
@@ -333,7 +344,7 @@ mod tests {
             let isolation = [Isolation::Snapshot, Isolation::None][isolation];
             let made = history(&Shape::small(object, isolation), &script);
             let expected = told(&Transactions::of(&made).expect("transactions"));
-            for (written, format) in [(Written::Jsonl, Format::Jsonl), (Written::Edn, Format::Edn)] {
+            for (written, format) in [(WriteFormat::Jsonl, Format::Jsonl), (WriteFormat::Edn, Format::Edn)] {
                 let mut text = Vec::new();
                 made.write_as(written, &mut text).expect("written");
                 // Without the header, as Jepsen writes it.
@@ -341,7 +352,7 @@ mod tests {
                     Format::Edn => 1 + text.iter().position(|&byte| byte == b'\n').expect("a line"),
                     _ => 0,
                 };
-                let read = plain::read(&text[begins..], format).expect("read");
+                let read = fast_reader::read(&text[begins..], format).expect("read");
                 let (_, all) = read.expect("plain");
                 prop_assert_eq!(&told(&all), &expected);
                 let again = formats::read(&text[begins..], "it".as_ref(), format).expect("a history");
@@ -358,7 +369,7 @@ mod tests {
                 format!("{}({key},{value},{session},{txn})\n", ["r", "w"][*act as usize])
             };
             let text: String = lines.iter().map(line).collect();
-            let read = plain::read(text.as_bytes(), Format::Plume).expect("read");
+            let read = fast_reader::read(text.as_bytes(), Format::Plume).expect("read");
             let (header, all) = read.expect("plain");
             let history = formats::read(text.as_bytes(), "it".as_ref(), Format::Plume);
             let history = history.expect("a history");
@@ -375,7 +386,7 @@ mod tests {
                     {:process 0 :type :ok :f :txn :value [[:r 1 [1 2]] [:append 1 5]]}\n\
                     {:process 0 :type :invoke :f :txn :value [[:r 1 nil] [:r \"x y\" nil]]}\n\
                     {:process 0 :type :ok :f :txn :value [[:r 1 [1 3 4]] [:r \"x y\" nil]]}\n";
-        let read = plain::read(text.as_bytes(), Format::Edn).expect("read");
+        let read = fast_reader::read(text.as_bytes(), Format::Edn).expect("read");
         let (_, all) = read.expect("plain");
         assert_eq!(
             told(&all),
@@ -399,7 +410,7 @@ mod tests {
             "{:process 0 :type :ok :f :txn :value [[:r 1 nil]]",
         ] {
             let text = format!("{begin}{rest}");
-            let read = plain::read(text.as_bytes(), Format::Edn).expect("read");
+            let read = fast_reader::read(text.as_bytes(), Format::Edn).expect("read");
             assert!(read.is_none(), "{rest}");
         }
     }

@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use proptest::prelude::*;
-use tribunal_histories::{Format, History, HistoryError, Written, formats};
+use tribunal_histories::{Format, History, HistoryError, WriteFormat, formats};
 
 /// A file of each format.
 fn sample(format: Format) -> &'static [u8] {
@@ -46,7 +46,10 @@ fn read(format: Format, bytes: &[u8]) -> Result<(), TestCaseError> {
         Err(other) => return Err(TestCaseError::fail(other.to_string())),
     };
     let _ = history.operations();
-    for (written, format) in [(Written::Jsonl, Format::Jsonl), (Written::Edn, Format::Edn)] {
+    for (written, format) in [
+        (WriteFormat::Jsonl, Format::Jsonl),
+        (WriteFormat::Edn, Format::Edn),
+    ] {
         let mut text = Vec::new();
         history.write_as(written, &mut text).expect("written");
         let again: History = formats::read(&text[..], Path::new("h"), format)

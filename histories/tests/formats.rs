@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use expect_test::{Expect, expect};
 use tribunal_histories::{
-    Event, Format, Header, History, Input, Kind, Order, Process, Value, Written, formats,
+    Event, Format, Header, History, Input, Kind, Order, Process, Value, WriteFormat, formats,
 };
 
 fn path(name: &str) -> PathBuf {
@@ -66,7 +66,10 @@ fn reads(name: &str, format: Format, expected: &Expect) {
     history.operations().expect("operations");
     expected.assert_eq(&shown(&history));
     // Written and read again it is the same.
-    for (written, format) in [(Written::Jsonl, Format::Jsonl), (Written::Edn, Format::Edn)] {
+    for (written, format) in [
+        (WriteFormat::Jsonl, Format::Jsonl),
+        (WriteFormat::Edn, Format::Edn),
+    ] {
         let mut bytes = Vec::new();
         history.write_as(written, &mut bytes).expect("written");
         assert_eq!(Format::guess(&bytes, Path::new("h")), format);

@@ -7,24 +7,24 @@ use tribunal_machine::machine::NodeId;
 
 use crate::bounds::Limit;
 use crate::cluster::AnyCluster;
+use crate::coverage::ActionKind;
+use crate::dyn_system::{AnyInput, AnyOutput};
 use crate::labels::{AnyEnvelope, AnyNode, TimerName};
-use crate::memo::Reaction;
+use crate::memo::AnyReaction;
 use crate::shared::Shared;
-use crate::subject::{Cause, Left};
-use crate::tally::Kind;
 
 #[derive(Clone)]
 pub struct Action {
-    pub(crate) step: Step,
-    pub(crate) reaction: Option<Shared<Reaction>>,
-    pub(crate) unheard: bool,
+    pub(crate) step: ModelStep,
+    pub(crate) reaction: Option<Shared<AnyReaction>>,
+    pub(crate) answer_lost: bool,
     /// A description, if the explorer shows it.
     pub(crate) label: Option<Arc<str>>,
 }
 
 /// An action in terms of one state, such as slots of its network.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Step {
+pub(crate) enum ModelStep {
     /// A message arrives. With `copy`, another copy stays in flight.
     Deliver { slot: u16, to: NodeId, copy: bool },
     /// A message is lost, or one of its copies.
@@ -68,15 +68,15 @@ pub(crate) enum Step {
 
 /// An action in terms that also identify it in other states.
 #[derive(Clone, PartialEq)]
-pub(crate) enum Deed {
+pub(crate) enum ReplayStep {
     Deliver(Shared<AnyEnvelope>, bool),
     Lose(Shared<AnyEnvelope>),
-    Step(Step),
+    Step(ModelStep),
 }
 
-impl Step {
+impl ModelStep {
     pub(crate) fn crash(node: NodeId, kept: u8, damaged: bool) -> Self {
-        Step::Crash {
+        ModelStep::Crash {
             node,
             kept,
             damaged,
@@ -85,11 +85,11 @@ impl Step {
 
     pub(crate) fn break_between(one: NodeId, other: NodeId) -> Self {
         let (a, b) = (one.min(other), one.max(other));
-        Step::Break { a, b }
+        ModelStep::Break { a, b }
     }
 
     pub(crate) fn request(operation: usize, node: NodeId, again: bool) -> Self {
-        Step::Request {
+        ModelStep::Request {
             operation: operation as u8,
             node,
             again,
@@ -98,101 +98,107 @@ impl Step {
 
     pub(crate) fn node(&self) -> Option<NodeId> {
         match self {
-            Step::Deliver { to, .. } => Some(*to),
-            Step::Expire { node, .. }
-            | Step::Persist { node, .. }
-            | Step::Crash { node, .. }
-            | Step::Request { node, .. }
-            | Step::Administer { node, .. }
-            | Step::Tell { node, .. }
-            | Step::Tick { node }
-            | Step::Halt { node } => Some(*node),
-            Step::Lose { .. } | Step::Break { .. } | Step::Stuck => None,
+            ModelStep::Deliver { to, .. } => Some(*to),
+            ModelStep::Expire { node, .. }
+            | ModelStep::Persist { node, .. }
+            | ModelStep::Crash { node, .. }
+            | ModelStep::Request { node, .. }
+            | ModelStep::Administer { node, .. }
+            | ModelStep::Tell { node, .. }
+            | ModelStep::Tick { node }
+            | ModelStep::Halt { node } => Some(*node),
+            ModelStep::Lose { .. } | ModelStep::Break { .. } | ModelStep::Stuck => None,
         }
     }
 
     /// The node that reacts to the step, if any, and the event that it sees.
     #[inline]
-    pub(crate) fn cause<'a>(&self, state: &'a AnyCluster) -> Option<(NodeId, Cause<'a>)> {
+    pub(crate) fn node_input<'a>(&self, state: &'a AnyCluster) -> Option<(NodeId, AnyInput<'a>)> {
         let id = self.node()?;
-        let cause = match *self {
-            Step::Deliver { slot, .. } => Cause::Message(state.network.at(slot)),
-            Step::Expire { timer, .. } => Cause::Expire(state.node(id).place_of(timer)? as u8),
-            Step::Persist { count, .. } => Cause::Persist(count),
-            Step::Crash { kept, damaged, .. } if damaged => Cause::Damage(kept),
-            Step::Crash { kept, .. } => Cause::Crash(kept),
-            Step::Request { operation, .. } => {
-                Cause::Request(operation, state.asked()[usize::from(operation)].attempts)
+        let input = match *self {
+            ModelStep::Deliver { slot, .. } => AnyInput::Message(state.network.at(slot)),
+            ModelStep::Expire { timer, .. } => {
+                AnyInput::Expire(state.node(id).place_of(timer)? as u8)
             }
-            Step::Administer { place, .. } => Cause::Administer(place),
-            Step::Tell { peer, up, .. } => Cause::Tell(peer, up),
-            Step::Tick { .. } => Cause::Tick,
-            Step::Lose { .. } | Step::Break { .. } | Step::Halt { .. } | Step::Stuck => {
+            ModelStep::Persist { count, .. } => AnyInput::Persist(count),
+            ModelStep::Crash { kept, damaged, .. } if damaged => AnyInput::Damage(kept),
+            ModelStep::Crash { kept, .. } => AnyInput::Crash(kept),
+            ModelStep::Request { operation, .. } => AnyInput::Request(
+                operation,
+                state.op_progress()[usize::from(operation)].attempts,
+            ),
+            ModelStep::Administer { place, .. } => AnyInput::Administer(place),
+            ModelStep::Tell { peer, up, .. } => AnyInput::Link(peer, up),
+            ModelStep::Tick { .. } => AnyInput::Tick,
+            ModelStep::Lose { .. }
+            | ModelStep::Break { .. }
+            | ModelStep::Halt { .. }
+            | ModelStep::Stuck => {
                 return None;
             }
         };
-        Some((id, cause))
+        Some((id, input))
     }
 
-    pub(crate) fn spends(&self) -> Option<Limit> {
+    pub(crate) fn spent_limit(&self) -> Option<Limit> {
         match *self {
-            Step::Deliver { copy: true, .. } => Some(Limit::Duplicates),
-            Step::Expire { limit, .. } | Step::Administer { limit, .. } => Some(limit),
-            Step::Crash { damaged: false, .. } => Some(Limit::Crashes),
-            Step::Crash { damaged: true, .. } => Some(Limit::Damages),
-            Step::Request { again: true, .. } => Some(Limit::Retries),
-            Step::Break { .. } => Some(Limit::Breaks),
-            Step::Tick { .. } => Some(Limit::Ticks),
-            Step::Halt { .. } => Some(Limit::Halts),
-            Step::Deliver { copy: false, .. }
-            | Step::Request { again: false, .. }
-            | Step::Lose { .. }
-            | Step::Persist { .. }
-            | Step::Tell { .. }
-            | Step::Stuck => None,
+            ModelStep::Deliver { copy: true, .. } => Some(Limit::Duplicates),
+            ModelStep::Expire { limit, .. } | ModelStep::Administer { limit, .. } => Some(limit),
+            ModelStep::Crash { damaged: false, .. } => Some(Limit::Crashes),
+            ModelStep::Crash { damaged: true, .. } => Some(Limit::Damages),
+            ModelStep::Request { again: true, .. } => Some(Limit::Retries),
+            ModelStep::Break { .. } => Some(Limit::Breaks),
+            ModelStep::Tick { .. } => Some(Limit::Ticks),
+            ModelStep::Halt { .. } => Some(Limit::Halts),
+            ModelStep::Deliver { copy: false, .. }
+            | ModelStep::Request { again: false, .. }
+            | ModelStep::Lose { .. }
+            | ModelStep::Persist { .. }
+            | ModelStep::Tell { .. }
+            | ModelStep::Stuck => None,
         }
     }
 }
 
-pub(crate) struct Outcome<'a> {
+pub(crate) struct NodeOutcome<'a> {
     pub(crate) id: NodeId,
     pub(crate) node: &'a Shared<AnyNode>,
     pub(crate) wrote: bool,
-    pub(crate) left: &'a [Left],
+    pub(crate) left: &'a [AnyOutput],
 }
 
 impl Action {
-    pub(crate) fn new(step: Step) -> Self {
+    pub(crate) fn new(step: ModelStep) -> Self {
         Action::with(step, None)
     }
 
-    pub(crate) fn with(step: Step, reaction: Option<Shared<Reaction>>) -> Self {
+    pub(crate) fn with(step: ModelStep, reaction: Option<Shared<AnyReaction>>) -> Self {
         Action {
             step,
             reaction,
-            unheard: false,
+            answer_lost: false,
             label: None,
         }
     }
 
-    pub fn kind(&self) -> Kind {
+    pub fn kind(&self) -> ActionKind {
         match self.step {
-            _ if self.unheard => Kind::LoseAnswer,
-            Step::Deliver { copy: false, .. } => Kind::Deliver,
-            Step::Deliver { copy: true, .. } => Kind::Duplicate,
-            Step::Lose { .. } => Kind::Lose,
-            Step::Expire { .. } => Kind::Expire,
-            Step::Persist { .. } => Kind::Persist,
-            Step::Crash { damaged: false, .. } => Kind::Crash,
-            Step::Crash { damaged: true, .. } => Kind::Damage,
-            Step::Request { again: false, .. } => Kind::Invoke,
-            Step::Request { again: true, .. } => Kind::Retry,
-            Step::Administer { .. } => Kind::Administer,
-            Step::Tell { .. } => Kind::Tell,
-            Step::Break { .. } => Kind::Break,
-            Step::Tick { .. } => Kind::Tick,
-            Step::Halt { .. } => Kind::Halt,
-            Step::Stuck => Kind::Stuck,
+            _ if self.answer_lost => ActionKind::LoseAnswer,
+            ModelStep::Deliver { copy: false, .. } => ActionKind::Deliver,
+            ModelStep::Deliver { copy: true, .. } => ActionKind::Duplicate,
+            ModelStep::Lose { .. } => ActionKind::Lose,
+            ModelStep::Expire { .. } => ActionKind::Expire,
+            ModelStep::Persist { .. } => ActionKind::Persist,
+            ModelStep::Crash { damaged: false, .. } => ActionKind::Crash,
+            ModelStep::Crash { damaged: true, .. } => ActionKind::Damage,
+            ModelStep::Request { again: false, .. } => ActionKind::Invoke,
+            ModelStep::Request { again: true, .. } => ActionKind::Retry,
+            ModelStep::Administer { .. } => ActionKind::Administer,
+            ModelStep::Tell { .. } => ActionKind::Tell,
+            ModelStep::Break { .. } => ActionKind::Break,
+            ModelStep::Tick { .. } => ActionKind::Tick,
+            ModelStep::Halt { .. } => ActionKind::Halt,
+            ModelStep::Stuck => ActionKind::Stuck,
         }
     }
 
@@ -200,14 +206,14 @@ impl Action {
         self.step.node()
     }
 
-    pub(crate) fn outcome(&self) -> Option<Outcome<'_>> {
-        let Reaction::Something {
+    pub(crate) fn outcome(&self) -> Option<NodeOutcome<'_>> {
+        let AnyReaction::Effect {
             node, left, wrote, ..
         } = self.reaction.as_deref()?
         else {
             return None;
         };
-        Some(Outcome {
+        Some(NodeOutcome {
             id: self.node()?,
             node,
             wrote: *wrote,
@@ -216,7 +222,7 @@ impl Action {
     }
 
     /// Intermediate durable states, then the outputs, in order.
-    pub(crate) fn outputs(&self) -> &[Left] {
+    pub(crate) fn outputs(&self) -> &[AnyOutput] {
         self.outcome().map_or(&[], |outcome| outcome.left)
     }
 
@@ -224,48 +230,51 @@ impl Action {
     pub(crate) fn has_answers(&self) -> bool {
         matches!(
             self.reaction.as_deref(),
-            Some(Reaction::Something { answers: true, .. })
+            Some(AnyReaction::Effect { answers: true, .. })
         )
     }
 
     /// Whether no node notices the action.
-    pub(crate) fn is_idle(&self) -> bool {
-        matches!(self.reaction.as_deref(), Some(Reaction::Nothing) | None)
+    pub(crate) fn is_no_op(&self) -> bool {
+        matches!(self.reaction.as_deref(), Some(AnyReaction::NoOp) | None)
     }
 
     /// Whether the action is a request that changes nothing: the node refuses it immediately, or
     /// repeats an answer that the client no longer needs.
     pub(crate) fn is_futile_request(&self, state: &AnyCluster) -> bool {
-        let Step::Request { operation, .. } = self.step else {
+        let ModelStep::Request { operation, .. } = self.step else {
             return false;
         };
-        let is_late = state.asked()[usize::from(operation)]
+        let is_late = state.op_progress()[usize::from(operation)]
             .stage
             .result()
             .is_some();
-        let is_futile = |left: &Left| matches!(left, Left::Answer(it) if is_late || it.refuses);
+        let is_futile =
+            |left: &AnyOutput| matches!(left, AnyOutput::Answer(it) if is_late || it.refuses);
         match self.reaction.as_deref() {
-            Some(Reaction::Something { changed, left, .. }) => {
+            Some(AnyReaction::Effect { changed, left, .. }) => {
                 !changed && left.iter().all(is_futile)
             }
-            _ => self.is_idle(),
+            _ => self.is_no_op(),
         }
     }
 
-    pub(crate) fn deed(&self, state: &AnyCluster) -> (Deed, bool) {
+    pub(crate) fn replay_step(&self, state: &AnyCluster) -> (ReplayStep, bool) {
         let deed = match self.step {
-            Step::Deliver { slot, copy, .. } => Deed::Deliver(state.network.at(slot).clone(), copy),
-            Step::Lose { slot } => Deed::Lose(state.network.at(slot).clone()),
-            step => Deed::Step(step),
+            ModelStep::Deliver { slot, copy, .. } => {
+                ReplayStep::Deliver(state.network.at(slot).clone(), copy)
+            }
+            ModelStep::Lose { slot } => ReplayStep::Lose(state.network.at(slot).clone()),
+            step => ReplayStep::Step(step),
         };
-        (deed, self.unheard)
+        (deed, self.answer_lost)
     }
 }
 
 /// The reaction follows from the state and the step.
 impl PartialEq for Action {
     fn eq(&self, other: &Self) -> bool {
-        self.step == other.step && self.unheard == other.unheard
+        self.step == other.step && self.answer_lost == other.answer_lost
     }
 }
 
@@ -275,7 +284,7 @@ impl fmt::Debug for Action {
             return f.write_str(label);
         }
         self.step.fmt(f)?;
-        if self.unheard {
+        if self.answer_lost {
             f.write_str(", answer lost")?;
         }
         Ok(())

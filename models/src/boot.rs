@@ -3,49 +3,49 @@
 use tribunal_machine::machine::{Channel, NodeId};
 
 use crate::bounds::Budget;
-use crate::cluster::{ALL, AnyCluster};
+use crate::cluster::{ALL_TOUCHED, AnyCluster};
+use crate::dyn_system::{AnyInput, AnyOutput, DynSystem};
 use crate::model::Settings;
 use crate::network::Network;
-use crate::subject::{Cause, Left, Subject};
 
 impl AnyCluster {
     /// Starts every node, with all sessions up: how they rise is explored after breaks and crashes.
     pub(crate) fn boot(
-        subject: &dyn Subject,
+        system: &dyn DynSystem,
         settings: &Settings,
         channel: Channel,
         salt: u64,
     ) -> Self {
         let mut network = Network::new(settings.bounds.nodes, channel);
-        let (mut nodes, mut left) = (Vec::new(), Vec::new());
+        let (mut nodes, mut outputs) = (Vec::new(), Vec::new());
         for id in (1..=settings.bounds.nodes).map(NodeId) {
-            let made = subject.start(id, settings);
-            nodes.push(made.node.expect("a node that starts is new"));
-            left.extend(made.left);
+            let raw = system.start(id, settings);
+            nodes.push(raw.node.expect("a node that starts is new"));
+            outputs.extend(raw.outputs);
         }
         let index = |id: NodeId| usize::from(id.0) - 1;
         for (id, peer) in network.pairs() {
-            let made = subject.react(id, &nodes[index(id)], Cause::Tell(peer, true), settings);
-            if let Some(node) = made.node {
+            let raw = system.react(id, &nodes[index(id)], AnyInput::Link(peer, true), settings);
+            if let Some(node) = raw.node {
                 nodes[index(id)] = node;
             }
-            left.extend(made.left);
+            outputs.extend(raw.outputs);
         }
-        let sent = left.iter().filter_map(Left::envelope);
+        let sent = outputs.iter().filter_map(AnyOutput::envelope);
         let dead = settings.reductions.dead;
-        network.send_all(sent.filter(|it| !dead || !subject.is_dead(it, &nodes[index(it.to)])));
-        let (ghost, broken) = subject.observe_start(&nodes, &left);
+        network.send_all(sent.filter(|it| !dead || !system.is_dead(it, &nodes[index(it.to)])));
+        let (ghost, broken) = system.observe_start(&nodes, &outputs);
         AnyCluster {
             nodes: nodes.into_iter().map(Into::into).collect(),
             network,
-            history: subject.first_history().into(),
+            history: system.first_history().into(),
             ghost: ghost.into(),
             budget: Budget::full(&settings.bounds),
             had_faults: false,
             halted: 0,
             broken: broken.map(|(_, broken)| broken.into()),
             salt,
-            touched: ALL,
+            touched: ALL_TOUCHED,
         }
     }
 }

@@ -139,7 +139,7 @@ impl Bounds {
     ///
     /// If the system has no such setting.
     pub fn with_setting(mut self, settings: &[Setting], name: &str, value: u8) -> Self {
-        self.settings[place_of(settings, name)] = Some(value);
+        self.settings[setting_index(settings, name)] = Some(value);
         self
     }
 
@@ -149,8 +149,8 @@ impl Bounds {
     ///
     /// If the system has no such setting.
     pub fn setting(&self, settings: &[Setting], name: &str) -> u8 {
-        let place = place_of(settings, name);
-        self.settings[place].unwrap_or(settings[place].default)
+        let index = setting_index(settings, name);
+        self.settings[index].unwrap_or(settings[index].default)
     }
 
     /// The value of a limit.
@@ -312,7 +312,7 @@ impl Reductions {
     };
 }
 
-fn place_of(settings: &[Setting], name: &str) -> usize {
-    let place = settings.iter().position(|setting| setting.name == name);
-    place.unwrap_or_else(|| panic!("no setting named {name}"))
+fn setting_index(settings: &[Setting], name: &str) -> usize {
+    let index = settings.iter().position(|setting| setting.name == name);
+    index.unwrap_or_else(|| panic!("no setting named {name}"))
 }

@@ -15,21 +15,21 @@ use tribunal_machine::bugs::Bug;
 pub use crate::error::CheckError;
 
 use crate::bounds::{Bounds, Granularity, Limit, Reductions};
+use crate::check_run::{CheckRun, SHORTENING_TIME_MAX};
+use crate::coverage::{ActionKind, SearchStats};
+use crate::dyn_system::{CheckKind, HistoryCheck, SystemSpec};
 use crate::engine::Engine;
-use crate::frame::{Frame, SHORTENING_TIME_MAX};
-use crate::judge::{ABOUT_DEAD_MESSAGES, GENERAL};
+use crate::judge::{ABOUT_DEAD_MESSAGES, BUILT_IN};
+use crate::limits::Stop;
 use crate::model::{AnyModel, Settings};
-use crate::path::{Deeds, Walk};
+use crate::path::{ReplayPath, StatePath};
 use crate::prefix;
-use crate::recovery::Ways;
+use crate::recovery::RecoveryCheck;
 use crate::report::{PathStep, PropertyReport, PropertyResult, Report, Verdict};
 use crate::script::Script;
-use crate::search::{Found, Order, Progress, search};
-use crate::subject::{CheckKind, HistoryCheck, Outline};
-use crate::system::{Broken, ModelSystem};
-use crate::tally::{Kind, Tally};
-use crate::watch::Stop;
-use crate::{flaws, growth, hints};
+use crate::search::{Order, Progress, SearchSummary, search};
+use crate::system::{ModelSystem, Violation};
+use crate::{growth, hints, nondeterminism};
 
 /// Options of a check.
 #[derive(Clone, Debug)]
@@ -54,10 +54,10 @@ pub struct CheckOptions {
     pub reductions: Reductions,
     /// The engine that explores the model.
     pub engine: Engine,
-    /// The file in which [`Engine::Compact`] saves the search every few minutes and when a limit
+    /// The file in which [`Engine::CompactSearch`] saves the search every few minutes and when a limit
     /// ends it. An existing file is resumed.
     pub checkpoint: Option<PathBuf>,
-    /// The folder for fingerprints that [`Engine::Compact`] moves out of memory, once the process
+    /// The folder for fingerprints that [`Engine::CompactSearch`] moves out of memory, once the process
     /// uses `memory` bytes or half of the machine's memory.
     pub spill: Option<PathBuf>,
     /// The order in which states are expanded.
@@ -101,31 +101,34 @@ pub fn check<S: ModelSystem>(
     options: &CheckOptions,
     progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
 ) -> Result<Report, CheckError> {
-    Case::new(&Outline::of::<S>(), options)?.check(progress)
+    ClusterCheck::new(&SystemSpec::of::<S>(), options)?.check(progress)
 }
 
-pub(crate) struct Case<'a> {
-    outline: &'a Outline,
+pub(crate) struct ClusterCheck<'a> {
+    outline: &'a SystemSpec,
     options: &'a CheckOptions,
-    frame: Frame<'a>,
+    run: CheckRun<'a>,
     pub(crate) model: AnyModel,
-    prefix: Option<Played>,
+    prefix: Option<PrefixRun>,
 }
 
-struct Played {
+struct PrefixRun {
     name: &'static str,
-    walk: Walk,
+    walk: StatePath,
     model: AnyModel,
 }
 
-struct Violation {
-    broken: Broken,
-    walk: Walk,
+struct PathViolation {
+    broken: Violation,
+    walk: StatePath,
     is_shortest: bool,
 }
 
-impl<'a> Case<'a> {
-    pub(crate) fn new(outline: &'a Outline, options: &'a CheckOptions) -> Result<Self, CheckError> {
+impl<'a> ClusterCheck<'a> {
+    pub(crate) fn new(
+        outline: &'a SystemSpec,
+        options: &'a CheckOptions,
+    ) -> Result<Self, CheckError> {
         let bounds = options.bounds;
         check_nodes(bounds.nodes)?;
         if let (1.., Some(why)) = (bounds.get(Limit::Damages), outline.lacks(Limit::Damages)) {
@@ -135,16 +138,16 @@ impl<'a> Case<'a> {
             return Err(CheckError::Bounds(why));
         }
         let (settings, bugs) = ((outline.settings)(), (outline.bugs)());
-        let frame = Frame::begin(options, outline.name, settings, bugs)?;
-        let (mut model, prefix) = begun(outline, options, frame.bug)?;
+        let run = CheckRun::begin(options, outline.name, settings, bugs)?;
+        let (mut model, prefix) = build_model(outline, options, run.bug)?;
         if options.interned {
             model = model.interning(options.threads.max(1));
         }
-        model = model.asking_for_ways(outline, frame.bug);
-        Ok(Case {
+        model = model.with_recoveries(outline, run.bug);
+        Ok(ClusterCheck {
             outline,
             options,
-            frame,
+            run,
             model,
             prefix,
         })
@@ -154,15 +157,15 @@ impl<'a> Case<'a> {
         self,
         progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
     ) -> Result<Report, CheckError> {
-        let (system, plan) = (self.outline.name, self.frame.exploring()?);
-        let mut until_flaw = |now| match flaws::of(system) {
+        let (system, plan) = (self.outline.name, self.run.search_config()?);
+        let mut until_flaw = |now| match nondeterminism::flaw_of(system) {
             Some(_) => ControlFlow::Break(()),
             None => progress(now),
         };
-        let explore = || search(self.model.afresh(), plan, &mut until_flaw);
-        let (found, path) = flaws::watched(system, explore)??;
-        if found.stop == Some(Stop::Depth)
-            && let Some(what) = growth::found(&self.model.replaying())
+        let explore = || search(self.model.fresh_copy(), plan, &mut until_flaw);
+        let (result, path) = nondeterminism::fail_on_flaw(system, explore)??;
+        if result.stop == Some(Stop::Depth)
+            && let Some(what) = growth::find_growth(&self.model.uncached())
         {
             return Err(CheckError::Endless { system, what });
         }
@@ -170,23 +173,23 @@ impl<'a> Case<'a> {
             Some(path) => self.violations(path, progress)?,
             None => Vec::new(),
         };
-        Ok(self.report(&found, &violations))
+        Ok(self.report(&result, &violations))
     }
 
     /// The violation at the end of a path, with the path shortened. If another property breaks
     /// nearer to the start, that violation comes first.
     fn violations(
         &self,
-        path: Deeds,
+        path: ReplayPath,
         progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
-    ) -> Result<Vec<Violation>, CheckError> {
-        let (_, broken) = self.verified(&path)?;
-        let shortening = self.model.afresh();
-        let short = within(SHORTENING_TIME_MAX, &shortening.tally, || {
+    ) -> Result<Vec<PathViolation>, CheckError> {
+        let (_, broken) = self.verify_path(&path)?;
+        let shortening = self.model.fresh_copy();
+        let short = with_timeout(SHORTENING_TIME_MAX, &shortening.tally, || {
             shortening.shorten(path, broken.property)
         });
-        let (walk, broken) = self.verified(&short)?;
-        let mut violations = vec![Violation {
+        let (walk, broken) = self.verify_path(&short)?;
+        let mut violations = vec![PathViolation {
             broken,
             is_shortest: walk.steps.is_empty(),
             walk,
@@ -196,11 +199,11 @@ impl<'a> Case<'a> {
         }
         // Allow paths as long as the known one: if several properties can break in that many steps,
         // the report then always names the same one, whichever the first search found.
-        let plan = self.frame.shortening(short.len());
-        if let (_, Some(path)) = search(self.model.afresh(), plan, progress)? {
-            let (walk, broken) = self.verified(&path)?;
+        let plan = self.run.shortening_config(short.len());
+        if let (_, Some(path)) = search(self.model.fresh_copy(), plan, progress)? {
+            let (walk, broken) = self.verify_path(&path)?;
             let same = broken.property == violations[0].broken.property;
-            let nearest = Violation {
+            let nearest = PathViolation {
                 broken,
                 walk,
                 is_shortest: true,
@@ -214,67 +217,73 @@ impl<'a> Case<'a> {
         Ok(violations)
     }
 
-    fn verified(&self, path: &Deeds) -> Result<(Walk, Broken), CheckError> {
-        self.model.verified(path).ok_or_else(unrepeatable)
+    fn verify_path(&self, path: &ReplayPath) -> Result<(StatePath, Violation), CheckError> {
+        self.model.verify_path(path).ok_or_else(replay_error)
     }
 
     /// Replays the walk of a seeded bug on the correct version, as far as that can follow.
-    fn rightly(&self, walk: &Walk) -> Option<(AnyModel, Walk)> {
-        self.frame.bug?;
-        let (model, _) = begun(self.outline, self.options, None).ok()?;
-        let walk = model.walk(&walk.deeds(), false);
+    fn replay_without_bug(&self, walk: &StatePath) -> Option<(AnyModel, StatePath)> {
+        self.run.bug?;
+        let (model, _) = build_model(self.outline, self.options, None).ok()?;
+        let walk = model.replay(&walk.replay_path(), false);
         Some((model, walk))
     }
 
-    fn report(&self, found: &Found, violations: &[Violation]) -> Report {
-        let mut report = self.frame.report(found, self.properties(found, violations));
+    fn report(&self, result: &SearchSummary, violations: &[PathViolation]) -> Report {
+        let mut report = self.run.report(result, self.properties(result, violations));
         report.from = self.prefix.as_ref().map(|prefix| prefix.name);
-        report.states_on_ways = self.ways().map(Ways::met).sum();
-        report.never = self.never(found);
-        if let Some(memory) = &self.model.memory {
-            report.messages = memory.heeded().into_values().collect();
+        report.states_on_ways = self.recoveries().map(RecoveryCheck::state_count).sum();
+        report.never = self.unused_limits(result);
+        if let Some(memory) = &self.model.cache {
+            report.messages = memory.handled_kinds().into_values().collect();
         }
-        let undecided = self.ways().find(|ways| ways.open() > 0);
-        if let (Verdict::Valid, Some(ways)) = (&report.verdict, undecided) {
-            let (name, open) = (ways.property(), ways.open());
+        let undecided = self.recoveries().find(|recovery| recovery.open_count() > 0);
+        if let (Verdict::Valid, Some(recovery)) = (&report.verdict, undecided) {
+            let (name, open) = (recovery.property(), recovery.open_count());
             let why = format!("{name} could not be decided in {open} states");
             report.verdict = Verdict::Unknown(why);
         }
         report
     }
 
-    fn properties(&self, found: &Found, violations: &[Violation]) -> Vec<PropertyReport> {
-        let exhausted = found.stop.is_none() && violations.is_empty();
+    fn properties(
+        &self,
+        result: &SearchSummary,
+        violations: &[PathViolation],
+    ) -> Vec<PropertyReport> {
+        let exhausted = result.stop.is_none() && violations.is_empty();
         let mut reports = Vec::new();
-        for (name, about) in self.judged() {
+        for (name, about) in self.judged_properties() {
             let violation = violations
                 .iter()
                 .find(|violation| violation.broken.property == name);
-            let ways = self.ways().find(|ways| ways.property() == name);
-            let is_open = ways.is_some_and(|ways| ways.open() > 0);
+            let recovery = self
+                .recoveries()
+                .find(|recovery| recovery.property() == name);
+            let is_open = recovery.is_some_and(|recovery| recovery.open_count() > 0);
             let mut report = PropertyReport {
-                count: ways.map(Ways::asked),
+                count: recovery.map(RecoveryCheck::query_count),
                 ..PropertyReport::always(name, about, exhausted && !is_open)
             };
-            let is_asked = ways.is_none_or(|ways| ways.asked() > 0);
-            if report.result == PropertyResult::Holds && !(is_asked && self.is_tested(name, found))
+            let is_asked = recovery.is_none_or(|recovery| recovery.query_count() > 0);
+            if report.result == PropertyResult::Holds && !(is_asked && self.is_tested(name, result))
             {
                 report.result = PropertyResult::NotTested;
             }
             if let Some(violation) = violation {
-                let path = self.tell(&violation.walk);
+                let path = self.describe_path(&violation.walk);
                 let first = path.len() + 1 - violation.walk.steps.len();
-                let right = self.rightly(&violation.walk);
-                let right = right.as_ref().map(|(model, walk)| (model, walk));
-                report.hint = hints::of(&self.model, &violation.walk, first, right);
-                report.violate(violation.broken.why.clone(), path, violation.is_shortest);
+                let correct = self.replay_without_bug(&violation.walk);
+                let correct = correct.as_ref().map(|(model, walk)| (model, walk));
+                report.hint = hints::find_hint(&self.model, &violation.walk, first, correct);
+                report.set_violation(violation.broken.why.clone(), path, violation.is_shortest);
                 report.script = Some(self.script(&violation.walk));
             }
             reports.push(report);
         }
         let from = self.options.from.as_deref();
-        let owes = self.outline.owes_goals(&self.options.bounds, from);
-        for (goal, count) in self.model.goals.iter().zip(&found.coverage.goals) {
+        let owes = self.outline.requires_goals(&self.options.bounds, from);
+        for (goal, count) in self.model.goals.iter().zip(&result.coverage.goals) {
             // A goal that needs several nodes is not required of one.
             if !self.options.bounds.allows(goal.needs) || *count == 0 && !owes {
                 continue;
@@ -284,22 +293,22 @@ impl<'a> Case<'a> {
                 ..PropertyReport::goal(goal.name, goal.about, *count, exhausted)
             });
         }
-        reports.extend(self.happenings(found, exhausted));
+        reports.extend(self.action_goals(result, exhausted));
         reports
     }
 
     /// Whether anything happened that could have contradicted the property.
-    fn is_tested(&self, name: &str, found: &Found) -> bool {
+    fn is_tested(&self, name: &str, result: &SearchSummary) -> bool {
         let mut properties = self.model.properties.iter();
         let check = properties.find(|property| property.name == name);
         match check.map(|property| property.check) {
-            Some(CheckKind::Heard(check)) => {
-                let [told, refused] = self.model.subject.told();
+            Some(CheckKind::History(check)) => {
+                let [told, refused] = self.model.system.answer_flags();
                 told && (refused || check == HistoryCheck::Order)
             }
             _ => {
                 let has = |(limit, amount): &(Limit, u8)| {
-                    self.options.bounds.get(*limit) >= *amount || self.happened(found, *limit)
+                    self.options.bounds.get(*limit) >= *amount || self.is_limit_used(result, *limit)
                 };
                 (self.outline.needs)(name).iter().all(has)
             }
@@ -307,33 +316,33 @@ impl<'a> Case<'a> {
     }
 
     /// Whether the limit was used, in the search or in its prefix.
-    fn happened(&self, found: &Found, limit: Limit) -> bool {
+    fn is_limit_used(&self, result: &SearchSummary, limit: Limit) -> bool {
         let mut prefix = self.prefix.iter().flat_map(|prefix| &prefix.walk.steps);
         match limit {
             Limit::Operations | Limit::Reads => self.options.bounds.get(limit) > 0,
             _ => {
-                found.coverage.spent.contains(&limit)
-                    || prefix.any(|(_, action)| action.step.spends() == Some(limit))
+                result.coverage.spent.contains(&limit)
+                    || prefix.any(|(_, action)| action.step.spent_limit() == Some(limit))
             }
         }
     }
 
-    fn never(&self, found: &Found) -> Vec<Limit> {
+    fn unused_limits(&self, result: &SearchSummary) -> Vec<Limit> {
         let limits = Limit::ALL.into_iter();
         let can_happen = |limit: Limit| match limit {
             Limit::InFlight => false,
-            Limit::Elections | Limit::Timers => self.outline.proposes(limit),
+            Limit::Elections | Limit::Timers => self.outline.ever_allows(limit),
             _ => self.outline.lacks(limit).is_none(),
         };
         limits
-            .filter(|limit| !self.happened(found, *limit) && can_happen(*limit))
+            .filter(|limit| !self.is_limit_used(result, *limit) && can_happen(*limit))
             .collect()
     }
 
     /// Goals that every kind of event happened: a fault that never struck proves nothing.
-    fn happenings(&self, found: &Found, exhausted: bool) -> Vec<PropertyReport> {
-        let count = |kind: Kind| {
-            let actions = found.coverage.actions.iter();
+    fn action_goals(&self, result: &SearchSummary, exhausted: bool) -> Vec<PropertyReport> {
+        let count = |kind: ActionKind| {
+            let actions = result.coverage.actions.iter();
             let searched = actions.filter(|(other, _)| *other == kind);
             let searched: u64 = searched.map(|(_, count)| *count).sum();
             let prefix = self.prefix.iter().flat_map(|prefix| &prefix.walk.steps);
@@ -341,7 +350,7 @@ impl<'a> Case<'a> {
             searched + before.count() as u64
         };
         let bounds = self.options.bounds;
-        let goals = HAPPENINGS.into_iter().filter(|(_, _, nodes, limits)| {
+        let goals = ACTION_GOALS.into_iter().filter(|(_, _, nodes, limits)| {
             let mut needs = limits.iter().chain(&[Limit::Elections]);
             *nodes <= bounds.nodes && needs.all(|limit| bounds.get(*limit) > 0)
         });
@@ -350,19 +359,23 @@ impl<'a> Case<'a> {
         goals.map(report).collect()
     }
 
-    fn ways(&self) -> impl Iterator<Item = &Ways> {
-        self.model.ways.iter().flatten().map(|ways| &**ways)
+    fn recoveries(&self) -> impl Iterator<Item = &RecoveryCheck> {
+        self.model
+            .recoveries
+            .iter()
+            .flatten()
+            .map(|recovery| &**recovery)
     }
 
-    fn judged(&self) -> Vec<(&'static str, &'static str)> {
+    fn judged_properties(&self) -> Vec<(&'static str, &'static str)> {
         let own = self.model.properties.iter().map(|it| (it.name, it.about));
         let dead = (!self.options.reductions.dead).then_some(ABOUT_DEAD_MESSAGES);
-        let mut all: Vec<_> = own.chain(GENERAL).chain(dead).collect();
+        let mut all: Vec<_> = own.chain(BUILT_IN).chain(dead).collect();
         all.retain(|(name, _)| self.model.may_break(name));
         all
     }
 
-    fn script(&self, walk: &Walk) -> Script {
+    fn script(&self, walk: &StatePath) -> Script {
         let mut script = self.model.script(walk);
         if let Some(prefix) = &self.prefix {
             let before = prefix.model.script(&prefix.walk);
@@ -371,19 +384,19 @@ impl<'a> Case<'a> {
         script
     }
 
-    fn tell(&self, walk: &Walk) -> Vec<PathStep> {
+    fn describe_path(&self, walk: &StatePath) -> Vec<PathStep> {
         let mut steps = Vec::new();
         if let Some(prefix) = &self.prefix {
-            steps = prefix.model.tell(&prefix.walk, 1, true);
+            steps = prefix.model.describe_path(&prefix.walk, 1, true);
         }
         let first = steps.len() + 1;
-        steps.extend(self.model.tell(walk, first, false));
+        steps.extend(self.model.describe_path(walk, first, false));
         steps
     }
 }
 
 /// Does some work and stops the search when the time is up.
-fn within<T>(time: Duration, tally: &Tally, work: impl FnOnce() -> T) -> T {
+fn with_timeout<T>(time: Duration, tally: &SearchStats, work: impl FnOnce() -> T) -> T {
     let (done, is_done) = mpsc::channel::<()>();
     thread::scope(|scope| {
         scope.spawn(move || {
@@ -398,23 +411,23 @@ fn within<T>(time: Duration, tally: &Tally, work: impl FnOnce() -> T) -> T {
 }
 
 /// A kind of action, its goal, and the nodes and the limits that it needs besides an election.
-const HAPPENINGS: [(Kind, &str, u8, &[Limit]); 6] = [
-    (Kind::Deliver, "a message is delivered", 2, &[]),
-    (Kind::Expire, "a timer expires", 1, &[]),
-    (Kind::Invoke, "a client asks", 1, &[Limit::Operations]),
+const ACTION_GOALS: [(ActionKind, &str, u8, &[Limit]); 6] = [
+    (ActionKind::Deliver, "a message is delivered", 2, &[]),
+    (ActionKind::Expire, "a timer expires", 1, &[]),
+    (ActionKind::Invoke, "a client asks", 1, &[Limit::Operations]),
     (
-        Kind::Retry,
+        ActionKind::Retry,
         "a client asks again",
         1,
         &[Limit::Operations, Limit::Retries],
     ),
     (
-        Kind::Duplicate,
+        ActionKind::Duplicate,
         "a message is delivered twice",
         2,
         &[Limit::Duplicates],
     ),
-    (Kind::Crash, "a node crashes", 1, &[Limit::Crashes]),
+    (ActionKind::Crash, "a node crashes", 1, &[Limit::Crashes]),
 ];
 
 pub(crate) fn check_nodes(nodes: u8) -> Result<(), CheckError> {
@@ -439,7 +452,7 @@ pub(crate) fn known_bug(
         None => Err(CheckError::UnknownBug {
             name: name.to_owned(),
             system,
-            known: listed(&names),
+            known: join_names(&names),
         }),
     }
 }
@@ -457,40 +470,40 @@ pub(crate) fn known_property(
         None => Err(CheckError::UnknownProperty {
             name: name.to_owned(),
             system,
-            known: listed(names),
+            known: join_names(names),
         }),
     }
 }
 
-pub(crate) fn unrepeatable() -> CheckError {
+pub(crate) fn replay_error() -> CheckError {
     CheckError::Search("the path to a violation could not be repeated".into())
 }
 
-pub(crate) fn no_prefix(name: &str, system: &'static str, known: &[&str]) -> CheckError {
+pub(crate) fn unknown_prefix(name: &str, system: &'static str, known: &[&str]) -> CheckError {
     CheckError::UnknownPrefix {
         name: name.to_owned(),
         system,
-        known: listed(known),
+        known: join_names(known),
     }
 }
 
-fn begun(
-    outline: &Outline,
+fn build_model(
+    outline: &SystemSpec,
     options: &CheckOptions,
     bug: Option<&'static str>,
-) -> Result<(AnyModel, Option<Played>), CheckError> {
+) -> Result<(AnyModel, Option<PrefixRun>), CheckError> {
     let settings = Settings {
         bounds: options.bounds,
         granularity: options.granularity,
         reductions: options.reductions,
     };
-    let subject = (outline.within)(&options.bounds, bug);
-    let own = subject.properties().into_iter().map(|it| it.name);
-    let names: Vec<_> = own.chain(GENERAL.map(|(name, _)| name)).collect();
+    let system = (outline.build)(&options.bounds, bug);
+    let own = system.properties().into_iter().map(|it| it.name);
+    let names: Vec<_> = own.chain(BUILT_IN.map(|(name, _)| name)).collect();
     let only = known_property(options.property.as_deref(), outline.name, &names)?;
-    let mut model = AnyModel::new(subject, outline, settings, options.salt).judging_only(only);
+    let mut model = AnyModel::new(system, outline, settings, options.salt).judging_only(only);
     let prefix = match &options.from {
-        Some(name) => Some(played(&model, outline, name)?),
+        Some(name) => Some(run_prefix(&model, outline, name)?),
         None => None,
     };
     if let Some(prefix) = &prefix {
@@ -499,21 +512,21 @@ fn begun(
     Ok((model, prefix))
 }
 
-fn played(model: &AnyModel, outline: &Outline, name: &str) -> Result<Played, CheckError> {
-    let Some(prefix) = model.subject.prefix(name) else {
+fn run_prefix(model: &AnyModel, outline: &SystemSpec, name: &str) -> Result<PrefixRun, CheckError> {
+    let Some(prefix) = model.system.prefix(name) else {
         let known = (outline.prefixes)();
         let names: Vec<&str> = known.iter().map(|(name, _)| *name).collect();
-        return Err(no_prefix(name, outline.name, &names));
+        return Err(unknown_prefix(name, outline.name, &names));
     };
-    let (model, walk) = prefix::play(model, outline, &prefix)?;
-    Ok(Played {
+    let (model, walk) = prefix::play_prefix(model, outline, &prefix)?;
+    Ok(PrefixRun {
         name: prefix.name,
         walk,
         model,
     })
 }
 
-fn listed(names: &[&str]) -> String {
+fn join_names(names: &[&str]) -> String {
     if names.is_empty() {
         return "none".to_owned();
     }

@@ -30,7 +30,7 @@ use tribunal_machine::machine::{NodeId, Outcome};
 /// All planned operations, in the order of the plan.
 #[derive(Clone)]
 pub struct History<R, O: Specification> {
-    operations: Vec<Progress<R>>,
+    operations: Vec<OpProgress<R>>,
     /// The incremental judge. Not part of the state, since its verdicts follow from the operations.
     judge: Incremental<O>,
 }
@@ -57,7 +57,7 @@ impl<R: Debug, O: Specification> Debug for History<R, O> {
 
 /// The progress of an operation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Progress<R> {
+pub struct OpProgress<R> {
     /// The known outcome.
     pub stage: Stage<R>,
     /// A bit set of the operations that completed before this one was invoked.
@@ -87,20 +87,20 @@ pub enum Stage<R> {
     Failed,
 }
 
-impl<R> Progress<R> {
+impl<R> OpProgress<R> {
     /// Whether no request was accepted, so that the operation never takes effect.
     pub fn has_failed(&self) -> bool {
         matches!(self.stage, Stage::Failed)
     }
 
-    pub(crate) fn without_result(&self) -> Progress<()> {
+    pub(crate) fn without_result(&self) -> OpProgress<()> {
         let stage = match self.stage {
             Stage::Planned => Stage::Planned,
             Stage::Open { pending, doubtful } => Stage::Open { pending, doubtful },
             Stage::Ok(_) => Stage::Ok(()),
             Stage::Failed => Stage::Failed,
         };
-        Progress {
+        OpProgress {
             stage,
             before: self.before,
             attempts: self.attempts,
@@ -109,11 +109,11 @@ impl<R> Progress<R> {
     }
 
     pub(crate) fn is_owed_by(&self, node: NodeId) -> bool {
-        self.owing & bit(node) != 0
+        self.owing & node_bit(node) != 0
     }
 }
 
-fn bit(node: NodeId) -> u32 {
+fn node_bit(node: NodeId) -> u32 {
     1 << node.0
 }
 
@@ -121,7 +121,7 @@ impl<R: Clone, O: Specification> History<R, O> {
     /// A history in which none of the `planned` operations on `object` was invoked.
     pub fn new(planned: usize, object: O) -> Self {
         assert!(planned <= 32, "a model has at most 32 operations");
-        let progress = Progress {
+        let progress = OpProgress {
             stage: Stage::Planned,
             before: 0,
             attempts: 0,
@@ -134,7 +134,7 @@ impl<R: Clone, O: Specification> History<R, O> {
     }
 
     /// All operations, in the order of the plan.
-    pub fn operations(&self) -> &[Progress<R>] {
+    pub fn operations(&self) -> &[OpProgress<R>] {
         &self.operations
     }
 
@@ -152,7 +152,7 @@ impl<R: Clone, O: Specification> History<R, O> {
         }
         operation.attempts += 1;
         if !matches!(operation.stage, Stage::Ok(_)) {
-            operation.owing |= bit(node);
+            operation.owing |= node_bit(node);
         }
         match &mut operation.stage {
             Stage::Planned | Stage::Failed => {
@@ -184,7 +184,7 @@ impl<R: Clone, O: Specification> History<R, O> {
         let Stage::Open { pending, doubtful } = &mut operation.stage else {
             return false;
         };
-        operation.owing &= !bit(node);
+        operation.owing &= !node_bit(node);
         match outcome {
             Outcome::Ok(result) => {
                 if is_judged {
@@ -214,25 +214,28 @@ impl<R: Clone, O: Specification> History<R, O> {
 
     pub(crate) fn lose_answer(&mut self, index: usize, node: NodeId) {
         let operation = &mut self.operations[index];
-        operation.owing &= !bit(node);
+        operation.owing &= !node_bit(node);
         if let Stage::Open { pending, doubtful } = &mut operation.stage {
             *pending = pending.saturating_sub(1);
             *doubtful = true;
         }
     }
 
-    pub(crate) fn forget(&mut self, node: NodeId) {
+    pub(crate) fn forget_requests(&mut self, node: NodeId) {
         for operation in &mut self.operations {
-            operation.owing &= !bit(node);
+            operation.owing &= !node_bit(node);
         }
     }
 
     fn completed(&self) -> u32 {
-        let ok = |(_, operation): &(usize, &Progress<R>)| matches!(operation.stage, Stage::Ok(_));
+        let ok = |(_, operation): &(usize, &OpProgress<R>)| matches!(operation.stage, Stage::Ok(_));
         let bits = self.operations.iter().enumerate().filter(ok);
         bits.fold(0, |all, (index, _)| all | 1 << index)
     }
 }
+
+#[doc(hidden)] // former names
+pub use self::OpProgress as Progress;
 
 #[cfg(test)]
 mod tests {

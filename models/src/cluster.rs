@@ -13,14 +13,14 @@ use smallvec::SmallVec;
 use tribunal_machine::NodeId;
 use tribunal_machine::machine::{Clock, Machine};
 
-use crate::beyond;
 use crate::bounds::{Bounds, Budget, Limit};
-use crate::clients::{Progress, Stage};
+use crate::clients::{OpProgress, Stage};
 use crate::labels::{AnyEnvelope, AnyHistory, AnyNode};
 use crate::network::{Envelope, Network};
-use crate::opaque::Opaque;
+use crate::opaque::AnyValue;
+use crate::read_tracking;
 use crate::shared::Shared;
-use crate::system::{Broken, ModelSystem, Response};
+use crate::system::{ModelSystem, Response, Violation};
 
 /// The nodes, the network, the clients' history and the remaining budgets.
 #[derive(Clone)]
@@ -28,20 +28,20 @@ pub struct AnyCluster {
     pub(crate) nodes: SmallVec<[Shared<AnyNode>; 5]>,
     pub(crate) network: Network,
     pub(crate) history: Shared<AnyHistory>,
-    pub(crate) ghost: Shared<Opaque>,
+    pub(crate) ghost: Shared<AnyValue>,
     pub(crate) budget: Budget,
     /// Prefixes aside, this follows from the budgets.
     pub(crate) had_faults: bool,
     /// A bit set of the nodes that stopped for good.
     pub(crate) halted: u32,
-    pub(crate) broken: Option<Shared<Broken>>,
+    pub(crate) broken: Option<Shared<Violation>>,
     pub(crate) salt: u64,
-    /// A bit set of the nodes that the last action touched, with [`GHOST`], or [`ALL`] if
+    /// A bit set of the nodes that the last action touched, with [`GHOST`], or [`ALL_TOUCHED`] if
     /// everything must be judged. Not part of the state: it only says what was judged before.
     pub(crate) touched: u32,
 }
 
-pub(crate) const ALL: u32 = u32::MAX;
+pub(crate) const ALL_TOUCHED: u32 = u32::MAX;
 pub(crate) const GHOST: u32 = 1 << 31;
 
 impl AnyCluster {
@@ -62,7 +62,7 @@ impl AnyCluster {
 
     /// The remaining amount of a budget.
     pub fn left(&self, limit: Limit) -> u8 {
-        beyond::note();
+        read_tracking::record_read();
         self.budget.left(limit)
     }
 
@@ -73,19 +73,19 @@ impl AnyCluster {
 
     /// Whether every operation was invoked and every request answered, even if with `Unknown`.
     pub fn is_everything_answered(&self) -> bool {
-        let waits = |each: &Progress<()>| {
+        let waits = |each: &OpProgress<()>| {
             matches!(
                 each.stage,
                 Stage::Planned | Stage::Open { pending: 1.., .. }
             )
         };
-        !self.asked().iter().any(waits)
+        !self.op_progress().iter().any(waits)
     }
 
     /// Whether a client waits for an answer that a node still owes it. A crashed node owes none,
     /// and `Unknown` counts as an answer.
     pub fn is_awaited(&self) -> bool {
-        self.asked().iter().any(|each| each.owing != 0)
+        self.op_progress().iter().any(|each| each.owing != 0)
     }
 
     /// Whether the node stopped for good. Its clock has stopped too.
@@ -100,11 +100,11 @@ impl AnyCluster {
     }
 
     /// The violation that the last step caused, if any.
-    pub fn broken(&self) -> Option<&Broken> {
+    pub fn broken(&self) -> Option<&Violation> {
         self.broken.as_deref()
     }
 
-    pub(crate) fn asked(&self) -> &[Progress<()>] {
+    pub(crate) fn op_progress(&self) -> &[OpProgress<()>] {
         &self.history.operations
     }
 
@@ -116,11 +116,11 @@ impl AnyCluster {
         self.touched & (1 << node.0) != 0
     }
 
-    pub(crate) fn is_seen_anew(&self, node: NodeId) -> bool {
+    pub(crate) fn needs_check(&self, node: NodeId) -> bool {
         self.touched & GHOST != 0 || self.is_touched(node)
     }
 
-    pub(crate) fn refill(&mut self, bounds: &Bounds) {
+    pub(crate) fn reset_budget(&mut self, bounds: &Bounds) {
         self.budget = Budget::full(bounds);
     }
 }
@@ -187,12 +187,12 @@ pub struct Cluster<S: ModelSystem> {
 }
 
 impl<S: ModelSystem> Cluster<S> {
-    pub(crate) fn of(state: &AnyCluster) -> &Self {
+    pub(crate) fn from_ref(state: &AnyCluster) -> &Self {
         // SAFETY: `Cluster` is a transparent wrapper of the state, whatever the system.
         unsafe { &*std::ptr::from_ref(state).cast() }
     }
 
-    pub(crate) fn owning(state: AnyCluster) -> Self {
+    pub(crate) fn from_state(state: AnyCluster) -> Self {
         let system = PhantomData;
         Cluster { state, system }
     }
@@ -219,7 +219,7 @@ impl<S: ModelSystem> Cluster<S> {
     }
 
     /// The progress of each planned operation.
-    pub fn operations(&self) -> &[Progress<Response<S>>] {
+    pub fn operations(&self) -> &[OpProgress<Response<S>>] {
         self.history.typed::<S>().operations()
     }
 
@@ -230,7 +230,7 @@ impl<S: ModelSystem> Cluster<S> {
 
     /// Every message in flight.
     pub fn messages(&self) -> impl Iterator<Item = &Envelope<S::Machine>> + '_ {
-        beyond::note();
+        read_tracking::record_read();
         self.network.messages().map(AnyEnvelope::typed)
     }
 }

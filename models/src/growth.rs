@@ -7,8 +7,8 @@ use stateright::Model;
 
 use crate::bounds::{Bounds, Limit};
 use crate::cluster::AnyCluster;
+use crate::coverage::ActionKind;
 use crate::model::AnyModel;
-use crate::tally::Kind;
 
 /// A depth that no path should exceed in a cluster with finitely many states: budgets bound the
 /// actions that start something, and messages only follow from those.
@@ -20,41 +20,45 @@ pub(crate) fn depth_max(bounds: &Bounds) -> u64 {
     500 * (counted + 5)
 }
 
-const LOOKS: usize = 4;
+const SAMPLES: usize = 4;
 const STEPS: usize = 250;
 
-pub(crate) fn found(model: &AnyModel) -> Option<String> {
+pub(crate) fn find_growth(model: &AnyModel) -> Option<String> {
     let mut state = model.start.clone();
-    let mut looks: Vec<AnyCluster> = Vec::new();
-    let mut drawn = 1_usize;
-    for step in 1..=LOOKS * STEPS {
+    let mut samples: Vec<AnyCluster> = Vec::new();
+    let mut random = 1_usize;
+    for step in 1..=SAMPLES * STEPS {
         let mut actions = Vec::new();
         model.actions(&state, &mut actions);
-        let is_trouble =
-            |kind| matches!(kind, Kind::Crash | Kind::Damage | Kind::Halt | Kind::Lose);
-        actions.retain(|action| !is_trouble(action.kind()));
-        drawn = drawn
+        let is_fault = |kind| {
+            matches!(
+                kind,
+                ActionKind::Crash | ActionKind::Damage | ActionKind::Halt | ActionKind::Lose
+            )
+        };
+        actions.retain(|action| !is_fault(action.kind()));
+        random = random
             .wrapping_mul(6_364_136_223_846_793_005)
             .wrapping_add(1);
         let count = actions.len();
-        let action = actions.into_iter().nth((drawn >> 33) % count.max(1))?;
+        let action = actions.into_iter().nth((random >> 33) % count.max(1))?;
         state = model.next_state(&state, action)?;
         if state.broken().is_some() {
             return None;
         }
         if step % STEPS == 0 {
-            looks.push(state.clone());
+            samples.push(state.clone());
         }
     }
     let node = state.nodes().find_map(|node| {
-        let tell = |look| model.tell_node(look, node);
-        let texts: Vec<String> = looks.iter().map(tell).collect();
-        let (field, values) = growing(&texts)?;
+        let describe = |sample| model.describe_node(sample, node);
+        let texts: Vec<String> = samples.iter().map(describe).collect();
+        let (field, values) = growing_field(&texts)?;
         Some(format!("{field} of {node} was {}", values.join(", then ")))
     });
     let messages = || {
-        let count = |look: &AnyCluster| look.network.messages().count();
-        let counts: Vec<usize> = looks.iter().map(count).collect();
+        let count = |sample: &AnyCluster| sample.network.messages().count();
+        let counts: Vec<usize> = samples.iter().map(count).collect();
         let grows = counts.is_sorted_by(|a, b| a < b);
         let counts: Vec<String> = counts.iter().map(usize::to_string).collect();
         grows.then(|| format!("the messages in flight were {}", counts.join(", then ")))
@@ -62,28 +66,28 @@ pub(crate) fn found(model: &AnyModel) -> Option<String> {
     node.or_else(messages)
 }
 
-fn growing(texts: &[String]) -> Option<(String, Vec<String>)> {
+fn growing_field(texts: &[String]) -> Option<(String, Vec<String>)> {
     let all: Vec<Vec<(&str, &str)>> = texts
         .iter()
-        .map(|text| fields(text).unwrap_or(vec![("state", text)]))
+        .map(|text| debug_fields(text).unwrap_or(vec![("state", text)]))
         .collect();
     let first = all.first()?;
     first.iter().find_map(|(name, _)| {
         let value = |fields: &Vec<_>| fields.iter().copied().find(|(other, _)| other == name);
         let values: Vec<(&str, &str)> = all.iter().map(value).collect::<Option<_>>()?;
-        let grows = values.is_sorted_by(|a, b| size(a.1) < size(b.1));
-        let values = values.into_iter().map(|(_, value)| brief(value, 60));
+        let grows = values.is_sorted_by(|a, b| magnitude(a.1) < magnitude(b.1));
+        let values = values.into_iter().map(|(_, value)| truncate(value, 60));
         grows.then(|| (format!("`{name}`"), values.collect()))
     })
 }
 
-fn size(value: &str) -> (u128, usize) {
+fn magnitude(value: &str) -> (u128, usize) {
     let numbers = value.split(|c: char| !c.is_ascii_digit());
     let largest = numbers.filter_map(|number| number.parse().ok()).max();
     (largest.unwrap_or(0), value.len())
 }
 
-pub(crate) fn brief(text: &str, most: usize) -> String {
+pub(crate) fn truncate(text: &str, most: usize) -> String {
     match text.chars().nth(most) {
         None => text.to_owned(),
         Some(_) => text.chars().take(most).chain(['…']).collect(),
@@ -91,7 +95,7 @@ pub(crate) fn brief(text: &str, most: usize) -> String {
 }
 
 /// The fields of a struct in its `Debug` format. `None` for other texts.
-pub(crate) fn fields(text: &str) -> Option<Vec<(&str, &str)>> {
+pub(crate) fn debug_fields(text: &str) -> Option<Vec<(&str, &str)>> {
     let inner = text
         .split_once('{')
         .and_then(|(_, rest)| rest.rsplit_once('}'));
@@ -123,12 +127,12 @@ mod tests {
         let text = |round: u32| {
             format!("Node {{ peers: {{n1, n2}}, seen: [(1, {{a: 2}})], round: {round}, x: 1 }}")
         };
-        let (field, values) = growing(&[text(9), text(10), text(250)]).unwrap();
+        let (field, values) = growing_field(&[text(9), text(10), text(250)]).unwrap();
         assert_eq!(
             (field.as_str(), values.join(" ")),
             ("`round`", "9 10 250".to_owned())
         );
-        assert_eq!(growing(&[text(3), text(3)]), None);
-        assert_eq!(fields("7"), None);
+        assert_eq!(growing_field(&[text(3), text(3)]), None);
+        assert_eq!(debug_fields("7"), None);
     }
 }

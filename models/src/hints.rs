@@ -2,20 +2,20 @@
 
 use tribunal_machine::machine::NodeId;
 
-use crate::action::Step;
+use crate::action::ModelStep;
 use crate::cluster::AnyCluster;
+use crate::dyn_system::AnyOutput;
 use crate::judge::NO_STUCK_STATE;
 use crate::model::AnyModel;
-use crate::path::Walk;
-use crate::subject::Left;
+use crate::path::StatePath;
 
 /// A hint for a violation. `number` is that of the walk's first step. Anything that the correct
 /// version also does on this walk is not reported.
-pub(crate) fn of(
+pub(crate) fn find_hint(
     model: &AnyModel,
-    walk: &Walk,
+    walk: &StatePath,
     number: usize,
-    right: Option<(&AnyModel, &Walk)>,
+    correct: Option<(&AnyModel, &StatePath)>,
 ) -> Option<String> {
     let is_stuck = walk
         .broken
@@ -23,82 +23,82 @@ pub(crate) fn of(
         .is_some_and(|broken| broken.property == NO_STUCK_STATE);
     match is_stuck {
         true => forgotten_timer(model, walk, number),
-        false => hasty_word(model, walk, number, right),
+        false => undone_output(model, walk, number, correct),
     }
 }
 
-struct Hasty {
+struct EarlyOutput {
     node: NodeId,
-    place: usize,
-    said: String,
+    index: usize,
+    text: String,
 }
 
 /// An output left a node before its data was durable, and a crash lost that data.
-fn hasty_word(
+fn undone_output(
     model: &AnyModel,
-    walk: &Walk,
+    walk: &StatePath,
     number: usize,
-    right: Option<(&AnyModel, &Walk)>,
+    correct: Option<(&AnyModel, &StatePath)>,
 ) -> Option<String> {
-    let rightly = right.map_or(Vec::new(), |(model, walk)| hasty_words(model, walk));
-    let is_right = |word: &&Hasty| {
-        let mut rightly = rightly.iter();
-        rightly.any(|right| (right.node, &right.said) == (word.node, &word.said))
+    let allowed = correct.map_or(Vec::new(), |(model, walk)| early_outputs(model, walk));
+    let is_right = |output: &&EarlyOutput| {
+        let mut allowed = allowed.iter();
+        allowed.any(|correct| (correct.node, &correct.text) == (output.node, &output.text))
     };
-    let words = hasty_words(model, walk);
+    let outputs = early_outputs(model, walk);
     let mut steps = walk.steps.iter().enumerate();
     steps.find_map(|(crash, (state, action))| {
-        let Step::Crash { node, kept, .. } = action.step else {
+        let ModelStep::Crash { node, kept, .. } = action.step else {
             return None;
         };
-        let written = |place: usize| after(walk, place).node(node).outstanding == 0;
-        let undone = words.iter().rev().find(|word| {
-            let since = word.place..crash;
-            let is_undone = word.place < crash && !since.into_iter().any(written);
-            word.node == node && is_undone && !is_right(word)
+        let written = |index: usize| state_after(walk, index).node(node).outstanding == 0;
+        let undone = outputs.iter().rev().find(|output| {
+            let since = output.index..crash;
+            let is_undone = output.index < crash && !since.into_iter().any(written);
+            output.node == node && is_undone && !is_right(output)
         });
-        let word = undone.filter(|_| state.node(node).outstanding > kept)?;
+        let output = undone.filter(|_| state.node(node).outstanding > kept)?;
         Some(format!(
             "in step {}, {node} says `{}` before its persists are complete, and the crash in step \
              {} undoes them",
-            number + word.place,
-            word.said,
+            number + output.index,
+            output.text,
             number + crash
         ))
     })
 }
 
-fn hasty_words(model: &AnyModel, walk: &Walk) -> Vec<Hasty> {
-    let mut hasty = Vec::new();
-    for (place, (_, action)) in walk.steps.iter().enumerate() {
+fn early_outputs(model: &AnyModel, walk: &StatePath) -> Vec<EarlyOutput> {
+    let mut early = Vec::new();
+    for (index, (_, action)) in walk.steps.iter().enumerate() {
         let Some(node) = action.node() else { continue };
-        let said = action.outputs().iter().rev().find_map(|left| match left {
-            Left::Passed(_) => None,
-            Left::Send(envelope) => Some(model.subject.describe_message(envelope)),
-            Left::Answer(answer) => Some(format!("{answer:?}")),
+        let text = action.outputs().iter().rev().find_map(|left| match left {
+            AnyOutput::Durable(_) => None,
+            AnyOutput::Send(envelope) => Some(model.system.describe_message(envelope)),
+            AnyOutput::Answer(answer) => Some(format!("{answer:?}")),
         });
-        if let Some(said) = said.filter(|_| after(walk, place).node(node).outstanding > 0) {
-            hasty.push(Hasty { node, place, said });
+        if let Some(text) = text.filter(|_| state_after(walk, index).node(node).outstanding > 0) {
+            early.push(EarlyOutput { node, index, text });
         }
     }
-    hasty
+    early
 }
 
-fn after(walk: &Walk, place: usize) -> &AnyCluster {
+fn state_after(walk: &StatePath, index: usize) -> &AnyCluster {
     walk.steps
-        .get(place + 1)
+        .get(index + 1)
         .map_or(&walk.end, |(after, _)| after)
 }
 
 /// A timer expired and was not set again, so nobody retries.
-fn forgotten_timer(model: &AnyModel, walk: &Walk, number: usize) -> Option<String> {
+fn forgotten_timer(model: &AnyModel, walk: &StatePath, number: usize) -> Option<String> {
     let mut steps = walk.steps.iter().enumerate().rev();
-    steps.find_map(|(place, (state, action))| match action.step {
-        Step::Expire { node, timer, .. } if walk.end.node(node).place_of(timer).is_none() => {
-            let name = model.subject.describe_timer(state.node(node), timer);
+    steps.find_map(|(index, (state, action))| match action.step {
+        ModelStep::Expire { node, timer, .. } if walk.end.node(node).place_of(timer).is_none() => {
+            let name = model.system.describe_timer(state.node(node), timer);
             Some(format!(
                 "the timer {name} of {node} expires in step {} and is never set again",
-                number + place
+                number + index
             ))
         }
         _ => None,

@@ -6,11 +6,11 @@
 use tribunal_machine::machine::NodeId;
 
 use crate::cluster::AnyCluster;
-use crate::engine::Print;
+use crate::dyn_system::{AnyProperty, CheckKind};
+use crate::engine::StateHash;
 use crate::model::AnyModel;
-use crate::panics::caught;
-use crate::subject::{AnyProperty, CheckKind};
-use crate::system::Broken;
+use crate::panics::catch_panic;
+use crate::system::Violation;
 
 /// Machines never panic.
 pub const NO_PANIC: &str = "No Panic";
@@ -20,7 +20,7 @@ pub const NO_STUCK_STATE: &str = "No Stuck State";
 pub const DEAD_MESSAGES: &str = "Dead Messages Have No Effect";
 
 /// The names and descriptions of the properties that every check judges.
-pub(crate) const GENERAL: [(&str, &str); 2] = [
+pub(crate) const BUILT_IN: [(&str, &str); 2] = [
     (NO_PANIC, "the code never panics, whatever input it gets"),
     (NO_STUCK_STATE, "while a client waits, a step is possible"),
 ];
@@ -35,34 +35,34 @@ impl AnyModel {
         if self.is_stopped() {
             return true;
         }
-        let shown = match self.recall() {
-            Some(mut recall) => self.shown(&mut recall, state, Print::core(state)),
-            None => self.show(state).0,
+        let verdict = match self.thread_cache() {
+            Some(mut cache) => self.cached_verdict(&mut cache, state, StateHash::core(state)),
+            None => self.evaluate(state).0,
         };
-        self.tally.judged(shown.goals);
-        self.note_asked(shown);
-        shown.is_right
+        self.tally.count_state(verdict.goals);
+        self.count_queries(verdict);
+        verdict.is_valid
     }
 
-    pub(crate) fn judge(&self, state: &AnyCluster) -> Option<Broken> {
+    pub(crate) fn judge(&self, state: &AnyCluster) -> Option<Violation> {
         self.judge_all(state, |_| true)
     }
 
     /// Like [`AnyModel::judge`], but without properties that search for recovery paths.
-    pub(crate) fn judge_standing(&self, state: &AnyCluster) -> Option<Broken> {
+    pub(crate) fn judge_invariants(&self, state: &AnyCluster) -> Option<Violation> {
         self.judge_all(state, |check| !matches!(check, CheckKind::Recoverable(_)))
     }
 
-    fn judge_all(&self, state: &AnyCluster, which: fn(&CheckKind) -> bool) -> Option<Broken> {
+    fn judge_all(&self, state: &AnyCluster, which: fn(&CheckKind) -> bool) -> Option<Violation> {
         if let Some(broken) = state.broken() {
             return Some(broken.clone());
         }
-        let broken = caught(|| {
+        let broken = catch_panic(|| {
             let properties = self.properties.iter().enumerate();
             let mut judged = properties.filter(|(_, property)| which(&property.check));
             judged.find_map(|(place, property)| self.judge_one(place, property, state))
         });
-        broken.unwrap_or_else(|said| Some(Broken::new(NO_PANIC, said)))
+        broken.unwrap_or_else(|panic| Some(Violation::new(NO_PANIC, panic)))
     }
 
     fn judge_one(
@@ -70,37 +70,37 @@ impl AnyModel {
         index: usize,
         property: &AnyProperty,
         state: &AnyCluster,
-    ) -> Option<Broken> {
+    ) -> Option<Violation> {
         if !self.may_break(property.name) {
             return None;
         }
-        let (subject, place) = (&self.subject, property.place);
+        let (system, place) = (&self.system, property.place);
         let why = match property.check {
-            CheckKind::Noted | CheckKind::Heard(_) => None,
+            CheckKind::Observed | CheckKind::History(_) => None,
             CheckKind::Recoverable(_) => {
-                let ways = self.ways.get(index)?.as_ref()?;
-                return ways.judge(state, || self.is_stopped());
+                let recovery = self.recoveries.get(index)?.as_ref()?;
+                return recovery.judge(state, || self.is_stopped());
             }
-            CheckKind::Cluster => subject.judge(place, state, &[]).err(),
+            CheckKind::Cluster => system.judge(place, state, &[]).err(),
             CheckKind::Node => state
                 .nodes()
-                .filter(|node| state.is_seen_anew(*node))
-                .find_map(|node| subject.judge(place, state, &[node]).err()),
+                .filter(|node| state.needs_check(*node))
+                .find_map(|node| system.judge(place, state, &[node]).err()),
             CheckKind::Pair => {
                 let touched =
                     |(a, b): &(NodeId, NodeId)| state.is_touched(*a) || state.is_touched(*b);
-                let mut wrong = pairs(state.size())
+                let mut wrong = node_pairs(state.size())
                     .filter(touched)
                     .filter(|(a, b)| !self.is_pair_right(place, state, *a, *b));
-                wrong.find_map(|(a, b)| subject.judge(place, state, &[a, b]).err())
+                wrong.find_map(|(a, b)| system.judge(place, state, &[a, b]).err())
             }
         };
-        why.map(|why| Broken::new(property.name, why))
+        why.map(|why| Violation::new(property.name, why))
     }
 
     fn is_pair_right(&self, place: usize, state: &AnyCluster, a: NodeId, b: NodeId) -> bool {
-        let judge = || self.subject.judge(place, state, &[a, b]).is_ok();
-        let Some(memory) = &self.memory else {
+        let judge = || self.system.judge(place, state, &[a, b]).is_ok();
+        let Some(memory) = &self.cache else {
             return judge();
         };
         let nodes = [a, b].map(|node| state.node(node).number());
@@ -114,7 +114,7 @@ impl AnyModel {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Reading {
+pub(crate) enum HistoryMode {
     /// Leave out failed operations. This verifies [`crate::clients::History::is_linearizable`].
     Strict,
     FailedAreOpen,
@@ -122,7 +122,7 @@ pub(crate) enum Reading {
     Timeless,
 }
 
-fn pairs(nodes: usize) -> impl Iterator<Item = (NodeId, NodeId)> {
+fn node_pairs(nodes: usize) -> impl Iterator<Item = (NodeId, NodeId)> {
     let nodes = nodes as u8;
     (1..=nodes).flat_map(move |a| (a + 1..=nodes).map(move |b| (NodeId(a), NodeId(b))))
 }

@@ -7,11 +7,11 @@ use std::mem::discriminant;
 use tribunal_machine::machine::{Clock, Machine, NodeId, Outcome};
 
 use crate::bounds::Limit;
-use crate::clients::Progress;
+use crate::clients::OpProgress;
 use crate::network::Envelope;
 use crate::node::Node;
 use crate::object::HistoryOf;
-use crate::opaque::{Labelled, Opaque};
+use crate::opaque::{AnyValue, Labelled};
 use crate::shared::content_hash;
 use crate::system::{ModelSystem, Response};
 
@@ -74,14 +74,14 @@ pub struct EnvelopeLabel {
     /// The sender's clock, or zero if no timing assumption needs it.
     pub(crate) sent: Clock,
     pub(crate) kind: u64,
-    compare: fn(&Opaque, &Opaque) -> Ordering,
+    compare: fn(&AnyValue, &AnyValue) -> Ordering,
 }
 
 impl AnyEnvelope {
     pub(crate) fn of<M: Machine>(envelope: Envelope<M>) -> Self {
         let kind = M::kind(&envelope.message).map(|name| content_hash(0, &name));
         let kind = kind.unwrap_or_else(|| {
-            let mut variant = Variant(0);
+            let mut variant = VariantHasher(0);
             discriminant(&envelope.message).hash(&mut variant);
             variant.finish()
         });
@@ -106,15 +106,15 @@ impl AnyEnvelope {
     }
 }
 
-fn compare_messages<M: Machine>(one: &Opaque, other: &Opaque) -> Ordering {
+fn compare_messages<M: Machine>(one: &AnyValue, other: &AnyValue) -> Ordering {
     let [one, other] = [one, other].map(|value| &value.get::<Envelope<M>>().message);
     one.cmp(other)
 }
 
 /// Extracts a variant's number: it is all that a discriminant hashes.
-struct Variant(u64);
+struct VariantHasher(u64);
 
-impl Hasher for Variant {
+impl Hasher for VariantHasher {
     fn write(&mut self, bytes: &[u8]) {
         for byte in bytes {
             self.0 = self.0 << 8 | u64::from(*byte);
@@ -138,12 +138,12 @@ pub type AnyHistory = Labelled<HistoryLabel>;
 
 #[derive(Clone, Debug)]
 pub struct HistoryLabel {
-    pub(crate) operations: Box<[Progress<()>]>,
+    pub(crate) operations: Box<[OpProgress<()>]>,
 }
 
 impl AnyHistory {
     pub(crate) fn of<S: ModelSystem>(history: HistoryOf<S>) -> Self {
-        let operations = history.operations().iter().map(Progress::without_result);
+        let operations = history.operations().iter().map(OpProgress::without_result);
         let operations = operations.collect();
         Labelled::new(HistoryLabel { operations }, history)
     }

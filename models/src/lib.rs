@@ -18,50 +18,54 @@
 //! | [`shared`] | cheap handles to the components of a state |
 //! | [`model`] | the cluster as a `stateright::Model` |
 //! | [`judge`] | judgement of states |
-//! | [`search`], [`watch`] | searches within limits on time and memory |
+//! | [`search`], [`limits`] | searches within limits on time and memory |
 //! | [`engine`] | Tribunal's own search loop, besides stateright's |
-//! | [`mod@check`], [`report`], [`tally`] | the result of a search |
+//! | [`mod@check`], [`report`], [`coverage`] | the result of a search |
 //! | [`mod@simulate`] | long random runs of larger clusters |
-//! | `flaws`, `growth`, `hints` | common mistakes in machines |
+//! | `nondeterminism`, `growth`, `hints` | common mistakes in machines |
 //! | [`script`] | paths for real processes |
 //! | [`registry`] | all systems by name |
 //! | [`register`] | shared parts of systems that replicate the store |
 //! | [`votes`] | shared parts of systems based on Paxos |
-//! | [`plain`] | models without a cluster |
+//! | [`clusterless`] | models without a cluster |
 //!
 //! Decisions that belong to a machine never belong here.
 
 mod action;
-mod beyond;
 mod boot;
 pub mod bounds;
-mod change;
 pub mod check;
+mod check_run;
 pub mod clients;
 pub mod cluster;
+pub mod clusterless;
+pub mod coverage;
+mod delta;
+mod dyn_system;
 mod enabled;
 pub mod engine;
 mod error;
-mod flaws;
-mod frame;
 mod growth;
 mod hints;
+mod intern_table;
 pub mod judge;
 mod labels;
+pub mod limits;
 mod memo;
 pub mod model;
 pub mod network;
+mod next_state;
 pub mod node;
-mod note;
+mod nondeterminism;
 pub mod object;
+mod observe;
 mod opaque;
 mod panics;
 mod path;
-mod perform;
-pub mod plain;
 pub mod prefix;
 mod profiles;
 mod react;
+mod read_tracking;
 mod recovery;
 pub mod register;
 pub mod registry;
@@ -70,19 +74,18 @@ pub mod script;
 pub mod search;
 pub mod shared;
 pub mod simulate;
-mod store;
-mod subject;
 pub mod system;
-pub mod tally;
 mod typed;
 pub mod votes;
-pub mod watch;
 
 pub use bounds::{Bounds, Granularity, Limit, Reductions};
 pub use check::{CheckError, CheckOptions, check};
 pub use cluster::Cluster;
-pub use flaws::{both as differently, note as flawed};
+pub use nondeterminism::{both as differently, note as flawed};
 pub use registry::System;
 pub use report::Report;
 pub use simulate::{Seeds, SimulateOptions};
 pub use system::ModelSystem;
+
+#[doc(hidden)] // former names
+pub use self::{clusterless as plain, coverage as tally, limits as watch};

@@ -1,6 +1,6 @@
 //! The bounded cluster of any system as a `stateright::Model`.
 //!
-//! [`AnyModel`] is compiled once and calls the system through [`Subject`]. [`Model`] is a typed
+//! [`AnyModel`] is compiled once and calls the system through [`DynSystem`]. [`Model`] is a typed
 //! wrapper.
 //!
 //! | file | content |
@@ -33,16 +33,18 @@ use tribunal_machine::machine::ClockUse;
 use crate::action::Action;
 use crate::bounds::{Bounds, Granularity, Limit, Reductions};
 use crate::cluster::{AnyCluster, Cluster};
-use crate::engine::{Print, Recall};
+use crate::coverage::{GOALS_MAX, SearchStats};
+use crate::dyn_system::{
+    AnyAdminOp, AnyClientOp, AnyGoal, AnyProperty, DynSystem, OnlyProperty, SystemSpec,
+};
+use crate::engine::{StateHash, ThreadCache};
+use crate::intern_table::InternTable;
 use crate::labels::AnyEnvelope;
-use crate::memo::Memory;
-use crate::recovery::Ways;
+use crate::memo::StepCache;
+use crate::recovery::RecoveryCheck;
 use crate::shared::Shared;
-use crate::store::Table;
-use crate::subject::{AnyGoal, AnyPlanned, AnyProperty, Duty, Only, Outline, Subject};
 use crate::system::{ModelSystem, Synchrony};
-use crate::tally::{GOALS_MAX, Tally};
-use crate::typed::Typed;
+use crate::typed::TypedSystem;
 
 /// Settings of a model.
 #[derive(Clone, Copy, Debug)]
@@ -57,84 +59,85 @@ pub struct Settings {
 
 #[derive(Clone)]
 pub(crate) struct AnyModel {
-    pub(crate) subject: Arc<dyn Subject>,
+    pub(crate) system: Arc<dyn DynSystem>,
     pub(crate) settings: Settings,
     pub(crate) clock: ClockUse,
-    pub(crate) plan: Arc<[AnyPlanned]>,
-    pub(crate) administration: Arc<[Duty]>,
+    pub(crate) plan: Arc<[AnyClientOp]>,
+    pub(crate) administration: Arc<[AnyAdminOp]>,
     pub(crate) synchrony: Option<Synchrony>,
     pub(crate) properties: Vec<AnyProperty>,
     pub(crate) goals: Vec<AnyGoal>,
     pub(crate) start: AnyCluster,
-    pub(crate) only: Only,
+    pub(crate) only: OnlyProperty,
     /// Whether actions carry a description, for the explorer.
     pub(crate) labels: bool,
-    pub(crate) tally: Arc<Tally>,
+    pub(crate) tally: Arc<SearchStats>,
     /// `None` if every state owns its components.
-    pub(crate) memory: Option<Arc<Memory>>,
+    pub(crate) cache: Option<Arc<StepCache>>,
     /// What each thread of a search remembers, if its loop is not ours.
-    recalls: Arc<ThreadLocal<RefCell<Recall>>>,
+    thread_caches: Arc<ThreadLocal<RefCell<ThreadCache>>>,
     /// The recovery search of each property that needs one. Empty if none is to be judged.
-    pub(crate) ways: Vec<Option<Arc<Ways>>>,
+    pub(crate) recoveries: Vec<Option<Arc<RecoveryCheck>>>,
 }
 
 impl AnyModel {
     pub(crate) fn new(
-        subject: Arc<dyn Subject>,
-        outline: &Outline,
+        system: Arc<dyn DynSystem>,
+        outline: &SystemSpec,
         settings: Settings,
         salt: u64,
     ) -> Self {
-        let goals = subject.goals();
+        let goals = system.goals();
         assert!(
             goals.len() <= GOALS_MAX,
             "a system has at most {GOALS_MAX} goals"
         );
-        let start = AnyCluster::boot(&*subject, &settings, outline.channel, salt);
+        let start = AnyCluster::boot(&*system, &settings, outline.channel, salt);
         AnyModel {
             clock: outline.clock,
-            plan: subject.plan().into(),
-            administration: subject.administration().into(),
-            synchrony: subject.synchrony(),
-            properties: judged(&*subject, None),
+            plan: system.plan().into(),
+            administration: system.administration().into(),
+            synchrony: system.synchrony(),
+            properties: judged_properties(&*system, None),
             goals,
             start,
-            subject,
+            system,
             settings,
             only: None,
             labels: false,
             tally: Arc::default(),
-            memory: None,
-            recalls: Arc::default(),
-            ways: Vec::new(),
+            cache: None,
+            thread_caches: Arc::default(),
+            recoveries: Vec::new(),
         }
     }
 
     /// Caches states and steps for a search with `threads` threads, until the process ends.
     pub(crate) fn interning(mut self, threads: usize) -> Self {
-        let memory = Memory::new(self.start.salt, threads);
-        self.memory = Some(Arc::new(memory));
-        self.start = self.held(&self.start);
+        let cache = StepCache::new(self.start.salt, threads);
+        self.cache = Some(Arc::new(cache));
+        self.start = self.intern_state(&self.start);
         self
     }
 
     /// The same model with its own counters and without a cache.
-    pub(crate) fn replaying(&self) -> Self {
-        let replaying = |ways: &Option<Arc<Ways>>| Some(Arc::new(ways.as_ref()?.replaying()));
+    pub(crate) fn uncached(&self) -> Self {
+        let uncached =
+            |ways: &Option<Arc<RecoveryCheck>>| Some(Arc::new(ways.as_ref()?.uncached()));
         let mut model = AnyModel {
-            memory: None,
-            ways: self.ways.iter().map(replaying).collect(),
-            ..self.afresh()
+            cache: None,
+            recoveries: self.recoveries.iter().map(uncached).collect(),
+            ..self.fresh_copy()
         };
-        model.start = model.held(&model.start);
+        model.start = model.intern_state(&model.start);
         model
     }
 
     /// The same cluster within other bounds, which must not change the configuration of a node.
-    pub(crate) fn within(&self, bounds: Bounds, subject: Arc<dyn Subject>) -> Self {
+    pub(crate) fn with_bounds(&self, bounds: Bounds, system: Arc<dyn DynSystem>) -> Self {
         assert_eq!(
-            subject.configs(),
-            self.subject.configs(),
+            system.configs(),
+            self.system.configs(),
             "other bounds may not change what nodes are told"
         );
         AnyModel {
@@ -142,24 +145,24 @@ impl AnyModel {
                 bounds,
                 ..self.settings
             },
-            subject,
-            ways: Vec::new(),
-            ..self.afresh()
+            system,
+            recoveries: Vec::new(),
+            ..self.fresh_copy()
         }
     }
 
     /// Judges only this property, even if it is known not to hold.
-    pub(crate) fn judging_only(mut self, property: Only) -> Self {
+    pub(crate) fn judging_only(mut self, property: OnlyProperty) -> Self {
         self.only = property;
-        self.properties = judged(&*self.subject, property);
+        self.properties = judged_properties(&*self.system, property);
         self
     }
 
-    pub(crate) fn afresh(&self) -> Self {
+    pub(crate) fn fresh_copy(&self) -> Self {
         AnyModel {
             labels: false,
             tally: Arc::default(),
-            recalls: Arc::default(),
+            thread_caches: Arc::default(),
             ..self.clone()
         }
     }
@@ -168,58 +171,58 @@ impl AnyModel {
         self.tally.is_stopped()
     }
 
-    pub(crate) fn goes_on(&self, state: &AnyCluster) -> bool {
+    pub(crate) fn may_expand(&self, state: &AnyCluster) -> bool {
         if self.is_stopped() || state.broken.is_some() {
             return false;
         }
-        let is_beyond = self.subject.is_beyond(&self.start, state);
+        let is_beyond = self.system.is_beyond(&self.start, state);
         if is_beyond {
-            self.tally.hit(Limit::Elections);
+            self.tally.mark_hit(Limit::Elections);
         }
         !is_beyond
     }
 
     /// A handle to a value, interned in one of the tables if there is a cache.
-    pub(crate) fn hold<T: Hash + Eq + Clone>(
+    pub(crate) fn intern<T: Hash + Eq + Clone>(
         &self,
-        table: fn(&Memory) -> &Table<T>,
+        table: fn(&StepCache) -> &InternTable<T>,
         value: T,
     ) -> Shared<T> {
-        match &self.memory {
-            Some(memory) => table(memory).put(value),
+        match &self.cache {
+            Some(cache) => table(cache).intern(value),
             None => value.into(),
         }
     }
 
-    pub(crate) fn recall(&self) -> Option<RefMut<'_, Recall>> {
-        self.memory.as_ref()?;
-        Some(self.recalls.get_or_default().borrow_mut())
+    pub(crate) fn thread_cache(&self) -> Option<RefMut<'_, ThreadCache>> {
+        self.cache.as_ref()?;
+        Some(self.thread_caches.get_or_default().borrow_mut())
     }
 
     pub(crate) fn count(&self, action: &Action) {
-        self.tally.action(action.kind());
-        if let Some(limit) = action.step.spends() {
-            self.tally.spent(limit);
+        self.tally.count_action(action.kind());
+        if let Some(limit) = action.step.spent_limit() {
+            self.tally.mark_spent(limit);
         }
     }
 
     /// Converts a state's components to this model's kind of handles.
-    pub(crate) fn held(&self, state: &AnyCluster) -> AnyCluster {
-        let mut held = state.clone();
-        for node in &mut held.nodes {
-            *node = self.hold(|it| &it.nodes, (**node).clone());
+    pub(crate) fn intern_state(&self, state: &AnyCluster) -> AnyCluster {
+        let mut copy = state.clone();
+        for node in &mut copy.nodes {
+            *node = self.intern(|it| &it.nodes, (**node).clone());
         }
-        let hold = |envelope: &AnyEnvelope| self.hold(|it| &it.envelopes, envelope.clone());
-        held.network = state.network.holding(hold);
-        held.history = self.hold(|it| &it.histories, (*state.history).clone());
-        held.ghost = self.hold(|it| &it.ghosts, (*state.ghost).clone());
-        held
+        let intern = |envelope: &AnyEnvelope| self.intern(|it| &it.envelopes, envelope.clone());
+        copy.network = state.network.map_handles(intern);
+        copy.history = self.intern(|it| &it.histories, (*state.history).clone());
+        copy.ghost = self.intern(|it| &it.ghosts, (*state.ghost).clone());
+        copy
     }
 }
 
-fn judged(subject: &dyn Subject, only: Only) -> Vec<AnyProperty> {
-    let mut properties = subject.properties();
-    properties.retain(|property| !property.is_weakness || only == Some(property.name));
+fn judged_properties(system: &dyn DynSystem, only: OnlyProperty) -> Vec<AnyProperty> {
+    let mut properties = system.properties();
+    properties.retain(|property| !property.is_optional || only == Some(property.name));
     properties
 }
 
@@ -232,29 +235,29 @@ impl stateright::Model for AnyModel {
     }
 
     fn actions(&self, state: &AnyCluster, actions: &mut Vec<Action>) {
-        if !self.goes_on(state) {
+        if !self.may_expand(state) {
             return;
         }
-        match self.recall() {
-            Some(mut recall) => {
-                let core = Print::core(state);
-                self.offered(&mut recall, state, core, actions);
-                self.expect(&recall, core, actions);
+        match self.thread_cache() {
+            Some(mut cache) => {
+                let core = StateHash::core(state);
+                self.cached_actions(&mut cache, state, core, actions);
+                self.prefetch_deltas(&cache, core, actions);
             }
-            None => self.enabled(state, actions),
+            None => self.enabled_actions(state, actions),
         }
         if self.labels {
             for action in actions {
-                action.label = Some(self.tell_action(state, action).into());
+                action.label = Some(self.describe_action(state, action).into());
             }
         }
     }
 
     fn next_state(&self, state: &AnyCluster, action: Action) -> Option<AnyCluster> {
         self.count(&action);
-        Some(match self.recall() {
-            Some(mut recall) => self.next(&mut recall, state, &action),
-            None => self.perform(state, &action),
+        Some(match self.thread_cache() {
+            Some(mut cache) => self.cached_successor(&mut cache, state, &action),
+            None => self.successor(state, &action),
         })
     }
 
@@ -263,8 +266,8 @@ impl stateright::Model for AnyModel {
     }
 
     fn format_step(&self, state: &AnyCluster, action: Action) -> Option<String> {
-        let next = self.perform(state, &action);
-        Some(self.tell_changes(state, &action, &next).join("\n"))
+        let next = self.successor(state, &action);
+        Some(self.describe_changes(state, &action, &next).join("\n"))
     }
 
     fn properties(&self) -> Vec<Always<Self>> {
@@ -289,9 +292,9 @@ impl<S: ModelSystem> Model<S> {
 
     /// Creates a model whose fingerprints depend on `salt`.
     pub fn salted(system: S, settings: Settings, salt: u64) -> Self {
-        let subject = Arc::new(Typed::new(system, settings.bounds.nodes));
+        let subject = Arc::new(TypedSystem::new(system, settings.bounds.nodes));
         Model {
-            model: AnyModel::new(subject, &Outline::of::<S>(), settings, salt),
+            model: AnyModel::new(subject, &SystemSpec::of::<S>(), settings, salt),
             system: PhantomData,
         }
     }
@@ -312,7 +315,7 @@ impl<S: ModelSystem> stateright::Model for Model<S> {
 
     fn init_states(&self) -> Vec<Cluster<S>> {
         let states = self.model.init_states().into_iter();
-        states.map(Cluster::owning).collect()
+        states.map(Cluster::from_state).collect()
     }
 
     fn actions(&self, state: &Cluster<S>, actions: &mut Vec<Action>) {
@@ -320,7 +323,9 @@ impl<S: ModelSystem> stateright::Model for Model<S> {
     }
 
     fn next_state(&self, state: &Cluster<S>, action: Action) -> Option<Cluster<S>> {
-        self.model.next_state(state, action).map(Cluster::owning)
+        self.model
+            .next_state(state, action)
+            .map(Cluster::from_state)
     }
 
     fn format_action(&self, action: &Action) -> String {

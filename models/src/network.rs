@@ -48,7 +48,7 @@ pub struct Envelope<M: Machine> {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Network {
     /// Messages in a canonical order, including duplicates.
-    Bag(Envelopes),
+    Bag(EnvelopeBag),
     /// Sessions. The lane from `a` to `b` has the index `(a - 1) * nodes + b - 1`.
     Lanes {
         /// The number of nodes.
@@ -58,7 +58,7 @@ pub enum Network {
     },
 }
 
-type Envelopes = SmallVec<[Shared<AnyEnvelope>; 8]>;
+type EnvelopeBag = SmallVec<[Shared<AnyEnvelope>; 8]>;
 
 /// One direction of a session.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -85,7 +85,7 @@ pub enum LaneState {
 impl Network {
     pub(crate) fn new(nodes: u8, channel: Channel) -> Self {
         match channel {
-            Channel::Unordered => Network::Bag(Envelopes::new()),
+            Channel::Unordered => Network::Bag(EnvelopeBag::new()),
             Channel::Fifo => {
                 let lane = Lane {
                     state: LaneState::Up,
@@ -120,7 +120,7 @@ impl Network {
 
     /// The same messages, with their handles.
     pub(crate) fn handles(&self) -> impl Iterator<Item = &Shared<AnyEnvelope>> {
-        let bag = self.different().map(|(_, envelope)| envelope);
+        let bag = self.distinct().map(|(_, envelope)| envelope);
         let queued = self.lanes().iter().flat_map(|lane| &lane.queue);
         bag.chain(queued.filter(|envelope| envelope.from != envelope.to))
     }
@@ -141,7 +141,7 @@ impl Network {
                 .filter(|it| arrives && it.from != it.to)?;
             Some((slot as u16, head))
         });
-        self.different().chain(heads)
+        self.distinct().chain(heads)
     }
 
     pub(crate) fn bag(&self) -> &[Shared<AnyEnvelope>] {
@@ -151,29 +151,32 @@ impl Network {
         }
     }
 
-    pub(crate) fn different(&self) -> impl Iterator<Item = (u16, &Shared<AnyEnvelope>)> + '_ {
+    pub(crate) fn distinct(&self) -> impl Iterator<Item = (u16, &Shared<AnyEnvelope>)> + '_ {
         let bag = self.bag();
         let first = |(slot, _): &(usize, _)| *slot == 0 || bag[*slot] != bag[*slot - 1];
         let slots = bag.iter().enumerate().filter(first);
         slots.map(|(slot, envelope)| (slot as u16, envelope))
     }
 
-    pub(crate) fn holding(&self, hold: impl Fn(&AnyEnvelope) -> Shared<AnyEnvelope>) -> Self {
-        let mut held = self.clone();
-        if let Network::Lanes { lanes, .. } = &mut held {
+    pub(crate) fn map_handles(
+        &self,
+        convert: impl Fn(&AnyEnvelope) -> Shared<AnyEnvelope>,
+    ) -> Self {
+        let mut copy = self.clone();
+        if let Network::Lanes { lanes, .. } = &mut copy {
             let queues = lanes.iter_mut().flat_map(|lane| &mut lane.queue);
-            queues.for_each(|envelope| *envelope = hold(envelope));
+            queues.for_each(|envelope| *envelope = convert(envelope));
         }
         // The order of a bag depends on the kind of its handles.
-        held.lose_all();
+        copy.lose_all();
         self.bag()
             .iter()
-            .for_each(|envelope| held.send(hold(envelope)));
-        held
+            .for_each(|envelope| copy.send(convert(envelope)));
+        copy
     }
 
     /// The next possible session reports: the node, its peer, and whether the session is up.
-    pub(crate) fn tellable(&self) -> impl Iterator<Item = (NodeId, NodeId, bool)> + '_ {
+    pub(crate) fn link_events(&self) -> impl Iterator<Item = (NodeId, NodeId, bool)> + '_ {
         self.pairs()
             .filter_map(|(from, to)| match self.lane(from, to).state {
                 LaneState::Rising => Some((to, from, true)),
@@ -213,7 +216,7 @@ impl Network {
         }
         match self {
             Network::Bag(bag) => {
-                let before = |other: &Shared<AnyEnvelope>| in_bag(other, &envelope).is_lt();
+                let before = |other: &Shared<AnyEnvelope>| bag_order(other, &envelope).is_lt();
                 bag.insert(bag.partition_point(before), envelope);
             }
             Network::Lanes { .. } => {
@@ -235,7 +238,7 @@ impl Network {
     /// The same network without the slots in the bit set `gone`.
     pub(crate) fn without(&self, gone: u64) -> Self {
         let mut network = self.clone();
-        slots(gone).for_each(|slot| network.take(slot));
+        set_bits(gone).for_each(|slot| network.take(slot));
         network
     }
 
@@ -262,7 +265,7 @@ impl Network {
         }
     }
 
-    pub(crate) fn tell(&mut self, node: NodeId, peer: NodeId, up: bool) {
+    pub(crate) fn notify(&mut self, node: NodeId, peer: NodeId, up: bool) {
         let lane = self.lane_mut(peer, node);
         if up {
             lane.state = LaneState::Up;
@@ -270,13 +273,13 @@ impl Network {
             lane.state = LaneState::Down;
             lane.queue.clear();
         }
-        self.rise(node, peer);
+        self.reconnect(node, peer);
     }
 
     pub(crate) fn cut(&mut self, a: NodeId, b: NodeId) {
-        self.end(a, b);
-        self.end(b, a);
-        self.rise(a, b);
+        self.end_lane(a, b);
+        self.end_lane(b, a);
+        self.reconnect(a, b);
     }
 
     pub(crate) fn crash(&mut self, node: NodeId) {
@@ -287,13 +290,13 @@ impl Network {
             let inward = self.lane_mut(peer, node);
             inward.state = LaneState::Down;
             inward.queue.clear();
-            self.end(node, peer);
-            self.rise(node, peer);
+            self.end_lane(node, peer);
+            self.reconnect(node, peer);
         }
     }
 
     /// Ends the session. The receiver does not know yet, unless it never knew of the session.
-    fn end(&mut self, from: NodeId, to: NodeId) {
+    fn end_lane(&mut self, from: NodeId, to: NodeId) {
         let lane = self.lane_mut(from, to);
         match lane.state {
             LaneState::Up => lane.state = LaneState::Broken,
@@ -305,7 +308,7 @@ impl Network {
         }
     }
 
-    fn rise(&mut self, a: NodeId, b: NodeId) {
+    fn reconnect(&mut self, a: NodeId, b: NodeId) {
         let down = |lane: &Lane| lane.state == LaneState::Down;
         if down(self.lane(a, b)) && down(self.lane(b, a)) {
             self.lane_mut(a, b).state = LaneState::Rising;
@@ -345,7 +348,7 @@ fn lane_slot(nodes: u8, from: NodeId, to: NodeId) -> usize {
 }
 
 /// The slots in a bit set, the last first: if it is taken, the others keep their numbers.
-pub(crate) fn slots(mut set: u64) -> impl Iterator<Item = u16> {
+pub(crate) fn set_bits(mut set: u64) -> impl Iterator<Item = u16> {
     std::iter::from_fn(move || {
         let slot = set.checked_ilog2()?;
         set ^= 1 << slot;
@@ -354,7 +357,7 @@ pub(crate) fn slots(mut set: u64) -> impl Iterator<Item = u16> {
 }
 
 /// The order of a bag. Comparing the hashes of interned messages is cheaper than comparing them.
-fn in_bag(one: &Shared<AnyEnvelope>, other: &Shared<AnyEnvelope>) -> Ordering {
+fn bag_order(one: &Shared<AnyEnvelope>, other: &Shared<AnyEnvelope>) -> Ordering {
     let by_hash = one.content_hash().cmp(&other.content_hash());
     by_hash.then_with(|| one.order(other))
 }
@@ -391,7 +394,7 @@ mod tests {
     }
 
     fn tellable(network: &Network) -> Vec<(NodeId, NodeId, bool)> {
-        network.tellable().collect()
+        network.link_events().collect()
     }
 
     #[test]
@@ -405,9 +408,9 @@ mod tests {
         let (slot, ..) = network.deliverable().next().expect("a message");
         network.take(slot);
         assert_eq!(tellable(&network), [(B, A, false), (A, B, false)]);
-        network.tell(B, A, false);
+        network.notify(B, A, false);
         assert!(network.is_empty(), "what did not arrive is lost");
-        network.tell(A, B, false);
+        network.notify(A, B, false);
         assert_eq!(tellable(&network), [(B, A, true), (A, B, true)]);
     }
 
@@ -420,10 +423,10 @@ mod tests {
             [(B, A, false)],
             "a new incarnation hears of no old end"
         );
-        network.tell(B, A, false);
+        network.notify(B, A, false);
         send(&mut network, A, B);
         assert!(network.is_empty());
-        network.tell(A, B, true);
+        network.notify(A, B, true);
         send(&mut network, A, B);
         assert_eq!(network.len(), 1);
         assert_eq!(
@@ -431,7 +434,7 @@ mod tests {
             0,
             "the receiver is told first"
         );
-        network.tell(B, A, true);
+        network.notify(B, A, true);
         assert_eq!(network.deliverable().count(), 1);
     }
 

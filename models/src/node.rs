@@ -57,13 +57,13 @@ pub struct Node<M: Machine> {
     durable: Shared<M::Durable>,
     /// Persists that were requested but are not durable yet, oldest first.
     outstanding: Vec<Vec<M::Record>>,
-    held: Vec<Held<M>>,
+    held: Vec<GatedOutput<M>>,
     timers: Set<M::Timer>,
     clock: Clock,
 }
 
 #[derive(Clone, PartialEq, Eq, Hash)]
-struct Held<M: Machine> {
+struct GatedOutput<M: Machine> {
     /// The number of oldest outstanding persists that it waits for.
     behind: usize,
     departure: Departure<M>,
@@ -163,8 +163,7 @@ impl<M: Machine> Node<M> {
     }
 
     fn forget_held(&mut self, peer: NodeId) {
-        let is_to =
-            |held: &Held<M>| matches!(held.departure, Departure::Send { to, .. } if to == peer);
+        let is_to = |held: &GatedOutput<M>| matches!(held.departure, Departure::Send { to, .. } if to == peer);
         self.held.retain(|held| !is_to(held));
     }
 
@@ -192,40 +191,40 @@ impl<M: Machine> Node<M> {
     pub fn react(&self, stimulus: &Stimulus<M>, host: Host<'_, M>) -> Reaction<M> {
         match stimulus {
             Stimulus::Input(input) => {
-                let mut running = Running::new(self.clone(), host);
+                let mut stepper = NodeStepper::new(self.clone(), host);
                 match input {
                     Input::Timer(timer) => {
-                        running.node.timers.remove(timer);
+                        stepper.node.timers.remove(timer);
                     }
                     // Messages of that session do not leave in a later one.
-                    Input::Link { peer, up: false } => running.node.forget_held(*peer),
+                    Input::Link { peer, up: false } => stepper.node.forget_held(*peer),
                     _ => {}
                 }
-                running.step(input.clone());
-                running.finish()
+                stepper.step(input.clone());
+                stepper.finish()
             }
             Stimulus::Complete(count) => {
-                let mut running = Running::new(self.clone(), host);
-                running.complete(*count);
-                running.finish()
+                let mut stepper = NodeStepper::new(self.clone(), host);
+                stepper.complete(*count);
+                stepper.finish()
             }
             Stimulus::Crash(kept) => self.crash(*kept, false, host),
             Stimulus::Damage(kept) => self.crash(*kept, true, host),
             Stimulus::Tick => {
-                let mut running = Running::new(self.clone(), host);
-                running.node.clock.0 += 1;
-                running.finish()
+                let mut stepper = NodeStepper::new(self.clone(), host);
+                stepper.node.clock.0 += 1;
+                stepper.finish()
             }
         }
     }
 
     fn crash(&self, kept: usize, damages: bool, host: Host<'_, M>) -> Reaction<M> {
         let mut durable = self.durable.clone();
-        let mut passed = written::<M>(&mut durable, &self.outstanding[..kept]);
+        let mut passed = apply_persists::<M>(&mut durable, &self.outstanding[..kept]);
         if damages {
             let mut damaged = (*durable).clone();
             if !M::damage(&mut damaged) {
-                return Running::new(self.clone(), host).finish();
+                return NodeStepper::new(self.clone(), host).finish();
             }
             let before = std::mem::replace(&mut durable, damaged.into());
             passed.extend((kept > 0).then_some(before));
@@ -253,14 +252,14 @@ impl<M: Machine> Node<M> {
             timers: Set::default(),
             clock,
         };
-        let mut running = Running::new(node, host);
-        running.wrote = wrote;
-        running.take(outputs.take());
-        running.finish()
+        let mut stepper = NodeStepper::new(node, host);
+        stepper.wrote = wrote;
+        stepper.handle_outputs(outputs.take());
+        stepper.finish()
     }
 }
 
-fn written<M: Machine>(
+fn apply_persists<M: Machine>(
     durable: &mut Shared<M::Durable>,
     persists: &[Vec<M::Record>],
 ) -> Vec<Shared<M::Durable>> {
@@ -278,7 +277,7 @@ fn written<M: Machine>(
     passed
 }
 
-struct Running<'a, M: Machine> {
+struct NodeStepper<'a, M: Machine> {
     node: Node<M>,
     wrote: bool,
     passed: Vec<Shared<M::Durable>>,
@@ -287,9 +286,9 @@ struct Running<'a, M: Machine> {
     host: Host<'a, M>,
 }
 
-impl<'a, M: Machine> Running<'a, M> {
+impl<'a, M: Machine> NodeStepper<'a, M> {
     fn new(node: Node<M>, host: Host<'a, M>) -> Self {
-        Running {
+        NodeStepper {
             node,
             wrote: false,
             passed: Vec::new(),
@@ -316,16 +315,16 @@ impl<'a, M: Machine> Running<'a, M> {
     fn step(&mut self, input: Input<M>) {
         let mut outputs = Outputs::new();
         self.node.machine.step(self.context(), input, &mut outputs);
-        self.take(outputs.take());
+        self.handle_outputs(outputs.take());
     }
 
-    fn take(&mut self, outputs: Vec<Output<M>>) {
+    fn handle_outputs(&mut self, outputs: Vec<Output<M>>) {
         let at_once = match self.host.granularity {
             Granularity::Atomic => true,
             Granularity::Staged => self.may_complete_at_once(&outputs),
         };
         for output in outputs {
-            self.take_one(output);
+            self.handle_output(output);
         }
         match self.host.granularity {
             Granularity::Atomic => {
@@ -338,14 +337,14 @@ impl<'a, M: Machine> Running<'a, M> {
         }
     }
 
-    fn take_one(&mut self, output: Output<M>) {
+    fn handle_output(&mut self, output: Output<M>) {
         match output {
             Output::Persist(records) => self.node.outstanding.push(records),
             Output::Send { to, message, gate } => {
-                self.leave(gate, Departure::Send { to, message });
+                self.send_or_hold(gate, Departure::Send { to, message });
             }
             Output::Answer { id, outcome, gate } => {
-                self.leave(gate, Departure::Answer { id, outcome });
+                self.send_or_hold(gate, Departure::Answer { id, outcome });
             }
             Output::SetTimer { timer, span } => {
                 self.timers.push((timer, Some(span)));
@@ -358,7 +357,7 @@ impl<'a, M: Machine> Running<'a, M> {
         }
     }
 
-    fn leave(&mut self, gate: Gate, departure: Departure<M>) {
+    fn send_or_hold(&mut self, gate: Gate, departure: Departure<M>) {
         let behind = match gate {
             Gate::Durable => self.node.outstanding.len(),
             Gate::Now => 0,
@@ -366,7 +365,7 @@ impl<'a, M: Machine> Running<'a, M> {
         if behind == 0 && self.node.held.is_empty() {
             self.left.push(departure);
         } else {
-            self.node.held.push(Held { behind, departure });
+            self.node.held.push(GatedOutput { behind, departure });
         }
     }
 
@@ -376,7 +375,7 @@ impl<'a, M: Machine> Running<'a, M> {
         if std::mem::replace(&mut self.wrote, true) {
             self.passed.push(self.node.durable.clone());
         }
-        let passed = written::<M>(&mut self.node.durable, &done);
+        let passed = apply_persists::<M>(&mut self.node.durable, &done);
         self.passed.extend(passed);
         for held in &mut self.node.held {
             held.behind = held.behind.saturating_sub(count);
@@ -411,12 +410,12 @@ impl<'a, M: Machine> Running<'a, M> {
     }
 
     fn only_forgets(&self) -> bool {
-        let mut told = self.node.machine.clone();
+        let mut stepped = self.node.machine.clone();
         let mut forgot = self.node.machine.clone();
         let mut outputs = Outputs::new();
-        told.step(self.context(), Input::Persisted(1), &mut outputs);
+        stepped.step(self.context(), Input::Persisted(1), &mut outputs);
         forgot.forget_outstanding(1);
-        outputs.is_empty() && told == forgot
+        outputs.is_empty() && stepped == forgot
     }
 }
 

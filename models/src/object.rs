@@ -17,33 +17,33 @@ pub trait Object<S: ModelSystem>: 'static {
 
     /// The call of a planned operation. `None` if the operation promises less than the object does
     /// and is not judged.
-    fn call(system: &S, operation: &S::Operation) -> Option<Call<S, Self>>;
+    fn call(system: &S, operation: &S::Operation) -> Option<SpecCall<S, Self>>;
 
     /// The object's result, from a response that has one.
-    fn returned(response: &Response<S>) -> Return<S, Self>;
+    fn returned(response: &Response<S>) -> SpecReturn<S, Self>;
 }
 
-type Call<S, O> = <<O as Object<S>>::Specification as Specification>::Call;
-type Return<S, O> = <<O as Object<S>>::Specification as Specification>::Return;
+type SpecCall<S, O> = <<O as Object<S>>::Specification as Specification>::Call;
+type SpecReturn<S, O> = <<O as Object<S>>::Specification as Specification>::Return;
 
 /// The specification of a system's object.
 pub type SpecificationOf<S> = <<S as ModelSystem>::Object as Object<S>>::Specification;
 /// A call of a system's object.
-pub type CallOf<S> = Call<S, <S as ModelSystem>::Object>;
+pub type CallOf<S> = SpecCall<S, <S as ModelSystem>::Object>;
 /// A result of a system's object.
-pub type ReturnOf<S> = Return<S, <S as ModelSystem>::Object>;
+pub type ReturnOf<S> = SpecReturn<S, <S as ModelSystem>::Object>;
 /// The history of a system's clients.
 pub type HistoryOf<S> = History<Response<S>, SpecificationOf<S>>;
 
 /// An object without calls, for systems whose client history is not judged.
 #[derive(Clone, Copy, Debug)]
-pub struct Unjudged;
+pub struct NoObject;
 
-impl<S: ModelSystem> Object<S> for Unjudged {
-    type Specification = Unjudged;
+impl<S: ModelSystem> Object<S> for NoObject {
+    type Specification = NoObject;
 
-    fn specification() -> Unjudged {
-        Unjudged
+    fn specification() -> NoObject {
+        NoObject
     }
 
     fn call(_: &S, _: &S::Operation) -> Option<Infallible> {
@@ -53,7 +53,7 @@ impl<S: ModelSystem> Object<S> for Unjudged {
     fn returned(_: &Response<S>) {}
 }
 
-impl Specification for Unjudged {
+impl Specification for NoObject {
     type State = ();
     type Call = Infallible;
     type Return = ();
@@ -64,3 +64,6 @@ impl Specification for Unjudged {
         match *call {}
     }
 }
+
+#[doc(hidden)] // former names
+pub use self::NoObject as Unjudged;

@@ -10,27 +10,27 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 #[derive(Clone)]
-pub struct Opaque(Arc<dyn Anything>);
+pub struct AnyValue(Arc<dyn DynValue>);
 
-trait Anything: Any + Debug + Send + Sync {
-    fn equals(&self, other: &dyn Anything) -> bool;
-    fn feed(&self, hasher: &mut dyn Hasher);
+trait DynValue: Any + Debug + Send + Sync {
+    fn dyn_eq(&self, other: &dyn DynValue) -> bool;
+    fn dyn_hash(&self, hasher: &mut dyn Hasher);
 }
 
-impl<T: Any + Debug + Eq + Hash + Send + Sync> Anything for T {
-    fn equals(&self, other: &dyn Anything) -> bool {
+impl<T: Any + Debug + Eq + Hash + Send + Sync> DynValue for T {
+    fn dyn_eq(&self, other: &dyn DynValue) -> bool {
         let other: &dyn Any = other;
         other.downcast_ref::<T>().is_some_and(|other| self == other)
     }
 
-    fn feed(&self, mut hasher: &mut dyn Hasher) {
+    fn dyn_hash(&self, mut hasher: &mut dyn Hasher) {
         self.hash(&mut hasher);
     }
 }
 
-impl Opaque {
+impl AnyValue {
     pub(crate) fn new<T: Any + Debug + Eq + Hash + Send + Sync>(value: T) -> Self {
-        Opaque(Arc::new(value))
+        AnyValue(Arc::new(value))
     }
 
     pub(crate) fn get<T: Any>(&self) -> &T {
@@ -39,21 +39,21 @@ impl Opaque {
     }
 }
 
-impl PartialEq for Opaque {
+impl PartialEq for AnyValue {
     fn eq(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.0, &other.0) || (*self.0).equals(&*other.0)
+        Arc::ptr_eq(&self.0, &other.0) || (*self.0).dyn_eq(&*other.0)
     }
 }
 
-impl Eq for Opaque {}
+impl Eq for AnyValue {}
 
-impl Hash for Opaque {
+impl Hash for AnyValue {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        (*self.0).feed(state);
+        (*self.0).dyn_hash(state);
     }
 }
 
-impl Debug for Opaque {
+impl Debug for AnyValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(f)
     }
@@ -63,16 +63,16 @@ impl Debug for Opaque {
 #[derive(Clone)]
 pub struct Labelled<L> {
     label: L,
-    value: Opaque,
+    value: AnyValue,
 }
 
 impl<L> Labelled<L> {
     pub(crate) fn new<T: Any + Debug + Eq + Hash + Send + Sync>(label: L, value: T) -> Self {
-        let value = Opaque::new(value);
+        let value = AnyValue::new(value);
         Labelled { label, value }
     }
 
-    pub(crate) fn value(&self) -> &Opaque {
+    pub(crate) fn value(&self) -> &AnyValue {
         &self.value
     }
 }

@@ -9,25 +9,25 @@ use std::sync::Once;
 
 thread_local! {
     static CATCHING: Cell<bool> = const { Cell::new(false) };
-    static SAID: RefCell<String> = const { RefCell::new(String::new()) };
+    static MESSAGE: RefCell<String> = const { RefCell::new(String::new()) };
 }
 
 /// Runs `work` and returns the message if it panics.
-pub(crate) fn caught<T>(work: impl FnOnce() -> T) -> Result<T, String> {
-    install();
+pub(crate) fn catch_panic<T>(work: impl FnOnce() -> T) -> Result<T, String> {
+    install_hook();
     let outer = CATCHING.replace(true);
     let result = panic::catch_unwind(AssertUnwindSafe(work));
     CATCHING.set(outer);
-    result.map_err(|_| SAID.take())
+    result.map_err(|_| MESSAGE.take())
 }
 
 /// Formats something with a system's own code, and reports a panic in its place.
-pub(crate) fn told(tell: impl FnOnce() -> String) -> String {
-    caught(tell).unwrap_or_else(|said| format!("(formatting it panics: {said})"))
+pub(crate) fn try_format(format: impl FnOnce() -> String) -> String {
+    catch_panic(format).unwrap_or_else(|panic| format!("(formatting it panics: {panic})"))
 }
 
-/// Installs a hook that silences panics which [`caught`] is about to catch.
-fn install() {
+/// Installs a hook that silences panics which [`catch_panic`] is about to catch.
+fn install_hook() {
     static INSTALLED: Once = Once::new();
     INSTALLED.call_once(|| {
         let previous = panic::take_hook();
@@ -38,7 +38,7 @@ fn install() {
                 .map(|at| format!(" ({at})"))
                 .unwrap_or_default();
             match CATCHING.get() {
-                true => SAID.set(format!("{message}{place}")),
+                true => MESSAGE.set(format!("{message}{place}")),
                 false => previous(info),
             }
         }));
@@ -51,8 +51,8 @@ mod tests {
 
     #[test]
     fn a_panic_is_what_it_said_and_where() {
-        assert_eq!(caught(|| 1), Ok(1));
-        let said = caught(|| panic!("term {} went back", 3)).unwrap_err();
+        assert_eq!(catch_panic(|| 1), Ok(1));
+        let said = catch_panic(|| panic!("term {} went back", 3)).unwrap_err();
         assert!(
             said.starts_with("term 3 went back (") && said.contains("panics.rs:"),
             "{said}"

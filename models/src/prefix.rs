@@ -6,49 +6,49 @@
 
 use std::sync::Arc;
 
-use crate::action::{Action, Step};
+use crate::action::{Action, ModelStep};
 use crate::bounds::{Bounds, Granularity, Limit, Reductions};
 use crate::check::CheckError;
-use crate::cluster::{ALL, AnyCluster, Cluster};
+use crate::cluster::{ALL_TOUCHED, AnyCluster, Cluster};
+use crate::dyn_system::{AnyPrefix, CueKind, SystemSpec};
 use crate::model::{AnyModel, Settings};
-use crate::path::Walk;
-use crate::subject::{AnyPrefix, CueKind, Outline};
-use crate::system::{Cue, ModelSystem, Prefix};
+use crate::path::StatePath;
+use crate::system::{ModelSystem, Prefix, PrefixStep};
 
 const SETTLE_MAX: usize = 10_000;
 
 /// Takes the steps of a prefix until one breaks a judged property.
-pub(crate) fn play(
-    asking: &AnyModel,
-    outline: &Outline,
+pub(crate) fn play_prefix(
+    base: &AnyModel,
+    outline: &SystemSpec,
     prefix: &AnyPrefix,
-) -> Result<(AnyModel, Walk), CheckError> {
-    let settings = asking.settings;
-    require(settings.bounds, prefix)?;
-    let mut generous = settings;
-    generous.bounds = unlimited(settings.bounds);
-    generous.reductions.loss = false;
+) -> Result<(AnyModel, StatePath), CheckError> {
+    let settings = base.settings;
+    check_bounds(settings.bounds, prefix)?;
+    let mut relaxed = settings;
+    relaxed.bounds = unlimited(settings.bounds);
+    relaxed.reductions.loss = false;
     // Scripts only name persists that need a separate action.
-    generous.reductions.at_once = true;
-    let subject = Arc::clone(&asking.subject);
-    let mut model = AnyModel::new(subject, outline, generous, asking.start.salt);
-    model.only = asking.only;
-    let mut walk = Walk::new(&model);
+    relaxed.reductions.at_once = true;
+    let system = Arc::clone(&base.system);
+    let mut model = AnyModel::new(system, outline, relaxed, base.start.salt);
+    model.only = base.only;
+    let mut walk = StatePath::new(&model);
     for (index, cue) in prefix.cues.iter().enumerate() {
-        if walk.broken.is_none() && !follow(&model, &mut walk, &cue.does) {
+        if walk.broken.is_none() && !take_cue(&model, &mut walk, &cue.kind) {
             return Err(CheckError::PrefixDoesNotFit {
                 prefix: prefix.name,
                 number: index + 1,
-                cue: cue.told.clone(),
+                cue: cue.text.clone(),
             });
         }
     }
-    walk.end.refill(&settings.bounds);
-    walk.end.touched = ALL;
+    walk.end.reset_budget(&settings.bounds);
+    walk.end.touched = ALL_TOUCHED;
     Ok((model, walk))
 }
 
-fn require(bounds: Bounds, prefix: &AnyPrefix) -> Result<(), CheckError> {
+fn check_bounds(bounds: Bounds, prefix: &AnyPrefix) -> Result<(), CheckError> {
     let too_few = |what: String| CheckError::PrefixNeeds {
         prefix: prefix.name,
         what,
@@ -74,13 +74,13 @@ pub fn end_of<S: ModelSystem>(name: &str, bounds: Bounds) -> Cluster<S> {
         granularity: Granularity::Staged,
         reductions: Reductions::ALL,
     };
-    let outline = Outline::of::<S>();
-    let subject = (outline.within)(&bounds, None);
-    let prefix = subject.prefix(name).expect("a prefix");
-    let model = AnyModel::new(subject, &outline, settings, 0);
-    let (_, walk) = play(&model, &outline, &prefix).expect("a prefix that fits");
+    let outline = SystemSpec::of::<S>();
+    let system = (outline.build)(&bounds, None);
+    let prefix = system.prefix(name).expect("a prefix");
+    let model = AnyModel::new(system, &outline, settings, 0);
+    let (_, walk) = play_prefix(&model, &outline, &prefix).expect("a prefix that fits");
     assert!(walk.broken.is_none());
-    Cluster::owning(walk.end)
+    Cluster::from_state(walk.end)
 }
 
 /// A prefix for three nodes.
@@ -88,7 +88,7 @@ pub fn of_three<S: ModelSystem, const N: usize>(
     name: &'static str,
     about: &'static str,
     needs: &'static [(Limit, u8)],
-    acts: [Vec<Cue<S::Machine>>; N],
+    acts: [Vec<PrefixStep<S::Machine>>; N],
 ) -> Prefix<S> {
     Prefix::new(name, about)
         .with_needs(needs)
@@ -107,9 +107,10 @@ pub(crate) fn unlimited(bounds: Bounds) -> Bounds {
 }
 
 /// Takes the steps of a cue. Returns whether that is possible.
-fn follow(model: &AnyModel, walk: &mut Walk, cue: &CueKind) -> bool {
-    let fits =
-        |state: &AnyCluster, action: &Action| !action.unheard && cue.fits(state, action.step);
+fn take_cue(model: &AnyModel, walk: &mut StatePath, cue: &CueKind) -> bool {
+    let fits = |state: &AnyCluster, action: &Action| {
+        !action.answer_lost && cue.matches(state, action.step)
+    };
     match cue {
         CueKind::Persist(node) if walk.end.node(*node).outstanding == 0 => true,
         CueKind::Lose(_) | CueKind::Settle(..) => {
@@ -120,33 +121,33 @@ fn follow(model: &AnyModel, walk: &mut Walk, cue: &CueKind) -> bool {
 }
 
 impl CueKind {
-    fn fits(&self, state: &AnyCluster, step: Step) -> bool {
+    fn matches(&self, state: &AnyCluster, step: ModelStep) -> bool {
         match (self, step) {
             (CueKind::Exact(wanted), _) => *wanted == Some(step),
-            (_, Step::Deliver { copy: true, .. }) => false,
-            (CueKind::Deliver(fits), Step::Deliver { slot, .. })
-            | (CueKind::Lose(fits), Step::Lose { slot }) => fits(state.network.at(slot)),
-            (CueKind::Expire(id, name), Step::Expire { node, timer, .. }) => {
+            (_, ModelStep::Deliver { copy: true, .. }) => false,
+            (CueKind::Deliver(fits), ModelStep::Deliver { slot, .. })
+            | (CueKind::Lose(fits), ModelStep::Lose { slot }) => fits(state.network.at(slot)),
+            (CueKind::Expire(id, name), ModelStep::Expire { node, timer, .. }) => {
                 (*id, *name) == (node, timer)
             }
-            (CueKind::Persist(id), Step::Persist { node, count }) => {
+            (CueKind::Persist(id), ModelStep::Persist { node, count }) => {
                 *id == node && count == state.node(node).outstanding
             }
-            (CueKind::Tell(id, other), Step::Tell { node, peer, .. }) => {
+            (CueKind::Tell(id, other), ModelStep::Tell { node, peer, .. }) => {
                 (*id, *other) == (node, peer)
             }
             (
                 CueKind::Request(index, id),
-                Step::Request {
+                ModelStep::Request {
                     operation, node, ..
                 },
             ) => (*index, *id) == (operation.into(), node),
-            (CueKind::Settle(nodes, stays), Step::Deliver { slot, to, .. }) => {
+            (CueKind::Settle(nodes, stays), ModelStep::Deliver { slot, to, .. }) => {
                 let envelope = state.network.at(slot);
                 nodes.contains(&envelope.from) && nodes.contains(&to) && !stays(envelope)
             }
-            (CueKind::Settle(nodes, _), Step::Persist { node, .. }) => nodes.contains(&node),
-            (CueKind::Settle(nodes, _), Step::Tell { node, peer, .. }) => {
+            (CueKind::Settle(nodes, _), ModelStep::Persist { node, .. }) => nodes.contains(&node),
+            (CueKind::Settle(nodes, _), ModelStep::Tell { node, peer, .. }) => {
                 nodes.contains(&node) && nodes.contains(&peer)
             }
             _ => false,

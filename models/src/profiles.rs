@@ -30,9 +30,9 @@ impl Report {
         };
         let wrong: Vec<_> = reports.iter().map(|(_, report)| refuted(report)).collect();
         let reports = reports.into_iter().map(|(_, report)| report);
-        let joined = reports.reduce(joined).expect("at least one search");
+        let merged = reports.reduce(merge_reports).expect("at least one search");
         // A goal that another search reached is no failure of this one.
-        let known = refuted(&joined);
+        let known = refuted(&merged);
         for (profile, wrong) in profiles.iter_mut().zip(wrong) {
             let mut wrong = wrong.iter();
             let wrong = wrong.find(|(name, _)| known.iter().any(|known| known.0 == *name));
@@ -47,9 +47,9 @@ impl Report {
             }
         }
         Report {
-            verdict: verdict(&joined.properties, &profiles),
+            verdict: verdict(&merged.properties, &profiles),
             profiles,
-            ..joined
+            ..merged
         }
     }
 
@@ -87,7 +87,7 @@ impl Report {
     }
 }
 
-fn joined(one: Report, other: Report) -> Report {
+fn merge_reports(one: Report, other: Report) -> Report {
     let mut all = Report {
         states_generated: one.states_generated + other.states_generated,
         states_unique: one.states_unique + other.states_unique,
@@ -126,14 +126,14 @@ fn joined(one: Report, other: Report) -> Report {
             (known.name, known.kind) == (property.name, property.kind)
         };
         match all.properties.iter_mut().find(same) {
-            Some(known) => join(known, property),
+            Some(known) => merge_property(known, property),
             None => all.properties.push(property),
         }
     }
     all
 }
 
-fn join(known: &mut PropertyReport, other: PropertyReport) {
+fn merge_property(known: &mut PropertyReport, other: PropertyReport) {
     use PropertyResult::{Holds, NotReached, NotTested, Reached, Unknown, Violated};
     let count = known.count.map(|count| count + other.count.unwrap_or(0));
     match (known.result, other.result) {

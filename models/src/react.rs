@@ -2,14 +2,14 @@
 
 use tribunal_machine::machine::NodeId;
 
-use crate::action::{Action, Step};
+use crate::action::{Action, ModelStep};
 use crate::cluster::AnyCluster;
+use crate::dyn_system::{AnyInput, AnyOutput, TimerChange};
 use crate::labels::AnyNode;
-use crate::memo::{Reaction, ReactionKey};
+use crate::memo::{AnyReaction, ReactionKey};
 use crate::model::AnyModel;
-use crate::panics::caught;
+use crate::panics::catch_panic;
 use crate::shared::Shared;
-use crate::subject::{Cause, Left, TimerChange};
 
 /// The most requests of one operation that can be told apart.
 pub(crate) const ATTEMPTS_MAX: u8 = 64;
@@ -17,63 +17,63 @@ pub(crate) const ATTEMPTS_MAX: u8 = 64;
 impl AnyModel {
     /// The action of a step, with the reaction of its node.
     #[inline]
-    pub(crate) fn action(&self, state: &AnyCluster, step: Step) -> Action {
-        let cause = step.cause(state);
-        Action::with(step, cause.map(|(id, cause)| self.react(state, id, cause)))
+    pub(crate) fn action(&self, state: &AnyCluster, step: ModelStep) -> Action {
+        let input = step.node_input(state);
+        Action::with(step, input.map(|(id, input)| self.react(state, id, input)))
     }
 
-    fn react(&self, state: &AnyCluster, id: NodeId, cause: Cause<'_>) -> Shared<Reaction> {
+    fn react(&self, state: &AnyCluster, id: NodeId, input: AnyInput<'_>) -> Shared<AnyReaction> {
         let node = state.node(id);
-        let compute = || self.react_afresh(id, node, cause).0;
-        let Some(memory) = &self.memory else {
+        let compute = || self.react_uncached(id, node, input).0;
+        let Some(cache) = &self.cache else {
             return compute().into();
         };
-        memory.reaction(ReactionKey::of(id, node, cause), || {
+        cache.reaction(ReactionKey::of(id, node, input), || {
             let reaction = compute();
-            if let Cause::Message(message) = cause {
-                let reacts = !matches!(reaction, Reaction::Nothing);
-                memory.heed(message.kind, reacts, || {
-                    let told = self.subject.describe_message(message);
-                    let end = told.find(|c: char| !c.is_alphanumeric() && !"-_".contains(c));
-                    told[..end.unwrap_or(told.len())].to_owned()
+            if let AnyInput::Message(message) = input {
+                let reacts = !matches!(reaction, AnyReaction::NoOp);
+                cache.record_kind(message.kind, reacts, || {
+                    let text = self.system.describe_message(message);
+                    let end = text.find(|c: char| !c.is_alphanumeric() && !"-_".contains(c));
+                    text[..end.unwrap_or(text.len())].to_owned()
                 });
             }
             reaction
         })
     }
 
-    pub(crate) fn react_afresh(
+    pub(crate) fn react_uncached(
         &self,
         id: NodeId,
         node: &Shared<AnyNode>,
-        cause: Cause<'_>,
-    ) -> (Reaction, Vec<TimerChange>) {
-        let made = match caught(|| self.subject.react(id, node, cause, &self.settings)) {
-            Ok(made) => made,
-            Err(said) => return (Reaction::Panic(said), Vec::new()),
+        input: AnyInput<'_>,
+    ) -> (AnyReaction, Vec<TimerChange>) {
+        let raw = match catch_panic(|| self.system.react(id, node, input, &self.settings)) {
+            Ok(raw) => raw,
+            Err(panic) => return (AnyReaction::Panic(panic), Vec::new()),
         };
-        if made.node.is_none() && made.left.is_empty() {
-            return (Reaction::Nothing, made.timers);
+        if raw.node.is_none() && raw.outputs.is_empty() {
+            return (AnyReaction::NoOp, raw.timers);
         }
-        let left = made
-            .left
+        let left = raw
+            .outputs
             .into_iter()
-            .map(|left| match (left, &self.memory) {
-                (Left::Send(sent), Some(memory)) => {
-                    Left::Send(memory.envelopes.put((*sent).clone()))
+            .map(|left| match (left, &self.cache) {
+                (AnyOutput::Send(sent), Some(cache)) => {
+                    AnyOutput::Send(cache.envelopes.intern((*sent).clone()))
                 }
                 (left, _) => left,
             });
         let left: Box<[_]> = left.collect();
-        let reaction = Reaction::Something {
-            wrote: made.wrote,
-            changed: made.node.is_some(),
-            node: made
+        let reaction = AnyReaction::Effect {
+            wrote: raw.wrote,
+            changed: raw.node.is_some(),
+            node: raw
                 .node
-                .map_or_else(|| node.clone(), |new| self.hold(|it| &it.nodes, new)),
-            answers: left.iter().any(|left| matches!(left, Left::Answer(_))),
+                .map_or_else(|| node.clone(), |new| self.intern(|it| &it.nodes, new)),
+            answers: left.iter().any(|left| matches!(left, AnyOutput::Answer(_))),
             left,
         };
-        (reaction, made.timers)
+        (reaction, raw.timers)
     }
 }

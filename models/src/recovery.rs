@@ -40,18 +40,18 @@ use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 use tribunal_machine::NodeId;
 
-use crate::action::{Action, Step};
+use crate::action::{Action, ModelStep};
 use crate::bounds::{Bounds, Limit};
-use crate::cluster::{ALL, AnyCluster};
+use crate::cluster::{ALL_TOUCHED, AnyCluster};
+use crate::coverage::ActionKind;
+use crate::dyn_system::{AnyProperty, CheckKind, RecoveryRules, SystemSpec};
+use crate::intern_table::ShardedMap;
 use crate::model::AnyModel;
 use crate::shared::content_hash;
-use crate::store::Known;
-use crate::subject::{AnyProperty, CheckKind, Outline, WayRules};
-use crate::system::Broken;
-use crate::tally::Kind;
+use crate::system::Violation;
 
 /// The limits that are zero on a recovery path.
-const WITHHELD: [Limit; 8] = [
+const ZERO_LIMITS: [Limit; 8] = [
     Limit::Crashes,
     Limit::Halts,
     Limit::Duplicates,
@@ -62,81 +62,85 @@ const WITHHELD: [Limit; 8] = [
     Limit::Damages,
 ];
 
-pub(crate) struct Ways {
+pub(crate) struct RecoveryCheck {
     property: &'static str,
-    place: usize,
-    rules: WayRules,
+    index: usize,
+    rules: RecoveryRules,
     model: AnyModel,
     /// Whether the judged states have the same kind of handles as `model`.
     is_own: bool,
     /// Whether a path exists, by the hash of the state.
-    known: Arc<Known<bool>>,
-    asked: AtomicU64,
+    known: Arc<ShardedMap<bool>>,
+    queries: AtomicU64,
     open: AtomicU64,
 }
 
 #[derive(Serialize, Deserialize)]
-pub(crate) struct KeptWays {
+pub(crate) struct SavedRecovery {
     asked: u64,
     open: u64,
     known: Vec<(u64, bool)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Answer {
-    Unasked,
-    Right,
-    Wrong,
+pub(crate) enum PathVerdict {
+    Skipped,
+    Holds,
+    Violated,
     Open,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fate {
+enum PathStatus {
     Unsettled,
-    There,
+    Reaches,
     /// No path was found, but the system stopped the search early.
     Open,
 }
 
 impl AnyModel {
-    pub(crate) fn asking_for_ways(mut self, outline: &Outline, bug: Option<&'static str>) -> Self {
-        let ways = |property: &AnyProperty| match property.check {
+    pub(crate) fn with_recoveries(
+        mut self,
+        outline: &SystemSpec,
+        bug: Option<&'static str>,
+    ) -> Self {
+        let check = |property: &AnyProperty| match property.check {
             CheckKind::Recoverable(rules) if self.may_break(property.name) => {
-                let bounds = granted(rules, self.settings.bounds);
-                let mut model = self.within(bounds, (outline.within)(&bounds, bug));
+                let bounds = path_bounds(rules, self.settings.bounds);
+                let mut model = self.with_bounds(bounds, (outline.build)(&bounds, bug));
                 model.only = Some(property.name);
-                Some(Arc::new(Ways {
+                Some(Arc::new(RecoveryCheck {
                     property: property.name,
-                    place: property.place,
+                    index: property.place,
                     rules,
                     model,
                     is_own: true,
-                    known: Arc::new(Known::new()),
-                    asked: AtomicU64::new(0),
+                    known: Arc::new(ShardedMap::new()),
+                    queries: AtomicU64::new(0),
                     open: AtomicU64::new(0),
                 }))
             }
             _ => None,
         };
-        self.ways = self.properties.iter().map(ways).collect();
+        self.recoveries = self.properties.iter().map(check).collect();
         self
     }
 }
 
-fn granted(rules: WayRules, bounds: Bounds) -> Bounds {
+fn path_bounds(rules: RecoveryRules, bounds: Bounds) -> Bounds {
     let bounds = (rules.grant)(bounds).with(Limit::InFlight, 0);
-    let withheld = WITHHELD.into_iter();
+    let withheld = ZERO_LIMITS.into_iter();
     withheld.fold(bounds, |bounds, limit| bounds.with(limit, 0))
 }
 
-impl Ways {
+impl RecoveryCheck {
     /// Drops the cache, but not the known fates: excluding a path can take minutes.
-    pub(crate) fn replaying(&self) -> Self {
-        Ways {
+    pub(crate) fn uncached(&self) -> Self {
+        RecoveryCheck {
             model: self.model.clone(),
             is_own: false,
             known: Arc::clone(&self.known),
-            asked: AtomicU64::new(0),
+            queries: AtomicU64::new(0),
             open: AtomicU64::new(0),
             ..*self
         }
@@ -146,31 +150,31 @@ impl Ways {
         self.property
     }
 
-    pub(crate) fn asked(&self) -> u64 {
-        self.asked.load(Ordering::Relaxed)
+    pub(crate) fn query_count(&self) -> u64 {
+        self.queries.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn open(&self) -> u64 {
+    pub(crate) fn open_count(&self) -> u64 {
         self.open.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn kept(&self) -> KeptWays {
-        KeptWays {
-            asked: self.asked(),
-            open: self.open(),
-            known: self.known.all(),
+    pub(crate) fn save(&self) -> SavedRecovery {
+        SavedRecovery {
+            asked: self.query_count(),
+            open: self.open_count(),
+            known: self.known.to_vec(),
         }
     }
 
-    pub(crate) fn resume(&self, kept: KeptWays) {
-        self.asked.store(kept.asked, Ordering::Relaxed);
-        self.open.store(kept.open, Ordering::Relaxed);
-        for (hash, is_there) in kept.known {
-            self.known.put(hash, is_there);
+    pub(crate) fn resume(&self, saved: SavedRecovery) {
+        self.queries.store(saved.asked, Ordering::Relaxed);
+        self.open.store(saved.open, Ordering::Relaxed);
+        for (hash, is_there) in saved.known {
+            self.known.insert(hash, is_there);
         }
     }
 
-    pub(crate) fn met(&self) -> u64 {
+    pub(crate) fn state_count(&self) -> u64 {
         self.known.len() as u64
     }
 
@@ -178,43 +182,44 @@ impl Ways {
         &self,
         state: &AnyCluster,
         is_stopped: impl Fn() -> bool,
-    ) -> Option<Broken> {
-        let answer = self.ask(state, is_stopped);
-        if answer != Answer::Unasked {
-            self.note_asked();
+    ) -> Option<Violation> {
+        let answer = self.query(state, is_stopped);
+        if answer != PathVerdict::Skipped {
+            self.count_query();
         }
-        (answer == Answer::Wrong).then(|| Broken::new(self.property, self.why(state)))
+        (answer == PathVerdict::Violated)
+            .then(|| Violation::new(self.property, self.describe_violation(state)))
     }
 
-    /// Searches for a path from a state. The caller counts it with [`Ways::note_asked`].
-    pub(crate) fn ask(&self, state: &AnyCluster, is_stopped: impl Fn() -> bool) -> Answer {
-        let (start, hash) = self.start(state);
-        if !self.model.subject.is_from(self.place, &start) {
-            return Answer::Unasked;
+    /// Searches for a path from a state. The caller counts it with [`RecoveryCheck::count_query`].
+    pub(crate) fn query(&self, state: &AnyCluster, is_stopped: impl Fn() -> bool) -> PathVerdict {
+        let (start, hash) = self.start_state(state);
+        if !self.model.system.is_from(self.index, &start) {
+            return PathVerdict::Skipped;
         }
         let is_there = self.known.get(hash).or_else(|| {
-            let search = Search::new(self, start);
+            let search = RecoverySearch::new(self, start);
             match search.run(hash, is_stopped)? {
-                Fate::There => Some(true),
-                Fate::Unsettled => Some(false),
-                Fate::Open => {
+                PathStatus::Reaches => Some(true),
+                PathStatus::Unsettled => Some(false),
+                PathStatus::Open => {
                     self.open.fetch_add(1, Ordering::Relaxed);
                     None
                 }
             }
         });
         match is_there {
-            None => Answer::Open,
-            Some(is_there) if is_there == self.rules.exists => Answer::Right,
-            Some(_) => Answer::Wrong,
+            None => PathVerdict::Open,
+            Some(is_there) if is_there == self.rules.exists => PathVerdict::Holds,
+            Some(_) => PathVerdict::Violated,
         }
     }
 
-    pub(crate) fn note_asked(&self) {
-        self.asked.fetch_add(1, Ordering::Relaxed);
+    pub(crate) fn count_query(&self) {
+        self.queries.fetch_add(1, Ordering::Relaxed);
     }
 
-    fn why(&self, state: &AnyCluster) -> String {
+    fn describe_violation(&self, state: &AnyCluster) -> String {
         let lost = match state.network.is_bag() {
             true => "once all messages in flight are lost, ",
             false => "",
@@ -228,34 +233,34 @@ impl Ways {
         }
     }
 
-    fn start(&self, state: &AnyCluster) -> (AnyCluster, u64) {
+    fn start_state(&self, state: &AnyCluster) -> (AnyCluster, u64) {
         let mut start = match self.is_own {
             true => state.clone(),
-            false => self.model.held(state),
+            false => self.model.intern_state(state),
         };
         start.network.lose_all();
         if self.rules.repairs {
-            start = self.repaired(start);
+            start = self.restart_halted(start);
         }
-        start.refill(&self.model.settings.bounds);
+        start.reset_budget(&self.model.settings.bounds);
         // Nothing depends on it from here on.
         start.had_faults = true;
-        start.touched = ALL;
+        start.touched = ALL_TOUCHED;
         let hash = self.hash(&start);
         (start, hash)
     }
 
     /// Restarts stopped nodes from their disks. Outstanding persists are lost: keeping some would
     /// equal stopping later.
-    fn repaired(&self, mut state: AnyCluster) -> AnyCluster {
+    fn restart_halted(&self, mut state: AnyCluster) -> AnyCluster {
         let stopped = state.nodes().filter(|node| state.is_halted(*node));
         let stopped: Vec<NodeId> = stopped.collect();
         state.halted = 0;
         for node in stopped {
             let once = self.model.settings.bounds.with(Limit::Crashes, 1);
-            state.refill(&once);
-            let restart = self.model.action(&state, Step::crash(node, 0, false));
-            state = self.model.perform(&state, &restart);
+            state.reset_budget(&once);
+            let restart = self.model.action(&state, ModelStep::crash(node, 0, false));
+            state = self.model.successor(&state, &restart);
         }
         state
     }
@@ -264,149 +269,152 @@ impl Ways {
         content_hash(state.salt, state)
     }
 
-    fn is_end(&self, state: &AnyCluster) -> bool {
-        self.model.subject.is_to(self.place, state)
+    fn is_target(&self, state: &AnyCluster) -> bool {
+        self.model.system.is_to(self.index, state)
     }
 
     /// The actions for a recovery path, timers last, because paths are shorter without them.
     fn steps(&self, state: &AnyCluster) -> Vec<Action> {
         let mut actions = Vec::new();
-        self.model.enabled(state, &mut actions);
-        actions.retain(|action| is_step(action.kind()));
-        actions.sort_by_key(|action| matches!(action.kind(), Kind::Expire | Kind::Tick));
+        self.model.enabled_actions(state, &mut actions);
+        actions.retain(|action| is_recovery_step(action.kind()));
+        actions
+            .sort_by_key(|action| matches!(action.kind(), ActionKind::Expire | ActionKind::Tick));
         actions
     }
 }
 
-fn is_step(kind: Kind) -> bool {
+fn is_recovery_step(kind: ActionKind) -> bool {
     match kind {
-        Kind::Deliver
-        | Kind::Expire
-        | Kind::Persist
-        | Kind::Invoke
-        | Kind::Retry
-        | Kind::Tell
-        | Kind::Tick => true,
-        Kind::Duplicate
-        | Kind::Lose
-        | Kind::Crash
-        | Kind::Damage
-        | Kind::LoseAnswer
-        | Kind::Administer
-        | Kind::Break
-        | Kind::Halt
-        | Kind::Step
-        | Kind::Stuck => false,
+        ActionKind::Deliver
+        | ActionKind::Expire
+        | ActionKind::Persist
+        | ActionKind::Invoke
+        | ActionKind::Retry
+        | ActionKind::Tell
+        | ActionKind::Tick => true,
+        ActionKind::Duplicate
+        | ActionKind::Lose
+        | ActionKind::Crash
+        | ActionKind::Damage
+        | ActionKind::LoseAnswer
+        | ActionKind::Administer
+        | ActionKind::Break
+        | ActionKind::Halt
+        | ActionKind::Step
+        | ActionKind::Stuck => false,
     }
 }
 
-struct Search<'a> {
-    ways: &'a Ways,
+struct RecoverySearch<'a> {
+    check: &'a RecoveryCheck,
     start: AnyCluster,
-    places: FxHashMap<u64, u32>,
+    indices: FxHashMap<u64, u32>,
     hashes: Vec<u64>,
-    fates: Vec<Fate>,
+    statuses: Vec<PathStatus>,
     /// Steps between visited states, as pairs of indices.
     steps: Vec<(u32, u32)>,
-    trail: Vec<Stand>,
+    stack: Vec<StackFrame>,
 }
 
-struct Stand {
-    place: u32,
+struct StackFrame {
+    index: u32,
     state: AnyCluster,
     left: std::vec::IntoIter<Action>,
 }
 
-impl<'a> Search<'a> {
-    fn new(ways: &'a Ways, start: AnyCluster) -> Self {
-        Search {
-            ways,
+impl<'a> RecoverySearch<'a> {
+    fn new(check: &'a RecoveryCheck, start: AnyCluster) -> Self {
+        RecoverySearch {
+            check,
             start,
-            places: FxHashMap::default(),
+            indices: FxHashMap::default(),
             hashes: Vec::new(),
-            fates: Vec::new(),
+            statuses: Vec::new(),
             steps: Vec::new(),
-            trail: Vec::new(),
+            stack: Vec::new(),
         }
     }
 
-    fn run(mut self, hash: u64, is_stopped: impl Fn() -> bool) -> Option<Fate> {
-        self.meet(self.start.clone(), hash);
-        while let Some(stand) = self.trail.last_mut() {
+    fn run(mut self, hash: u64, is_stopped: impl Fn() -> bool) -> Option<PathStatus> {
+        self.visit(self.start.clone(), hash);
+        while let Some(frame) = self.stack.last_mut() {
             if is_stopped() {
                 return None;
             }
-            let Some(action) = stand.left.next() else {
-                self.trail.pop();
+            let Some(action) = frame.left.next() else {
+                self.stack.pop();
                 continue;
             };
-            let from = stand.place;
-            let next = self.ways.model.perform(&stand.state, &action);
+            let from = frame.index;
+            let next = self.check.model.successor(&frame.state, &action);
             if next.broken.is_some() {
                 continue;
             }
-            let hash = self.ways.hash(&next);
-            let to = match self.places.get(&hash) {
-                Some(place) => *place,
-                None => self.meet(next, hash),
+            let hash = self.check.hash(&next);
+            let to = match self.indices.get(&hash) {
+                Some(index) => *index,
+                None => self.visit(next, hash),
             };
             self.steps.push((from, to));
-            if self.fates[to as usize] == Fate::There {
+            if self.statuses[to as usize] == PathStatus::Reaches {
                 break;
             }
         }
-        self.settle();
-        Some(self.fates[0])
+        self.record_results();
+        Some(self.statuses[0])
     }
 
     /// Adds a new state, and continues from it unless its fate is known.
-    fn meet(&mut self, state: AnyCluster, hash: u64) -> u32 {
-        let place = self.fates.len() as u32;
-        self.places.insert(hash, place);
+    fn visit(&mut self, state: AnyCluster, hash: u64) -> u32 {
+        let index = self.statuses.len() as u32;
+        self.indices.insert(hash, index);
         self.hashes.push(hash);
-        let known = self.ways.known.get(hash);
-        let system = &self.ways.model.subject;
-        let fate = if known == Some(true) || self.ways.is_end(&state) {
-            Fate::There
+        let known = self.check.known.get(hash);
+        let system = &self.check.model.system;
+        let status = if known == Some(true) || self.check.is_target(&state) {
+            PathStatus::Reaches
         } else if known.is_none() && system.is_beyond(&self.start, &state) {
-            Fate::Open
+            PathStatus::Open
         } else {
-            Fate::Unsettled
+            PathStatus::Unsettled
         };
-        self.fates.push(fate);
-        if known.is_none() && fate == Fate::Unsettled {
-            let left = self.ways.steps(&state).into_iter();
-            self.trail.push(Stand { place, state, left });
+        self.statuses.push(status);
+        if known.is_none() && status == PathStatus::Unsettled {
+            let left = self.check.steps(&state).into_iter();
+            self.stack.push(StackFrame { index, state, left });
         }
-        place
+        index
     }
 
     /// Propagates fates backwards: first `There`, then `Open`. All steps of the remaining states
     /// were tried, since after an early end every unfinished state is on the path that was found.
-    fn settle(&mut self) {
+    fn record_results(&mut self) {
         self.steps.sort_unstable_by_key(|(_, to)| *to);
-        self.spread(Fate::There);
-        self.spread(Fate::Open);
-        for (hash, fate) in self.hashes.iter().zip(&self.fates) {
+        self.propagate(PathStatus::Reaches);
+        self.propagate(PathStatus::Open);
+        for (hash, status) in self.hashes.iter().zip(&self.statuses) {
             // `Open` only holds for this start.
-            if *fate != Fate::Open {
-                self.ways.known.put(*hash, *fate == Fate::There);
+            if *status != PathStatus::Open {
+                self.check
+                    .known
+                    .insert(*hash, *status == PathStatus::Reaches);
             }
         }
     }
 
-    fn spread(&mut self, fate: Fate) {
-        let places = 0..self.fates.len() as u32;
+    fn propagate(&mut self, status: PathStatus) {
+        let places = 0..self.statuses.len() as u32;
         let mut reached: Vec<u32> = places
-            .filter(|place| self.fates[*place as usize] == fate)
+            .filter(|index| self.statuses[*index as usize] == status)
             .collect();
         while let Some(reached_one) = reached.pop() {
             let first = self.steps.partition_point(|(_, to)| *to < reached_one);
             let into = self.steps[first..].iter();
             for (from, _) in into.take_while(|(_, to)| *to == reached_one) {
-                let known = &mut self.fates[*from as usize];
-                if *known == Fate::Unsettled {
-                    *known = fate;
+                let known = &mut self.statuses[*from as usize];
+                if *known == PathStatus::Unsettled {
+                    *known = status;
                     reached.push(*from);
                 }
             }

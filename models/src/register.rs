@@ -11,7 +11,7 @@ use tribunal_machine::object::{Answer, Call, Operation, SessionId, Ticket};
 use crate::bounds::{Bounds, Limit};
 use crate::cluster::Cluster;
 use crate::object::Object;
-use crate::system::{Check, Goal, Judgement, ModelSystem, Planned, Property, Response};
+use crate::system::{Check, ClientOp, Goal, Judgement, ModelSystem, Property, Response};
 
 /// The key that all clients use.
 pub const KEY: u64 = 1;
@@ -33,7 +33,7 @@ pub fn sessions_used(bounds: &Bounds) -> u64 {
 
 /// A write of 1, a cas from 1 to 2, a write of 3, a cas from 3 to 4, …, then the reads. Each value
 /// shows which operations took effect before it.
-pub fn plan(bounds: &Bounds) -> Vec<Planned<Operation>> {
+pub fn plan(bounds: &Bounds) -> Vec<ClientOp<Operation>> {
     let changes = (1..=i64::from(bounds.get(Limit::Operations))).map(|value| {
         let operation = match value % 2 {
             1 => Operation::Write { key: KEY, value },
@@ -45,27 +45,27 @@ pub fn plan(bounds: &Bounds) -> Vec<Planned<Operation>> {
         };
         (operation, false)
     });
-    planned(bounds, changes)
+    plan_with_reads(bounds, changes)
 }
 
 /// A write of 1, a write of 2, …, then the reads. Each write follows the one before: values are
 /// only compared with those that reads return, so other orders are symmetric.
-pub fn plan_of_writes(bounds: &Bounds) -> Vec<Planned<Operation>> {
+pub fn plan_of_writes(bounds: &Bounds) -> Vec<ClientOp<Operation>> {
     let values = 1..=i64::from(bounds.get(Limit::Operations));
     let writes = values.map(|value| (Operation::Write { key: KEY, value }, value > 1));
-    planned(bounds, writes)
+    plan_with_reads(bounds, writes)
 }
 
 /// Plans operations and reads, each with its own client. The flag makes one follow the previous.
-fn planned(
+fn plan_with_reads(
     bounds: &Bounds,
     changes: impl Iterator<Item = (Operation, bool)>,
-) -> Vec<Planned<Operation>> {
+) -> Vec<ClientOp<Operation>> {
     let change = |(operation, follows)| (operation, false, follows);
     let read = |index| (Operation::Read { key: KEY }, true, index > 0);
     let reads = (0..bounds.get(Limit::Reads)).map(read);
     let plan = changes.map(change).chain(reads).enumerate();
-    plan.map(|(client, (operation, read, follows))| Planned {
+    plan.map(|(client, (operation, read, follows))| ClientOp {
         client,
         operation,
         read,
@@ -103,19 +103,19 @@ pub fn logged_call(bounds: &Bounds, index: usize, operation: &Operation) -> Call
 }
 
 /// A response that contains an answer of the object.
-pub trait Answered {
+pub trait HasAnswer {
     /// The answer.
     fn answer(&self) -> &Answer;
 }
 
-impl Answered for Answer {
+impl HasAnswer for Answer {
     fn answer(&self) -> &Answer {
         self
     }
 }
 
 /// The meaning of an answer. Without its session, the client does not know the outcome.
-pub fn outcome<R: Answered>(outcome: Outcome<R>) -> Outcome<R> {
+pub fn outcome<R: HasAnswer>(outcome: Outcome<R>) -> Outcome<R> {
     let is_gone = matches!(
         &outcome,
         Outcome::Ok(response)
@@ -134,7 +134,7 @@ pub enum OneKey {}
 impl<S> Object<S> for OneKey
 where
     S: ModelSystem<Operation = Operation>,
-    S::Machine: Machine<Response: Answered>,
+    S::Machine: Machine<Response: HasAnswer>,
 {
     type Specification = Register<Option<i64>>;
 
@@ -204,7 +204,7 @@ fn replica_agreement<S: ModelSystem>(
 pub fn goals<S>() -> [Goal<S>; 2]
 where
     S: ModelSystem,
-    S::Machine: Machine<Response: Answered>,
+    S::Machine: Machine<Response: HasAnswer>,
 {
     [
         Goal {
@@ -225,7 +225,7 @@ where
 fn any_result<S>(cluster: &Cluster<S>, fits: impl Fn(&Answer) -> bool) -> bool
 where
     S: ModelSystem,
-    S::Machine: Machine<Response: Answered>,
+    S::Machine: Machine<Response: HasAnswer>,
 {
     (0..cluster.operations().len()).any(|index| {
         cluster
@@ -233,3 +233,6 @@ where
             .is_some_and(|response| fits(response.answer()))
     })
 }
+
+#[doc(hidden)] // former names
+pub use self::HasAnswer as Answered;

@@ -8,11 +8,11 @@ use tribunal_machine::NodeId;
 use tribunal_machine::bugs::Bug;
 
 use crate::bounds::{Bounds, Limit, Profile, Setting, WHOLE};
-use crate::check::{Case, CheckError, CheckOptions, known_bug};
+use crate::check::{CheckError, CheckOptions, ClusterCheck, known_bug};
+use crate::dyn_system::SystemSpec;
 use crate::report::{PropertyKind, Report};
-use crate::search::{Explored, Progress};
+use crate::search::{Progress, SearchModel};
 use crate::simulate::{self, Fault, SimulateOptions};
-use crate::subject::Outline;
 use crate::system::ModelSystem;
 
 /// A system that can be checked.
@@ -173,7 +173,7 @@ pub struct AboutProperty {
 
 /// A type-erased system.
 pub fn erased<S: ModelSystem>() -> Box<dyn System> {
-    Box::new(Outline::of::<S>())
+    Box::new(SystemSpec::of::<S>())
 }
 
 /// Like [`erased`], for a part `S` of a system `W`. The part converts into the whole system, so the
@@ -183,10 +183,10 @@ where
     S: ModelSystem,
     W: ModelSystem<Machine = S::Machine> + From<S>,
 {
-    Box::new(Outline::converted::<S, W>())
+    Box::new(SystemSpec::converted::<S, W>())
 }
 
-impl System for Outline {
+impl System for SystemSpec {
     fn name(&self) -> &'static str {
         self.name
     }
@@ -247,7 +247,7 @@ impl System for Outline {
         options: &CheckOptions,
         progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
     ) -> Result<Report, CheckError> {
-        Case::new(self, options)?.check(progress)
+        ClusterCheck::new(self, options)?.check(progress)
     }
 
     fn config(
@@ -307,13 +307,13 @@ impl System for Outline {
         address: &str,
         announce: &mut dyn FnMut(SocketAddr),
     ) -> Result<(), CheckError> {
-        let mut model = Case::new(self, options)?.model;
+        let mut model = ClusterCheck::new(self, options)?.model;
         model.labels = true;
-        serve(model, options, address, announce)
+        serve_explorer(model, options, address, announce)
     }
 }
 
-pub(crate) fn serve<M: Explored>(
+pub(crate) fn serve_explorer<M: SearchModel>(
     model: M,
     options: &CheckOptions,
     address: &str,

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use crate::bounds::{Granularity, Limit, Setting};
+use crate::coverage::ActionKind;
 use crate::engine::Engine;
 use crate::script::Script;
-use crate::tally::Kind;
 
 /// The result of a check within its bounds.
 #[derive(Clone, Debug)]
@@ -47,7 +47,7 @@ pub struct Report {
     /// Limits that the system could use but did not.
     pub never: Vec<Limit>,
     /// The number of actions of each kind.
-    pub actions: Vec<(Kind, u64)>,
+    pub actions: Vec<(ActionKind, u64)>,
     /// All properties and goals.
     pub properties: Vec<PropertyReport>,
     /// The kinds of messages that were sent, and whether any node ever reacted.
@@ -226,7 +226,7 @@ impl PropertyReport {
         )
     }
 
-    pub(crate) fn violate(&mut self, why: String, path: Vec<PathStep>, is_shortest: bool) {
+    pub(crate) fn set_violation(&mut self, why: String, path: Vec<PathStep>, is_shortest: bool) {
         self.result = PropertyResult::Violated;
         self.why = Some(why);
         self.path = path;

@@ -1,16 +1,16 @@
 //! A path for real processes.
 //!
-//! See [`tribunal_machine::turn`] for its parts.
+//! See [`tribunal_machine::transition`] for its parts.
 
 use serde::{Deserialize, Serialize};
-pub use tribunal_machine::turn::{Event, Turn};
+pub use tribunal_machine::transition::{Event, Transition};
 
-use crate::action::{Action, Step};
+use crate::action::{Action, ModelStep};
 use crate::bounds::Bounds;
 use crate::cluster::AnyCluster;
+use crate::dyn_system::AnyInput;
 use crate::model::AnyModel;
-use crate::path::Walk;
-use crate::subject::Cause;
+use crate::path::StatePath;
 
 /// Everything that happens to the nodes on a path.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,35 +18,37 @@ pub struct Script {
     /// The bounds, which determine how nodes are configured.
     pub bounds: Bounds,
     /// The starts of all nodes.
-    pub start: Vec<Turn>,
+    pub start: Vec<Transition>,
     /// The turn of each step. Steps that happen to no node have none.
-    pub steps: Vec<Option<Turn>>,
+    pub steps: Vec<Option<Transition>>,
 }
 
 impl AnyModel {
-    pub(crate) fn script(&self, walk: &Walk) -> Script {
+    pub(crate) fn script(&self, walk: &StatePath) -> Script {
         let has_sessions = !self.start.network.is_bag();
         let steps = walk.steps.iter();
         Script {
             bounds: self.settings.bounds,
-            start: self.subject.starts(&self.settings, has_sessions),
+            start: self.system.starts(&self.settings, has_sessions),
             steps: steps
-                .map(|(state, action)| self.turn(state, action))
+                .map(|(state, action)| self.transition(state, action))
                 .collect(),
         }
     }
 
-    fn turn(&self, state: &AnyCluster, action: &Action) -> Option<Turn> {
-        if let Step::Halt { node } = action.step {
-            let mut still = self
-                .subject
-                .turn(node, state.node(node), Cause::Tick, &self.settings);
-            (still.event, still.state) = (Event::Halt, None);
-            return Some(still);
+    fn transition(&self, state: &AnyCluster, action: &Action) -> Option<Transition> {
+        if let ModelStep::Halt { node } = action.step {
+            let mut last =
+                self.system
+                    .transition(node, state.node(node), AnyInput::Tick, &self.settings);
+            (last.event, last.state) = (Event::Halt, None);
+            return Some(last);
         }
-        let (id, cause) = action.step.cause(state)?;
-        let mut turn = self.subject.turn(id, state.node(id), cause, &self.settings);
-        if let (Event::Message { copy, .. }, Step::Deliver { copy: stays, .. }) =
+        let (id, input) = action.step.node_input(state)?;
+        let mut turn = self
+            .system
+            .transition(id, state.node(id), input, &self.settings);
+        if let (Event::Message { copy, .. }, ModelStep::Deliver { copy: stays, .. }) =
             (&mut turn.event, action.step)
         {
             *copy = stays;
@@ -54,3 +56,6 @@ impl AnyModel {
         Some(turn)
     }
 }
+
+#[doc(hidden)] // former names
+pub use self::Transition as Turn;

@@ -15,10 +15,10 @@ use serde::de::DeserializeOwned;
 use stateright::Checker;
 
 use crate::check::CheckError;
-use crate::engine::{Checkpoint, Compact, Engine, Print, Spill};
-use crate::panics::caught;
-use crate::tally::{Coverage, Tally};
-use crate::watch::{Limits, Stop, Watch};
+use crate::coverage::{Coverage, SearchStats};
+use crate::engine::{Checkpoint, CompactSearch, Engine, SpillConfig, StateHash};
+use crate::limits::{LimitMonitor, Limits, Stop};
+use crate::panics::catch_panic;
 
 /// The order in which states are expanded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,7 +30,7 @@ pub enum Order {
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Plan {
+pub(crate) struct SearchConfig {
     pub(crate) engine: Engine,
     pub(crate) order: Order,
     pub(crate) threads: usize,
@@ -40,19 +40,19 @@ pub(crate) struct Plan {
     /// A longer path means that the state space is infinite.
     pub(crate) depth_max: u64,
     pub(crate) checkpoint: Option<Checkpoint>,
-    pub(crate) spill: Option<Spill>,
+    pub(crate) spill: Option<SpillConfig>,
 }
 
 #[derive(Clone, Copy)]
-pub(crate) struct Shown {
-    pub(crate) is_right: bool,
+pub(crate) struct StateVerdict {
+    pub(crate) is_valid: bool,
     /// A bit set of the goals that it reaches.
     pub(crate) goals: u16,
     /// A bit set of the recovery properties that need a path from it.
-    pub(crate) asks: u32,
+    pub(crate) queries: u32,
 }
 
-pub(crate) trait Explored:
+pub(crate) trait SearchModel:
     stateright::Model<
         State: Clone + Debug + Hash + PartialEq + Send + Sync,
         Action: Clone + Debug + PartialEq + Send + Sync,
@@ -61,32 +61,33 @@ pub(crate) trait Explored:
     + 'static
 {
     /// An action in terms that also identify it in other states.
-    type Deed;
+    type Step;
 
     /// The cache of a thread.
-    type Recall: Default;
+    type Cache: Default;
 
     /// The effect of an action, if possible without building the successor.
     type Change;
 
     /// Observations to save with the search, besides the counters.
-    type Noticed: Serialize + DeserializeOwned;
+    type Facts: Serialize + DeserializeOwned;
 
-    fn tally(&self) -> &Arc<Tally>;
+    fn tally(&self) -> &Arc<SearchStats>;
 
-    fn deed(state: &Self::State, action: &Self::Action) -> Self::Deed;
+    fn replay_step(state: &Self::State, action: &Self::Action) -> Self::Step;
 
-    fn fingerprint(&self, state: &Self::State) -> Print;
+    fn fingerprint(&self, state: &Self::State) -> StateHash;
 
-    fn judge(&self, recall: &mut Self::Recall, state: &Self::State, print: Print) -> Shown;
+    fn judge(&self, cache: &mut Self::Cache, state: &Self::State, print: StateHash)
+    -> StateVerdict;
 
-    fn count(&self, recall: &mut Self::Recall, shown: Shown);
+    fn count(&self, cache: &mut Self::Cache, verdict: StateVerdict);
 
-    fn offers(
+    fn list_actions(
         &self,
-        _: &mut Self::Recall,
+        _: &mut Self::Cache,
         state: &Self::State,
-        _: Print,
+        _: StateHash,
         actions: &mut Vec<Self::Action>,
     ) {
         self.actions(state, actions);
@@ -95,81 +96,81 @@ pub(crate) trait Explored:
     /// Reports the effect of each action, with the fingerprint of the successor.
     fn changes(
         &self,
-        recall: &mut Self::Recall,
+        cache: &mut Self::Cache,
         state: &Self::State,
-        print: Print,
+        print: StateHash,
         actions: &[Self::Action],
-        each: impl FnMut(Print, Self::Change),
+        each: impl FnMut(StateHash, Self::Change),
     );
 
     fn build(
         &self,
-        recall: &mut Self::Recall,
+        cache: &mut Self::Cache,
         state: &Self::State,
-        print: Print,
+        print: StateHash,
         action: &Self::Action,
         change: Self::Change,
     ) -> Self::State;
 
-    fn settle(&self, _: &mut Self::Recall) {}
+    fn flush_counts(&self, _: &mut Self::Cache) {}
 
-    fn noticed(&self) -> Self::Noticed;
+    fn saved_facts(&self) -> Self::Facts;
 
-    fn resume(&self, noticed: Self::Noticed);
+    fn resume(&self, facts: Self::Facts);
 }
 
-pub(crate) trait Underway<M: Explored> {
+pub(crate) trait RunningSearch<M: SearchModel> {
     /// The threads that were not returned yet.
     fn threads(&mut self) -> Vec<JoinHandle<()>>;
 
-    fn counts(&self) -> Counts;
+    fn counts(&self) -> StateCounts;
 
-    fn path(&self) -> Option<Vec<M::Deed>>;
+    fn path(&self) -> Option<Vec<M::Step>>;
 
-    fn relieve(&self) {}
+    fn check_memory(&self) {}
 
     fn time_before(&self) -> Duration {
         Duration::ZERO
     }
 
-    fn unkept(&self) -> Option<String> {
+    fn save_error(&self) -> Option<String> {
         None
     }
 }
 
 #[derive(Clone, Copy)]
-pub(crate) struct Counts {
+pub(crate) struct StateCounts {
     pub(crate) generated: u64,
     pub(crate) unique: u64,
     pub(crate) depth: u64,
 }
 
-struct Stateright<C>(C);
+struct StaterightSearch<C>(C);
 
-impl<M: Explored, C: Checker<M>> Underway<M> for Stateright<C> {
+impl<M: SearchModel, C: Checker<M>> RunningSearch<M> for StaterightSearch<C> {
     fn threads(&mut self) -> Vec<JoinHandle<()>> {
         self.0.handles()
     }
 
-    fn counts(&self) -> Counts {
-        Counts {
+    fn counts(&self) -> StateCounts {
+        StateCounts {
             generated: self.0.state_count() as u64,
             unique: self.0.unique_state_count() as u64,
             depth: self.0.max_depth() as u64,
         }
     }
 
-    fn path(&self) -> Option<Vec<M::Deed>> {
+    fn path(&self) -> Option<Vec<M::Step>> {
         let path = self.0.discoveries().into_values().next()?;
         let steps = path.into_vec().into_iter();
-        let deeds = steps.filter_map(|(state, action)| Some(M::deed(&state, &action?)));
+        let deeds = steps.filter_map(|(state, action)| Some(M::replay_step(&state, &action?)));
         Some(deeds.collect())
     }
 }
 
 /// How a search ended.
-pub(crate) struct Found {
-    pub(crate) counts: Counts,
+pub(crate) struct SearchSummary {
+    pub(crate) counts: StateCounts,
     pub(crate) memory_peak: Option<u64>,
     pub(crate) stop: Option<Stop>,
     pub(crate) coverage: Coverage,
@@ -177,7 +178,7 @@ pub(crate) struct Found {
 }
 
 /// The end of a search, and the path to a violation if there is one.
-type Searched<M> = Result<(Found, Option<Vec<<M as Explored>::Deed>>), CheckError>;
+type SearchEnd<M> = Result<(SearchSummary, Option<Vec<<M as SearchModel>::Step>>), CheckError>;
 
 /// The progress of a search.
 #[derive(Clone, Copy, Debug)]
@@ -207,45 +208,60 @@ pub enum Phase {
     Shortening,
 }
 
-pub(crate) fn search<M: Explored>(
+pub(crate) fn search<M: SearchModel>(
     model: M,
-    plan: Plan,
+    config: SearchConfig,
     progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
-) -> Searched<M> {
+) -> SearchEnd<M> {
     let tally = Arc::clone(model.tally());
-    let is_compact = plan.engine == Engine::Compact;
-    if is_compact && plan.order == Order::DepthFirst && plan.actions_max.is_none() {
-        return follow(Compact::spawn(model, &plan)?, &plan, &tally, progress);
+    let is_compact = config.engine == Engine::Compact;
+    if is_compact && config.order == Order::DepthFirst && config.actions_max.is_none() {
+        return supervise(
+            CompactSearch::spawn(model, &config)?,
+            &config,
+            &tally,
+            progress,
+        );
     }
-    let mut builder = model.checker().threads(plan.threads);
-    if let Some(actions) = plan.actions_max {
+    let mut builder = model.checker().threads(config.threads);
+    if let Some(actions) = config.actions_max {
         // stateright drops states at this depth before it judges them, and the first state has
         // depth 1.
         builder = builder.target_max_depth(actions + 2);
     }
-    match plan.order {
-        Order::DepthFirst => follow(Stateright(builder.spawn_dfs()), &plan, &tally, progress),
-        Order::BreadthFirst => follow(Stateright(builder.spawn_bfs()), &plan, &tally, progress),
+    match config.order {
+        Order::DepthFirst => supervise(
+            StaterightSearch(builder.spawn_dfs()),
+            &config,
+            &tally,
+            progress,
+        ),
+        Order::BreadthFirst => supervise(
+            StaterightSearch(builder.spawn_bfs()),
+            &config,
+            &tally,
+            progress,
+        ),
     }
 }
 
 /// Reports the progress of a search until its threads end, and stops it at a limit.
-fn follow<M: Explored>(
-    mut search: impl Underway<M>,
-    plan: &Plan,
-    tally: &Tally,
+fn supervise<M: SearchModel>(
+    mut search: impl RunningSearch<M>,
+    config: &SearchConfig,
+    tally: &SearchStats,
     progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
-) -> Searched<M> {
+) -> SearchEnd<M> {
     let (begin, before) = (Instant::now(), search.counts().unique);
-    let mut watch = Watch::new(plan.limits);
+    let mut watch = LimitMonitor::new(config.limits);
     let mut stop = None;
     let threads = search.threads();
     while threads.iter().any(|thread| !thread.is_finished()) {
-        search.relieve();
-        let met = watch.look();
+        search.check_memory();
+        let limit = watch.poll();
         let (counts, seconds) = (search.counts(), begin.elapsed().as_secs_f64());
-        let shown = progress(Progress {
-            phase: match plan.order {
+        let flow = progress(Progress {
+            phase: match config.order {
                 Order::DepthFirst => Phase::Exploring,
                 Order::BreadthFirst => Phase::Shortening,
             },
@@ -254,11 +270,11 @@ fn follow<M: Explored>(
             queue: counts.unique.saturating_sub(tally.judged_count()),
             rate: counts.unique.saturating_sub(before) as f64 / seconds.max(1e-6),
             memory: watch.memory_peak,
-            is_unkept: search.unkept().is_some(),
+            is_unkept: search.save_error().is_some(),
         });
-        let asked = shown.is_break().then_some(Stop::Asked);
-        let deep = (counts.depth > plan.depth_max).then_some(Stop::Depth);
-        stop = stop.or(met).or(asked).or(deep);
+        let asked = flow.is_break().then_some(Stop::Asked);
+        let deep = (counts.depth > config.depth_max).then_some(Stop::Depth);
+        stop = stop.or(limit).or(asked).or(deep);
         if stop.is_some() {
             tally.set_stopped(true);
         }
@@ -268,10 +284,10 @@ fn follow<M: Explored>(
         joined.map_err(|_| CheckError::Search("a search thread panicked".into()))?;
     }
     watch.check();
-    if let Some(why) = search.unkept() {
+    if let Some(why) = search.save_error() {
         return Err(CheckError::Search(why));
     }
-    let found = Found {
+    let summary = SearchSummary {
         counts: search.counts(),
         memory_peak: watch.memory_peak,
         stop,
@@ -280,5 +296,8 @@ fn follow<M: Explored>(
     };
     // Paths are found by running the model again, which needs its actions.
     tally.set_stopped(false);
-    Ok((found, caught(|| search.path()).map_err(CheckError::Search)?))
+    Ok((
+        summary,
+        catch_panic(|| search.path()).map_err(CheckError::Search)?,
+    ))
 }

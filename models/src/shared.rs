@@ -23,8 +23,8 @@ use std::sync::Arc;
 /// of handles.
 pub struct Shared<T: 'static> {
     /// The lowest bit marks an owned value, whose address is a counted reference of an `Arc`.
-    address: NonNull<Entry<T>>,
-    holds: PhantomData<Arc<Entry<T>>>,
+    address: NonNull<SharedEntry<T>>,
+    holds: PhantomData<Arc<SharedEntry<T>>>,
 }
 
 const OWNED: usize = 1;
@@ -36,17 +36,17 @@ unsafe impl<T: Send + Sync> Sync for Shared<T> {}
 
 /// A value in a table, after the fields that are read most.
 #[repr(C)]
-pub(crate) struct Entry<T> {
+pub(crate) struct SharedEntry<T> {
     pub(crate) hash: u64,
     pub(crate) number: u32,
     pub(crate) value: T,
 }
 
-impl<T> Entry<T> {
+impl<T> SharedEntry<T> {
     /// An entry that lives forever, without a hash. The caller chooses distinct numbers.
     pub(crate) fn leaked(number: u32, value: T) -> &'static Self {
         let hash = 0;
-        Box::leak(Box::new(Entry {
+        Box::leak(Box::new(SharedEntry {
             hash,
             number,
             value,
@@ -55,7 +55,7 @@ impl<T> Entry<T> {
 }
 
 impl<T> Shared<T> {
-    pub(crate) fn interned(entry: &'static Entry<T>) -> Self {
+    pub(crate) fn interned(entry: &'static SharedEntry<T>) -> Self {
         Shared {
             address: NonNull::from(entry),
             holds: PhantomData,
@@ -66,14 +66,14 @@ impl<T> Shared<T> {
         self.address.addr().get() & OWNED != 0
     }
 
-    fn place(&self) -> *const Entry<T> {
+    fn as_ptr(&self) -> *const SharedEntry<T> {
         let address = self.address.as_ptr().cast_const();
         address.map_addr(|address| address & !OWNED)
     }
 
-    fn held(&self) -> &Entry<T> {
+    fn as_entry(&self) -> &SharedEntry<T> {
         // SAFETY: an interned entry lives forever, and this handle keeps an owned one alive.
-        unsafe { &*self.place() }
+        unsafe { &*self.as_ptr() }
     }
 
     /// Whether both are the same stored value, as equal values of one table are.
@@ -81,7 +81,7 @@ impl<T> Shared<T> {
         self.address == other.address
     }
 
-    pub(crate) fn entry(&self) -> &'static Entry<T> {
+    pub(crate) fn entry(&self) -> &'static SharedEntry<T> {
         assert!(!self.is_owned(), "an owned value stands in no table");
         // SAFETY: an interned entry lives forever.
         unsafe { self.address.as_ref() }
@@ -94,14 +94,14 @@ impl<T> Shared<T> {
     }
 
     pub(crate) fn content_hash(&self) -> Option<u64> {
-        (!self.is_owned()).then(|| self.held().hash)
+        (!self.is_owned()).then(|| self.as_entry().hash)
     }
 }
 
 impl<T> From<T> for Shared<T> {
     fn from(value: T) -> Self {
         let (hash, number) = (0, 0);
-        let entry = Arc::new(Entry {
+        let entry = Arc::new(SharedEntry {
             hash,
             number,
             value,
@@ -118,7 +118,7 @@ impl<T> Clone for Shared<T> {
     fn clone(&self) -> Self {
         if self.is_owned() {
             // SAFETY: this handle keeps the `Arc` of an owned entry alive.
-            unsafe { Arc::increment_strong_count(self.place()) };
+            unsafe { Arc::increment_strong_count(self.as_ptr()) };
         }
         Shared {
             address: self.address,
@@ -131,7 +131,7 @@ impl<T> Drop for Shared<T> {
     fn drop(&mut self) {
         if self.is_owned() {
             // SAFETY: this handle owns one count of the `Arc` and gives it back.
-            unsafe { Arc::decrement_strong_count(self.place()) };
+            unsafe { Arc::decrement_strong_count(self.as_ptr()) };
         }
     }
 }
@@ -139,7 +139,7 @@ impl<T> Drop for Shared<T> {
 impl<T> Deref for Shared<T> {
     type Target = T;
     fn deref(&self) -> &T {
-        &self.held().value
+        &self.as_entry().value
     }
 }
 
@@ -173,15 +173,15 @@ impl<T: fmt::Debug> fmt::Debug for Shared<T> {
 
 /// Hashes a value. The result depends only on the salt, the value and the machine's byte order.
 pub fn content_hash<T: Hash + ?Sized>(salt: u64, value: &T) -> u64 {
-    let mut hasher = Folding(SEED);
+    let mut hasher = FoldHasher(SEED);
     hasher.fold(salt);
     value.hash(&mut hasher);
     hasher.finish()
 }
 
 /// Makes a hash depend on its position.
-pub(crate) fn placed(place: u64, hash: u64) -> u64 {
-    let mut hasher = Folding(hash);
+pub(crate) fn mix_position(place: u64, hash: u64) -> u64 {
+    let mut hasher = FoldHasher(hash);
     hasher.fold(place.wrapping_mul(FACTOR));
     hasher.0
 }
@@ -191,16 +191,16 @@ const FACTOR: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// Folds each word into the state by a full multiplication whose halves are then combined, so that
 /// every input bit affects every output bit (the principle of wyhash).
-struct Folding(u64);
+struct FoldHasher(u64);
 
-impl Folding {
+impl FoldHasher {
     fn fold(&mut self, word: u64) {
         let product = u128::from(self.0 ^ word) * u128::from(FACTOR);
         self.0 = ((product >> 64) as u64 ^ product as u64).wrapping_add(SEED);
     }
 }
 
-impl Hasher for Folding {
+impl Hasher for FoldHasher {
     fn write(&mut self, bytes: &[u8]) {
         for chunk in bytes.chunks(8) {
             let mut word = [0; 8];
@@ -231,7 +231,7 @@ impl Hasher for Folding {
     }
 
     fn finish(&self) -> u64 {
-        let mut end = Folding(self.0);
+        let mut end = FoldHasher(self.0);
         end.fold(FACTOR);
         end.0
     }

@@ -45,7 +45,7 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     type Machine: Machine;
     /// A client operation, in the terms of the specification.
     type Operation: Clone + Debug + Send + Sync + 'static;
-    /// The object that clients use. [`crate::object::Unjudged`] if no property judges their
+    /// The object that clients use. [`crate::object::NoObject`] if no property judges their
     /// history.
     type Object: Object<Self>;
     /// Facts about the past that the nodes themselves do not remember.
@@ -106,7 +106,7 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     /// The client operations: [`Limit::Operations`] writes and [`Limit::Reads`] reads. A client
     /// invokes its next operation after the previous one was answered, so one client per operation
     /// allows the most orders.
-    fn plan(&self) -> Vec<Planned<Self::Operation>>;
+    fn plan(&self) -> Vec<ClientOp<Self::Operation>>;
 
     /// The request for the planned operation `index`, the same for every attempt.
     fn request(
@@ -169,8 +169,8 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     fn observe(
         &self,
         ghost: &mut Draft<'_, Self::Ghost>,
-        seen: Seen<'_, Self::Machine>,
-        broken: &mut Vec<Broken>,
+        seen: NodeEvent<'_, Self::Machine>,
+        broken: &mut Vec<Violation>,
     ) {
         let _ = (ghost, seen, broken);
     }
@@ -227,8 +227,8 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     }
 
     /// The choices that a simulation draws from.
-    fn draws() -> Draws {
-        Draws::USUAL
+    fn draws() -> SeedParams {
+        SeedParams::USUAL
     }
 
     /// Whether the nodes in `core` must serve clients when they are alive and connected and all
@@ -296,7 +296,7 @@ impl Synchrony {
 /// The choices that a simulation draws from, for each seed again. A value that is listed more often
 /// is more likely.
 #[derive(Clone, Copy, Debug)]
-pub struct Draws {
+pub struct SeedParams {
     /// Cluster sizes.
     pub nodes: &'static [u8],
     /// Values for the system's own settings, by name. Unlisted settings keep their defaults.
@@ -309,9 +309,9 @@ pub struct Draws {
     pub halts: bool,
 }
 
-impl Draws {
+impl SeedParams {
     /// The default.
-    pub const USUAL: Draws = Draws {
+    pub const USUAL: SeedParams = SeedParams {
         nodes: &[3, 3, 3, 5, 5, 4, 2],
         settings: &[],
         operations_max: 20,
@@ -325,7 +325,7 @@ pub type Response<S> = <<S as ModelSystem>::Machine as Machine>::Response;
 
 /// A client operation.
 #[derive(Clone, Debug)]
-pub struct Planned<O> {
+pub struct ClientOp<O> {
     /// The client's number, from 0.
     pub client: usize,
     /// The operation.
@@ -351,7 +351,7 @@ pub struct Administration<M: Machine> {
 
 /// An event that is visible outside a node.
 #[derive(Debug)]
-pub enum Seen<'a, M: Machine> {
+pub enum NodeEvent<'a, M: Machine> {
     /// A persist completed, whether or not the machine knows yet. Comes before all other events of
     /// its action; each of several persists is reported.
     Persisted {
@@ -400,17 +400,17 @@ pub enum Seen<'a, M: Machine> {
 
 /// A violation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Broken {
+pub struct Violation {
     /// The published name of the property.
     pub property: &'static str,
     /// The contradiction, in one sentence.
     pub why: String,
 }
 
-impl Broken {
+impl Violation {
     /// Creates a violation.
     pub fn new(property: &'static str, why: impl Into<String>) -> Self {
-        Broken {
+        Violation {
             property,
             why: why.into(),
         }
@@ -451,7 +451,7 @@ pub type PairCheck<S> = fn(&S, &Cluster<S>, NodeId, NodeId) -> Judgement;
 /// How to judge a property.
 #[derive(Debug)]
 pub enum Check<S: ModelSystem> {
-    /// [`ModelSystem::observe`] reports it as [`Broken`].
+    /// [`ModelSystem::observe`] reports it as [`Violation`].
     Observed,
     /// Reads one node and the ghost.
     Node(fn(&S, &Cluster<S>, NodeId) -> Judgement),
@@ -548,7 +548,7 @@ pub struct Prefix<S: ModelSystem> {
     pub needs: &'static [(Limit, u8)],
     /// The steps. They are real actions with unlimited budgets; if one is impossible, the prefix is
     /// refused.
-    pub cues: Vec<Cue<S::Machine>>,
+    pub cues: Vec<PrefixStep<S::Machine>>,
 }
 
 impl<S: ModelSystem> Prefix<S> {
@@ -576,7 +576,7 @@ impl<S: ModelSystem> Prefix<S> {
     /// Appends steps.
     // Lists of prefixes call it dozens of times, and inlining it slows down the build.
     #[inline(never)]
-    pub fn then(mut self, cues: impl IntoIterator<Item = Cue<S::Machine>>) -> Self {
+    pub fn then(mut self, cues: impl IntoIterator<Item = PrefixStep<S::Machine>>) -> Self {
         self.cues.extend(cues);
         self
     }
@@ -584,7 +584,7 @@ impl<S: ModelSystem> Prefix<S> {
 
 /// One step of a prefix.
 #[derive(Clone, Debug)]
-pub enum Cue<M: Machine> {
+pub enum PrefixStep<M: Machine> {
     /// A node's timer expires.
     Expire(NodeId, M::Timer),
     /// The first matching message from one node to another arrives.
@@ -655,3 +655,9 @@ impl<R> Stage<R> {
         }
     }
 }
+
+#[doc(hidden)] // former names
+pub use self::{
+    ClientOp as Planned, NodeEvent as Seen, PrefixStep as Cue, SeedParams as Draws,
+    Violation as Broken,
+};

@@ -1,48 +1,48 @@
 //! Implements the model's traits with a system's own types. This code is compiled for every system,
 //! so it is kept small.
 
+mod describe;
 mod judge;
-mod note;
+mod observe;
 mod react;
-mod tell;
 
 use std::sync::atomic::AtomicBool;
 
 use tribunal_machine::machine::{Machine, NodeId};
 
+use crate::dyn_system::OnlyProperty;
 use crate::object::{CallOf, Object};
-use crate::subject::Only;
-use crate::system::{Administration, Check, Goal, ModelSystem, Planned, Property};
+use crate::system::{Administration, Check, ClientOp, Goal, ModelSystem, Property};
 
-pub(crate) struct Typed<S: ModelSystem> {
+pub(crate) struct TypedSystem<S: ModelSystem> {
     system: S,
     configs: Vec<<S::Machine as Machine>::Config>,
-    plan: Vec<Planned<S::Operation>>,
+    plan: Vec<ClientOp<S::Operation>>,
     administration: Vec<Administration<S::Machine>>,
     properties: Vec<Property<S>>,
     /// The number of weaknesses, which are the last properties.
     weaknesses: usize,
     goals: Vec<Goal<S>>,
     /// Whether a client ever received a result that could be wrong.
-    told: AtomicBool,
+    has_result: AtomicBool,
     /// Whether a client ever learned that an operation failed.
     refused: AtomicBool,
 }
 
-impl<S: ModelSystem> Typed<S> {
+impl<S: ModelSystem> TypedSystem<S> {
     pub(crate) fn new(system: S, nodes: u8) -> Self {
         let mut properties = system.properties();
         let weaknesses = system.weaknesses();
         let known = weaknesses.len();
         properties.extend(weaknesses);
-        Typed {
+        TypedSystem {
             configs: (1..=nodes).map(|id| system.config(NodeId(id))).collect(),
             plan: system.plan(),
             administration: system.administration(),
             properties,
             weaknesses: known,
             goals: system.goals(),
-            told: AtomicBool::new(false),
+            has_result: AtomicBool::new(false),
             refused: AtomicBool::new(false),
             system,
         }
@@ -52,22 +52,22 @@ impl<S: ModelSystem> Typed<S> {
         &self.configs[usize::from(id.0) - 1]
     }
 
-    fn judged(&self, only: Only) -> impl Iterator<Item = &Property<S>> {
-        let (properties, weaknesses) = self.properties.split_at(self.sound());
+    fn judged_properties(&self, only: OnlyProperty) -> impl Iterator<Item = &Property<S>> {
+        let (properties, weaknesses) = self.properties.split_at(self.required_count());
         let asked = weaknesses.iter();
         let asked = asked.filter(move |property| only == Some(property.name));
         properties.iter().chain(asked)
     }
 
-    fn sound(&self) -> usize {
+    fn required_count(&self) -> usize {
         self.properties.len() - self.weaknesses
     }
 
-    fn call(&self, index: usize, only: Only) -> Option<CallOf<S>> {
+    fn call(&self, index: usize, only: OnlyProperty) -> Option<CallOf<S>> {
         let judges = |property: &Property<S>| {
             matches!(property.check, Check::Linearizable | Check::Serializable)
         };
-        let is_judged = self.judged(only).any(judges);
+        let is_judged = self.judged_properties(only).any(judges);
         let call = || S::Object::call(&self.system, &self.plan[index].operation);
         is_judged.then(call).flatten()
     }

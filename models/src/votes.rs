@@ -11,7 +11,7 @@ use std::hash::Hash;
 use tribunal_machine::NodeId;
 use tribunal_machine::quorum::{Phase, Quorums};
 
-use crate::system::{Broken, Draft};
+use crate::system::{Draft, Violation};
 use tribunal_machine::sorted::Map;
 
 /// All proposals, votes and learned decisions. A system that decides only once uses one slot.
@@ -57,7 +57,7 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
     }
 
     /// Records a proposal. OneValuePerBallot: a slot has only one value per ballot.
-    fn propose(&mut self, slot: u64, ballot: B, value: &V) -> Result<(), Broken> {
+    fn propose(&mut self, slot: u64, ballot: B, value: &V) -> Result<(), Violation> {
         let fresh = || Votable {
             value: value.clone(),
             voters: BTreeSet::new(),
@@ -70,7 +70,7 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
             "ballot {ballot:?} has two proposals in slot {slot}: {:?} and {value:?}",
             known.value
         );
-        Err(Broken::new("OneValuePerBallot", why))
+        Err(Violation::new("OneValuePerBallot", why))
     }
 
     fn has_promised(&self, node: NodeId, ballot: B) -> bool {
@@ -95,7 +95,7 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
         ballot: B,
         voter: NodeId,
         quorums: &Quorums,
-    ) -> Result<(), Broken> {
+    ) -> Result<(), Violation> {
         if let Some(known) = self.ballots.get_mut(&(slot, ballot)) {
             known.voters.insert(voter);
         }
@@ -110,13 +110,13 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
                     "two values are chosen in slot {slot}: {value:?} in ballot {first:?}, and \
                      {other:?} in ballot {second:?}"
                 );
-                Err(Broken::new("Agreement", why))
+                Err(Violation::new("Agreement", why))
             }
         }
     }
 
     /// VotesSafe: no lower ballot has chosen another value, or still can.
-    fn judge_safety(&self, slot: u64, ballot: B, quorums: &Quorums) -> Result<(), Broken> {
+    fn judge_safety(&self, slot: u64, ballot: B, quorums: &Quorums) -> Result<(), Violation> {
         let Some(votable) = self.ballots.get(&(slot, ballot)) else {
             return Ok(());
         };
@@ -139,7 +139,7 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
                      or can still be chosen in ballot {lower:?}",
                     votable.value, other.value
                 );
-                return Err(Broken::new("VotesSafe", why));
+                return Err(Violation::new("VotesSafe", why));
             }
         }
         Ok(())
@@ -178,13 +178,13 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
         value: &V,
         learner: NodeId,
         quorums: &Quorums,
-    ) -> Result<(), Broken> {
+    ) -> Result<(), Violation> {
         let mut chosen = self.chosen(slot, quorums);
         if chosen.any(|(_, chosen)| chosen == value) {
             return Ok(());
         }
         let why = format!("{learner} learns {value:?} in slot {slot}, but it is not chosen");
-        Err(Broken::new("Integrity", why))
+        Err(Violation::new("Integrity", why))
     }
 
     /// Whether a matching value was proposed in more than one ballot.
@@ -247,7 +247,7 @@ pub struct Ledger<'a, 'g, G: Voting> {
     /// The quorums.
     pub quorums: &'a Quorums,
     /// The violations found.
-    pub broken: &'a mut Vec<Broken>,
+    pub broken: &'a mut Vec<Violation>,
 }
 
 impl<G: Voting> Ledger<'_, '_, G> {
@@ -262,7 +262,7 @@ impl<G: Voting> Ledger<'_, '_, G> {
     pub fn proposal(&mut self, slot: u64, ballot: G::Ballot, value: &G::Value, is_wanted: bool) {
         if !is_wanted {
             let why = format!("{value:?} is proposed in slot {slot}, but no client asked for it");
-            self.broken.push(Broken::new("Validity", why));
+            self.broken.push(Violation::new("Validity", why));
         }
         if self.ghost.votes().is_news(slot, ballot, value) {
             let proposed = self.ghost.votes_mut().propose(slot, ballot, value);
@@ -297,7 +297,7 @@ impl<G: Voting> Ledger<'_, '_, G> {
                     "{learner} learns {value:?} in slot {slot}, where a node learned {known:?} \
                      before"
                 );
-                self.broken.push(Broken::new(property, why));
+                self.broken.push(Violation::new(property, why));
             }
             None => {
                 let votes = self.ghost.votes_mut();
@@ -321,7 +321,7 @@ impl<G: Voting> Ledger<'_, '_, G> {
             }
             None => {
                 let why = format!("{learner} considers slot {slot} decided, but nothing is chosen");
-                self.broken.push(Broken::new("Integrity", why));
+                self.broken.push(Violation::new("Integrity", why));
             }
         }
     }
@@ -336,7 +336,7 @@ mod tests {
     }
 
     /// Proposes and lets nodes vote.
-    fn votes(of: &[(u8, char, &[u8])]) -> (Votes<u8, char>, Option<Broken>) {
+    fn votes(of: &[(u8, char, &[u8])]) -> (Votes<u8, char>, Option<Violation>) {
         let mut votes = Votes::default();
         for (ballot, value, voters) in of {
             let proposed = votes.propose(1, *ballot, value);

@@ -6,9 +6,9 @@ use std::time::Duration;
 use tribunal_machine::bugs::Bug;
 use tribunal_machine::machine::*;
 use tribunal_search::judge::{NO_PANIC, NO_STUCK_STATE};
-use tribunal_search::object::Unjudged;
+use tribunal_search::object::NoObject;
 use tribunal_search::report::{PropertyResult, Verdict};
-use tribunal_search::system::{Broken, Check, Draft, Goal, Planned, Property, Seen};
+use tribunal_search::system::{Check, ClientOp, Draft, Goal, NodeEvent, Property, Violation};
 use tribunal_search::{Bounds, CheckOptions, Cluster, Limit, ModelSystem, Report, check};
 
 /// How the machine goes wrong.
@@ -108,7 +108,7 @@ const fn bug(name: &'static str) -> Bug {
 impl ModelSystem for Pings {
     type Machine = Ping;
     type Operation = u8;
-    type Object = Unjudged;
+    type Object = NoObject;
     /// How many answers left.
     type Ghost = u8;
     const NAME: &'static str = "pings";
@@ -138,8 +138,8 @@ impl ModelSystem for Pings {
         (node, flaw)
     }
 
-    fn plan(&self) -> Vec<Planned<u8>> {
-        let ping = |n: u8| Planned {
+    fn plan(&self) -> Vec<ClientOp<u8>> {
+        let ping = |n: u8| ClientOp {
             client: n.into(),
             operation: n,
             read: false,
@@ -156,15 +156,20 @@ impl ModelSystem for Pings {
         Limit::Timers
     }
 
-    fn observe(&self, answers: &mut Draft<'_, u8>, seen: Seen<'_, Ping>, broken: &mut Vec<Broken>) {
-        if let Seen::Answered {
+    fn observe(
+        &self,
+        answers: &mut Draft<'_, u8>,
+        seen: NodeEvent<'_, Ping>,
+        broken: &mut Vec<Violation>,
+    ) {
+        if let NodeEvent::Answered {
             outcome: Outcome::Ok(_),
             ..
         } = seen
         {
             **answers += 1;
             if self.bug == Some("two") && **answers == 2 {
-                broken.push(Broken::new("One Answer", "there are two"));
+                broken.push(Violation::new("One Answer", "there are two"));
             }
         }
     }

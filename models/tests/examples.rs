@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use crate::catalogue::with as with_setting;
-use crate::toys::{Commitment, Decree, Leased};
+use crate::example_systems::{Commitment, Decree, Leased};
 use tribunal_search::report::{PropertyResult, Verdict};
 use tribunal_search::search::Order;
 use tribunal_search::{Bounds, CheckOptions, Granularity, Limit, ModelSystem, Report, check};

@@ -11,14 +11,15 @@
 //! | `driver`, `examples`, `forms`, `kept`, `recovery`, `reductions`, `simulate` | the model itself |
 
 mod catalogue;
+mod checkpoints;
 #[path = "../../impls/detectors/tests/model.rs"]
 mod detectors;
 mod driver;
 mod elections;
+mod example_systems;
 mod examples;
 mod explore;
-mod forms;
-mod kept;
+mod interning;
 #[path = "../../impls/paxos/tests/model.rs"]
 mod paxos;
 #[path = "../../impls/raft/tests/model.rs"]
@@ -31,7 +32,6 @@ mod simulate;
 mod sweeps;
 #[path = "../../impls/tla/tests/model.rs"]
 mod tla;
-mod toys;
 #[path = "../../impls/two-phase/tests/model.rs"]
 mod two_phase;
 #[path = "../../impls/zab/tests/model.rs"]

@@ -3,16 +3,18 @@
 
 use std::ops::ControlFlow;
 
+use crate::example_systems::Commitment;
 use crate::explore::verdicts_stay;
-use crate::toys::Commitment;
 use serde::{Deserialize, Serialize};
 use tribunal_machine::bugs::Bug;
 use tribunal_machine::machine::*;
-use tribunal_search::object::Unjudged;
+use tribunal_search::object::NoObject;
 use tribunal_search::registry::erased;
 use tribunal_search::report::{PropertyReport, PropertyResult, Report, Verdict};
 use tribunal_search::search::Order;
-use tribunal_search::system::{Broken, Check, Draft, Goal, Planned, Property, Recovery, Seen};
+use tribunal_search::system::{
+    Check, ClientOp, Draft, Goal, NodeEvent, Property, Recovery, Violation,
+};
 use tribunal_search::{Bounds, CheckOptions, Cluster, Granularity, Limit, ModelSystem, check};
 
 /// How the machine goes wrong.
@@ -141,7 +143,7 @@ struct News {
 impl ModelSystem for News {
     type Machine = Herald;
     type Operation = ();
-    type Object = Unjudged;
+    type Object = NoObject;
     type Ghost = ();
     const NAME: &'static str = "news";
     const ABOUT: &'static str = "news, for tests";
@@ -173,7 +175,7 @@ impl ModelSystem for News {
         (node, self.nodes, self.flaw)
     }
 
-    fn plan(&self) -> Vec<Planned<()>> {
+    fn plan(&self) -> Vec<ClientOp<()>> {
         Vec::new()
     }
 
@@ -185,10 +187,15 @@ impl ModelSystem for News {
         Limit::Elections
     }
 
-    fn observe(&self, _: &mut Draft<'_, ()>, seen: Seen<'_, Herald>, broken: &mut Vec<Broken>) {
-        let told = matches!(seen, Seen::Persisted { durable, .. } if durable.all);
+    fn observe(
+        &self,
+        _: &mut Draft<'_, ()>,
+        seen: NodeEvent<'_, Herald>,
+        broken: &mut Vec<Violation>,
+    ) {
+        let told = matches!(seen, NodeEvent::Persisted { durable, .. } if durable.all);
         if told && self.is_secret {
-            broken.push(Broken::new(KEPT, "somebody knows"));
+            broken.push(Violation::new(KEPT, "somebody knows"));
         }
     }
 

@@ -3,8 +3,8 @@
 
 use std::collections::HashSet;
 
+use crate::example_systems::{Commitment, Decree, Leased};
 use crate::explore::{self, fewer};
-use crate::toys::{Commitment, Decree, Leased};
 use stateright::Model as _;
 use tribunal_search::model::{Model, Settings};
 use tribunal_search::registry::erased;
@@ -110,7 +110,7 @@ fn a_full_network_loses_messages() {
     while let Some(state) = open.pop() {
         most = most.max(state.messages().count());
         for (action, next) in model.next_steps(&state) {
-            lost |= action.kind() == tribunal_search::tally::Kind::Lose;
+            lost |= action.kind() == tribunal_search::coverage::ActionKind::Lose;
             if seen.insert(next.clone()) {
                 open.push(next);
             }

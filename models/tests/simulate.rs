@@ -5,15 +5,15 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use crate::catalogue::named;
-use crate::toys::{Commitment, Decree, Leased};
+use crate::example_systems::{Commitment, Decree, Leased};
 use tribunal_machine::bugs::Bug;
 use tribunal_machine::machine::*;
 use tribunal_raft::model::RaftSystem;
-use tribunal_search::object::Unjudged;
+use tribunal_search::coverage::ActionKind;
+use tribunal_search::object::NoObject;
 use tribunal_search::report::{PropertyKind, PropertyReport, PropertyResult, Verdict};
 use tribunal_search::simulate::{Fault, PROGRESS, Progress, Report, audit, simulate, trace};
-use tribunal_search::system::{Draws, Goal, Planned, Property};
-use tribunal_search::tally::Kind;
+use tribunal_search::system::{ClientOp, Goal, Property, SeedParams};
 use tribunal_search::{Bounds, Cluster, Limit, ModelSystem, Seeds, SimulateOptions};
 use tribunal_two_phase::model::TwoPhaseSystem;
 use tribunal_zab::model::ZabSystem;
@@ -108,15 +108,15 @@ fn the_correct_raft_is_valid_whatever_happens_to_it() {
         );
     }
     let others = [
-        Kind::Tell,
-        Kind::Break,
-        Kind::Tick,
-        Kind::Halt,
-        Kind::Stuck,
-        Kind::Step,
-        Kind::Damage,
+        ActionKind::Tell,
+        ActionKind::Break,
+        ActionKind::Tick,
+        ActionKind::Halt,
+        ActionKind::Stuck,
+        ActionKind::Step,
+        ActionKind::Damage,
     ];
-    for (kind, count) in Kind::ALL.into_iter().zip(report.counts.actions) {
+    for (kind, count) in ActionKind::ALL.into_iter().zip(report.counts.actions) {
         assert_eq!(count == 0, others.contains(&kind), "{kind:?}: {count}");
     }
     for goal in report.properties.iter() {
@@ -230,15 +230,18 @@ fn a_lease_granted_too_early_gives_two_holders() {
 
 #[test]
 fn sessions_break_and_clocks_advance() {
-    let kinds = |report: Report, kinds: &[Kind]| {
+    let kinds = |report: Report, kinds: &[ActionKind]| {
         for kind in kinds {
             assert!(report.counts.actions[*kind as usize] > 100, "{kind:?}");
         }
     };
     let sessions = simulated::<Commitment>(&options(None, 300));
     assert!(sessions.counts.faults[Fault::Break as usize].1 > 50);
-    kinds(sessions, &[Kind::Tell, Kind::Break]);
-    kinds(simulated::<Leased>(&options(None, 300)), &[Kind::Tick]);
+    kinds(sessions, &[ActionKind::Tell, ActionKind::Break]);
+    kinds(
+        simulated::<Leased>(&options(None, 300)),
+        &[ActionKind::Tick],
+    );
 }
 
 /// A node answers by itself, unless it crashed before and is the wrong
@@ -309,7 +312,7 @@ const fn bug(name: &'static str) -> Bug {
 impl ModelSystem for Echoes {
     type Machine = Echo;
     type Operation = ();
-    type Object = Unjudged;
+    type Object = NoObject;
     type Ghost = ();
     const NAME: &'static str = "echoes";
     const ABOUT: &'static str = "echoes, for tests";
@@ -331,8 +334,8 @@ impl ModelSystem for Echoes {
         self.bug
     }
 
-    fn plan(&self) -> Vec<Planned<()>> {
-        let operation = |client| Planned {
+    fn plan(&self) -> Vec<ClientOp<()>> {
+        let operation = |client| ClientOp {
             client,
             operation: (),
             read: false,
@@ -355,10 +358,10 @@ impl ModelSystem for Echoes {
         Vec::new()
     }
 
-    fn draws() -> Draws {
-        Draws {
+    fn draws() -> SeedParams {
+        SeedParams {
             nodes: &[3],
-            ..Draws::USUAL
+            ..SeedParams::USUAL
         }
     }
 

@@ -10,8 +10,8 @@ use tribunal_two_phase::model::TwoPhaseSystem;
 use tribunal_zab::model::{ZabElectionSystem, ZabSystem};
 
 use crate::catalogue::{self, checked, named, with};
-use crate::forms;
-use crate::toys::Commitment;
+use crate::example_systems::Commitment;
+use crate::interning;
 
 #[test]
 #[ignore = "a sweep: run by .ci/run"]
@@ -111,9 +111,9 @@ fn wrong_versions_break_their_properties_on_other_hosts_too() {
 #[ignore = "a sweep: run by .ci/run"]
 fn what_crashes_is_the_same_in_both_forms() {
     let commitment = Commitment::default_bounds().with(Limit::Crashes, 1);
-    forms::both(&*erased::<Commitment>(), commitment.with(Limit::Breaks, 1));
+    interning::both(&*erased::<Commitment>(), commitment.with(Limit::Breaks, 1));
     let elections = |nodes, amount| Bounds::of(nodes).with(Limit::Elections, amount);
-    forms::both(&*named("raft"), elections(3, 2).with(Limit::Crashes, 1));
+    interning::both(&*named("raft"), elections(3, 2).with(Limit::Crashes, 1));
     let sessions = |amount| {
         elections(2, amount)
             .with(Limit::Operations, 1)
@@ -121,6 +121,6 @@ fn what_crashes_is_the_same_in_both_forms() {
             .with(Limit::Retries, 1)
             .with(Limit::InFlight, 4)
     };
-    forms::both(&*named("raft"), sessions(1).with(Limit::Duplicates, 1));
-    forms::both(&*named("raft"), sessions(2));
+    interning::both(&*named("raft"), sessions(1).with(Limit::Duplicates, 1));
+    interning::both(&*named("raft"), sessions(2));
 }

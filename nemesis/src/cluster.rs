@@ -6,10 +6,10 @@ use std::time::Duration;
 
 pub use tribunal_adapter::{Members, NodeStatus as Standing, Transactions};
 
-pub use crate::means::deeds::Commanded;
-pub use crate::means::files::Damageable;
-pub use crate::means::{Network, Pending, Processes};
-use crate::words::{CrashPlace, Edge, Node};
+pub use crate::mechanisms::commands::FaultCommand;
+pub use crate::mechanisms::corrupt_file::DamageTargets;
+pub use crate::mechanisms::{BoxFuture, Network, Processes};
+use crate::vocabulary::{CrashPlace, Edge, Node};
 
 /// A node that reports that it leads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,7 +25,7 @@ pub struct QuietPeriod {
     /// Whether that write was acknowledged.
     pub is_acknowledged: bool,
     /// Reads that write again. Await this when the nodes are back.
-    pub read_back: Pending<'static, ()>,
+    pub read_back: BoxFuture<'static, ()>,
     /// The clients, which go on when this is dropped.
     pub clients: Box<dyn Any + Send>,
 }
@@ -35,19 +35,19 @@ pub struct QuietPeriod {
 /// nodes.
 pub trait Administration: Send + Sync {
     /// The status of each node that reports one.
-    fn standings(&self) -> Pending<'_, BTreeMap<Node, Standing>>;
+    fn standings(&self) -> BoxFuture<'_, BTreeMap<Node, Standing>>;
 
     /// Asks the leader to remove a node from the cluster.
-    fn remove(&self, leader: Node, node: Node) -> Pending<'_, Result<(), String>>;
+    fn remove(&self, leader: Node, node: Node) -> BoxFuture<'_, Result<(), String>>;
 
     /// Asks the leader for the next step that makes a node a voter.
-    fn add(&self, leader: Node, node: Node) -> Pending<'_, Result<(), String>>;
+    fn add(&self, leader: Node, node: Node) -> BoxFuture<'_, Result<(), String>>;
 
     /// Asks the leader to let another node lead.
-    fn transfer(&self, leader: Node, to: Node) -> Pending<'_, Result<(), String>>;
+    fn transfer(&self, leader: Node, to: Node) -> BoxFuture<'_, Result<(), String>>;
 
     /// Asks a node to compact its log as far as possible.
-    fn compact(&self, node: Node) -> Pending<'_, Result<(), String>>;
+    fn compact(&self, node: Node) -> BoxFuture<'_, Result<(), String>>;
 }
 
 /// The cluster under test, as a nemesis sees it.
@@ -57,25 +57,25 @@ pub trait Cluster: Send + Sync {
 
     /// The node that reports to lead in the highest epoch, if there is one. The caller sets a time
     /// limit. A node that does not answer must not delay the result for the others.
-    fn leader(&self) -> Pending<'_, Option<Leader>>;
+    fn leader(&self) -> BoxFuture<'_, Option<Leader>>;
 
     /// The open transactions of each node that reports them, with the same rules as
     /// [`Cluster::leader`].
-    fn transactions(&self) -> Pending<'_, BTreeMap<Node, Transactions>> {
+    fn transactions(&self) -> BoxFuture<'_, BTreeMap<Node, Transactions>> {
         Box::pin(async { BTreeMap::new() })
     }
 
     /// Checks whether the node is ready, or returns why not. Called repeatedly after a restart.
-    fn ready(&self, node: Node) -> Pending<'_, Result<(), String>>;
+    fn ready(&self, node: Node) -> BoxFuture<'_, Result<(), String>>;
 
     /// Checks whether the node answers clients in any way, or returns why not. The default is
     /// [`Cluster::ready`].
-    fn answers(&self, node: Node) -> Pending<'_, Result<(), String>> {
+    fn answers(&self, node: Node) -> BoxFuture<'_, Result<(), String>> {
         self.ready(node)
     }
 
     /// The time of day that the node reports, since 1970, if it does.
-    fn time_of_day(&self, node: Node) -> Pending<'_, Option<Duration>> {
+    fn time_of_day(&self, node: Node) -> BoxFuture<'_, Option<Duration>> {
         let _ = node;
         Box::pin(async { None })
     }
@@ -84,7 +84,8 @@ pub trait Cluster: Send + Sync {
     fn crash_code(&self) -> Option<i32>;
 
     /// Asks a node to end itself after an output. With `None`, withdraws the request.
-    fn crash_at(&self, node: Node, place: Option<&CrashPlace>) -> Pending<'_, Result<(), String>>;
+    fn crash_at(&self, node: Node, place: Option<&CrashPlace>)
+    -> BoxFuture<'_, Result<(), String>>;
 
     /// Administrative requests, if the cluster supports them.
     fn administration(&self) -> Option<&dyn Administration> {
@@ -98,26 +99,26 @@ pub trait Cluster: Send + Sync {
         fault: &'a str,
         nodes: &'a [Node],
         edge: Edge,
-    ) -> Pending<'a, Vec<Commanded>> {
+    ) -> BoxFuture<'a, Vec<FaultCommand>> {
         let _ = (fault, nodes, edge);
         Box::pin(async { Vec::new() })
     }
 
     /// The files of a node that can be damaged while it is down, if there are any.
-    fn damageable(&self, node: Node) -> Option<Damageable> {
+    fn damageable(&self, node: Node) -> Option<DamageTargets> {
         let _ = node;
         None
     }
 
     /// Checks whether files can be damaged now, or returns why not. Every node must be up, and all
     /// earlier damage repaired.
-    fn may_damage(&self) -> Pending<'_, Result<(), String>> {
+    fn may_damage(&self) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async { Ok(()) })
     }
 
     /// Lets clients pause, and writes one more time, if possible through one of these nodes. `None` if
     /// there are no clients.
-    fn quiet_period(&self, nodes: &[Node]) -> Pending<'_, Option<QuietPeriod>> {
+    fn quiet_period(&self, nodes: &[Node]) -> BoxFuture<'_, Option<QuietPeriod>> {
         let _ = nodes;
         Box::pin(async { None })
     }
@@ -133,3 +134,6 @@ pub trait Cluster: Send + Sync {
     /// Control of the links between its nodes.
     fn network(&self) -> &dyn Network;
 }
+
+#[doc(hidden)] // former names
+pub use self::{BoxFuture as Pending, DamageTargets as Damageable, FaultCommand as Commanded};

@@ -1,4 +1,4 @@
-//! What a fault is: one `Fault` value, which holds everything that the product knows about it.
+//! What a fault is: one `FaultDef` value, which holds everything that the product knows about it.
 
 use std::path::PathBuf;
 
@@ -6,15 +6,15 @@ use serde::Serialize;
 use tribunal_adapter::Capability;
 
 #[cfg(unix)]
-use crate::cluster::Pending;
-use crate::dice::Dice;
+use crate::cluster::BoxFuture;
 #[cfg(unix)]
-use crate::disk::Calls;
-use crate::faults::{FAULTS, OWN};
+use crate::disk::CallFilter;
+use crate::faults::{CUSTOM, FAULTS};
+#[cfg(unix)]
+use crate::inject::{HealResult, Injection};
+use crate::rng::FaultRng;
 use crate::schedule::{ScheduleOptions, ScheduledFault};
-#[cfg(unix)]
-use crate::strike::{Healed, Strike};
-pub use crate::words::*;
+pub use crate::vocabulary::*;
 
 /// A fault, and how it is installed, observed and healed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -32,7 +32,7 @@ pub struct FaultInfo {
     pub heal: &'static str,
     /// What it hits.
     #[serde(skip)]
-    pub strikes: Struck,
+    pub strikes: FaultScope,
     /// Its possible targets; empty for a partition, which has shapes instead.
     #[serde(skip)]
     pub targets: &'static [Target],
@@ -53,7 +53,7 @@ pub struct FaultInfo {
     pub takes_nodes_away: bool,
     /// Whether node processes end because of it.
     #[serde(skip)]
-    pub ends: Ends,
+    pub ends: ExitEffect,
     /// What its nodes are all the time that it lasts, in words such as `paused`, if the others hear
     /// nothing of them; otherwise empty.
     #[serde(skip)]
@@ -62,7 +62,7 @@ pub struct FaultInfo {
 
 /// What a fault hits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Struck {
+pub enum FaultScope {
     /// Node processes.
     Processes,
     /// The time of day that node processes see.
@@ -83,15 +83,15 @@ pub enum Struck {
     Anything,
 }
 
-impl Struck {
+impl FaultScope {
     /// Why this machine cannot let faults hit it in nodes with these programs, if it cannot.
     pub fn lacking(self, programs: &[PathBuf]) -> Option<String> {
         match self {
             #[cfg(unix)]
-            Struck::Clocks => crate::clock::lacking(programs),
+            FaultScope::Clocks => crate::clock::lacking(programs),
             #[cfg(unix)]
-            Struck::Disks => crate::disk::lacking(),
-            Struck::Files if !cfg!(target_os = "linux") => Some("it needs Linux".to_owned()),
+            FaultScope::Disks => crate::disk::lacking(),
+            FaultScope::Files if !cfg!(target_os = "linux") => Some("it needs Linux".to_owned()),
             _ => {
                 let _ = programs;
                 cfg!(windows).then(|| "node processes take Linux or macOS".to_owned())
@@ -102,7 +102,7 @@ impl Struck {
 
 /// Whether node processes end because of a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ends {
+pub enum ExitEffect {
     /// An end would be a crash.
     Never,
     /// Some programs end when they lack what the fault takes. They are then restarted.
@@ -119,20 +119,20 @@ pub fn faults() -> &'static [FaultInfo] {
 }
 
 /// One fault. `faults/` has a file for each.
-pub(crate) struct Fault {
+pub(crate) struct FaultDef {
     pub info: FaultInfo,
     /// Whether it always hits the same node, while no other node is away.
-    pub is_alone: bool,
+    pub is_exclusive: bool,
     /// Checks its options in a schedule for this number of nodes, and fills in defaults.
     pub check: fn(&mut ScheduledFault, usize) -> Result<(), String>,
     /// Draws its options.
-    pub draw: fn(&mut ScheduledFault, &mut Dice, &ScheduleOptions),
+    pub draw: fn(&mut ScheduledFault, &mut FaultRng, &ScheduleOptions),
     /// The calls on files that the harness must intercept for it, if any.
     #[cfg(unix)]
-    pub calls: fn(&ScheduledFault) -> Option<Calls>,
+    pub calls: fn(&ScheduledFault) -> Option<CallFilter>,
     /// Carries it out on these nodes, from the claim to the check of its heal.
     #[cfg(unix)]
-    pub strike: for<'a> fn(&'a mut Strike<'_>, &'a [Node]) -> Pending<'a, Healed>,
+    pub strike: for<'a> fn(&'a mut Injection<'_>, &'a [Node]) -> BoxFuture<'a, HealResult>,
     /// Heals it at the end of a run, if its own heal failed. By default it counts as healed once
     /// its nodes run again.
     #[cfg(unix)]
@@ -140,27 +140,27 @@ pub(crate) struct Fault {
 }
 
 #[cfg(unix)]
-pub(crate) type HealAgain = for<'a> fn(&'a mut Strike<'_>, &'a [Node]) -> Pending<'a, bool>;
+pub(crate) type HealAgain = for<'a> fn(&'a mut Injection<'_>, &'a [Node]) -> BoxFuture<'a, bool>;
 
 /// What most faults have in common. Each names itself, and has its own way to strike.
-pub(crate) const PLAIN: Fault = Fault {
+pub(crate) const BASE: FaultDef = FaultDef {
     info: FaultInfo {
         fault: FaultKind::Own(OwnFault("")),
         about: "",
         install: "",
         evidence: "",
         heal: "",
-        strikes: Struck::Anything,
+        strikes: FaultScope::Anything,
         targets: Target::AT_ONCE,
         strengths: None,
         needs: None,
         nodes_min: 1,
         options: &[],
         takes_nodes_away: true,
-        ends: Ends::Never,
+        ends: ExitEffect::Never,
         nodes_were: "",
     },
-    is_alone: false,
+    is_exclusive: false,
     check: |_, _| Ok(()),
     draw: |_, _, _| (),
     #[cfg(unix)]
@@ -172,14 +172,15 @@ pub(crate) const PLAIN: Fault = Fault {
 };
 
 impl FaultKind {
-    pub(crate) fn fault(self) -> &'static Fault {
+    pub(crate) fn def(self) -> &'static FaultDef {
         let mut all = FAULTS.iter().copied();
-        all.find(|fault| fault.info.fault == self).unwrap_or(&OWN)
+        all.find(|fault| fault.info.fault == self)
+            .unwrap_or(&CUSTOM)
     }
 
     /// What is known about it.
     pub fn info(self) -> &'static FaultInfo {
-        &self.fault().info
+        &self.def().info
     }
 
     /// The possible targets; empty for a partition, which has shapes instead.
@@ -199,28 +200,28 @@ impl FaultKind {
 
     /// Whether it is a fault on packets, which needs a switch.
     pub fn is_on_packets(self) -> bool {
-        self.info().strikes == Struck::Packets
+        self.info().strikes == FaultScope::Packets
     }
 
     pub(crate) fn is_on_links(self) -> bool {
-        matches!(self.info().strikes, Struck::Links | Struck::Packets)
+        matches!(self.info().strikes, FaultScope::Links | FaultScope::Packets)
     }
 
     /// Whether no other such fault may hit the same nodes. A node that is away sends no packets, and
     /// the effect of a command is unknown.
     pub(crate) fn claims_nodes(self) -> bool {
-        !matches!(self.info().strikes, Struck::Links | Struck::Cluster)
+        !matches!(self.info().strikes, FaultScope::Links | FaultScope::Cluster)
     }
 
     /// Whether the harness must intercept syncs or writes for it.
     pub fn is_on_disks(self) -> bool {
-        self.info().strikes == Struck::Disks
+        self.info().strikes == FaultScope::Disks
     }
 
     /// Whether it is a request to the cluster, which needs a leader. Processes and links are
     /// untouched.
     pub fn is_asked_for(self) -> bool {
-        self.info().strikes == Struck::Cluster
+        self.info().strikes == FaultScope::Cluster
     }
 
     /// Why this machine cannot inject it into nodes with these programs, if it cannot.
@@ -230,14 +231,14 @@ impl FaultKind {
 
     /// Whether it ends node processes, which restart when it is over.
     pub fn ends_processes(self) -> bool {
-        self.info().ends == Ends::Always
+        self.info().ends == ExitEffect::Always
     }
 }
 
 impl Strength {
     /// Whether a fault of this kind can have this strength.
     pub fn fits(self, kind: FaultKind) -> bool {
-        let same = |usual: Strength| usual.with(0) == self.with(0);
+        let same = |known: Strength| known.with(0) == self.with(0);
         let is_possible = match self {
             Strength::Percent(number) => (1..=100).contains(&number),
             Strength::Late(number) => (1..=60_000).contains(&number),
@@ -246,6 +247,9 @@ impl Strength {
         is_possible && kind.strengths().is_some_and(|(least, _)| same(least))
     }
 }
+
+#[doc(hidden)] // former names
+pub use self::{ExitEffect as Ends, FaultScope as Struck};
 
 #[cfg(test)]
 mod tests {
@@ -258,10 +262,10 @@ mod tests {
         let listed: Vec<FaultKind> = faults().iter().map(|info| info.fault).collect();
         assert_eq!(listed, FaultKind::ALL);
         let of = |struck| faults().iter().filter(move |info| info.strikes == struck);
-        let on_packets = of(Struck::Packets).map(|info| &info.fault);
+        let on_packets = of(FaultScope::Packets).map(|info| &info.fault);
         assert!(on_packets.eq(FaultKind::ON_PACKETS));
         let is_on_nodes = |info: &&FaultInfo| {
-            let others = [Struck::Links, Struck::Packets, Struck::Cluster];
+            let others = [FaultScope::Links, FaultScope::Packets, FaultScope::Cluster];
             !others.contains(&info.strikes) && info.targets.contains(&Target::Minority)
         };
         let on_nodes: BTreeSet<FaultKind> = FaultKind::ON_NODES.iter().copied().collect();

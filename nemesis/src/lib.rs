@@ -3,10 +3,10 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | [`words`] | the names of nodes, faults and their options |
-//! | [`means`] | how things are done: to processes, links, packets, clocks, disks |
+//! | [`vocabulary`] | the names of nodes, faults and their options |
+//! | [`mechanisms`] | how things are done: to processes, links, packets, clocks, disks |
 //! | [`fault`] | what a fault is; `faults/` has a file for each |
-//! | `strike` | the common course of a fault, and what several of them do |
+//! | `inject` | the common course of a fault, and what several of them do |
 //! | [`schedule`] | the faults of a run with their times and targets, drawn from the seed in advance |
 //! | [`nemesis`] | carries out a schedule |
 //! | [`cluster`] | the interface between a nemesis and a cluster |
@@ -19,7 +19,7 @@
 //!                         Supervisor    Links, Switch
 //! ```
 //!
-//! Windows only has [`words`], [`fault`], [`schedule`] and [`report`]. macOS has everything except
+//! Windows only has [`vocabulary`], [`fault`], [`schedule`] and [`report`]. macOS has everything except
 //! [`switch`].
 //!
 //! Nodes are numbers here, and this crate does not know any particular system.
@@ -33,34 +33,45 @@
 
 #[cfg(unix)]
 pub mod cluster;
-mod dice;
 pub mod fault;
 mod faults;
-pub mod means;
+#[cfg(unix)]
+mod inject;
+pub mod mechanisms;
 #[cfg(unix)]
 pub mod nemesis;
 pub mod report;
+mod rng;
 pub mod schedule;
-#[cfg(unix)]
-mod strike;
-pub mod words;
+pub mod vocabulary;
 
-pub use means::inside;
+pub use mechanisms::netns;
 #[cfg(target_os = "linux")]
-pub use means::switch;
+pub use mechanisms::switch;
 #[cfg(unix)]
-pub use means::{clock, deeds, disk, hangup, links, loopback, ports, process};
+pub use mechanisms::{clock, commands, disk, hangup, links, loopback, ports, process};
 
 #[cfg(unix)]
 pub use cluster::{
-    Administration, Cluster, Commanded, Damageable, Leader, Members, Network, Pending, Processes,
-    Standing, Transactions,
+    Administration, BoxFuture, Cluster, DamageTargets, FaultCommand, Leader, Members, Network,
+    Processes, Standing, Transactions,
 };
 pub use fault::{
     Carrier, ClockChange, CrashAfter, CrashChoice, CrashOutput, CrashPlace, Cut, Damage, DiskCall,
-    DiskError, Ends, FaultInfo, FaultKind, Node, OwnFault, Role, Shape, Strength, Struck, Target,
-    faults, node_name, parse_node,
+    DiskError, ExitEffect, FaultInfo, FaultKind, FaultScope, Node, OwnFault, Role, Shape, Strength,
+    Target, faults, node_name, parse_node,
 };
 #[cfg(unix)]
 pub use nemesis::Nemesis;
 pub use report::{Edge, Evidence, FaultReport, Healing, Notice, Outcome, Times};
+
+#[cfg(target_os = "linux")]
+#[doc(hidden)] // former names
+pub use self::mechanisms as means;
+#[cfg(unix)]
+#[doc(hidden)] // former names
+pub use self::{
+    BoxFuture as Pending, DamageTargets as Damageable, FaultCommand as Commanded, commands as deeds,
+};
+#[doc(hidden)] // former names
+pub use self::{ExitEffect as Ends, FaultScope as Struck, netns as inside, vocabulary as words};

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use tribunal_histories::Value;
 
-use crate::schedule::{Event, ScheduledFault};
-pub use crate::words::Edge;
-use crate::words::{
+use crate::schedule::{ScheduledFault, TriggerEvent};
+pub use crate::vocabulary::Edge;
+use crate::vocabulary::{
     ClockChange, CrashPlace, Cut, Damage, DiskCall, DiskError, FaultKind, Shape, Strength,
 };
 
@@ -96,7 +96,7 @@ pub struct FaultReport {
     pub damage: Option<Damage>,
     /// The event that it waited for.
     #[serde(skip_serializing_if = "Option::is_none", default)]
-    pub after: Option<Event>,
+    pub after: Option<TriggerEvent>,
     /// The sync at which the power was lost.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub sync: Option<u64>,
@@ -132,7 +132,7 @@ pub struct FaultReport {
 
 /// What the event at the beginning leaves out.
 #[cfg(unix)]
-const LATER: [&str; 5] = ["after", "outcome", "effective", "healed", "evidence"];
+const END_FIELDS: [&str; 5] = ["after", "outcome", "effective", "healed", "evidence"];
 
 impl FaultReport {
     pub(crate) fn new(id: u64, fault: &ScheduledFault, began_ns: u64) -> Self {
@@ -177,7 +177,7 @@ impl FaultReport {
         };
         let edge = match edge {
             Edge::Begin => {
-                let is_later = |name: &str| LATER.contains(&name) || name.ends_with("_ns");
+                let is_later = |name: &str| END_FIELDS.contains(&name) || name.ends_with("_ns");
                 map.retain(|name, _| !is_later(name));
                 "begin"
             }

@@ -7,14 +7,16 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use tribunal_nemesis::nemesis::Limits;
-use tribunal_nemesis::process::{Exit, Killed, Paused, ProcessError, ProcessState, Resumed};
-use tribunal_nemesis::schedule::{Room, Schedule};
+use tribunal_nemesis::process::{
+    Exit, KillInfo, PauseInfo, ProcessError, ProcessState, ResumeInfo,
+};
+use tribunal_nemesis::schedule::{FaultWindow, Schedule};
 use tribunal_nemesis::{
-    Administration, Cluster, CrashPlace, FaultReport, Leader, Members, Nemesis, Network, Node,
-    Outcome, Pending, Processes, Standing,
+    Administration, BoxFuture, Cluster, CrashPlace, FaultReport, Leader, Members, Nemesis, Network,
+    Node, Outcome, Processes, Standing,
 };
 
-use crate::painted::Painted;
+use crate::fake_links::Painted;
 
 const NODES: usize = 3;
 
@@ -66,7 +68,7 @@ impl Told {
         &self,
         leader: Node,
         change: impl FnOnce(&mut Members),
-    ) -> Pending<'_, Result<(), String>> {
+    ) -> BoxFuture<'_, Result<(), String>> {
         let done = self.change(|standings| {
             let leader = standings.get_mut(&leader).expect("it is asked");
             change(leader.members.as_mut().expect("it has members"));
@@ -76,7 +78,7 @@ impl Told {
 }
 
 impl Administration for Told {
-    fn standings(&self) -> Pending<'_, BTreeMap<Node, Standing>> {
+    fn standings(&self) -> BoxFuture<'_, BTreeMap<Node, Standing>> {
         let mut standings = self.standings.lock().unwrap().clone();
         if Instant::now() < *self.leaderless_until.lock().unwrap() {
             standings.values_mut().for_each(|said| said.leads = false);
@@ -84,7 +86,7 @@ impl Administration for Told {
         Box::pin(async { standings })
     }
 
-    fn remove(&self, leader: Node, node: Node) -> Pending<'_, Result<(), String>> {
+    fn remove(&self, leader: Node, node: Node) -> BoxFuture<'_, Result<(), String>> {
         *self.leaderless_until.lock().unwrap() = Instant::now() + self.leaderless_after;
         self.change_members(leader, |members| {
             members.voters.remove(&node);
@@ -92,7 +94,7 @@ impl Administration for Told {
     }
 
     /// A learner first, then a voter.
-    fn add(&self, leader: Node, node: Node) -> Pending<'_, Result<(), String>> {
+    fn add(&self, leader: Node, node: Node) -> BoxFuture<'_, Result<(), String>> {
         self.change_members(leader, |members| {
             if members.learners.remove(&node) {
                 members.voters.insert(node);
@@ -103,7 +105,7 @@ impl Administration for Told {
     }
 
     /// As a leader that made way: it cannot say that it worked out.
-    fn transfer(&self, leader: Node, to: Node) -> Pending<'_, Result<(), String>> {
+    fn transfer(&self, leader: Node, to: Node) -> BoxFuture<'_, Result<(), String>> {
         let _ = self.change(|standings| {
             standings.get_mut(&leader).expect("it is asked").leads = false;
             let next = standings.get_mut(&to).expect("it is a node");
@@ -112,7 +114,7 @@ impl Administration for Told {
         Box::pin(async { Err("the leader stepped down".to_owned()) })
     }
 
-    fn compact(&self, node: Node) -> Pending<'_, Result<(), String>> {
+    fn compact(&self, node: Node) -> BoxFuture<'_, Result<(), String>> {
         let done = self.change(|standings| {
             standings.get_mut(&node).expect("it is asked").compacted += 7;
         });
@@ -124,16 +126,16 @@ impl Cluster for Told {
     fn nodes(&self) -> Vec<Node> {
         (1..=NODES as Node).collect()
     }
-    fn leader(&self) -> Pending<'_, Option<Leader>> {
+    fn leader(&self) -> BoxFuture<'_, Option<Leader>> {
         Box::pin(async { Some(Leader { node: 1, epoch: 4 }) })
     }
-    fn ready(&self, _: Node) -> Pending<'_, Result<(), String>> {
+    fn ready(&self, _: Node) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async { Ok(()) })
     }
     fn crash_code(&self) -> Option<i32> {
         None
     }
-    fn crash_at(&self, _: Node, _: Option<&CrashPlace>) -> Pending<'_, Result<(), String>> {
+    fn crash_at(&self, _: Node, _: Option<&CrashPlace>) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async { Err("it cannot be asked".to_owned()) })
     }
     fn administration(&self) -> Option<&dyn Administration> {
@@ -154,22 +156,22 @@ impl Processes for Told {
             false => ProcessState::Running { pid: node.into() },
         }
     }
-    fn kill(&self, node: Node) -> Pending<'_, Result<Killed, ProcessError>> {
+    fn kill(&self, node: Node) -> BoxFuture<'_, Result<KillInfo, ProcessError>> {
         Box::pin(async move { Err(ProcessError::Absent { node }) })
     }
-    fn restart(&self, node: Node) -> Pending<'_, Result<u32, ProcessError>> {
+    fn restart(&self, node: Node) -> BoxFuture<'_, Result<u32, ProcessError>> {
         Box::pin(async move { Err(ProcessError::Absent { node }) })
     }
     fn expect_exit(&self, node: Node, _: Option<i32>) -> Result<(), ProcessError> {
         Err(ProcessError::Absent { node })
     }
-    fn ended(&self, _: Node) -> Pending<'_, Exit> {
+    fn ended(&self, _: Node) -> BoxFuture<'_, Exit> {
         Box::pin(std::future::pending())
     }
-    fn pause(&self, node: Node) -> Pending<'_, Result<Paused, ProcessError>> {
+    fn pause(&self, node: Node) -> BoxFuture<'_, Result<PauseInfo, ProcessError>> {
         Box::pin(async move { Err(ProcessError::Absent { node }) })
     }
-    fn resume(&self, node: Node) -> Pending<'_, Result<Resumed, ProcessError>> {
+    fn resume(&self, node: Node) -> BoxFuture<'_, Result<ResumeInfo, ProcessError>> {
         Box::pin(async move { Err(ProcessError::Absent { node }) })
     }
 }
@@ -194,7 +196,7 @@ async fn report_until(
     fault: &str,
 ) -> (FaultReport, Nemesis, Arc<Told>) {
     let (nemesis, schedule, cluster) = unleashed(cluster, fault);
-    let room = Room { quiet: end, end };
+    let room = FaultWindow { quiet: end, end };
     nemesis.run_within(&schedule, room).await;
     (nemesis.reports().remove(0), nemesis, cluster)
 }
@@ -288,7 +290,9 @@ async fn who_finds_no_leader_waits_for_one_while_there_is_time() {
         let (nemesis, schedule, cluster) = unleashed(leaderless(), fault);
         *cluster.leaderless_until.lock().unwrap() = Instant::now() + Duration::from_millis(300);
         let (quiet, end) = (DEADLINE, DEADLINE);
-        nemesis.run_within(&schedule, Room { quiet, end }).await;
+        nemesis
+            .run_within(&schedule, FaultWindow { quiet, end })
+            .await;
         let report = nemesis.reports().remove(0);
         assert!(report.effective && report.healed, "{report:?}");
         assert!(report.times.began_ns > 200_000_000, "{report:?}");
@@ -305,7 +309,7 @@ async fn a_kind_of_fault_is_awaited_until_it_takes_effect() {
     let running = nemesis.clone();
     let running = tokio::spawn(async move {
         running
-            .run_within(&schedule, Room { quiet: end, end })
+            .run_within(&schedule, FaultWindow { quiet: end, end })
             .await
     });
     while !nemesis.awaits_effect() {

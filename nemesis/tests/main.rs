@@ -1,6 +1,6 @@
 //! Faults on real processes and links.
 
 mod administration;
+mod fake_links;
 mod nemesis;
-mod painted;
 mod processes;

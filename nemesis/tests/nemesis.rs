@@ -15,20 +15,20 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::task::{JoinHandle, JoinSet};
-use tribunal_adapter::command::Done;
+use tribunal_adapter::command::CommandResult;
 use tribunal_histories::Value;
-use tribunal_nemesis::clock::Clock;
-use tribunal_nemesis::disk::Disk;
-use tribunal_nemesis::links::{Counters, Link, LinkError, Links, Probe, Settled};
+use tribunal_nemesis::clock::FakeClock;
+use tribunal_nemesis::disk::FaultyDisk;
+use tribunal_nemesis::links::{Counters, DrainResult, Link, LinkError, Links, Probe};
 use tribunal_nemesis::nemesis::Limits;
-use tribunal_nemesis::process::{Home, NodeCommand, ProcessState, Supervisor};
-use tribunal_nemesis::schedule::{Room, Schedule};
+use tribunal_nemesis::process::{NodeCommand, NodeSetup, ProcessState, Supervisor};
+use tribunal_nemesis::schedule::{FaultWindow, Schedule};
 use tribunal_nemesis::{
-    Cluster, Commanded, CrashPlace, Cut, Damageable, DiskCall, Edge, FaultReport, Leader, Nemesis,
-    Network, Node, Notice, Outcome, OwnFault, Pending, Processes, Transactions,
+    BoxFuture, Cluster, CrashPlace, Cut, DamageTargets, DiskCall, Edge, FaultCommand, FaultReport,
+    Leader, Nemesis, Network, Node, Notice, Outcome, OwnFault, Processes, Transactions,
 };
 
-use crate::painted::Painted;
+use crate::fake_links::Painted;
 
 const NODES: usize = 3;
 /// The limit for something that must happen. Only a failing test waits this long.
@@ -64,11 +64,11 @@ impl Cluster for TestCluster {
         (1..=NODES as Node).collect()
     }
 
-    fn leader(&self) -> Pending<'_, Option<Leader>> {
+    fn leader(&self) -> BoxFuture<'_, Option<Leader>> {
         Box::pin(async { *self.leader.lock().unwrap() })
     }
 
-    fn may_damage(&self) -> Pending<'_, Result<(), String>> {
+    fn may_damage(&self) -> BoxFuture<'_, Result<(), String>> {
         self.asked_for_repairs.fetch_add(1, Ordering::Relaxed);
         let repairs = self.folder.path().join("repairs").exists();
         Box::pin(async move {
@@ -84,7 +84,7 @@ impl Cluster for TestCluster {
         self.served.load(Ordering::Relaxed)
     }
 
-    fn transactions(&self) -> Pending<'_, BTreeMap<Node, Transactions>> {
+    fn transactions(&self) -> BoxFuture<'_, BTreeMap<Node, Transactions>> {
         Box::pin(async {
             let (since, said) = self.transactions.lock().unwrap().clone();
             match since.is_some_and(|since| Instant::now() < since) {
@@ -94,7 +94,7 @@ impl Cluster for TestCluster {
         })
     }
 
-    fn ready(&self, node: Node) -> Pending<'_, Result<(), String>> {
+    fn ready(&self, node: Node) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async move {
             let data = self.data(node);
             let is_whole =
@@ -117,7 +117,11 @@ impl Cluster for TestCluster {
     }
 
     /// A node is asked by a file that bears its name.
-    fn crash_at(&self, node: Node, place: Option<&CrashPlace>) -> Pending<'_, Result<(), String>> {
+    fn crash_at(
+        &self,
+        node: Node,
+        place: Option<&CrashPlace>,
+    ) -> BoxFuture<'_, Result<(), String>> {
         let asked = self.folder.path().join(format!("crash-n{node}"));
         let place = place.cloned();
         Box::pin(async move {
@@ -138,24 +142,24 @@ impl Cluster for TestCluster {
         fault: &'a str,
         nodes: &'a [Node],
         edge: Edge,
-    ) -> Pending<'a, Vec<Commanded>> {
+    ) -> BoxFuture<'a, Vec<FaultCommand>> {
         match edge {
             Edge::Begin => *self.unready.lock().unwrap() = Some(nodes[0]),
             Edge::End if fault == "nap" => *self.unready.lock().unwrap() = None,
             Edge::End => {}
         }
-        let done = Done {
+        let done = CommandResult {
             command: fault.to_owned(),
             is_well: true,
             ended: "ended with 0".to_owned(),
             last: Vec::new(),
         };
         let node = Some(nodes[0]);
-        Box::pin(async move { vec![Commanded { node, done }] })
+        Box::pin(async move { vec![FaultCommand { node, done }] })
     }
 
-    fn damageable(&self, node: Node) -> Option<Damageable> {
-        Some(Damageable {
+    fn damageable(&self, node: Node) -> Option<DamageTargets> {
+        Some(DamageTargets {
             folder: self.data(node),
             files: vec!["w*".to_owned()],
         })
@@ -233,7 +237,7 @@ impl Network for BusyLinks {
         self.0.counters(link)
     }
 
-    fn probe(&self, link: Link, limit: Duration) -> Pending<'_, Probe> {
+    fn probe(&self, link: Link, limit: Duration) -> BoxFuture<'_, Probe> {
         let has_stopped = |it: Counters| it.bytes_held_now + it.connections_reset > 0;
         Box::pin(async move {
             wait_until(|| self.cut_of(link).is_none() || has_stopped(self.counters(link))).await;
@@ -241,7 +245,7 @@ impl Network for BusyLinks {
         })
     }
 
-    fn settled(&self, link: Link, limit: Duration) -> Pending<'_, Settled> {
+    fn settled(&self, link: Link, limit: Duration) -> BoxFuture<'_, DrainResult> {
         self.0.settled(link, limit)
     }
 }
@@ -265,14 +269,14 @@ async fn run_with(script: &str, painted: bool) -> Run {
         std::fs::create_dir(&directory).unwrap();
         let clock = script
             .contains("date")
-            .then(|| Clock::new(&directory).unwrap());
-        let home = Home {
+            .then(|| FakeClock::new(&directory).unwrap());
+        let home = NodeSetup {
             clock: clock.map(Arc::new),
             disk: script.contains("sync ").then(|| {
                 let data = folder.path().join(format!("disk-n{node}"));
-                Arc::new(Disk::new(data, DiskCall::Write))
+                Arc::new(FaultyDisk::new(data, DiskCall::Write))
             }),
-            ..Home::default()
+            ..NodeSetup::default()
         };
         let command = NodeCommand {
             program: "/bin/sh".into(),
@@ -351,7 +355,11 @@ impl Run {
     fn start(&self, faults: &str, room: Duration) -> JoinHandle<()> {
         let (nemesis, schedule) = (self.nemesis.clone(), schedule(faults));
         let (quiet, end) = (room, room);
-        tokio::spawn(async move { nemesis.run_within(&schedule, Room { quiet, end }).await })
+        tokio::spawn(async move {
+            nemesis
+                .run_within(&schedule, FaultWindow { quiet, end })
+                .await
+        })
     }
 
     /// Waits until the report of a fault meets a condition.
@@ -628,7 +636,9 @@ async fn is_killed_at(call: &str, written_not_synced: usize) {
     let kill = format!(r#"{{"after":{call},"for":"9ms","fault":"kill","targets":["n2"]}}"#);
     let kill = schedule(&kill);
     let (quiet, end) = (DEADLINE, DEADLINE);
-    run.nemesis.run_within(&kill, Room { quiet, end }).await;
+    run.nemesis
+        .run_within(&kill, FaultWindow { quiet, end })
+        .await;
     let report = run.nemesis.reports().remove(0);
     assert_healed(&report);
     let folder = run.cluster.folder.path();
@@ -1083,7 +1093,11 @@ async fn a_fault_waits_for_its_event_and_is_skipped_if_that_never_comes() {
     );
     let (nemesis, room) = (run.nemesis.clone(), Duration::from_secs(2));
     let (quiet, end) = (room, room);
-    let over = tokio::spawn(async move { nemesis.run_within(&faults, Room { quiet, end }).await });
+    let over = tokio::spawn(async move {
+        nemesis
+            .run_within(&faults, FaultWindow { quiet, end })
+            .await
+    });
     // Nothing is served until another fault is there.
     assert_eq!(run.notice().await.fault, 2);
     run.cluster.served.store(3, Ordering::Relaxed);
@@ -1150,7 +1164,7 @@ async fn a_role_that_somebody_has_too_late_is_waited_for_while_there_is_time() {
     let faults = schedule(r#"{"at":"0s","for":"200ms","fault":"kill","targets":"coordinator"}"#);
     let end = Duration::from_secs(60);
     run.nemesis
-        .run_within(&faults, Room { quiet: end, end })
+        .run_within(&faults, FaultWindow { quiet: end, end })
         .await;
     let reports = run.nemesis.reports();
     assert_healed(&reports[0]);

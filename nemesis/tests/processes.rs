@@ -12,7 +12,7 @@ use tempfile::TempDir;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tribunal_nemesis::Processes;
 use tribunal_nemesis::process::{
-    Asked, Exit, ExitEvent, NodeCommand, ProcessError, ProcessState, Supervisor,
+    Exit, ExitEvent, ExitRequest, NodeCommand, ProcessError, ProcessState, Supervisor,
 };
 
 const LIMIT: Duration = Duration::from_secs(120);
@@ -292,7 +292,7 @@ async fn a_node_that_ends_unasked_is_announced_with_its_last_lines() {
     let end = fixture.end().await;
     assert_eq!(
         (end.node, end.pid, end.exit, end.asked),
-        (1, pid, Exit::Code(101), Asked::Nothing)
+        (1, pid, Exit::Code(101), ExitRequest::Nothing)
     );
     assert_eq!(end.last_lines, ["started", "panicked at x"]);
     assert_eq!(end.log, fixture.folder.path().join("log"));
@@ -341,7 +341,7 @@ async fn a_node_that_fails_while_it_is_stopped_is_announced() {
         fixture.supervisor.stop(1, LIMIT).await.unwrap(),
         Exit::Code(101)
     );
-    assert_eq!(fixture.end().await.asked, Asked::Stop);
+    assert_eq!(fixture.end().await.asked, ExitRequest::Stop);
 }
 
 #[tokio::test]

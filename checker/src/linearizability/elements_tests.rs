@@ -2,16 +2,16 @@
 
 use tribunal_histories::{History, Kind, Nil, Value};
 
+use super::budget::Budget;
+use super::differential::brute_force::brute_force;
 use super::evidence_tests::assert_refutes;
-use super::meter::Meter;
 use super::monitored_tests::{random_history, timed};
-use super::oracle::brute_force::brute_force;
-use super::{Limits, dialect};
+use super::{Limits, encode};
 use crate::linearizability::calls::object::NEVER;
-use crate::linearizability::engines::subhistory::Start;
+use crate::linearizability::counterexample::elements::ElementSearch;
+use crate::linearizability::counterexample::evidence::find_evidence;
+use crate::linearizability::engines::subhistory::StartState;
 use crate::linearizability::engines::timeline::Timeline;
-use crate::linearizability::why::elements::Elements;
-use crate::linearizability::why::evidence::evidence;
 use crate::monitors::simulation::Random;
 use crate::spec::{Spec, by_type};
 use crate::specification::Recorded;
@@ -56,12 +56,12 @@ fn agree<S: Recorded>(spec: Spec, histories: usize) -> Counts {
         let timed = timed(&specification, &history);
         let expected = brute_force(&specification, &timed);
         let pairs = history.pairs().expect("a history");
-        let keys = dialect::keys(&history, &pairs, spec, Nil::Initial).expect("a history");
+        let keys = encode::split_keys(&history, &pairs, spec, Nil::Initial).expect("a history");
         let [key] = &keys[..] else { continue };
         let (calls, _) = key.calls(NEVER - 1);
-        let meter = Meter::new(&limits);
+        let budget = Budget::new(&limits);
         // A part is one element.
-        let Some(mut elements) = Elements::of(&key.object, &meter) else {
+        let Some(mut elements) = ElementSearch::new(&key.object, &budget) else {
             assert!(key.part.is_some(), "{calls:?}");
             continue;
         };
@@ -103,10 +103,10 @@ fn agree<S: Recorded>(spec: Spec, histories: usize) -> Counts {
         };
         counts.by_fewer += usize::from(of < calls.len());
         let timeline = Timeline::unlimited(&key.object, calls);
-        let evidence = evidence(&key.object, &timeline, Some(enough), &[], &meter);
+        let evidence = find_evidence(&key.object, &timeline, Some(enough), &[], &budget);
         let starts = match evidence.start {
-            Start::Initial => &starts[..1],
-            Start::Anywhere => &starts,
+            StartState::Initial => &starts[..1],
+            StartState::Anywhere => &starts,
         };
         assert!(evidence.smallest, "{told:#?}");
         assert_refutes(&specification, &told, &evidence, starts);

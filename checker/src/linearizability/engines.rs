@@ -1,15 +1,15 @@
 //! The algorithms that search for an order. Begin with `search`, which tries one order after
 //! another. `zones` decides registers with distinct values without a search.
 
-pub(crate) mod avoiding;
-pub(crate) mod crashed;
 pub(crate) mod depth_first;
 pub mod engine;
+pub(crate) mod failed_cas;
 pub(crate) mod moves;
 pub(crate) mod order;
+pub(crate) mod pending_ops;
+pub(crate) mod pending_set;
 pub(crate) mod search;
 pub(crate) mod slots;
 pub(crate) mod subhistory;
 pub(crate) mod timeline;
-pub(crate) mod unknown;
 pub(crate) mod zones;

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use rustc_hash::FxHashSet;
 
-use super::oracle::brute_force::brute_force;
-use super::oracle::generate::{Random, WithCas, guessed, guessed_distinct};
-use super::oracle::growing::{Growing, guessed_growing};
+use super::differential::brute_force::brute_force;
+use super::differential::generate::{Random, WithCas, guessed, guessed_distinct};
+use super::differential::growing::{GrowingList, guessed_growing};
 use crate::linearizability::calls::object::Object;
-use crate::linearizability::engines::subhistory::{Start, may_start_anywhere};
-use crate::linearizability::why::certificate::Rechecked;
-use crate::linearizability::why::evidence::{Evidence, of_calls};
+use crate::linearizability::counterexample::certificate::RecheckResult;
+use crate::linearizability::counterexample::evidence::{KeyEvidence, of_calls};
+use crate::linearizability::engines::subhistory::{StartState, may_start_anywhere};
 use crate::specification::{Register, RegisterReturn, Specification, TimedCall, TimedCallOf};
 
 /// So many of each shape.
@@ -71,12 +71,12 @@ fn has_order_from<S: Specification>(
 }
 
 /// Where the window of the evidence begins.
-fn first_of<S: Specification>(calls: &[TimedCallOf<S>], evidence: &Evidence) -> u32 {
+fn first_of<S: Specification>(calls: &[TimedCallOf<S>], evidence: &KeyEvidence) -> u32 {
     let needed = evidence.needed.iter();
     let first = needed.map(|&call| calls[call as usize].invoked).min();
     match evidence.start {
-        Start::Initial => 0,
-        Start::Anywhere => first.unwrap_or(0),
+        StartState::Initial => 0,
+        StartState::Anywhere => first.unwrap_or(0),
     }
 }
 
@@ -84,10 +84,10 @@ fn first_of<S: Specification>(calls: &[TimedCallOf<S>], evidence: &Evidence) -> 
 pub(super) fn assert_refutes<S: Specification>(
     specification: &S,
     calls: &[TimedCallOf<S>],
-    evidence: &Evidence,
+    evidence: &KeyEvidence,
     starts: &[S::State],
 ) {
-    assert_eq!(evidence.rechecked, Rechecked::Holds, "{calls:#?}");
+    assert_eq!(evidence.rechecked, RecheckResult::Holds, "{calls:#?}");
     let needed = |number: usize| evidence.needed.contains(&(number as u32));
     let alone = |number: usize| needed(number).then_some(true);
     assert!(
@@ -129,18 +129,18 @@ pub(super) fn assert_sound<S: Specification>(
     specification: &S,
     calls: &[TimedCallOf<S>],
     states: &[S::State],
-) -> Option<Evidence> {
+) -> Option<KeyEvidence> {
     let (object, numbered) = Object::of_calls(specification.clone(), calls);
     let object = Arc::new(object);
     let evidence = of_calls(&object, numbered.clone());
     if brute_force(specification, calls) {
-        assert_eq!(evidence.rechecked, Rechecked::Fails, "{calls:#?}");
+        assert_eq!(evidence.rechecked, RecheckResult::Fails, "{calls:#?}");
         return None;
     }
     let initial = [specification.initial()];
     let starts = match evidence.start {
-        Start::Initial => &initial[..],
-        Start::Anywhere => states,
+        StartState::Initial => &initial[..],
+        StartState::Anywhere => states,
     };
     assert!(evidence.smallest, "{calls:#?}");
     assert_refutes(specification, calls, &evidence, starts);
@@ -153,7 +153,7 @@ pub(super) fn assert_sound<S: Specification>(
             (completed >= from).then_some(call.invoked >= from && call.completed.is_some())
         }
     };
-    if evidence.start == Start::Anywhere {
+    if evidence.start == StartState::Anywhere {
         assert!(!has_order_from(
             specification,
             calls,
@@ -179,10 +179,10 @@ struct Counts {
 }
 
 impl Counts {
-    fn add(&mut self, evidence: Option<Evidence>) {
+    fn add(&mut self, evidence: Option<KeyEvidence>) {
         let Some(evidence) = evidence else { return };
         self.refuted += 1;
-        self.anywhere += usize::from(evidence.start == Start::Anywhere);
+        self.anywhere += usize::from(evidence.start == StartState::Anywhere);
     }
 }
 
@@ -243,7 +243,7 @@ fn evidence_of_growing_lists_agrees_with_brute_force(part: usize) {
         let count = 2 + random.below(8) as usize;
         let processes = 1 + random.below(5);
         let calls = guessed_growing(&mut random, count, processes);
-        counts.add(assert_sound(&Growing, &calls, &lists));
+        counts.add(assert_sound(&GrowingList, &calls, &lists));
     }
     assert!(
         counts.refuted * part >= 1_000 && counts.anywhere * part >= 50,

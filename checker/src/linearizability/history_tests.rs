@@ -13,13 +13,13 @@ use tribunal_histories::{
     Event, FailedCas, Header, History, Kind, Nil, Operation, Outcome, Process, Value,
 };
 
-use super::rounds::Job;
+use super::scheduler::KeyJob;
 use super::{Limits, Options, Report, check};
-use super::{Prepared, Recording, explain, refuted_by};
+use super::{PairedHistory, Prepared, explain, refuted_by};
 use crate::Verdict;
-use crate::linearizability::engines::search::Progress;
-use crate::linearizability::meter::Meter;
-use crate::linearizability::why::witness::{Order, Shown, Witness};
+use crate::linearizability::budget::Budget;
+use crate::linearizability::counterexample::witness::{Order, Witness, WitnessOp};
+use crate::linearizability::engines::search::SearchStatus;
 use crate::spec::Spec;
 
 fn options(spec: Spec) -> Options {
@@ -218,7 +218,7 @@ fn assert_shown(history: &History, witness: &Witness) {
     assert!(witness.window.smallest, "{witness}");
     assert_eq!(witness.rechecked, Some(true), "{witness}");
     let named = |event: &&Event| {
-        let ends = |it: &Shown| it.invoked == event.index || it.completed == Some(event.index);
+        let ends = |it: &WitnessOp| it.invoked == event.index || it.completed == Some(event.index);
         witness.needed.iter().any(ends)
     };
     let events: Vec<Event> = history.events.iter().filter(named).cloned().collect();
@@ -637,16 +637,16 @@ fn a_refutation_that_does_not_hold_is_unknown() {
         }
         let options = options(spec_of(object));
         let prepared = Prepared::new(&history, &options).expect("a history");
-        let recording = Recording {
+        let recording = PairedHistory {
             history: &history,
             pairs: &prepared.pairs,
         };
-        let meter = Meter::new(&options.limits);
+        let budget = Budget::new(&options.limits);
         // As a wrong engine would have it.
         for key in &prepared.keys {
-            let mut job = Job::new(key, None);
-            job.progress = Progress::Refuted;
-            let mut witnesses = explain::witnesses(&recording, vec![&job], &meter);
+            let mut job = KeyJob::new(key, None);
+            job.progress = SearchStatus::Refuted;
+            let mut witnesses = explain::witnesses(&recording, vec![&job], &budget);
             let Some(witness) = witnesses.pop() else {
                 continue;
             };

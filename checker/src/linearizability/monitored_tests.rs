@@ -6,18 +6,18 @@
 
 use tribunal_histories::{Event, FailedCas, Header, History, Kind, Nil, Outcome, Process, Value};
 
-use super::guard::Guard;
-use super::judge::Judge;
+use super::differential::brute_force::brute_force;
+use super::engine_choice::KeyChecker;
+use super::limiter::Limiter;
 use super::online::Online;
-use super::oracle::brute_force::brute_force;
 use super::{Engine, Options, check};
-use crate::linearizability::calls::dialect::{self, KeyHistory};
+use crate::linearizability::calls::encode::{self, KeyHistory};
 use crate::linearizability::calls::object::NEVER;
-use crate::linearizability::engines::search::Progress;
-use crate::monitors::Decided;
+use crate::linearizability::engines::search::SearchStatus;
+use crate::monitors::Decision;
 use crate::monitors::simulation::Random;
 use crate::spec::{Spec, by_type};
-use crate::specification::{Asked, Recorded, TimedCall, TimedCallOf};
+use crate::specification::{RawCall, Recorded, TimedCall, TimedCallOf};
 use crate::verdict::Verdict;
 
 /// So many histories of each specification.
@@ -372,7 +372,7 @@ pub(super) fn random_history<S: Recorded>(
             }
             Client::Invoked(mut drawn) => {
                 let call = specification
-                    .call(Asked {
+                    .call(RawCall {
                         process: *process,
                         f: drawn.f,
                         argument: &drawn.argument,
@@ -423,7 +423,7 @@ pub(super) fn timed<S: Recorded>(specification: &S, history: &History) -> Vec<Ti
     let observed = history.header.failed_cas == FailedCas::Observed;
     let mut timed = Vec::new();
     for operation in history.operations().expect("a history") {
-        let call = specification.call(Asked {
+        let call = specification.call(RawCall {
             process: operation.process,
             f: &operation.f,
             argument: &operation.argument,
@@ -451,14 +451,14 @@ pub(super) fn timed<S: Recorded>(specification: &S, history: &History) -> Vec<Ti
 fn judged(keys: &[KeyHistory], engine: Option<Engine>) -> Option<bool> {
     let judged = keys.iter().map(|key| {
         let (calls, _) = key.calls(NEVER - 1);
-        let mut judge = Judge::new(&key.object, calls, engine);
+        let mut judge = KeyChecker::new(&key.object, calls, engine);
         match judge.decide(10_000_000, &mut |_| true) {
-            Progress::Explained => {
+            SearchStatus::Explained => {
                 assert!(judge.order().is_some(), "{engine:?} found no order");
                 Some(true)
             }
-            Progress::Refuted => Some(false),
-            Progress::Paused => None,
+            SearchStatus::Refuted => Some(false),
+            SearchStatus::Paused => None,
         }
     });
     let judged: Vec<Option<bool>> = judged.collect();
@@ -475,15 +475,18 @@ fn judged(keys: &[KeyHistory], engine: Option<Engine>) -> Option<bool> {
 fn monitored(keys: &[KeyHistory], expected: bool) -> usize {
     let decided = keys.iter().map(|key| {
         let (calls, _) = key.calls(NEVER - 1);
-        match key.object.steps.monitor(&calls, &mut Guard::none()) {
+        match key.object.steps.monitor(&calls, &mut Limiter::none()) {
             None => 0,
-            Some(Decided::Refuted { blame }) => {
+            Some(Decision::Refuted { blame }) => {
                 assert!(!expected, "refuted by {blame:?} of {calls:?}");
                 assert!(blame.iter().all(|&call| (call as usize) < calls.len()));
                 1
             }
-            Some(Decided::Order(order)) => {
-                assert!(key.object.replays(&calls, &order), "{calls:?}: {order:?}");
+            Some(Decision::Order(order)) => {
+                assert!(
+                    key.object.is_valid_order(&calls, &order),
+                    "{calls:?}: {order:?}"
+                );
                 1
             }
         }
@@ -512,7 +515,7 @@ fn agree<S: Recorded>(spec: Spec, histories: usize) -> (usize, usize) {
         let expected = brute_force(&specification, &calls);
         valid += usize::from(expected);
         let pairs = history.pairs().expect("a history");
-        let keys = dialect::keys(&history, &pairs, spec, Nil::Initial).expect("a history");
+        let keys = encode::split_keys(&history, &pairs, spec, Nil::Initial).expect("a history");
         for engine in [None, Some(Engine::DepthFirst)] {
             let says = judged(&keys, engine);
             assert_eq!(says, Some(expected), "{engine:?}: {calls:#?}");

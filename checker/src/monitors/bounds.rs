@@ -9,9 +9,9 @@
 //! A value out of bounds refutes the history, but values within bounds do not prove it valid. The
 //! upper bounds are the lower bounds of the history with all signs reversed.
 
-use super::trees::Raised;
-use super::{Decided, End, Interval, NONE, ends, go_on};
-use crate::linearizability::guard::Guard;
+use super::segment_tree::MaxTree;
+use super::{Decision, Endpoint, Interval, NONE, check_limit, endpoints};
+use crate::linearizability::limiter::Limiter;
 
 /// An operation on a counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -23,32 +23,32 @@ pub struct Operation {
 }
 
 /// Approximate memory for each operation, in bytes.
-const BYTES: usize = 512;
+const OP_BYTES: usize = 512;
 
 /// Refutes the history of one counter that begins with `initial`, in O(n log n). `None` if all
 /// values are within their bounds. No number may exceed 2^100, nor the sum of all deltas. The
 /// operations to blame are the one out of bounds, and the one that set the bound, unless that is
 /// the initial value.
-pub fn refute(intervals: &[Interval<Operation>], initial: i128) -> Option<Decided> {
-    refute_within(intervals, initial, &mut Guard::none())
+pub fn refute(intervals: &[Interval<Operation>], initial: i128) -> Option<Decision> {
+    refute_within(intervals, initial, &mut Limiter::none())
 }
 
 pub(crate) fn refute_within(
     intervals: &[Interval<Operation>],
     initial: i128,
-    guard: &mut Guard<'_>,
-) -> Option<Decided> {
-    if !guard.holds(BYTES * intervals.len()) {
+    limiter: &mut Limiter<'_>,
+) -> Option<Decision> {
+    if !limiter.reserve(OP_BYTES * intervals.len()) {
         return None;
     }
-    let ends = ends(intervals);
-    let mut below = Below::new(intervals, initial, 1);
-    let mut above = Below::new(intervals, initial, -1);
+    let ends = endpoints(intervals);
+    let mut below = LowerBounds::new(intervals, initial, 1);
+    let mut above = LowerBounds::new(intervals, initial, -1);
     for end in ends {
-        go_on(guard, 0).ok()?;
+        check_limit(limiter, 0).ok()?;
         for bounds in [&mut below, &mut above] {
             if let Some(blame) = bounds.out_of_bounds(end) {
-                return Some(Decided::refuted(blame));
+                return Some(Decision::refuted(blame));
             }
         }
     }
@@ -56,7 +56,7 @@ pub(crate) fn refute_within(
 }
 
 /// The lower bounds.
-struct Below<'a> {
+struct LowerBounds<'a> {
     intervals: &'a [Interval<Operation>],
     /// 1, or -1 for reversed signs.
     sign: i128,
@@ -66,13 +66,13 @@ struct Below<'a> {
     /// The number of completed operations that returned a value.
     ended: usize,
     /// The bound that each of them sets now, before the subtraction of later decrements.
-    least: Raised,
+    least: MaxTree,
     /// Facts about the invocation of each operation.
-    began: Vec<Began>,
+    began: Vec<AtInvocation>,
 }
 
 #[derive(Clone, Copy, Default)]
-struct Began {
+struct AtInvocation {
     /// The highest lower bound, and the operation that set it.
     bound: (i128, u32),
     /// The number of completed operations that returned a value.
@@ -81,31 +81,31 @@ struct Began {
     lowers: i128,
 }
 
-impl<'a> Below<'a> {
+impl<'a> LowerBounds<'a> {
     fn new(intervals: &'a [Interval<Operation>], initial: i128, sign: i128) -> Self {
-        let tell = intervals.iter().filter(|it| it.operation.leaves.is_some());
-        let mut least = Raised::new(1 + tell.count());
+        let reads = intervals.iter().filter(|it| it.operation.leaves.is_some());
+        let mut least = MaxTree::new(1 + reads.count());
         least.set(0, (sign * initial, NONE));
-        Below {
+        LowerBounds {
             intervals,
             sign,
             begun: 0,
             open: 0,
             ended: 1,
             least,
-            began: vec![Began::default(); intervals.len()],
+            began: vec![AtInvocation::default(); intervals.len()],
         }
     }
 
     /// Processes an event. Returns the operations to blame if a value is out of bounds.
-    fn out_of_bounds(&mut self, end: End) -> Option<Vec<u32>> {
+    fn out_of_bounds(&mut self, end: Endpoint) -> Option<Vec<u32>> {
         let number = end.operation;
         let operation = self.intervals[number as usize].operation;
         let (adds, leaves) = (self.sign * operation.adds, operation.leaves);
         let began = &mut self.began[number as usize];
         if !end.completes {
             self.begun += adds.min(0);
-            *began = Began {
+            *began = AtInvocation {
                 bound: self.least.highest(),
                 ended: self.ended,
                 lowers: self.open - self.begun,
@@ -132,10 +132,10 @@ impl<'a> Below<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::monitors::oracle::{Case, refutes};
-    use crate::monitors::simulation::{Random, Teller};
+    use crate::monitors::brute_force::{MonitorCase, assert_refutes};
+    use crate::monitors::simulation::{Random, ReturningCounter};
 
-    const CASE: Case<Teller> = Case {
+    const CASE: MonitorCase<ReturningCounter> = MonitorCase {
         decide: |intervals| refute(intervals, 0),
         any: |random: &mut Random| Operation {
             adds: random.below(4) as i128 - 1,
@@ -146,7 +146,7 @@ mod tests {
     };
 
     fn what_it_refutes_has_no_order(part: usize) {
-        refutes(&CASE, part);
+        assert_refutes(&CASE, part);
     }
 
     swept! {

@@ -4,28 +4,28 @@ mod gather;
 
 use rustc_hash::FxHashSet;
 
-use super::cover::{Cover, Stretch, chain};
-use super::{Decided, Interval, NEVER, NONE, Place, Stopped};
-use crate::in_order::by_number;
-use crate::linearizability::guard::Guard;
+use super::empty_intervals::{BusySpan, BusyUnion, min_cover};
+use super::{Decision, Interval, LimitReached, NEVER, NONE, Time};
+use crate::linearizability::limiter::Limiter;
+use crate::sort::sort_by_u64;
 
 /// An operation on any container.
 #[derive(Clone, Copy)]
-pub(crate) enum Role {
+pub(crate) enum ContainerOp {
     Put(u32),
     /// Takes the value, or finds the container empty.
     Take(Option<u32>),
     /// Sees the next value to be taken, or finds the container empty.
-    Look(Option<u32>),
+    Peek(Option<u32>),
 }
 
 /// Translates a history. `None` if `guard` refuses the memory.
-pub(super) fn roles<O>(
+pub(super) fn translate<O>(
     intervals: &[Interval<O>],
-    role: impl Fn(&O) -> Role,
-    guard: &mut Guard<'_>,
-) -> Option<Vec<Interval<Role>>> {
-    if !guard.holds(intervals.len() * size_of::<Interval<Role>>()) {
+    role: impl Fn(&O) -> ContainerOp,
+    limiter: &mut Limiter<'_>,
+) -> Option<Vec<Interval<ContainerOp>>> {
+    if !limiter.reserve(intervals.len() * size_of::<Interval<ContainerOp>>()) {
         return None;
     }
     let roles = intervals.iter().map(|it| it.with(role(&it.operation)));
@@ -35,98 +35,99 @@ pub(super) fn roles<O>(
 /// Operations that have no valid order.
 pub(super) type Blame = Vec<u32>;
 
-pub(super) enum Fault {
+pub(super) enum MonitorError {
     NotDistinct,
     Refuted(Blame),
     Stopped,
 }
 
-impl From<Blame> for Fault {
+impl From<Blame> for MonitorError {
     fn from(blame: Blame) -> Self {
-        Fault::Refuted(blame)
+        MonitorError::Refuted(blame)
     }
 }
 
-impl From<Stopped> for Fault {
-    fn from(_: Stopped) -> Self {
-        Fault::Stopped
+impl From<LimitReached> for MonitorError {
+    fn from(_: LimitReached) -> Self {
+        MonitorError::Stopped
     }
 }
 
 /// Approximate memory for each operation during the search, in bytes.
-pub(super) const BYTES: usize = 100;
+pub(super) const OP_BYTES: usize = 100;
 
 /// Stands for one of the takes with an unknown outcome.
-const LOST: u32 = NONE - 1;
+const UNKNOWN_TAKE: u32 = NONE - 1;
 
 /// A value and the operations on it.
 ///
 /// Other operations on the value narrow the time in which it was put and taken: it was put before
 /// the first operation that saw it ended, and taken after the last one began.
 #[derive(Clone, Debug)]
-pub(super) struct Held {
+pub(super) struct Lifespan {
     pub value: u32,
     pub put: u32,
-    pub put_from: Place,
-    pub put_until: Place,
+    pub put_from: Time,
+    pub put_until: Time,
     /// [`NONE`] if it is never taken.
     pub take: u32,
-    pub take_until: Place,
+    pub take_until: Time,
     /// The earliest completion of an operation that saw the value.
-    pub seen: Place,
+    pub seen: Time,
     seen_by: u32,
     /// The latest invocation on the value, and so the earliest time at which it can be taken.
-    pub last: Place,
+    pub last: Time,
     last_by: u32,
 }
 
-impl Held {
+impl Lifespan {
     pub(super) fn is_taken(&self) -> bool {
         self.take != NONE
     }
 
     /// Whether taking it is optional.
     pub(super) fn may_stay(&self) -> bool {
-        self.take == LOST
+        self.take == UNKNOWN_TAKE
     }
 
     /// When it is certainly inside.
-    pub(super) fn inside(&self, of: usize) -> Stretch {
-        Stretch {
+    pub(super) fn inside(&self, of: usize) -> BusySpan {
+        BusySpan {
             after: self.put_until,
             before: self.last,
-            of,
+            value: of,
         }
     }
 }
 
 #[derive(Clone, Copy)]
-pub(super) struct Look {
+pub(super) struct PeekOp {
     value: u32,
-    pub from: Place,
+    pub from: Time,
     pub operation: u32,
 }
 
 /// An operation that found the container empty.
 #[derive(Clone)]
-struct Empty {
-    from: Place,
-    until: Place,
+struct EmptyRead {
+    from: Time,
+    until: Time,
     operation: u32,
 }
 
 /// The history of a container, by value.
 #[derive(Clone)]
-pub(super) struct Contents {
+pub(super) struct ContainerLog {
     /// Sorted by the earliest time at which they can be taken.
-    pub held: Vec<Held>,
-    looks: Vec<Look>,
-    empties: Vec<Empty>,
+    pub values: Vec<Lifespan>,
+    peeks: Vec<PeekOp>,
+    empties: Vec<EmptyRead>,
     /// When the takes with an unknown outcome began, and their numbers, sorted.
-    lost: Vec<(Place, u32)>,
+    pending: Vec<(Time, u32)>,
 }
 
-pub(super) type Ordering<'a> = dyn Fn(&Contents, &mut Guard<'_>) -> Result<Vec<u32>, Fault> + 'a;
+pub(super) type OrderFn<'a> =
+    dyn Fn(&ContainerLog, &mut Limiter<'_>) -> Result<Vec<u32>, MonitorError> + 'a;
 
 /// Decides a history. `order` finds an order of contents, or operations that refute the history.
 ///
@@ -140,45 +141,46 @@ pub(super) type Ordering<'a> = dyn Fn(&Contents, &mut Guard<'_>) -> Result<Vec<u
 ///
 /// `None` if the result is unknown, or `guard` stops the search.
 pub(super) fn decide(
-    intervals: &[Interval<Role>],
-    order: &Ordering<'_>,
-    guard: &mut Guard<'_>,
-) -> Option<Decided> {
-    let mut contents = match Contents::new(intervals, guard) {
+    intervals: &[Interval<ContainerOp>],
+    order: &OrderFn<'_>,
+    limiter: &mut Limiter<'_>,
+) -> Option<Decision> {
+    let mut contents = match ContainerLog::new(intervals, limiter) {
         Ok(contents) => contents,
-        Err(Fault::NotDistinct | Fault::Stopped) => return None,
-        Err(Fault::Refuted(blame)) => return Some(Decided::refuted(blame)),
+        Err(MonitorError::NotDistinct | MonitorError::Stopped) => return None,
+        Err(MonitorError::Refuted(blame)) => return Some(Decision::refuted(blame)),
     };
-    let mut order = |contents: &Contents| match order(contents, guard) {
+    let mut order = |contents: &ContainerLog| match order(contents, limiter) {
         Ok(order) => Some(Ok(order)),
-        Err(Fault::Refuted(blame)) => Some(Err(blame)),
-        Err(Fault::NotDistinct | Fault::Stopped) => None,
+        Err(MonitorError::Refuted(blame)) => Some(Err(blame)),
+        Err(MonitorError::NotDistinct | MonitorError::Stopped) => None,
     };
     let mut blame = match order(&contents)? {
-        Ok(order) => return Some(Decided::Order(order)),
+        Ok(order) => return Some(Decision::Order(order)),
         Err(blame) => blame,
     };
-    if contents.lost.is_empty() {
-        return Some(Decided::refuted(blame));
+    if contents.pending.is_empty() {
+        return Some(Decision::refuted(blame));
     }
-    let puts = |operation: u32| matches!(intervals[operation as usize].operation, Role::Put(_));
+    let puts =
+        |operation: u32| matches!(intervals[operation as usize].operation, ContainerOp::Put(_));
     let mut all_let_go = contents.clone();
-    all_let_go.let_all_go();
+    all_let_go.release_all();
     match order(&all_let_go)? {
         Ok(order) => {
-            if let Some(order) = all_let_go.name_lost(intervals, &puts, order) {
-                return Some(Decided::Order(order));
+            if let Some(order) = all_let_go.assign_pending(intervals, &puts, order) {
+                return Some(Decision::Order(order));
             }
         }
-        Err(blame) => return Some(Decided::refuted(blame)),
+        Err(blame) => return Some(Decision::refuted(blame)),
     }
     for _ in 0..STEPS_MAX / intervals.len() {
         // The value must leave while an operation to blame is still running.
         let takes = blame.iter().filter(|&&operation| !puts(operation));
         let ends = takes.filter_map(|&operation| intervals[operation as usize].completed);
-        contents.let_go_one(&blame, ends.max()?.into())?;
+        contents.release_one(&blame, ends.max()?.into())?;
         match order(&contents)? {
-            Ok(order) => return Some(Decided::Order(order)),
+            Ok(order) => return Some(Decision::Order(order)),
             Err(other) => blame = other,
         }
     }
@@ -188,53 +190,56 @@ pub(super) fn decide(
 /// Limits the third attempt to a few seconds, as the number of operations that are ordered again.
 const STEPS_MAX: usize = 4_000_000;
 
-impl Contents {
+impl ContainerLog {
     /// Lets every value that stays inside leave after the first take with an unknown outcome.
-    fn let_all_go(&mut self) {
-        let Some(&(first, _)) = self.lost.first() else {
+    fn release_all(&mut self) {
+        let Some(&(first, _)) = self.pending.first() else {
             return;
         };
-        for place in 0..self.held.len() {
-            if !self.held[place].is_taken() {
-                self.take(place, LOST, first);
+        for place in 0..self.values.len() {
+            if !self.values[place].is_taken() {
+                self.take(place, UNKNOWN_TAKE, first);
             }
         }
-        by_number(&mut self.held, |held| held.last);
+        sort_by_u64(&mut self.values, |held| held.last);
     }
 
     /// Assigns a value that is to blame to the last take with an unknown outcome that began early
     /// enough. `None` if there is no such value or take.
-    fn let_go_one(&mut self, blame: &[u32], until: Place) -> Option<()> {
-        let mut held = self.held.iter();
+    fn release_one(&mut self, blame: &[u32], until: Time) -> Option<()> {
+        let mut held = self.values.iter();
         let place = held.position(|held| !held.is_taken() && blame.contains(&held.put))?;
-        let early = self.lost.partition_point(|(from, _)| *from <= until);
-        let (from, take) = self.lost.remove(early.checked_sub(1)?);
+        let early = self.pending.partition_point(|(from, _)| *from <= until);
+        let (from, take) = self.pending.remove(early.checked_sub(1)?);
         self.take(place, take, from);
-        by_number(&mut self.held, |held| held.last);
+        sort_by_u64(&mut self.values, |held| held.last);
         Some(())
     }
 
-    fn take(&mut self, place: usize, take: u32, from: Place) {
-        let looks = self.looks(&self.held[place]);
+    fn take(&mut self, place: usize, take: u32, from: Time) {
+        let looks = self.peeks_of(&self.values[place]);
         let looked = looks.last().map_or(0, |look| look.from);
-        let held = &mut self.held[place];
+        let held = &mut self.values[place];
         held.take = take;
         held.last = from.max(held.put_from).max(looked);
     }
 
-    pub(super) fn lost_from(&self) -> impl Iterator<Item = Place> {
-        self.lost.iter().map(|(from, _)| *from)
+    pub(super) fn pending_starts(&self) -> impl Iterator<Item = Time> {
+        self.pending.iter().map(|(from, _)| *from)
     }
 
     /// The begin and number of the take with an unknown outcome that comes after `used` others.
-    pub(super) fn lost(&self, used: usize) -> (Place, u32) {
-        self.lost.get(used).copied().unwrap_or((NEVER, LOST))
+    pub(super) fn pending_take(&self, used: usize) -> (Time, u32) {
+        self.pending
+            .get(used)
+            .copied()
+            .unwrap_or((NEVER, UNKNOWN_TAKE))
     }
 
     /// The looks at a value, sorted by invocation.
-    pub(super) fn looks(&self, held: &Held) -> &[Look] {
-        let from = self.looks.partition_point(|look| look.value < held.value);
-        let rest = &self.looks[from..];
+    pub(super) fn peeks_of(&self, held: &Lifespan) -> &[PeekOp] {
+        let from = self.peeks.partition_point(|look| look.value < held.value);
+        let rest = &self.peeks[from..];
         &rest[..rest.partition_point(|look| look.value == held.value)]
     }
 
@@ -242,10 +247,10 @@ impl Contents {
     pub(super) fn blame(&self, of: &[usize]) -> Blame {
         let mut blame = Blame::new();
         for &place in of {
-            let held = &self.held[place];
+            let held = &self.values[place];
             blame.extend_from_slice(&[held.put, held.take, held.seen_by, held.last_by]);
         }
-        blame.retain(|&operation| operation < LOST);
+        blame.retain(|&operation| operation < UNKNOWN_TAKE);
         blame
     }
 
@@ -254,17 +259,17 @@ impl Contents {
     /// These moments do not depend on the order of the other operations. Given any order, the
     /// values that can lie before the moment can all come first, and the others after it. Both
     /// parts keep their order, and no value is inside in between.
-    pub(super) fn moments_empty(&self) -> Result<Vec<(Place, u32)>, Blame> {
+    pub(super) fn empty_moments(&self) -> Result<Vec<(Time, u32)>, Blame> {
         if self.empties.is_empty() {
             return Ok(Vec::new());
         }
-        let inside = || self.inside();
-        let cover = Cover::new(&inside());
+        let inside = || self.stretches();
+        let cover = BusyUnion::new(&inside());
         let mut moments = Vec::with_capacity(self.empties.len());
         for empty in &self.empties {
-            let moment = cover.gap(empty.from);
+            let moment = cover.next_gap(empty.from);
             if moment > empty.until {
-                let chain = chain(inside(), empty.from, empty.until);
+                let chain = min_cover(inside(), empty.from, empty.until);
                 let mut blame = self.blame(&chain);
                 blame.push(empty.operation);
                 return Err(blame);
@@ -277,38 +282,40 @@ impl Contents {
 
     /// When the values are inside. The first value that may stay can leave once one take with an
     /// unknown outcome has begun, the second once there are two, and so on.
-    fn inside(&self) -> Vec<Stretch> {
-        let inside = (0..).zip(&self.held);
-        let mut inside: Vec<Stretch> = inside.map(|(of, held)| held.inside(of)).collect();
-        let all = 0..self.held.len();
-        let mut may_stay: Vec<usize> = all.filter(|&of| self.held[of].may_stay()).collect();
-        by_number(&mut may_stay, |&of| inside[of].after);
+    fn stretches(&self) -> Vec<BusySpan> {
+        let inside = (0..).zip(&self.values);
+        let mut inside: Vec<BusySpan> = inside.map(|(of, held)| held.inside(of)).collect();
+        let all = 0..self.values.len();
+        let mut may_stay: Vec<usize> = all.filter(|&of| self.values[of].may_stay()).collect();
+        sort_by_u64(&mut may_stay, |&of| inside[of].after);
         for (used, of) in may_stay.into_iter().enumerate() {
-            inside[of].before = inside[of].before.max(self.lost(used).0);
+            inside[of].before = inside[of].before.max(self.pending_take(used).0);
         }
         inside
     }
 
     /// Assigns takes with an unknown outcome to the places that need one, earliest first. `None` if
     /// there are too few, or they began too late.
-    fn name_lost(
+    fn assign_pending(
         &self,
-        intervals: &[Interval<Role>],
+        intervals: &[Interval<ContainerOp>],
         puts: &dyn Fn(u32) -> bool,
         mut order: Vec<u32>,
     ) -> Option<Vec<u32>> {
         // Takes after the last completed operation are not needed.
-        let needed = order.iter().rposition(|&it| it != LOST && !puts(it));
+        let needed = order
+            .iter()
+            .rposition(|&it| it != UNKNOWN_TAKE && !puts(it));
         let mut place = 0;
         order.retain(|&operation| {
             place += 1;
-            operation != LOST || needed.is_some_and(|needed| place <= needed)
+            operation != UNKNOWN_TAKE || needed.is_some_and(|needed| place <= needed)
         });
         let used: FxHashSet<u32> = order.iter().copied().collect();
-        let mut left = self.lost.iter().filter(|lost| !used.contains(&lost.1));
+        let mut left = self.pending.iter().filter(|lost| !used.contains(&lost.1));
         let mut begun = 0;
         for operation in &mut order {
-            if *operation == LOST {
+            if *operation == UNKNOWN_TAKE {
                 *operation = left.next()?.1;
             }
             let interval = &intervals[*operation as usize];

@@ -5,8 +5,8 @@
 //! Different deltas would lead to sums of subsets, and with both signs, counting late would not
 //! keep the counter low. Both cases need a search.
 
-use super::{Decided, Interval, log};
-use crate::linearizability::guard::Guard;
+use super::{Decision, Interval, log};
+use crate::linearizability::limiter::Limiter;
 
 /// An operation on a counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -18,21 +18,21 @@ pub enum Operation {
 }
 
 /// Approximate memory for each operation, in bytes.
-const BYTES: usize = 136;
+const OP_BYTES: usize = 136;
 
 /// Decides the history of one counter that begins with `initial`, in O(n log n). `None` if the adds
 /// have different deltas, or one of 0.
-pub fn decide(intervals: &[Interval<Operation>], initial: i64) -> Option<Decided> {
-    decide_within(intervals, initial, &mut Guard::none())
+pub fn decide(intervals: &[Interval<Operation>], initial: i64) -> Option<Decision> {
+    decide_within(intervals, initial, &mut Limiter::none())
 }
 
 pub(crate) fn decide_within(
     intervals: &[Interval<Operation>],
     initial: i64,
-    guard: &mut Guard<'_>,
-) -> Option<Decided> {
-    let step = step(intervals)?;
-    if !guard.holds(BYTES * intervals.len()) {
+    limiter: &mut Limiter<'_>,
+) -> Option<Decision> {
+    let step = common_delta(intervals)?;
+    if !limiter.reserve(OP_BYTES * intervals.len()) {
         return None;
     }
     let is_add = |it: &&Interval<Operation>| matches!(it.operation, Operation::Add(_));
@@ -46,7 +46,7 @@ pub(crate) fn decide_within(
             Operation::Read(value) => {
                 let seen = adds_seen(value, initial, step).and_then(|count| entries.get(..count));
                 let Some(seen) = seen else {
-                    return Some(Decided::refuted(vec![number]));
+                    return Some(Decision::refuted(vec![number]));
                 };
                 longest = longest.max(seen.len());
                 log::Operation::Read(seen)
@@ -54,18 +54,18 @@ pub(crate) fn decide_within(
         }));
     }
     Some(
-        match log::order(&on_log, &entries[..longest], guard).ok()? {
-            Ok(order) => Decided::Order(order),
+        match log::find_order(&on_log, &entries[..longest], limiter).ok()? {
+            Ok(order) => Decision::Order(order),
             Err(mut blame) => {
                 blame.retain(|&it| intervals.get(it as usize).is_some_and(|it| !is_add(&it)));
-                Decided::refuted(blame)
+                Decision::refuted(blame)
             }
         },
     )
 }
 
 /// The common delta, or 1 if there are no adds.
-fn step(intervals: &[Interval<Operation>]) -> Option<i64> {
+fn common_delta(intervals: &[Interval<Operation>]) -> Option<i64> {
     let mut step = None;
     for interval in intervals {
         if let Operation::Add(number) = interval.operation
@@ -90,8 +90,8 @@ fn adds_seen(value: i64, initial: i64, step: i64) -> Option<usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::monitors::oracle::{Case, tried};
-    use crate::monitors::simulation::{Counter, Random};
+    use crate::monitors::brute_force::{MonitorCase, tried};
+    use crate::monitors::simulation::{Random, SimCounter};
 
     fn any(random: &mut Random) -> Operation {
         match random.below(8) {
@@ -107,7 +107,7 @@ mod tests {
             .all(|interval| matches!(interval.operation, Operation::Add(1) | Operation::Read(_)))
     }
 
-    const CASE: Case<Counter> = Case {
+    const CASE: MonitorCase<SimCounter> = MonitorCase {
         decide: |intervals| decide(intervals, 0),
         any,
         qualifies,

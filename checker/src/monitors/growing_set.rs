@@ -11,9 +11,9 @@
 
 use rustc_hash::FxHashMap;
 
-use super::{Decided, Interval, NEVER, NONE, Place, Stopped, go_on};
-use crate::in_order::by_number;
-use crate::linearizability::guard::Guard;
+use super::{Decision, Interval, LimitReached, NEVER, NONE, Time, check_limit};
+use crate::linearizability::limiter::Limiter;
+use crate::sort::sort_by_u64;
 
 /// An operation on a set that is empty at first. `L` is any type of list.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -37,40 +37,40 @@ pub enum Operation<L> {
 }
 
 /// Approximate memory for each operation without its list, in bytes.
-const BYTES: usize = 256;
+const OP_BYTES: usize = 256;
 
 /// Decides the history of one set, in O(n log n) plus the total length of all reads.
-pub fn decide<L: AsRef<[u32]>>(intervals: &[Interval<Operation<L>>]) -> Decided {
-    let decided = decide_within(intervals, &mut Guard::none());
+pub fn decide<L: AsRef<[u32]>>(intervals: &[Interval<Operation<L>>]) -> Decision {
+    let decided = decide_within(intervals, &mut Limiter::none());
     decided.expect("nothing ends it")
 }
 
 pub(crate) fn decide_within<L: AsRef<[u32]>>(
     intervals: &[Interval<Operation<L>>],
-    guard: &mut Guard<'_>,
-) -> Option<Decided> {
-    let mut set = GrowingSet::new(intervals, guard).ok()?;
-    let decided = set.nest(guard).ok()?;
+    limiter: &mut Limiter<'_>,
+) -> Option<Decision> {
+    let mut set = GrowingSet::new(intervals, limiter).ok()?;
+    let decided = set.order_reads(limiter).ok()?;
     let decided = decided.and_then(|()| set.order());
     Some(match decided {
-        Ok(order) => Decided::Order(order),
-        Err(blame) => Decided::refuted(blame),
+        Ok(order) => Decision::Order(order),
+        Err(blame) => Decision::refuted(blame),
     })
 }
 
 /// A bound in time, and the operation that sets it.
-type Bound = (Place, u32);
+type TimeBound = (Time, u32);
 
 #[derive(Clone, Debug)]
-struct Element {
+struct ElementBounds {
     /// The add that reported the element as new.
-    told: Option<u32>,
+    new_by: Option<u32>,
     /// The earliest add that may have been the first.
-    earliest: Bound,
+    earliest: TimeBound,
     /// The element appears after this.
-    not_before: Bound,
+    not_before: TimeBound,
     /// The element appears before this.
-    until: Bound,
+    until: TimeBound,
     /// The smallest read that saw it.
     read: Option<u32>,
     /// The number of different sizes among smaller reads.
@@ -78,12 +78,12 @@ struct Element {
     /// The last read whose list was found to contain it.
     listed: u32,
     /// When it appears in the order.
-    since: Option<Place>,
+    since: Option<Time>,
 }
 
-impl Element {
-    const NEW: Element = Element {
-        told: None,
+impl ElementBounds {
+    const NEW: ElementBounds = ElementBounds {
+        new_by: None,
         earliest: (NEVER, NONE),
         not_before: (0, NONE),
         until: (NEVER, NONE),
@@ -94,20 +94,20 @@ impl Element {
     };
 
     /// The add that makes it a member.
-    fn maker(&self) -> Option<u32> {
+    fn first_add(&self) -> Option<u32> {
         let earliest = (self.earliest.1 != NONE).then_some(self.earliest.1);
-        self.told.or(earliest)
+        self.new_by.or(earliest)
     }
 
     /// Whether any operation proves that it was present.
-    fn must_be(&self) -> bool {
+    fn is_required(&self) -> bool {
         self.read.is_some() || self.until.1 != NONE
     }
 }
 
 struct GrowingSet<'a, L> {
     intervals: &'a [Interval<Operation<L>>],
-    elements: Vec<Element>,
+    elements: Vec<ElementBounds>,
     /// The element of each operation.
     about: Vec<u32>,
     places: FxHashMap<u32, u32>,
@@ -121,8 +121,8 @@ struct GrowingSet<'a, L> {
 impl<'a, L: AsRef<[u32]>> GrowingSet<'a, L> {
     fn new(
         intervals: &'a [Interval<Operation<L>>],
-        guard: &mut Guard<'_>,
-    ) -> Result<Self, Stopped> {
+        limiter: &mut Limiter<'_>,
+    ) -> Result<Self, LimitReached> {
         let mut set = GrowingSet {
             intervals,
             elements: Vec::new(),
@@ -132,20 +132,20 @@ impl<'a, L: AsRef<[u32]>> GrowingSet<'a, L> {
             twice: None,
         };
         for (operation, interval) in (0..).zip(intervals) {
-            go_on(guard, BYTES * intervals.len())?;
+            check_limit(limiter, OP_BYTES * intervals.len())?;
             let is_known = interval.completed.is_some();
             let until = (interval.until(), operation);
             let from = (interval.from(), operation);
             let about = match interval.operation {
                 Operation::Add { element, added } => {
-                    let place = set.place(element);
+                    let place = set.intern(element);
                     let element = &mut set.elements[place as usize];
                     match added.filter(|_| is_known) {
-                        Some(true) => match element.told {
+                        Some(true) => match element.new_by {
                             Some(first) => {
                                 set.twice.get_or_insert_with(|| vec![first, operation]);
                             }
-                            None => element.told = Some(operation),
+                            None => element.new_by = Some(operation),
                         },
                         Some(false) => {}
                         None => element.earliest = element.earliest.min(from),
@@ -156,7 +156,7 @@ impl<'a, L: AsRef<[u32]>> GrowingSet<'a, L> {
                     place
                 }
                 Operation::Contains { element, present } if is_known => {
-                    let place = set.place(element);
+                    let place = set.intern(element);
                     let element = &mut set.elements[place as usize];
                     match present {
                         true => element.until = element.until.min(until),
@@ -175,16 +175,16 @@ impl<'a, L: AsRef<[u32]>> GrowingSet<'a, L> {
         Ok(set)
     }
 
-    fn place(&mut self, element: u32) -> u32 {
+    fn intern(&mut self, element: u32) -> u32 {
         let next = self.elements.len() as u32;
         let place = *self.places.entry(element).or_insert(next);
         if place == next {
-            self.elements.push(Element::NEW);
+            self.elements.push(ElementBounds::NEW);
         }
         place
     }
 
-    fn listed(&self, read: u32) -> &'a [u32] {
+    fn read_result(&self, read: u32) -> &'a [u32] {
         match &self.intervals[read as usize].operation {
             Operation::Read(list) => list.as_ref(),
             Operation::Add { .. } | Operation::Contains { .. } => &[],
@@ -196,22 +196,25 @@ impl<'a, L: AsRef<[u32]>> GrowingSet<'a, L> {
     }
 
     /// Orders the reads by inclusion, or returns reads that contradict each other.
-    fn nest(&mut self, guard: &mut Guard<'_>) -> Result<Result<(), Vec<u32>>, Stopped> {
+    fn order_reads(
+        &mut self,
+        limiter: &mut Limiter<'_>,
+    ) -> Result<Result<(), Vec<u32>>, LimitReached> {
         let mut reads = std::mem::take(&mut self.reads);
-        by_number(&mut reads, |&(read, _)| {
-            (self.listed(read).len() as u64) << 32 | u64::from(self.interval(read).invoked)
+        sort_by_u64(&mut reads, |&(read, _)| {
+            (self.read_result(read).len() as u64) << 32 | u64::from(self.interval(read).invoked)
         });
         let (mut seen, mut group) = (0, 0);
         let mut size = reads
             .first()
-            .map_or(0, |&(read, _)| self.listed(read).len());
+            .map_or(0, |&(read, _)| self.read_result(read).len());
         for (read, of) in &mut reads {
-            let listed = self.listed(*read);
+            let listed = self.read_result(*read);
             group += u32::from(size < listed.len());
             size = listed.len();
             *of = group;
             for &element in listed {
-                go_on(guard, BYTES * self.intervals.len())?;
+                check_limit(limiter, OP_BYTES * self.intervals.len())?;
                 // No add has this element.
                 let Some(&place) = self.places.get(&element) else {
                     return Ok(Err(vec![*read]));
@@ -249,7 +252,7 @@ impl<'a, L: AsRef<[u32]>> GrowingSet<'a, L> {
         // others.
         let mut order: Vec<(u64, u32)> = Vec::with_capacity(self.intervals.len());
         // The latest invocation in earlier groups: the next group cannot end before it.
-        let mut over: Bound = (0, NONE);
+        let mut over: TimeBound = (0, NONE);
         let mut before = over;
         let mut of_before = u32::MAX;
         let mut last = None;
@@ -282,30 +285,30 @@ impl<'a, L: AsRef<[u32]>> GrowingSet<'a, L> {
                 (Operation::Contains { present: false, .. }, _) => {
                     order.push((4 * interval.from(), operation));
                 }
-                (_, Some(since)) if is_over && element.maker() != Some(operation) => {
+                (_, Some(since)) if is_over && element.first_add() != Some(operation) => {
                     order.push((4 * since.max(interval.from()) + 2, operation));
                 }
                 _ => {}
             }
         }
-        by_number(&mut order, |&(moment, _)| moment);
+        sort_by_u64(&mut order, |&(moment, _)| moment);
         Ok(order.into_iter().map(|(_, operation)| operation).collect())
     }
 
     /// The steps that must be ordered: reads, and the adds that make a member.
-    fn steps(&self) -> Result<Vec<Step>, Vec<u32>> {
+    fn steps(&self) -> Result<Vec<OrderStep>, Vec<u32>> {
         let mut steps = Vec::with_capacity(self.elements.len() + self.reads.len());
         for (place, element) in (0..).zip(&self.elements) {
-            if !element.must_be() {
+            if !element.is_required() {
                 continue;
             }
-            let says = element.read.unwrap_or(element.until.1);
-            let maker = element.maker().ok_or_else(|| vec![says])?;
+            let proof = element.read.unwrap_or(element.until.1);
+            let maker = element.first_add().ok_or_else(|| vec![proof])?;
             let from = element.not_before.max((self.interval(maker).from(), maker));
             if element.until.0 < from.0 {
                 return Err(vec![from.1, element.until.1]);
             }
-            steps.push(Step {
+            steps.push(OrderStep {
                 group: element.group,
                 is_read: false,
                 from,
@@ -314,7 +317,7 @@ impl<'a, L: AsRef<[u32]>> GrowingSet<'a, L> {
                 element: Some(place),
             });
         }
-        let reads = self.reads.iter().map(|&(read, group)| Step {
+        let reads = self.reads.iter().map(|&(read, group)| OrderStep {
             group,
             is_read: true,
             from: (self.interval(read).from(), read),
@@ -327,11 +330,11 @@ impl<'a, L: AsRef<[u32]>> GrowingSet<'a, L> {
     }
 }
 
-struct Step {
+struct OrderStep {
     group: u32,
     is_read: bool,
-    from: Bound,
-    until: Bound,
+    from: TimeBound,
+    until: TimeBound,
     operation: u32,
     /// The element that it adds.
     element: Option<u32>,
@@ -340,7 +343,7 @@ struct Step {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::monitors::oracle::{Case, tried};
+    use crate::monitors::brute_force::{MonitorCase, tried};
     use crate::monitors::simulation::{GrowingSet, Random};
 
     fn any(random: &mut Random) -> Operation<Vec<u32>> {
@@ -362,7 +365,7 @@ mod tests {
         }
     }
 
-    const CASE: Case<GrowingSet> = Case {
+    const CASE: MonitorCase<GrowingSet> = MonitorCase {
         decide: |intervals| Some(decide(intervals)),
         any,
         qualifies: |_| true,

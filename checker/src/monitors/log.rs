@@ -18,8 +18,8 @@ use std::collections::{BinaryHeap, VecDeque};
 
 use rustc_hash::FxHashMap;
 
-use super::{Decided, End, Interval, NONE, Place, Stopped, ends, go_on};
-use crate::linearizability::guard::Guard;
+use super::{Decision, Endpoint, Interval, LimitReached, NONE, Time, check_limit, endpoints};
+use crate::linearizability::limiter::Limiter;
 
 /// An operation on a list that is empty at first. `L` is any type of list.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -38,61 +38,61 @@ pub enum Operation<L> {
 }
 
 /// Approximate memory in bytes, without the lists of reads.
-const BYTES: usize = 320;
-const BYTES_OF_ENTRY: usize = 48;
+const OP_BYTES: usize = 320;
+const ENTRY_BYTES: usize = 48;
 
 /// Decides the history of one list, in O(n log n) plus the total length of all reads.
-pub fn decide<L: AsRef<[u32]>>(intervals: &[Interval<Operation<L>>]) -> Decided {
-    let decided = decide_within(intervals, &mut Guard::none());
+pub fn decide<L: AsRef<[u32]>>(intervals: &[Interval<Operation<L>>]) -> Decision {
+    let decided = decide_within(intervals, &mut Limiter::none());
     decided.expect("nothing ends it")
 }
 
 pub(crate) fn decide_within<L: AsRef<[u32]>>(
     intervals: &[Interval<Operation<L>>],
-    guard: &mut Guard<'_>,
-) -> Option<Decided> {
+    limiter: &mut Limiter<'_>,
+) -> Option<Decision> {
     let completed = (0..).zip(intervals).filter_map(|(operation, interval)| {
         let list = interval.operation.seen()?;
         interval.completed.map(|_| (operation, list))
     });
     let longest = completed.clone().max_by_key(|(_, list)| list.len());
     let (by, list) = longest.unwrap_or((NONE, &[]));
-    let bytes = BYTES * intervals.len() + BYTES_OF_ENTRY * list.len();
-    if !guard.holds(bytes) {
+    let bytes = OP_BYTES * intervals.len() + ENTRY_BYTES * list.len();
+    if !limiter.reserve(bytes) {
         return None;
     }
     for (read, seen) in completed {
-        go_on(guard, 0).ok()?;
+        check_limit(limiter, 0).ok()?;
         if !list.starts_with(seen) {
-            return Some(Decided::refuted(vec![read, by]));
+            return Some(Decision::refuted(vec![read, by]));
         }
     }
-    Some(match order(intervals, list, guard).ok()? {
-        Ok(order) => Decided::Order(order),
+    Some(match find_order(intervals, list, limiter).ok()? {
+        Ok(order) => Decision::Order(order),
         Err(blame) => {
             let blame = blame.into_iter().chain([by]).filter(|&it| it != NONE);
-            Decided::refuted(blame.collect())
+            Decision::refuted(blame.collect())
         }
     })
 }
 
 /// An order of operations whose reads are all prefixes of `list`, or the operations to blame.
-pub(super) fn order<L: AsRef<[u32]>>(
+pub(super) fn find_order<L: AsRef<[u32]>>(
     intervals: &[Interval<Operation<L>>],
     list: &[u32],
-    guard: &mut Guard<'_>,
-) -> Result<Result<Vec<u32>, Vec<u32>>, Stopped> {
-    let mut sweep = match Sweep::new(intervals, list) {
+    limiter: &mut Limiter<'_>,
+) -> Result<Result<Vec<u32>, Vec<u32>>, LimitReached> {
+    let mut sweep = match LogSweep::new(intervals, list) {
         Ok(sweep) => sweep,
         Err(blame) => return Ok(Err(blame)),
     };
-    for end in ends(intervals) {
-        go_on(guard, 0)?;
+    for end in endpoints(intervals) {
+        check_limit(limiter, 0)?;
         let interval = &intervals[end.operation as usize];
         let is_known = interval.completed.is_some();
         let ok = match &interval.operation {
             Operation::AppendAt { index, .. } if is_known && end.completes => {
-                sweep.make(index + 1, end.operation)
+                sweep.extend_to(index + 1, end.operation)
             }
             Operation::AppendAt { .. } if is_known => continue,
             Operation::Append(value) | Operation::AppendAt { value, .. } => {
@@ -118,19 +118,19 @@ impl<L: AsRef<[u32]>> Operation<L> {
 }
 
 /// Running appends without an entry, the next to end on top.
-type Open = BinaryHeap<Reverse<(Place, u32)>>;
+type OpenAppends = BinaryHeap<Reverse<(Time, u32)>>;
 
 /// Appends of the same value that did not return a position.
 #[derive(Default)]
-struct Same {
-    open: Open,
+struct EqualAppends {
+    open: OpenAppends,
     /// The entries with this value that are still to be made.
     entries: VecDeque<usize>,
 }
 
 /// What is known about an entry.
 #[derive(Clone, Copy)]
-enum Entry {
+enum KnownEntry {
     /// This append made it.
     By(u32),
     /// It has this value.
@@ -139,16 +139,16 @@ enum Entry {
     Any,
 }
 
-struct Sweep<'a, L> {
+struct LogSweep<'a, L> {
     intervals: &'a [Interval<Operation<L>>],
-    entries: Vec<Entry>,
+    entries: Vec<KnownEntry>,
     /// The number of entries so far.
     made: usize,
     /// Whether an append came after all known entries.
     is_past: bool,
-    same: FxHashMap<u32, Same>,
+    same: FxHashMap<u32, EqualAppends>,
     /// All running appends, if there are entries with unknown values.
-    open: Option<Open>,
+    open: Option<OpenAppends>,
     /// Reads that wait for more entries, by the number that they saw.
     reads: FxHashMap<usize, Vec<u32>>,
     done: Vec<bool>,
@@ -157,11 +157,11 @@ struct Sweep<'a, L> {
     moved_by: u32,
 }
 
-impl<'a, L: AsRef<[u32]>> Sweep<'a, L> {
+impl<'a, L: AsRef<[u32]>> LogSweep<'a, L> {
     /// The state before the first operation. Returns operations to blame if positions and the
     /// longest read contradict each other.
     fn new(intervals: &'a [Interval<Operation<L>>], list: &[u32]) -> Result<Self, Vec<u32>> {
-        let mut entries: Vec<Entry> = list.iter().copied().map(Entry::Is).collect();
+        let mut entries: Vec<KnownEntry> = list.iter().copied().map(KnownEntry::Is).collect();
         for (append, interval) in (0..).zip(intervals) {
             let Operation::AppendAt { value, index } = interval.operation else {
                 continue;
@@ -174,24 +174,24 @@ impl<'a, L: AsRef<[u32]>> Sweep<'a, L> {
                 return Err(vec![append]);
             }
             if index >= entries.len() {
-                entries.resize(index + 1, Entry::Any);
+                entries.resize(index + 1, KnownEntry::Any);
             }
             match entries[index] {
-                Entry::By(other) => return Err(vec![other, append]),
-                Entry::Is(seen) if seen != value => return Err(vec![append]),
-                Entry::Is(_) | Entry::Any => entries[index] = Entry::By(append),
+                KnownEntry::By(other) => return Err(vec![other, append]),
+                KnownEntry::Is(seen) if seen != value => return Err(vec![append]),
+                KnownEntry::Is(_) | KnownEntry::Any => entries[index] = KnownEntry::By(append),
             }
         }
-        let mut same: FxHashMap<u32, Same> = FxHashMap::default();
+        let mut same: FxHashMap<u32, EqualAppends> = FxHashMap::default();
         for (number, entry) in entries.iter().enumerate() {
-            if let Entry::Is(value) = entry {
+            if let KnownEntry::Is(value) = entry {
                 same.entry(*value).or_default().entries.push_back(number);
             }
         }
-        let is_any = |entry: &Entry| matches!(entry, Entry::Any);
-        Ok(Sweep {
+        let is_any = |entry: &KnownEntry| matches!(entry, KnownEntry::Any);
+        Ok(LogSweep {
             intervals,
-            open: entries.iter().any(is_any).then(Open::new),
+            open: entries.iter().any(is_any).then(OpenAppends::new),
             entries,
             made: 0,
             is_past: false,
@@ -203,7 +203,7 @@ impl<'a, L: AsRef<[u32]>> Sweep<'a, L> {
         })
     }
 
-    fn append(&mut self, end: End, value: u32) -> Result<(), Vec<u32>> {
+    fn append(&mut self, end: Endpoint, value: u32) -> Result<(), Vec<u32>> {
         let append = end.operation;
         if !end.completes {
             let open = Reverse((self.intervals[append as usize].until(), append));
@@ -216,9 +216,9 @@ impl<'a, L: AsRef<[u32]>> Sweep<'a, L> {
         while !self.done[append as usize] {
             let next = self.same.get(&value).and_then(|same| same.entries.front());
             match next.copied().or_else(|| self.next_of_any()) {
-                Some(entry) => self.make(entry + 1, append)?,
+                Some(entry) => self.extend_to(entry + 1, append)?,
                 None => {
-                    self.make(self.entries.len(), append)?;
+                    self.extend_to(self.entries.len(), append)?;
                     self.is_past = true;
                     self.moved_by = append;
                     self.emit(append);
@@ -232,14 +232,14 @@ impl<'a, L: AsRef<[u32]>> Sweep<'a, L> {
     fn next_of_any(&self) -> Option<usize> {
         self.open.as_ref()?;
         let mut left = self.entries[self.made..].iter();
-        let next = left.position(|entry| matches!(entry, Entry::Any))?;
+        let next = left.position(|entry| matches!(entry, KnownEntry::Any))?;
         Some(self.made + next)
     }
 
-    fn read(&mut self, end: End, seen: usize) -> Result<(), Vec<u32>> {
+    fn read(&mut self, end: Endpoint, seen: usize) -> Result<(), Vec<u32>> {
         let read = end.operation;
         if end.completes {
-            return self.make(seen, read);
+            return self.extend_to(seen, read);
         }
         if seen < self.made || self.is_past {
             return Err(vec![read, self.moved_by]);
@@ -252,10 +252,10 @@ impl<'a, L: AsRef<[u32]>> Sweep<'a, L> {
     }
 
     /// Makes entries up to this number, because the operation `ends`.
-    fn make(&mut self, entries: usize, ends: u32) -> Result<(), Vec<u32>> {
+    fn extend_to(&mut self, entries: usize, ends: u32) -> Result<(), Vec<u32>> {
         while self.made < entries {
             self.moved_by = ends;
-            let append = self.next(ends)?;
+            let append = self.next_append(ends)?;
             self.emit(append);
             self.made += 1;
             for read in self.reads.remove(&self.made).unwrap_or_default() {
@@ -266,9 +266,9 @@ impl<'a, L: AsRef<[u32]>> Sweep<'a, L> {
     }
 
     /// The append that makes the next entry.
-    fn next(&mut self, ends: u32) -> Result<u32, Vec<u32>> {
+    fn next_append(&mut self, ends: u32) -> Result<u32, Vec<u32>> {
         let (open, value) = match self.entries[self.made] {
-            Entry::By(append) => {
+            KnownEntry::By(append) => {
                 let end = &self.intervals[ends as usize];
                 let has_begun = self.intervals[append as usize].from() <= end.until();
                 return match has_begun {
@@ -276,12 +276,12 @@ impl<'a, L: AsRef<[u32]>> Sweep<'a, L> {
                     false => Err(vec![ends, append]),
                 };
             }
-            Entry::Is(value) => {
+            KnownEntry::Is(value) => {
                 let same = self.same.entry(value).or_default();
                 same.entries.pop_front();
                 (Some(&mut same.open), Some(value))
             }
-            Entry::Any => (self.open.as_mut(), None),
+            KnownEntry::Any => (self.open.as_mut(), None),
         };
         let mut open = open
             .into_iter()
@@ -289,12 +289,12 @@ impl<'a, L: AsRef<[u32]>> Sweep<'a, L> {
         let next = open.find(|Reverse((_, append))| !self.done[*append as usize]);
         match next {
             Some(Reverse((_, append))) => Ok(append),
-            None => Err(vec![ends, self.later(value)]),
+            None => Err(vec![ends, self.first_unused(value)]),
         }
     }
 
     /// The first remaining append of this value, or of any value.
-    fn later(&self, value: Option<u32>) -> u32 {
+    fn first_unused(&self, value: Option<u32>) -> u32 {
         let appends = (0..).zip(self.intervals).filter(|&(append, interval)| {
             let is_it = match interval.operation {
                 Operation::Append(it) => value.is_none_or(|value| value == it),
@@ -315,8 +315,8 @@ impl<'a, L: AsRef<[u32]>> Sweep<'a, L> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::monitors::oracle::{Case, tried};
-    use crate::monitors::simulation::{Log, Random, RepetitiveLog, TellingLog};
+    use crate::monitors::brute_force::{MonitorCase, tried};
+    use crate::monitors::simulation::{IndexedLog, Random, RepetitiveLog, SimLog};
 
     fn any(random: &mut Random) -> Operation<Vec<u32>> {
         let value = |random: &mut Random| 1 + random.below(8) as u32;
@@ -345,21 +345,21 @@ mod tests {
         }
     }
 
-    const CASE: Case<Log> = Case {
+    const CASE: MonitorCase<SimLog> = MonitorCase {
         decide: |intervals| Some(decide(intervals)),
         any,
         qualifies: |_| true,
         blames_what_has_no_order: false,
     };
 
-    const REPETITIVE: Case<RepetitiveLog> = Case {
+    const REPETITIVE: MonitorCase<RepetitiveLog> = MonitorCase {
         decide: |intervals| Some(decide(intervals)),
         any: any_of_two,
         qualifies: |_| true,
         blames_what_has_no_order: false,
     };
 
-    const TELLING: Case<TellingLog> = Case {
+    const TELLING: MonitorCase<IndexedLog> = MonitorCase {
         decide: |intervals| Some(decide(intervals)),
         any: any_of_two,
         qualifies: |_| true,

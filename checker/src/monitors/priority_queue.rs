@@ -12,13 +12,15 @@ mod copies;
 
 use std::collections::BTreeSet;
 
-use super::container::{self, BYTES, Contents, Fault, Held, Role, roles};
-use super::cover::{Stretch, chain};
-use super::trees::Counts;
-use super::{Decided, Interval, NEVER, NONE, Place, go_on};
-use crate::in_order::places;
-use crate::linearizability::guard::Guard;
-use copies::Copies;
+use super::container::{
+    self, ContainerLog, ContainerOp, Lifespan, MonitorError, OP_BYTES, translate,
+};
+use super::empty_intervals::{BusySpan, min_cover};
+use super::segment_tree::CountTree;
+use super::{Decision, Interval, NEVER, NONE, Time, check_limit};
+use crate::linearizability::limiter::Limiter;
+use crate::sort::argsort;
+use copies::PollMatching;
 
 /// An operation on a priority queue that is empty at first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -40,54 +42,55 @@ pub enum First {
 
 /// Decides the history of one priority queue, in O(n log n). `None` for some histories with polls of
 /// unknown outcome, and for some invalid ones with many equal values.
-pub fn decide(intervals: &[Interval<Operation>], first: First) -> Option<Decided> {
-    decide_within(intervals, first, &mut Guard::none())
+pub fn decide(intervals: &[Interval<Operation>], first: First) -> Option<Decision> {
+    decide_within(intervals, first, &mut Limiter::none())
 }
 
 pub(crate) fn decide_within(
     intervals: &[Interval<Operation>],
     first: First,
-    guard: &mut Guard<'_>,
-) -> Option<Decided> {
+    limiter: &mut Limiter<'_>,
+) -> Option<Decision> {
     let rank = |value: u32| match first {
         First::Smallest => value,
         First::Largest => u32::MAX - value,
     };
-    if Copies::are_in(intervals) {
-        return Copies::of(intervals, guard)?.decide(&rank, guard);
+    if PollMatching::has_duplicates(intervals) {
+        return PollMatching::new(intervals, limiter)?.decide(&rank, limiter);
     }
     let role = |operation: &Operation| match *operation {
-        Operation::Insert(value) => Role::Put(value),
-        Operation::Poll(value) => Role::Take(value),
+        Operation::Insert(value) => ContainerOp::Put(value),
+        Operation::Poll(value) => ContainerOp::Take(value),
     };
-    of_roles(&roles(intervals, role, guard)?, &rank, guard)
+    decide_distinct(&translate(intervals, role, limiter)?, &rank, limiter)
 }
 
 /// Decides a history in which every inserted value has its own number. `rank` orders them by priority,
 /// and may be the same for several.
-fn of_roles(
-    roles: &[Interval<Role>],
+fn decide_distinct(
+    roles: &[Interval<ContainerOp>],
     rank: &dyn Fn(u32) -> u32,
-    guard: &mut Guard<'_>,
-) -> Option<Decided> {
-    let rank = |held: &Held| rank(held.value);
-    let order = |contents: &Contents, guard: &mut Guard<'_>| order(contents, &rank, guard);
-    container::decide(roles, &order, guard)
+    limiter: &mut Limiter<'_>,
+) -> Option<Decision> {
+    let rank = |held: &Lifespan| rank(held.value);
+    let order =
+        |contents: &ContainerLog, limiter: &mut Limiter<'_>| find_order(contents, &rank, limiter);
+    container::decide(roles, &order, limiter)
 }
 
-fn order(
-    contents: &Contents,
-    rank: &dyn Fn(&Held) -> u32,
-    guard: &mut Guard<'_>,
-) -> Result<Vec<u32>, Fault> {
-    let held = &contents.held;
-    let by_rank = places(held.len(), &|value| rank(&held[value]).into());
+fn find_order(
+    contents: &ContainerLog,
+    rank: &dyn Fn(&Lifespan) -> u32,
+    limiter: &mut Limiter<'_>,
+) -> Result<Vec<u32>, MonitorError> {
+    let held = &contents.values;
+    let by_rank = argsort(held.len(), &|value| rank(&held[value]).into());
     let by_rank: Vec<usize> = by_rank.iter().map(|&value| value as usize).collect();
-    let mut open = Open::new(contents);
+    let mut open = FreeMoments::new(contents);
     let mut moments = vec![NEVER; held.len()];
     let (mut done, mut closed) = (0, 0);
     for (place, &value) in by_rank.iter().enumerate() {
-        go_on(guard, BYTES * held.len())?;
+        check_limit(limiter, OP_BYTES * held.len())?;
         let this = &held[value];
         // Equal values do not block each other, so they are added together.
         if rank(this) != rank(&held[by_rank[done]]) {
@@ -98,21 +101,21 @@ fn order(
         }
         closed = done;
         if this.is_taken() && !this.may_stay() {
-            moments[value] = open.from(this.last);
+            moments[value] = open.next_free(this.last);
             if moments[value] > this.take_until {
                 let before = by_rank[..done].iter();
-                let inside = before.map(|&other| inside_alone(other, &held[other]));
-                let mut chain = chain(inside.collect(), this.last, this.take_until);
+                let inside = before.map(|&other| busy_span(other, &held[other]));
+                let mut chain = min_cover(inside.collect(), this.last, this.take_until);
                 chain.push(value);
                 return Err(contents.blame(&chain).into());
             }
         }
     }
     let mut events = Vec::with_capacity(held.len());
-    let empty = contents.moments_empty()?;
-    if held.iter().any(Held::may_stay) {
+    let empty = contents.empty_moments()?;
+    if held.iter().any(Lifespan::may_stay) {
         // Values that may stay leave just before they would block another one.
-        let mut needed: BTreeSet<Place> = empty.iter().map(|(place, _)| *place).collect();
+        let mut needed: BTreeSet<Time> = empty.iter().map(|(place, _)| *place).collect();
         for &value in by_rank.iter().rev() {
             if held[value].may_stay() {
                 let next = needed.range(held[value].put_until + 1..).next();
@@ -123,9 +126,9 @@ fn order(
         }
     }
     for (place, operation) in empty {
-        events.push(Event {
+        events.push(QueueEvent {
             place,
-            rank: Event::EMPTY,
+            rank: QueueEvent::EMPTY,
             put: NONE,
             take: operation,
         });
@@ -133,15 +136,15 @@ fn order(
     for (this, place) in held.iter().zip(moments) {
         let together = place <= this.put_until;
         if !together {
-            events.push(Event {
+            events.push(QueueEvent {
                 place: this.put_until,
-                rank: Event::PUT,
+                rank: QueueEvent::PUT,
                 put: this.put,
                 take: NONE,
             });
         }
         if place < NEVER {
-            events.push(Event {
+            events.push(QueueEvent {
                 place,
                 rank: rank(this).into(),
                 put: if together { this.put } else { NONE },
@@ -155,9 +158,9 @@ fn order(
 }
 
 /// When a value is inside if no poll of unknown outcome takes it.
-fn inside_alone(value: usize, held: &Held) -> Stretch {
+fn busy_span(value: usize, held: &Lifespan) -> BusySpan {
     let inside = held.inside(value);
-    Stretch {
+    BusySpan {
         before: if held.may_stay() {
             NEVER
         } else {
@@ -170,14 +173,14 @@ fn inside_alone(value: usize, held: &Held) -> Stretch {
 /// An event at a moment. Polls come first, by priority, then operations that found the queue empty.
 /// Inserts come last, so that their values are not inside yet.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Event {
-    place: Place,
+struct QueueEvent {
+    place: Time,
     rank: u64,
     put: u32,
     take: u32,
 }
 
-impl Event {
+impl QueueEvent {
     const EMPTY: u64 = 1 << 32;
     const PUT: u64 = 2 << 32;
 }
@@ -185,39 +188,39 @@ impl Event {
 /// The moments at which none of the values so far must be inside. Values that may stay can be gone
 /// if enough polls of unknown outcome have begun. Only moments at which the situation can improve
 /// are listed: when a value can first be taken, or such a poll begins.
-struct Open {
-    moments: Vec<Place>,
+struct FreeMoments {
+    moments: Vec<Time>,
     /// The number of values that must have left by then, minus the polls that could have taken
     /// them. Far above zero if a value is certainly inside.
-    excess: Counts,
+    excess: CountTree,
 }
 
-impl Open {
-    fn new(contents: &Contents) -> Self {
-        let lasts = contents.held.iter().map(|held| held.last);
-        let mut moments: Vec<Place> = lasts.chain(contents.lost_from()).collect();
+impl FreeMoments {
+    fn new(contents: &ContainerLog) -> Self {
+        let lasts = contents.values.iter().map(|held| held.last);
+        let mut moments: Vec<Time> = lasts.chain(contents.pending_starts()).collect();
         moments.sort_unstable();
         moments.dedup();
-        let mut open = Open {
-            excess: Counts::new(moments.len()),
+        let mut open = FreeMoments {
+            excess: CountTree::new(moments.len()),
             moments,
         };
-        if contents.held.iter().any(Held::may_stay) {
-            for from in contents.lost_from() {
+        if contents.values.iter().any(Lifespan::may_stay) {
+            for from in contents.pending_starts() {
                 open.add(from, NEVER + 1, -1);
             }
         }
         open
     }
 
-    fn from(&self, place: Place) -> Place {
+    fn next_free(&self, place: Time) -> Time {
         let begin = self.moments.partition_point(|moment| *moment < place);
         let free = self.excess.first_free(begin, self.moments.len());
         free.map_or(NEVER, |free| self.moments[free])
     }
 
     /// Closes the moments at which a value must be inside.
-    fn close(&mut self, held: &Held) {
+    fn close(&mut self, held: &Lifespan) {
         /// More than the number of operations.
         const MANY: i64 = 1 << 32;
         match held.may_stay() {
@@ -226,7 +229,7 @@ impl Open {
         }
     }
 
-    fn add(&mut self, from: Place, before: Place, by: i64) {
+    fn add(&mut self, from: Time, before: Time, by: i64) {
         let begin = self.moments.partition_point(|moment| *moment < from);
         let end = self.moments.partition_point(|moment| *moment < before);
         self.excess.add(begin, end, by);
@@ -238,8 +241,8 @@ mod tests {
     use rustc_hash::FxHashSet;
 
     use super::*;
-    use crate::monitors::oracle::{Case, agree, long};
-    use crate::monitors::simulation::{Object, PriorityQueue, Random};
+    use crate::monitors::brute_force::{MonitorCase, assert_agrees, check_long};
+    use crate::monitors::simulation::{PriorityQueue, Random, SimObject};
 
     fn any(random: &mut Random) -> Operation {
         let value = 1 + random.below(8) as u32;
@@ -262,7 +265,7 @@ mod tests {
     #[derive(Clone, Default, PartialEq, Eq, Hash)]
     struct Few(PriorityQueue);
 
-    impl Object for Few {
+    impl SimObject for Few {
         type Operation = Operation;
 
         fn step(&mut self, operation: &Operation, is_known: bool) -> bool {
@@ -273,13 +276,13 @@ mod tests {
             self.0.draw(random, fresh % 4)
         }
 
-        fn spoil(&mut self) -> bool {
-            self.0.spoil()
+        fn corrupt(&mut self) -> bool {
+            self.0.corrupt()
         }
     }
 
     fn equal_values_agree_with_brute_force(part: usize) {
-        let case: Case<Few> = Case {
+        let case: MonitorCase<Few> = MonitorCase {
             decide: |intervals| decide(intervals, First::Smallest),
             any: |random| {
                 let value = (random.below(4) as u32).wrapping_mul(0x9e37_79b1);
@@ -291,10 +294,10 @@ mod tests {
             qualifies: |intervals| intervals.iter().all(|it| it.completed.is_some()),
             blames_what_has_no_order: true,
         };
-        agree(&case, part);
+        assert_agrees(&case, part);
     }
 
-    const CASE: Case<PriorityQueue> = Case {
+    const CASE: MonitorCase<PriorityQueue> = MonitorCase {
         decide: |intervals| decide(intervals, First::Smallest),
         any,
         qualifies,
@@ -302,11 +305,11 @@ mod tests {
     };
 
     fn it_agrees_with_brute_force(part: usize) {
-        agree(&CASE, part);
+        assert_agrees(&CASE, part);
     }
 
     /// The same with the order of priorities turned round.
-    fn largest_first(intervals: &[Interval<Operation>]) -> Option<Decided> {
+    fn largest_first(intervals: &[Interval<Operation>]) -> Option<Decision> {
         let turned = intervals.iter().map(|interval| Interval {
             operation: match interval.operation {
                 Operation::Insert(value) => Operation::Insert(!value),
@@ -318,16 +321,16 @@ mod tests {
     }
 
     fn the_largest_first_agrees_with_brute_force(part: usize) {
-        let case = Case {
+        let case = MonitorCase {
             decide: largest_first,
             ..CASE
         };
-        agree(&case, part);
+        assert_agrees(&case, part);
     }
 
     #[test]
     fn long_histories_are_decided() {
-        long(&CASE, 0);
+        check_long(&CASE, 0);
     }
 
     swept! {

@@ -14,10 +14,12 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use super::container::{self, BYTES, Blame, Contents, Fault, Held, Role, roles};
-use super::{Decided, Interval, Place, go_on};
-use crate::in_order::{by_number, places};
-use crate::linearizability::guard::Guard;
+use super::container::{
+    self, Blame, ContainerLog, ContainerOp, Lifespan, MonitorError, OP_BYTES, translate,
+};
+use super::{Decision, Interval, Time, check_limit};
+use crate::linearizability::limiter::Limiter;
+use crate::sort::{argsort, sort_by_u64};
 
 /// An operation on a queue that is empty at first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -32,67 +34,73 @@ pub enum Operation {
 
 /// Decides the history of one queue, in O(n log n). `None` if a value is enqueued twice, and for
 /// some histories with dequeues of unknown outcome.
-pub fn decide(intervals: &[Interval<Operation>]) -> Option<Decided> {
+pub fn decide(intervals: &[Interval<Operation>]) -> Option<Decision> {
     let role = |operation: &Operation| match *operation {
-        Operation::Enqueue(value) => Role::Put(value),
-        Operation::Dequeue(value) => Role::Take(value),
-        Operation::Peek(value) => Role::Look(value),
+        Operation::Enqueue(value) => ContainerOp::Put(value),
+        Operation::Dequeue(value) => ContainerOp::Take(value),
+        Operation::Peek(value) => ContainerOp::Peek(value),
     };
-    let guard = &mut Guard::none();
-    decide_within(&roles(intervals, role, guard)?, guard)
+    let limiter = &mut Limiter::none();
+    decide_within(&translate(intervals, role, limiter)?, limiter)
 }
 
-pub(crate) fn decide_within(roles: &[Interval<Role>], guard: &mut Guard<'_>) -> Option<Decided> {
-    container::decide(roles, &order, guard)
+pub(crate) fn decide_within(
+    roles: &[Interval<ContainerOp>],
+    limiter: &mut Limiter<'_>,
+) -> Option<Decision> {
+    container::decide(roles, &find_order, limiter)
 }
 
-fn order(contents: &Contents, guard: &mut Guard<'_>) -> Result<Vec<u32>, Fault> {
-    let moments = contents.moments_empty()?;
-    let mut arrangement = Arrangement {
+fn find_order(
+    contents: &ContainerLog,
+    limiter: &mut Limiter<'_>,
+) -> Result<Vec<u32>, MonitorError> {
+    let moments = contents.empty_moments()?;
+    let mut builder = OrderBuilder {
         contents,
-        fronts: fronts(contents)?,
+        fronts: front_times(contents)?,
         lost_used: 0,
         order: Vec::new(),
     };
     let mut moments: Vec<_> = moments.chunk_by(|one, other| one.0 == other.0).collect();
     // Values that may be gone before the queue is empty are, unless they may stay.
-    let part = |held: &Held| match held.may_stay() {
+    let part = |held: &Lifespan| match held.may_stay() {
         false => moments.partition_point(|moment| moment[0].0 < held.last),
         true => moments.partition_point(|moment| moment[0].0 <= held.put_until),
     };
     let mut parts = vec![Vec::new(); moments.len() + 1];
-    for (value, held) in contents.held.iter().enumerate() {
+    for (value, held) in contents.values.iter().enumerate() {
         parts[part(held)].push(value);
     }
     let mut since = 0;
     moments.push(&[]);
     for (moment, values) in moments.into_iter().zip(parts) {
-        arrangement.arrange(&values, since, moment.is_empty(), guard)?;
+        builder.arrange(&values, since, moment.is_empty(), limiter)?;
         for &(place, operation) in moment {
-            arrangement.order.push(operation);
+            builder.order.push(operation);
             since = place;
         }
     }
-    Ok(arrangement.order)
+    Ok(builder.order)
 }
 
 /// One span is before another if it ends before the other begins.
 #[derive(Clone, Copy, Debug)]
-struct Span {
-    from: Place,
-    until: Place,
+struct TimeSpan {
+    from: Time,
+    until: Time,
 }
 
 /// When a value is in front: at some moment of the time if `loose`, otherwise all the time. Each
 /// place has two steps here, which leaves a gap between a span that ends there and one that begins.
-struct Front {
-    time: Span,
+struct FrontTime {
+    time: TimeSpan,
     loose: bool,
     /// The values whose time in front moved the beginning and the end of this one.
     bounds: [Option<usize>; 2],
 }
 
-impl Front {
+impl FrontTime {
     /// The value, with those in `bounds`.
     fn with_bounds(&self, value: usize) -> Vec<usize> {
         let mut values: Vec<usize> = self.bounds.iter().copied().flatten().collect();
@@ -102,35 +110,36 @@ impl Front {
 }
 
 /// Computes when the values are in front, outside the times that belong to others.
-fn fronts(contents: &Contents) -> Result<Vec<Front>, Blame> {
-    let all = contents.held.iter().map(|held| {
+fn front_times(contents: &ContainerLog) -> Result<Vec<FrontTime>, Blame> {
+    let all = contents.values.iter().map(|held| {
         let loose = held.last <= held.seen;
         let time = match loose {
-            true => Span {
+            true => TimeSpan {
                 from: 2 * held.last,
                 until: 2 * held.seen,
             },
-            false => Span {
+            false => TimeSpan {
                 from: 2 * held.seen + 1,
                 until: 2 * held.last - 1,
             },
         };
-        Front {
+        FrontTime {
             time,
             loose,
             bounds: [None; 2],
         }
     });
-    let mut fronts: Vec<Front> = all.collect();
+    let mut fronts: Vec<FrontTime> = all.collect();
     let tight = (0..fronts.len()).filter(|&value| !fronts[value].loose);
-    let mut tight: Vec<(Span, usize)> = tight.map(|value| (fronts[value].time, value)).collect();
-    by_number(&mut tight, |(time, _)| time.from);
+    let mut tight: Vec<(TimeSpan, usize)> =
+        tight.map(|value| (fronts[value].time, value)).collect();
+    sort_by_u64(&mut tight, |(time, _)| time.from);
     for pair in tight.windows(2) {
         if pair[1].0.from <= pair[0].0.until {
             return Err(contents.blame(&[pair[0].1, pair[1].1]));
         }
     }
-    let around = |step: Place| {
+    let around = |step: Time| {
         let begun = tight.partition_point(|(time, _)| time.from < step);
         let last = begun.checked_sub(1).map(|last| tight[last]);
         last.filter(|(time, _)| step < time.until)
@@ -154,15 +163,15 @@ fn fronts(contents: &Contents) -> Result<Vec<Front>, Blame> {
     Ok(fronts)
 }
 
-struct Arrangement<'a> {
-    contents: &'a Contents,
-    fronts: Vec<Front>,
+struct OrderBuilder<'a> {
+    contents: &'a ContainerLog,
+    fronts: Vec<FrontTime>,
     /// The number of dequeues of unknown outcome that the order uses.
     lost_used: usize,
     order: Vec<u32>,
 }
 
-impl Arrangement<'_> {
+impl OrderBuilder<'_> {
     /// Appends the operations on some values, all of them after `since`.
     ///
     /// Enqueues follow the order of the values, and so do the other operations. Each happens as
@@ -171,16 +180,16 @@ impl Arrangement<'_> {
     fn arrange(
         &mut self,
         part: &[usize],
-        since: Place,
+        since: Time,
         is_last: bool,
-        guard: &mut Guard<'_>,
-    ) -> Result<(), Fault> {
+        limiter: &mut Limiter<'_>,
+    ) -> Result<(), MonitorError> {
         let contents = self.contents;
-        let values = self.values(part, guard)?;
+        let values = self.sort_values(part, limiter)?;
         // Values that may stay do so if none behind them comes to the front.
         let behind = values.iter().rposition(|&value| {
-            let held = &contents.held[value];
-            !held.may_stay() || !contents.looks(held).is_empty()
+            let held = &contents.values[value];
+            !held.may_stay() || !contents.peeks_of(held).is_empty()
         });
         let gone = if is_last {
             behind.unwrap_or(0)
@@ -191,17 +200,17 @@ impl Arrangement<'_> {
         let mut puts = Vec::with_capacity(values.len());
         let mut sights = Vec::with_capacity(values.len());
         for (number, value) in values.into_iter().enumerate() {
-            let held = &contents.held[value];
+            let held = &contents.values[value];
             put = put.max(held.put_from);
             puts.push((put, held.put));
             seen = seen.max(put);
-            for look in contents.looks(held) {
+            for look in contents.peeks_of(held) {
                 seen = seen.max(look.from);
                 sights.push((seen, look.operation));
             }
             if held.may_stay() {
                 if number < gone {
-                    let (from, take) = contents.lost(self.lost_used);
+                    let (from, take) = contents.pending_take(self.lost_used);
                     self.lost_used += 1;
                     seen = seen.max(from);
                     sights.push((seen, take));
@@ -223,16 +232,20 @@ impl Arrangement<'_> {
     }
 
     /// The values in the order in which they pass through the queue.
-    fn values(&self, part: &[usize], guard: &mut Guard<'_>) -> Result<Vec<usize>, Fault> {
-        let held = |value: usize| &self.contents.held[part[value]];
-        let put = |value: &usize| Span {
-            from: self.contents.held[*value].put_from,
-            until: self.contents.held[*value].put_until,
+    fn sort_values(
+        &self,
+        part: &[usize],
+        limiter: &mut Limiter<'_>,
+    ) -> Result<Vec<usize>, MonitorError> {
+        let held = |value: usize| &self.contents.values[part[value]];
+        let put = |value: &usize| TimeSpan {
+            from: self.contents.values[*value].put_from,
+            until: self.contents.values[*value].put_until,
         };
         let front = |value: &usize| self.fronts[*value].time;
         let mut sides = [
-            Minimal::new(part.iter().map(put).collect()),
-            Minimal::new(part.iter().map(front).collect()),
+            MinimalSpans::new(part.iter().map(put).collect()),
+            MinimalSpans::new(part.iter().map(front).collect()),
         ];
         let mut minimal_in = vec![0_u8; part.len()];
         let mut ready = Vec::new();
@@ -242,7 +255,7 @@ impl Arrangement<'_> {
         let mut done = vec![false; part.len()];
         let mut order = Vec::with_capacity(part.len());
         while order.len() < part.len() {
-            go_on(guard, BYTES * self.contents.held.len())?;
+            check_limit(limiter, OP_BYTES * self.contents.values.len())?;
             for side in &mut sides {
                 side.advance(&done, |value| {
                     minimal_in[value] += 1;
@@ -271,8 +284,8 @@ impl Arrangement<'_> {
 }
 
 /// Finds the minimal elements of an interval order as others are done.
-struct Minimal {
-    spans: Vec<Span>,
+struct MinimalSpans {
+    spans: Vec<TimeSpan>,
     by_from: Vec<u32>,
     by_until: Vec<u32>,
     /// The length of the prefix of `by_from` that is minimal.
@@ -281,11 +294,11 @@ struct Minimal {
     ended: usize,
 }
 
-impl Minimal {
-    fn new(spans: Vec<Span>) -> Self {
-        Minimal {
-            by_from: places(spans.len(), &|value| spans[value].from),
-            by_until: places(spans.len(), &|value| spans[value].until),
+impl MinimalSpans {
+    fn new(spans: Vec<TimeSpan>) -> Self {
+        MinimalSpans {
+            by_from: argsort(spans.len(), &|value| spans[value].from),
+            by_until: argsort(spans.len(), &|value| spans[value].until),
             spans,
             begun: 0,
             ended: 0,
@@ -326,8 +339,8 @@ mod tests {
     use rustc_hash::FxHashSet;
 
     use super::*;
-    use crate::monitors::oracle::{Case, tried};
-    use crate::monitors::simulation::{Queue, Random};
+    use crate::monitors::brute_force::{MonitorCase, tried};
+    use crate::monitors::simulation::{Random, SimQueue};
 
     fn any(random: &mut Random) -> Operation {
         let value = 1 + random.below(8) as u32;
@@ -349,7 +362,7 @@ mod tests {
         })
     }
 
-    const CASE: Case<Queue> = Case {
+    const CASE: MonitorCase<SimQueue> = MonitorCase {
         decide,
         any,
         qualifies,

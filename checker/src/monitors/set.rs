@@ -18,8 +18,8 @@ use std::collections::BinaryHeap;
 
 use rustc_hash::FxHashMap;
 
-use super::{Decided, Interval, NONE, ends, go_on};
-use crate::linearizability::guard::Guard;
+use super::{Decision, Interval, NONE, check_limit, endpoints};
+use crate::linearizability::limiter::Limiter;
 
 /// An operation on a set that is empty at first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -49,7 +49,7 @@ pub enum Operation {
 
 /// The effect of an operation on the element's bit.
 #[derive(Clone, Copy, Debug)]
-enum Role {
+enum BitOp {
     /// Changes it to this value.
     Flip(bool),
     /// Sees this value.
@@ -66,13 +66,13 @@ impl Operation {
     }
 
     /// `None` if the operation did not report it.
-    fn role(&self) -> Option<Role> {
+    fn bit_op(&self) -> Option<BitOp> {
         Some(match *self {
-            Operation::Add { added, .. } if added? => Role::Flip(true),
-            Operation::Add { .. } => Role::See(true),
-            Operation::Remove { removed, .. } if removed? => Role::Flip(false),
-            Operation::Remove { .. } => Role::See(false),
-            Operation::Contains { present, .. } => Role::See(present),
+            Operation::Add { added, .. } if added? => BitOp::Flip(true),
+            Operation::Add { .. } => BitOp::See(true),
+            Operation::Remove { removed, .. } if removed? => BitOp::Flip(false),
+            Operation::Remove { .. } => BitOp::See(false),
+            Operation::Contains { present, .. } => BitOp::See(present),
         })
     }
 
@@ -87,19 +87,19 @@ impl Operation {
 }
 
 /// Approximate memory for each operation, in bytes.
-const BYTES: usize = 100;
+const OP_BYTES: usize = 100;
 
 /// Decides the history of one set, in O(n log n). `None` if a completed add or remove did not
 /// report whether it changed anything.
-pub fn decide(intervals: &[Interval<Operation>]) -> Option<Decided> {
-    decide_within(intervals, &mut Guard::none())
+pub fn decide(intervals: &[Interval<Operation>]) -> Option<Decision> {
+    decide_within(intervals, &mut Limiter::none())
 }
 
 pub(crate) fn decide_within(
     intervals: &[Interval<Operation>],
-    guard: &mut Guard<'_>,
-) -> Option<Decided> {
-    let mut sweep = Sweep {
+    limiter: &mut Limiter<'_>,
+) -> Option<Decision> {
+    let mut sweep = SetSweep {
         intervals,
         elements: Vec::new(),
         done: vec![false; intervals.len()],
@@ -109,18 +109,20 @@ pub(crate) fn decide_within(
     let mut element_of = Vec::with_capacity(intervals.len());
     let mut roles = Vec::with_capacity(intervals.len());
     for interval in intervals {
-        go_on(guard, BYTES * intervals.len()).ok()?;
+        check_limit(limiter, OP_BYTES * intervals.len()).ok()?;
         let count = places.len();
         let place = *places.entry(interval.operation.element()).or_insert(count);
         element_of.push(place);
         roles.push(match interval.completed {
-            Some(_) => Some(interval.operation.role()?),
+            Some(_) => Some(interval.operation.bit_op()?),
             None => None,
         });
     }
-    sweep.elements.resize_with(places.len(), Element::default);
-    for end in ends(intervals) {
-        go_on(guard, BYTES * intervals.len()).ok()?;
+    sweep
+        .elements
+        .resize_with(places.len(), ElementBit::default);
+    for end in endpoints(intervals) {
+        check_limit(limiter, OP_BYTES * intervals.len()).ok()?;
         let operation = end.operation as usize;
         let element = element_of[operation];
         match (end.completes, roles[operation]) {
@@ -128,7 +130,7 @@ pub(crate) fn decide_within(
                 if sweep.complete(element, end.operation, role).is_err() {
                     let mut blame = std::mem::take(&mut sweep.elements[element].reason);
                     blame.push(end.operation);
-                    return Some(Decided::refuted(blame));
+                    return Some(Decision::refuted(blame));
                 }
             }
             (false, Some(role)) => sweep.invoke(element, end.operation, role),
@@ -139,15 +141,15 @@ pub(crate) fn decide_within(
             }
         }
     }
-    Some(Decided::Order(sweep.order))
+    Some(Decision::Order(sweep.order))
 }
 
 /// No operation is left that could flip the bit.
-struct Stuck;
+struct NoFlipLeft;
 
-struct Sweep<'a> {
+struct SetSweep<'a> {
     intervals: &'a [Interval<Operation>],
-    elements: Vec<Element>,
+    elements: Vec<ElementBit>,
     /// Whether each operation is in the order.
     done: Vec<bool>,
     order: Vec<u32>,
@@ -155,7 +157,7 @@ struct Sweep<'a> {
 
 /// The state of an element. In pairs, index 0 is for flips to absent, and 1 for flips to present.
 #[derive(Default)]
-struct Element {
+struct ElementBit {
     present: bool,
     /// Operations that must flip the bit before they end.
     flips: [BinaryHeap<Reverse<(u32, u32)>>; 2],
@@ -167,42 +169,44 @@ struct Element {
     reason: Vec<u32>,
 }
 
-impl Sweep<'_> {
-    fn invoke(&mut self, element: usize, operation: u32, role: Role) {
+impl SetSweep<'_> {
+    fn invoke(&mut self, element: usize, operation: u32, role: BitOp) {
         let this = &mut self.elements[element];
         match role {
-            Role::Flip(to) => {
+            BitOp::Flip(to) => {
                 let until = self.intervals[operation as usize].completed;
                 let until = until.unwrap_or(NONE);
                 this.flips[usize::from(to)].push(Reverse((until, operation)));
             }
-            Role::See(what) if what == this.present => {
+            BitOp::See(what) if what == this.present => {
                 self.done[operation as usize] = true;
                 self.order.push(operation);
             }
-            Role::See(what) => this.sights[usize::from(what)].push(operation),
+            BitOp::See(what) => this.sights[usize::from(what)].push(operation),
         }
     }
 
-    fn complete(&mut self, element: usize, operation: u32, role: Role) -> Result<(), Stuck> {
+    fn complete(&mut self, element: usize, operation: u32, role: BitOp) -> Result<(), NoFlipLeft> {
         let is_forced = !self.done[operation as usize];
         while !self.done[operation as usize] {
             self.flip(element)?;
         }
         let this = &mut self.elements[element];
         match role {
-            Role::See(_) if is_forced => this.reason.push(operation),
-            Role::See(_) => {}
-            Role::Flip(_) => this.forget(self.intervals),
+            BitOp::See(_) if is_forced => this.reason.push(operation),
+            BitOp::See(_) => {}
+            BitOp::Flip(_) => this.trim_reason(self.intervals),
         }
         Ok(())
     }
 
-    fn flip(&mut self, element: usize) -> Result<(), Stuck> {
+    fn flip(&mut self, element: usize) -> Result<(), NoFlipLeft> {
         let this = &mut self.elements[element];
         let to = usize::from(!this.present);
         let first = this.flips[to].pop().map(|Reverse((_, flip))| flip);
-        let flip = first.or_else(|| this.optional[to].pop()).ok_or(Stuck)?;
+        let flip = first
+            .or_else(|| this.optional[to].pop())
+            .ok_or(NoFlipLeft)?;
         this.present = !this.present;
         this.reason.push(flip);
         for operation in std::iter::once(flip).chain(this.sights[to].drain(..)) {
@@ -213,10 +217,10 @@ impl Sweep<'_> {
     }
 }
 
-impl Element {
+impl ElementBit {
     /// Shortens `reason` if no operation on the element is running. The last flip explains a
     /// present element, and an absent one needs no explanation.
-    fn forget(&mut self, intervals: &[Interval<Operation>]) {
+    fn trim_reason(&mut self, intervals: &[Interval<Operation>]) {
         let under_way = self.flips.iter().any(|flips| !flips.is_empty())
             || self.sights.iter().any(|sights| !sights.is_empty());
         if under_way {
@@ -224,8 +228,8 @@ impl Element {
         }
         let is_flip = |&&operation: &&u32| {
             let interval = &intervals[operation as usize];
-            let role = interval.operation.role();
-            interval.completed.is_none() || matches!(role, Some(Role::Flip(_)))
+            let role = interval.operation.bit_op();
+            interval.completed.is_none() || matches!(role, Some(BitOp::Flip(_)))
         };
         let last = match self.present {
             true => self.reason.iter().rev().find(is_flip).copied(),
@@ -242,8 +246,8 @@ impl Element {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::monitors::oracle::{Case, tried};
-    use crate::monitors::simulation::{Random, Set};
+    use crate::monitors::brute_force::{MonitorCase, tried};
+    use crate::monitors::simulation::{Random, SimSet};
 
     fn any(random: &mut Random) -> Operation {
         let element = random.below(3) as u32;
@@ -267,10 +271,10 @@ mod tests {
 
     fn qualifies(intervals: &[Interval<Operation>]) -> bool {
         let mut all = intervals.iter();
-        all.all(|interval| interval.completed.is_none() || interval.operation.role().is_some())
+        all.all(|interval| interval.completed.is_none() || interval.operation.bit_op().is_some())
     }
 
-    const CASE: Case<Set> = Case {
+    const CASE: MonitorCase<SimSet> = MonitorCase {
         decide,
         any,
         qualifies,

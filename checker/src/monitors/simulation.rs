@@ -22,7 +22,7 @@ impl Random {
 }
 
 /// A sequential object.
-pub trait Object: Clone + Default {
+pub trait SimObject: Clone + Default {
     type Operation: Clone + Debug;
 
     /// Performs an operation. Returns whether its result was possible, which only matters if it is
@@ -33,11 +33,11 @@ pub trait Object: Clone + Default {
     fn draw(&self, random: &mut Random, fresh: u32) -> Self::Operation;
 
     /// Corrupts the state. False if there is not enough in it for that to show.
-    fn spoil(&mut self) -> bool;
+    fn corrupt(&mut self) -> bool;
 }
 
 /// A history of clients that never pause. The object is corrupted after `wrong_at` operations.
-pub fn simulate<O: Object>(
+pub fn simulate<O: SimObject>(
     random: &mut Random,
     operations: usize,
     clients: usize,
@@ -60,7 +60,7 @@ pub fn simulate<O: Object>(
             }
             None => None,
             Some((invoked, false, number)) => {
-                if wrong_at.is_some_and(|at| at <= number) && object.spoil() {
+                if wrong_at.is_some_and(|at| at <= number) && object.corrupt() {
                     wrong_at = None;
                 }
                 let operation = object.draw(random, number as u32);
@@ -84,9 +84,9 @@ pub fn simulate<O: Object>(
 }
 
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
-pub struct Queue(VecDeque<u32>);
+pub struct SimQueue(VecDeque<u32>);
 
-impl Object for Queue {
+impl SimObject for SimQueue {
     type Operation = queue::Operation;
 
     fn step(&mut self, operation: &queue::Operation, is_known: bool) -> bool {
@@ -110,7 +110,7 @@ impl Object for Queue {
         }
     }
 
-    fn spoil(&mut self) -> bool {
+    fn corrupt(&mut self) -> bool {
         let enough = self.0.len() > 50;
         if enough {
             self.0.make_contiguous().reverse();
@@ -120,9 +120,9 @@ impl Object for Queue {
 }
 
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
-pub struct Stack(Vec<u32>);
+pub struct SimStack(Vec<u32>);
 
-impl Object for Stack {
+impl SimObject for SimStack {
     type Operation = stack::Operation;
 
     fn step(&mut self, operation: &stack::Operation, is_known: bool) -> bool {
@@ -140,7 +140,7 @@ impl Object for Stack {
         }
     }
 
-    fn spoil(&mut self) -> bool {
+    fn corrupt(&mut self) -> bool {
         let enough = self.0.len() > 50;
         if enough {
             self.0.reverse();
@@ -159,7 +159,7 @@ impl PriorityQueue {
     }
 }
 
-impl Object for PriorityQueue {
+impl SimObject for PriorityQueue {
     type Operation = priority_queue::Operation;
 
     fn step(&mut self, operation: &priority_queue::Operation, is_known: bool) -> bool {
@@ -190,18 +190,18 @@ impl Object for PriorityQueue {
     }
 
     /// Loses an element.
-    fn spoil(&mut self) -> bool {
+    fn corrupt(&mut self) -> bool {
         self.0.len() > 50 && self.0.pop_first().is_some()
     }
 }
 
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
-pub struct Set(BTreeSet<u32>);
+pub struct SimSet(BTreeSet<u32>);
 
 /// The number of different elements.
 const ELEMENTS: u64 = 3;
 
-impl Object for Set {
+impl SimObject for SimSet {
     type Operation = set::Operation;
 
     fn step(&mut self, operation: &set::Operation, is_known: bool) -> bool {
@@ -236,7 +236,7 @@ impl Object for Set {
         }
     }
 
-    fn spoil(&mut self) -> bool {
+    fn corrupt(&mut self) -> bool {
         for element in 0..ELEMENTS as u32 {
             if !self.0.remove(&element) {
                 self.0.insert(element);
@@ -249,7 +249,7 @@ impl Object for Set {
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
 pub struct GrowingSet(BTreeSet<u32>);
 
-impl Object for GrowingSet {
+impl SimObject for GrowingSet {
     type Operation = growing_set::Operation<Vec<u32>>;
 
     fn step(&mut self, operation: &Self::Operation, is_known: bool) -> bool {
@@ -291,15 +291,15 @@ impl Object for GrowingSet {
     }
 
     /// Loses an element.
-    fn spoil(&mut self) -> bool {
+    fn corrupt(&mut self) -> bool {
         self.0.len() > 50 && self.0.pop_first().is_some()
     }
 }
 
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
-pub struct Counter(i64);
+pub struct SimCounter(i64);
 
-impl Object for Counter {
+impl SimObject for SimCounter {
     type Operation = counter::Operation;
 
     fn step(&mut self, operation: &counter::Operation, is_known: bool) -> bool {
@@ -317,7 +317,7 @@ impl Object for Counter {
         }
     }
 
-    fn spoil(&mut self) -> bool {
+    fn corrupt(&mut self) -> bool {
         self.0 += 100;
         true
     }
@@ -325,9 +325,9 @@ impl Object for Counter {
 
 /// A counter whose operations can return the value.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
-pub struct Teller(i128);
+pub struct ReturningCounter(i128);
 
-impl Object for Teller {
+impl SimObject for ReturningCounter {
     type Operation = bounds::Operation;
 
     fn step(&mut self, operation: &bounds::Operation, is_known: bool) -> bool {
@@ -344,16 +344,16 @@ impl Object for Teller {
         }
     }
 
-    fn spoil(&mut self) -> bool {
+    fn corrupt(&mut self) -> bool {
         self.0 += 1000;
         true
     }
 }
 
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
-pub struct Log(Vec<u32>);
+pub struct SimLog(Vec<u32>);
 
-impl Object for Log {
+impl SimObject for SimLog {
     type Operation = log::Operation<Vec<u32>>;
 
     fn step(&mut self, operation: &Self::Operation, is_known: bool) -> bool {
@@ -376,7 +376,7 @@ impl Object for Log {
         }
     }
 
-    fn spoil(&mut self) -> bool {
+    fn corrupt(&mut self) -> bool {
         self.0.reverse();
         self.0.len() > 50
     }
@@ -384,9 +384,9 @@ impl Object for Log {
 
 /// A log with only two different values.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
-pub struct RepetitiveLog(Log);
+pub struct RepetitiveLog(SimLog);
 
-impl Object for RepetitiveLog {
+impl SimObject for RepetitiveLog {
     type Operation = log::Operation<Vec<u32>>;
 
     fn step(&mut self, operation: &Self::Operation, is_known: bool) -> bool {
@@ -398,16 +398,16 @@ impl Object for RepetitiveLog {
         self.0.draw(random, value)
     }
 
-    fn spoil(&mut self) -> bool {
-        self.0.spoil()
+    fn corrupt(&mut self) -> bool {
+        self.0.corrupt()
     }
 }
 
 /// The same, but half of the appends return their position.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
-pub struct TellingLog(RepetitiveLog);
+pub struct IndexedLog(RepetitiveLog);
 
-impl Object for TellingLog {
+impl SimObject for IndexedLog {
     type Operation = log::Operation<Vec<u32>>;
 
     fn step(&mut self, operation: &Self::Operation, is_known: bool) -> bool {
@@ -424,7 +424,7 @@ impl Object for TellingLog {
         }
     }
 
-    fn spoil(&mut self) -> bool {
-        self.0.spoil()
+    fn corrupt(&mut self) -> bool {
+        self.0.corrupt()
     }
 }

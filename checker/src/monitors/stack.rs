@@ -13,11 +13,13 @@
 //! Removing one value and deciding the rest is an idea of Lee and Mathur, "Efficient
 //! Decrease-and-Conquer Linearizability Monitoring", OOPSLA 2025.
 
-use super::container::{self, BYTES, Contents, Fault, Held, Role, roles};
-use super::cover::{Stretch, chain};
-use super::trees::{Counts, Least};
-use super::{Decided, Interval, NEVER, Place, go_on};
-use crate::linearizability::guard::Guard;
+use super::container::{
+    self, ContainerLog, ContainerOp, Lifespan, MonitorError, OP_BYTES, translate,
+};
+use super::empty_intervals::{BusySpan, min_cover};
+use super::segment_tree::{CountTree, MinTree};
+use super::{Decision, Interval, NEVER, Time, check_limit};
+use crate::linearizability::limiter::Limiter;
 
 /// An operation on a stack that is empty at first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -30,110 +32,116 @@ pub enum Operation {
 
 /// Decides the history of one stack, in O(n log n). `None` if a value is pushed twice, and for some
 /// histories with pops of unknown outcome.
-pub fn decide(intervals: &[Interval<Operation>]) -> Option<Decided> {
+pub fn decide(intervals: &[Interval<Operation>]) -> Option<Decision> {
     let role = |operation: &Operation| match *operation {
-        Operation::Push(value) => Role::Put(value),
-        Operation::Pop(value) => Role::Take(value),
+        Operation::Push(value) => ContainerOp::Put(value),
+        Operation::Pop(value) => ContainerOp::Take(value),
     };
-    let guard = &mut Guard::none();
-    decide_within(&roles(intervals, role, guard)?, guard)
+    let limiter = &mut Limiter::none();
+    decide_within(&translate(intervals, role, limiter)?, limiter)
 }
 
-pub(crate) fn decide_within(roles: &[Interval<Role>], guard: &mut Guard<'_>) -> Option<Decided> {
-    container::decide(roles, &order, guard)
+pub(crate) fn decide_within(
+    roles: &[Interval<ContainerOp>],
+    limiter: &mut Limiter<'_>,
+) -> Option<Decision> {
+    container::decide(roles, &find_order, limiter)
 }
 
-fn order(contents: &Contents, guard: &mut Guard<'_>) -> Result<Vec<u32>, Fault> {
-    let moments = contents.moments_empty()?;
-    let mut nest = Nest::new(&contents.held);
+fn find_order(
+    contents: &ContainerLog,
+    limiter: &mut Limiter<'_>,
+) -> Result<Vec<u32>, MonitorError> {
+    let moments = contents.empty_moments()?;
+    let mut stack = StackValues::new(&contents.values);
     // A stack of tasks, with the next one on top.
     let mut tasks = Vec::new();
     let mut done = 0;
     for (place, operation) in moments {
-        let gone = contents.held.partition_point(|held| held.last <= place);
-        tasks.push(Task::Arrange(done, gone));
-        tasks.push(Task::Emit(operation));
+        let gone = contents.values.partition_point(|held| held.last <= place);
+        tasks.push(StackTask::Arrange(done, gone));
+        tasks.push(StackTask::Emit(operation));
         done = gone;
     }
-    tasks.push(Task::Arrange(done, contents.held.len()));
+    tasks.push(StackTask::Arrange(done, contents.values.len()));
     tasks.reverse();
     let mut order = Vec::new();
     while let Some(task) = tasks.pop() {
-        go_on(guard, BYTES * contents.held.len())?;
+        check_limit(limiter, OP_BYTES * contents.values.len())?;
         let (from, to) = match task {
-            Task::Arrange(from, to) => (from, to),
-            Task::Emit(operation) => {
+            StackTask::Arrange(from, to) => (from, to),
+            StackTask::Emit(operation) => {
                 order.push(operation);
                 continue;
             }
         };
-        let Some(last) = nest.last(from, to) else {
+        let Some(last) = stack.last(from, to) else {
             continue;
         };
-        if let Some(cut) = nest.cuts.first_free(from, last) {
-            tasks.push(Task::Arrange(cut + 1, last + 1));
-            tasks.push(Task::Arrange(from, cut + 1));
-        } else if let Some(bottom) = nest.bottom(from, last) {
-            nest.peel(bottom);
-            let held = &contents.held[bottom];
+        if let Some(cut) = stack.cuts.first_free(from, last) {
+            tasks.push(StackTask::Arrange(cut + 1, last + 1));
+            tasks.push(StackTask::Arrange(from, cut + 1));
+        } else if let Some(bottom) = stack.find_bottom(from, last) {
+            stack.remove(bottom);
+            let held = &contents.values[bottom];
             order.push(held.put);
-            tasks.extend(held.is_taken().then_some(Task::Emit(held.take)));
-            tasks.push(Task::Arrange(from, last + 1));
+            tasks.extend(held.is_taken().then_some(StackTask::Emit(held.take)));
+            tasks.push(StackTask::Arrange(from, last + 1));
         } else {
-            return Err(contents.blame(&nest.blame(from, last)).into());
+            return Err(contents.blame(&stack.blame(from, last)).into());
         }
     }
     Ok(order)
 }
 
-enum Task {
+enum StackTask {
     /// Finds an order of the operations on this range of values.
     Arrange(usize, usize),
     Emit(u32),
 }
 
 /// The remaining values, sorted by the earliest time at which they can be popped.
-struct Nest<'a> {
-    held: &'a [Held],
-    lasts: Vec<Place>,
+struct StackValues<'a> {
+    held: &'a [Lifespan],
+    lasts: Vec<Time>,
     /// The number of values that forbid a cut after each value: those popped later but pushed
     /// before.
-    cuts: Counts,
+    cuts: CountTree,
     /// The end of a value's push.
-    put_until: Least,
+    put_until: MinTree,
     /// The beginning of a value's push, until it is known to be early enough for the bottom of the
     /// current part. That remains true in smaller parts.
-    put_from: Least,
+    put_from: MinTree,
     /// The same for the end of the pop, subtracted from [`NEVER`].
-    take_until: Least,
+    take_until: MinTree,
     /// The number of these two conditions that are still open.
-    unready: Least,
+    unready: MinTree,
     /// The last remaining value up to each value, as a union-find structure. Positions are one
     /// higher, and 0 stands for none.
     left: Vec<u32>,
 }
 
-impl<'a> Nest<'a> {
-    fn new(held: &'a [Held]) -> Self {
+impl<'a> StackValues<'a> {
+    fn new(held: &'a [Lifespan]) -> Self {
         let count = held.len();
-        let mut nest = Nest {
+        let mut stack = StackValues {
             held,
             lasts: held.iter().map(|held| held.last).collect(),
-            cuts: Counts::new(count),
-            put_until: Least::new(held.iter().map(|held| held.put_until)),
-            put_from: Least::new(held.iter().map(|held| held.put_from)),
-            take_until: Least::new(held.iter().map(|held| NEVER - held.take_until)),
-            unready: Least::new(held.iter().map(|_| 2)),
+            cuts: CountTree::new(count),
+            put_until: MinTree::new(held.iter().map(|held| held.put_until)),
+            put_from: MinTree::new(held.iter().map(|held| held.put_from)),
+            take_until: MinTree::new(held.iter().map(|held| NEVER - held.take_until)),
+            unready: MinTree::new(held.iter().map(|_| 2)),
             left: (0..=count as u32).collect(),
         };
         for value in 0..count {
-            nest.weigh(value, 1);
+            stack.add_weight(value, 1);
         }
-        nest
+        stack
     }
 
     /// Adds `by` to the cuts that a value forbids.
-    fn weigh(&mut self, value: usize, by: i64) {
+    fn add_weight(&mut self, value: usize, by: i64) {
         let put_until = self.held[value].put_until;
         let from = self.lasts.partition_point(|last| *last <= put_until);
         self.cuts.add(from, value, by);
@@ -151,27 +159,27 @@ impl<'a> Nest<'a> {
     }
 
     /// A value in `from..=last` that can be below all others.
-    fn bottom(&mut self, from: usize, last: usize) -> Option<usize> {
+    fn find_bottom(&mut self, from: usize, last: usize) -> Option<usize> {
         let to = last + 1;
-        let first_put = self.put_until.least(from, to);
+        let first_put = self.put_until.min_in(from, to);
         while let Some(value) = self.put_from.find(from, to, first_put) {
-            self.put_from.set(value, Place::MAX);
+            self.put_from.set(value, Time::MAX);
             self.unready.set(value, self.unready.get(value) - 1);
         }
         let last_take = NEVER - self.held[last].last;
         while let Some(value) = self.take_until.find(from, to, last_take) {
-            self.take_until.set(value, Place::MAX);
+            self.take_until.set(value, Time::MAX);
             self.unready.set(value, self.unready.get(value) - 1);
         }
         self.unready.find(from, to, 0)
     }
 
-    fn peel(&mut self, value: usize) {
-        self.weigh(value, -1);
+    fn remove(&mut self, value: usize) {
+        self.add_weight(value, -1);
         self.cuts.close(value);
         self.left[value + 1] = value as u32;
-        self.put_until.set(value, Place::MAX);
-        self.unready.set(value, Place::MAX);
+        self.put_until.set(value, Time::MAX);
+        self.unready.set(value, Time::MAX);
     }
 
     /// Values in `from..=last` that have no valid order: the first one pushed, the last one popped,
@@ -184,10 +192,10 @@ impl<'a> Nest<'a> {
             return left;
         };
         let inside = |value: &usize| self.held[*value].inside(*value);
-        let inside: Vec<Stretch> = left.iter().map(inside).collect();
+        let inside: Vec<BusySpan> = left.iter().map(inside).collect();
         let (begin, end) = (self.held[first_gone].last, self.held[last].last);
         let mut blame = match begin < end {
-            true => chain(inside, begin, end - 1),
+            true => min_cover(inside, begin, end - 1),
             false => Vec::new(),
         };
         let first = left.iter().min_by_key(|&&value| self.held[value].put_until);
@@ -204,8 +212,8 @@ mod tests {
     use rustc_hash::FxHashSet;
 
     use super::*;
-    use crate::monitors::oracle::{Case, tried};
-    use crate::monitors::simulation::{Random, Stack};
+    use crate::monitors::brute_force::{MonitorCase, tried};
+    use crate::monitors::simulation::{Random, SimStack};
 
     fn any(random: &mut Random) -> Operation {
         let value = 1 + random.below(8) as u32;
@@ -224,7 +232,7 @@ mod tests {
         })
     }
 
-    const CASE: Case<Stack> = Case {
+    const CASE: MonitorCase<SimStack> = MonitorCase {
         decide,
         any,
         qualifies,

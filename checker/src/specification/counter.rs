@@ -17,8 +17,8 @@
 
 use tribunal_histories::{Value, objects};
 
-use super::reading::{done, number, unknown, whole};
-use super::{Asked, Effect, Recorded, Specification};
+use super::parse::{expect_done, int_value, integer, unknown_op};
+use super::{Effect, RawCall, Recorded, Specification};
 
 /// A counter; see the module.
 #[derive(Clone, Debug)]
@@ -36,13 +36,13 @@ pub enum CounterCall {
         /// The number.
         delta: i64,
         /// The value that the call returns.
-        tells: Tells,
+        tells: AddResult,
     },
 }
 
 /// The value that an add returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Tells {
+pub enum AddResult {
     /// None.
     Nothing,
     /// The new value.
@@ -85,17 +85,17 @@ impl Specification for Counter {
         match returned {
             None => Some(after),
             Some(CounterReturn::Done) => (*call != CounterCall::Read).then_some(after),
-            Some(CounterReturn::Value(told)) => (*told == after).then_some(after),
+            Some(CounterReturn::Value(seen)) => (*seen == after).then_some(after),
         }
     }
 
     fn effect(&self, call: &CounterCall, returned: Option<&CounterReturn>) -> Effect<i128> {
         match (call.delta(), returned) {
-            (0, Some(CounterReturn::Value(told))) => Effect::Observe(Some(*told)),
+            (0, Some(CounterReturn::Value(seen))) => Effect::Observe(Some(*seen)),
             (0, _) => Effect::Observe(None),
-            (delta, Some(CounterReturn::Value(told))) => Effect::Change {
-                from: told - delta,
-                to: *told,
+            (delta, Some(CounterReturn::Value(seen))) => Effect::Change {
+                from: seen - delta,
+                to: *seen,
             },
             (_, None | Some(CounterReturn::Done)) => Effect::Total,
         }
@@ -117,31 +117,31 @@ impl Recorded for Counter {
     fn holding(initial: &Value) -> Result<Self, String> {
         let initial = match initial {
             Value::Null => 0,
-            _ => whole(initial, "a whole number to begin with")?.into(),
+            _ => integer(initial, "a whole number to begin with")?.into(),
         };
         Ok(Counter { initial })
     }
 
-    fn call(&self, asked: Asked<'_>) -> Result<CounterCall, String> {
-        let delta = || whole(asked.argument, "a whole number to add");
+    fn call(&self, asked: RawCall<'_>) -> Result<CounterCall, String> {
+        let delta = || integer(asked.argument, "a whole number to add");
         let one = |by: i64| match asked.argument {
-            Value::Null => Ok((by, Tells::After)),
+            Value::Null => Ok((by, AddResult::After)),
             other => Err(format!("null (`add` takes how much), found {other}")),
         };
         let (delta, tells) = match asked.f {
             "read" => return Ok(CounterCall::Read),
-            "add" => (delta()?, Tells::Nothing),
+            "add" => (delta()?, AddResult::Nothing),
             "increment" => one(1)?,
             "decrement" => one(-1)?,
-            "add-and-get" => (delta()?, Tells::After),
-            "get-and-add" => (delta()?, Tells::Before),
-            _ => return Err(unknown(asked, Self::FUNCTIONS)),
+            "add-and-get" => (delta()?, AddResult::After),
+            "get-and-add" => (delta()?, AddResult::Before),
+            _ => return Err(unknown_op(asked, Self::FUNCTIONS)),
         };
         Ok(CounterCall::Add { delta, tells })
     }
 
     fn returned(&self, call: &CounterCall, value: &Value) -> Result<Option<CounterReturn>, String> {
-        let told = || whole(value, "the value, a whole number").map(i128::from);
+        let seen = || integer(value, "the value, a whole number").map(i128::from);
         Ok(Some(match *call {
             CounterCall::Read if *value == Value::Null => {
                 return Err(
@@ -149,15 +149,15 @@ impl Recorded for Counter {
                         .to_owned(),
                 );
             }
-            CounterCall::Read => CounterReturn::Value(told()?),
+            CounterCall::Read => CounterReturn::Value(seen()?),
             CounterCall::Add { delta, tells } => match (tells, value) {
-                (Tells::Nothing, _) => {
-                    done(value, &delta.into())?;
+                (AddResult::Nothing, _) => {
+                    expect_done(value, &delta.into())?;
                     CounterReturn::Done
                 }
                 (_, Value::Null | Value::Bool(true)) => CounterReturn::Done,
-                (Tells::After, _) => CounterReturn::Value(told()?),
-                (Tells::Before, _) => CounterReturn::Value(told()? + i128::from(delta)),
+                (AddResult::After, _) => CounterReturn::Value(seen()?),
+                (AddResult::Before, _) => CounterReturn::Value(seen()? + i128::from(delta)),
             },
         }))
     }
@@ -174,14 +174,17 @@ impl Recorded for Counter {
     }
 
     fn show(&self, state: &i128) -> Value {
-        number(*state)
+        int_value(*state)
     }
 }
+
+#[doc(hidden)] // former names
+pub use self::AddResult as Tells;
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::specification::laws::{check, judge, refusals};
+    use crate::specification::laws::{assert_errors, check, is_valid};
 
     #[test]
     fn a_counter_keeps_the_laws() {
@@ -206,18 +209,18 @@ mod tests {
             1 increment null -> null
             0 ok add 1
             1 read null -> ";
-        assert!(judge::<Counter>("null", &format!("{added}2")));
-        assert!(!judge::<Counter>("null", &format!("{added}1")));
+        assert!(is_valid::<Counter>("null", &format!("{added}2")));
+        assert!(!is_valid::<Counter>("null", &format!("{added}1")));
         let both = "0 increment null -> 1\n1 increment null -> ";
-        assert!(judge::<Counter>("null", &format!("{both}2")));
-        assert!(!judge::<Counter>("null", &format!("{both}1")));
-        assert!(judge::<Counter>("7", "0 get-and-add 3 -> 7"));
-        assert!(!judge::<Counter>("7", "0 get-and-add 3 -> 10"));
+        assert!(is_valid::<Counter>("null", &format!("{both}2")));
+        assert!(!is_valid::<Counter>("null", &format!("{both}1")));
+        assert!(is_valid::<Counter>("7", "0 get-and-add 3 -> 7"));
+        assert!(!is_valid::<Counter>("7", "0 get-and-add 3 -> 10"));
     }
 
     #[test]
     fn what_is_no_counter_is_refused() {
-        refusals::<Counter>(
+        assert_errors::<Counter>(
             &[
                 "add null",
                 "add 1 -> 2",

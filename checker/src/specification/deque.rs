@@ -11,7 +11,7 @@
 
 use tribunal_histories::objects;
 
-use super::sequence::{Does, End, Sequence, Words};
+use super::sequence::{End, Sequence, SequenceKind, SequenceOp};
 
 /// A deque; see the module.
 pub type Deque = Sequence<DequeWords>;
@@ -20,14 +20,14 @@ pub type Deque = Sequence<DequeWords>;
 #[derive(Clone, Debug)]
 pub enum DequeWords {}
 
-impl Words for DequeWords {
-    const WORDS: &'static [(&'static str, Does, End)] = &[
-        ("push_front", Does::Put, End::Front),
-        ("pop_front", Does::Take, End::Front),
-        ("peek_front", Does::Look, End::Front),
-        ("push_back", Does::Put, End::Back),
-        ("pop_back", Does::Take, End::Back),
-        ("peek_back", Does::Look, End::Back),
+impl SequenceKind for DequeWords {
+    const WORDS: &'static [(&'static str, SequenceOp, End)] = &[
+        ("push_front", SequenceOp::Put, End::Front),
+        ("pop_front", SequenceOp::Take, End::Front),
+        ("peek_front", SequenceOp::Look, End::Front),
+        ("push_back", SequenceOp::Put, End::Back),
+        ("pop_back", SequenceOp::Take, End::Back),
+        ("peek_back", SequenceOp::Look, End::Back),
     ];
     const FUNCTIONS: &'static [&'static str] = objects::DEQUE;
 }
@@ -35,7 +35,7 @@ impl Words for DequeWords {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::specification::laws::{check, judge, refusals};
+    use crate::specification::laws::{assert_errors, check, is_valid};
 
     #[test]
     fn a_deque_keeps_the_laws() {
@@ -60,13 +60,13 @@ mod tests {
             1 peek_front null -> 1
             1 pop_back null -> 3
             1 peek_back null -> ";
-        assert!(judge::<Deque>("[2]", &format!("{held}2")));
-        assert!(!judge::<Deque>("[2]", &format!("{held}1")));
+        assert!(is_valid::<Deque>("[2]", &format!("{held}2")));
+        assert!(!is_valid::<Deque>("[2]", &format!("{held}1")));
     }
 
     #[test]
     fn what_is_no_deque_is_refused() {
-        refusals::<Deque>(
+        assert_errors::<Deque>(
             &["push_front null", "push_back 1 -> 2"],
             "
             push_front null: expected an element, found null

@@ -7,9 +7,9 @@ use std::marker::PhantomData;
 use rustc_hash::FxHashMap;
 use tribunal_histories::Value;
 
-use super::reading::{known, list, natural, unknown};
-use super::{Asked, Effect, Recorded, Specification};
-use crate::bytes;
+use super::parse::{list, natural, non_null, unknown_op};
+use super::{Effect, RawCall, Recorded, Specification};
+use crate::heap_size;
 
 /// A set or a multiset.
 pub trait Kind: Clone + Debug + Send + Sync + 'static {
@@ -91,17 +91,17 @@ pub enum ElementsReturn {
 }
 
 /// A state: a sorted list to store, or counts for many changes.
-trait There {
+trait Bag {
     fn count(&self, element: &Value) -> u64;
     fn put(&mut self, element: &Value);
     /// Removes a copy of an element that is present.
     fn take(&mut self, element: &Value);
-    fn all(&self) -> u64;
+    fn total(&self) -> u64;
     /// Whether the state is equal to a sorted list.
-    fn are(&self, listed: &[Value]) -> bool;
+    fn equals(&self, listed: &[Value]) -> bool;
 }
 
-impl There for Vec<Value> {
+impl Bag for Vec<Value> {
     fn count(&self, element: &Value) -> u64 {
         let until = self.partition_point(|it| it <= element);
         (until - self.partition_point(|it| it < element)) as u64
@@ -117,23 +117,23 @@ impl There for Vec<Value> {
         self.remove(place);
     }
 
-    fn all(&self) -> u64 {
+    fn total(&self) -> u64 {
         self.len() as u64
     }
 
-    fn are(&self, listed: &[Value]) -> bool {
+    fn equals(&self, listed: &[Value]) -> bool {
         self == listed
     }
 }
 
 /// The number of copies of each element, and of all elements.
 #[derive(Default)]
-struct Counted {
+struct CountedBag {
     counts: FxHashMap<Value, u32>,
     all: u64,
 }
 
-impl There for Counted {
+impl Bag for CountedBag {
     fn count(&self, element: &Value) -> u64 {
         self.counts.get(element).copied().unwrap_or(0).into()
     }
@@ -158,11 +158,11 @@ impl There for Counted {
         }
     }
 
-    fn all(&self) -> u64 {
+    fn total(&self) -> u64 {
         self.all
     }
 
-    fn are(&self, listed: &[Value]) -> bool {
+    fn equals(&self, listed: &[Value]) -> bool {
         let mut same = listed.chunk_by(|one, next| one == next);
         self.all == listed.len() as u64
             && listed.is_sorted()
@@ -170,8 +170,8 @@ impl There for Counted {
     }
 }
 
-impl Counted {
-    fn listed(self) -> Vec<Value> {
+impl CountedBag {
+    fn into_list(self) -> Vec<Value> {
         let mut listed = Vec::with_capacity(self.all as usize);
         for (element, count) in self.counts {
             for _ in 0..count {
@@ -185,9 +185,9 @@ impl Counted {
 
 impl<K: Kind> Elements<K> {
     /// Performs a call if it can have the answer `returned`. Otherwise returns false.
-    fn carry(
+    fn apply(
         &self,
-        there: &mut dyn There,
+        bag: &mut dyn Bag,
         call: &ElementsCall,
         returned: Option<&ElementsReturn>,
     ) -> bool {
@@ -195,7 +195,7 @@ impl<K: Kind> Elements<K> {
         use ElementsReturn::{All, Done, Number, Whether};
         let count = match call {
             Add(element) | Remove(element) | Contains(element) | Count(element) => {
-                there.count(element)
+                bag.count(element)
             }
             Read | Size => 0,
         };
@@ -206,19 +206,19 @@ impl<K: Kind> Elements<K> {
         };
         let is_possible = match (call, returned) {
             (_, None) | (Add(_) | Remove(_), Some(Done)) => true,
-            (Add(_) | Remove(_), Some(Whether(told))) => *told == is_changed,
-            (Contains(_), Some(Whether(told))) => *told == (count > 0),
-            (Count(_), Some(Number(told))) => *told == count,
-            (Size, Some(Number(told))) => *told == there.all(),
-            (Read, Some(All(told))) => there.are(told),
+            (Add(_) | Remove(_), Some(Whether(seen))) => *seen == is_changed,
+            (Contains(_), Some(Whether(seen))) => *seen == (count > 0),
+            (Count(_), Some(Number(seen))) => *seen == count,
+            (Size, Some(Number(seen))) => *seen == bag.total(),
+            (Read, Some(All(seen))) => bag.equals(seen),
             (Add(_) | Remove(_), Some(Number(_) | All(_)))
             | (Contains(_), Some(Done | Number(_) | All(_)))
             | (Count(_) | Size, Some(Done | Whether(_) | All(_)))
             | (Read, Some(Done | Whether(_) | Number(_))) => false,
         };
         match call {
-            Add(element) if is_changed => there.put(element),
-            Remove(element) if is_changed => there.take(element),
+            Add(element) if is_changed => bag.put(element),
+            Remove(element) if is_changed => bag.take(element),
             _ => {}
         }
         is_possible
@@ -229,7 +229,7 @@ impl<K: Kind> Elements<K> {
 const COUNT_MAX: u64 = 1 << 10;
 
 /// The effect of a call if the state only has copies of one element; `None` for the default.
-fn effect_alone(
+fn single_effect(
     repeats: bool,
     call: &ElementsCall,
     returned: Option<&ElementsReturn>,
@@ -244,8 +244,8 @@ fn effect_alone(
     let there = || vec![element.clone()];
     Some(match (call, returned) {
         (Remove(_) | Contains(_), Some(Whether(false))) => Effect::Observe(Some(gone())),
-        (Count(_), Some(Number(told @ ..=COUNT_MAX))) => {
-            Effect::Observe(Some(vec![element.clone(); *told as usize]))
+        (Count(_), Some(Number(seen @ ..=COUNT_MAX))) => {
+            Effect::Observe(Some(vec![element.clone(); *seen as usize]))
         }
         _ if repeats => return None,
         (Add(_), None | Some(Done)) => Effect::Replace(there()),
@@ -280,7 +280,7 @@ impl<K: Kind> Specification for Elements<K> {
         call: &ElementsCall,
         returned: Option<&ElementsReturn>,
     ) -> Option<Vec<Value>> {
-        self.carry(&mut state, call, returned).then_some(state)
+        self.apply(&mut state, call, returned).then_some(state)
     }
 
     fn carry_out<'a>(
@@ -288,27 +288,27 @@ impl<K: Kind> Specification for Elements<K> {
         state: Vec<Value>,
         calls: &mut dyn Iterator<Item = (&'a ElementsCall, Option<&'a ElementsReturn>)>,
     ) -> Option<Vec<Value>> {
-        let mut there = Counted::default();
+        let mut bag = CountedBag::default();
         for element in &state {
-            there.put(element);
+            bag.put(element);
         }
         for (call, returned) in calls {
-            if !self.carry(&mut there, call, returned) {
+            if !self.apply(&mut bag, call, returned) {
                 return None;
             }
         }
-        Some(there.listed())
+        Some(bag.into_list())
     }
 
     fn heap(&self, state: &Vec<Value>) -> usize {
-        bytes::values(state)
+        heap_size::values(state)
     }
 
     fn effect(&self, call: &ElementsCall, returned: Option<&ElementsReturn>) -> Effect<Vec<Value>> {
         use ElementsCall::{Add, Contains, Count, Read, Remove, Size};
         use ElementsReturn::{All, Done, Number, Whether};
         let alone = self.only.as_ref();
-        if let Some(effect) = alone.and_then(|_| effect_alone(self.repeats, call, returned)) {
+        if let Some(effect) = alone.and_then(|_| single_effect(self.repeats, call, returned)) {
             return effect;
         }
         match (call, returned) {
@@ -329,7 +329,7 @@ impl<K: Kind> Recorded for Elements<K> {
     const FUNCTIONS: &'static [&'static str] = K::FUNCTIONS;
 
     fn holding(initial: &Value) -> Result<Self, String> {
-        let elements = list(initial)?.iter().map(element);
+        let elements = list(initial)?.iter().map(parse_element);
         let mut initial = elements.collect::<Result<Vec<Value>, String>>()?;
         initial.sort_unstable();
         match initial.windows(2).find(|pair| pair[0] == pair[1]) {
@@ -347,18 +347,18 @@ impl<K: Kind> Recorded for Elements<K> {
         }
     }
 
-    fn call(&self, asked: Asked<'_>) -> Result<ElementsCall, String> {
+    fn call(&self, asked: RawCall<'_>) -> Result<ElementsCall, String> {
         if !self.functions.contains(&asked.f) {
-            return Err(unknown(asked, self.functions));
+            return Err(unknown_op(asked, self.functions));
         }
         Ok(match asked.f {
-            "add" | "insert" => ElementsCall::Add(element(asked.argument)?),
-            "remove" => ElementsCall::Remove(element(asked.argument)?),
-            "contains" => ElementsCall::Contains(element(asked.argument)?),
-            "count" => ElementsCall::Count(element(asked.argument)?),
+            "add" | "insert" => ElementsCall::Add(parse_element(asked.argument)?),
+            "remove" => ElementsCall::Remove(parse_element(asked.argument)?),
+            "contains" => ElementsCall::Contains(parse_element(asked.argument)?),
+            "count" => ElementsCall::Count(parse_element(asked.argument)?),
             "read" => ElementsCall::Read,
             "size" => ElementsCall::Size,
-            _ => return Err(unknown(asked, self.functions)),
+            _ => return Err(unknown_op(asked, self.functions)),
         })
     }
 
@@ -369,7 +369,7 @@ impl<K: Kind> Recorded for Elements<K> {
     ) -> Result<Option<ElementsReturn>, String> {
         use ElementsCall::{Add, Contains, Count, Read, Remove, Size};
         Ok(Some(match (call, value) {
-            (Add(_) | Remove(_) | Contains(_), Value::Bool(told)) => ElementsReturn::Whether(*told),
+            (Add(_) | Remove(_) | Contains(_), Value::Bool(seen)) => ElementsReturn::Whether(*seen),
             (Add(_) | Remove(_), Value::Null) => ElementsReturn::Done,
             (Add(element) | Remove(element), _) if value == element => ElementsReturn::Done,
             (Add(element) | Remove(element), _) => {
@@ -415,7 +415,7 @@ impl<K: Kind> Recorded for Elements<K> {
         value: &Value,
     ) -> Result<Option<ElementsReturn>, String> {
         if *call == ElementsCall::Read {
-            known(value)?;
+            non_null(value)?;
         }
         self.returned(call, value)
     }
@@ -425,7 +425,7 @@ impl<K: Kind> Recorded for Elements<K> {
     }
 }
 
-fn element(value: &Value) -> Result<Value, String> {
+fn parse_element(value: &Value) -> Result<Value, String> {
     match value {
         Value::Null | Value::Bool(_) => {
             let expected = "an element that is neither null nor true or false";

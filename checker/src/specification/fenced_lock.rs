@@ -19,18 +19,18 @@
 
 use tribunal_histories::{Value, objects};
 
-use super::reading::{done_or_refused, natural, number, unknown, whole};
-use super::{Asked, Effect, Recorded, Specification};
+use super::parse::{done_or_refused, int_value, integer, natural, unknown_op};
+use super::{Effect, RawCall, Recorded, Specification};
 
 /// A lock with tokens; see the module.
 #[derive(Clone, Copy, Debug)]
 pub struct FencedLock {
-    initial: Fenced,
+    initial: FencedState,
 }
 
 /// The state of a lock with tokens.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Fenced {
+pub struct FencedState {
     /// The last known token.
     pub token: i128,
     /// The process that holds it.
@@ -58,31 +58,31 @@ pub enum FencedReturn {
 }
 
 impl Specification for FencedLock {
-    type State = Fenced;
+    type State = FencedState;
     type Call = FencedCall;
     type Return = FencedReturn;
 
-    fn initial(&self) -> Fenced {
+    fn initial(&self) -> FencedState {
         self.initial
     }
 
     fn step(
         &self,
-        state: &Fenced,
+        state: &FencedState,
         call: &FencedCall,
         returned: Option<&FencedReturn>,
-    ) -> Option<Fenced> {
+    ) -> Option<FencedState> {
         use FencedCall::{Acquire, Release};
         use FencedReturn::{Done, Refused, Token};
         let after = match *call {
-            Acquire(process) => state.holder.is_none().then_some(Fenced {
+            Acquire(process) => state.holder.is_none().then_some(FencedState {
                 token: match returned {
                     Some(Token(token)) => i128::from(*token),
                     _ => state.token,
                 },
                 holder: Some(process),
             }),
-            Release(process) => (state.holder == Some(process)).then_some(Fenced {
+            Release(process) => (state.holder == Some(process)).then_some(FencedState {
                 holder: None,
                 ..*state
             }),
@@ -96,7 +96,7 @@ impl Specification for FencedLock {
         }
     }
 
-    fn effect(&self, _: &FencedCall, returned: Option<&FencedReturn>) -> Effect<Fenced> {
+    fn effect(&self, _: &FencedCall, returned: Option<&FencedReturn>) -> Effect<FencedState> {
         match returned {
             None => Effect::Total,
             Some(FencedReturn::Refused) => Effect::Observe(None),
@@ -111,15 +111,15 @@ impl Recorded for FencedLock {
     fn holding(initial: &Value) -> Result<Self, String> {
         let (token, holder) = token_and_holder(initial)?;
         Ok(FencedLock {
-            initial: Fenced { token, holder },
+            initial: FencedState { token, holder },
         })
     }
 
-    fn call(&self, asked: Asked<'_>) -> Result<FencedCall, String> {
+    fn call(&self, asked: RawCall<'_>) -> Result<FencedCall, String> {
         match asked.f {
             "acquire" => Ok(FencedCall::Acquire(asked.process)),
             "release" => Ok(FencedCall::Release(asked.process)),
-            _ => Err(unknown(asked, Self::FUNCTIONS)),
+            _ => Err(unknown_op(asked, Self::FUNCTIONS)),
         }
     }
 
@@ -129,9 +129,9 @@ impl Recorded for FencedLock {
             (FencedCall::Acquire(_), Value::Bool(false)) => FencedReturn::Refused,
             (FencedCall::Acquire(_), Value::Map(map)) => {
                 let token = map.get("fence").unwrap_or(value);
-                FencedReturn::Token(whole(token, expected)?)
+                FencedReturn::Token(integer(token, expected)?)
             }
-            (FencedCall::Acquire(_), _) => FencedReturn::Token(whole(value, expected)?),
+            (FencedCall::Acquire(_), _) => FencedReturn::Token(integer(value, expected)?),
             (FencedCall::Release(_), _) => match done_or_refused(value, &Value::Null)? {
                 true => FencedReturn::Done,
                 false => FencedReturn::Refused,
@@ -143,7 +143,7 @@ impl Recorded for FencedLock {
         Some(FencedReturn::Refused)
     }
 
-    fn show(&self, state: &Fenced) -> Value {
+    fn show(&self, state: &FencedState) -> Value {
         show_token_and_holder(state.token, state.holder)
     }
 }
@@ -154,24 +154,27 @@ pub(super) fn token_and_holder(initial: &Value) -> Result<(i128, Option<u64>), S
     Ok(match initial {
         Value::Null => (0, None),
         Value::List(pair) if pair.len() == 2 => (
-            whole(&pair[0], expected)?.into(),
+            integer(&pair[0], expected)?.into(),
             Some(natural(&pair[1], expected)?),
         ),
-        _ => (whole(initial, expected)?.into(), None),
+        _ => (integer(initial, expected)?.into(), None),
     })
 }
 
 pub(super) fn show_token_and_holder(token: i128, holder: Option<u64>) -> Value {
     match holder {
-        None => number(token),
-        Some(process) => Value::List(vec![number(token), number(process.into())]),
+        None => int_value(token),
+        Some(process) => Value::List(vec![int_value(token), int_value(process.into())]),
     }
 }
+
+#[doc(hidden)] // former names
+pub use self::FencedState as Fenced;
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::specification::laws::{cannot_hold, check_covering, judge, refusals};
+    use crate::specification::laws::{assert_errors, cannot_hold, check_covering, is_valid};
 
     #[test]
     fn a_fenced_lock_keeps_the_laws() {
@@ -193,9 +196,9 @@ mod tests {
             0 acquire null -> 5
             0 release null -> null
             1 acquire null -> ";
-        assert!(judge::<FencedLock>("null", &format!("{held}6")));
-        assert!(!judge::<FencedLock>("null", &format!("{held}5")));
-        assert!(!judge::<FencedLock>("null", &format!("{held}4")));
+        assert!(is_valid::<FencedLock>("null", &format!("{held}6")));
+        assert!(!is_valid::<FencedLock>("null", &format!("{held}5")));
+        assert!(!is_valid::<FencedLock>("null", &format!("{held}4")));
     }
 
     #[test]
@@ -205,18 +208,18 @@ mod tests {
             0 release null -> null
             1 invoke acquire null
             2 acquire null -> ";
-        assert!(judge::<FencedLock>("null", &format!("{refused}false")));
-        assert!(judge::<FencedLock>("null", &format!("{refused}6")));
+        assert!(is_valid::<FencedLock>("null", &format!("{refused}false")));
+        assert!(is_valid::<FencedLock>("null", &format!("{refused}6")));
         let seen = "1 invoke acquire null\n2 acquire null -> false\n2 acquire null -> 9";
-        assert!(!judge::<FencedLock>("null", seen));
+        assert!(!is_valid::<FencedLock>("null", seen));
     }
 
     #[test]
     fn only_the_holder_releases() {
         let released = "1 acquire null -> 1\n2 release null -> ";
-        assert!(judge::<FencedLock>("null", &format!("{released}false")));
-        assert!(!judge::<FencedLock>("null", &format!("{released}null")));
-        assert!(!judge::<FencedLock>(
+        assert!(is_valid::<FencedLock>("null", &format!("{released}false")));
+        assert!(!is_valid::<FencedLock>("null", &format!("{released}null")));
+        assert!(!is_valid::<FencedLock>(
             "null",
             "1 acquire null -> 1\n1 acquire null -> 2"
         ));
@@ -229,7 +232,7 @@ mod tests {
             "null, the last number given out, or [number, process that holds it] at first, \
              found \"x\""
         );
-        refusals::<FencedLock>(
+        assert_errors::<FencedLock>(
             &[
                 "acquire null -> null",
                 "acquire null -> {\"a\":1}",

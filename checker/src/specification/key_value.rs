@@ -14,9 +14,9 @@
 
 use tribunal_histories::{Value, objects};
 
-use super::reading::unknown;
-use super::{Asked, Effect, Recorded, Register, RegisterCall, RegisterReturn, Specification};
-use crate::bytes;
+use super::parse::unknown_op;
+use super::{Effect, RawCall, Recorded, Register, RegisterCall, RegisterReturn, Specification};
+use crate::heap_size;
 
 /// One key of a store; see the module.
 #[derive(Clone, Debug, Default)]
@@ -73,7 +73,7 @@ impl Specification for KeyValue {
     }
 
     fn heap(&self, state: &Value) -> usize {
-        bytes::value(state)
+        heap_size::value(state)
     }
 
     fn effect(
@@ -97,7 +97,7 @@ impl Recorded for KeyValue {
         Ok(KeyValue { register })
     }
 
-    fn call(&self, asked: Asked<'_>) -> Result<KeyValueCall, String> {
+    fn call(&self, asked: RawCall<'_>) -> Result<KeyValueCall, String> {
         let f = match asked.f {
             "append" => return Ok(KeyValueCall::Append(asked.argument.clone())),
             "delete" => {
@@ -107,9 +107,9 @@ impl Recorded for KeyValue {
             "get" | "read" => "read",
             "put" | "write" => "write",
             "cas" => "cas",
-            _ => return Err(unknown(asked, Self::FUNCTIONS)),
+            _ => return Err(unknown_op(asked, Self::FUNCTIONS)),
         };
-        let call = self.register.call(Asked { f, ..asked })?;
+        let call = self.register.call(RawCall { f, ..asked })?;
         Ok(KeyValueCall::Register(call))
     }
 
@@ -139,7 +139,7 @@ impl Recorded for KeyValue {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::specification::laws::{check, judge, refusals};
+    use crate::specification::laws::{assert_errors, check, is_valid};
 
     #[test]
     fn a_key_keeps_the_laws() {
@@ -160,13 +160,13 @@ mod tests {
     #[test]
     fn appends_stand_one_after_the_other() {
         let held = "0 append 1 -> 1\n1 append 2 -> 2\n0 get null -> ";
-        assert!(judge::<KeyValue>("null", &format!("{held}[1,2]")));
-        assert!(!judge::<KeyValue>("null", &format!("{held}[2,1]")));
+        assert!(is_valid::<KeyValue>("null", &format!("{held}[1,2]")));
+        assert!(!is_valid::<KeyValue>("null", &format!("{held}[2,1]")));
         let text = "0 append \"b\" -> null\n0 get null -> ";
-        assert!(judge::<KeyValue>("\"a\"", &format!("{text}\"ab\"")));
-        assert!(!judge::<KeyValue>("\"a\"", &format!("{text}\"b\"")));
-        assert!(!judge::<KeyValue>("5", "0 append 1 -> null"));
-        assert!(judge::<KeyValue>(
+        assert!(is_valid::<KeyValue>("\"a\"", &format!("{text}\"ab\"")));
+        assert!(!is_valid::<KeyValue>("\"a\"", &format!("{text}\"b\"")));
+        assert!(!is_valid::<KeyValue>("5", "0 append 1 -> null"));
+        assert!(is_valid::<KeyValue>(
             "5",
             "0 put 1 -> 1\n0 delete null -> null\n0 get null -> 5"
         ));
@@ -174,7 +174,7 @@ mod tests {
 
     #[test]
     fn what_is_no_key_is_refused() {
-        refusals::<KeyValue>(
+        assert_errors::<KeyValue>(
             &["cas 1", "enqueue 1"],
             "
             cas 1: expected a cas value [old, new], found 1

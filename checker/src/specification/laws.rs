@@ -13,11 +13,11 @@ use proptest::test_runner::TestRunner;
 use rustc_hash::FxHashSet;
 use tribunal_histories::{Event, FailedCas, Header, History, Kind, Outcome, Process, Value};
 
-use super::{Asked, Effect, Recorded, TimedCall};
+use super::{Effect, RawCall, Recorded, TimedCall};
 use crate::small::is_linearizable_small;
 
 /// A sample call: process, name, argument, and a list of answers.
-pub(super) type Sample<'a> = (u64, &'a str, &'a str, &'a str);
+pub(super) type SampleText<'a> = (u64, &'a str, &'a str, &'a str);
 
 const STATES_MAX: usize = 400;
 
@@ -26,28 +26,28 @@ pub(super) fn value(text: &str) -> Value {
 }
 
 /// Creates an object with this initial value.
-pub(super) fn holds<S: Recorded>(initial: &str) -> Result<S, String> {
+pub(super) fn with_initial<S: Recorded>(initial: &str) -> Result<S, String> {
     S::holding(&value(initial))
 }
 
 /// The error for an impossible initial value.
 pub(super) fn cannot_hold<S: Recorded>(initial: &str) -> String {
-    let refused = holds::<S>(initial).map(|_| ());
+    let refused = with_initial::<S>(initial).map(|_| ());
     refused.expect_err("it cannot be held")
 }
 
 /// A sample call, with its possible answers.
-struct Call<S: Recorded> {
+struct SampleCall<S: Recorded> {
     process: u64,
     call: S::Call,
     returns: Vec<S::Return>,
 }
 
-fn calls<S: Recorded>(specification: &S, samples: &[Sample<'_>]) -> Vec<Call<S>> {
-    let read = |&(process, f, argument, answers): &Sample<'_>| {
+fn calls<S: Recorded>(specification: &S, samples: &[SampleText<'_>]) -> Vec<SampleCall<S>> {
+    let read = |&(process, f, argument, answers): &SampleText<'_>| {
         assert!(S::FUNCTIONS.contains(&f), "{f} is not listed");
         let argument = value(argument);
-        let asked = Asked {
+        let asked = RawCall {
             process,
             f,
             argument: &argument,
@@ -64,7 +64,7 @@ fn calls<S: Recorded>(specification: &S, samples: &[Sample<'_>]) -> Vec<Call<S>>
         };
         let mut returns: Vec<S::Return> = answers.iter().map(returned).collect();
         returns.extend(specification.refused(&call));
-        Call {
+        SampleCall {
             process,
             call,
             returns,
@@ -73,7 +73,7 @@ fn calls<S: Recorded>(specification: &S, samples: &[Sample<'_>]) -> Vec<Call<S>>
     samples.iter().map(read).collect()
 }
 
-impl<S: Recorded> Call<S> {
+impl<S: Recorded> SampleCall<S> {
     /// One of the sample answers, or an unknown one.
     fn known(&self) -> impl Iterator<Item = Option<&S::Return>> {
         self.returns.iter().map(Some).chain([None])
@@ -81,31 +81,35 @@ impl<S: Recorded> Call<S> {
 }
 
 /// Tests all laws for a specification whose calls have the same effect whatever they answer.
-pub(super) fn check<S: Recorded>(initials: &[&str], samples: &[Sample<'_>]) {
-    laws::<S>(initials, samples, 0);
+pub(super) fn check<S: Recorded>(initials: &[&str], samples: &[SampleText<'_>]) {
+    check_laws::<S>(initials, samples, 0);
 }
 
 /// Tests all laws for other specifications. After a call of unknown outcome, other processes must
 /// be able to do everything that is possible after any of its answers, as far as `depth` calls
 /// show. A call that leaves the state unchanged may be omitted.
-pub(super) fn check_covering<S: Recorded>(initials: &[&str], samples: &[Sample<'_>], depth: u32) {
-    laws::<S>(initials, samples, depth);
+pub(super) fn check_covering<S: Recorded>(
+    initials: &[&str],
+    samples: &[SampleText<'_>],
+    depth: u32,
+) {
+    check_laws::<S>(initials, samples, depth);
 }
 
-fn laws<S: Recorded>(initials: &[&str], samples: &[Sample<'_>], depth: u32) {
+fn check_laws<S: Recorded>(initials: &[&str], samples: &[SampleText<'_>], depth: u32) {
     let mut all = FxHashSet::default();
     for (place, initial) in initials.iter().enumerate() {
-        let specification = holds::<S>(initial).expect("it can be held");
+        let specification = with_initial::<S>(initial).expect("it can be held");
         if *initial != "null" {
             let shown = specification.show(&specification.initial());
             assert_eq!(shown, value(initial), "what is held is shown");
         }
         let calls = calls(&specification, samples);
-        let states = states(&specification, &calls);
+        let states = reachable_states(&specification, &calls);
         for state in &states {
             unknown_outcomes(&specification, &calls, state, depth);
             refusals_change_nothing(&specification, &calls, state);
-            parts(&specification, &calls, state);
+            assert_parts_commute(&specification, &calls, state);
             if place == 0 {
                 let again = S::holding(&specification.show(state)).expect("what it shows");
                 assert_eq!(again.initial(), *state, "what is shown can be held");
@@ -116,16 +120,16 @@ fn laws<S: Recorded>(initials: &[&str], samples: &[Sample<'_>], depth: u32) {
     let all: Vec<_> = all.into_iter().collect();
     // An effect must hold in all states, whatever the initial value.
     for initial in initials {
-        let specification = holds::<S>(initial).expect("it can be held");
+        let specification = with_initial::<S>(initial).expect("it can be held");
         let calls = calls(&specification, samples);
-        effects(&specification, &calls, &all);
-        used(&specification, &calls, &all);
-        alone(&specification, samples);
+        check_effects(&specification, &calls, &all);
+        assert_possible(&specification, &calls, &all);
+        check_parts(&specification, samples);
     }
 }
 
 /// The states that a few calls reach, nearest first, and some that many calls reach.
-fn states<S: Recorded>(specification: &S, calls: &[Call<S>]) -> Vec<S::State> {
+fn reachable_states<S: Recorded>(specification: &S, calls: &[SampleCall<S>]) -> Vec<S::State> {
     let mut seen = FxHashSet::from_iter([specification.initial()]);
     let mut states = vec![specification.initial()];
     let mut next = VecDeque::from([specification.initial()]);
@@ -167,7 +171,7 @@ fn states<S: Recorded>(specification: &S, calls: &[Call<S>]) -> Vec<S::State> {
 /// An unknown answer allows everything, and the call still takes effect.
 fn unknown_outcomes<S: Recorded>(
     specification: &S,
-    calls: &[Call<S>],
+    calls: &[SampleCall<S>],
     state: &S::State,
     depth: u32,
 ) {
@@ -199,7 +203,7 @@ fn unknown_outcomes<S: Recorded>(
 /// process with an open call makes no other.
 fn covers<S: Recorded>(
     specification: &S,
-    calls: &[&Call<S>],
+    calls: &[&SampleCall<S>],
     wider: &S::State,
     state: &S::State,
     depth: u32,
@@ -207,22 +211,26 @@ fn covers<S: Recorded>(
     if wider == state {
         return true;
     }
-    let possible = |call: &Call<S>, returned: Option<&S::Return>| {
+    let possible = |call: &SampleCall<S>, returned: Option<&S::Return>| {
         let Some(after) = specification.step(state, &call.call, returned) else {
             return true;
         };
         let Some(wider) = specification.step(wider, &call.call, returned) else {
             return false;
         };
-        let goes_on = |it: &&&Call<S>| returned.is_some() || it.process != call.process;
+        let goes_on = |it: &&&SampleCall<S>| returned.is_some() || it.process != call.process;
         let later: Vec<_> = calls.iter().filter(goes_on).copied().collect();
         depth == 1 || covers(specification, &later, &wider, &after, depth - 1)
     };
-    let all = |call: &&Call<S>| call.known().all(|returned| possible(call, returned));
+    let all = |call: &&SampleCall<S>| call.known().all(|returned| possible(call, returned));
     depth > 0 && calls.iter().all(all)
 }
 
-fn refusals_change_nothing<S: Recorded>(specification: &S, calls: &[Call<S>], state: &S::State) {
+fn refusals_change_nothing<S: Recorded>(
+    specification: &S,
+    calls: &[SampleCall<S>],
+    state: &S::State,
+) {
     for call in calls {
         let Some(refused) = specification.refused(&call.call) else {
             continue;
@@ -233,7 +241,7 @@ fn refusals_change_nothing<S: Recorded>(specification: &S, calls: &[Call<S>], st
 }
 
 /// Calls on different parts commute.
-fn parts<S: Recorded>(specification: &S, calls: &[Call<S>], state: &S::State) {
+fn assert_parts_commute<S: Recorded>(specification: &S, calls: &[SampleCall<S>], state: &S::State) {
     for one in calls {
         for other in calls {
             let (part, apart) = (
@@ -263,7 +271,7 @@ fn parts<S: Recorded>(specification: &S, calls: &[Call<S>], state: &S::State) {
 }
 
 /// A part by itself allows the same calls as the whole object, and its effects are correct.
-fn alone<S: Recorded>(specification: &S, samples: &[Sample<'_>]) {
+fn check_parts<S: Recorded>(specification: &S, samples: &[SampleText<'_>]) {
     let parts = calls(specification, samples);
     let parts: FxHashSet<Value> = parts
         .iter()
@@ -295,13 +303,13 @@ fn alone<S: Recorded>(specification: &S, samples: &[Sample<'_>]) {
         let states: Vec<S::State> = states.into_iter().collect();
         // A single state cannot distinguish effects.
         if states.len() > 1 {
-            effects(&this, &about, &states);
+            check_effects(&this, &about, &states);
         }
     }
 }
 
 /// An effect describes exactly what the steps do, and is as precise as possible for all states.
-fn effects<S: Recorded>(specification: &S, calls: &[Call<S>], states: &[S::State]) {
+fn check_effects<S: Recorded>(specification: &S, calls: &[SampleCall<S>], states: &[S::State]) {
     for call in calls {
         for returned in call.known() {
             let what = format!("{:?} {returned:?}", call.call);
@@ -351,7 +359,7 @@ fn effects<S: Recorded>(specification: &S, calls: &[Call<S>], states: &[S::State
 }
 
 /// Every sample call is possible in some state. Otherwise its tests could not fail.
-fn used<S: Recorded>(specification: &S, calls: &[Call<S>], states: &[S::State]) {
+fn assert_possible<S: Recorded>(specification: &S, calls: &[SampleCall<S>], states: &[S::State]) {
     for call in calls {
         let possible = call.returns.iter().any(|returned| {
             let step = |state| specification.step(state, &call.call, Some(returned));
@@ -369,7 +377,7 @@ pub(crate) fn events(text: &str, key: Option<&Value>) -> Vec<Event> {
         let (process, rest) = line.split_once(' ').expect("a process");
         let (word, rest) = rest.split_once(' ').expect("a word");
         let ends = match (word, rest.split_once(" -> ")) {
-            (_, Some((asked, told))) => vec![("invoke", word, asked), ("ok", word, told)],
+            (_, Some((asked, result))) => vec![("invoke", word, asked), ("ok", word, result)],
             (kind, None) => {
                 let (f, value) = rest.split_once(' ').unwrap_or((rest, "null"));
                 vec![(kind, f, value)]
@@ -398,14 +406,14 @@ pub(crate) fn events(text: &str, key: Option<&Value>) -> Vec<Event> {
 }
 
 /// Whether a recorded history is valid. A failed call was refused, if it can be.
-pub(super) fn judge<S: Recorded>(initial: &str, text: &str) -> bool {
+pub(super) fn is_valid<S: Recorded>(initial: &str, text: &str) -> bool {
     let mut header = Header::new("test");
     header.failed_cas = FailedCas::Observed;
-    let specification = holds::<S>(initial).expect("it can be held");
+    let specification = with_initial::<S>(initial).expect("it can be held");
     let operations = History::new(header, events(text, None)).operations();
     let mut timed = Vec::new();
     for operation in operations.expect("a history") {
-        let call = specification.call(Asked {
+        let call = specification.call(RawCall {
             process: operation.process,
             f: &operation.f,
             argument: &operation.argument,
@@ -430,30 +438,30 @@ pub(super) fn judge<S: Recorded>(initial: &str, text: &str) -> bool {
 }
 
 /// Checks the errors for calls `f argument` and answers `f argument -> answer`.
-pub(super) fn refusals<S: Recorded>(refused: &[&str], expected: &str) {
+pub(super) fn assert_errors<S: Recorded>(refused: &[&str], expected: &str) {
     let specification = S::holding(&Value::Null)
-        .or_else(|_| holds("2"))
+        .or_else(|_| with_initial("2"))
         .expect("it can hold null, or 2");
-    let said = |line: &&str| {
-        let (asked, told) = match line.split_once(" -> ") {
-            Some((asked, told)) => (asked, Some(value(told))),
+    let errors = |line: &&str| {
+        let (asked, result) = match line.split_once(" -> ") {
+            Some((asked, result)) => (asked, Some(value(result))),
             None => (*line, None),
         };
         let (f, argument) = asked.split_once(' ').expect("an argument");
         let argument = value(argument);
-        let call = specification.call(Asked {
+        let call = specification.call(RawCall {
             process: 0,
             f,
             argument: &argument,
         });
-        let refused = call.and_then(|call| match &told {
-            Some(told) => specification.returned(&call, told).map(|_| ()),
+        let refused = call.and_then(|call| match &result {
+            Some(result) => specification.returned(&call, result).map(|_| ()),
             None => Ok(()),
         });
         let expected = refused.expect_err(line);
         format!("{line}: expected {expected}")
     };
-    let said: Vec<String> = refused.iter().map(said).collect();
+    let errors: Vec<String> = refused.iter().map(errors).collect();
     let expected: Vec<&str> = expected.trim().lines().map(str::trim).collect();
-    assert_eq!(said, expected);
+    assert_eq!(errors, expected);
 }

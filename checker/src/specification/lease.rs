@@ -34,8 +34,8 @@
 use tribunal_histories::{Value, objects};
 
 use super::fenced_lock::{show_token_and_holder, token_and_holder};
-use super::reading::{done_or_refused, unknown, whole};
-use super::{Asked, Effect, Recorded, Specification};
+use super::parse::{done_or_refused, integer, unknown_op};
+use super::{Effect, RawCall, Recorded, Specification};
 
 /// A lease; see the module.
 #[derive(Clone, Copy, Debug)]
@@ -157,14 +157,14 @@ impl Recorded for Lease {
         })
     }
 
-    fn call(&self, asked: Asked<'_>) -> Result<LeaseCall, String> {
-        let term = || whole(asked.argument, "the term of the lease, a whole number");
+    fn call(&self, asked: RawCall<'_>) -> Result<LeaseCall, String> {
+        let term = || integer(asked.argument, "the term of the lease, a whole number");
         let process = asked.process;
         Ok(match asked.f {
             "acquire" => LeaseCall::Acquire(process),
             "renew" | "guarded" => LeaseCall::Renew(process, term()?),
             "release" => LeaseCall::Release(process, term()?),
-            _ => return Err(unknown(asked, Self::FUNCTIONS)),
+            _ => return Err(unknown_op(asked, Self::FUNCTIONS)),
         })
     }
 
@@ -172,7 +172,7 @@ impl Recorded for Lease {
         Ok(Some(match *call {
             LeaseCall::Acquire(_) if *value == Value::Bool(false) => LeaseReturn::Refused,
             LeaseCall::Acquire(_) => {
-                LeaseReturn::Term(whole(value, "the term, a whole number, or false")?)
+                LeaseReturn::Term(integer(value, "the term, a whole number, or false")?)
             }
             LeaseCall::Renew(_, term) | LeaseCall::Release(_, term) => {
                 match done_or_refused(value, &term.into())? {
@@ -196,7 +196,7 @@ impl Recorded for Lease {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::specification::laws::{check_covering, judge, refusals};
+    use crate::specification::laws::{assert_errors, check_covering, is_valid};
 
     #[test]
     fn a_lease_keeps_the_laws() {
@@ -223,11 +223,11 @@ mod tests {
             0 renew 1 -> true
             1 acquire null -> 2
             0 guarded 1 -> ";
-        assert!(judge::<Lease>("null", &format!("{taken_over}false")));
-        assert!(!judge::<Lease>("null", &format!("{taken_over}true")));
+        assert!(is_valid::<Lease>("null", &format!("{taken_over}false")));
+        assert!(!is_valid::<Lease>("null", &format!("{taken_over}true")));
         let again = "0 acquire null -> 1\n0 acquire null -> 2\n0 renew 1 -> true";
-        assert!(!judge::<Lease>("null", again));
-        assert!(!judge::<Lease>(
+        assert!(!is_valid::<Lease>("null", again));
+        assert!(!is_valid::<Lease>(
             "null",
             "0 acquire null -> 3\n1 acquire null -> 3"
         ));
@@ -236,11 +236,11 @@ mod tests {
     #[test]
     fn what_has_run_out_stays_so() {
         let expired = "0 acquire null -> 1\n0 renew 1 -> false\n0 guarded 1 -> ";
-        assert!(judge::<Lease>("null", &format!("{expired}false")));
-        assert!(!judge::<Lease>("null", &format!("{expired}true")));
+        assert!(is_valid::<Lease>("null", &format!("{expired}false")));
+        assert!(!is_valid::<Lease>("null", &format!("{expired}true")));
         let free = "0 acquire null -> 1\n0 release 1 -> 1\n1 acquire null -> ";
-        assert!(judge::<Lease>("null", &format!("{free}2")));
-        assert!(!judge::<Lease>("null", &format!("{free}false")));
+        assert!(is_valid::<Lease>("null", &format!("{free}2")));
+        assert!(!is_valid::<Lease>("null", &format!("{free}false")));
     }
 
     #[test]
@@ -251,14 +251,14 @@ mod tests {
             1 acquire null -> 2
             0 ok renew true
             1 renew 2 -> ";
-        assert!(judge::<Lease>("null", &format!("{raced}true")));
+        assert!(is_valid::<Lease>("null", &format!("{raced}true")));
         let late = "0 acquire null -> 1\n1 acquire null -> 2\n0 renew 1 -> 1\n";
-        assert!(!judge::<Lease>("null", late));
+        assert!(!is_valid::<Lease>("null", late));
     }
 
     #[test]
     fn what_is_no_lease_is_refused() {
-        refusals::<Lease>(
+        assert_errors::<Lease>(
             &["renew null", "acquire null -> null", "release 3 -> 4"],
             "
             renew null: expected the term of the lease, a whole number, found null

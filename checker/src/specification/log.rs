@@ -11,9 +11,9 @@
 
 use tribunal_histories::{Value, objects};
 
-use super::reading::{known, list, natural, unknown};
-use super::{Asked, Effect, Recorded, Specification};
-use crate::bytes;
+use super::parse::{list, natural, non_null, unknown_op};
+use super::{Effect, RawCall, Recorded, Specification};
+use crate::heap_size;
 
 /// A log; see the module.
 #[derive(Clone, Debug)]
@@ -73,7 +73,7 @@ impl Specification for Log {
     }
 
     fn heap(&self, state: &Vec<Value>) -> usize {
-        bytes::values(state)
+        heap_size::values(state)
     }
 
     fn effect(&self, call: &LogCall, returned: Option<&LogReturn>) -> Effect<Vec<Value>> {
@@ -100,11 +100,11 @@ impl Recorded for Log {
         Ok(Log { initial })
     }
 
-    fn call(&self, asked: Asked<'_>) -> Result<LogCall, String> {
+    fn call(&self, asked: RawCall<'_>) -> Result<LogCall, String> {
         match asked.f {
             "append" => Ok(LogCall::Append(asked.argument.clone())),
             "read" => Ok(LogCall::Read),
-            _ => Err(unknown(asked, Self::FUNCTIONS)),
+            _ => Err(unknown_op(asked, Self::FUNCTIONS)),
         }
     }
 
@@ -131,7 +131,7 @@ impl Recorded for Log {
         value: &Value,
     ) -> Result<Option<LogReturn>, String> {
         if matches!(call, LogCall::Read) {
-            known(value)?;
+            non_null(value)?;
         }
         self.returned(call, value)
     }
@@ -144,7 +144,7 @@ impl Recorded for Log {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::specification::laws::{check, judge, refusals};
+    use crate::specification::laws::{assert_errors, check, is_valid};
 
     #[test]
     fn a_log_keeps_the_laws() {
@@ -161,17 +161,17 @@ mod tests {
     #[test]
     fn entries_stay_where_they_are() {
         let appended = "0 append 7 -> [0,7]\n1 append 8 -> ";
-        assert!(judge::<Log>("null", &format!("{appended}[1,8]")));
-        assert!(!judge::<Log>("null", &format!("{appended}[0,8]")));
+        assert!(is_valid::<Log>("null", &format!("{appended}[1,8]")));
+        assert!(!is_valid::<Log>("null", &format!("{appended}[0,8]")));
         let read = "0 append 7 -> 7\n0 append 8 -> null\n1 read null -> ";
-        assert!(judge::<Log>("null", &format!("{read}[7,8]")));
-        assert!(!judge::<Log>("null", &format!("{read}[8,7]")));
-        assert!(!judge::<Log>("null", &format!("{read}[7]")));
+        assert!(is_valid::<Log>("null", &format!("{read}[7,8]")));
+        assert!(!is_valid::<Log>("null", &format!("{read}[8,7]")));
+        assert!(!is_valid::<Log>("null", &format!("{read}[7]")));
     }
 
     #[test]
     fn what_is_no_log_is_refused() {
-        refusals::<Log>(
+        assert_errors::<Log>(
             &[
                 "append 1 -> 2",
                 "append 1 -> [-1,1]",

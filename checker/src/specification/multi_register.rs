@@ -19,9 +19,9 @@ use std::collections::BTreeMap;
 
 use tribunal_histories::{Value, objects};
 
-use super::reading::unknown;
-use super::{Asked, Effect, Recorded, Specification};
-use crate::bytes;
+use super::parse::unknown_op;
+use super::{Effect, RawCall, Recorded, Specification};
+use crate::heap_size;
 
 /// Several registers; see the module.
 #[derive(Clone, Debug)]
@@ -31,7 +31,7 @@ pub struct MultiRegister {
     /// The initial value of all others.
     others: Value,
     /// Whether all transactions use the same single register.
-    is_alone: bool,
+    is_single: bool,
 }
 
 /// The registers that differ from the initial value of all others.
@@ -39,11 +39,11 @@ pub type Registers = BTreeMap<Value, Value>;
 
 /// A transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Transaction(Vec<Micro>);
+pub struct Transaction(Vec<TxnStep>);
 
 /// A step of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Micro {
+pub enum TxnStep {
     /// Reads this register.
     Read(Value),
     /// Writes a value to this register.
@@ -52,66 +52,70 @@ pub enum Micro {
 
 /// The results of a transaction's reads, in order, if they are known.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Found(Vec<Option<Value>>);
+pub struct ReadResults(Vec<Option<Value>>);
 
 impl MultiRegister {
-    fn at_first(&self, key: &Value) -> &Value {
+    fn initial_of(&self, key: &Value) -> &Value {
         self.initial.get(key).unwrap_or(&self.others)
     }
 
     /// Parses the results of a transaction's reads. Null is the initial value, or unknown.
-    fn found(
+    fn parse_reads(
         &self,
         call: &Transaction,
         value: &Value,
         is_null_known: bool,
-    ) -> Result<Option<Found>, String> {
-        let told = list(value)?;
-        if told.len() != call.0.len() {
+    ) -> Result<Option<ReadResults>, String> {
+        let answer = parse_steps(value)?;
+        if answer.len() != call.0.len() {
             let count = call.0.len();
             return Err(format!("a completion with {count} micro-operations"));
         }
         let mut found = Vec::new();
-        for (micro, told) in call.0.iter().zip(told) {
-            let (does, key, value) = parts(told)?;
+        for (micro, answer) in call.0.iter().zip(answer) {
+            let (kind, key, value) = parse_step(answer)?;
             let is_unknown = *value == Value::Null && !is_null_known;
             let value = match value {
-                Value::Null => self.at_first(key),
+                Value::Null => self.initial_of(key),
                 _ => value,
             };
-            match (micro, does) {
-                (Micro::Read(asked), Does::Read) if asked == key => {
+            match (micro, kind) {
+                (TxnStep::Read(asked), AccessKind::Read) if asked == key => {
                     found.push((!is_unknown).then(|| value.clone()));
                 }
-                (Micro::Write(asked, written), Does::Write) if asked == key && written == value => {
+                (TxnStep::Write(asked, written), AccessKind::Write)
+                    if asked == key && written == value => {}
+                (TxnStep::Read(asked), _) => {
+                    return Err(format!(
+                        "a completion of the read of {asked}, found {answer}"
+                    ));
                 }
-                (Micro::Read(asked), _) => {
-                    return Err(format!("a completion of the read of {asked}, found {told}"));
-                }
-                (Micro::Write(asked, written), _) => {
+                (TxnStep::Write(asked, written), _) => {
                     let expected = format!("a completion of the write of {written} to {asked}");
-                    return Err(format!("{expected}, found {told}"));
+                    return Err(format!("{expected}, found {answer}"));
                 }
             }
         }
-        Ok(Some(Found(found)))
+        Ok(Some(ReadResults(found)))
     }
 
     /// The effect of a transaction on the only register; `None` for the default.
-    fn effect_alone(
+    fn single_effect(
         &self,
         call: &Transaction,
-        returned: Option<&Found>,
+        returned: Option<&ReadResults>,
     ) -> Option<Effect<Registers>> {
         let holding = |key: &Value, value: &Value| match *value == self.others {
             true => Registers::new(),
-            false => one(key, value),
+            false => singleton(key, value),
         };
         let from = match (call.0.first()?, returned) {
-            (Micro::Write(..), _) => None,
-            (Micro::Read(key), Some(Found(found))) => Some(holding(key, found.first()?.as_ref()?)),
-            (Micro::Read(_), None) if call.0.iter().any(Micro::is_write) => None,
-            (Micro::Read(_), None) => return None,
+            (TxnStep::Write(..), _) => None,
+            (TxnStep::Read(key), Some(ReadResults(found))) => {
+                Some(holding(key, found.first()?.as_ref()?))
+            }
+            (TxnStep::Read(_), None) if call.0.iter().any(TxnStep::is_write) => None,
+            (TxnStep::Read(_), None) => return None,
         };
         let before = from.as_ref().unwrap_or(&self.initial);
         let to = self.step(before, call, returned)?;
@@ -123,39 +127,39 @@ impl MultiRegister {
     }
 }
 
-impl Micro {
+impl TxnStep {
     fn is_write(&self) -> bool {
-        matches!(self, Micro::Write(..))
+        matches!(self, TxnStep::Write(..))
     }
 }
 
 impl Transaction {
     /// Whether the answer depends on more than the transaction itself.
-    fn looks_around(&self) -> bool {
+    fn reads_state(&self) -> bool {
         self.0.iter().enumerate().any(|(place, micro)| match micro {
-            Micro::Write(..) => false,
-            Micro::Read(key) => {
-                let own = |it: &Micro| matches!(it, Micro::Write(of, _) if of == key);
+            TxnStep::Write(..) => false,
+            TxnStep::Read(key) => {
+                let own = |it: &TxnStep| matches!(it, TxnStep::Write(of, _) if of == key);
                 !self.0[..place].iter().any(own)
             }
         })
     }
 
     /// Whether the transaction changes the state in which its reads have these results.
-    fn changes(&self, found: Option<&Found>) -> bool {
-        let mut found = found.map(|Found(found)| found.iter());
+    fn changes(&self, found: Option<&ReadResults>) -> bool {
+        let mut found = found.map(|ReadResults(found)| found.iter());
         let mut before: Vec<(&Value, Option<&Value>)> = Vec::new();
         let mut written: Vec<(&Value, &Value)> = Vec::new();
         for micro in &self.0 {
             match micro {
-                Micro::Read(key) => {
+                TxnStep::Read(key) => {
                     let value = found.as_mut().and_then(Iterator::next);
                     let value = value.and_then(Option::as_ref);
                     if !written.iter().any(|(of, _)| *of == key) {
                         before.push((key, value));
                     }
                 }
-                Micro::Write(key, value) => {
+                TxnStep::Write(key, value) => {
                     written.retain(|(of, _)| *of != key);
                     written.push((key, value));
                 }
@@ -172,7 +176,7 @@ impl Transaction {
 impl Specification for MultiRegister {
     type State = Registers;
     type Call = Transaction;
-    type Return = Found;
+    type Return = ReadResults;
 
     fn initial(&self) -> Registers {
         self.initial.clone()
@@ -182,13 +186,13 @@ impl Specification for MultiRegister {
         &self,
         state: &Registers,
         call: &Transaction,
-        returned: Option<&Found>,
+        returned: Option<&ReadResults>,
     ) -> Option<Registers> {
         let mut after = state.clone();
-        let mut found = returned.map(|Found(found)| found.iter());
+        let mut found = returned.map(|ReadResults(found)| found.iter());
         for micro in &call.0 {
             match micro {
-                Micro::Read(key) => {
+                TxnStep::Read(key) => {
                     let holds = after.get(key).unwrap_or(&self.others);
                     if let Some(found) = &mut found
                         && found.next()?.as_ref().is_some_and(|found| found != holds)
@@ -196,10 +200,10 @@ impl Specification for MultiRegister {
                         return None;
                     }
                 }
-                Micro::Write(key, value) if *value == self.others => {
+                TxnStep::Write(key, value) if *value == self.others => {
                     after.remove(key);
                 }
-                Micro::Write(key, value) => {
+                TxnStep::Write(key, value) => {
                     after.insert(key.clone(), value.clone());
                 }
             }
@@ -209,12 +213,12 @@ impl Specification for MultiRegister {
 
     fn heap(&self, state: &Registers) -> usize {
         let beside = state.iter().flat_map(|(key, it)| [key, it]);
-        bytes::tree::<(Value, Value)>(state.len()) + beside.map(bytes::value).sum::<usize>()
+        heap_size::tree::<(Value, Value)>(state.len()) + beside.map(heap_size::value).sum::<usize>()
     }
 
-    fn effect(&self, call: &Transaction, returned: Option<&Found>) -> Effect<Registers> {
-        if self.is_alone
-            && let Some(effect) = self.effect_alone(call, returned)
+    fn effect(&self, call: &Transaction, returned: Option<&ReadResults>) -> Effect<Registers> {
+        if self.is_single
+            && let Some(effect) = self.single_effect(call, returned)
         {
             return effect;
         }
@@ -222,7 +226,7 @@ impl Specification for MultiRegister {
         match returned {
             _ if !call.changes(returned) => Effect::Observe(None),
             None => Effect::Total,
-            Some(_) if !call.looks_around() && possible_somewhere() => Effect::Total,
+            Some(_) if !call.reads_state() && possible_somewhere() => Effect::Total,
             Some(_) => Effect::Other,
         }
     }
@@ -245,51 +249,51 @@ impl Recorded for MultiRegister {
         Ok(MultiRegister {
             initial,
             others,
-            is_alone: false,
+            is_single: false,
         })
     }
 
-    fn call(&self, asked: Asked<'_>) -> Result<Transaction, String> {
+    fn call(&self, asked: RawCall<'_>) -> Result<Transaction, String> {
         if asked.f != "txn" {
-            return Err(unknown(asked, Self::FUNCTIONS));
+            return Err(unknown_op(asked, Self::FUNCTIONS));
         }
-        let micros = list(asked.argument)?.iter().map(|micro| {
-            let (does, key, value) = parts(micro)?;
-            Ok(match does {
-                Does::Read => Micro::Read(key.clone()),
-                Does::Write if *value == Value::Null => {
-                    Micro::Write(key.clone(), self.at_first(key).clone())
+        let micros = parse_steps(asked.argument)?.iter().map(|micro| {
+            let (kind, key, value) = parse_step(micro)?;
+            Ok(match kind {
+                AccessKind::Read => TxnStep::Read(key.clone()),
+                AccessKind::Write if *value == Value::Null => {
+                    TxnStep::Write(key.clone(), self.initial_of(key).clone())
                 }
-                Does::Write => Micro::Write(key.clone(), value.clone()),
+                AccessKind::Write => TxnStep::Write(key.clone(), value.clone()),
             })
         });
         Ok(Transaction(micros.collect::<Result<_, String>>()?))
     }
 
-    fn returned(&self, call: &Transaction, value: &Value) -> Result<Option<Found>, String> {
-        self.found(call, value, true)
+    fn returned(&self, call: &Transaction, value: &Value) -> Result<Option<ReadResults>, String> {
+        self.parse_reads(call, value, true)
     }
 
     fn returned_or_unknown(
         &self,
         call: &Transaction,
         value: &Value,
-    ) -> Result<Option<Found>, String> {
-        self.found(call, value, false)
+    ) -> Result<Option<ReadResults>, String> {
+        self.parse_reads(call, value, false)
     }
 
     fn of_part(&self, part: &Value) -> Self {
         let holds = self.initial.get(part);
         MultiRegister {
-            initial: holds.map_or_else(Registers::new, |value| one(part, value)),
+            initial: holds.map_or_else(Registers::new, |value| singleton(part, value)),
             others: self.others.clone(),
-            is_alone: true,
+            is_single: true,
         }
     }
 
     fn part(&self, call: &Transaction) -> Option<Value> {
-        let key = |micro: &Micro| match micro {
-            Micro::Read(key) | Micro::Write(key, _) => key.clone(),
+        let key = |micro: &TxnStep| match micro {
+            TxnStep::Read(key) | TxnStep::Write(key, _) => key.clone(),
         };
         let first = call.0.first().map(key)?;
         let all = call.0.iter().all(|micro| key(micro) == first);
@@ -314,28 +318,28 @@ impl Recorded for MultiRegister {
 }
 
 /// The state in which one register has its own value.
-fn one(key: &Value, value: &Value) -> Registers {
+fn singleton(key: &Value, value: &Value) -> Registers {
     let mut registers = Registers::new();
     registers.insert(key.clone(), value.clone());
     registers
 }
 
 #[derive(Clone, Copy)]
-enum Does {
+enum AccessKind {
     Read,
     Write,
 }
 
 const EXPECTED: &str = "a list of [\"r\", key, null] and [\"w\", key, value]";
 
-fn list(value: &Value) -> Result<&[Value], String> {
+fn parse_steps(value: &Value) -> Result<&[Value], String> {
     match value {
         Value::List(micros) => Ok(micros),
         _ => Err(format!("{EXPECTED}, found {value}")),
     }
 }
 
-fn parts(micro: &Value) -> Result<(Does, &Value, &Value), String> {
+fn parse_step(micro: &Value) -> Result<(AccessKind, &Value, &Value), String> {
     let refused = || format!("{EXPECTED}, found {micro}");
     let Value::List(parts) = micro else {
         return Err(refused());
@@ -344,16 +348,19 @@ fn parts(micro: &Value) -> Result<(Does, &Value, &Value), String> {
         return Err(refused());
     };
     match f.as_str() {
-        "r" | "read" => Ok((Does::Read, key, value)),
-        "w" | "write" => Ok((Does::Write, key, value)),
+        "r" | "read" => Ok((AccessKind::Read, key, value)),
+        "w" | "write" => Ok((AccessKind::Write, key, value)),
         _ => Err(refused()),
     }
 }
 
+#[doc(hidden)] // former names
+pub use self::{ReadResults as Found, TxnStep as Micro};
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::specification::laws::{check, holds, judge, refusals};
+    use crate::specification::laws::{assert_errors, check, is_valid, with_initial};
 
     #[test]
     fn registers_keep_the_laws() {
@@ -394,7 +401,7 @@ mod tests {
 
     #[test]
     fn a_register_may_have_any_name() {
-        let registers = holds::<MultiRegister>("null").expect("registers");
+        let registers = with_initial::<MultiRegister>("null").expect("registers");
         let state = Registers::from([(1.into(), 5.into()), ("x".into(), 6.into())]);
         let shown = registers.show(&state).to_string();
         assert_eq!(shown, r#"[[1,5],["x",6]]"#);
@@ -410,7 +417,7 @@ mod tests {
                 0 ok txn [["w","x",1],["w","y",1]]
                 1 ok txn [["r","x",{x}],["r","y",{y}]]"#
             );
-            judge::<MultiRegister>("0", &text)
+            is_valid::<MultiRegister>("0", &text)
         };
         assert!(seen("0", "0"));
         assert!(seen("1", "1"));
@@ -420,7 +427,7 @@ mod tests {
 
     #[test]
     fn what_is_no_transaction_is_refused() {
-        refusals::<MultiRegister>(
+        assert_errors::<MultiRegister>(
             &[
                 "txn null",
                 "txn [[\"cas\",1,2]]",

@@ -33,7 +33,7 @@ impl Kind for MultisetKind {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::specification::laws::{check, judge, refusals};
+    use crate::specification::laws::{assert_errors, check, is_valid};
 
     #[test]
     fn a_multiset_keeps_the_laws() {
@@ -60,16 +60,22 @@ mod tests {
             1 remove 1 -> true
             1 remove 1 -> true
             1 remove 1 -> ";
-        assert!(judge::<Multiset>("null", &format!("{added}false")));
-        assert!(!judge::<Multiset>("null", &format!("{added}true")));
-        assert!(judge::<Multiset>("[1]", "0 add 1 -> null\n0 count 1 -> 2"));
-        assert!(!judge::<Multiset>("[1]", "0 add 1 -> null\n0 count 1 -> 1"));
-        assert!(!judge::<Multiset>("[1]", "0 add 1 -> false"));
+        assert!(is_valid::<Multiset>("null", &format!("{added}false")));
+        assert!(!is_valid::<Multiset>("null", &format!("{added}true")));
+        assert!(is_valid::<Multiset>(
+            "[1]",
+            "0 add 1 -> null\n0 count 1 -> 2"
+        ));
+        assert!(!is_valid::<Multiset>(
+            "[1]",
+            "0 add 1 -> null\n0 count 1 -> 1"
+        ));
+        assert!(!is_valid::<Multiset>("[1]", "0 add 1 -> false"));
     }
 
     #[test]
     fn what_is_no_multiset_is_refused() {
-        refusals::<Multiset>(
+        assert_errors::<Multiset>(
             &["add false", "remove 1 -> 0", "count 1 -> null"],
             "
             add false: expected an element that is neither null nor true or false, found false

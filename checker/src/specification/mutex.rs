@@ -16,8 +16,8 @@
 
 use tribunal_histories::{Value, objects};
 
-use super::reading::{done_or_refused, natural, number, unknown};
-use super::{Asked, Effect, Recorded, Specification};
+use super::parse::{done_or_refused, int_value, natural, unknown_op};
+use super::{Effect, RawCall, Recorded, Specification};
 
 /// A lock without an owner; see the module.
 #[derive(Clone, Copy, Debug)]
@@ -64,7 +64,7 @@ fn change<T: Copy + PartialEq>(
 
 impl MutexCall {
     /// The state before the call, and after it.
-    fn held(self) -> (bool, bool) {
+    fn transition(self) -> (bool, bool) {
         match self {
             MutexCall::Acquire(_) => (false, true),
             MutexCall::Release(_) => (true, false),
@@ -72,24 +72,24 @@ impl MutexCall {
     }
 
     /// The holder before the call, and after it.
-    fn holder(self) -> (Option<u64>, Option<u64>) {
+    fn owner_change(self) -> (Option<u64>, Option<u64>) {
         match self {
             MutexCall::Acquire(process) => (None, Some(process)),
             MutexCall::Release(process) => (Some(process), None),
         }
     }
 
-    pub(super) fn of(asked: Asked<'_>) -> Result<Self, String> {
+    pub(super) fn parse(asked: RawCall<'_>) -> Result<Self, String> {
         let call = match asked.f {
             "acquire" => MutexCall::Acquire(asked.process),
             "release" => MutexCall::Release(asked.process),
-            _ => return Err(unknown(asked, objects::LOCK)),
+            _ => return Err(unknown_op(asked, objects::LOCK)),
         };
         Ok(call)
     }
 }
 
-pub(super) fn answer(value: &Value) -> Result<Option<MutexReturn>, String> {
+pub(super) fn parse_answer(value: &Value) -> Result<Option<MutexReturn>, String> {
     Ok(Some(match done_or_refused(value, &Value::Null)? {
         true => MutexReturn::Done,
         false => MutexReturn::Refused,
@@ -106,11 +106,11 @@ impl Specification for Mutex {
     }
 
     fn step(&self, state: &bool, call: &MutexCall, returned: Option<&MutexReturn>) -> Option<bool> {
-        change(call.held(), *state, returned)
+        change(call.transition(), *state, returned)
     }
 
     fn effect(&self, call: &MutexCall, returned: Option<&MutexReturn>) -> Effect<bool> {
-        let (from, to) = call.held();
+        let (from, to) = call.transition();
         match returned {
             None | Some(MutexReturn::Done) => Effect::Change { from, to },
             // It fails exactly if the lock is already in the state `to`.
@@ -131,15 +131,15 @@ impl Recorded for Mutex {
     }
 
     /// The process does not matter. Omitting it makes equal calls equal.
-    fn call(&self, asked: Asked<'_>) -> Result<MutexCall, String> {
-        MutexCall::of(Asked {
+    fn call(&self, asked: RawCall<'_>) -> Result<MutexCall, String> {
+        MutexCall::parse(RawCall {
             process: 0,
             ..asked
         })
     }
 
     fn returned(&self, _: &MutexCall, value: &Value) -> Result<Option<MutexReturn>, String> {
-        answer(value)
+        parse_answer(value)
     }
 
     fn refused(&self, _: &MutexCall) -> Option<MutexReturn> {
@@ -166,11 +166,11 @@ impl Specification for OwnedMutex {
         call: &MutexCall,
         returned: Option<&MutexReturn>,
     ) -> Option<Option<u64>> {
-        change(call.holder(), *state, returned)
+        change(call.owner_change(), *state, returned)
     }
 
     fn effect(&self, call: &MutexCall, returned: Option<&MutexReturn>) -> Effect<Option<u64>> {
-        let (from, to) = call.holder();
+        let (from, to) = call.owner_change();
         match returned {
             None | Some(MutexReturn::Done) => Effect::Change { from, to },
             Some(MutexReturn::Refused) => Effect::Avoid(from),
@@ -189,12 +189,12 @@ impl Recorded for OwnedMutex {
         Ok(OwnedMutex { initial })
     }
 
-    fn call(&self, asked: Asked<'_>) -> Result<MutexCall, String> {
-        MutexCall::of(asked)
+    fn call(&self, asked: RawCall<'_>) -> Result<MutexCall, String> {
+        MutexCall::parse(asked)
     }
 
     fn returned(&self, _: &MutexCall, value: &Value) -> Result<Option<MutexReturn>, String> {
-        answer(value)
+        parse_answer(value)
     }
 
     fn refused(&self, _: &MutexCall) -> Option<MutexReturn> {
@@ -202,14 +202,14 @@ impl Recorded for OwnedMutex {
     }
 
     fn show(&self, state: &Option<u64>) -> Value {
-        state.map_or(Value::Null, |process| number(process.into()))
+        state.map_or(Value::Null, |process| int_value(process.into()))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::specification::laws::{cannot_hold, check, judge, refusals};
+    use crate::specification::laws::{assert_errors, cannot_hold, check, is_valid};
 
     #[test]
     fn a_mutex_keeps_the_laws() {
@@ -228,42 +228,42 @@ mod tests {
 
     #[test]
     fn a_mutex_is_held_once() {
-        assert!(!judge::<Mutex>("null", TWICE));
-        assert!(judge::<Mutex>("null", HANDED_ON));
-        assert!(!judge::<Mutex>("null", "0 release null -> null"));
+        assert!(!is_valid::<Mutex>("null", TWICE));
+        assert!(is_valid::<Mutex>("null", HANDED_ON));
+        assert!(!is_valid::<Mutex>("null", "0 release null -> null"));
         let waited = "
             0 acquire null -> null
             1 invoke acquire null
             0 release null -> null
             1 ok acquire null";
-        assert!(judge::<Mutex>("null", waited));
-        assert!(!judge::<Mutex>("true", waited));
+        assert!(is_valid::<Mutex>("null", waited));
+        assert!(!is_valid::<Mutex>("true", waited));
     }
 
     #[test]
     fn an_owned_mutex_is_released_by_its_holder() {
-        assert!(!judge::<OwnedMutex>("null", TWICE));
-        assert!(!judge::<OwnedMutex>("null", HANDED_ON));
+        assert!(!is_valid::<OwnedMutex>("null", TWICE));
+        assert!(!is_valid::<OwnedMutex>("null", HANDED_ON));
         let refused = "0 acquire null -> true\n1 release null -> false\n0 release null -> true";
-        assert!(judge::<OwnedMutex>("null", refused));
-        assert!(judge::<OwnedMutex>("4", "4 release null -> null"));
-        assert!(!judge::<OwnedMutex>("4", "5 release null -> null"));
+        assert!(is_valid::<OwnedMutex>("null", refused));
+        assert!(is_valid::<OwnedMutex>("4", "4 release null -> null"));
+        assert!(!is_valid::<OwnedMutex>("4", "5 release null -> null"));
     }
 
     #[test]
     fn what_is_refused_found_the_lock_so() {
         let refused = "0 acquire null -> null\n1 invoke acquire null\n1 fail acquire null";
-        assert!(judge::<Mutex>("null", refused));
+        assert!(is_valid::<Mutex>("null", refused));
         let free = "1 invoke acquire null\n1 fail acquire null";
-        assert!(!judge::<Mutex>("null", free));
-        assert!(!judge::<OwnedMutex>("null", free));
+        assert!(!is_valid::<Mutex>("null", free));
+        assert!(!is_valid::<OwnedMutex>("null", free));
     }
 
     #[test]
     fn what_is_no_mutex_is_refused() {
         let said = cannot_hold::<Mutex>("1");
         assert_eq!(said, "true if it is held at first, found 1");
-        refusals::<Mutex>(
+        assert_errors::<Mutex>(
             &["acquire null -> 7", "lock null"],
             "
             acquire null -> 7: expected false, null or true, found 7

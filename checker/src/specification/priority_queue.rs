@@ -17,9 +17,9 @@
 
 use tribunal_histories::{Value, objects};
 
-use super::reading::{done, element, known, list, unknown};
-use super::{Asked, Effect, Recorded, Specification};
-use crate::bytes;
+use super::parse::{element, expect_done, list, non_null, unknown_op};
+use super::{Effect, RawCall, Recorded, Specification};
+use crate::heap_size;
 
 /// A priority queue; see the module.
 #[derive(Clone, Debug)]
@@ -85,8 +85,8 @@ impl Specification for PriorityQueue {
                     First::Largest => after.pop(),
                     First::Smallest => (!after.is_empty()).then(|| after.remove(0)),
                 };
-                let told = returned.is_none_or(|it| *it == Found(polled));
-                told.then_some(after)
+                let is_ok = returned.is_none_or(|it| *it == Found(polled));
+                is_ok.then_some(after)
             }
             (Peek(_), None) => Some(after),
             (Peek(first), Some(Found(found))) => {
@@ -101,7 +101,7 @@ impl Specification for PriorityQueue {
     }
 
     fn heap(&self, state: &Vec<Value>) -> usize {
-        bytes::values(state)
+        heap_size::values(state)
     }
 
     fn effect(
@@ -132,14 +132,14 @@ impl Recorded for PriorityQueue {
         Ok(PriorityQueue { initial })
     }
 
-    fn call(&self, asked: Asked<'_>) -> Result<PriorityQueueCall, String> {
+    fn call(&self, asked: RawCall<'_>) -> Result<PriorityQueueCall, String> {
         Ok(match asked.f {
             "insert" => PriorityQueueCall::Insert(element(asked.argument)?),
             "poll" => PriorityQueueCall::Poll(First::Largest),
             "peek" => PriorityQueueCall::Peek(First::Largest),
             "poll-min" => PriorityQueueCall::Poll(First::Smallest),
             "peek-min" => PriorityQueueCall::Peek(First::Smallest),
-            _ => return Err(unknown(asked, Self::FUNCTIONS)),
+            _ => return Err(unknown_op(asked, Self::FUNCTIONS)),
         })
     }
 
@@ -150,7 +150,7 @@ impl Recorded for PriorityQueue {
     ) -> Result<Option<PriorityQueueReturn>, String> {
         Ok(Some(match call {
             PriorityQueueCall::Insert(element) => {
-                done(value, element)?;
+                expect_done(value, element)?;
                 PriorityQueueReturn::Done
             }
             PriorityQueueCall::Poll(_) | PriorityQueueCall::Peek(_) => PriorityQueueReturn::Found(
@@ -168,7 +168,7 @@ impl Recorded for PriorityQueue {
             call,
             PriorityQueueCall::Poll(_) | PriorityQueueCall::Peek(_)
         ) {
-            known(value)?;
+            non_null(value)?;
         }
         self.returned(call, value)
     }
@@ -181,7 +181,7 @@ impl Recorded for PriorityQueue {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::specification::laws::{check, judge, refusals};
+    use crate::specification::laws::{assert_errors, check, is_valid};
 
     #[test]
     fn a_priority_queue_keeps_the_laws() {
@@ -205,17 +205,17 @@ mod tests {
             0 insert 10 -> null
             1 peek null -> 10
             1 poll null -> ";
-        assert!(judge::<PriorityQueue>("[5]", &format!("{held}10")));
-        assert!(!judge::<PriorityQueue>("[5]", &format!("{held}3")));
-        assert!(!judge::<PriorityQueue>("[5]", &format!("{held}5")));
+        assert!(is_valid::<PriorityQueue>("[5]", &format!("{held}10")));
+        assert!(!is_valid::<PriorityQueue>("[5]", &format!("{held}3")));
+        assert!(!is_valid::<PriorityQueue>("[5]", &format!("{held}5")));
         let smallest = "0 insert 3 -> null\n0 poll-min null -> ";
-        assert!(judge::<PriorityQueue>("[5]", &format!("{smallest}3")));
-        assert!(!judge::<PriorityQueue>("[5]", &format!("{smallest}5")));
+        assert!(is_valid::<PriorityQueue>("[5]", &format!("{smallest}3")));
+        assert!(!is_valid::<PriorityQueue>("[5]", &format!("{smallest}5")));
     }
 
     #[test]
     fn what_is_no_priority_queue_is_refused() {
-        refusals::<PriorityQueue>(
+        assert_errors::<PriorityQueue>(
             &["insert null", "insert 1 -> 2"],
             "
             insert null: expected an element, found null

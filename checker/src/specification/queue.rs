@@ -13,7 +13,7 @@
 
 use tribunal_histories::objects;
 
-use super::sequence::{Does, End, Sequence, Words};
+use super::sequence::{End, Sequence, SequenceKind, SequenceOp};
 
 /// A queue; see the module.
 pub type Queue = Sequence<QueueWords>;
@@ -22,11 +22,11 @@ pub type Queue = Sequence<QueueWords>;
 #[derive(Clone, Debug)]
 pub enum QueueWords {}
 
-impl Words for QueueWords {
-    const WORDS: &'static [(&'static str, Does, End)] = &[
-        ("enqueue", Does::Put, End::Back),
-        ("dequeue", Does::Take, End::Front),
-        ("peek", Does::Look, End::Front),
+impl SequenceKind for QueueWords {
+    const WORDS: &'static [(&'static str, SequenceOp, End)] = &[
+        ("enqueue", SequenceOp::Put, End::Back),
+        ("dequeue", SequenceOp::Take, End::Front),
+        ("peek", SequenceOp::Look, End::Front),
     ];
     const FUNCTIONS: &'static [&'static str] = objects::QUEUE;
 }
@@ -34,7 +34,7 @@ impl Words for QueueWords {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::specification::laws::{check, judge, refusals};
+    use crate::specification::laws::{assert_errors, check, is_valid};
 
     #[test]
     fn a_queue_keeps_the_laws() {
@@ -56,9 +56,9 @@ mod tests {
             0 enqueue 2 -> null
             1 peek null -> 1
             1 dequeue null -> ";
-        assert!(judge::<Queue>("null", &format!("{held}1")));
-        assert!(!judge::<Queue>("null", &format!("{held}2")));
-        assert!(!judge::<Queue>("null", &format!("{held}null")));
+        assert!(is_valid::<Queue>("null", &format!("{held}1")));
+        assert!(!is_valid::<Queue>("null", &format!("{held}2")));
+        assert!(!is_valid::<Queue>("null", &format!("{held}null")));
     }
 
     #[test]
@@ -67,13 +67,13 @@ mod tests {
             0 invoke enqueue 1
             1 dequeue null -> 1
             1 dequeue null -> ";
-        assert!(judge::<Queue>("null", &format!("{seen}null")));
-        assert!(!judge::<Queue>("null", &format!("{seen}1")));
+        assert!(is_valid::<Queue>("null", &format!("{seen}null")));
+        assert!(!is_valid::<Queue>("null", &format!("{seen}1")));
     }
 
     #[test]
     fn what_is_no_queue_is_refused() {
-        refusals::<Queue>(
+        assert_errors::<Queue>(
             &[
                 "enqueue null",
                 "enqueue 1 -> 2",

@@ -18,8 +18,8 @@
 
 use tribunal_histories::{Value, objects};
 
-use super::reading::{done_or_refused, natural, number, unknown};
-use super::{Asked, Effect, Recorded, Specification};
+use super::parse::{done_or_refused, int_value, natural, unknown_op};
+use super::{Effect, RawCall, Recorded, Specification};
 
 /// A lock for readers and a writer; see the module.
 #[derive(Clone, Copy, Debug)]
@@ -131,13 +131,13 @@ impl Recorded for ReadersWriterLock {
         Ok(ReadersWriterLock { initial })
     }
 
-    fn call(&self, asked: Asked<'_>) -> Result<ReadersWriterCall, String> {
+    fn call(&self, asked: RawCall<'_>) -> Result<ReadersWriterCall, String> {
         Ok(match asked.f {
             "read-acquire" => ReadAcquire,
             "read-release" => ReadRelease,
             "write-acquire" => WriteAcquire,
             "write-release" => WriteRelease,
-            _ => return Err(unknown(asked, Self::FUNCTIONS)),
+            _ => return Err(unknown_op(asked, Self::FUNCTIONS)),
         })
     }
 
@@ -159,7 +159,7 @@ impl Recorded for ReadersWriterLock {
     fn show(&self, state: &Holders) -> Value {
         match *state {
             FREE => Value::Null,
-            Readers(readers) => number(readers.into()),
+            Readers(readers) => int_value(readers.into()),
             Writer => Value::Bool(true),
         }
     }
@@ -168,7 +168,7 @@ impl Recorded for ReadersWriterLock {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::specification::laws::{check_covering, judge, refusals};
+    use crate::specification::laws::{assert_errors, check_covering, is_valid};
 
     #[test]
     fn a_readers_writer_lock_keeps_the_laws() {
@@ -186,7 +186,7 @@ mod tests {
 
     #[test]
     fn readers_share_it_and_a_writer_does_not() {
-        let is_right = |text: &str| judge::<ReadersWriterLock>("null", text);
+        let is_right = |text: &str| is_valid::<ReadersWriterLock>("null", text);
         let readers = "0 read-acquire null -> null\n1 read-acquire null -> null";
         assert!(is_right(readers));
         assert!(!is_right(&format!(
@@ -215,9 +215,9 @@ mod tests {
             "0 write-acquire null -> null\n0 read-release null -> null",
             "0 write-acquire null -> null\n0 write-release null -> null\n0 write-release null -> null",
         ] {
-            assert!(!judge::<ReadersWriterLock>("null", text), "{text}");
+            assert!(!is_valid::<ReadersWriterLock>("null", text), "{text}");
         }
-        refusals::<ReadersWriterLock>(
+        assert_errors::<ReadersWriterLock>(
             &["read-acquire null -> 1"],
             "read-acquire null -> 1: expected false, null or true, found 1",
         );

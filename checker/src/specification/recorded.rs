@@ -6,7 +6,7 @@ use super::Specification;
 
 /// A recorded invocation.
 #[derive(Clone, Copy, Debug)]
-pub struct Asked<'a> {
+pub struct RawCall<'a> {
     /// The client.
     pub process: u64,
     /// The name of the operation.
@@ -25,7 +25,7 @@ pub trait Recorded: Specification {
     fn holding(initial: &Value) -> Result<Self, String>;
 
     /// Parses an invocation whose `f` is one of [`Self::FUNCTIONS`].
-    fn call(&self, asked: Asked<'_>) -> Result<Self::Call, String>;
+    fn call(&self, asked: RawCall<'_>) -> Result<Self::Call, String>;
 
     /// Parses the value of a successful completion. `None` if the answer is unknown. The error
     /// describes the expected value.
@@ -65,3 +65,6 @@ pub trait Recorded: Specification {
     /// A state as a value, for witnesses.
     fn show(&self, state: &Self::State) -> Value;
 }
+
+#[doc(hidden)] // former names
+pub use self::RawCall as Asked;

@@ -11,9 +11,9 @@
 
 use tribunal_histories::{Value, objects};
 
-use super::mutex::{MutexCall, MutexReturn, answer};
-use super::reading::{natural, number};
-use super::{Asked, Effect, Recorded, Specification};
+use super::mutex::{MutexCall, MutexReturn, parse_answer};
+use super::parse::{int_value, natural};
+use super::{Effect, RawCall, Recorded, Specification};
 
 /// A reentrant lock; see the module.
 #[derive(Clone, Copy, Debug)]
@@ -78,12 +78,12 @@ impl Recorded for ReentrantMutex {
         Ok(ReentrantMutex { initial })
     }
 
-    fn call(&self, asked: Asked<'_>) -> Result<MutexCall, String> {
-        MutexCall::of(asked)
+    fn call(&self, asked: RawCall<'_>) -> Result<MutexCall, String> {
+        MutexCall::parse(asked)
     }
 
     fn returned(&self, _: &MutexCall, value: &Value) -> Result<Option<MutexReturn>, String> {
-        answer(value)
+        parse_answer(value)
     }
 
     fn refused(&self, _: &MutexCall) -> Option<MutexReturn> {
@@ -92,7 +92,7 @@ impl Recorded for ReentrantMutex {
 
     fn show(&self, state: &Self::State) -> Value {
         state.map_or(Value::Null, |(process, times)| {
-            Value::List(vec![number(process.into()), number(times.into())])
+            Value::List(vec![int_value(process.into()), int_value(times.into())])
         })
     }
 }
@@ -100,7 +100,7 @@ impl Recorded for ReentrantMutex {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::specification::laws::{cannot_hold, check, judge};
+    use crate::specification::laws::{cannot_hold, check, is_valid};
 
     #[test]
     fn a_reentrant_mutex_keeps_the_laws() {
@@ -118,13 +118,13 @@ mod tests {
     #[test]
     fn it_is_released_as_often_as_it_was_taken() {
         let twice = "0 acquire null -> null\n0 acquire null -> true\n0 release null -> null\n";
-        let then = |next: &str| judge::<ReentrantMutex>("null", &format!("{twice}{next}"));
+        let then = |next: &str| is_valid::<ReentrantMutex>("null", &format!("{twice}{next}"));
         assert!(then("1 acquire null -> false"));
         assert!(!then("1 acquire null -> null"));
         assert!(then("0 release null -> null\n1 acquire null -> null"));
         assert!(!then("0 release null -> null\n0 release null -> null"));
         assert!(!then("1 release null -> null"));
-        assert!(judge::<ReentrantMutex>(
+        assert!(is_valid::<ReentrantMutex>(
             "[1,2]",
             "1 release null -> null\n0 acquire null -> false"
         ));

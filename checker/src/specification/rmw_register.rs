@@ -20,12 +20,12 @@
 
 use tribunal_histories::{Value, objects};
 
-use super::counter::{CounterCall, Tells};
-use super::reading::{done, done_or_refused, unknown, whole};
+use super::counter::{AddResult, CounterCall};
+use super::parse::{done_or_refused, expect_done, integer, unknown_op};
 use super::{
-    Asked, Counter, Effect, Recorded, Register, RegisterCall, RegisterReturn, Specification,
+    Counter, Effect, RawCall, Recorded, Register, RegisterCall, RegisterReturn, Specification,
 };
-use crate::bytes;
+use crate::heap_size;
 
 /// A register with read-modify-write operations; see the module.
 #[derive(Clone, Debug)]
@@ -45,7 +45,7 @@ pub enum RmwCall {
         /// The number.
         delta: i64,
         /// The value that the call returns.
-        tells: Tells,
+        tells: AddResult,
     },
 }
 
@@ -83,14 +83,14 @@ impl Specification for RmwRegister {
                 Some(sum(state, *delta).unwrap_or_else(|| state.clone()))
             }
             (RmwCall::Add { delta, .. }, Some(Done)) => sum(state, *delta),
-            (RmwCall::Add { delta, .. }, Some(Told(told))) => {
-                sum(state, *delta).filter(|sum| sum == told)
+            (RmwCall::Add { delta, .. }, Some(Told(seen))) => {
+                sum(state, *delta).filter(|sum| sum == seen)
             }
         }
     }
 
     fn heap(&self, state: &Value) -> usize {
-        bytes::value(state)
+        heap_size::value(state)
     }
 
     fn effect(&self, call: &RmwCall, returned: Option<&RegisterReturn<Value>>) -> Effect<Value> {
@@ -108,8 +108,8 @@ impl Specification for RmwRegister {
             (RmwCall::Swap(to), Some(Told(was))) => change(was, to),
             (RmwCall::Add { delta: 0, .. }, None | Some(Done)) => Effect::Observe(None),
             (RmwCall::Add { .. }, None) => Effect::Total,
-            (RmwCall::Add { delta, .. }, Some(Told(told))) => {
-                sum(told, delta.wrapping_neg()).map_or(Effect::Other, |from| change(&from, told))
+            (RmwCall::Add { delta, .. }, Some(Told(seen))) => {
+                sum(seen, delta.wrapping_neg()).map_or(Effect::Other, |from| change(&from, seen))
             }
             (RmwCall::Add { .. }, Some(Done)) | (_, Some(Mismatch)) => Effect::Other,
         }
@@ -128,13 +128,13 @@ impl Recorded for RmwRegister {
         Ok(RmwRegister { register })
     }
 
-    fn call(&self, asked: Asked<'_>) -> Result<RmwCall, String> {
+    fn call(&self, asked: RawCall<'_>) -> Result<RmwCall, String> {
         Ok(match asked.f {
             "read" | "write" | "cas" => RmwCall::Register(self.register.call(asked)?),
-            "swap" => RmwCall::Swap(self.register.named(asked.argument)),
+            "swap" => RmwCall::Swap(self.register.or_initial(asked.argument)),
             "add" => RmwCall::Add {
-                delta: whole(asked.argument, "a whole number to add")?,
-                tells: Tells::After,
+                delta: integer(asked.argument, "a whole number to add")?,
+                tells: AddResult::After,
             },
             f if Self::FUNCTIONS.contains(&f) => {
                 match Counter::holding(&Value::Null)?.call(asked)? {
@@ -142,7 +142,7 @@ impl Recorded for RmwRegister {
                     CounterCall::Read => RmwCall::Register(RegisterCall::Read),
                 }
             }
-            _ => return Err(unknown(asked, Self::FUNCTIONS)),
+            _ => return Err(unknown_op(asked, Self::FUNCTIONS)),
         })
     }
 
@@ -151,12 +151,12 @@ impl Recorded for RmwRegister {
         call: &RmwCall,
         value: &Value,
     ) -> Result<Option<RegisterReturn<Value>>, String> {
-        let told = || whole(value, "the number, a whole one, or null");
+        let seen = || integer(value, "the number, a whole one, or null");
         Ok(Some(match call {
             RmwCall::Register(call) => {
                 match call {
                     RegisterCall::Read => {}
-                    RegisterCall::Write(to) => done(value, to)?,
+                    RegisterCall::Write(to) => expect_done(value, to)?,
                     RegisterCall::Cas { from, to } => {
                         let asked = Value::List(vec![from.clone(), to.clone()]);
                         done_or_refused(value, &asked)?;
@@ -168,8 +168,8 @@ impl Recorded for RmwRegister {
             RmwCall::Swap(_) => RegisterReturn::Value(value.clone()),
             RmwCall::Add { .. } if *value == Value::Bool(true) => RegisterReturn::Done,
             RmwCall::Add { delta, tells } => RegisterReturn::Value(Value::Int(match tells {
-                Tells::Before => told()?.wrapping_add(*delta),
-                Tells::After | Tells::Nothing => told()?,
+                AddResult::Before => seen()?.wrapping_add(*delta),
+                AddResult::After | AddResult::Nothing => seen()?,
             })),
         }))
     }
@@ -200,7 +200,7 @@ impl Recorded for RmwRegister {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::specification::laws::{check, judge, refusals};
+    use crate::specification::laws::{assert_errors, check, is_valid};
 
     #[test]
     fn a_register_that_is_changed_in_one_step_keeps_the_laws() {
@@ -225,7 +225,7 @@ mod tests {
 
     #[test]
     fn no_change_is_lost() {
-        let is_right = |text: &str| judge::<RmwRegister>("null", text);
+        let is_right = |text: &str| is_valid::<RmwRegister>("null", text);
         assert!(is_right("0 add 2 -> 2\n1 add 3 -> 5"));
         assert!(!is_right("0 add 2 -> 2\n1 add 3 -> 3"));
         assert!(is_right("0 write 7 -> 7\n1 swap 3 -> 7\n0 read null -> 3"));
@@ -242,7 +242,7 @@ mod tests {
 
     #[test]
     fn what_is_no_such_register_is_refused() {
-        refusals::<RmwRegister>(
+        assert_errors::<RmwRegister>(
             &["add null", "increment 2", "add 1 -> \"x\"", "write 1 -> 2", "append 1"],
             "
             add null: expected a whole number to add, found null

@@ -13,8 +13,8 @@
 
 use tribunal_histories::{Value, objects};
 
-use super::reading::{done, done_or_refused, natural, number, unknown};
-use super::{Asked, Effect, Recorded, Specification};
+use super::parse::{done_or_refused, expect_done, int_value, natural, unknown_op};
+use super::{Effect, RawCall, Recorded, Specification};
 
 /// A semaphore; see the module.
 #[derive(Clone, Debug)]
@@ -92,7 +92,7 @@ impl Recorded for Semaphore {
         Ok(Semaphore { initial })
     }
 
-    fn call(&self, asked: Asked<'_>) -> Result<SemaphoreCall, String> {
+    fn call(&self, asked: RawCall<'_>) -> Result<SemaphoreCall, String> {
         let permits = || match asked.argument {
             Value::Null => Ok(1),
             _ => natural(
@@ -103,7 +103,7 @@ impl Recorded for Semaphore {
         Ok(match asked.f {
             "acquire" => SemaphoreCall::Acquire(permits()?),
             "release" => SemaphoreCall::Release(permits()?),
-            _ => return Err(unknown(asked, Self::FUNCTIONS)),
+            _ => return Err(unknown_op(asked, Self::FUNCTIONS)),
         })
     }
 
@@ -112,14 +112,14 @@ impl Recorded for Semaphore {
         call: &SemaphoreCall,
         value: &Value,
     ) -> Result<Option<SemaphoreReturn>, String> {
-        let asked = |permits: u64| number(i128::from(permits));
+        let asked = |permits: u64| int_value(i128::from(permits));
         Ok(Some(match *call {
             SemaphoreCall::Acquire(permits) if !done_or_refused(value, &asked(permits))? => {
                 SemaphoreReturn::TooFew
             }
             SemaphoreCall::Acquire(_) => SemaphoreReturn::Done,
             SemaphoreCall::Release(permits) => {
-                done(value, &asked(permits))?;
+                expect_done(value, &asked(permits))?;
                 SemaphoreReturn::Done
             }
         }))
@@ -130,14 +130,14 @@ impl Recorded for Semaphore {
     }
 
     fn show(&self, state: &i128) -> Value {
-        number(*state)
+        int_value(*state)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::specification::laws::{cannot_hold, check, judge, refusals};
+    use crate::specification::laws::{assert_errors, cannot_hold, check, is_valid};
 
     #[test]
     fn a_semaphore_keeps_the_laws() {
@@ -156,12 +156,12 @@ mod tests {
     #[test]
     fn no_more_permits_are_out_than_there_are() {
         let taken = "0 acquire null -> null\n1 acquire null -> ";
-        assert!(judge::<Semaphore>("2", &format!("{taken}null")));
-        assert!(!judge::<Semaphore>("1", &format!("{taken}null")));
-        assert!(judge::<Semaphore>("1", &format!("{taken}false")));
-        assert!(!judge::<Semaphore>("2", &format!("{taken}false")));
+        assert!(is_valid::<Semaphore>("2", &format!("{taken}null")));
+        assert!(!is_valid::<Semaphore>("1", &format!("{taken}null")));
+        assert!(is_valid::<Semaphore>("1", &format!("{taken}false")));
+        assert!(!is_valid::<Semaphore>("2", &format!("{taken}false")));
         let back = "0 acquire 2 -> 2\n1 invoke acquire 1\n0 release 1 -> null\n1 ok acquire 1";
-        assert!(judge::<Semaphore>("2", back));
+        assert!(is_valid::<Semaphore>("2", back));
     }
 
     #[test]
@@ -171,7 +171,7 @@ mod tests {
             let refused = cannot_hold::<Semaphore>(initial);
             assert_eq!(refused, format!("{expected}, found {initial}"));
         }
-        refusals::<Semaphore>(
+        assert_errors::<Semaphore>(
             &["acquire -1", "acquire 1 -> 2", "release 1 -> false"],
             "
             acquire -1: expected how many permits, null or a whole number not below 0, found -1

@@ -8,14 +8,14 @@ use std::marker::PhantomData;
 
 use tribunal_histories::Value;
 
-use super::reading::{done, element, known, list, unknown};
-use super::{Asked, Effect, Recorded, Specification};
-use crate::bytes;
+use super::parse::{element, expect_done, list, non_null, unknown_op};
+use super::{Effect, RawCall, Recorded, Specification};
+use crate::heap_size;
 
 /// The names of the operations of a kind of sequence.
-pub trait Words: Clone + Debug + Send + Sync + 'static {
+pub trait SequenceKind: Clone + Debug + Send + Sync + 'static {
     /// All operations, with their effects.
-    const WORDS: &'static [(&'static str, Does, End)];
+    const WORDS: &'static [(&'static str, SequenceOp, End)];
     /// Their names, in the same order.
     const FUNCTIONS: &'static [&'static str];
 }
@@ -31,7 +31,7 @@ pub enum End {
 
 /// The effect of an operation at one end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Does {
+pub enum SequenceOp {
     /// Adds an element.
     Put,
     /// Removes and returns the element there.
@@ -45,22 +45,22 @@ pub enum Does {
 pub struct Sequence<W> {
     /// From the front.
     initial: VecDeque<Value>,
-    words: &'static [(&'static str, Does, End)],
+    words: &'static [(&'static str, SequenceOp, End)],
     functions: &'static [&'static str],
     kind: PhantomData<W>,
 }
 
 /// Stands for any names, so that code that does not depend on them is compiled once.
 #[derive(Clone, Debug)]
-pub(crate) enum AnyWords {}
+pub(crate) enum AnySequence {}
 
-impl Words for AnyWords {
-    const WORDS: &'static [(&'static str, Does, End)] = &[];
+impl SequenceKind for AnySequence {
+    const WORDS: &'static [(&'static str, SequenceOp, End)] = &[];
     const FUNCTIONS: &'static [&'static str] = &[];
 }
 
 impl<W> Sequence<W> {
-    pub(crate) fn of_any_words(self) -> Sequence<AnyWords> {
+    pub(crate) fn of_any_kind(self) -> Sequence<AnySequence> {
         Sequence {
             initial: self.initial,
             words: self.words,
@@ -90,7 +90,7 @@ pub enum SequenceReturn {
     Found(Option<Value>),
 }
 
-impl<W: Words> Specification for Sequence<W> {
+impl<W: SequenceKind> Specification for Sequence<W> {
     type State = VecDeque<Value>;
     type Call = SequenceCall;
     type Return = SequenceReturn;
@@ -120,8 +120,8 @@ impl<W: Words> Specification for Sequence<W> {
                     End::Front => after.pop_front(),
                     End::Back => after.pop_back(),
                 };
-                let told = returned.is_none_or(|it| *it == Found(taken));
-                told.then_some(after)
+                let is_ok = returned.is_none_or(|it| *it == Found(taken));
+                is_ok.then_some(after)
             }
             (Look(_), None) => Some(after),
             (Look(end), Some(Found(found))) => {
@@ -136,7 +136,7 @@ impl<W: Words> Specification for Sequence<W> {
     }
 
     fn heap(&self, state: &VecDeque<Value>) -> usize {
-        bytes::values(state)
+        heap_size::values(state)
     }
 
     fn effect(
@@ -157,7 +157,7 @@ impl<W: Words> Specification for Sequence<W> {
     }
 }
 
-impl<W: Words> Recorded for Sequence<W> {
+impl<W: SequenceKind> Recorded for Sequence<W> {
     const FUNCTIONS: &'static [&'static str] = W::FUNCTIONS;
 
     fn holding(initial: &Value) -> Result<Self, String> {
@@ -170,13 +170,13 @@ impl<W: Words> Recorded for Sequence<W> {
         })
     }
 
-    fn call(&self, asked: Asked<'_>) -> Result<SequenceCall, String> {
+    fn call(&self, asked: RawCall<'_>) -> Result<SequenceCall, String> {
         let word = self.words.iter().find(|(f, ..)| *f == asked.f);
-        let &(_, does, end) = word.ok_or_else(|| unknown(asked, self.functions))?;
-        Ok(match does {
-            Does::Put => SequenceCall::Put(end, element(asked.argument)?),
-            Does::Take => SequenceCall::Take(end),
-            Does::Look => SequenceCall::Look(end),
+        let &(_, op, end) = word.ok_or_else(|| unknown_op(asked, self.functions))?;
+        Ok(match op {
+            SequenceOp::Put => SequenceCall::Put(end, element(asked.argument)?),
+            SequenceOp::Take => SequenceCall::Take(end),
+            SequenceOp::Look => SequenceCall::Look(end),
         })
     }
 
@@ -187,7 +187,7 @@ impl<W: Words> Recorded for Sequence<W> {
     ) -> Result<Option<SequenceReturn>, String> {
         Ok(Some(match call {
             SequenceCall::Put(_, element) => {
-                done(value, element)?;
+                expect_done(value, element)?;
                 SequenceReturn::Done
             }
             SequenceCall::Take(_) | SequenceCall::Look(_) => {
@@ -202,7 +202,7 @@ impl<W: Words> Recorded for Sequence<W> {
         value: &Value,
     ) -> Result<Option<SequenceReturn>, String> {
         if matches!(call, SequenceCall::Take(_) | SequenceCall::Look(_)) {
-            known(value)?;
+            non_null(value)?;
         }
         self.returned(call, value)
     }
@@ -211,3 +211,6 @@ impl<W: Words> Recorded for Sequence<W> {
         Value::List(state.iter().cloned().collect())
     }
 }
+
+#[doc(hidden)] // former names
+pub use self::{SequenceKind as Words, SequenceOp as Does};

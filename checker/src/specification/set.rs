@@ -33,7 +33,7 @@ impl Kind for SetKind {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::specification::laws::{cannot_hold, check, judge, refusals};
+    use crate::specification::laws::{assert_errors, cannot_hold, check, is_valid};
 
     #[test]
     fn a_set_keeps_the_laws() {
@@ -55,16 +55,16 @@ mod tests {
 
     #[test]
     fn an_element_is_there_once() {
-        assert!(judge::<Set>("null", "0 add 1 -> true\n1 add 1 -> false"));
-        assert!(!judge::<Set>("null", "0 add 1 -> true\n1 add 1 -> true"));
+        assert!(is_valid::<Set>("null", "0 add 1 -> true\n1 add 1 -> false"));
+        assert!(!is_valid::<Set>("null", "0 add 1 -> true\n1 add 1 -> true"));
         let seen = "
             0 add 2 -> 2
             0 add 1 -> 1
             0 remove 3 -> false
             1 read null -> ";
-        assert!(judge::<Set>("null", &format!("{seen}[1,2]")));
-        assert!(!judge::<Set>("null", &format!("{seen}[1]")));
-        assert!(!judge::<Set>("null", &format!("{seen}[1,2,2]")));
+        assert!(is_valid::<Set>("null", &format!("{seen}[1,2]")));
+        assert!(!is_valid::<Set>("null", &format!("{seen}[1]")));
+        assert!(!is_valid::<Set>("null", &format!("{seen}[1,2,2]")));
     }
 
     #[test]
@@ -73,7 +73,7 @@ mod tests {
             cannot_hold::<Set>("[1,2,1]"),
             "each element once, found 1 twice"
         );
-        refusals::<Set>(
+        assert_errors::<Set>(
             &[
                 "add null",
                 "add true",

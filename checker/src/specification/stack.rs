@@ -11,7 +11,7 @@
 
 use tribunal_histories::objects;
 
-use super::sequence::{Does, End, Sequence, Words};
+use super::sequence::{End, Sequence, SequenceKind, SequenceOp};
 
 /// A stack; see the module.
 pub type Stack = Sequence<StackWords>;
@@ -20,11 +20,11 @@ pub type Stack = Sequence<StackWords>;
 #[derive(Clone, Debug)]
 pub enum StackWords {}
 
-impl Words for StackWords {
-    const WORDS: &'static [(&'static str, Does, End)] = &[
-        ("push", Does::Put, End::Back),
-        ("pop", Does::Take, End::Back),
-        ("peek", Does::Look, End::Back),
+impl SequenceKind for StackWords {
+    const WORDS: &'static [(&'static str, SequenceOp, End)] = &[
+        ("push", SequenceOp::Put, End::Back),
+        ("pop", SequenceOp::Take, End::Back),
+        ("peek", SequenceOp::Look, End::Back),
     ];
     const FUNCTIONS: &'static [&'static str] = objects::STACK;
 }
@@ -32,7 +32,7 @@ impl Words for StackWords {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::specification::laws::{check, judge, refusals};
+    use crate::specification::laws::{assert_errors, check, is_valid};
 
     #[test]
     fn a_stack_keeps_the_laws() {
@@ -54,14 +54,14 @@ mod tests {
             1 peek null -> 2
             1 pop null -> 2
             1 pop null -> ";
-        assert!(judge::<Stack>("[1]", &format!("{held}1")));
-        assert!(!judge::<Stack>("[1]", &format!("{held}2")));
-        assert!(!judge::<Stack>("[1]", &format!("{held}null")));
+        assert!(is_valid::<Stack>("[1]", &format!("{held}1")));
+        assert!(!is_valid::<Stack>("[1]", &format!("{held}2")));
+        assert!(!is_valid::<Stack>("[1]", &format!("{held}null")));
     }
 
     #[test]
     fn what_is_no_stack_is_refused() {
-        refusals::<Stack>(
+        assert_errors::<Stack>(
             &["push null", "push 1 -> [1]", "dequeue null"],
             "
             push null: expected an element, found null

@@ -17,19 +17,19 @@
 
 use tribunal_histories::{Value, objects};
 
-use super::reading::{natural, pair, unknown};
-use super::{Asked, Effect, Recorded, Specification};
-use crate::bytes;
+use super::parse::{natural, pair, unknown_op};
+use super::{Effect, RawCall, Recorded, Specification};
+use crate::heap_size;
 
 /// A register that counts its writes; see the module.
 #[derive(Clone, Debug)]
 pub struct VersionedRegister {
-    initial: Versioned,
+    initial: VersionedValue,
 }
 
 /// The state of a versioned register.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Versioned {
+pub struct VersionedValue {
     /// The number of writes.
     pub version: u64,
     /// The last written value.
@@ -79,14 +79,14 @@ pub enum VersionedReturn {
 
 impl VersionedCall {
     /// The new state, if the call writes.
-    fn writes(&self, state: &Versioned) -> Option<Versioned> {
+    fn apply(&self, state: &VersionedValue) -> Option<VersionedValue> {
         let (holds, value) = match self {
             VersionedCall::Read => return None,
             VersionedCall::Write(value) => (true, value),
             VersionedCall::CasVersion { version, to } => (*version == state.version, to),
             VersionedCall::CasValue { from, to } => (*from == state.value, to),
         };
-        holds.then(|| Versioned {
+        holds.then(|| VersionedValue {
             version: state.version + 1,
             value: value.clone(),
         })
@@ -94,23 +94,23 @@ impl VersionedCall {
 }
 
 impl Specification for VersionedRegister {
-    type State = Versioned;
+    type State = VersionedValue;
     type Call = VersionedCall;
     type Return = VersionedReturn;
 
-    fn initial(&self) -> Versioned {
+    fn initial(&self) -> VersionedValue {
         self.initial.clone()
     }
 
     fn step(
         &self,
-        state: &Versioned,
+        state: &VersionedValue,
         call: &VersionedCall,
         returned: Option<&VersionedReturn>,
-    ) -> Option<Versioned> {
+    ) -> Option<VersionedValue> {
         use VersionedCall::{CasValue, CasVersion, Read, Write};
         use VersionedReturn::{At, Done, Mismatch, Seen};
-        let written = call.writes(state);
+        let written = call.apply(state);
         match (call, returned) {
             (_, None) => Some(written.unwrap_or_else(|| state.clone())),
             (Read, Some(Seen { version, value })) => {
@@ -127,20 +127,20 @@ impl Specification for VersionedRegister {
         }
     }
 
-    fn heap(&self, state: &Versioned) -> usize {
-        bytes::value(&state.value)
+    fn heap(&self, state: &VersionedValue) -> usize {
+        heap_size::value(&state.value)
     }
 
     fn effect(
         &self,
         call: &VersionedCall,
         returned: Option<&VersionedReturn>,
-    ) -> Effect<Versioned> {
+    ) -> Effect<VersionedValue> {
         use VersionedCall::{CasValue, CasVersion, Read, Write};
         use VersionedReturn::{At, Done, Mismatch, Seen};
         match (call, returned) {
             (Read, Some(Seen { version, value })) => {
-                let seen = |version| Versioned {
+                let seen = |version| VersionedValue {
                     version,
                     value: value.clone(),
                 };
@@ -151,11 +151,11 @@ impl Specification for VersionedRegister {
             }
             (_, None) | (Write(_), Some(Done)) => Effect::Total,
             (CasValue { from, to }, Some(At(version @ 1..))) => Effect::Change {
-                from: Versioned {
+                from: VersionedValue {
                     version: version - 1,
                     value: from.clone(),
                 },
-                to: Versioned {
+                to: VersionedValue {
                     version: *version,
                     value: to.clone(),
                 },
@@ -171,10 +171,10 @@ impl Recorded for VersionedRegister {
 
     fn holding(initial: &Value) -> Result<Self, String> {
         let initial = match initial {
-            Value::Null => Versioned::default(),
+            Value::Null => VersionedValue::default(),
             _ => {
                 let (version, value) = pair(initial, "null or [version, value] at first")?;
-                Versioned {
+                VersionedValue {
                     version: natural(version, "a version from 0")?,
                     value: value.clone(),
                 }
@@ -183,7 +183,7 @@ impl Recorded for VersionedRegister {
         Ok(VersionedRegister { initial })
     }
 
-    fn call(&self, asked: Asked<'_>) -> Result<VersionedCall, String> {
+    fn call(&self, asked: RawCall<'_>) -> Result<VersionedCall, String> {
         match asked.f {
             "read" => Ok(VersionedCall::Read),
             "write" => Ok(VersionedCall::Write(match asked.argument {
@@ -205,7 +205,7 @@ impl Recorded for VersionedRegister {
                     to: to.clone(),
                 })
             }
-            _ => Err(unknown(asked, Self::FUNCTIONS)),
+            _ => Err(unknown_op(asked, Self::FUNCTIONS)),
         }
     }
 
@@ -216,15 +216,15 @@ impl Recorded for VersionedRegister {
     ) -> Result<Option<VersionedReturn>, String> {
         use VersionedCall::{CasValue, CasVersion, Read, Write};
         Ok(Some(match call {
-            Read => self.seen(value)?,
-            Write(written) => written_at(value, written, None)?,
+            Read => self.parse_read(value)?,
+            Write(written) => parse_write(value, written, None)?,
             CasVersion { .. } | CasValue { .. } if *value == Value::Bool(false) => {
                 VersionedReturn::Mismatch
             }
-            CasVersion { version, to } => written_at(value, to, Some(*version))?,
+            CasVersion { version, to } => parse_write(value, to, Some(*version))?,
             CasValue { from, to } => {
                 let both = Value::List(vec![from.clone(), to.clone()]);
-                written_at(value, &both, None)?
+                parse_write(value, &both, None)?
             }
         }))
     }
@@ -253,7 +253,7 @@ impl Recorded for VersionedRegister {
         }
     }
 
-    fn show(&self, state: &Versioned) -> Value {
+    fn show(&self, state: &VersionedValue) -> Value {
         let version = i64::try_from(state.version).unwrap_or(i64::MAX);
         Value::List(vec![version.into(), state.value.clone()])
     }
@@ -261,9 +261,9 @@ impl Recorded for VersionedRegister {
 
 impl VersionedRegister {
     /// Parses the answer of a read.
-    fn seen(&self, value: &Value) -> Result<VersionedReturn, String> {
+    fn parse_read(&self, value: &Value) -> Result<VersionedReturn, String> {
         if *value == Value::Null {
-            let Versioned { version, value } = self.initial.clone();
+            let VersionedValue { version, value } = self.initial.clone();
             let version = Some(version);
             return Ok(VersionedReturn::Seen { version, value });
         }
@@ -280,7 +280,7 @@ impl VersionedRegister {
 }
 
 /// Parses the answer of a call that writes. It may repeat `asked`, alone or after a version.
-fn written_at(
+fn parse_write(
     value: &Value,
     asked: &Value,
     expects: Option<u64>,
@@ -293,10 +293,10 @@ fn written_at(
             if pair[0] == Value::Null {
                 return Ok(VersionedReturn::Done);
             }
-            let told = natural(&pair[0], version)?;
-            match expects == Some(told) {
+            let found = natural(&pair[0], version)?;
+            match expects == Some(found) {
                 true => VersionedReturn::Done,
-                false => VersionedReturn::At(told),
+                false => VersionedReturn::At(found),
             }
         }
         // A number that is not the argument must be the version.
@@ -310,10 +310,13 @@ fn written_at(
     })
 }
 
+#[doc(hidden)] // former names
+pub use self::VersionedValue as Versioned;
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::specification::laws::{cannot_hold, check, judge, refusals};
+    use crate::specification::laws::{assert_errors, cannot_hold, check, is_valid};
 
     #[test]
     fn a_versioned_register_keeps_the_laws() {
@@ -339,11 +342,11 @@ mod tests {
     #[test]
     fn versions_count_writes() {
         let written = "0 write 5 -> [1,5]\n1 write 6 -> ";
-        assert!(judge::<VersionedRegister>(
+        assert!(is_valid::<VersionedRegister>(
             "null",
             &format!("{written}[2,6]")
         ));
-        assert!(!judge::<VersionedRegister>(
+        assert!(!is_valid::<VersionedRegister>(
             "null",
             &format!("{written}[3,6]")
         ));
@@ -352,27 +355,39 @@ mod tests {
             1 invoke write 6
             0 ok write [1,5]
             1 ok write ";
-        assert!(judge::<VersionedRegister>("null", &format!("{lost}[2,6]")));
-        assert!(!judge::<VersionedRegister>("null", &format!("{lost}[1,6]")));
+        assert!(is_valid::<VersionedRegister>(
+            "null",
+            &format!("{lost}[2,6]")
+        ));
+        assert!(!is_valid::<VersionedRegister>(
+            "null",
+            &format!("{lost}[1,6]")
+        ));
     }
 
     #[test]
     fn a_cas_finds_its_version_or_value() {
         let cas = "0 write 5 -> null\n1 cas [1,6] -> 2\n1 read null -> ";
-        assert!(judge::<VersionedRegister>("null", &format!("{cas}[2,6]")));
-        assert!(!judge::<VersionedRegister>("null", &format!("{cas}[1,5]")));
-        assert!(!judge::<VersionedRegister>("null", "1 cas [1,6] -> 2"));
-        assert!(judge::<VersionedRegister>(
+        assert!(is_valid::<VersionedRegister>(
+            "null",
+            &format!("{cas}[2,6]")
+        ));
+        assert!(!is_valid::<VersionedRegister>(
+            "null",
+            &format!("{cas}[1,5]")
+        ));
+        assert!(!is_valid::<VersionedRegister>("null", "1 cas [1,6] -> 2"));
+        assert!(is_valid::<VersionedRegister>(
             "[4,5]",
             "1 cas [null,[5,6]] -> [5,[5,6]]"
         ));
-        assert!(!judge::<VersionedRegister>(
+        assert!(!is_valid::<VersionedRegister>(
             "[4,5]",
             "1 cas [null,[6,5]] -> null"
         ));
         let failed = "1 invoke cas [4,6]\n1 fail cas [4,6]";
-        assert!(judge::<VersionedRegister>("[3,5]", failed));
-        assert!(!judge::<VersionedRegister>("[4,5]", failed));
+        assert!(is_valid::<VersionedRegister>("[3,5]", failed));
+        assert!(!is_valid::<VersionedRegister>("[4,5]", failed));
     }
 
     #[test]
@@ -381,7 +396,7 @@ mod tests {
             cannot_hold::<VersionedRegister>("7"),
             "null or [version, value] at first, found 7"
         );
-        refusals::<VersionedRegister>(
+        assert_errors::<VersionedRegister>(
             &[
                 "read null -> 3",
                 "read null -> [\"x\",3]",

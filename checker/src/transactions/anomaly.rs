@@ -5,7 +5,7 @@ use std::fmt;
 use serde::{Serialize, Serializer};
 
 use super::level::Guarantee;
-use super::told::Link;
+use super::witness::Link;
 
 /// What can be wrong with a history of transactions, the plainest first.
 /// Names are those of Elle (Kingsbury & Alvaro 2020, §4; Adya 1999, §4), except
@@ -136,17 +136,17 @@ impl Serialize for Anomaly {
 /// What shows an anomaly, in words that call the transactions T1, T2 and so
 /// on.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Evidence {
+pub(super) struct TxnEvidence {
     pub(super) why: Vec<String>,
     pub(super) transactions: Vec<u32>,
     /// The edges of a cycle, each with the sentence at its place.
     pub(super) links: Vec<Link>,
 }
 
-impl Evidence {
+impl TxnEvidence {
     /// That transactions have no order.
     pub(super) fn without_order(transactions: Vec<u32>) -> Self {
-        Evidence {
+        TxnEvidence {
             why: vec!["whichever write comes first, some read contradicts it".to_owned()],
             transactions,
             links: Vec::new(),
@@ -156,12 +156,12 @@ impl Evidence {
 
 /// Anomalies in their order, each with what showed it first.
 #[derive(Debug, Default)]
-pub(super) struct Findings(pub(super) Vec<(Anomaly, Evidence)>);
+pub(super) struct AnomalyList(pub(super) Vec<(Anomaly, TxnEvidence)>);
 
-impl Findings {
+impl AnomalyList {
     pub(super) fn add(&mut self, anomaly: Anomaly, transactions: &[u32], why: &dyn Fn() -> String) {
-        if let Err(place) = self.place(anomaly) {
-            let evidence = Evidence {
+        if let Err(place) = self.search(anomaly) {
+            let evidence = TxnEvidence {
                 why: vec![why()],
                 transactions: transactions.to_vec(),
                 links: Vec::new(),
@@ -171,7 +171,7 @@ impl Findings {
     }
 
     /// The plainest that a guarantee does not allow.
-    pub(super) fn against(&self, guarantee: Guarantee) -> Option<&(Anomaly, Evidence)> {
+    pub(super) fn first_forbidden(&self, guarantee: Guarantee) -> Option<&(Anomaly, TxnEvidence)> {
         let mut all = self.0.iter();
         all.find(|(anomaly, _)| {
             anomaly
@@ -181,7 +181,7 @@ impl Findings {
     }
 
     /// Where an anomaly is, or belongs.
-    pub(super) fn place(&self, anomaly: Anomaly) -> Result<usize, usize> {
+    pub(super) fn search(&self, anomaly: Anomaly) -> Result<usize, usize> {
         self.0.binary_search_by_key(&anomaly, |(other, _)| *other)
     }
 }

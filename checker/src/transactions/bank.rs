@@ -31,9 +31,9 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use serde::Serialize;
 use tribunal_histories::{History, HistoryError, Operation, Outcome, Value};
 
-use crate::bytes;
-use crate::in_order::by_number;
-use crate::linearizability::meter::Meter;
+use crate::heap_size;
+use crate::linearizability::budget::Budget;
+use crate::sort::sort_by_u64;
 use crate::verdict::{Limit, began_at};
 use crate::{Limits, Verdict};
 
@@ -73,7 +73,7 @@ pub struct Report {
 /// What is wrong with a read. Names are those of Jepsen's bank.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Wrong {
+pub enum BankAnomaly {
     /// It has an account that there is not.
     UnexpectedKey,
     /// It lacks the balance of an account.
@@ -88,23 +88,23 @@ pub enum Wrong {
     NoOrder,
 }
 
-impl Wrong {
+impl BankAnomaly {
     /// Its name in reports.
     pub const fn name(self) -> &'static str {
         match self {
-            Wrong::UnexpectedKey => "unexpected-key",
-            Wrong::NilBalance => "nil-balance",
-            Wrong::WrongTotal => "wrong-total",
-            Wrong::NegativeValue => "negative-value",
-            Wrong::MissingTransfer => "missing-transfer",
-            Wrong::NoOrder => "no-order",
+            BankAnomaly::UnexpectedKey => "unexpected-key",
+            BankAnomaly::NilBalance => "nil-balance",
+            BankAnomaly::WrongTotal => "wrong-total",
+            BankAnomaly::NegativeValue => "negative-value",
+            BankAnomaly::MissingTransfer => "missing-transfer",
+            BankAnomaly::NoOrder => "no-order",
         }
     }
 
     /// Whether what was read was once there, or may have been: it is the order of reads
     /// and transfers that is wrong.
     pub const fn is_of_order(self) -> bool {
-        matches!(self, Wrong::MissingTransfer | Wrong::NoOrder)
+        matches!(self, BankAnomaly::MissingTransfer | BankAnomaly::NoOrder)
     }
 }
 
@@ -112,7 +112,7 @@ impl Wrong {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Witness {
     /// What is wrong with it.
-    pub anomaly: Wrong,
+    pub anomaly: BankAnomaly,
     /// The same in a sentence.
     pub why: String,
     /// The read, and the transfers that it may have seen in part: those that
@@ -141,7 +141,7 @@ impl fmt::Display for Witness {
 ///
 /// If an operation is none of those described, or its value is not as described.
 pub fn check(history: &History, options: &Options) -> Result<Report, HistoryError> {
-    judge(history, options, None)
+    check_bank(history, options, None)
 }
 
 /// Judges the reads of a bank, and then whether they and the transfers have an order
@@ -155,7 +155,7 @@ pub fn decide(
     options: &Options,
     limits: &Limits,
 ) -> Result<Report, HistoryError> {
-    judge(history, options, Some((&Meter::new(limits), false)))
+    check_bank(history, options, Some((&Budget::new(limits), false)))
 }
 
 /// Judges the reads of a bank, and then whether the transfers have an order that agrees with
@@ -169,50 +169,50 @@ pub fn decide_snapshots(
     options: &Options,
     limits: &Limits,
 ) -> Result<Report, HistoryError> {
-    judge(history, options, Some((&Meter::new(limits), true)))
+    check_bank(history, options, Some((&Budget::new(limits), true)))
 }
 
-fn judge(
+fn check_bank(
     history: &History,
     options: &Options,
-    order: Option<(&Meter<'_>, bool)>,
+    order: Option<(&Budget<'_>, bool)>,
 ) -> Result<Report, HistoryError> {
     let operations = history.operations()?;
-    let initial = initial(history, options)?;
+    let initial = initial_balances(history, options)?;
     let is_known = initial.is_some();
-    let initial = initial.unwrap_or_else(|| first_found(&operations));
+    let initial = initial.unwrap_or_else(|| infer_balances(&operations));
     let mut transfers = Vec::new();
     let mut reads = Vec::new();
     for operation in &operations {
         let expected = "`transfer` with {\"from\", \"to\", \"amount\"}, between accounts that there \
                         are, or `read`, with {account: balance} where ok";
-        match Act::of(operation, &initial) {
-            Some(Act::Transfer(transfer)) => transfers.push(transfer),
-            Some(Act::Read(read)) => reads.extend(read),
+        match BankOp::parse(operation, &initial) {
+            Some(BankOp::Transfer(transfer)) => transfers.push(transfer),
+            Some(BankOp::Read(read)) => reads.extend(read),
             None => return Err(history.malformed(operation.invoked, expected.to_owned())),
         }
     }
-    let mut bank = Bank {
+    let mut bank = BankChecker {
         total: total(initial.values().copied()),
         initial,
         negative_balances: options.negative_balances,
         wrong_totals: BTreeMap::new(),
     };
-    by_number(&mut reads, |read| {
+    sort_by_u64(&mut reads, |read| {
         read.operation.completed.map_or(0, |at| at + 1)
     });
-    let mut first: Option<(Finding, &Read<'_>)> = None;
+    let mut first: Option<(BadRead, &BankRead<'_>)> = None;
     for read in &reads {
-        let found = bank.wrong(read);
+        let found = bank.check_read(read);
         first = first.or(found.map(|found| (found, read)));
     }
     let verdict = match (first, order) {
         (Some((found, read)), _) => Verdict::Invalid(found.witness(read, &transfers)),
         (None, None) => Verdict::Valid,
-        (None, Some((meter, may_be_old))) => {
-            let mut share = meter.share();
-            share.goes_on(operations.iter().map(bytes_of).sum());
-            bank.in_order(&transfers, &reads, is_known, may_be_old, meter)
+        (None, Some((budget, may_be_old))) => {
+            let mut share = budget.share();
+            share.resize(operations.iter().map(bytes_of).sum());
+            bank.check_order(&transfers, &reads, is_known, may_be_old, budget)
         }
     };
     let is_ok = |operation: &&Operation| matches!(operation.outcome, Outcome::Ok(_));
@@ -229,24 +229,24 @@ fn judge(
 
 fn bytes_of(operation: &Operation) -> usize {
     let answer = match &operation.outcome {
-        Outcome::Ok(value) => bytes::value(value),
+        Outcome::Ok(value) => heap_size::value(value),
         _ => 0,
     };
-    size_of::<Operation>() + bytes::value(&operation.argument) + answer
+    size_of::<Operation>() + heap_size::value(&operation.argument) + answer
 }
 
 /// What the accounts hold at first, if anything says that.
-fn initial(
+fn initial_balances(
     history: &History,
     options: &Options,
 ) -> Result<Option<BTreeMap<String, i64>>, HistoryError> {
-    let said = match (&options.initial, &history.header.initial) {
+    let parsed = match (&options.initial, &history.header.initial) {
         (Some(initial), _) => return Ok(Some(initial.clone())),
         (None, Value::Null) => return Ok(None),
         (None, Value::Map(accounts)) => balances(accounts),
         (None, _) => None,
     };
-    said.map(Some).ok_or_else(|| {
+    parsed.map(Some).ok_or_else(|| {
         let expected = "a header whose `initial` is {account: balance}".to_owned();
         history.malformed_header(expected)
     })
@@ -254,7 +254,7 @@ fn initial(
 
 /// What the first read that completed found, and nothing in all other accounts that
 /// are named anywhere.
-fn first_found(operations: &[Operation]) -> BTreeMap<String, i64> {
+fn infer_balances(operations: &[Operation]) -> BTreeMap<String, i64> {
     let mut accounts = BTreeMap::new();
     let mut first = u64::MAX;
     for operation in operations {
@@ -276,7 +276,7 @@ fn first_found(operations: &[Operation]) -> BTreeMap<String, i64> {
         for (account, balance) in found {
             let held = accounts.entry(account.clone()).or_insert(0);
             if is_first {
-                *held = number(balance).unwrap_or(0);
+                *held = as_int(balance).unwrap_or(0);
             }
         }
     }
@@ -287,12 +287,12 @@ fn first_found(operations: &[Operation]) -> BTreeMap<String, i64> {
 fn balances(accounts: &BTreeMap<String, Value>) -> Option<BTreeMap<String, i64>> {
     let mut balances = BTreeMap::new();
     for (account, balance) in accounts {
-        balances.insert(account.clone(), number(balance)?);
+        balances.insert(account.clone(), as_int(balance)?);
     }
     Some(balances)
 }
 
-fn number(value: &Value) -> Option<i64> {
+fn as_int(value: &Value) -> Option<i64> {
     match value {
         Value::Int(number) => Some(*number),
         _ => None,
@@ -306,13 +306,13 @@ fn total(balances: impl Iterator<Item = i64>) -> i64 {
 }
 
 /// An operation as this checker sees it.
-enum Act<'a> {
-    Transfer(Transfer<'a>),
+enum BankOp<'a> {
+    Transfer(TransferOp<'a>),
     /// A read, if it completed.
-    Read(Option<Read<'a>>),
+    Read(Option<BankRead<'a>>),
 }
 
-struct Transfer<'a> {
+struct TransferOp<'a> {
     operation: &'a Operation,
     from: String,
     to: String,
@@ -320,36 +320,36 @@ struct Transfer<'a> {
 }
 
 #[derive(Clone, Copy)]
-struct Read<'a> {
+struct BankRead<'a> {
     operation: &'a Operation,
     balances: &'a BTreeMap<String, Value>,
 }
 
-impl<'a> Act<'a> {
-    fn of(operation: &'a Operation, accounts: &BTreeMap<String, i64>) -> Option<Self> {
+impl<'a> BankOp<'a> {
+    fn parse(operation: &'a Operation, accounts: &BTreeMap<String, i64>) -> Option<Self> {
         match (&*operation.f, &operation.argument, &operation.outcome) {
             (TRANSFER, Value::Map(parts), _) => {
                 let account = |end: &str| {
                     let name = parts.get(end).map(name_of);
                     name.filter(|name| accounts.contains_key(name))
                 };
-                Some(Act::Transfer(Transfer {
+                Some(BankOp::Transfer(TransferOp {
                     operation,
                     from: account("from")?,
                     to: account("to")?,
-                    amount: number(parts.get("amount")?)?,
+                    amount: as_int(parts.get("amount")?)?,
                 }))
             }
             (READ, _, Outcome::Ok(Value::Map(balances))) => {
                 let is_balance = |it: &Value| matches!(it, Value::Int(_) | Value::Null);
-                let read = Read {
+                let read = BankRead {
                     operation,
                     balances,
                 };
                 let is_sound = balances.values().all(is_balance);
-                is_sound.then_some(Act::Read(Some(read)))
+                is_sound.then_some(BankOp::Read(Some(read)))
             }
-            (READ, _, Outcome::Fail | Outcome::Info) => Some(Act::Read(None)),
+            (READ, _, Outcome::Fail | Outcome::Info) => Some(BankOp::Read(None)),
             _ => None,
         }
     }
@@ -363,25 +363,25 @@ fn name_of(account: &Value) -> String {
     }
 }
 
-struct Bank {
+struct BankChecker {
     initial: BTreeMap<String, i64>,
     total: i64,
     negative_balances: bool,
     wrong_totals: BTreeMap<i64, usize>,
 }
 
-struct Finding {
-    anomaly: Wrong,
+struct BadRead {
+    anomaly: BankAnomaly,
     why: String,
     /// By how much the total is wrong.
     difference: i64,
 }
 
-impl Bank {
+impl BankChecker {
     /// What is wrong with a read, if something is.
-    fn wrong(&mut self, read: &Read<'_>) -> Option<Finding> {
+    fn check_read(&mut self, read: &BankRead<'_>) -> Option<BadRead> {
         let finding = |anomaly, why| {
-            Some(Finding {
+            Some(BadRead {
                 anomaly,
                 why,
                 difference: 0,
@@ -390,22 +390,22 @@ impl Bank {
         let mut names = read.balances.keys();
         if let Some(name) = names.find(|it| !self.initial.contains_key(*it)) {
             let why = format!("a read returned account {name}, which does not exist");
-            return finding(Wrong::UnexpectedKey, why);
+            return finding(BankAnomaly::UnexpectedKey, why);
         }
         let mut balances = read.balances.iter();
-        if let Some((name, _)) = balances.find(|(_, it)| number(it).is_none()) {
+        if let Some((name, _)) = balances.find(|(_, it)| as_int(it).is_none()) {
             let why = format!("a read returned no balance for account {name}");
-            return finding(Wrong::NilBalance, why);
+            return finding(BankAnomaly::NilBalance, why);
         }
-        let total = total(read.balances.values().filter_map(number));
+        let total = total(read.balances.values().filter_map(as_int));
         if total != self.total {
             *self.wrong_totals.entry(total).or_default() += 1;
             let why = format!(
                 "a read found {total} in all accounts together, not {}",
                 self.total
             );
-            return Some(Finding {
-                anomaly: Wrong::WrongTotal,
+            return Some(BadRead {
+                anomaly: BankAnomaly::WrongTotal,
                 why,
                 difference: total - self.total,
             });
@@ -413,10 +413,10 @@ impl Bank {
         let overdrawn = read
             .balances
             .iter()
-            .find(|(_, it)| number(it).is_some_and(|it| it < 0));
+            .find(|(_, it)| as_int(it).is_some_and(|it| it < 0));
         match overdrawn {
             Some((name, balance)) if !self.negative_balances => finding(
-                Wrong::NegativeValue,
+                BankAnomaly::NegativeValue,
                 format!("a read found {balance} in account {name}"),
             ),
             _ => None,
@@ -430,21 +430,21 @@ const STARTS_MAX: usize = 1 << 12;
 /// How many events old a read may be, tried one after the other.
 const AGES: [u64; 3] = [64, 1024, u64::MAX];
 
-impl Bank {
+impl BankChecker {
     /// Whether reads and transfers have an order; only that is asked here.
-    fn in_order(
+    fn check_order(
         &self,
-        transfers: &[Transfer<'_>],
-        reads: &[Read<'_>],
+        transfers: &[TransferOp<'_>],
+        reads: &[BankRead<'_>],
         is_known: bool,
         may_be_old: bool,
-        meter: &Meter<'_>,
+        budget: &Budget<'_>,
     ) -> Verdict<Witness> {
         let accounts = (0..).zip(self.initial.keys());
         let accounts: FxHashMap<&str, u32> = accounts
             .map(|(number, name)| (name.as_str(), number))
             .collect();
-        let mut named: Vec<(&Operation, order::Operation)> = Vec::new();
+        let mut named: Vec<(&Operation, order::TimedOp)> = Vec::new();
         for transfer in transfers {
             let operation = transfer.operation;
             if operation.outcome == Outcome::Fail || transfer.changes_nothing() {
@@ -459,55 +459,57 @@ impl Bank {
             let amount = transfer.amount.saturating_abs();
             named.push((
                 operation,
-                order::Operation {
+                order::TimedOp {
                     invoked: operation.invoked,
                     completed: operation.completed.filter(|_| is_ok),
-                    does: order::Does::Transfer(order::Transfer { from, to, amount }),
+                    kind: order::BankKind::Transfer(order::Transfer { from, to, amount }),
                 },
             ));
         }
-        let found = |read: &Read<'_>| {
-            let balance = |name: &String| read.balances.get(name).and_then(number).unwrap_or(0);
+        let found = |read: &BankRead<'_>| {
+            let balance = |name: &String| read.balances.get(name).and_then(as_int).unwrap_or(0);
             self.initial.keys().map(balance).collect::<Vec<i64>>()
         };
         for read in reads {
             named.push((
                 read.operation,
-                order::Operation {
+                order::TimedOp {
                     invoked: read.operation.invoked,
                     completed: read.operation.completed,
-                    does: order::Does::Read(found(read)),
+                    kind: order::BankKind::Read(found(read)),
                 },
             ));
         }
-        by_number(&mut named, |(operation, _)| operation.invoked);
-        let (named, all): (Vec<&Operation>, Vec<order::Operation>) = named.into_iter().unzip();
+        sort_by_u64(&mut named, |(operation, _)| operation.invoked);
+        let (named, all): (Vec<&Operation>, Vec<order::TimedOp>) = named.into_iter().unzip();
         let starts = match reads.first() {
             _ if is_known => vec![self.initial.values().copied().collect()],
-            Some(first) => self.starts(first.operation, found(first), &all, may_be_old),
+            Some(first) => self.initial_guesses(first.operation, found(first), &all, may_be_old),
             None => return Verdict::Valid,
         };
-        let mut share = meter.share();
-        let mut goes_on = |bytes| share.goes_on(bytes);
-        let mut first_doubt = None;
+        let mut share = budget.share();
+        let mut may_run = |bytes| share.resize(bytes);
+        let mut first_stuck = None;
         for start in &starts {
             let found = match may_be_old {
-                true => self.with_snapshots(start, &all, &mut goes_on),
-                false => order::find(start, &all, self.negative_balances, &mut goes_on),
+                true => self.with_snapshots(start, &all, &mut may_run),
+                false => order::find(start, &all, self.negative_balances, &mut may_run),
             };
             match found {
-                order::Found::Order => return Verdict::Valid,
-                order::Found::None(doubt) => first_doubt = first_doubt.or(Some(doubt)),
-                order::Found::Ended => return Verdict::Unknown(Limit::of(meter, "")),
+                order::BankResult::Order => return Verdict::Valid,
+                order::BankResult::None(stuck) => first_stuck = first_stuck.or(Some(stuck)),
+                order::BankResult::Ended => {
+                    return Verdict::Unknown(Limit::from_budget(budget, ""));
+                }
             }
         }
-        match (first_doubt, reads.first()) {
+        match (first_stuck, reads.first()) {
             _ if starts.len() >= STARTS_MAX => {
                 Verdict::unknown("too many transfers overlap the first read")
             }
-            (Some(doubt), _) => Verdict::Invalid(unordered(&named, &doubt)),
+            (Some(stuck), _) => Verdict::Invalid(order_witness(&named, &stuck)),
             (None, first) => Verdict::Invalid(Witness {
-                anomaly: Wrong::NegativeValue,
+                anomaly: BankAnomaly::NegativeValue,
                 why: "whatever the accounts held at first, the transfers before the first read overdrew one"
                     .to_owned(),
                 operations: first.iter().map(|read| read.operation.invoked).collect(),
@@ -517,22 +519,22 @@ impl Bank {
 
     /// What the accounts can have held at first if this was `found` by the first read that
     /// completed, the likeliest first.
-    fn starts(
+    fn initial_guesses(
         &self,
         first: &Operation,
         found: Vec<i64>,
-        all: &[order::Operation],
+        all: &[order::TimedOp],
         may_be_old: bool,
     ) -> Vec<Vec<i64>> {
         let mut start = found;
         let mut others = Vec::new();
         for operation in all {
-            let order::Does::Transfer(transfer) = operation.does else {
+            let order::BankKind::Transfer(transfer) = operation.kind else {
                 continue;
             };
             let is_over = operation.completed.is_some_and(|at| at < first.invoked);
             if is_over {
-                transfer.carry_out(&mut start, -1);
+                transfer.apply(&mut start, -1);
             }
             if is_over && may_be_old {
                 others.push((transfer, 1));
@@ -541,12 +543,12 @@ impl Bank {
             }
         }
         let mut starts = vec![start];
-        let mut met: FxHashSet<Vec<i64>> = starts.iter().cloned().collect();
+        let mut seen: FxHashSet<Vec<i64>> = starts.iter().cloned().collect();
         for (transfer, times) in others {
             for place in 0..starts.len() {
                 let mut start = starts[place].clone();
-                transfer.carry_out(&mut start, times);
-                if starts.len() < STARTS_MAX && met.insert(start.clone()) {
+                transfer.apply(&mut start, times);
+                if starts.len() < STARTS_MAX && seen.insert(start.clone()) {
                     starts.push(start);
                 }
             }
@@ -562,24 +564,24 @@ impl Bank {
     fn with_snapshots(
         &self,
         start: &[i64],
-        all: &[order::Operation],
-        goes_on: &mut dyn FnMut(usize) -> bool,
-    ) -> order::Found {
+        all: &[order::TimedOp],
+        may_run: &mut dyn FnMut(usize) -> bool,
+    ) -> order::BankResult {
         let may_overdraw = self.negative_balances;
-        let mut found = order::find(start, all, may_overdraw, goes_on);
+        let mut found = order::find(start, all, may_overdraw, may_run);
         for age in AGES {
-            let order::Found::None(order::Doubt { read, .. }) = found else {
+            let order::BankResult::None(order::StuckAt { read, .. }) = found else {
                 break;
             };
             // It may have found what never was there, whatever others found.
-            if matches!(all[read].does, order::Does::Read(_)) {
+            if matches!(all[read].kind, order::BankKind::Read(_)) {
                 let alone = |place| (place == read).then_some(u64::MAX);
-                let alone = with_old_reads(start, all, &alone, true, goes_on);
-                if matches!(alone, order::Found::None(_)) {
+                let alone = with_old_reads(start, all, &alone, true, may_run);
+                if matches!(alone, order::BankResult::None(_)) {
                     return alone;
                 }
             }
-            found = with_old_reads(start, all, &|_| Some(age), may_overdraw, goes_on);
+            found = with_old_reads(start, all, &|_| Some(age), may_overdraw, may_run);
         }
         found
     }
@@ -589,27 +591,27 @@ impl Bank {
 /// began; reads that have no such `age` are left out.
 fn with_old_reads(
     start: &[i64],
-    all: &[order::Operation],
+    all: &[order::TimedOp],
     age: &dyn Fn(usize) -> Option<u64>,
     may_overdraw: bool,
-    goes_on: &mut dyn FnMut(usize) -> bool,
-) -> order::Found {
-    let older = |(place, operation): (usize, &order::Operation)| {
-        let age = match operation.does {
-            order::Does::Read(_) => age(place)?,
-            order::Does::Transfer(_) => 0,
+    may_run: &mut dyn FnMut(usize) -> bool,
+) -> order::BankResult {
+    let older = |(place, operation): (usize, &order::TimedOp)| {
+        let age = match operation.kind {
+            order::BankKind::Read(_) => age(place)?,
+            order::BankKind::Transfer(_) => 0,
         };
         let mut operation = operation.clone();
         operation.invoked = operation.invoked.saturating_sub(age);
         Some((place, operation))
     };
-    let mut older: Vec<(usize, order::Operation)> =
+    let mut older: Vec<(usize, order::TimedOp)> =
         all.iter().enumerate().filter_map(older).collect();
-    by_number(&mut older, |(_, operation)| operation.invoked);
-    let (places, older): (Vec<usize>, Vec<order::Operation>) = older.into_iter().unzip();
-    match order::find(start, &older, may_overdraw, goes_on) {
-        order::Found::None(doubt) => order::Found::None(order::Doubt {
-            read: places[doubt.read],
+    sort_by_u64(&mut older, |(_, operation)| operation.invoked);
+    let (places, older): (Vec<usize>, Vec<order::TimedOp>) = older.into_iter().unzip();
+    match order::find(start, &older, may_overdraw, may_run) {
+        order::BankResult::None(stuck) => order::BankResult::None(order::StuckAt {
+            read: places[stuck.read],
             missing: None,
         }),
         found => found,
@@ -618,30 +620,30 @@ fn with_old_reads(
 
 /// What is wrong with a read that no order accounts for, perhaps since it lacks a
 /// transfer; or with a transfer.
-fn unordered(operations: &[&Operation], doubt: &order::Doubt) -> Witness {
-    let missing = doubt.missing.map(|place| operations[place]);
+fn order_witness(operations: &[&Operation], stuck: &order::StuckAt) -> Witness {
+    let missing = stuck.missing.map(|place| operations[place]);
     let (anomaly, why) = match missing {
         Some(transfer) => {
             let why = format!(
                 "a read missed the transfer {}, which had completed before it began",
                 transfer.argument
             );
-            (Wrong::MissingTransfer, why)
+            (BankAnomaly::MissingTransfer, why)
         }
-        None if operations[doubt.read].f == TRANSFER => {
+        None if operations[stuck.read].f == TRANSFER => {
             let why = format!(
                 "the transfer {} succeeded, but no order leaves enough money in the account",
-                operations[doubt.read].argument
+                operations[stuck.read].argument
             );
-            (Wrong::NegativeValue, why)
+            (BankAnomaly::NegativeValue, why)
         }
         None => {
             let why =
                 "no order of the transfers explains the balances that a read found".to_owned();
-            (Wrong::NoOrder, why)
+            (BankAnomaly::NoOrder, why)
         }
     };
-    let shown = std::iter::once(operations[doubt.read]).chain(missing);
+    let shown = std::iter::once(operations[stuck.read]).chain(missing);
     Witness {
         anomaly,
         why,
@@ -649,14 +651,14 @@ fn unordered(operations: &[&Operation], doubt: &order::Doubt) -> Witness {
     }
 }
 
-impl Transfer<'_> {
+impl TransferOp<'_> {
     fn changes_nothing(&self) -> bool {
         self.amount == 0 || self.from == self.to
     }
 }
 
-impl Finding {
-    fn witness(self, read: &Read<'_>, transfers: &[Transfer<'_>]) -> Witness {
+impl BadRead {
+    fn witness(self, read: &BankRead<'_>, transfers: &[TransferOp<'_>]) -> Witness {
         let mut operations = vec![read.operation.invoked];
         let torn = transfers
             .iter()
@@ -671,8 +673,8 @@ impl Finding {
 
     /// Whether a read that saw one end of a transfer and not the other would be
     /// wrong by as much.
-    fn may_explain(&self, transfer: &Transfer<'_>, read: &Read<'_>) -> bool {
-        let Transfer {
+    fn may_explain(&self, transfer: &TransferOp<'_>, read: &BankRead<'_>) -> bool {
+        let TransferOp {
             operation, amount, ..
         } = transfer;
         let began = Some(operation.invoked) < read.operation.completed;
@@ -682,6 +684,9 @@ impl Finding {
         is_as_much && began && !is_over && operation.outcome != Outcome::Fail
     }
 }
+
+#[doc(hidden)] // former names
+pub use self::BankAnomaly as Wrong;
 
 #[cfg(test)]
 mod tests {
@@ -719,11 +724,11 @@ mod tests {
 
     fn said(seen: &[(&str, i64)], expected: &Expect) {
         let report = check(&bank(Kind::Ok, map(seen)), &Options::default()).expect("a bank");
-        let said = match report.verdict {
+        let parsed = match report.verdict {
             Verdict::Invalid(witness) => witness.to_string(),
             other => format!("{other:?}"),
         };
-        expected.assert_eq(&said);
+        expected.assert_eq(&parsed);
     }
 
     #[test]
@@ -859,8 +864,8 @@ mod tests {
             ("&move 0,1,3; move 1,0,3; read 0,3", "valid"),
             ("&move 0,1,4; move 1,0,4; read 0,3", "negative-value"),
         ] {
-            let said = judged(r#"{"0":0,"1":3}"#, text, false);
-            assert_eq!(said, expected, "{text}");
+            let parsed = judged(r#"{"0":0,"1":3}"#, text, false);
+            assert_eq!(parsed, expected, "{text}");
         }
     }
 
@@ -887,8 +892,8 @@ mod tests {
             ("&move 0,1,1; move 1,0,2; &read 2,3; read 5,0", "no-order"),
             ("read 2,3; move 0,1,1", "no-order"),
         ] {
-            let said = judged(r#"{"0":3,"1":2}"#, text, true);
-            assert_eq!(said, expected, "{text}");
+            let parsed = judged(r#"{"0":3,"1":2}"#, text, true);
+            assert_eq!(parsed, expected, "{text}");
         }
     }
 
@@ -933,11 +938,11 @@ mod tests {
 
     fn decided(history: &History, expected: &Expect) {
         let report = decide(history, &Options::default(), &Limits::default()).expect("a bank");
-        let said = match report.verdict {
+        let parsed = match report.verdict {
             Verdict::Invalid(witness) => witness.to_string(),
             other => format!("{other:?}"),
         };
-        expected.assert_eq(&said);
+        expected.assert_eq(&parsed);
     }
 
     #[test]

@@ -5,12 +5,12 @@ use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 use tribunal_histories::Nil;
 use tribunal_histories::transactions::atoms::Atom;
-use tribunal_histories::transactions::{Does, Fate, Seen, Transactions};
+use tribunal_histories::transactions::{MicroEffect, ReadResult, Transactions, TxnOutcome};
 
-use super::level::{Guarantee, KeepsTo, Level};
-use super::{Case, order};
+use super::level::{ExtraOrder, Guarantee, Level};
+use super::{Analysis, order};
 use crate::Limits;
-use crate::linearizability::meter::Meter;
+use crate::linearizability::budget::Budget;
 
 /// Transactions in an order in which every read finds what it saw.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,7 +22,7 @@ pub struct Certificate {
     pub order: Vec<u64>,
 }
 
-impl Case<'_> {
+impl Analysis<'_> {
     /// An order that shows a level, if one is found within limits. Of a level that no order
     /// alone shows it is one for the next stronger that has one.
     pub fn certificate(&self, level: Level, limits: &Limits) -> Option<Certificate> {
@@ -36,8 +36,8 @@ impl Case<'_> {
             ..level
         };
         let versions = self.versions_for(level)?;
-        match order::find(versions, level, &Meter::new(limits)) {
-            order::Found::Order(order) => {
+        match order::find(versions, level, &Budget::new(limits)) {
+            order::OrderResult::Order(order) => {
                 let halves = if level.guarantee.has_snapshots() {
                     2
                 } else {
@@ -55,7 +55,7 @@ impl Case<'_> {
 }
 
 /// A store while transactions are carried out.
-struct Store<'a> {
+struct ReplayStore<'a> {
     all: &'a Transactions,
     nil: Nil,
     /// By key, what was written or appended, and at which step.
@@ -73,7 +73,7 @@ impl Certificate {
             .zip(&all.txns)
             .map(|(number, txn)| (txn.invoked, number));
         let numbers: FxHashMap<u64, usize> = numbers.collect();
-        let mut store = Store {
+        let mut store = ReplayStore {
             all,
             nil,
             held: vec![Vec::new(); all.keys.len()],
@@ -94,7 +94,7 @@ impl Certificate {
                 began_last = began_last.max(txn.invoked);
                 let before = last[txn.process as usize].replace(number);
                 let is_next = before.is_none_or(|before| before < number && ended[before]);
-                if self.level.keeps_to >= KeepsTo::Sessions && !is_next {
+                if self.level.keeps_to >= ExtraOrder::Sessions && !is_next {
                     return wrong("it comes before what its client did before");
                 }
                 if self.level.guarantee.has_snapshots() {
@@ -104,21 +104,25 @@ impl Certificate {
             if std::mem::replace(&mut ended[number], true) {
                 return wrong("it has taken effect before");
             }
-            let completed = txn.completed().filter(|_| txn.fate == Fate::Committed);
-            if self.level.keeps_to == KeepsTo::Time && completed.is_some_and(|it| it < began_last) {
+            let completed = txn
+                .completed()
+                .filter(|_| txn.fate == TxnOutcome::Committed);
+            if self.level.keeps_to == ExtraOrder::Time
+                && completed.is_some_and(|it| it < began_last)
+            {
                 return wrong("it had completed before another began that comes first");
             }
-            if txn.fate == Fate::Aborted {
+            if txn.fate == TxnOutcome::Aborted {
                 return wrong("it was aborted");
             }
             let since = begun[number].unwrap_or(now);
             let may_overlap = self.level.guarantee == Guarantee::Prefix;
-            if let Err(why) = store.carry_out(number as u32, since, now, may_overlap) {
+            if let Err(why) = store.execute(number as u32, since, now, may_overlap) {
                 return wrong(&why);
             }
         }
         let is_missing =
-            |number: &usize| all.txns[*number].fate == Fate::Committed && !ended[*number];
+            |number: &usize| all.txns[*number].fate == TxnOutcome::Committed && !ended[*number];
         match (0..all.txns.len()).find(is_missing) {
             Some(number) => Err(format!(
                 "transaction {} is missing",
@@ -129,9 +133,9 @@ impl Certificate {
     }
 }
 
-impl Store<'_> {
+impl ReplayStore<'_> {
     /// Carries a transaction out that sees what was there at one step, and writes at another.
-    fn carry_out(
+    fn execute(
         &mut self,
         txn: u32,
         since: usize,
@@ -145,24 +149,24 @@ impl Store<'_> {
             let held = &self.held[key as usize];
             let visible = held.partition_point(|&(step, _)| step <= since);
             let seen = match all.does(place) {
-                Does::Writes(_) if visible < held.len() && !may_overlap => {
+                MicroEffect::Writes(_) if visible < held.len() && !may_overlap => {
                     return Err(format!("{} was written meanwhile", all.name(key)));
                 }
-                Does::Writes(value) => {
+                MicroEffect::Writes(value) => {
                     own.push((key, value));
                     continue;
                 }
-                Does::Reads(seen) => seen,
+                MicroEffect::Reads(seen) => seen,
             };
             let mine = own.iter().filter(|(it, _)| *it == key).map(|it| it.1);
             let mut there = held[..visible].iter().map(|it| it.1).chain(mine);
             let is_right = match seen {
-                Seen::Unknown => true,
-                Seen::Nothing if self.nil == Nil::Unknown => true,
-                Seen::List(list) => there.eq(list.iter().copied()),
-                Seen::Nothing if all.is_list(key) => there.next().is_none(),
-                Seen::Nothing => there.last().unwrap_or(all.initial) == all.initial,
-                Seen::Value(value) => there.last().unwrap_or(all.initial) == value,
+                ReadResult::Unknown => true,
+                ReadResult::Nothing if self.nil == Nil::Unknown => true,
+                ReadResult::List(list) => there.eq(list.iter().copied()),
+                ReadResult::Nothing if all.is_list(key) => there.next().is_none(),
+                ReadResult::Nothing => there.last().unwrap_or(all.initial) == all.initial,
+                ReadResult::Value(value) => there.last().unwrap_or(all.initial) == value,
             };
             if !is_right {
                 return Err(format!("{} finds something else", all.shown(place)));

@@ -14,22 +14,22 @@ use std::collections::VecDeque;
 
 use super::anomaly::{Anomaly, CycleKind};
 use super::graph::{
-    Components, Edge, Graph, Kinds, ON, Outline, RT, RW, SO, UW, WR, WW, Walk, components,
-    in_order, positions,
+    BareGraph, Edge, EdgeMask, ON, RT, RW, SO, SccMap, TxnGraph, UW, WR, WW, WalkRule, find_sccs,
+    positions, toposort,
 };
-use super::level::{Guarantee, KeepsTo, Level};
+use super::level::{ExtraOrder, Guarantee, Level};
 use super::nonadjacent;
 
 /// As many edges are looked at for the shortest cycle of a kind.
 const EDGES_MAX: u64 = 50_000_000;
 
 /// A read-write edge of a transaction that only reads, where that matters.
-pub(super) const RO: Kinds = 128;
+pub(super) const RO: EdgeMask = 128;
 /// Read-write edges of all.
-const MISSED: Kinds = RW | RO;
+const ANY_RW: EdgeMask = RW | RO;
 
 /// What is said of the cycles that a level forbids.
-pub(super) enum Found {
+pub(super) enum CycleResult {
     /// There is none.
     None,
     /// The plainest: its edges, by place, each from where the one before leads.
@@ -39,17 +39,17 @@ pub(super) enum Found {
 }
 
 /// The edges that a level has beside those of versions.
-pub(super) const fn beside(keeps_to: KeepsTo) -> Kinds {
+pub(super) const fn extra_edges(keeps_to: ExtraOrder) -> EdgeMask {
     match keeps_to {
-        KeepsTo::Nothing => ON,
-        KeepsTo::Sessions => ON | SO,
-        KeepsTo::Time => ON | SO | RT,
+        ExtraOrder::Nothing => ON,
+        ExtraOrder::Sessions => ON | SO,
+        ExtraOrder::Time => ON | SO | RT,
     }
 }
 
 /// The edges that say what one version owes another: an update that is lost may have come
 /// later than the next version.
-const fn dependencies(guarantee: Guarantee) -> Kinds {
+const fn dependencies(guarantee: Guarantee) -> EdgeMask {
     use Guarantee::*;
     match guarantee {
         ReadUncommitted => WW,
@@ -65,33 +65,33 @@ const fn dependencies(guarantee: Guarantee) -> Kinds {
 
 /// The closed ways that a guarantee forbids; of some guarantees not all of them, and of others
 /// more than it forbids.
-fn walk(guarantee: Guarantee, beside: Kinds) -> Walk {
-    let back = dependencies(guarantee) | beside;
+fn forbidden_walk(guarantee: Guarantee, extra: EdgeMask) -> WalkRule {
+    let back = dependencies(guarantee) | extra;
     match guarantee {
         // No two read-write edges in a row (Cerone & Gotsman 2018, theorem 10).
         Guarantee::SnapshotIsolation | Guarantee::ParallelSnapshotIsolation => {
-            Walk::new(2, |state, kind| match kind {
+            WalkRule::new(2, |state, kind| match kind {
                 RW => (state == 0).then_some(1),
                 ON => Some(state),
                 _ => (kind & back != 0).then_some(0),
             })
         }
         // And each after something that was seen (Cerone et al. 2017, fig. 4).
-        Guarantee::Prefix => Walk::new(2, |state, kind| match kind {
+        Guarantee::Prefix => WalkRule::new(2, |state, kind| match kind {
             RW => (state == 1).then_some(0),
             ON => Some(state),
             WW => Some(0),
             _ => (kind & back != 0).then_some(1),
         }),
         Guarantee::UpdateSerializable | Guarantee::RepeatableRead | Guarantee::Serializable => {
-            Walk::along(back | MISSED)
+            WalkRule::along(back | ANY_RW)
         }
-        _ => Walk::along(back),
+        _ => WalkRule::along(back),
     }
 }
 
 /// Whether some cycles with read-write edges are forbidden by their kinds alone.
-const fn forbids_what_is_missed(guarantee: Guarantee) -> bool {
+const fn forbids_rw_cycles(guarantee: Guarantee) -> bool {
     use Guarantee::*;
     !matches!(
         guarantee,
@@ -111,92 +111,98 @@ pub(super) const fn is_decided_by_kinds(guarantee: Guarantee) -> bool {
 }
 
 /// Whether there may be a cycle that the level forbids, which [`find`] then tells.
-pub(super) fn may_have(links: &Outline, level: Level) -> bool {
-    components(links, &walk(level.guarantee, beside(level.keeps_to))).has_cycle
+pub(super) fn may_exist(links: &BareGraph, level: Level) -> bool {
+    find_sccs(
+        links,
+        &forbidden_walk(level.guarantee, extra_edges(level.keeps_to)),
+    )
+    .has_cycle
 }
 
 /// The plainest cycle in the graph that the level forbids.
-pub(super) fn find(graph: &Graph, level: Level) -> Found {
-    for keeps_to in [KeepsTo::Nothing, KeepsTo::Sessions, KeepsTo::Time] {
+pub(super) fn find(graph: &TxnGraph, level: Level) -> CycleResult {
+    for keeps_to in [ExtraOrder::Nothing, ExtraOrder::Sessions, ExtraOrder::Time] {
         if keeps_to > level.keeps_to {
             break;
         }
-        match find_beside(graph, beside(keeps_to), level.guarantee) {
-            Found::None => {}
+        match find_with(graph, extra_edges(keeps_to), level.guarantee) {
+            CycleResult::None => {}
             found => return found,
         }
     }
-    Found::None
+    CycleResult::None
 }
 
 /// The plainest cycle, whatever it has of these kinds of edges.
-fn find_beside(graph: &Graph, beside: Kinds, guarantee: Guarantee) -> Found {
-    let whole = components(&graph.outline(), &walk(guarantee, beside));
+fn find_with(graph: &TxnGraph, extra: EdgeMask, guarantee: Guarantee) -> CycleResult {
+    let whole = find_sccs(&graph.outline(), &forbidden_walk(guarantee, extra));
     if !whole.has_cycle {
-        return Found::None;
+        return CycleResult::None;
     }
     let dependencies = dependencies(guarantee);
     for (closing, back) in [(WW | UW, dependencies & !WR), (WR, dependencies)] {
-        let back = back | beside;
+        let back = back | extra;
         let components = graph.components(back);
         if components.has_cycle
-            && let (Some(edges), _) = Search::new(graph, &components, back, None).shortest(closing)
+            && let (Some(edges), _) =
+                CycleSearch::new(graph, &components, back, None).shortest(closing)
         {
-            return Found::Cycle(edges);
+            return CycleResult::Cycle(edges);
         }
     }
-    if !forbids_what_is_missed(guarantee) {
-        return Found::None;
+    if !forbids_rw_cycles(guarantee) {
+        return CycleResult::None;
     }
-    let back = dependencies | beside;
-    let whole = graph.components(back | MISSED);
+    let back = dependencies | extra;
+    let whole = graph.components(back | ANY_RW);
     if guarantee == Guarantee::Prefix {
-        let edges = nonadjacent::find(graph, &whole, &walk(guarantee, beside));
-        return edges.map_or(Found::None, Found::Cycle);
+        let edges = nonadjacent::find(graph, &whole, &forbidden_walk(guarantee, extra));
+        return edges.map_or(CycleResult::None, CycleResult::Cycle);
     }
-    let ranks_of_back = Some(ranks(graph, back));
-    let (single, has_ended) = Search::new(graph, &whole, back, ranks_of_back).shortest(MISSED);
+    let ranks_of_back = Some(topo_ranks(graph, back));
+    let (single, has_ended) = CycleSearch::new(graph, &whole, back, ranks_of_back).shortest(ANY_RW);
     if let Some(edges) = single {
-        return Found::Cycle(edges);
+        return CycleResult::Cycle(edges);
     }
     match guarantee {
-        Guarantee::ParallelSnapshotIsolation if has_ended => return Found::Ended,
-        Guarantee::ParallelSnapshotIsolation => return Found::None,
+        Guarantee::ParallelSnapshotIsolation if has_ended => return CycleResult::Ended,
+        Guarantee::ParallelSnapshotIsolation => return CycleResult::None,
         Guarantee::UpdateSerializable => {
             let back = back | RW;
             let among_updates = graph.components(back);
             let (edges, has_ended) = match among_updates.has_cycle {
-                true => Search::new(graph, &among_updates, back, None).shortest(RW),
+                true => CycleSearch::new(graph, &among_updates, back, None).shortest(RW),
                 false => {
                     let whole = graph.components(back | RO);
-                    Search::new(graph, &whole, back, Some(ranks(graph, back))).shortest(RO)
+                    CycleSearch::new(graph, &whole, back, Some(topo_ranks(graph, back)))
+                        .shortest(RO)
                 }
             };
             return match edges {
-                Some(edges) => Found::Cycle(edges),
-                None if has_ended => Found::Ended,
-                None => Found::None,
+                Some(edges) => CycleResult::Cycle(edges),
+                None if has_ended => CycleResult::Ended,
+                None => CycleResult::None,
             };
         }
         _ => {}
     }
-    let snapshots = walk(Guarantee::SnapshotIsolation, beside);
+    let snapshots = forbidden_walk(Guarantee::SnapshotIsolation, extra);
     if let Some(edges) = nonadjacent::find(graph, &whole, &snapshots) {
-        return Found::Cycle(edges);
+        return CycleResult::Cycle(edges);
     }
     match shortest(graph, &whole, RW | back, RW) {
-        Some(edges) if guarantee != Guarantee::SnapshotIsolation => Found::Cycle(edges),
-        _ => Found::None,
+        Some(edges) if guarantee != Guarantee::SnapshotIsolation => CycleResult::Cycle(edges),
+        _ => CycleResult::None,
     }
 }
 
 /// The name of a cycle, by its edges.
-pub(super) fn named(graph: &Graph, edges: &[u32]) -> Anomaly {
+pub(super) fn classify(graph: &TxnGraph, edges: &[u32]) -> Anomaly {
     let kinds = edges.iter().map(|&at| graph.edges[at as usize].kind);
     let all = kinds.clone().fold(0, |all, kind| all | kind);
-    let is_anti = |kind: Kinds| kind & MISSED != 0;
+    let is_anti = |kind: EdgeMask| kind & ANY_RW != 0;
     // What leads on belongs to the edge before.
-    let steps: Vec<Kinds> = kinds.filter(|&kind| kind != ON).collect();
+    let steps: Vec<EdgeMask> = kinds.filter(|&kind| kind != ON).collect();
     let count = steps.iter().filter(|&&kind| is_anti(kind)).count();
     let next = steps.iter().cycle().skip(1);
     let mut pairs = steps.iter().zip(next);
@@ -218,93 +224,93 @@ pub(super) fn named(graph: &Graph, edges: &[u32]) -> Anomaly {
 }
 
 /// The shortest cycle with this edge, and otherwise with edges of these kinds.
-pub(super) fn through(graph: &Graph, closing: u32, back: Kinds) -> Option<Vec<u32>> {
+pub(super) fn shortest_through(graph: &TxnGraph, closing: u32, back: EdgeMask) -> Option<Vec<u32>> {
     let whole = graph.components(back | graph.edges[closing as usize].kind);
-    let mut search = Search::new(graph, &whole, back, None);
-    search.way(&graph.edges[closing as usize], u32::MAX)?;
+    let mut search = CycleSearch::new(graph, &whole, back, None);
+    search.cycle_length(&graph.edges[closing as usize], u32::MAX)?;
     Some(search.cycle(closing))
 }
 
 /// The shortest cycle of edges of these `kinds` that one of the kind `closing`
 /// closes.
 pub(super) fn shortest(
-    graph: &Graph,
-    components: &Components,
-    kinds: Kinds,
-    closing: Kinds,
+    graph: &TxnGraph,
+    components: &SccMap,
+    kinds: EdgeMask,
+    closing: EdgeMask,
 ) -> Option<Vec<u32>> {
-    Search::new(graph, components, kinds, None)
+    CycleSearch::new(graph, components, kinds, None)
         .shortest(closing)
         .0
 }
 
 /// A place for each vertex, such that edges of these kinds, which make no
 /// cycle, lead to later ones; close to the order of invocation.
-pub(super) fn ranks(graph: &Graph, kinds: Kinds) -> Vec<u32> {
-    let told: Vec<u32> = (0..graph.transactions).collect();
-    let order = in_order(&told, &[&graph.outline()], kinds);
+pub(super) fn topo_ranks(graph: &TxnGraph, kinds: EdgeMask) -> Vec<u32> {
+    let txns: Vec<u32> = (0..graph.transactions).collect();
+    let order = toposort(&txns, &[&graph.outline()], kinds);
     positions(&order, graph.vertices() as usize)
 }
 
 /// A search for the shortest cycle with an edge that closes it.
-struct Search<'a> {
-    graph: &'a Graph,
+struct CycleSearch<'a> {
+    graph: &'a TxnGraph,
     /// No cycle leaves its component.
-    components: &'a Components,
+    components: &'a SccMap,
     /// What leads back to where the closing edge begins.
-    back: Kinds,
+    back: EdgeMask,
     /// Where edges that lead back lead forward in this order.
     ranks: Option<Vec<u32>>,
     /// By vertex, how many transactions away it is, in which search, and by
     /// which edge.
-    reached: Vec<Reached>,
+    reached: Vec<BfsEntry>,
     searches: u32,
-    looked_at: u64,
+    visited: u64,
 }
 
 #[derive(Clone, Copy, Default)]
-struct Reached {
+struct BfsEntry {
     search: u32,
     distance: u32,
     by: u32,
 }
 
-impl<'a> Search<'a> {
+impl<'a> CycleSearch<'a> {
     fn new(
-        graph: &'a Graph,
-        components: &'a Components,
-        back: Kinds,
+        graph: &'a TxnGraph,
+        components: &'a SccMap,
+        back: EdgeMask,
         ranks: Option<Vec<u32>>,
     ) -> Self {
-        Search {
+        CycleSearch {
             graph,
             components,
             back,
             ranks,
-            reached: vec![Reached::default(); graph.vertices() as usize],
+            reached: vec![BfsEntry::default(); graph.vertices() as usize],
             searches: 0,
-            looked_at: 0,
+            visited: 0,
         }
     }
 
     /// The shortest cycle that an edge of these kinds closes, and whether the search was ended
     /// before all were tried.
-    fn shortest(mut self, closing: Kinds) -> (Option<Vec<u32>>, bool) {
+    fn shortest(mut self, closing: EdgeMask) -> (Option<Vec<u32>>, bool) {
         let mut best: Option<Vec<u32>> = None;
         let mut length = u32::MAX;
         for (at, edge) in (0..).zip(&self.graph.edges) {
             let is_closing = edge.kind & closing != 0 && self.may_lead(edge.to, edge.from);
-            if !is_closing || !self.components.are_joined(edge.from, edge.to) {
+            if !is_closing || !self.components.same_scc(edge.from, edge.to) {
                 continue;
             }
-            if let Some(transactions) = self.way(edge, length) {
+            if let Some(transactions) = self.cycle_length(edge, length) {
                 length = transactions;
                 best = Some(self.cycle(at));
             }
             if length <= 2 {
                 break;
             }
-            if self.looked_at > EDGES_MAX {
+            if self.visited > EDGES_MAX {
                 return (best, true);
             }
         }
@@ -317,22 +323,22 @@ impl<'a> Search<'a> {
     }
 
     /// How many transactions the shortest cycle with this edge has, if fewer.
-    fn way(&mut self, closing: &Edge, fewer: u32) -> Option<u32> {
+    fn cycle_length(&mut self, closing: &Edge, fewer: u32) -> Option<u32> {
         self.searches += 1;
         self.reach(closing.to, self.weight(closing.to), u32::MAX);
         let mut queue = VecDeque::from([closing.to]);
         while let Some(vertex) = queue.pop_front() {
-            let Reached { distance, .. } = self.reached[vertex as usize];
+            let BfsEntry { distance, .. } = self.reached[vertex as usize];
             if vertex == closing.from {
                 return Some(distance);
             }
-            for at in self.graph.from(vertex) {
-                self.looked_at += 1;
+            for at in self.graph.edges_from(vertex) {
+                self.visited += 1;
                 let Edge { to, kind, .. } = self.graph.edges[at as usize];
                 let weight = self.weight(to);
                 let leads = kind & self.back != 0
                     && distance + weight < fewer
-                    && self.components.are_joined(to, closing.from)
+                    && self.components.same_scc(to, closing.from)
                     && (to == closing.from || self.may_lead(to, closing.from))
                     && self.is_nearer(to, distance + weight);
                 if !leads {
@@ -359,7 +365,7 @@ impl<'a> Search<'a> {
     }
 
     fn reach(&mut self, vertex: u32, distance: u32, by: u32) {
-        self.reached[vertex as usize] = Reached {
+        self.reached[vertex as usize] = BfsEntry {
             search: self.searches,
             distance,
             by,

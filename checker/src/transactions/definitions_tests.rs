@@ -13,8 +13,8 @@ use proptest::test_runner::TestRunner;
 use tribunal_histories::generate::transactions::{Object, Shape, history};
 use tribunal_histories::{History, Operation, Outcome, Value};
 
-use super::level::{Guarantee, KeepsTo};
-use super::oracle_tests::{self, isolations, spoiled};
+use super::differential_tests::{self, isolations, spoiled};
+use super::level::{ExtraOrder, Guarantee};
 use super::{Level, Options, decide};
 use crate::{Limits, Verdict};
 
@@ -210,9 +210,11 @@ impl Candidate<'_> {
                     .completed
                     .filter(|_| matches!(txn.outcome, Outcome::Ok(_)));
                 before[one][other] = match level.keeps_to {
-                    KeepsTo::Nothing => false,
-                    KeepsTo::Sessions => txn.process == next.process && txn.invoked < next.invoked,
-                    KeepsTo::Time => completed.is_some_and(|at| at < next.invoked),
+                    ExtraOrder::Nothing => false,
+                    ExtraOrder::Sessions => {
+                        txn.process == next.process && txn.invoked < next.invoked
+                    }
+                    ExtraOrder::Time => completed.is_some_and(|at| at < next.invoked),
                 };
             }
         }
@@ -397,7 +399,7 @@ fn no_level_holds_where_a_weaker_one_fails(part: u32) {
             source_file: Some(file!()),
             ..ProptestConfig::with_cases(10_000 / part)
         });
-        let result = runner.run(&oracle_tests::histories(object), |history| {
+        let result = runner.run(&differential_tests::histories(object), |history| {
             let verdict = |level| {
                 let report = decide(&history, &Options::new(level), &Limits::default());
                 report.expect("transactions").verdict

@@ -3,31 +3,35 @@
 use tribunal_histories::Value;
 use tribunal_histories::transactions::Transactions;
 
-use super::anomaly::{Anomaly, Evidence};
-use super::cycles::{RO, named};
-use super::graph::{Edge, Graph, Kinds, RT, RW, SO, UW, WR, WW};
-use super::told::Link;
-use super::versions::written;
+use super::anomaly::{Anomaly, TxnEvidence};
+use super::cycles::{RO, classify};
+use super::graph::{Edge, EdgeMask, RT, RW, SO, TxnGraph, UW, WR, WW};
+use super::versions::show_write;
+use super::witness::Link;
 use crate::brief;
 
 /// A step of a cycle: one transaction stands before another. Its first edge and its last one.
-pub(super) type Step = [Edge; 2];
+pub(super) type CycleStep = [Edge; 2];
 
 /// The name of a cycle with these edges, and why each of its transactions stands before the next.
-pub(super) fn evidence(all: &Transactions, graph: &Graph, cycle: &[u32]) -> (Anomaly, Evidence) {
-    let steps = shortened(all, steps(graph, cycle));
-    (named(graph, cycle), of_steps(all, &steps))
+pub(super) fn evidence(
+    all: &Transactions,
+    graph: &TxnGraph,
+    cycle: &[u32],
+) -> (Anomaly, TxnEvidence) {
+    let steps = merge_steps(all, cycle_steps(graph, cycle));
+    (classify(graph, cycle), of_steps(all, &steps))
 }
 
 /// The same of steps that are known.
-pub(super) fn of_steps(all: &Transactions, steps: &[Step]) -> Evidence {
+pub(super) fn of_steps(all: &Transactions, steps: &[CycleStep]) -> TxnEvidence {
     let count = steps.len();
     let explained = (0..).zip(steps).map(|(place, step)| {
         let (one, other) = (place + 1, (place + 1) % count + 1);
-        explained(all, step, one, other)
+        explain_step(all, step, one, other)
     });
     let (links, why) = explained.unzip();
-    Evidence {
+    TxnEvidence {
         why,
         transactions: steps.iter().map(|[front, _]| front.from).collect(),
         links,
@@ -35,10 +39,10 @@ pub(super) fn of_steps(all: &Transactions, steps: &[Step]) -> Evidence {
 }
 
 /// Transactions in the order in which they are named: T1, T2 and so on.
-pub(super) struct Numbers(pub(super) Vec<u32>);
+pub(super) struct TxnLabels(pub(super) Vec<u32>);
 
-impl Numbers {
-    pub(super) fn of(&mut self, txn: u32) -> usize {
+impl TxnLabels {
+    pub(super) fn label(&mut self, txn: u32) -> usize {
         let place = self.0.iter().position(|&it| it == txn);
         place.unwrap_or_else(|| {
             self.0.push(txn);
@@ -48,29 +52,29 @@ impl Numbers {
 }
 
 /// Why each transaction on a way, from one to another, stands before the next.
-pub(super) fn way(
+pub(super) fn explain_path(
     all: &Transactions,
-    graph: &Graph,
+    graph: &TxnGraph,
     edges: &[Edge],
-    numbers: &mut Numbers,
+    labels: &mut TxnLabels,
 ) -> Vec<String> {
     let steps = between_transactions(graph, edges).into_iter();
     let explained = steps.map(|step| {
-        let (one, other) = (numbers.of(step[0].from), numbers.of(step[1].to));
-        explained(all, &step, one, other).1
+        let (one, other) = (labels.label(step[0].from), labels.label(step[1].to));
+        explain_step(all, &step, one, other).1
     });
     explained.collect()
 }
 
 /// The steps from transaction to transaction, whatever lies between them.
-fn steps(graph: &Graph, cycle: &[u32]) -> Vec<Step> {
+fn cycle_steps(graph: &TxnGraph, cycle: &[u32]) -> Vec<CycleStep> {
     let mut edges: Vec<Edge> = cycle.iter().map(|&at| graph.edges[at as usize]).collect();
     let first = edges.iter().position(|it| graph.is_transaction(it.from));
     edges.rotate_left(first.unwrap_or(0));
     between_transactions(graph, &edges)
 }
 
-fn between_transactions(graph: &Graph, edges: &[Edge]) -> Vec<Step> {
+fn between_transactions(graph: &TxnGraph, edges: &[Edge]) -> Vec<CycleStep> {
     let is_over = |edge: &Edge, _: &Edge| !graph.is_transaction(edge.to);
     let steps = edges.chunk_by(is_over);
     steps
@@ -80,23 +84,23 @@ fn between_transactions(graph: &Graph, edges: &[Edge]) -> Vec<Step> {
 
 /// The same with one step where several go from version to version of one key:
 /// who comes before the next one comes before all after that.
-fn shortened(all: &Transactions, mut steps: Vec<Step>) -> Vec<Step> {
+fn merge_steps(all: &Transactions, mut steps: Vec<CycleStep>) -> Vec<CycleStep> {
     let key = |place: u32| all.micros[place as usize].key;
-    let is_any = |kind: Kinds, of: Kinds| kind & of != 0;
-    let goes_on = |one: &Step, other: &Step| {
+    let is_any = |kind: EdgeMask, of: EdgeMask| kind & of != 0;
+    let continues = |one: &CycleStep, other: &CycleStep| {
         is_any(one[0].kind, WW | UW | RW | RO)
             && is_any(other[0].kind, WW | UW)
             && key(one[1].back) == key(other[0].front)
     };
     let count = steps.len();
-    let begins = |place: &usize| !goes_on(&steps[(place + count - 1) % count], &steps[*place]);
+    let begins = |place: &usize| !continues(&steps[(place + count - 1) % count], &steps[*place]);
     let first = (0..count).find(begins);
     steps.rotate_left(first.unwrap_or(0));
-    let mut shorter: Vec<Step> = Vec::new();
+    let mut shorter: Vec<CycleStep> = Vec::new();
     for step in steps {
         match shorter.last_mut() {
             // A single transaction shows nothing.
-            Some(last) if goes_on(last, &step) && last[0].from != step[1].to => last[1] = step[1],
+            Some(last) if continues(last, &step) && last[0].from != step[1].to => last[1] = step[1],
             _ => shorter.push(step),
         }
     }
@@ -104,7 +108,12 @@ fn shortened(all: &Transactions, mut steps: Vec<Step>) -> Vec<Step> {
 }
 
 /// The edge that a step is, and why it is there.
-fn explained(all: &Transactions, [front, back]: &Step, from: usize, to: usize) -> (Link, String) {
+fn explain_step(
+    all: &Transactions,
+    [front, back]: &CycleStep,
+    from: usize,
+    to: usize,
+) -> (Link, String) {
     let mut link = Link {
         from,
         to,
@@ -134,7 +143,7 @@ fn explained(all: &Transactions, [front, back]: &Step, from: usize, to: usize) -
     } else {
         "wrote"
     };
-    let [first, second] = places.map(|place| written(all, place));
+    let [first, second] = places.map(|place| show_write(all, place));
     let why = match link.kind {
         "wr" => format!("T{from} {wrote} {first} to key {name}, and T{to} read it"),
         "ww" => format!("T{from} {wrote} {first} to key {name} before T{to} {wrote} {second}"),

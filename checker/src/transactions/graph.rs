@@ -8,28 +8,28 @@
 
 use std::ops::Range;
 
-use tribunal_histories::transactions::{Fate, Transactions};
+use tribunal_histories::transactions::{Transactions, TxnOutcome};
 
-use super::versions::Act;
-use crate::in_order::grouped;
+use super::versions::TxnOp;
+use crate::sort::bucket_sort;
 
 /// Sets of kinds of edges.
-pub(super) type Kinds = u8;
+pub(super) type EdgeMask = u8;
 /// Write-write: one version directly follows another, or comes later.
-pub(super) const WW: Kinds = 1;
+pub(super) const WW: EdgeMask = 1;
 /// Write-read: a version was read.
-pub(super) const WR: Kinds = 2;
+pub(super) const WR: EdgeMask = 2;
 /// Read-write (anti-dependency): a version was read, and a later one written.
-pub(super) const RW: Kinds = 4;
+pub(super) const RW: EdgeMask = 4;
 /// Real time: one completed before the other began.
-pub(super) const RT: Kinds = 8;
+pub(super) const RT: EdgeMask = 8;
 /// From a vertex between transactions on; it belongs to the edge before.
-pub(super) const ON: Kinds = 16;
+pub(super) const ON: EdgeMask = 16;
 /// Session order: one is its client's next after the other.
-pub(super) const SO: Kinds = 32;
+pub(super) const SO: EdgeMask = 32;
 /// Write-write, unless updates may be lost: who wrote upon what it had read wrote the next
 /// version.
-pub(super) const UW: Kinds = 64;
+pub(super) const UW: EdgeMask = 64;
 
 /// No micro-operation.
 pub(super) const NOWHERE: u32 = u32::MAX;
@@ -39,7 +39,7 @@ pub(super) const NOWHERE: u32 = u32::MAX;
 pub(super) struct Edge {
     pub(super) from: u32,
     pub(super) to: u32,
-    pub(super) kind: Kinds,
+    pub(super) kind: EdgeMask,
     /// The micro-operation of the one in front that shows it.
     pub(super) front: u32,
     /// The micro-operation of the other.
@@ -48,7 +48,7 @@ pub(super) struct Edge {
 
 impl Edge {
     /// An edge between two micro-operations, each with its transaction.
-    pub(super) fn new(kind: Kinds, (from, front): Act, (to, back): Act) -> Edge {
+    pub(super) fn new(kind: EdgeMask, (from, front): TxnOp, (to, back): TxnOp) -> Edge {
         Edge {
             from,
             to,
@@ -60,7 +60,7 @@ impl Edge {
 }
 
 /// The graph: transactions by number, then the vertices between them.
-pub(super) struct Graph {
+pub(super) struct TxnGraph {
     pub(super) transactions: u32,
     /// Edges, by where they begin.
     pub(super) edges: Vec<Edge>,
@@ -68,11 +68,11 @@ pub(super) struct Graph {
     begins: Vec<u32>,
 }
 
-impl Graph {
+impl TxnGraph {
     /// Edges that begin at the same vertex keep their order.
     pub(super) fn new(transactions: u32, vertices: u32, edges: Vec<Edge>) -> Self {
-        let (begins, edges) = grouped(vertices as usize, edges.iter().map(|it| (it.from, *it)));
-        Graph {
+        let (begins, edges) = bucket_sort(vertices as usize, edges.iter().map(|it| (it.from, *it)));
+        TxnGraph {
             transactions,
             edges,
             begins,
@@ -84,14 +84,18 @@ impl Graph {
     }
 
     /// The edges from a vertex, by place.
-    pub(super) fn from(&self, vertex: u32) -> Range<u32> {
+    pub(super) fn edges_from(&self, vertex: u32) -> Range<u32> {
         self.begins[vertex as usize]..self.begins[vertex as usize + 1]
     }
 
-    pub(super) fn outline(&self) -> Outline {
-        Outline {
+    pub(super) fn outline(&self) -> BareGraph {
+        BareGraph {
             begins: self.begins.clone(),
-            links: self.edges.iter().map(|it| link(it.to, it.kind)).collect(),
+            links: self
+                .edges
+                .iter()
+                .map(|it| pack_link(it.to, it.kind))
+                .collect(),
         }
     }
 
@@ -100,13 +104,13 @@ impl Graph {
     }
 
     /// The strongly connected components of the graph of these kinds of edges.
-    pub(super) fn components(&self, kinds: Kinds) -> Components {
-        components(&self.outline(), &Walk::along(kinds))
+    pub(super) fn components(&self, kinds: EdgeMask) -> SccMap {
+        find_sccs(&self.outline(), &WalkRule::along(kinds))
     }
 }
 
 /// The same without what shows an edge: a fifth of the size, to see whether there is a cycle.
-pub(super) struct Outline {
+pub(super) struct BareGraph {
     begins: Vec<u32>,
     /// Where each leads, with the number of its kind above that.
     links: Vec<u32>,
@@ -115,24 +119,24 @@ pub(super) struct Outline {
 /// The bits of a link that say where it leads.
 const TO_BITS: u32 = 29;
 
-const fn link(to: u32, kind: Kinds) -> u32 {
+const fn pack_link(to: u32, kind: EdgeMask) -> u32 {
     to | kind.trailing_zeros() << TO_BITS
 }
 
-impl Outline {
+impl BareGraph {
     pub(super) fn vertices(&self) -> u32 {
         self.begins.len() as u32 - 1
     }
 
     /// The links from a vertex, by place.
     #[inline]
-    pub(super) fn from(&self, vertex: u32) -> Range<u32> {
+    pub(super) fn edges_from(&self, vertex: u32) -> Range<u32> {
         self.begins[vertex as usize]..self.begins[vertex as usize + 1]
     }
 
     /// Where one leads, and as what.
     #[inline]
-    pub(super) fn link(&self, at: u32) -> (u32, Kinds) {
+    pub(super) fn link(&self, at: u32) -> (u32, EdgeMask) {
         let link = self.links[at as usize];
         (link & ((1 << TO_BITS) - 1), 1 << (link >> TO_BITS))
     }
@@ -141,10 +145,10 @@ impl Outline {
 /// The vertices in an order that edges of these kinds agree with, and otherwise as the transactions
 /// are `told`. What lies between transactions comes as soon as it can. Cycles are left out, with
 /// what follows them. The first graph has all vertices.
-pub(super) fn in_order(told: &[u32], graphs: &[&Outline], along: Kinds) -> Vec<u32> {
+pub(super) fn toposort(txns: &[u32], graphs: &[&BareGraph], along: EdgeMask) -> Vec<u32> {
     let leads = |vertex: u32| {
         let graphs = graphs.iter().filter(move |graph| vertex < graph.vertices());
-        let links = graphs.flat_map(move |graph| graph.from(vertex).map(|at| graph.link(at)));
+        let links = graphs.flat_map(move |graph| graph.edges_from(vertex).map(|at| graph.link(at)));
         links.filter_map(move |(to, kind)| (kind & along != 0).then_some(to))
     };
     let vertices = graphs[0].vertices();
@@ -153,10 +157,10 @@ pub(super) fn in_order(told: &[u32], graphs: &[&Outline], along: Kinds) -> Vec<u
         before[to as usize] += 1;
     }
     let mut order = Vec::with_capacity(before.len());
-    let mut was_asked = vec![false; before.len()];
+    let mut is_due = vec![false; before.len()];
     let mut ready = Vec::new();
-    for vertex in (told.len() as u32..vertices).chain(told.iter().copied()) {
-        was_asked[vertex as usize] = true;
+    for vertex in (txns.len() as u32..vertices).chain(txns.iter().copied()) {
+        is_due[vertex as usize] = true;
         if before[vertex as usize] == 0 {
             ready.push(vertex);
         }
@@ -164,7 +168,7 @@ pub(super) fn in_order(told: &[u32], graphs: &[&Outline], along: Kinds) -> Vec<u
             order.push(vertex);
             for to in leads(vertex) {
                 before[to as usize] -= 1;
-                if before[to as usize] == 0 && was_asked[to as usize] {
+                if before[to as usize] == 0 && is_due[to as usize] {
                     ready.push(to);
                 }
             }
@@ -184,7 +188,7 @@ pub(super) fn positions(order: &[u32], vertices: usize) -> Vec<u32> {
 
 /// What may follow what on a way: a state for each vertex, and what each kind of edge makes of
 /// it.
-pub(super) struct Walk {
+pub(super) struct WalkRule {
     pub(super) states: u32,
     /// By state, and by the number of the kind.
     next: [[u8; 8]; 2],
@@ -193,15 +197,15 @@ pub(super) struct Walk {
 /// An edge that may not be taken.
 const CLOSED: u8 = u8::MAX;
 
-impl Walk {
+impl WalkRule {
     /// Along all edges of these kinds.
-    pub(super) fn along(kinds: Kinds) -> Walk {
-        Walk::new(1, |_, kind| (kind & kinds != 0).then_some(0))
+    pub(super) fn along(kinds: EdgeMask) -> WalkRule {
+        WalkRule::new(1, |_, kind| (kind & kinds != 0).then_some(0))
     }
 
     /// By what each kind of edge makes of each state.
-    pub(super) fn new(states: u32, next: impl Fn(u8, Kinds) -> Option<u8>) -> Walk {
-        let mut walk = Walk {
+    pub(super) fn new(states: u32, next: impl Fn(u8, EdgeMask) -> Option<u8>) -> WalkRule {
+        let mut walk = WalkRule {
             states,
             next: [[CLOSED; 8]; 2],
         };
@@ -215,28 +219,28 @@ impl Walk {
 
     /// The state after an edge, if it may be taken.
     #[inline]
-    pub(super) fn after(&self, state: u32, kind: Kinds) -> Option<u32> {
+    pub(super) fn after(&self, state: u32, kind: EdgeMask) -> Option<u32> {
         let next = self.next[state as usize][kind.trailing_zeros() as usize & 7];
         (next != CLOSED).then_some(u32::from(next))
     }
 }
 
 /// Strongly connected components.
-pub(super) struct Components {
+pub(super) struct SccMap {
     of: Vec<u32>,
     count: u32,
     pub(super) has_cycle: bool,
 }
 
-impl Components {
-    pub(super) fn are_joined(&self, one: u32, other: u32) -> bool {
+impl SccMap {
+    pub(super) fn same_scc(&self, one: u32, other: u32) -> bool {
         self.of[one as usize] == self.of[other as usize]
     }
 }
 
 /// The strongly connected component of each vertex in each state, and whether any has more
 /// than one. Tarjan 1972, without recursion: a history can be one long cycle.
-pub(super) fn components(links: &Outline, walk: &Walk) -> Components {
+pub(super) fn find_sccs(links: &BareGraph, walk: &WalkRule) -> SccMap {
     let count = links.vertices() * walk.states;
     let mut tarjan = Tarjan {
         links,
@@ -244,8 +248,8 @@ pub(super) fn components(links: &Outline, walk: &Walk) -> Components {
         low: vec![UNSEEN; count as usize],
         next: 0,
         open: Vec::new(),
-        way: Vec::new(),
-        found: Components {
+        path: Vec::new(),
+        found: SccMap {
             of: vec![UNSEEN; count as usize],
             count: 0,
             has_cycle: false,
@@ -262,27 +266,27 @@ pub(super) fn components(links: &Outline, walk: &Walk) -> Components {
 const UNSEEN: u32 = u32::MAX;
 
 struct Tarjan<'a> {
-    links: &'a Outline,
-    walk: &'a Walk,
+    links: &'a BareGraph,
+    walk: &'a WalkRule,
     /// The first vertex met of those that are known to be in the same component.
     low: Vec<u32>,
     next: u32,
     /// Vertices whose component is not known yet.
     open: Vec<u32>,
     /// The way to the vertex at hand: each with its next edge, the last one, and when it was met.
-    way: Vec<(u32, u32, u32, u32)>,
-    found: Components,
+    path: Vec<(u32, u32, u32, u32)>,
+    found: SccMap,
 }
 
 impl Tarjan<'_> {
     fn visit(&mut self, root: u32) {
         let states = self.walk.states;
         self.enter(root);
-        while let Some((vertex, edge, end, order)) = self.way.last_mut() {
+        while let Some((vertex, edge, end, order)) = self.path.last_mut() {
             let (vertex, at) = (*vertex, *edge);
             if at == *end {
                 let order = *order;
-                self.way.pop();
+                self.path.pop();
                 self.leave(vertex, order);
                 continue;
             }
@@ -303,16 +307,16 @@ impl Tarjan<'_> {
     }
 
     fn enter(&mut self, vertex: u32) {
-        let edges = self.links.from(vertex / self.walk.states);
+        let edges = self.links.edges_from(vertex / self.walk.states);
         self.low[vertex as usize] = self.next;
         self.open.push(vertex);
-        self.way.push((vertex, edges.start, edges.end, self.next));
+        self.path.push((vertex, edges.start, edges.end, self.next));
         self.next += 1;
     }
 
     fn leave(&mut self, vertex: u32, order: u32) {
         let low = self.low[vertex as usize];
-        if let Some(&(before, ..)) = self.way.last() {
+        if let Some(&(before, ..)) = self.path.last() {
             let before = &mut self.low[before as usize];
             *before = low.min(*before);
         }
@@ -334,7 +338,7 @@ impl Tarjan<'_> {
 
 /// A graph or an outline that is being made.
 #[derive(Default)]
-pub(super) struct Builder {
+pub(super) struct GraphBuilder {
     vertices: u32,
     is_outline: bool,
     edges: Vec<Edge>,
@@ -342,25 +346,29 @@ pub(super) struct Builder {
     links: Vec<(u32, u32)>,
 }
 
-impl Builder {
+impl GraphBuilder {
     /// The graph of the edges that `relate` adds.
-    pub(super) fn graph(transactions: usize, relate: &dyn Fn(&mut Builder)) -> Graph {
-        let built = Builder::run(transactions, false, relate);
-        Graph::new(transactions as u32, built.vertices, built.edges)
+    pub(super) fn graph(transactions: usize, relate: &dyn Fn(&mut GraphBuilder)) -> TxnGraph {
+        let built = GraphBuilder::run(transactions, false, relate);
+        TxnGraph::new(transactions as u32, built.vertices, built.edges)
     }
 
     /// The outline of the same.
-    pub(super) fn outline(transactions: usize, relate: &dyn Fn(&mut Builder)) -> Outline {
-        let built = Builder::run(transactions, true, relate);
-        let (begins, links) = grouped(built.vertices as usize, built.links.iter().copied());
-        Outline { begins, links }
+    pub(super) fn outline(transactions: usize, relate: &dyn Fn(&mut GraphBuilder)) -> BareGraph {
+        let built = GraphBuilder::run(transactions, true, relate);
+        let (begins, links) = bucket_sort(built.vertices as usize, built.links.iter().copied());
+        BareGraph { begins, links }
     }
 
-    fn run(transactions: usize, is_outline: bool, relate: &dyn Fn(&mut Builder)) -> Builder {
-        let mut builder = Builder {
+    fn run(
+        transactions: usize,
+        is_outline: bool,
+        relate: &dyn Fn(&mut GraphBuilder),
+    ) -> GraphBuilder {
+        let mut builder = GraphBuilder {
             vertices: transactions as u32,
             is_outline,
-            ..Builder::default()
+            ..GraphBuilder::default()
         };
         relate(&mut builder);
         builder
@@ -368,16 +376,16 @@ impl Builder {
 
     /// Adds an edge between two micro-operations, each with its transaction.
     #[inline]
-    pub(super) fn add(&mut self, kind: Kinds, front: Act, back: Act) {
+    pub(super) fn add(&mut self, kind: EdgeMask, front: TxnOp, back: TxnOp) {
         match self.is_outline {
             _ if front.0 == back.0 => {}
-            true => self.links.push((front.0, link(back.0, kind))),
+            true => self.links.push((front.0, pack_link(back.0, kind))),
             false => self.edges.push(Edge::new(kind, front, back)),
         }
     }
 
     /// Adds a vertex between transactions.
-    pub(super) fn between(&mut self) -> Act {
+    pub(super) fn add_junction(&mut self) -> TxnOp {
         self.vertices += 1;
         (self.vertices - 1, NOWHERE)
     }
@@ -385,24 +393,26 @@ impl Builder {
 
 /// Tells that whoever completed before another began stands before it, of the transactions
 /// that took effect.
-pub(super) fn relate_by_time(all: &Transactions, took_effect: &[bool], sink: &mut Builder) {
+pub(super) fn relate_by_time(all: &Transactions, took_effect: &[bool], sink: &mut GraphBuilder) {
     let took_effect = |number: &u32| took_effect[*number as usize];
     let numbers = (0..all.txns.len() as u32).filter(took_effect);
     let ends = |number: u32| {
         let txn = &all.txns[number as usize];
-        let completed = txn.completed().filter(|_| txn.fate == Fate::Committed)?;
+        let completed = txn
+            .completed()
+            .filter(|_| txn.fate == TxnOutcome::Committed)?;
         Some((completed, number))
     };
     let mut ends: Vec<(u64, u32)> = numbers.clone().filter_map(ends).collect();
     ends.sort_unstable();
     let mut ends = ends.into_iter().peekable();
-    let mut last: Option<Act> = None;
+    let mut last: Option<TxnOp> = None;
     for number in numbers {
         let begins = all.txns[number as usize].invoked;
         // One vertex stands behind each run of completions.
-        let mut run: Option<Act> = None;
+        let mut run: Option<TxnOp> = None;
         while let Some((_, before)) = ends.next_if(|&(end, _)| end < begins) {
-            let between = run.unwrap_or_else(|| sink.between());
+            let between = run.unwrap_or_else(|| sink.add_junction());
             if let (None, Some(last)) = (run, last) {
                 sink.add(RT, last, between);
             }

@@ -10,7 +10,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::verdict::named;
+use crate::verdict::parse_name;
 
 /// What transactions may see of each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -43,7 +43,7 @@ pub enum Guarantee {
 
 /// The order that a level keeps to beside.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum KeepsTo {
+pub enum ExtraOrder {
     /// None.
     Nothing,
     /// That of each client.
@@ -58,11 +58,11 @@ pub struct Level {
     /// What transactions may see of each other.
     pub guarantee: Guarantee,
     /// Whose order counts beside.
-    pub keeps_to: KeepsTo,
+    pub keeps_to: ExtraOrder,
 }
 
 /// A guarantee with the names and summaries of its three levels.
-struct Row {
+struct LevelRow {
     guarantee: Guarantee,
     names: [&'static str; 3],
     about: [&'static str; 3],
@@ -70,7 +70,7 @@ struct Row {
 
 macro_rules! rows {
     ($($guarantee:ident $name:literal $strong:literal $about:literal;)*) => {
-        [$(Row {
+        [$(LevelRow {
             guarantee: Guarantee::$guarantee,
             names: [$name, concat!("strong-session-", $name), $strong],
             about: [
@@ -83,7 +83,7 @@ macro_rules! rows {
 }
 
 /// In the order of [`Guarantee`].
-const ROWS: [Row; 12] = rows! {
+const ROWS: [LevelRow; 12] = rows! {
     ReadUncommitted "read-uncommitted" "strong-read-uncommitted"
         "writes to several keys have one order; any written value may be read";
     ReadCommitted "read-committed" "strong-read-committed"
@@ -125,7 +125,7 @@ impl Level {
     /// completed when it began.
     pub const StrictSerializable: Level = Level {
         guarantee: Guarantee::Serializable,
-        keeps_to: KeepsTo::Time,
+        keeps_to: ExtraOrder::Time,
     };
 }
 
@@ -138,9 +138,9 @@ impl Level {
             all[place] = Level {
                 guarantee: ROWS[place / 3].guarantee,
                 keeps_to: match place % 3 {
-                    0 => KeepsTo::Nothing,
-                    1 => KeepsTo::Sessions,
-                    _ => KeepsTo::Time,
+                    0 => ExtraOrder::Nothing,
+                    1 => ExtraOrder::Sessions,
+                    _ => ExtraOrder::Time,
                 },
             };
             place += 1;
@@ -152,7 +152,7 @@ impl Level {
     pub const fn plain(guarantee: Guarantee) -> Level {
         Level {
             guarantee,
-            keeps_to: KeepsTo::Nothing,
+            keeps_to: ExtraOrder::Nothing,
         }
     }
 
@@ -230,33 +230,33 @@ impl FromStr for Level {
     fn from_str(text: &str) -> Result<Self, String> {
         let text = text.to_lowercase().replace([' ', '_'], "-");
         let forms = [
-            ("strong-session-", KeepsTo::Sessions),
-            ("strong-", KeepsTo::Time),
-            ("strict-", KeepsTo::Time),
-            ("", KeepsTo::Nothing),
+            ("strong-session-", ExtraOrder::Sessions),
+            ("strong-", ExtraOrder::Time),
+            ("strict-", ExtraOrder::Time),
+            ("", ExtraOrder::Nothing),
         ];
         let form = forms.iter().find_map(|(form, keeps_to)| {
             let rest = text.strip_prefix(form)?;
             Some((rest, *keeps_to))
         });
-        let (rest, mut keeps_to) = form.unwrap_or((&text, KeepsTo::Nothing));
+        let (rest, mut keeps_to) = form.unwrap_or((&text, ExtraOrder::Nothing));
         if rest == "pl-ss" {
-            keeps_to = KeepsTo::Time;
+            keeps_to = ExtraOrder::Time;
         }
-        let short = SHORT.iter().find(|(short, _)| *short == rest);
-        let is_named = |it: &Level| it.keeps_to == KeepsTo::Nothing && it.name() == rest;
+        let short = ABBREVIATIONS.iter().find(|(short, _)| *short == rest);
+        let is_named = |it: &Level| it.keeps_to == ExtraOrder::Nothing && it.name() == rest;
         let long = || Level::ALL.into_iter().find(is_named);
         let guarantee = short.map(|it| it.1).or_else(|| Some(long()?.guarantee));
         let level = guarantee.map(|guarantee| Level {
             guarantee,
             keeps_to,
         });
-        level.map_or_else(|| named(&Level::ALL, &text), Ok)
+        level.map_or_else(|| parse_name(&Level::ALL, &text), Ok)
     }
 }
 
 /// Guarantees as papers abbreviate them (Adya 1999; Bailis et al. 2013).
-const SHORT: [(&str, Guarantee); 19] = {
+const ABBREVIATIONS: [(&str, Guarantee); 19] = {
     use Guarantee::*;
     [
         ("ru", ReadUncommitted),
@@ -292,7 +292,7 @@ pub struct Levels {
 
 impl Levels {
     /// What is known of some levels.
-    pub(crate) fn of(known: &[(Level, bool)]) -> Levels {
+    pub(crate) fn from_known(known: &[(Level, bool)]) -> Levels {
         let mut levels = Levels::default();
         for &(level, holds) in known {
             levels.add(level, holds);
@@ -301,7 +301,7 @@ impl Levels {
     }
 
     /// Whether a level is known to hold, or not to, from what is known of others.
-    pub(crate) fn tell(&self, level: Level) -> Option<bool> {
+    pub(crate) fn holds(&self, level: Level) -> Option<bool> {
         if self.hold.iter().any(|it| it.implies(level)) {
             return Some(true);
         }
@@ -310,7 +310,7 @@ impl Levels {
     }
 
     pub(super) fn add(&mut self, level: Level, holds: bool) {
-        if self.tell(level).is_some() {
+        if self.holds(level).is_some() {
             return;
         }
         match holds {
@@ -325,6 +325,9 @@ impl Levels {
         }
     }
 }
+
+#[doc(hidden)] // former names
+pub use self::ExtraOrder as KeepsTo;
 
 #[cfg(test)]
 mod tests {
@@ -359,7 +362,7 @@ mod tests {
         levels.add(Level::Serializable, false);
         assert_eq!(levels.hold, [Level::SnapshotIsolation]);
         assert_eq!(levels.broken, [Level::Serializable]);
-        assert_eq!(levels.tell(plain(Guarantee::Causal)), Some(true));
-        assert_eq!(levels.tell(plain(Guarantee::UpdateSerializable)), None);
+        assert_eq!(levels.holds(plain(Guarantee::Causal)), Some(true));
+        assert_eq!(levels.holds(plain(Guarantee::UpdateSerializable)), None);
     }
 }

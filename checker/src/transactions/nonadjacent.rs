@@ -6,15 +6,15 @@
 //! read-write edge, from which no other leads on, and as one that is not.
 
 use super::cycles::shortest;
-use super::graph::{Components, Edge, Graph, Kinds, RW, Walk};
+use super::graph::{Edge, EdgeMask, RW, SccMap, TxnGraph, WalkRule};
 
 /// All kinds of edges.
-const ALL: Kinds = Kinds::MAX;
+const ALL: EdgeMask = EdgeMask::MAX;
 
 /// The shortest cycle with a read-write edge in which each edge may follow the one before, by
 /// the places of its edges; `whole` has the components of the graph.
-pub(super) fn find(graph: &Graph, whole: &Components, walk: &Walk) -> Option<Vec<u32>> {
-    let (twice, places) = doubled(graph, whole, walk);
+pub(super) fn find(graph: &TxnGraph, whole: &SccMap, walk: &WalkRule) -> Option<Vec<u32>> {
+    let (twice, places) = product_graph(graph, whole, walk);
     let components = twice.components(ALL);
     if !components.has_cycle {
         return None;
@@ -25,15 +25,15 @@ pub(super) fn find(graph: &Graph, whole: &Components, walk: &Walk) -> Option<Vec
 
 /// The graph with every vertex in each state, and which edge each of its edges was. What
 /// is in no cycle is left out.
-fn doubled(graph: &Graph, whole: &Components, walk: &Walk) -> (Graph, Vec<u32>) {
+fn product_graph(graph: &TxnGraph, whole: &SccMap, walk: &WalkRule) -> (TxnGraph, Vec<u32>) {
     let mut edges = Vec::new();
     let mut places = Vec::new();
     for vertex in 0..graph.vertices() {
         for state in 0..walk.states {
-            for at in graph.from(vertex) {
+            for at in graph.edges_from(vertex) {
                 let edge = graph.edges[at as usize];
                 let next = walk.after(state, edge.kind);
-                if let Some(next) = next.filter(|_| whole.are_joined(edge.from, edge.to)) {
+                if let Some(next) = next.filter(|_| whole.same_scc(edge.from, edge.to)) {
                     edges.push(Edge {
                         from: walk.states * edge.from + state,
                         to: walk.states * edge.to + next,
@@ -45,6 +45,6 @@ fn doubled(graph: &Graph, whole: &Components, walk: &Walk) -> (Graph, Vec<u32>) 
         }
     }
     let transactions = walk.states * graph.transactions;
-    let twice = Graph::new(transactions, walk.states * graph.vertices(), edges);
+    let twice = TxnGraph::new(transactions, walk.states * graph.vertices(), edges);
     (twice, places)
 }

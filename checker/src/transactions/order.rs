@@ -3,10 +3,10 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | `topology` | an order that agrees with a graph while edges come and go |
+//! | `incremental_toposort` | an order that agrees with a graph while edges come and go |
 //! | `solver` | which of two comes first, for many pairs at once |
 //! | `implied` | what follows from reads before anything is decided |
-//! | `halves` | snapshot isolation: a transaction reads first, and writes later |
+//! | `snapshot_split` | snapshot isolation: a transaction reads first, and writes later |
 //! | `refuted` | the few transactions that have no order, and why |
 //!
 //! Whoever read a version stands between who wrote it and who wrote the next one:
@@ -25,47 +25,47 @@
 //! many writes without reads to keys that are read in other transactions, all at
 //! once, and values that are written again and again.
 
-mod halves;
 mod implied;
+mod incremental_toposort;
 mod refuted;
+mod snapshot_split;
 mod solver;
-mod topology;
 
-use tribunal_histories::transactions::Fate;
+use tribunal_histories::transactions::TxnOutcome;
 
-use super::anomaly::{Anomaly, Evidence};
-use super::cycles::ranks;
-use super::graph::{Graph, Kinds, ON, RT, RW, SO, UW, WR, WW};
-use super::level::{Guarantee, KeepsTo, Level};
-use super::versions::{FIRST, Versions};
-use crate::linearizability::meter::Meter;
-use implied::Implied;
-use solver::{Literal, Outcome, Solver};
-use topology::Topology;
+use super::anomaly::{Anomaly, TxnEvidence};
+use super::cycles::topo_ranks;
+use super::graph::{EdgeMask, ON, RT, RW, SO, TxnGraph, UW, WR, WW};
+use super::level::{ExtraOrder, Guarantee, Level};
+use super::versions::{INITIAL, VersionIndex};
+use crate::linearizability::budget::Budget;
+use implied::ImpliedEdges;
+use incremental_toposort::TopoOrder;
+use solver::{Literal, SatResult, SatSolver};
 
 /// All kinds of edges.
-const ALL: Kinds = WW | WR | RW | RT | ON | SO | UW;
+const ALL: EdgeMask = WW | WR | RW | RT | ON | SO | UW;
 
 /// So many writes are told to the solver at a time that stand between a read and
 /// what it saw.
 const BETWEEN_MAX: usize = 8;
 
 /// So many times it is asked whether to go on with an order that keeps to time as well.
-const PATIENCE: u32 = 4_000;
+const CHECKS_MAX: u32 = 4_000;
 
 /// What the search found.
-pub(super) enum Found {
+pub(super) enum OrderResult {
     /// There is an order, in which each transaction stands twice if it reads first and writes
     /// later.
     Order(Vec<u32>),
     /// There is none.
-    None(Anomaly, Evidence),
+    None(Anomaly, TxnEvidence),
     /// A limit was met, or the order does not hold.
     Unknown,
 }
 
 /// Whether an order can be looked for that shows that a level holds.
-pub(super) const fn is_for(guarantee: Guarantee) -> bool {
+pub(super) const fn supports(guarantee: Guarantee) -> bool {
     use Guarantee::*;
     matches!(
         guarantee,
@@ -75,57 +75,58 @@ pub(super) const fn is_for(guarantee: Guarantee) -> bool {
 
 /// Looks for an order of the transactions that agrees with all that is known, in which
 /// there is no cycle that the level forbids.
-pub(super) fn find(versions: &Versions<'_>, level: Level, meter: &Meter<'_>) -> Found {
-    let in_real_time = level.keeps_to == KeepsTo::Time;
-    let mut share = meter.share();
-    let mut goes_on = |bytes: usize| share.goes_on(bytes);
+pub(super) fn find(versions: &VersionIndex<'_>, level: Level, budget: &Budget<'_>) -> OrderResult {
+    let in_real_time = level.keeps_to == ExtraOrder::Time;
+    let mut share = budget.share();
+    let mut may_run = |bytes: usize| share.resize(bytes);
     // Most stores keep to the order of time or of sessions as well, by which an order is found
     // soon.
-    for (keeps_to, kind) in [(KeepsTo::Time, RT), (KeepsTo::Sessions, SO)] {
+    for (keeps_to, kind) in [(ExtraOrder::Time, RT), (ExtraOrder::Sessions, SO)] {
         if keeps_to <= level.keeps_to {
             break;
         }
-        let puzzle = Puzzle::of(versions, keeps_to, level);
-        let mut patience = PATIENCE;
+        let poly = Polygraph::new(versions, keeps_to, level);
+        let mut checks_left = CHECKS_MAX;
         let mut is_soon = |bytes| {
-            patience = patience.saturating_sub(1);
-            patience > 0 && goes_on(bytes)
+            checks_left = checks_left.saturating_sub(1);
+            checks_left > 0 && may_run(bytes)
         };
-        if puzzle.graph.edges.iter().any(|edge| edge.kind == kind)
-            && !puzzle.graph.components(ALL).has_cycle
-            && let Solved::Order(order) = puzzle.solve(&mut is_soon)
+        if poly.graph.edges.iter().any(|edge| edge.kind == kind)
+            && !poly.graph.components(ALL).has_cycle
+            && let PolyResult::Order(order) = poly.solve(&mut is_soon)
         {
-            return Found::Order(order);
+            return OrderResult::Order(order);
         }
     }
     let all = versions.all;
-    let puzzle = Puzzle::of(versions, level.keeps_to, level);
-    match puzzle.solve(&mut goes_on) {
-        Solved::Order(order) if !in_real_time || puzzle.agrees_with_time(versions, &order) => {
-            Found::Order(order)
+    let poly = Polygraph::new(versions, level.keeps_to, level);
+    match poly.solve(&mut may_run) {
+        PolyResult::Order(order) if !in_real_time || poly.agrees_with_time(versions, &order) => {
+            OrderResult::Order(order)
         }
-        Solved::Order(_) | Solved::Unknown => Found::Unknown,
-        Solved::Refuted(blamed) => {
-            let (anomaly, evidence) = refuted::explained(all, &puzzle, &blamed, &mut goes_on);
-            Found::None(anomaly, evidence)
+        PolyResult::Order(_) | PolyResult::Unknown => OrderResult::Unknown,
+        PolyResult::Refuted(blamed) => {
+            let (anomaly, evidence) =
+                refuted::explain_refutation(all, &poly, &blamed, &mut may_run);
+            OrderResult::None(anomaly, evidence)
         }
     }
 }
 
 /// Transactions, what stands before what, and reads that want to see what they saw.
-struct Puzzle {
+struct Polygraph {
     /// The transactions are its first vertices.
-    graph: Graph,
-    reads: Vec<Seen>,
+    graph: TxnGraph,
+    reads: Vec<PolyRead>,
     /// The last write of each transaction to each register.
-    writes: Vec<Written>,
+    writes: Vec<PolyWrite>,
     /// The level that is asked for.
     level: Level,
 }
 
 /// What a transaction saw of a register.
 #[derive(Clone, Debug)]
-struct Seen {
+struct PolyRead {
     txn: u32,
     /// Its micro-operation.
     place: u32,
@@ -138,7 +139,7 @@ struct Seen {
 
 /// What a transaction left in a register.
 #[derive(Clone, Copy, Debug)]
-struct Written {
+struct PolyWrite {
     txn: u32,
     /// Its micro-operation.
     place: u32,
@@ -148,7 +149,7 @@ struct Written {
 }
 
 /// How a puzzle ended.
-enum Solved {
+enum PolyResult {
     /// The transactions in order.
     Order(Vec<u32>),
     /// The vertices that show that there is none.
@@ -156,9 +157,9 @@ enum Solved {
     Unknown,
 }
 
-impl Puzzle {
-    fn of(versions: &Versions<'_>, keeps_to: KeepsTo, level: Level) -> Self {
-        let mut puzzle = Puzzle {
+impl Polygraph {
+    fn new(versions: &VersionIndex<'_>, keeps_to: ExtraOrder, level: Level) -> Self {
+        let mut poly = Polygraph {
             graph: versions.graph(keeps_to),
             reads: Vec::new(),
             writes: Vec::new(),
@@ -174,8 +175,8 @@ impl Puzzle {
                 if last.replace((read.txn, read.version)) == Some((read.txn, read.version)) {
                     continue;
                 }
-                let version = Some(read.version).filter(|&it| it != FIRST);
-                puzzle.reads.push(Seen {
+                let version = Some(read.version).filter(|&it| it != INITIAL);
+                poly.reads.push(PolyRead {
                     txn: read.txn,
                     place: read.place,
                     key,
@@ -184,7 +185,7 @@ impl Puzzle {
                 });
             }
             for read in versions.ambiguous(key) {
-                puzzle.reads.push(Seen {
+                poly.reads.push(PolyRead {
                     txn: read.txn,
                     place: read.place,
                     key,
@@ -194,24 +195,24 @@ impl Puzzle {
             }
             let writes = versions.writes[versions.writes_of(key)].iter();
             let last = writes.filter(|it| it.is_final && versions.took_effect[it.txn as usize]);
-            puzzle.writes.extend(last.map(|write| Written {
+            poly.writes.extend(last.map(|write| PolyWrite {
                 txn: write.txn,
                 place: write.place,
                 key,
                 since: write.txn,
             }));
         }
-        match puzzle.is_halved() {
-            true => puzzle.halved(versions),
-            false => puzzle,
+        match poly.is_split() {
+            true => poly.split(versions),
+            false => poly,
         }
     }
 
     /// Whether none stands before another that had completed when it began.
-    fn agrees_with_time(&self, versions: &Versions<'_>, order: &[u32]) -> bool {
+    fn agrees_with_time(&self, versions: &VersionIndex<'_>, order: &[u32]) -> bool {
         let mut began_last = 0;
         order.iter().all(|&vertex| {
-            let (txn, begins, ends) = match self.is_halved() {
+            let (txn, begins, ends) = match self.is_split() {
                 true => (vertex / 2, vertex % 2 == 0, vertex % 2 == 1),
                 false => (vertex, true, true),
             };
@@ -222,7 +223,7 @@ impl Puzzle {
             let txn = &versions.all.txns[txn as usize];
             let completed = txn
                 .completed()
-                .filter(|_| ends && txn.fate == Fate::Committed);
+                .filter(|_| ends && txn.fate == TxnOutcome::Committed);
             let agrees = completed.is_none_or(|completed| completed > began_last);
             if begins {
                 began_last = began_last.max(txn.invoked);
@@ -232,79 +233,79 @@ impl Puzzle {
     }
 
     /// Whether each transaction is two vertices, one that reads and one that writes.
-    fn is_halved(&self) -> bool {
+    fn is_split(&self) -> bool {
         self.level.guarantee.has_snapshots()
     }
 
-    fn solve(&self, goes_on: &mut dyn FnMut(usize) -> bool) -> Solved {
-        let (implied, cycle) = Implied::of(self, goes_on);
-        let whole = |vertices| Solved::Refuted(implied.grounds(vertices));
+    fn solve(&self, may_run: &mut dyn FnMut(usize) -> bool) -> PolyResult {
+        let (implied, cycle) = ImpliedEdges::infer(self, may_run);
+        let whole = |vertices| PolyResult::Refuted(implied.with_causes(vertices));
         if let Some(cycle) = cycle {
             return whole(cycle);
         }
         let graph = implied.graph(self);
-        let ranks = ranks(&graph, ALL);
-        let mut search = Search {
-            puzzle: self,
-            solver: Solver::new(Topology::new(&graph, ranks)),
+        let ranks = topo_ranks(&graph, ALL);
+        let mut search = PolySearch {
+            poly: self,
+            solver: SatSolver::new(TopoOrder::new(&graph, ranks)),
             choices: vec![Vec::new(); self.reads.len()],
-            acts: Acts::of(self),
+            accesses: TxnAccesses::new(self),
         };
         loop {
-            match search.solver.solve(goes_on) {
-                Outcome::Ended => return Solved::Unknown,
-                Outcome::Refuted => return whole(search.solver.blamed()),
-                Outcome::Solved => {}
+            match search.solver.solve(may_run) {
+                SatResult::Ended => return PolyResult::Unknown,
+                SatResult::Refuted => return whole(search.solver.blamed()),
+                SatResult::Solved => {}
             }
             let order = search.order();
             if search.explains(&order) {
-                return Solved::Order(order);
+                return PolyResult::Order(order);
             }
-            if !goes_on(search.solver.bytes()) {
-                return Solved::Unknown;
+            if !may_run(search.solver.bytes()) {
+                return PolyResult::Unknown;
             }
         }
     }
 }
 
 /// What each transaction reads and writes, by place.
-struct Acts {
+struct TxnAccesses {
     reads: Vec<Vec<u32>>,
     writes: Vec<Vec<u32>>,
     keys: usize,
 }
 
-impl Acts {
-    fn of(puzzle: &Puzzle) -> Self {
-        let count = puzzle.graph.transactions as usize;
-        let mut acts = Acts {
+impl TxnAccesses {
+    fn new(poly: &Polygraph) -> Self {
+        let count = poly.graph.transactions as usize;
+        let mut accesses = TxnAccesses {
             reads: vec![Vec::new(); count],
             writes: vec![Vec::new(); count],
             keys: 0,
         };
-        for (place, read) in (0..).zip(&puzzle.reads) {
-            acts.reads[read.txn as usize].push(place);
-            acts.keys = acts.keys.max(read.key as usize + 1);
+        for (place, read) in (0..).zip(&poly.reads) {
+            accesses.reads[read.txn as usize].push(place);
+            accesses.keys = accesses.keys.max(read.key as usize + 1);
         }
-        for (place, write) in (0..).zip(&puzzle.writes) {
-            acts.writes[write.txn as usize].push(place);
-            acts.keys = acts.keys.max(write.key as usize + 1);
+        for (place, write) in (0..).zip(&poly.writes) {
+            accesses.writes[write.txn as usize].push(place);
+            accesses.keys = accesses.keys.max(write.key as usize + 1);
         }
-        acts
+        accesses
     }
 }
 
-struct Search<'a> {
-    puzzle: &'a Puzzle,
-    solver: Solver,
+struct PolySearch<'a> {
+    poly: &'a Polygraph,
+    solver: SatSolver,
     /// By read, which of the writers it saw, and at last whether it saw none; nothing
     /// as long as that is of no interest.
     choices: Vec<Vec<Literal>>,
-    acts: Acts,
+    accesses: TxnAccesses,
 }
 
 /// What cannot be as an order has it.
-enum Wrong {
+enum OrderConflict {
     /// A read finds something else than it saw.
     Read {
         read: u32,
@@ -315,10 +316,10 @@ enum Wrong {
     Writes(u32, u32),
 }
 
-impl Search<'_> {
+impl PolySearch<'_> {
     /// The transactions as they stand.
     fn order(&self) -> Vec<u32> {
-        let count = self.puzzle.graph.transactions;
+        let count = self.poly.graph.transactions;
         let rank = |vertex: u32| self.solver.topology.rank(vertex);
         let mut order: Vec<u32> = (0..count).collect();
         order.sort_unstable_by_key(|&txn| rank(txn));
@@ -328,32 +329,34 @@ impl Search<'_> {
     /// Whether every read finds what it saw; else the solver is told what is in the
     /// way.
     fn explains(&mut self, order: &[u32]) -> bool {
-        let wrong = self.carry_out(order);
+        let wrong = self.find_conflicts(order);
         let is_explained = wrong.is_empty();
         // What was chosen is forgotten with the first clause that is new.
-        let chosen = |wrong: &Wrong| match wrong {
-            Wrong::Read { read, .. } => self.chosen(*read),
-            Wrong::Writes(..) => None,
+        let chosen = |wrong: &OrderConflict| match wrong {
+            OrderConflict::Read { read, .. } => self.chosen_writer(*read),
+            OrderConflict::Writes(..) => None,
         };
         let seen: Vec<_> = wrong.iter().map(chosen).collect();
         for (wrong, seen) in wrong.into_iter().zip(seen) {
             match (wrong, seen) {
-                (Wrong::Read { read, before }, Some(seen)) => self.separate(read, seen, &before),
-                (Wrong::Read { read, .. }, None) => self.offer(read),
-                (Wrong::Writes(one, other), _) => self.part(one, other),
+                (OrderConflict::Read { read, before }, Some(seen)) => {
+                    self.constrain_read(read, seen, &before)
+                }
+                (OrderConflict::Read { read, .. }, None) => self.add_choices(read),
+                (OrderConflict::Writes(one, other), _) => self.constrain_writes(one, other),
             }
         }
         is_explained
     }
 
-    fn carry_out(&self, order: &[u32]) -> Vec<Wrong> {
+    fn find_conflicts(&self, order: &[u32]) -> Vec<OrderConflict> {
         let mut wrong = Vec::new();
         // By key, its writes so far.
-        let mut held: Vec<Vec<u32>> = vec![Vec::new(); self.acts.keys];
-        let writer = |write: &u32| self.puzzle.writes[*write as usize].txn;
+        let mut held: Vec<Vec<u32>> = vec![Vec::new(); self.accesses.keys];
+        let writer = |write: &u32| self.poly.writes[*write as usize].txn;
         for &txn in order {
-            for &read in &self.acts.reads[txn as usize] {
-                let seen = &self.puzzle.reads[read as usize];
+            for &read in &self.accesses.reads[txn as usize] {
+                let seen = &self.poly.reads[read as usize];
                 let before = &held[seen.key as usize];
                 let is_right = match before.last().map(writer) {
                     Some(last) => seen.writers.contains(&last),
@@ -362,16 +365,16 @@ impl Search<'_> {
                 if !is_right {
                     let last = before.len().saturating_sub(BETWEEN_MAX);
                     let before = before[last..].iter().map(writer).collect();
-                    wrong.push(Wrong::Read { read, before });
+                    wrong.push(OrderConflict::Read { read, before });
                 }
             }
-            for &write in &self.acts.writes[txn as usize] {
-                let Written { key, since, .. } = self.puzzle.writes[write as usize];
+            for &write in &self.accesses.writes[txn as usize] {
+                let PolyWrite { key, since, .. } = self.poly.writes[write as usize];
                 let before = &mut held[key as usize];
                 let begun = self.solver.topology.rank(since);
                 let last = before.iter().rev().take(BETWEEN_MAX);
                 let overlap = last.take_while(|it| self.solver.topology.rank(writer(it)) > begun);
-                wrong.extend(overlap.map(|&other| Wrong::Writes(other, write)));
+                wrong.extend(overlap.map(|&other| OrderConflict::Writes(other, write)));
                 before.push(write);
             }
         }
@@ -380,8 +383,8 @@ impl Search<'_> {
 
     /// What a read is taken to have seen: a writer, or what was there at first; and
     /// the choice that says so, if there is one.
-    fn chosen(&self, read: u32) -> Option<(Option<u32>, Option<Literal>)> {
-        let seen = &self.puzzle.reads[read as usize];
+    fn chosen_writer(&self, read: u32) -> Option<(Option<u32>, Option<Literal>)> {
+        let seen = &self.poly.reads[read as usize];
         match (seen.writers.as_slice(), seen.may_be_first) {
             (&[only], false) => return Some((Some(only), None)),
             ([], _) => return Some((None, None)),
@@ -393,10 +396,10 @@ impl Search<'_> {
     }
 
     /// Lets the solver choose what a read saw.
-    fn offer(&mut self, read: u32) {
-        let seen = &self.puzzle.reads[read as usize];
+    fn add_choices(&mut self, read: u32) {
+        let seen = &self.poly.reads[read as usize];
         let count = seen.writers.len() + usize::from(seen.may_be_first);
-        let choices: Vec<Literal> = (0..count).map(|_| self.solver.choice()).collect();
+        let choices: Vec<Literal> = (0..count).map(|_| self.solver.new_choice()).collect();
         let about = seen.vertices();
         for (&choice, &writer) in choices.iter().zip(&seen.writers) {
             let comes_first = self.solver.before(writer, seen.txn);
@@ -409,27 +412,27 @@ impl Search<'_> {
 
     /// Says that who wrote a register after what a read saw did so after the read, or
     /// in truth before.
-    fn separate(
+    fn constrain_read(
         &mut self,
         read: u32,
         (seen, choice): (Option<u32>, Option<Literal>),
         before: &[u32],
     ) {
         let after = before.iter().rev().take_while(|&&it| Some(it) != seen);
-        let reader = self.puzzle.reads[read as usize].txn;
+        let reader = self.poly.reads[read as usize].txn;
         for &writer in after {
             let mut literals = vec![self.solver.before(reader, writer)];
             literals.extend(seen.map(|seen| self.solver.before(writer, seen)));
             literals.extend(choice.map(|choice| choice ^ 1));
-            let mut about = self.puzzle.reads[read as usize].vertices();
+            let mut about = self.poly.reads[read as usize].vertices();
             about.push(writer);
             self.solver.add(literals, about);
         }
     }
 
     /// Says that one of two transactions that write a key begins after the other.
-    fn part(&mut self, one: u32, other: u32) {
-        let [one, other] = [one, other].map(|write| self.puzzle.writes[write as usize]);
+    fn constrain_writes(&mut self, one: u32, other: u32) {
+        let [one, other] = [one, other].map(|write| self.poly.writes[write as usize]);
         let literals = vec![
             self.solver.before(one.txn, other.since),
             self.solver.before(other.txn, one.since),
@@ -439,7 +442,7 @@ impl Search<'_> {
     }
 }
 
-impl Seen {
+impl PolyRead {
     /// Who read it, and who can have written it.
     fn vertices(&self) -> Vec<u32> {
         let mut vertices = self.writers.clone();

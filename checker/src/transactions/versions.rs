@@ -3,52 +3,52 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | `collected` | writes and reads, key by key, and what contradicts its own transaction |
+//! | `index` | writes and reads, key by key, and what contradicts its own transaction |
 //! | `lists` | the order of a list's versions |
 //! | `registers` | which version of a register was read |
-//! | `related` | who must stand before whom |
+//! | `dependencies` | who must stand before whom |
 
-mod collected;
+mod dependencies;
+mod index;
 mod lists;
 mod registers;
-mod related;
 
 use std::ops::Range;
 
 use rustc_hash::FxHashMap;
 use tribunal_histories::Nil;
 use tribunal_histories::transactions::atoms::Atom;
-use tribunal_histories::transactions::{Does, Fate, Seen, Transactions};
+use tribunal_histories::transactions::{MicroEffect, ReadResult, Transactions, TxnOutcome};
 
-use super::anomaly::{Anomaly, Findings};
+use super::anomaly::{Anomaly, AnomalyList};
 use super::level::{Guarantee, Level};
 use crate::brief;
-use crate::in_order::by_number;
+use crate::sort::sort_by_u64;
 
 /// No write: what was there before all.
-pub(super) const FIRST: u32 = u32::MAX;
+pub(super) const INITIAL: u32 = u32::MAX;
 
 /// A micro-operation of a transaction.
-pub(super) type Act = (u32, u32);
+pub(super) type TxnOp = (u32, u32);
 
 /// The last write of each value to a key.
 type ByValue = FxHashMap<Atom, u32>;
 
 /// What is known of the versions of every key.
-pub(super) struct Versions<'a> {
+pub(super) struct VersionIndex<'a> {
     pub(super) all: &'a Transactions,
     /// The meaning of a read of nothing.
     nil: Nil,
     /// Key by key, and of each in the order of transactions.
-    pub(super) writes: Vec<Write>,
+    pub(super) writes: Vec<KeyWrite>,
     /// In the same order.
-    pub(super) reads: Vec<Read>,
+    pub(super) reads: Vec<KeyRead>,
     /// One more than there are keys, to say where the last one ends.
-    keys: Vec<Key>,
+    keys: Vec<KeyVersions>,
     /// Which transactions took effect: those that committed, and those that
     /// somebody read.
     pub(super) took_effect: Vec<bool>,
-    pub(super) findings: Findings,
+    pub(super) findings: AnomalyList,
     /// Whether the reads contradict each other so that no order of versions
     /// can be made of them.
     pub(super) is_broken: bool,
@@ -56,7 +56,7 @@ pub(super) struct Versions<'a> {
 
 /// A write of a key, or an element that was appended.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Write {
+pub(super) struct KeyWrite {
     pub(super) txn: u32,
     pub(super) place: u32,
     /// How many writes of the same key its transaction made before.
@@ -74,13 +74,13 @@ const UNREAD: u32 = u32::MAX;
 
 /// What a transaction saw of a key that it had not made itself.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Read {
+pub(super) struct KeyRead {
     pub(super) txn: u32,
     pub(super) place: u32,
     pub(super) key: u32,
     /// Of a list, how many elements of others it saw.
     pub(super) length: u32,
-    /// The write that it saw, or [`FIRST`].
+    /// The write that it saw, or [`INITIAL`].
     pub(super) version: u32,
     /// Whether the transaction writes the key, too.
     updates: bool,
@@ -89,7 +89,7 @@ pub(super) struct Read {
 }
 
 #[derive(Default)]
-struct Key {
+struct KeyVersions {
     /// Where its writes and reads begin among all.
     writes: u32,
     reads: u32,
@@ -98,11 +98,11 @@ struct Key {
     /// Whether two transactions updated the same version.
     loses_updates: bool,
     /// Reads of a register that saw one of several versions, which are alike.
-    ambiguous: Vec<Ambiguous>,
+    ambiguous: Vec<AmbiguousRead>,
 }
 
 /// A read that saw one of several versions.
-pub(super) struct Ambiguous {
+pub(super) struct AmbiguousRead {
     pub(super) txn: u32,
     pub(super) place: u32,
     /// Those that were written.
@@ -111,11 +111,11 @@ pub(super) struct Ambiguous {
     pub(super) may_be_first: bool,
 }
 
-impl<'a> Versions<'a> {
+impl<'a> VersionIndex<'a> {
     /// Looks at every write and read; `Err` names the transaction that appends
     /// a value which is not new to its list.
-    pub(super) fn of(all: &'a Transactions, nil: Nil) -> Result<Self, u32> {
-        let mut versions = Versions::collected(all, nil);
+    pub(super) fn new(all: &'a Transactions, nil: Nil) -> Result<Self, u32> {
+        let mut versions = VersionIndex::index(all, nil);
         for key in 0..all.keys.len() as u32 {
             match all.is_list(key) {
                 true => versions.order_list(key)?,
@@ -134,12 +134,12 @@ impl<'a> Versions<'a> {
         self.keys[key as usize].reads as usize..self.keys[key as usize + 1].reads as usize
     }
 
-    pub(super) fn ambiguous(&self, key: u32) -> &[Ambiguous] {
+    pub(super) fn ambiguous(&self, key: u32) -> &[AmbiguousRead] {
         &self.keys[key as usize].ambiguous
     }
 
     /// Whether it is not known of some read what it saw.
-    pub(super) fn has_doubts(&self) -> bool {
+    pub(super) fn has_ambiguity(&self) -> bool {
         self.keys.iter().any(|key| !key.ambiguous.is_empty())
     }
 
@@ -154,15 +154,15 @@ impl<'a> Versions<'a> {
             true => {
                 let guarantee = level.guarantee;
                 matches!(guarantee, SnapshotIsolation | ParallelSnapshotIsolation)
-                    && self.unread(key).len() > 1
+                    && self.unread_appends(key).len() > 1
             }
             false => {
-                let Key {
+                let KeyVersions {
                     ambiguous,
                     loses_updates,
                     ..
                 } = &self.keys[key as usize];
-                *loses_updates || !ambiguous.is_empty() || self.lines_of_versions(key) > 1
+                *loses_updates || !ambiguous.is_empty() || self.count_chains(key) > 1
             }
         }
     }
@@ -174,26 +174,26 @@ impl<'a> Versions<'a> {
     }
 
     /// How many lines of known successors the versions of a register form.
-    fn lines_of_versions(&self, key: u32) -> usize {
+    fn count_chains(&self, key: u32) -> usize {
         let reads = self.reads[self.reads_of(key)].iter();
-        let follows = |read: &&Read| read.updates && read.is_sound && read.version != FIRST;
+        let follows = |read: &&KeyRead| read.updates && read.is_sound && read.version != INITIAL;
         let mut follows = reads.filter(follows).map(|read| read.txn).peekable();
         let writers = self.writers(key, &|write| write.is_final);
-        let begins = |&&(txn, _): &&Act| {
+        let begins = |&&(txn, _): &&TxnOp| {
             while follows.next_if(|&it| it < txn).is_some() {}
             follows.peek() != Some(&txn)
         };
         writers.iter().filter(begins).count()
     }
 
-    fn is(&self, fate: Fate, txn: u32) -> bool {
+    fn has_fate(&self, fate: TxnOutcome, txn: u32) -> bool {
         self.all.txns[txn as usize].fate == fate
     }
 
     /// The elements of a list that a read saw, without those of its own transaction.
-    fn seen(&self, read: &Read) -> &'a [Atom] {
+    fn list_seen(&self, read: &KeyRead) -> &'a [Atom] {
         match self.all.does(read.place) {
-            Does::Reads(Seen::List(list)) => &list[..read.length as usize],
+            MicroEffect::Reads(ReadResult::List(list)) => &list[..read.length as usize],
             _ => &[],
         }
     }
@@ -201,33 +201,35 @@ impl<'a> Versions<'a> {
     /// The element that a micro-operation appends.
     fn appended(&self, place: u32) -> Atom {
         match self.all.does(place) {
-            Does::Writes(value) => value,
-            Does::Reads(_) => Atom::NIL,
+            MicroEffect::Writes(value) => value,
+            MicroEffect::Reads(_) => Atom::NIL,
         }
     }
 
     /// The value that a micro-operation writes to a register, or saw there.
     fn value(&self, place: u32) -> Atom {
         match self.all.does(place) {
-            Does::Writes(value) | Does::Reads(Seen::Value(value)) => match value {
-                Atom::NIL => self.all.initial,
-                value => value,
-            },
-            Does::Reads(_) => self.all.initial,
+            MicroEffect::Writes(value) | MicroEffect::Reads(ReadResult::Value(value)) => {
+                match value {
+                    Atom::NIL => self.all.initial,
+                    value => value,
+                }
+            }
+            MicroEffect::Reads(_) => self.all.initial,
         }
     }
 
-    fn see(&mut self, number: u32) -> Write {
+    fn mark_read(&mut self, number: u32) -> KeyWrite {
         let write = &mut self.writes[number as usize];
         write.is_read = true;
         let txn = write.txn as usize;
-        self.took_effect[txn] |= self.all.txns[txn].fate == Fate::Open;
+        self.took_effect[txn] |= self.all.txns[txn].fate == TxnOutcome::Open;
         *write
     }
 
-    fn garbage(&mut self, key: u32, txn: u32, value: Atom) {
+    fn report_garbage(&mut self, key: u32, txn: u32, value: Atom) {
         // Only the first one is shown.
-        if self.findings.place(Anomaly::GarbageRead).is_ok() {
+        if self.findings.search(Anomaly::GarbageRead).is_ok() {
             return;
         }
         let all = self.all;
@@ -252,35 +254,35 @@ impl<'a> Versions<'a> {
         });
     }
 
-    fn aborted(&mut self, key: u32, txn: u32, write: u32) {
+    fn report_aborted(&mut self, key: u32, txn: u32, write: u32) {
         let (all, write) = (self.all, self.writes[write as usize]);
         let named = &[txn, write.txn];
         self.findings.add(Anomaly::AbortedRead, named, &|| {
-            let (name, value) = (all.name(key), written(all, write.place));
+            let (name, value) = (all.name(key), show_write(all, write.place));
             format!("T1 read {value} from key {name}, a value of T2, which was aborted")
         });
     }
 
     /// Whether a read saw the end of what another transaction wrote; `mine` is
     /// a write of its own that it saw before it was made.
-    fn is_seen_rightly(&mut self, read: &Read, mine: Option<u32>) -> bool {
+    fn check_read(&mut self, read: &KeyRead, mine: Option<u32>) -> bool {
         let (all, key) = (self.all, read.key);
         if let Some(mine) = mine {
             let place = self.writes[mine as usize].place;
             self.findings.add(Anomaly::FutureRead, &[read.txn], &|| {
-                let (name, value) = (all.name(key), written(all, place));
+                let (name, value) = (all.name(key), show_write(all, place));
                 format!("T1 read {value} from key {name} before it wrote that value itself")
             });
             return false;
         }
-        if read.version == FIRST {
+        if read.version == INITIAL {
             return true;
         }
         let write = self.writes[read.version as usize];
         if !write.is_final {
             let named = &[read.txn, write.txn];
             self.findings.add(Anomaly::IntermediateRead, named, &|| {
-                let (name, value) = (all.name(key), written(all, write.place));
+                let (name, value) = (all.name(key), show_write(all, write.place));
                 format!("T1 read {value} from key {name}, a value that T2 replaced before it ended")
             });
         }
@@ -295,7 +297,7 @@ impl<'a> Versions<'a> {
         let updates = self.reads[self.reads_of(key)].iter();
         let updates = updates.filter(|read| read.updates && read.is_sound);
         let mut updates: Vec<(u32, u32)> = updates.map(|read| (read.version, read.txn)).collect();
-        by_number(&mut updates, |&(version, txn)| {
+        sort_by_u64(&mut updates, |&(version, txn)| {
             u64::from(version.wrapping_add(1)) << 32 | u64::from(txn)
         });
         updates.dedup();
@@ -308,15 +310,15 @@ impl<'a> Versions<'a> {
         self.findings.add(Anomaly::LostUpdate, &[one, other], &|| {
             let is_list = all.is_list(key);
             let shown = match version {
-                FIRST if is_list => "an empty list".to_owned(),
-                FIRST => brief(&all.value(all.initial)),
+                INITIAL if is_list => "an empty list".to_owned(),
+                INITIAL => brief(&all.value(all.initial)),
                 write if is_list => {
                     format!(
                         "a list that ends with {}",
-                        written(all, writes[write as usize].place)
+                        show_write(all, writes[write as usize].place)
                     )
                 }
-                write => written(all, writes[write as usize].place),
+                write => show_write(all, writes[write as usize].place),
             };
             let name = all.name(key);
             format!("T1 and T2 both read {shown} from key {name}, and both wrote the key")
@@ -324,9 +326,9 @@ impl<'a> Versions<'a> {
     }
 
     /// One write of each transaction that took effect, of those that fit.
-    fn writers(&self, key: u32, fits: &dyn Fn(&Write) -> bool) -> Vec<Act> {
+    fn writers(&self, key: u32, fits: &dyn Fn(&KeyWrite) -> bool) -> Vec<TxnOp> {
         let writes = self.writes[self.writes_of(key)].iter();
-        let mut writers: Vec<Act> = writes
+        let mut writers: Vec<TxnOp> = writes
             .filter(|write| fits(write) && self.took_effect[write.txn as usize])
             .map(|write| (write.txn, write.place))
             .collect();
@@ -335,7 +337,7 @@ impl<'a> Versions<'a> {
     }
 
     /// Who appended to a list what nobody read.
-    pub(super) fn unread(&self, key: u32) -> Vec<Act> {
+    pub(super) fn unread_appends(&self, key: u32) -> Vec<TxnOp> {
         self.writers(key, &|write| !write.is_read)
     }
 
@@ -349,14 +351,14 @@ impl<'a> Versions<'a> {
     }
 
     /// Whether a read of a list found all that was ever appended to it and took effect.
-    pub(super) fn is_newest(&self, read: &Read) -> bool {
+    pub(super) fn is_newest(&self, read: &KeyRead) -> bool {
         let key = &self.keys[read.key as usize];
         let is_last = read.length as usize == key.order.len() && self.all.is_list(read.key);
         is_last && self.writes_of(read.key).len() == key.order.len()
     }
 
     /// The first write of a list by who read it, where it is known that it came later.
-    pub(super) fn first_write(&self, read: &Read) -> Option<Write> {
+    pub(super) fn first_write(&self, read: &KeyRead) -> Option<KeyWrite> {
         if !read.updates || !read.is_sound || !self.all.is_list(read.key) {
             return None;
         }
@@ -366,21 +368,21 @@ impl<'a> Versions<'a> {
     }
 
     /// The version of a list after the one that was read, if anybody read it.
-    pub(super) fn next(&self, read: &Read) -> Option<Write> {
+    pub(super) fn next_version(&self, read: &KeyRead) -> Option<KeyWrite> {
         let next = self.keys[read.key as usize].order.get(read.length as usize);
         next.map(|&number| self.writes[number as usize])
     }
 
-    fn act(&self, write: u32) -> Act {
-        let Write { txn, place, .. } = self.writes[write as usize];
+    fn write_op(&self, write: u32) -> TxnOp {
+        let KeyWrite { txn, place, .. } = self.writes[write as usize];
         (txn, place)
     }
 }
 
 /// The value that is written at a place, in words.
-pub(super) fn written(all: &Transactions, place: u32) -> String {
+pub(super) fn show_write(all: &Transactions, place: u32) -> String {
     match all.does(place) {
-        Does::Writes(value) => brief(&all.value(value)),
-        Does::Reads(_) => String::new(),
+        MicroEffect::Writes(value) => brief(&all.value(value)),
+        MicroEffect::Reads(_) => String::new(),
     }
 }

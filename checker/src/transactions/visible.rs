@@ -12,21 +12,21 @@
 //! is known by the last transaction of each session; some sessions are looked at in one pass, so
 //! that memory stays small.
 
-mod line;
+mod total_order;
 
 use rustc_hash::FxHashMap;
 
-use super::case::Found;
-use super::cycles::{self, beside};
-use super::explain::{self, Numbers};
-use super::graph::{Builder, Graph, Kinds, NOWHERE, Outline, RW, WR, WW};
-use super::level::{Guarantee, KeepsTo, Level};
-use super::versions::{FIRST, Read, Versions, written};
-use crate::in_order::grouped;
-use line::Line;
+use super::analysis::LevelResult;
+use super::cycles::{self, extra_edges};
+use super::explain::{self, TxnLabels};
+use super::graph::{BareGraph, EdgeMask, GraphBuilder, NOWHERE, RW, TxnGraph, WR, WW};
+use super::level::{ExtraOrder, Guarantee, Level};
+use super::versions::{INITIAL, KeyRead, VersionIndex, show_write};
+use crate::sort::bucket_sort;
+use total_order::TotalOrder;
 
 /// How many numbers one pass over the sessions may hold.
-const HELD_MAX: usize = 1 << 25;
+const CLOCK_ENTRIES_MAX: usize = 1 << 25;
 
 /// After so many steps it is given up to look who saw whom, where no session helps.
 const STEPS_MAX: usize = 50_000_000;
@@ -36,7 +36,7 @@ const GUESSES_MAX: usize = 16;
 
 /// A write, and before it where its transaction stands in its session: searching that asks for
 /// nothing else.
-type Theirs = (u64, u32);
+type SessionWrite = (u64, u32);
 
 /// The place of a transaction, counted from one, among those of its session.
 fn in_session(session: u32, txn: u32) -> u64 {
@@ -45,40 +45,43 @@ fn in_session(session: u32, txn: u32) -> u64 {
 
 /// A read that did not see a write that was visible to its transaction, both by place.
 #[derive(Clone, Copy)]
-struct Missed {
+struct MissedWrite {
     read: u32,
     write: u32,
 }
 
 /// Looks whether every transaction saw all that was visible to it. The history has no cycle of
 /// dependencies.
-pub(super) fn find(versions: &Versions<'_>, outline: &Outline, level: Level) -> Found {
-    let mut looking = Looking::new(versions, level);
-    let beside = beside(level.keeps_to);
+pub(super) fn find(versions: &VersionIndex<'_>, outline: &BareGraph, level: Level) -> LevelResult {
+    let mut check = VisibilityCheck::new(versions, level);
+    let extra = extra_edges(level.keeps_to);
     for guess in 0.. {
-        let Some(line) = Line::of(versions, [outline, &looking.followed()], WW | WR | beside)
-        else {
-            return looking.contradicted();
+        let Some(order) = TotalOrder::new(
+            versions,
+            [outline, &check.inferred_graph()],
+            WW | WR | extra,
+        ) else {
+            return check.explain_cycle();
         };
-        looking.line = line;
-        looking.trusts_line = guess < GUESSES_MAX;
-        let known = looking.follows.len();
-        let is_known = looking.look(outline, beside);
-        if let Some(missed) = looking.missed {
-            return looking.told(missed);
+        check.order = order;
+        check.trusts_order = guess < GUESSES_MAX;
+        let known = check.follows.len();
+        let is_known = check.check_all(outline, extra);
+        if let Some(missed) = check.missed {
+            return check.explain_missed(missed);
         }
-        if !is_known || versions.has_doubts() {
+        if !is_known || versions.has_ambiguity() {
             break;
         }
-        if looking.follows.len() == known {
-            return Found::Holds;
+        if check.follows.len() == known {
+            return LevelResult::Holds;
         }
     }
-    Found::Open(None)
+    LevelResult::Open(None)
 }
 
-struct Looking<'a, 'b> {
-    versions: &'b Versions<'a>,
+struct VisibilityCheck<'a, 'b> {
+    versions: &'b VersionIndex<'a>,
     level: Level,
     /// The reads of each transaction, in their order, and where they begin.
     reads: Vec<u32>,
@@ -88,22 +91,22 @@ struct Looking<'a, 'b> {
     /// Whether it read some key again, and may have seen something else.
     reads_again: bool,
     /// That one wrote a register before the other, and what says so.
-    follows: FxHashMap<(u32, u32), Missed>,
-    missed: Option<Missed>,
+    follows: FxHashMap<(u32, u32), MissedWrite>,
+    missed: Option<MissedWrite>,
     /// An order that may be the one.
-    line: Line,
+    order: TotalOrder,
     /// Whether only what contradicts it is remembered.
-    trusts_line: bool,
+    trusts_order: bool,
     /// The writes of each key by sessions, once somebody asked for them.
-    by_session: Vec<Theirs>,
+    by_session: Vec<SessionWrite>,
 }
 
-impl<'a, 'b> Looking<'a, 'b> {
-    fn new(versions: &'b Versions<'a>, level: Level) -> Self {
+impl<'a, 'b> VisibilityCheck<'a, 'b> {
+    fn new(versions: &'b VersionIndex<'a>, level: Level) -> Self {
         let sound = (0..).zip(&versions.reads).filter(|(_, read)| read.is_sound);
         let sound = sound.map(|(number, read)| (read.txn, number));
-        let (begins, reads) = grouped(versions.all.txns.len(), sound);
-        Looking {
+        let (begins, reads) = bucket_sort(versions.all.txns.len(), sound);
+        VisibilityCheck {
             versions,
             level,
             reads,
@@ -112,24 +115,24 @@ impl<'a, 'b> Looking<'a, 'b> {
             reads_again: false,
             follows: FxHashMap::default(),
             missed: None,
-            line: Line::default(),
-            trusts_line: true,
+            order: TotalOrder::default(),
+            trusts_order: true,
             by_session: Vec::new(),
         }
     }
 
     /// Looks at all transactions; whether that came to an end.
-    fn look(&mut self, outline: &Outline, beside: Kinds) -> bool {
+    fn check_all(&mut self, outline: &BareGraph, extra: EdgeMask) -> bool {
         let is_transitive = self.level.guarantee == Guarantee::Causal;
-        let has_sessions = self.level.keeps_to != KeepsTo::Nothing;
+        let has_sessions = self.level.keeps_to != ExtraOrder::Nothing;
         if is_transitive && !has_sessions {
-            return self.look_back();
+            return self.check_ancestors();
         }
-        self.look_at_writers();
+        self.check_writers();
         let sees_others = self.level.guarantee != Guarantee::MonotonicAtomicView;
         if sees_others && has_sessions && self.missed.is_none() {
-            let along = if is_transitive { beside | WR } else { beside };
-            self.look_at_sessions(outline, along);
+            let along = if is_transitive { extra | WR } else { extra };
+            self.check_sessions(outline, along);
         }
         true
     }
@@ -139,18 +142,18 @@ impl<'a, 'b> Looking<'a, 'b> {
         self.begins[txn as usize] as usize..self.begins[txn as usize + 1] as usize
     }
 
-    fn read(&self, at: usize) -> Read {
+    fn read(&self, at: usize) -> KeyRead {
         self.versions.reads[self.reads[at] as usize]
     }
 
     /// A write that is visible to a reader is what it read, or older.
-    fn must_see(&mut self, read: Read, write: u32) {
+    fn must_see(&mut self, read: KeyRead, write: u32) {
         let versions = self.versions;
         let seen = versions.writes[write as usize];
         if read.version == write || seen.txn == read.txn || self.missed.is_some() {
             return;
         }
-        let missed = Missed {
+        let missed = MissedWrite {
             read: read.place,
             write: seen.place,
         };
@@ -159,13 +162,13 @@ impl<'a, 'b> Looking<'a, 'b> {
             if seen.position >= read.length {
                 self.missed = Some(missed);
             }
-        } else if read.version == FIRST {
+        } else if read.version == INITIAL {
             self.missed = Some(missed);
         } else {
             let overwrote = versions.writes[read.version as usize].txn;
-            let is_told =
-                self.trusts_line && self.line.place(seen.txn) < self.line.place(overwrote);
-            if overwrote != seen.txn && !is_told {
+            let is_ordered =
+                self.trusts_order && self.order.place(seen.txn) < self.order.place(overwrote);
+            if overwrote != seen.txn && !is_ordered {
                 self.follows.entry((seen.txn, overwrote)).or_insert(missed);
             }
         }
@@ -175,7 +178,7 @@ impl<'a, 'b> Looking<'a, 'b> {
     /// read that shows so, where only later ones count.
     fn must_see_all(&mut self, txn: u32, writer: u32, since: Option<u32>) {
         let all = self.versions.all;
-        let counts = |read: &Read| since.is_none_or(|since| since < read.place);
+        let counts = |read: &KeyRead| since.is_none_or(|since| since < read.place);
         let places = all.micros_of(writer);
         let reads = self.reads_of(txn);
         // Over the fewer: the one's writes or the other's reads (Moldrup & Pavlogiannis 2025).
@@ -204,7 +207,7 @@ impl<'a, 'b> Looking<'a, 'b> {
     }
 
     /// Remembers which keys a transaction read.
-    fn begin(&mut self, txn: u32) {
+    fn index_reads(&mut self, txn: u32) {
         self.reads_again = false;
         for at in self.reads_of(txn) {
             let number = self.reads[at];
@@ -215,17 +218,17 @@ impl<'a, 'b> Looking<'a, 'b> {
     }
 
     /// Looks at who wrote what each transaction saw.
-    fn look_at_writers(&mut self) {
+    fn check_writers(&mut self) {
         let is_monotonic = self.level.guarantee == Guarantee::MonotonicAtomicView;
         for txn in 0..self.versions.all.txns.len() as u32 {
             let reads = self.reads_of(txn);
             if reads.len() < 2 {
                 continue;
             }
-            self.begin(txn);
+            self.index_reads(txn);
             for at in reads {
                 let read = self.read(at);
-                if read.version != FIRST {
+                if read.version != INITIAL {
                     let writer = self.versions.writes[read.version as usize].txn;
                     self.must_see_all(txn, writer, is_monotonic.then_some(read.place));
                 }
@@ -235,30 +238,30 @@ impl<'a, 'b> Looking<'a, 'b> {
 
     /// Looks at all that each transaction can have heard of, one after the other; whether that
     /// came to an end.
-    fn look_back(&mut self) -> bool {
+    fn check_ancestors(&mut self) -> bool {
         let count = self.versions.all.txns.len();
-        let mut met = vec![NOWHERE; count];
+        let mut visited = vec![NOWHERE; count];
         let mut steps = 0;
         let mut back = Vec::new();
         for txn in 0..count as u32 {
             if self.missed.is_some() {
                 break;
             }
-            let first = |at| self.line.first_missed(self.versions, &self.read(at));
+            let first = |at| self.order.first_missed(self.versions, &self.read(at));
             let Some(first) = self.reads_of(txn).filter_map(first).min() else {
                 continue;
             };
-            self.begin(txn);
+            self.index_reads(txn);
             back.push(txn);
             while let Some(reader) = back.pop() {
                 for at in self.reads_of(reader) {
                     let version = self.read(at).version;
-                    if version == FIRST {
+                    if version == INITIAL {
                         continue;
                     }
                     let writer = self.versions.writes[version as usize].txn;
-                    if self.line.place(writer) >= first
-                        && std::mem::replace(&mut met[writer as usize], txn) != txn
+                    if self.order.place(writer) >= first
+                        && std::mem::replace(&mut visited[writer as usize], txn) != txn
                     {
                         steps += self.versions.all.micros_of(writer).len();
                         self.must_see_all(txn, writer, None);
@@ -275,20 +278,20 @@ impl<'a, 'b> Looking<'a, 'b> {
 
     /// Looks at the last transactions of each session that stand before each transaction, along
     /// edges of these kinds.
-    fn look_at_sessions(&mut self, outline: &Outline, along: Kinds) {
+    fn check_sessions(&mut self, outline: &BareGraph, along: EdgeMask) {
         let (sessions, vertices) = (self.versions.all.clients.len() as u32, outline.vertices());
-        let at_once = (HELD_MAX as u32 / vertices.max(1)).clamp(1, sessions.max(1));
+        let at_once = (CLOCK_ENTRIES_MAX as u32 / vertices.max(1)).clamp(1, sessions.max(1));
         let mut known = vec![0_u32; (vertices * at_once) as usize];
         let mut mine = vec![0; at_once as usize];
         for first in (0..sessions).step_by(at_once as usize) {
             known.fill(0);
             for place in 0..vertices as usize {
-                let vertex = self.line.order[place];
+                let vertex = self.order.vertices[place];
                 let row =
                     |vertex: u32| (vertex * at_once) as usize..((vertex + 1) * at_once) as usize;
                 mine.copy_from_slice(&known[row(vertex)]);
                 if let Some(txn) = self.versions.all.txns.get(vertex as usize) {
-                    self.look_at(vertex, first, &mine);
+                    self.check_txn(vertex, first, &mine);
                     if self.missed.is_some() {
                         return;
                     }
@@ -296,7 +299,7 @@ impl<'a, 'b> Looking<'a, 'b> {
                         *mine = vertex + 1;
                     }
                 }
-                for (to, kind) in outline.from(vertex).map(|at| outline.link(at)) {
+                for (to, kind) in outline.edges_from(vertex).map(|at| outline.link(at)) {
                     if kind & along != 0 {
                         for (theirs, &mine) in known[row(to)].iter_mut().zip(&mine) {
                             *theirs = mine.max(*theirs);
@@ -308,12 +311,12 @@ impl<'a, 'b> Looking<'a, 'b> {
     }
 
     /// Looks at the reads of a transaction that has heard of so much of each session.
-    fn look_at(&mut self, txn: u32, first: u32, known: &[u32]) {
+    fn check_txn(&mut self, txn: u32, first: u32, known: &[u32]) {
         let versions = self.versions;
         for at in self.reads_of(txn) {
             let read = self.read(at);
-            if self.trusts_line && !versions.all.is_list(read.key) {
-                let between = self.line.between(versions, &read);
+            if self.trusts_order && !versions.all.is_list(read.key) {
+                let between = self.order.between(versions, &read);
                 if between.len() <= 4 * known.len() {
                     let heard_of = |&&(_, write): &&(u32, u32)| {
                         let txn = versions.writes[write as usize].txn;
@@ -329,13 +332,13 @@ impl<'a, 'b> Looking<'a, 'b> {
                 }
             }
             if !versions.is_newest(&read) {
-                self.look_by_session(read, first, known);
+                self.check_by_session(read, first, known);
             }
         }
     }
 
     /// Looks at the last write of a key in each session, as far as its reader has heard of it.
-    fn look_by_session(&mut self, read: Read, first: u32, known: &[u32]) {
+    fn check_by_session(&mut self, read: KeyRead, first: u32, known: &[u32]) {
         if self.by_session.is_empty() {
             self.by_session = self.writes_by_session();
         }
@@ -353,7 +356,7 @@ impl<'a, 'b> Looking<'a, 'b> {
 
     /// The writes of each key, by sessions; of those of one transaction its last stands last.
     /// One that took no effect is in no session.
-    fn writes_by_session(&self) -> Vec<Theirs> {
+    fn writes_by_session(&self) -> Vec<SessionWrite> {
         let versions = self.versions;
         let theirs = |(write, txn): (u32, u32)| {
             let session = match versions.took_effect[txn as usize] {
@@ -363,7 +366,7 @@ impl<'a, 'b> Looking<'a, 'b> {
             (in_session(session, txn + 1), write)
         };
         let txns = versions.writes.iter().map(|write| write.txn);
-        let mut writes: Vec<Theirs> = (0..).zip(txns).map(theirs).collect();
+        let mut writes: Vec<SessionWrite> = (0..).zip(txns).map(theirs).collect();
         for key in 0..versions.all.keys.len() as u32 {
             writes[versions.writes_of(key)].sort_unstable();
         }
@@ -371,8 +374,8 @@ impl<'a, 'b> Looking<'a, 'b> {
     }
 
     /// What follows of the order of registers, as a graph.
-    fn followed(&self) -> Outline {
-        Builder::outline(self.versions.all.txns.len(), &|sink| {
+    fn inferred_graph(&self) -> BareGraph {
+        GraphBuilder::outline(self.versions.all.txns.len(), &|sink| {
             for &(one, other) in self.follows.keys() {
                 sink.add(WW, (one, NOWHERE), (other, NOWHERE));
             }
@@ -380,38 +383,38 @@ impl<'a, 'b> Looking<'a, 'b> {
     }
 
     /// The cycle that what follows of the order of registers makes with all that is known.
-    fn contradicted(&self) -> Found {
+    fn explain_cycle(&self) -> LevelResult {
         let graph = self.graph(None);
-        let along = WW | WR | beside(self.level.keeps_to);
+        let along = WW | WR | extra_edges(self.level.keeps_to);
         let components = graph.components(along);
         let Some(edges) = cycles::shortest(&graph, &components, along, WW) else {
-            return Found::Open(None);
+            return LevelResult::Open(None);
         };
         let (anomaly, mut evidence) = explain::evidence(self.versions.all, &graph, &edges);
-        let mut numbers = Numbers(std::mem::take(&mut evidence.transactions));
+        let mut labels = TxnLabels(std::mem::take(&mut evidence.transactions));
         for edge in edges.iter().map(|&at| graph.edges[at as usize]) {
             let missed = self.follows.get(&(edge.from, edge.to));
             if let Some(missed) = missed.filter(|_| edge.kind == WW) {
-                evidence.why.push(self.ground(*missed, &mut numbers));
+                evidence.why.push(self.explain_edge(*missed, &mut labels));
             }
         }
-        evidence.transactions = numbers.0;
-        Found::Broken(anomaly, evidence)
+        evidence.transactions = labels.0;
+        LevelResult::Broken(anomaly, evidence)
     }
 
     /// Why one wrote a register before another.
-    fn ground(&self, missed: Missed, numbers: &mut Numbers) -> String {
+    fn explain_edge(&self, missed: MissedWrite, labels: &mut TxnLabels) -> String {
         let all = self.versions.all;
         let [reader, writer] =
-            [missed.read, missed.write].map(|place| numbers.of(all.txn_of(place)));
+            [missed.read, missed.write].map(|place| labels.label(all.txn_of(place)));
         let name = all.name(all.micros[missed.write as usize].key);
-        let value = written(all, missed.write);
+        let value = show_write(all, missed.write);
         format!(
             "T{reader} had to see T{writer}, which wrote {value} to key {name}, and read a newer value"
         )
     }
 
-    fn relate(&self, sink: &mut Builder) {
+    fn relate(&self, sink: &mut GraphBuilder) {
         let versions = self.versions;
         versions.relate_all(self.level.keeps_to, sink);
         let mut follows: Vec<_> = self.follows.iter().collect();
@@ -424,31 +427,31 @@ impl<'a, 'b> Looking<'a, 'b> {
         }
     }
 
-    fn graph(&self, missed: Option<Missed>) -> Graph {
+    fn graph(&self, missed: Option<MissedWrite>) -> TxnGraph {
         let all = self.versions.all;
-        Builder::graph(all.txns.len(), &|sink| {
+        GraphBuilder::graph(all.txns.len(), &|sink| {
             self.relate(sink);
-            if let Some(Missed { read, write }) = missed {
+            if let Some(MissedWrite { read, write }) = missed {
                 sink.add(RW, (all.txn_of(read), read), (all.txn_of(write), write));
             }
         })
     }
 
     /// The cycle that a transaction makes with one that it must have seen.
-    fn told(&self, missed: Missed) -> Found {
+    fn explain_missed(&self, missed: MissedWrite) -> LevelResult {
         let graph = self.graph(Some(missed));
         let is_it = |edge: &super::graph::Edge| {
             (edge.kind, edge.front, edge.back) == (RW, missed.read, missed.write)
         };
         let place = graph.edges.iter().position(is_it);
-        let back = WR | beside(self.level.keeps_to);
-        let edges = place.and_then(|place| cycles::through(&graph, place as u32, back));
+        let back = WR | extra_edges(self.level.keeps_to);
+        let edges = place.and_then(|place| cycles::shortest_through(&graph, place as u32, back));
         match edges {
             Some(edges) => {
                 let (anomaly, evidence) = explain::evidence(self.versions.all, &graph, &edges);
-                Found::Broken(anomaly, evidence)
+                LevelResult::Broken(anomaly, evidence)
             }
-            None => Found::Open(None),
+            None => LevelResult::Open(None),
         }
     }
 }

@@ -7,101 +7,104 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
-use tribunal_adapter::last_words::last_words;
+use tribunal_adapter::log_tail::log_tail;
 use tribunal_nemesis::cluster::QuietPeriod;
-use tribunal_nemesis::deeds;
-use tribunal_nemesis::process::{Host, ProcessState};
+use tribunal_nemesis::commands;
+use tribunal_nemesis::process::{NodeHost, ProcessState};
 use tribunal_nemesis::{
-    Administration, Cluster, Commanded, CrashPlace, Damageable, Edge, Leader, Network, Node,
-    Pending, Processes, Standing, Transactions, node_name,
+    Administration, BoxFuture, Cluster, CrashPlace, DamageTargets, Edge, FaultCommand, Leader,
+    Network, Node, Processes, Standing, Transactions, node_name,
 };
 use tribunal_runtime::adapter::{
     Administration as Asked, Capability, Completion, CrashPlace as Asking, NodePlan, NodeStatus,
 };
 
-use super::lock::lock;
 use super::quiet_period;
-use super::shared::Trial;
+use super::run_state::RunState;
+use super::sync::lock;
 
 /// How long to wait for other nodes once a leader is known.
-const LED: Duration = Duration::from_millis(500);
+const LEADER_GRACE: Duration = Duration::from_millis(500);
 
 /// The time limit for questions about short-lived states, such as an open transaction.
-const ROLE_LIMIT: Duration = Duration::from_millis(50);
+const ROLE_TIMEOUT: Duration = Duration::from_millis(50);
 
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-pub struct Stage {
-    pub trial: Arc<Trial>,
-    pub host: Box<dyn Host>,
+pub struct LiveCluster {
+    pub run: Arc<RunState>,
+    pub host: Box<dyn NodeHost>,
     pub links: Box<dyn Network>,
 }
 
 /// The result of polling every node, which ends when this is dropped.
-pub struct Watch<T> {
-    seen: Arc<Mutex<T>>,
+pub struct NodePoller<T> {
+    state: Arc<Mutex<T>>,
     _polls: JoinSet<()>,
 }
 
-impl<T> Watch<T> {
-    pub fn seen(&self) -> MutexGuard<'_, T> {
-        lock(&self.seen)
+impl<T> NodePoller<T> {
+    pub fn state(&self) -> MutexGuard<'_, T> {
+        lock(&self.state)
     }
 }
 
-impl Stage {
+impl LiveCluster {
     /// The status of every node that is running and answers.
     pub async fn statuses(&self) -> BTreeMap<Node, NodeStatus> {
-        let limit = self.trial.system.patience().status;
+        let limit = self.run.system.patience().status;
         self.statuses_within(limit, false).await
     }
 
     /// Polls every node. `see` receives the times of the request and of the answer since the run
     /// began, and no status if the process is not running.
-    pub fn watch<T: Send + 'static>(
-        self: &Arc<Stage>,
+    pub fn poll_nodes<T: Send + 'static>(
+        self: &Arc<LiveCluster>,
         pause: Duration,
         first: T,
-        see: impl Fn(&mut T, Node, (Duration, Duration), Option<NodeStatus>) + Copy + Send + 'static,
-    ) -> Watch<T> {
-        let seen = Arc::new(Mutex::new(first));
+        on_status: impl Fn(&mut T, Node, (Duration, Duration), Option<NodeStatus>)
+        + Copy
+        + Send
+        + 'static,
+    ) -> NodePoller<T> {
+        let state = Arc::new(Mutex::new(first));
         let mut polls = JoinSet::new();
-        for place in 0..self.trial.plans.len() {
-            let (stage, seen) = (Arc::clone(self), Arc::clone(&seen));
-            let poll: Pending<'static, ()> = Box::pin(async move {
-                let plan = &stage.trial.plans[place];
-                let now = || stage.trial.recorder.started().elapsed();
+        for index in 0..self.run.plans.len() {
+            let (cluster, state) = (Arc::clone(self), Arc::clone(&state));
+            let poll: BoxFuture<'static, ()> = Box::pin(async move {
+                let plan = &cluster.run.plans[index];
+                let now = || cluster.run.recorder.started().elapsed();
                 loop {
-                    let asked = now();
-                    let status = match stage.runs(plan.node) {
-                        true => stage.status(plan).await.ok(),
+                    let sent_at = now();
+                    let status = match cluster.is_running(plan.node) {
+                        true => cluster.status(plan).await.ok(),
                         false => None,
                     };
                     // A running node that does not answer may still lead, so its status is unknown.
-                    if status.is_some() || !stage.runs(plan.node) {
-                        see(&mut lock(&seen), plan.node, (asked, now()), status);
+                    if status.is_some() || !cluster.is_running(plan.node) {
+                        on_status(&mut lock(&state), plan.node, (sent_at, now()), status);
                     }
-                    sleep(LOOK).await;
-                    while now() < asked + pause && stage.runs(plan.node) {
-                        sleep(LOOK).await;
+                    sleep(POLL_INTERVAL).await;
+                    while now() < sent_at + pause && cluster.is_running(plan.node) {
+                        sleep(POLL_INTERVAL).await;
                     }
                 }
             });
             polls.spawn(poll);
         }
-        Watch {
-            seen,
+        NodePoller {
+            state,
             _polls: polls,
         }
     }
 
-    fn runs(&self, node: Node) -> bool {
+    fn is_running(&self, node: Node) -> bool {
         matches!(self.host.state(node), ProcessState::Running { .. })
     }
 
     async fn status(&self, plan: &NodePlan) -> Result<NodeStatus, String> {
-        let limit = self.trial.system.patience().status;
-        match timeout(limit, self.trial.system.status(plan)).await {
+        let limit = self.run.system.patience().status;
+        match timeout(limit, self.run.system.status(plan)).await {
             Ok(status) => status.map_err(|error| error.to_string()),
             Err(_) => Err(format!("no answer within {limit:?}")),
         }
@@ -109,26 +112,30 @@ impl Stage {
 
     /// Like [`Self::statuses`], with a time limit. With `led`, does not wait long for the others
     /// once a node has reported that it leads.
-    async fn statuses_within(&self, limit: Duration, led: bool) -> BTreeMap<Node, NodeStatus> {
-        let mut asked = JoinSet::new();
-        for place in 0..self.trial.plans.len() {
-            if !self.runs(self.trial.plans[place].node) {
+    async fn statuses_within(
+        &self,
+        limit: Duration,
+        until_leader: bool,
+    ) -> BTreeMap<Node, NodeStatus> {
+        let mut requests = JoinSet::new();
+        for index in 0..self.run.plans.len() {
+            if !self.is_running(self.run.plans[index].node) {
                 continue;
             }
-            let trial = Arc::clone(&self.trial);
-            let ask: Pending<'static, _> = Box::pin(async move {
-                let plan = &trial.plans[place];
-                let status = timeout(limit, trial.system.status(plan)).await;
+            let run = Arc::clone(&self.run);
+            let ask: BoxFuture<'static, _> = Box::pin(async move {
+                let plan = &run.plans[index];
+                let status = timeout(limit, run.system.status(plan)).await;
                 Some((plan.node, status.ok()?.ok()?))
             });
-            asked.spawn(ask);
+            requests.spawn(ask);
         }
         let mut statuses = BTreeMap::new();
-        let soon = Instant::now() + LED;
+        let soon = Instant::now() + LEADER_GRACE;
         let mut until = soon + limit;
-        while let Ok(Some(answer)) = timeout_at(until, asked.join_next()).await {
+        while let Ok(Some(answer)) = timeout_at(until, requests.join_next()).await {
             if let Ok(Some((node, status))) = answer {
-                if led && status.leads {
+                if until_leader && status.leads {
                     until = soon;
                 }
                 statuses.insert(node, status);
@@ -138,9 +145,9 @@ impl Stage {
     }
 
     /// An error message with the last lines of the node's log.
-    pub fn with_last_words(&self, node: Node, why: &str) -> String {
+    pub fn with_log_tail(&self, node: Node, why: &str) -> String {
         const LINES: usize = 3;
-        let last = last_words(self.host.last_lines(node), LINES);
+        let last = log_tail(self.host.last_lines(node), LINES);
         let log = self.plan(node).map(|plan| plan.data.with_file_name("log"));
         let log = log.unwrap_or_default();
         let log = log.display();
@@ -151,24 +158,24 @@ impl Stage {
     }
 
     fn plan(&self, node: Node) -> Result<&NodePlan, String> {
-        let plan = self.trial.plans.iter().find(|plan| plan.node == node);
+        let plan = self.run.plans.iter().find(|plan| plan.node == node);
         plan.ok_or_else(|| "no such node".to_owned())
     }
 
-    async fn ask(&self, node: Node, asked: Asked) -> Result<(), String> {
-        let answer = self.trial.system.administer(self.plan(node)?, asked).await;
+    async fn administer(&self, node: Node, request: Asked) -> Result<(), String> {
+        let answer = self.run.system.administer(self.plan(node)?, request).await;
         answer.map_err(|error| error.to_string())
     }
 }
 
-impl Cluster for Stage {
+impl Cluster for LiveCluster {
     fn nodes(&self) -> Vec<Node> {
-        self.trial.plans.iter().map(|plan| plan.node).collect()
+        self.run.plans.iter().map(|plan| plan.node).collect()
     }
 
-    fn leader(&self) -> Pending<'_, Option<Leader>> {
+    fn leader(&self) -> BoxFuture<'_, Option<Leader>> {
         Box::pin(async {
-            let limit = self.trial.system.patience().status;
+            let limit = self.run.system.patience().status;
             let statuses = self.statuses_within(limit, true).await.into_iter();
             let leaders = statuses.filter(|(_, status)| status.leads);
             let (node, status) = leaders.max_by_key(|(_, status)| status.epoch)?;
@@ -177,24 +184,24 @@ impl Cluster for Stage {
         })
     }
 
-    fn transactions(&self) -> Pending<'_, BTreeMap<Node, Transactions>> {
+    fn transactions(&self) -> BoxFuture<'_, BTreeMap<Node, Transactions>> {
         Box::pin(async {
-            let statuses = self.statuses_within(ROLE_LIMIT, false).await.into_iter();
+            let statuses = self.statuses_within(ROLE_TIMEOUT, false).await.into_iter();
             let known = statuses.filter_map(|(node, status)| Some((node, status.transactions?)));
             known.collect()
         })
     }
 
-    fn ready(&self, node: Node) -> Pending<'_, Result<(), String>> {
+    fn ready(&self, node: Node) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async move { self.status(self.plan(node)?).await.map(drop) })
     }
 
-    fn answers(&self, node: Node) -> Pending<'_, Result<(), String>> {
+    fn answers(&self, node: Node) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async move {
             self.ready(node).await?;
-            let Trial { plans, options, .. } = &*self.trial;
-            let probe = self.trial.workload().probe();
-            let mut client = self.trial.system.client(self.plan(node)?, plans, options);
+            let RunState { plans, options, .. } = &*self.run;
+            let probe = self.run.workload().probe();
+            let mut client = self.run.system.client(self.plan(node)?, plans, options);
             match timeout(2 * options.timeout, client.invoke(&probe)).await {
                 Ok(Completion::Info(why)) => Err(why),
                 Ok(Completion::Fail(why)) if plans.len() == 1 => Err(why),
@@ -205,32 +212,36 @@ impl Cluster for Stage {
         })
     }
 
-    fn time_of_day(&self, node: Node) -> Pending<'_, Option<Duration>> {
+    fn time_of_day(&self, node: Node) -> BoxFuture<'_, Option<Duration>> {
         Box::pin(async move {
-            let status = self.trial.system.status(self.plan(node).ok()?).await;
+            let status = self.run.system.status(self.plan(node).ok()?).await;
             status.ok()?.time_of_day
         })
     }
 
     fn crash_code(&self) -> Option<i32> {
-        self.trial.system.crash_code()
+        self.run.system.crash_code()
     }
 
-    fn crash_at(&self, node: Node, place: Option<&CrashPlace>) -> Pending<'_, Result<(), String>> {
+    fn crash_at(
+        &self,
+        node: Node,
+        place: Option<&CrashPlace>,
+    ) -> BoxFuture<'_, Result<(), String>> {
         let place = place.cloned();
         Box::pin(async move {
-            let asked = place.as_ref().map(|place| Asking {
+            let request = place.as_ref().map(|place| Asking {
                 after: place.after.after.name(),
                 of: place.after.of.as_deref(),
                 ordinal: place.ordinal,
             });
-            let told = self.trial.system.crash_at(self.plan(node)?, asked).await;
-            told.map_err(|error| error.to_string())
+            let result = self.run.system.crash_at(self.plan(node)?, request).await;
+            result.map_err(|error| error.to_string())
         })
     }
 
     fn administration(&self) -> Option<&dyn Administration> {
-        let known = self.trial.system.capabilities();
+        let known = self.run.system.capabilities();
         let can = |asked: &Capability| known.contains(asked);
         Capability::OPERATOR.iter().any(can).then_some(self)
     }
@@ -240,22 +251,22 @@ impl Cluster for Stage {
         fault: &'a str,
         nodes: &'a [Node],
         edge: Edge,
-    ) -> Pending<'a, Vec<Commanded>> {
-        let Trial { system, plans, .. } = &*self.trial;
-        deeds::own_fault(&**system, plans, (fault, nodes, edge))
+    ) -> BoxFuture<'a, Vec<FaultCommand>> {
+        let RunState { system, plans, .. } = &*self.run;
+        commands::own_fault(&**system, plans, (fault, nodes, edge))
     }
 
-    fn damageable(&self, node: Node) -> Option<Damageable> {
-        let files = self.trial.system.damageable();
+    fn damageable(&self, node: Node) -> Option<DamageTargets> {
+        let files = self.run.system.damageable();
         let folder = self.plan(node).ok()?.data.clone();
-        (!files.is_empty()).then_some(Damageable { folder, files })
+        (!files.is_empty()).then_some(DamageTargets { folder, files })
     }
 
-    fn may_damage(&self) -> Pending<'_, Result<(), String>> {
+    fn may_damage(&self) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async {
-            let limit = self.trial.system.patience().status;
-            for plan in &*self.trial.plans {
-                let why = match timeout(limit, self.trial.system.is_whole(plan)).await {
+            let limit = self.run.system.patience().status;
+            for plan in &*self.run.plans {
+                let why = match timeout(limit, self.run.system.is_whole(plan)).await {
                     Ok(Ok(())) => continue,
                     Ok(Err(error)) => error.to_string(),
                     Err(_) => "no answer in time".to_owned(),
@@ -266,13 +277,13 @@ impl Cluster for Stage {
         })
     }
 
-    fn quiet_period(&self, nodes: &[Node]) -> Pending<'_, Option<QuietPeriod>> {
+    fn quiet_period(&self, nodes: &[Node]) -> BoxFuture<'_, Option<QuietPeriod>> {
         let nodes = nodes.to_vec();
-        Box::pin(async move { Some(quiet_period::begin(&self.trial, &nodes).await) })
+        Box::pin(async move { Some(quiet_period::begin(&self.run, &nodes).await) })
     }
 
     fn served(&self) -> u64 {
-        self.trial.meter().phase("load").counts.ok
+        self.run.meter().phase("load").counts.ok
     }
 
     fn processes(&self) -> &dyn Processes {
@@ -284,24 +295,24 @@ impl Cluster for Stage {
     }
 }
 
-impl Administration for Stage {
-    fn standings(&self) -> Pending<'_, BTreeMap<Node, Standing>> {
+impl Administration for LiveCluster {
+    fn standings(&self) -> BoxFuture<'_, BTreeMap<Node, Standing>> {
         Box::pin(self.statuses())
     }
 
-    fn remove(&self, leader: Node, node: Node) -> Pending<'_, Result<(), String>> {
-        Box::pin(self.ask(leader, Asked::Remove(node)))
+    fn remove(&self, leader: Node, node: Node) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(self.administer(leader, Asked::Remove(node)))
     }
 
-    fn add(&self, leader: Node, node: Node) -> Pending<'_, Result<(), String>> {
-        Box::pin(self.ask(leader, Asked::Add(node)))
+    fn add(&self, leader: Node, node: Node) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(self.administer(leader, Asked::Add(node)))
     }
 
-    fn transfer(&self, leader: Node, to: Node) -> Pending<'_, Result<(), String>> {
-        Box::pin(self.ask(leader, Asked::Transfer(to)))
+    fn transfer(&self, leader: Node, to: Node) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(self.administer(leader, Asked::Transfer(to)))
     }
 
-    fn compact(&self, node: Node) -> Pending<'_, Result<(), String>> {
-        Box::pin(self.ask(node, Asked::Compact))
+    fn compact(&self, node: Node) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(self.administer(node, Asked::Compact))
     }
 }

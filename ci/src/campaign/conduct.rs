@@ -6,7 +6,7 @@
 //!             └── Ctrl-C, or a violation: heal, then straight to ──────────────┘
 //! ```
 //!
-//! An error from here is a harness failure. Dropping [`Running`] ends all processes and links.
+//! An error from here is a harness failure. Dropping [`ActiveRun`] ends all processes and links.
 
 use std::any::Any;
 use std::pin::pin;
@@ -18,43 +18,45 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use tribunal_adapter::command;
-use tribunal_nemesis::clock::Clock;
-use tribunal_nemesis::disk::Disk;
+use tribunal_nemesis::clock::FakeClock;
+use tribunal_nemesis::disk::FaultyDisk;
 use tribunal_nemesis::nemesis::Limits;
-use tribunal_nemesis::process::{Elsewhere, Exit, ExitEvent, Home, Host, NodeCommand, Supervisor};
+use tribunal_nemesis::process::{
+    Exit, ExitEvent, NodeCommand, NodeHost, NodeSetup, RemoteNodes, Supervisor,
+};
 use tribunal_nemesis::schedule::Schedule;
 use tribunal_nemesis::{Cluster, FaultReport, Healing, Nemesis, Notice, node_name};
-use tribunal_runtime::adapter::{Pending, System};
+use tribunal_runtime::adapter::{BoxFuture, System};
 use tribunal_runtime::runtime::EXIT_REFUSED;
 
 use super::Campaign;
-use super::cluster::{Stage, Watch};
-use super::config::OVERTIME;
+use super::cluster::{LiveCluster, NodePoller};
 use super::cpu;
 use super::detection;
-use super::digests::{self, Digests};
-use super::doubts::{self, Blocked, Doubts, Termination};
-use super::folder::Folder;
+use super::digests::{self, DigestResult};
+use super::folder::RunFolder;
+use super::in_doubt::{self, BlockedTxns, DoubtTracker, Termination};
 use super::judge;
 use super::leaders;
-use super::load::{self, Pace, Unanswered};
-use super::net::{self, Laid};
-use super::online::{self, Seen};
-use super::progress::{self, Progress};
-use super::report::{Cpu, Leadership};
+use super::load::{self, MissedReads, WorkerPace};
+use super::minority_loss::{self, MinorityLoss, POLL_INTERVAL};
+use super::net::{self, RunNetwork};
+use super::online::{self, LiveResult};
+use super::progress::{self, RunProgress};
+use super::report::{CpuUsage, Leadership};
+use super::resolve::OVERTIME;
 use super::restarts::Restarts;
-use super::shared::Trial;
-use super::survivors::{self, POLL, Survivors};
+use super::run_state::RunState;
 use crate::exit::usage;
 use crate::interrupt::Interrupt;
-use crate::units::{Human, Time};
-use crate::workload::Asks;
+use crate::units::{HumanTime, Time};
+use crate::workload::ObjectKind;
 
 /// The user learns what the run waits for after this time.
-const PATIENCE: Duration = Duration::from_secs(4);
+const WAIT_NOTICE: Duration = Duration::from_secs(4);
 
 /// How long a healed cluster may take to serve again. A longer restart limit of the system wins.
-const QUIET_LIMIT: Duration = Duration::from_secs(30);
+const RECOVERY_LIMIT: Duration = Duration::from_secs(30);
 
 /// How long a node may leave a final read unanswered.
 const READS_LIMIT: Duration = Duration::from_secs(30);
@@ -71,7 +73,7 @@ const PACE_STREAM: u64 = 0x7061_6365;
 
 /// The events of a run that are not in its history.
 #[derive(Default)]
-pub struct Record {
+pub struct RunRecord {
     pub faults: Vec<FaultReport>,
     /// Which node led when, if the nodes report it.
     pub leaders: Vec<Leadership>,
@@ -82,40 +84,40 @@ pub struct Record {
     pub restarts: Restarts,
     pub never_served: Option<String>,
     /// Whether the other nodes served during the last fault, which leaves a few nodes broken.
-    pub survivors: Option<Survivors>,
+    pub survivors: Option<MinorityLoss>,
     /// The time from the heal until the cluster served again.
     pub recovered: Option<Duration>,
     /// Set if it did not.
-    pub stuck: Option<Stuck>,
+    pub stuck: Option<NoRecovery>,
     /// Nodes that left final reads unanswered, and how long the harness itself was stalled.
-    pub unanswered: Option<(Vec<Unanswered>, Duration)>,
-    pub digests: Digests,
-    pub blocked: Option<Blocked>,
+    pub unanswered: Option<(Vec<MissedReads>, Duration)>,
+    pub digests: DigestResult,
+    pub blocked: Option<BlockedTxns>,
     /// Whether all transactions were decided in the end.
     pub termination: Termination,
     /// The result of checking while recording.
-    pub online: Option<Seen>,
+    pub online: Option<LiveResult>,
     /// Set if a violation ended the load early.
     pub stopped: bool,
     pub interrupted: bool,
-    pub cpu: Cpu,
+    pub cpu: CpuUsage,
 }
 
-pub struct Stuck {
+pub struct NoRecovery {
     pub time: Duration,
     /// How long the harness itself was stalled.
-    pub still: Duration,
+    pub stalled: Duration,
     pub why: String,
 }
 
 /// A running cluster, with everything that must live as long.
-pub struct Running {
-    pub(super) stage: Arc<Stage>,
+pub struct ActiveRun {
+    pub(super) cluster: Arc<LiveCluster>,
     pub(super) exits: mpsc::UnboundedReceiver<ExitEvent>,
-    pub(super) record: Record,
+    pub(super) record: RunRecord,
     cpu_before: [f64; 2],
-    doubts: Option<Watch<Doubts>>,
-    leaders: Option<Watch<Vec<Leadership>>>,
+    in_doubt: Option<NodePoller<DoubtTracker>>,
+    leaders: Option<NodePoller<Vec<Leadership>>>,
     _leases: Box<dyn Any + Send + Sync>,
 }
 
@@ -125,43 +127,43 @@ pub async fn conduct(
     system: Arc<dyn System>,
     campaign: &mut Campaign,
     schedule: &mut Schedule,
-    folder: &Folder,
-    progress: &Arc<Progress>,
+    folder: &RunFolder,
+    progress: &Arc<RunProgress>,
     mut interrupt: Interrupt,
-) -> anyhow::Result<Running> {
-    progress.phase("start");
+) -> anyhow::Result<ActiveRun> {
+    progress.set_phase("start");
     let began = Instant::now();
-    let mut running = Running::start(system, campaign, schedule, folder, progress).await?;
-    let _ticker = tick(&running.stage.trial);
+    let mut running = ActiveRun::start(system, campaign, schedule, folder, progress).await?;
+    let _ticker = spawn_ticker(&running.cluster.run);
     let serves = tokio::select! {
-        serves = running.until_it_serves() => serves?,
-        () = interrupt.asked() => false,
+        serves = running.await_service() => serves?,
+        () = interrupt.wait() => false,
     };
     if serves {
-        if campaign.pace_by(began.elapsed()) {
-            *schedule = campaign.faults_of_run()?;
-            folder.keep_plan(campaign, schedule)?;
-            progress.say(&paced(campaign, began.elapsed()));
+        if campaign.adapt_to_start(began.elapsed()) {
+            *schedule = campaign.load_schedule()?;
+            folder.save_plan(campaign, schedule)?;
+            progress.print_line(&pace_notice(campaign, began.elapsed()));
         }
-        running.load(campaign, schedule, &mut interrupt).await?;
+        running.run_load(campaign, schedule, &mut interrupt).await?;
     }
-    running.record.interrupted |= interrupt.is_asked();
+    running.record.interrupted |= interrupt.is_set();
     if serves && !running.record.interrupted && !running.record.stopped {
         tokio::select! {
-            done = running.settle(campaign) => done?,
-            () = interrupt.asked() => running.record.interrupted = true,
+            done = running.run_final_phases(campaign) => done?,
+            () = interrupt.wait() => running.record.interrupted = true,
         }
     }
     // Stopping the nodes one after the other can cause elections, which do not count.
     if let Some(watch) = running.leaders.take() {
-        let mut leaders = watch.seen().clone();
+        let mut leaders = watch.state().clone();
         leaders.sort_by_key(|it| (it.epoch, it.from_ms));
         running.record.leaders = leaders;
     }
     Ok(running)
 }
 
-fn paced(campaign: &Campaign, start: Duration) -> String {
+fn pace_notice(campaign: &Campaign, start: Duration) -> String {
     let enough = campaign.schedule_options().time_for_turns();
     let time = match campaign.time.0 < enough {
         true => format!("that needs --time {}", Time(enough)),
@@ -169,82 +171,83 @@ fn paced(campaign: &Campaign, start: Duration) -> String {
     };
     format!(
         "the cluster took {} to start, so faults come one at a time, with that long to recover; {time}",
-        Human(start)
+        HumanTime(start)
     )
 }
 
 /// Updates the progress line until the returned set is dropped.
-fn tick(trial: &Arc<Trial>) -> JoinSet<()> {
-    let trial = Arc::clone(trial);
+fn spawn_ticker(run: &Arc<RunState>) -> JoinSet<()> {
+    let run = Arc::clone(run);
     let mut ticker = JoinSet::new();
-    let tick: Pending<'static, ()> = Box::pin(async move {
+    let tick: BoxFuture<'static, ()> = Box::pin(async move {
         loop {
-            sleep(trial.progress.period()).await;
-            let counts = trial.meter().all;
-            trial.progress.tick(counts);
+            sleep(run.progress.period()).await;
+            let counts = run.meter().all;
+            run.progress.tick(counts);
         }
     });
     ticker.spawn(tick);
     ticker
 }
 
-impl Running {
+impl ActiveRun {
     pub(super) async fn start(
         system: Arc<dyn System>,
         campaign: &Campaign,
         schedule: &Schedule,
-        folder: &Folder,
-        progress: &Arc<Progress>,
-    ) -> anyhow::Result<Running> {
-        let (began, cpu_before) = (Instant::now().into_std(), cpu::used());
-        let laid = net::lay(&*system, campaign, folder).await?;
-        let prepared = system.prepare(&laid.plans, folder.absolute()).await;
+        folder: &RunFolder,
+        progress: &Arc<RunProgress>,
+    ) -> anyhow::Result<ActiveRun> {
+        let (began, cpu_before) = (Instant::now().into_std(), cpu::seconds_used());
+        let network = net::set_up(&*system, campaign, folder).await?;
+        let prepared = system.prepare(&network.plans, folder.absolute()).await;
         prepared.map_err(|why| usage(format!("{}: {why}", campaign.known.name)))?;
-        let (host, exits): (Box<dyn Host>, _) = match system.is_elsewhere() {
+        let (host, exits): (Box<dyn NodeHost>, _) = match system.is_elsewhere() {
             true => {
-                let started = Elsewhere::start(Arc::clone(&system), Arc::clone(&laid.plans)).await;
+                let started =
+                    RemoteNodes::start(Arc::clone(&system), Arc::clone(&network.plans)).await;
                 let host = started.map_err(|why| usage(why.to_string()))?;
                 (Box::new(host), mpsc::unbounded_channel().1)
             }
             false => {
                 let (supervisor, exits) =
-                    start_processes(&*system, &laid, schedule, folder).await?;
+                    start_processes(&*system, &network, schedule, folder).await?;
                 (Box::new(supervisor), exits)
             }
         };
-        let restarts = system.manners(&laid.plans[0]).restarts;
-        let trial = Trial::begin(system, laid.plans, campaign, folder, progress, began)?;
-        let stage = Arc::new(Stage {
-            trial: Arc::new(trial),
+        let restarts = system.manners(&network.plans[0]).restarts;
+        let run = RunState::begin(system, network.plans, campaign, folder, progress, began)?;
+        let cluster = Arc::new(LiveCluster {
+            run: Arc::new(run),
             host,
-            links: laid.links,
+            links: network.links,
         });
-        let record = Record::default();
+        let record = RunRecord::default();
         let exits = match restarts {
-            true => record.restarts.begin(&stage, exits),
+            true => record.restarts.supervise(&cluster, exits),
             false => exits,
         };
-        Ok(Running {
-            stage,
+        Ok(ActiveRun {
+            cluster,
             exits,
             record,
             cpu_before,
-            doubts: None,
+            in_doubt: None,
             leaders: None,
-            _leases: laid.leases,
+            _leases: network.leases,
         })
     }
 
     /// Waits until every node is ready, one operation succeeds, and the keys have their initial
     /// values. False if the cluster failed to start, which is judged. If a node refuses its
     /// options, the harness is at fault, which is an error.
-    pub(super) async fn until_it_serves(&mut self) -> anyhow::Result<bool> {
-        let (stage, trial) = (&*self.stage, &*self.stage.trial);
-        let (system, limit) = (&trial.system, trial.system.patience().start);
+    pub(super) async fn await_service(&mut self) -> anyhow::Result<bool> {
+        let (cluster, run) = (&*self.cluster, &*self.cluster.run);
+        let (system, limit) = (&run.system, run.system.patience().start);
         let deadline = Instant::now() + limit;
         let serving = async {
-            if let Err(last) = all_serve(stage, deadline).await {
-                let why = unready(stage, &last).await;
+            if let Err(last) = await_all_ready(cluster, deadline).await {
+                let why = why_not_ready(cluster, &last).await;
                 let more = match system.described_in() {
                     Some(_) => " (`start` under [limits] gives it more time)",
                     None => "",
@@ -253,14 +256,17 @@ impl Running {
                     "the cluster served nothing within {limit:?} of its start{more}: {why}"
                 ));
             }
-            load::set_up(trial, deadline).await.err()
+            load::set_up(run, deadline).await.err()
         };
         let waiting = async {
-            sleep(PATIENCE).await;
+            sleep(WAIT_NOTICE).await;
             let soon = Instant::now() + Duration::from_millis(500);
-            let last = load::serves(trial, soon).await.err().unwrap_or_default();
-            let why = unready(stage, &last).await;
-            trial.progress.say(&format!("still waiting: {why}"));
+            let last = load::await_answer(run, soon)
+                .await
+                .err()
+                .unwrap_or_default();
+            let why = why_not_ready(cluster, &last).await;
+            run.progress.print_line(&format!("still waiting: {why}"));
             std::future::pending::<()>().await;
         };
         tokio::select! {
@@ -278,7 +284,7 @@ impl Running {
                     let see = file.is_file().then(|| format!("; see {}", file.display()));
                     let (node, see) = (node_name(event.node), see.unwrap_or_default());
                     let why = format!("{node} {exit} before the cluster served{see}");
-                    Err(usage(stage.with_last_words(event.node, &why)))
+                    Err(usage(cluster.with_log_tail(event.node, &why)))
                 }
                 (Exit::Code(code), None) if code == i32::from(EXIT_REFUSED) => bail!(
                     "{} refused to start; the end of its log {}:\n{}",
@@ -295,30 +301,30 @@ impl Running {
     }
 
     /// Runs clients and nemesis until the time is up or Ctrl-C, then heals everything.
-    async fn load(
+    async fn run_load(
         &mut self,
         campaign: &Campaign,
         schedule: &Schedule,
         interrupt: &mut Interrupt,
     ) -> anyhow::Result<()> {
-        let trial = Arc::clone(&self.stage.trial);
-        self.leaders = leaders::watch(&self.stage).await;
-        trial.enter("load");
-        self.doubts = doubts::watch(&self.stage);
+        let run = Arc::clone(&self.cluster.run);
+        self.leaders = leaders::spawn_poller(&self.cluster).await;
+        run.enter_phase("load");
+        self.in_doubt = in_doubt::spawn_poller(&self.cluster);
         let (stop, stopped) = watch::channel(false);
-        let mut workers = spawn_workers(campaign, &trial, &stopped);
-        let (nemesis, mut trouble) = unleash(&self.stage, campaign, schedule);
+        let mut workers = spawn_workers(campaign, &run, &stopped);
+        let (nemesis, mut errors) = spawn_nemesis(&self.cluster, campaign, schedule);
         tokio::select! {
-            () = time_is_up(campaign, &trial, &nemesis) => {}
-            () = trial.violated(), if campaign.stop_on_invalid => self.record.stopped = true,
-            () = interrupt.asked() => self.record.interrupted = true,
+            () = await_load_end(campaign, &run, &nemesis) => {}
+            () = run.await_violation(), if campaign.stop_on_invalid => self.record.stopped = true,
+            () = interrupt.wait() => self.record.interrupted = true,
             Some(ended) = workers.join_next() => {
                 ended.context("a worker panicked")??;
                 bail!("a worker ended before the load did");
             }
-            Some(error) = trouble.recv() => return Err(error),
+            Some(error) = errors.recv() => return Err(error),
         }
-        trial.enter("heal");
+        run.enter_phase("heal");
         stop.send_replace(true);
         self.record.healing = nemesis.heal_all().await;
         while let Some(ended) = workers.join_next().await {
@@ -327,13 +333,13 @@ impl Running {
         self.drain_exits();
         let goes_on = !self.record.stopped && !self.record.interrupted;
         let last = schedule.last.as_ref();
-        if let Some(last) = last.filter(|_| goes_on && self.record.is_whole()) {
-            trial.enter(progress::WITHOUT_SOME);
+        if let Some(last) = last.filter(|_| goes_on && self.record.is_healed()) {
+            run.enter_phase(progress::MINORITY_DOWN);
             let last = (last, schedule.faults.len() as u64);
-            let outlived = survivors::outlive(campaign, &trial, &nemesis, last, interrupt);
+            let outlived = minority_loss::run(campaign, &run, &nemesis, last, interrupt);
             (self.record.survivors, self.record.healing) = outlived.await?;
         }
-        if let Ok(error) = trouble.try_recv() {
+        if let Ok(error) = errors.try_recv() {
             return Err(error);
         }
         self.record.faults = nemesis.reports();
@@ -341,37 +347,37 @@ impl Running {
     }
 
     /// Waits for recovery, and compares what clients and replicas see then.
-    async fn settle(&mut self, campaign: &Campaign) -> anyhow::Result<()> {
+    async fn run_final_phases(&mut self, campaign: &Campaign) -> anyhow::Result<()> {
         self.drain_exits();
-        let (stage, trial, record) = (&*self.stage, &self.stage.trial, &mut self.record);
+        let (cluster, run, record) = (&*self.cluster, &self.cluster.run, &mut self.record);
         let crashed = !record.exits.is_empty();
         let limit = |usual: Duration| if crashed { CRASHED_LIMIT } else { usual };
-        trial.enter("quiet");
+        run.enter_phase("quiet");
         let began = Instant::now();
-        let restart = trial.system.patience().restart;
-        let deadline = began + limit(QUIET_LIMIT.max(restart));
-        match while_awake(all_serve(stage, deadline)).await {
+        let restart = run.system.patience().restart;
+        let deadline = began + limit(RECOVERY_LIMIT.max(restart));
+        match measure_stall(await_all_ready(cluster, deadline)).await {
             (Ok(()), _) => record.recovered = Some(began.elapsed()),
-            (Err(last), still) => {
-                record.stuck = Some(Stuck {
+            (Err(last), stalled) => {
+                record.stuck = Some(NoRecovery {
                     time: began.elapsed(),
-                    still,
-                    why: unready(stage, &last).await,
+                    stalled,
+                    why: why_not_ready(cluster, &last).await,
                 });
             }
         }
-        if self.doubts.is_some() {
-            let patience = limit(QUIET_LIMIT.max(3 * campaign.blocked_after()));
-            record.termination = doubts::settle(stage, patience).await;
+        if self.in_doubt.is_some() {
+            let patience = limit(RECOVERY_LIMIT.max(3 * campaign.blocked_after()));
+            record.termination = in_doubt::await_decisions(cluster, patience).await;
         }
-        let agreed = load::converge(trial).await;
-        trial.enter("final reads");
-        let detects = trial.system.detects(campaign.nodes);
-        let settles = detects.map_or(Duration::ZERO, |it| detection::settles(it.within));
-        let unanswered = load::final_reads(trial, limit(READS_LIMIT), settles);
-        let (unanswered, still) = while_awake(unanswered).await;
-        record.unanswered = Some((unanswered?, still));
-        trial.enter("digests");
+        let agreed = load::await_convergence(run).await;
+        run.enter_phase("final reads");
+        let detects = run.system.detects(campaign.nodes);
+        let settles = detects.map_or(Duration::ZERO, |it| detection::settle_time(it.within));
+        let unanswered = load::final_reads(run, limit(READS_LIMIT), settles);
+        let (unanswered, stalled) = measure_stall(unanswered).await;
+        record.unanswered = Some((unanswered?, stalled));
+        run.enter_phase("digests");
         let patience = match record.recovered {
             Some(_) => limit(CATCH_UP_LIMIT.max(5 * campaign.blocked_after())),
             // Nodes of a cluster that did not recover are not blamed for being behind.
@@ -379,14 +385,14 @@ impl Running {
         };
         record.digests = match agreed {
             Some(agreed) => agreed,
-            None => digests::compare(stage, patience).await,
+            None => digests::compare(cluster, patience).await,
         };
         Ok(())
     }
 
     pub async fn stop(&mut self) {
-        self.stage.trial.enter("stop");
-        for (node, end) in self.stage.host.stop_all(STOP_GRACE).await {
+        self.cluster.run.enter_phase("stop");
+        for (node, end) in self.cluster.host.stop_all(STOP_GRACE).await {
             if let Err(error) = end {
                 tracing::warn!(%error, node, "a node could not be stopped");
             }
@@ -394,24 +400,29 @@ impl Running {
     }
 
     /// Completes the record.
-    pub fn record(&mut self, campaign: &Campaign) -> Record {
+    pub fn take_record(&mut self, campaign: &Campaign) -> RunRecord {
         self.drain_exits();
         let mut record = std::mem::take(&mut self.record);
-        let doubts = self.doubts.take();
+        let doubts = self.in_doubt.take();
         record.blocked =
-            doubts.map(|it| it.seen().blocked(campaign.blocked_after(), &record.faults));
-        record.online = self.stage.trial.online.as_ref().map(online::Watch::seen);
+            doubts.map(|it| it.state().blocked(campaign.blocked_after(), &record.faults));
+        record.online = self
+            .cluster
+            .run
+            .online
+            .as_ref()
+            .map(online::LiveChecker::result);
         record.cpu = cpu::since(self.cpu_before);
         record
     }
 
     /// Prints the addresses of the nodes, and keeps them running until Ctrl-C.
-    pub async fn leave(mut self, interrupt: &mut Interrupt) {
+    pub async fn keep_running(mut self, interrupt: &mut Interrupt) {
         eprintln!("the cluster keeps running until Ctrl-C; clients can reach it at");
-        for plan in &*self.stage.trial.plans {
+        for plan in &*self.cluster.run.plans {
             eprintln!("  {} {}", node_name(plan.node), plan.client_listen);
         }
-        interrupt.asked().await;
+        interrupt.wait().await;
         self.stop().await;
     }
 
@@ -422,9 +433,9 @@ impl Running {
     }
 }
 
-impl Record {
+impl RunRecord {
     /// Whether all nodes and links work again.
-    pub fn is_whole(&self) -> bool {
+    pub fn is_healed(&self) -> bool {
         self.exits.is_empty() && self.healing.complete()
     }
 }
@@ -432,100 +443,100 @@ impl Record {
 /// Waits until the load's time is up. It lasts longer while a requested kind of fault or a kind of
 /// operation has not taken effect and there is time left for it: a slow machine does little in a
 /// second.
-async fn time_is_up(campaign: &Campaign, trial: &Trial, nemesis: &Nemesis) {
-    let last = Instant::now() + campaign.room().end;
+async fn await_load_end(campaign: &Campaign, run: &RunState, nemesis: &Nemesis) {
+    let last = Instant::now() + campaign.deadlines().end;
     sleep(campaign.time.0).await;
     // At such a rate, a little more time brings nothing.
     let is_slow = campaign.rate * OVERTIME.as_secs_f64() < 1.0;
-    let is_missing = || !is_slow && !judge::operations_without_effect(trial, campaign).is_empty();
+    let is_missing = || !is_slow && !judge::operations_without_effect(run, campaign).is_empty();
     while (nemesis.awaits_effect() || is_missing()) && Instant::now() < last {
-        sleep(POLL).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
 fn spawn_workers(
     campaign: &Campaign,
-    trial: &Arc<Trial>,
+    run: &Arc<RunState>,
     stopped: &watch::Receiver<bool>,
 ) -> JoinSet<anyhow::Result<()>> {
     let workers = usize::from(campaign.concurrency);
     // Whoever gets a lock late must still be there to release it.
-    let patience = match trial.entry.asks {
-        Asks::Locks => campaign.timeout.0,
+    let patience = match run.entry.object {
+        ObjectKind::Locks => campaign.timeout.0,
         _ => campaign.patience.0,
     };
     let mut set = JoinSet::new();
     for worker in 0..workers {
-        let pace = Pace::new(campaign.seed ^ PACE_STREAM, worker, workers, campaign.rate);
-        let (trial, stopped) = (Arc::clone(trial), stopped.clone());
-        let work: Pending<'static, _> =
-            Box::pin(load::work(trial, worker, pace, patience, stopped));
+        let pace = WorkerPace::new(campaign.seed ^ PACE_STREAM, worker, workers, campaign.rate);
+        let (run, stopped) = (Arc::clone(run), stopped.clone());
+        let work: BoxFuture<'static, _> =
+            Box::pin(load::run_worker(run, worker, pace, patience, stopped));
         set.spawn(work);
     }
     set
 }
 
 /// Starts the nemesis. The receiver gets errors from recording its notices.
-fn unleash(
-    stage: &Arc<Stage>,
+fn spawn_nemesis(
+    stage: &Arc<LiveCluster>,
     campaign: &Campaign,
     schedule: &Schedule,
 ) -> (Nemesis, mpsc::UnboundedReceiver<anyhow::Error>) {
-    let (trouble, troubles) = mpsc::unbounded_channel();
-    let recording = Arc::clone(&stage.trial);
+    let (errors, receiver) = mpsc::unbounded_channel();
+    let recording = Arc::clone(&stage.run);
     let sink = move |notice: Notice| {
-        if let Err(error) = recording.note(&notice) {
+        if let Err(error) = recording.record_notice(&notice) {
             // Without a receiver, the run is over.
-            let _ = trouble.send(error);
+            let _ = errors.send(error);
         }
     };
-    let cluster: Arc<dyn Cluster> = Arc::<Stage>::clone(stage);
-    let system = &stage.trial.system;
-    let (usual, patience) = (Limits::default(), system.patience());
+    let target: Arc<dyn Cluster> = Arc::<LiveCluster>::clone(stage);
+    let system = &stage.run.system;
+    let (default, patience) = (Limits::default(), system.patience());
     let mut limits = Limits {
         leader: patience.status + Duration::from_millis(500),
         ready: patience.restart,
-        all: usual.all + 2 * patience.restart.saturating_sub(usual.ready),
-        ..usual
+        all: default.all + 2 * patience.restart.saturating_sub(default.ready),
+        ..default
     };
     if system.is_elsewhere() {
         limits.process += command::LIMIT;
         limits.all = limits.all.max(3 * command::LIMIT);
     }
-    let origin = stage.trial.recorder.started();
-    let nemesis = Nemesis::with_limits(cluster, origin, sink, limits);
-    let (carrying, schedule, room) = (nemesis.clone(), schedule.clone(), campaign.room());
-    let carry_out: Pending<'static, ()> =
+    let origin = stage.run.recorder.started();
+    let nemesis = Nemesis::with_limits(target, origin, sink, limits);
+    let (carrying, schedule, room) = (nemesis.clone(), schedule.clone(), campaign.deadlines());
+    let carry_out: BoxFuture<'static, ()> =
         Box::pin(async move { carrying.run_within(&schedule, room).await });
     tokio::spawn(carry_out);
-    (nemesis, troubles)
+    (nemesis, receiver)
 }
 
 /// Starts the nodes on this machine. The receiver gets those that end by themselves.
 async fn start_processes(
     system: &dyn System,
-    laid: &Laid,
+    network: &RunNetwork,
     schedule: &Schedule,
-    folder: &Folder,
+    folder: &RunFolder,
 ) -> anyhow::Result<(Supervisor, mpsc::UnboundedReceiver<ExitEvent>)> {
     let (supervisor, exits) = Supervisor::new()?;
     let has_clocks = schedule.faults.iter().any(|fault| fault.clock.is_some());
     let asks = schedule.asks();
-    for plan in laid.plans.iter() {
+    for plan in network.plans.iter() {
         let directory = folder.node(plan.node);
         std::fs::create_dir_all(&directory)
             .with_context(|| format!("create {}", directory.display()))?;
-        let clock = has_clocks.then(|| Clock::new(&directory)).transpose();
+        let clock = has_clocks.then(|| FakeClock::new(&directory)).transpose();
         let clock = clock.map_err(|why| usage(format!("{why}; try another --out")))?;
         let manners = system.manners(plan);
-        let home = Home {
-            namespace: laid.namespaces.get(&plan.node).cloned(),
+        let home = NodeSetup {
+            namespace: network.namespaces.get(&plan.node).cloned(),
             marks_log: system.described_in().is_some(),
             stop: manners.stop.map(|name| name.parse()).transpose()?,
             user: manners.user,
             logs: manners.logs,
             clock: clock.map(Arc::new),
-            disk: asks.map(|asks| Arc::new(Disk::new(plan.data.clone(), asks))),
+            disk: asks.map(|asks| Arc::new(FaultyDisk::new(plan.data.clone(), asks))),
         };
         let line = system.command(plan);
         let command = NodeCommand {
@@ -541,38 +552,38 @@ async fn start_processes(
 }
 
 /// Waits until every node is ready, and then until the cluster answers a client.
-async fn all_serve(stage: &Stage, deadline: Instant) -> Result<(), String> {
-    while stage.statuses().await.len() < stage.trial.plans.len() {
+async fn await_all_ready(cluster: &LiveCluster, deadline: Instant) -> Result<(), String> {
+    while cluster.statuses().await.len() < cluster.run.plans.len() {
         if Instant::now() >= deadline {
             return Err("not every node was ready".to_owned());
         }
-        sleep(POLL).await;
+        sleep(POLL_INTERVAL).await;
     }
-    load::serves(&stage.trial, deadline).await
+    load::await_answer(&cluster.run, deadline).await
 }
 
 /// Waits for a future, and returns how long this process was stalled meanwhile.
-async fn while_awake<T>(work: impl Future<Output = T>) -> (T, Duration) {
-    let mut still = Duration::ZERO;
+async fn measure_stall<T>(work: impl Future<Output = T>) -> (T, Duration) {
+    let mut stalled = Duration::ZERO;
     let mut work = pin!(work);
     loop {
         let began = Instant::now();
         tokio::select! {
-            done = &mut work => return (done, still),
-            () = sleep(POLL) => still += began.elapsed().saturating_sub(2 * POLL),
+            done = &mut work => return (done, stalled),
+            () = sleep(POLL_INTERVAL) => stalled += began.elapsed().saturating_sub(2 * POLL_INTERVAL),
         }
     }
 }
 
-async fn unready(stage: &Stage, last: &str) -> String {
-    let is_described = stage.trial.system.described_in().is_some();
+async fn why_not_ready(cluster: &LiveCluster, last: &str) -> String {
+    let is_described = cluster.run.system.described_in().is_some();
     let mut why = Vec::new();
-    for node in stage.nodes() {
-        if let Err(error) = stage.ready(node).await {
-            stage.host.fetch_log(node).await;
+    for node in cluster.nodes() {
+        if let Err(error) = cluster.ready(node).await {
+            cluster.host.fetch_log(node).await;
             let error = format!("{} is not ready: {error}", node_name(node));
             why.push(match is_described {
-                true => stage.with_last_words(node, &error),
+                true => cluster.with_log_tail(node, &error),
                 false => error,
             });
         }
@@ -583,7 +594,7 @@ async fn unready(stage: &Stage, last: &str) -> String {
     if is_described {
         return format!("every node is ready, and an operation failed: {last}");
     }
-    match stage.leader().await {
+    match cluster.leader().await {
         None => "every node is ready, but none reports that it is the leader".to_owned(),
         Some(leader) => format!("every node is ready and {} leads", node_name(leader.node)),
     }

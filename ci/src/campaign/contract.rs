@@ -9,21 +9,21 @@ use tribunal_nemesis::schedule::{Budget, LASTS_MS_MIN, LastFault, Schedule, Seco
 use tribunal_nemesis::{ClockChange, FaultKind};
 
 use super::Campaign;
-use super::values::List;
+use super::types::List;
 use crate::exit::usage;
 use crate::workload::Judge;
 
 const OR_BEYOND: &str = "leave it out, or add --beyond-contract to see what happens: violations \
                          then prove nothing against the system";
 
-pub fn excused(what: &str, system: &str, faults: &str) -> String {
+pub fn beyond_contract_reason(what: &str, system: &str, faults: &str) -> String {
     let what = what.trim_end_matches('.');
     format!("{what}, under faults that {system} does not claim to survive ({faults})")
 }
 
 impl Campaign {
     /// How many nodes each kind of fault may hit, according to the system's contract.
-    pub(super) fn promised(&self) -> Budget {
+    pub(super) fn fault_budget(&self) -> Budget {
         let stands = self.known.contract.stands.iter();
         let limited = stands.filter(|(_, extent)| **extent != Extent::All);
         let with = limited.filter_map(|(name, extent)| {
@@ -33,15 +33,15 @@ impl Campaign {
         Budget {
             all: None,
             with: with.collect(),
-            once: self.known.of_the_cluster().into_iter().collect(),
+            once: self.known.cluster_faults().into_iter().collect(),
             clocks: self.known.contract.clocks_within,
         }
     }
 
-    pub(super) fn leave_out_unpromised(&mut self) {
+    pub(super) fn drop_unpromised(&mut self) {
         if !self.beyond_contract {
-            let promised = self.promised();
-            self.faults.0.retain(|kind| promised.of(*kind) > 0);
+            let budget = self.fault_budget();
+            self.faults.0.retain(|kind| budget.of(*kind) > 0);
         }
     }
 
@@ -50,28 +50,29 @@ impl Campaign {
         if self.beyond_contract {
             return Ok(());
         }
-        let promised = self.promised();
-        let unpromised = |kind: &&FaultKind| promised.of(**kind) == 0;
+        let budget = self.fault_budget();
+        let unpromised = |kind: &&FaultKind| budget.of(**kind) == 0;
         if let Some(kind) = self.faults.0.iter().find(unpromised) {
-            return Err(self.beyond(*kind, ""));
+            return Err(self.contract_error(*kind, ""));
         }
-        for aim in List::items(&self.draw.targets) {
+        for target in List::items(&self.draw.targets) {
             let is_beyond = |kind: &FaultKind| {
-                let least = promised.least(*kind, aim.value, self.nodes.into());
-                self.faults.0.contains(kind) && least > promised.of(*kind)
+                let least = budget.least(*kind, target.value, self.nodes.into());
+                self.faults.0.contains(kind) && least > budget.of(*kind)
             };
-            if let Some(kind) = aim.kinds().into_iter().find(is_beyond) {
-                return Err(self.beyond(kind, &format!("--targets {aim}: ")));
+            if let Some(kind) = target.kinds().into_iter().find(is_beyond) {
+                return Err(self.contract_error(kind, &format!("--targets {target}: ")));
             }
         }
         // A drift can be so short that the clock stays within its limit.
         let off = |clock: &ClockChange| clock.farthest(Duration::from_millis(LASTS_MS_MIN));
-        let is_beyond =
-            |clock: &&ClockChange| promised.clocks.is_some_and(|most| off(clock) > most);
+        let is_beyond = |clock: &&ClockChange| budget.clocks.is_some_and(|most| off(clock) > most);
         let clock = List::items(&self.draw.clocks).iter().find(is_beyond);
         let kind = self.faults.0.iter().find(|kind| kind.has("clock"));
         match kind.zip(clock) {
-            Some((kind, clock)) => Err(self.beyond(*kind, &format!("--clocks '{clock}': "))),
+            Some((kind, clock)) => {
+                Err(self.contract_error(*kind, &format!("--clocks '{clock}': ")))
+            }
             None => Ok(()),
         }
     }
@@ -86,81 +87,82 @@ impl Campaign {
             return Ok(());
         }
         let path = path.display();
-        let promised = self.promised();
-        let exceeded = promised.exceeded(&schedule.faults, self.nodes.into());
-        if let Some(place) = exceeded.first() {
-            let fault = &schedule.faults[*place];
-            let alone = promised.exceeded(std::slice::from_ref(fault), self.nodes.into());
+        let budget = self.fault_budget();
+        let exceeded = budget.exceeded(&schedule.faults, self.nodes.into());
+        if let Some(index) = exceeded.first() {
+            let fault = &schedule.faults[*index];
+            let alone = budget.exceeded(std::slice::from_ref(fault), self.nodes.into());
             let beside = match alone.is_empty() {
                 true => ", together with other faults",
                 false => "",
             };
             let at = Seconds(fault.at);
-            let said = format!("{path}: the {} at {at}{beside}: ", fault.fault);
-            return Err(self.beyond(fault.fault, &said));
+            let prefix = format!("{path}: the {} at {at}{beside}: ", fault.fault);
+            return Err(self.contract_error(fault.fault, &prefix));
         }
-        let Some(last) = schedule.last.as_ref().filter(|last| !self.is_owed(last)) else {
+        let Some(last) = schedule.last.as_ref().filter(|last| !self.must_serve(last)) else {
             return Ok(());
         };
         let (name, LastFault { fault, targets }) = (&self.known.name, last);
-        let said = format!("{path}: the last fault, a {fault} of {targets}: ");
-        if last.nodes().len() > promised.of(*fault) {
-            return Err(self.beyond(*fault, &said));
+        let prefix = format!("{path}: the last fault, a {fault} of {targets}: ");
+        if last.nodes().len() > budget.of(*fault) {
+            return Err(self.contract_error(*fault, &prefix));
         }
         let field = match self.known.file() {
             Some(_) => " (`serves-without` under [contract])",
             None => "",
         };
-        refuse!("{said}{name} does not claim to serve without {targets}{field}; {OR_BEYOND}")
+        refuse!("{prefix}{name} does not claim to serve without {targets}{field}; {OR_BEYOND}")
     }
 
-    pub(super) fn promises(&self, schedule: &Schedule) -> bool {
-        self.unpromised(schedule).is_empty()
+    pub(super) fn is_promised(&self, schedule: &Schedule) -> bool {
+        self.unpromised_faults(schedule).is_empty()
     }
 
     /// The positions of a schedule's faults outside the contract; `last` comes after all others.
-    pub(super) fn unpromised(&self, schedule: &Schedule) -> Vec<usize> {
-        let promised = self.promised();
-        let mut places = promised.exceeded(&schedule.faults, self.nodes.into());
-        let last = schedule.last.as_ref().filter(|last| !self.is_owed(last));
-        places.extend(last.map(|_| schedule.faults.len()));
-        places
+    pub(super) fn unpromised_faults(&self, schedule: &Schedule) -> Vec<usize> {
+        let budget = self.fault_budget();
+        let mut indices = budget.exceeded(&schedule.faults, self.nodes.into());
+        let last = schedule.last.as_ref().filter(|last| !self.must_serve(last));
+        indices.extend(last.map(|_| schedule.faults.len()));
+        indices
     }
 
     /// Whether the system must serve while these nodes stay broken.
-    fn is_owed(&self, last: &LastFault) -> bool {
+    fn must_serve(&self, last: &LastFault) -> bool {
         let away = last.nodes();
-        away.len() <= self.promised().of(last.fault) && self.known.does_without(self.nodes, away)
+        away.len() <= self.fault_budget().of(last.fault)
+            && self.known.serves_without(self.nodes, away)
     }
 
     /// Draws the nodes that stay broken at the end, if the system must serve without them.
-    pub(super) fn draw_last(&self) -> Option<LastFault> {
+    pub(super) fn draw_last_fault(&self) -> Option<LastFault> {
         // Chosen settings may change how many nodes the system needs.
         if !self.set.is_empty() || matches!(self.judge(), Judge::Detection) {
             return None;
         }
-        let promised = self.promised();
+        let budget = self.fault_budget();
         let mut kinds = self.faults.0.clone();
         // A restart may take longer than the rest of the run.
         let is_slow = |kind: FaultKind| kind.ends_processes() && !self.known.is_built_in();
         kinds.retain(|kind| !is_slow(*kind));
-        let limits = kinds.iter().map(|kind| promised.of(*kind));
+        let limits = kinds.iter().map(|kind| budget.of(*kind));
         let limits = limits.chain(self.draw.max_faulty.map(usize::from));
         let most = limits.fold(Extent::Minority.of(self.nodes.into()), usize::min);
         let drawn = |count| LastFault::draw(self.seed, &kinds, self.nodes, count);
         let mut drawn = (1..=most).rev().filter_map(drawn);
-        drawn.find(|last| self.is_owed(last))
+        drawn.find(|last| self.must_serve(last))
     }
 
     /// The reason why a kind of fault may only hit few nodes, and what to change.
-    pub(super) fn limit_of(&self, kind: FaultKind) -> Option<String> {
+    pub(super) fn limit_hint(&self, kind: FaultKind) -> Option<String> {
         let asked = Budget {
             all: self.draw.max_faulty.map(usize::from),
             ..Budget::default()
         };
         let promised = match self.beyond_contract {
             true => usize::MAX,
-            false => self.promised().of(kind),
+            false => self.fault_budget().of(kind),
         };
         let flag = match kind.has("shape") {
             true => "--shapes",
@@ -173,17 +175,20 @@ impl Campaign {
                 "--max-faulty {most} allows no more: {fewer}, or a higher --max-faulty"
             )),
             _ => {
-                let promise = self.promise(kind);
+                let promise = self.describe_promise(kind);
                 Some(format!("{promise}: {fewer}, or add --beyond-contract"))
             }
         }
     }
 
-    fn beyond(&self, kind: FaultKind, said: &str) -> anyhow::Error {
-        usage(format!("{said}{}; {OR_BEYOND}", self.promise(kind)))
+    fn contract_error(&self, kind: FaultKind, prefix: &str) -> anyhow::Error {
+        usage(format!(
+            "{prefix}{}; {OR_BEYOND}",
+            self.describe_promise(kind)
+        ))
     }
 
-    fn promise(&self, kind: FaultKind) -> String {
+    fn describe_promise(&self, kind: FaultKind) -> String {
         let name = &self.known.name;
         let contract = &self.known.contract;
         let clocks = contract.clocks_within.filter(|_| kind.has("clock"));
@@ -207,9 +212,9 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::campaign::config::tests::drawn;
     use crate::campaign::folder::CAMPAIGN;
-    use crate::campaign::recorded as recorded_in;
+    use crate::campaign::read_campaign as recorded_in;
+    use crate::campaign::resolve::tests::drawn;
     use crate::systems;
 
     const MANIFEST: &str = r#"
@@ -270,7 +275,12 @@ stands = { kill = "minority", clock = "none" }
         // Whatever is drawn otherwise keeps to it.
         for faults in ["kill", "kill,pause,partition"] {
             let (campaign, schedule) = asked(faults, None, false).unwrap();
-            assert!(campaign.promised().exceeded(&schedule.faults, 5).is_empty());
+            assert!(
+                campaign
+                    .fault_budget()
+                    .exceeded(&schedule.faults, 5)
+                    .is_empty()
+            );
         }
         assert!(asked("kill,clock", Some("all"), true).is_ok());
         let close = MANIFEST.replace(r#", clock = "none" }"#, " }\nclocks-within = \"250ms\"");
@@ -286,7 +296,7 @@ stands = { kill = "minority", clock = "none" }
             .map(|it| it.clock.unwrap().farthest(it.lasts));
         assert!(off.max().unwrap() <= Duration::from_millis(250));
         std::fs::write(&file, MANIFEST.replace("clock", "clocks")).unwrap();
-        let error = systems::known(&name).unwrap_err().to_string();
+        let error = systems::find(&name).unwrap_err().to_string();
         assert!(
             error.contains("system.toml:15:1: expected a fault"),
             "{error}"
@@ -299,7 +309,7 @@ stands = { kill = "minority", clock = "none" }
         let stands = r#"kill = "none", terminate = "one", packet = "none", loss = "minority""#;
         let text = MANIFEST.replace(r#"kill = "minority", clock = "none""#, stands);
         std::fs::write(folder.path().join("system.toml"), text).unwrap();
-        let contract = systems::known(&folder.path().to_string_lossy());
+        let contract = systems::find(&folder.path().to_string_lossy());
         let contract = contract.unwrap().contract;
         for (fault, expected) in [
             ("kill", Extent::None),
@@ -341,7 +351,7 @@ stands = { kill = "minority", clock = "none" }
         let recorded = format!("system = {system:?}\nschedule = \"s.json\"\n");
         std::fs::write(folder.path().join(CAMPAIGN), recorded).unwrap();
         let again = recorded_in(folder.path(), "replay").unwrap();
-        assert!(!again.promises(&again.faults_of_run().unwrap()));
+        assert!(!again.is_promised(&again.load_schedule().unwrap()));
         let error = asked(r#"pause = "none""#, "one", false).unwrap();
         assert!(
             error.contains("does not claim to survive the fault pause"),

@@ -15,11 +15,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tribunal_histories::{Event, History, Kind, Process, Value};
 use tribunal_nemesis::{FaultReport, Outcome, Shape, node_name, parse_node};
-use tribunal_runtime::adapter::Detects;
+use tribunal_runtime::adapter::DetectionBound;
 
-use super::folder::Folder;
-use super::report::{Check, Figures};
-use crate::units::Human;
+use super::folder::RunFolder;
+use super::report::{Check, CheckTable};
+use crate::units::HumanTime;
 
 pub const NAME: &str = "detection";
 
@@ -27,79 +27,79 @@ pub const NAME: &str = "detection";
 const SLACK: Duration = Duration::from_millis(500);
 
 /// The longest gap between answers of a node that is certainly running.
-const ATTENTIVE: Duration = Duration::from_millis(500);
+const ANSWER_GAP_MAX: Duration = Duration::from_millis(500);
 
 /// How long a failed node may go unsuspected.
-pub fn allowed(within: Duration) -> Duration {
+pub fn detection_limit(within: Duration) -> Duration {
     within + SLACK
 }
 
 /// How long false suspicions may last after the heal.
-pub fn settles(within: Duration) -> Duration {
-    2 * allowed(within)
+pub fn settle_time(within: Duration) -> Duration {
+    2 * detection_limit(within)
 }
 
-pub struct Facts<'a> {
+pub struct DetectionRun<'a> {
     pub nodes: u8,
     pub faults: &'a [FaultReport],
-    pub detects: Option<Detects>,
+    pub detects: Option<DetectionBound>,
     pub healed: Option<u64>,
 }
 
 /// In nanoseconds.
 #[derive(Clone, Debug)]
-struct Said {
-    asked: u64,
-    told: u64,
+struct SuspectList {
+    sent_ns: u64,
+    done_ns: u64,
     suspects: BTreeSet<u8>,
 }
 
 /// By node, in order.
-type Answers = BTreeMap<u8, Vec<Said>>;
+type SuspectLists = BTreeMap<u8, Vec<SuspectList>>;
 
-pub fn check(facts: &Facts<'_>, folder: &Folder) -> anyhow::Result<Check> {
+pub fn check(facts: &DetectionRun<'_>, folder: &RunFolder) -> anyhow::Result<Check> {
     let history = History::open(&folder.history()).context("read back the history")?;
-    Ok(judge(facts, &answers(&history.events)))
+    Ok(judge(facts, &suspect_lists(&history.events)))
 }
 
 /// The parts of a run's verdict that are needed to check its history again.
 #[derive(Deserialize)]
-struct Kept {
+struct SavedVerdict {
     nodes: u8,
     faults: Vec<FaultReport>,
     checks: Vec<serde_json::Value>,
 }
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
-struct Promise {
+struct DetectorPromise {
     within_ms: u64,
     pairwise: bool,
 }
 
 /// Checks the history of a run again, with the faults from its verdict.
 pub fn check_again(history: &History, verdict: &str) -> anyhow::Result<Check> {
-    let kept: Kept = serde_json::from_str(verdict).context("read the run's verdict")?;
-    let mine = kept.checks.iter().find(|check| check["checker"] == NAME);
+    let saved: SavedVerdict = serde_json::from_str(verdict).context("read the run's verdict")?;
+    let mine = saved.checks.iter().find(|check| check["checker"] == NAME);
     let figures = mine.map(|check| &check["figures"]);
     let figures = figures.filter(|figures| figures.is_object());
     let figures = figures.context("find the figures of `detection` in the run's verdict")?;
-    let promise = Option::<Promise>::deserialize(&figures["promise"]);
+    let promise = Option::<DetectorPromise>::deserialize(&figures["promise"]);
     let promise = promise.context("read the run's verdict")?;
-    let facts = Facts {
-        nodes: kept.nodes,
-        faults: &kept.faults,
-        detects: promise.map(|promise| Detects {
+    let facts = DetectionRun {
+        nodes: saved.nodes,
+        faults: &saved.faults,
+        detects: promise.map(|promise| DetectionBound {
             within: Duration::from_millis(promise.within_ms),
             pairwise: promise.pairwise,
         }),
         healed: figures["healed_ns"].as_u64(),
     };
-    Ok(judge(&facts, &answers(&history.events)))
+    Ok(judge(&facts, &suspect_lists(&history.events)))
 }
 
-fn answers(events: &[Event]) -> Answers {
+fn suspect_lists(events: &[Event]) -> SuspectLists {
     let mut asked: BTreeMap<u64, u64> = BTreeMap::new();
-    let mut answers = Answers::new();
+    let mut answers = SuspectLists::new();
     for event in events {
         let Process::Client(process) = event.process else {
             continue;
@@ -111,19 +111,19 @@ fn answers(events: &[Event]) -> Answers {
         let (Kind::Ok, Some(asked)) = (event.kind, asked.get(&process)) else {
             continue;
         };
-        let node = event.key.as_ref().and_then(number);
+        let node = event.key.as_ref().and_then(node_number);
         if let (Some(node), Value::List(names)) = (node, &event.value) {
-            answers.entry(node).or_default().push(Said {
-                asked: *asked,
-                told: event.time,
-                suspects: names.iter().filter_map(number).collect(),
+            answers.entry(node).or_default().push(SuspectList {
+                sent_ns: *asked,
+                done_ns: event.time,
+                suspects: names.iter().filter_map(node_number).collect(),
             });
         }
     }
     answers
 }
 
-fn number(name: &Value) -> Option<u8> {
+fn node_number(name: &Value) -> Option<u8> {
     match name {
         Value::Text(name) => parse_node(name),
         _ => None,
@@ -132,21 +132,21 @@ fn number(name: &Value) -> Option<u8> {
 
 /// In milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
-struct Spread {
+struct Percentiles {
     min: f64,
     median: f64,
     p95: f64,
     max: f64,
 }
 
-impl Spread {
+impl Percentiles {
     /// Percentiles by the nearest rank.
-    fn of(mut lengths: Vec<u64>) -> Option<Spread> {
+    fn new(mut lengths: Vec<u64>) -> Option<Percentiles> {
         lengths.sort_unstable();
         let last = lengths.len().checked_sub(1)?;
         let rank = |percent: usize| (lengths.len() * percent).div_ceil(100).max(1) - 1;
         let at = |place: usize| lengths[place.min(last)] as f64 / 1e6;
-        Some(Spread {
+        Some(Percentiles {
             min: at(0),
             median: at(rank(50)),
             p95: at(rank(95)),
@@ -154,7 +154,7 @@ impl Spread {
         })
     }
 
-    fn shown(spread: Option<Spread>) -> String {
+    fn cell(spread: Option<Percentiles>) -> String {
         let each =
             spread.map(|it| [it.min, it.median, it.p95, it.max].map(|ms| format!("{ms:.0}")));
         each.map_or("–".to_owned(), |each| each.join(" / "))
@@ -163,7 +163,7 @@ impl Spread {
 
 /// The figures for one kind of fault.
 #[derive(Default)]
-struct Seen {
+struct DetectionStats {
     faults: u64,
     /// Faults that no node suspected in time, although one should have.
     unnoticed: u64,
@@ -175,59 +175,59 @@ struct Seen {
     /// Pairs without answers at the right time.
     unasked: u64,
     /// How long false suspicions lasted that began during such a fault.
-    wrong: Vec<u64>,
+    mistakes: Vec<u64>,
 }
 
 const NO_FAULT: &str = "no fault";
 
 /// A violation: the witness, and its text.
-type Violation = (serde_json::Value, String);
+type DetectorViolation = (serde_json::Value, String);
 
-fn violation(property: &str, shown: &str, evidence: serde_json::Value) -> Violation {
+fn violation(property: &str, shown: &str, evidence: serde_json::Value) -> DetectorViolation {
     let witness = json!({ "property": property, "evidence": evidence });
     (witness, format!("{property}: {shown}"))
 }
 
-fn judge(facts: &Facts<'_>, answers: &Answers) -> Check {
-    let mut seen: BTreeMap<&'static str, Seen> = BTreeMap::new();
+fn judge(facts: &DetectionRun<'_>, answers: &SuspectLists) -> Check {
+    let mut stats: BTreeMap<&'static str, DetectionStats> = BTreeMap::new();
     let mut broken = None;
     let in_effect = facts.faults.iter().filter(|fault| fault.effective);
     for fault in in_effect {
-        let mine = seen.entry(fault.fault.name()).or_default();
-        let found = facts.watch(fault, answers, mine);
+        let mine = stats.entry(fault.fault.name()).or_default();
+        let found = facts.check_fault(fault, answers, mine);
         broken = broken.or(found);
     }
-    for (kind, length) in facts.wrong(answers) {
-        seen.entry(kind).or_default().wrong.push(length);
+    for (kind, length) in facts.false_suspicions(answers) {
+        stats.entry(kind).or_default().mistakes.push(length);
     }
-    broken = broken.or_else(|| facts.unsettled(answers));
-    let about = facts.about(&seen, answers);
+    broken = broken.or_else(|| facts.check_accuracy(answers));
+    let about = facts.about(&stats, answers);
     let check = match broken {
         Some((witness, shown)) => Check::invalid(NAME, about, witness, shown),
-        None => match facts.missing(&seen, answers) {
+        None => match facts.why_unknown(&stats, answers) {
             Some(why) => Check::unknown(NAME, about, why),
             None => Check::valid(NAME, about),
         },
     };
     Check {
-        figures: Some(figures(facts, &seen)),
+        figures: Some(figures(facts, &stats)),
         ..check
     }
 }
 
-impl Facts<'_> {
-    fn allowed(&self) -> u64 {
+impl DetectionRun<'_> {
+    fn limit_ns(&self) -> u64 {
         self.detects
-            .map_or(0, |detects| nanos(allowed(detects.within)))
+            .map_or(0, |detects| nanos(detection_limit(detects.within)))
     }
 
     /// The time in which a fault can cause suspicions.
-    fn felt(&self, fault: &FaultReport) -> RangeInclusive<u64> {
-        fault.times.began_ns..=end(fault).saturating_add(self.allowed())
+    fn impact_span(&self, fault: &FaultReport) -> RangeInclusive<u64> {
+        fault.times.began_ns..=fault_end(fault).saturating_add(self.limit_ns())
     }
 
     /// Pairs of nodes, the first of which should suspect the second.
-    fn pairs(&self, fault: &FaultReport) -> Vec<(u8, u8)> {
+    fn suspect_pairs(&self, fault: &FaultReport) -> Vec<(u8, u8)> {
         let all = || 1..=self.nodes;
         let hit = targets(fault);
         let pairs = all().flat_map(|one| all().map(move |other| (one, other)));
@@ -243,41 +243,47 @@ impl Facts<'_> {
     }
 
     /// Measures how soon nodes suspect those that a fault hits, and returns the first violation.
-    fn watch(&self, fault: &FaultReport, answers: &Answers, seen: &mut Seen) -> Option<Violation> {
+    fn check_fault(
+        &self,
+        fault: &FaultReport,
+        answers: &SuspectLists,
+        stats: &mut DetectionStats,
+    ) -> Option<DetectorViolation> {
         let began = fault.times.began_ns;
         let heals = fault.times.heal_began_ns.or(fault.times.healed_ns)?;
-        let by = fault.times.effective_ns? + self.allowed();
-        seen.faults += 1;
+        let by = fault.times.effective_ns? + self.limit_ns();
+        stats.faults += 1;
         let mut noticed = Vec::new();
         let mut broken = None;
-        for (node, other) in self.pairs(fault) {
-            let said = answers.get(&node).map_or(&[][..], Vec::as_slice);
-            let suspects = |said: &&Said| said.suspects.contains(&other);
-            let is_during = |said: &&Said| (began..=heals).contains(&said.told);
-            let during = || said.iter().filter(is_during);
-            let before = said.iter().rfind(|said| said.told < began);
+        for (node, other) in self.suspect_pairs(fault) {
+            let reply = answers.get(&node).map_or(&[][..], Vec::as_slice);
+            let suspects = |reply: &&SuspectList| reply.suspects.contains(&other);
+            let is_during = |reply: &&SuspectList| (began..=heals).contains(&reply.done_ns);
+            let during = || reply.iter().filter(is_during);
+            let before = reply.iter().rfind(|reply| reply.done_ns < began);
             // An earlier suspicion says nothing about the delay.
-            if before.is_none_or(|said| !suspects(&said)) {
-                noticed.push(during().find(suspects).map(|first| first.told - began));
+            if before.is_none_or(|reply| !suspects(&reply)) {
+                noticed.push(during().find(suspects).map(|first| first.done_ns - began));
             }
             if by > heals || !self.is_judged(fault, (node, other), heals) {
                 continue;
             }
-            let seen_to_run =
-                |last: &&Said| last.asked >= by && is_attentive(said, began, last.told);
-            match during().any(|said| seen_to_run(&said)) {
-                true => seen.judged += 1,
-                false => seen.unasked += 1,
+            let seen_to_run = |last: &&SuspectList| {
+                last.sent_ns >= by && kept_answering(reply, began, last.done_ns)
+            };
+            match during().any(|reply| seen_to_run(&reply)) {
+                true => stats.judged += 1,
+                false => stats.unasked += 1,
             }
             let mut late = during().filter(seen_to_run);
-            if let Some(missed) = late.find(|said| !suspects(said)) {
-                broken = broken.or(Some(self.missed(fault, (node, other), missed)));
+            if let Some(missed) = late.find(|reply| !suspects(reply)) {
+                broken = broken.or(Some(self.missed_failure(fault, (node, other), missed)));
             }
         }
-        seen.unnoticed += u64::from(!noticed.is_empty() && noticed.iter().all(Option::is_none));
-        seen.first.extend(noticed.iter().flatten().min());
+        stats.unnoticed += u64::from(!noticed.is_empty() && noticed.iter().all(Option::is_none));
+        stats.first.extend(noticed.iter().flatten().min());
         let all: Option<Vec<u64>> = noticed.into_iter().collect();
-        seen.last.extend(all.and_then(|all| all.into_iter().max()));
+        stats.last.extend(all.and_then(|all| all.into_iter().max()));
         broken
     }
 
@@ -287,23 +293,28 @@ impl Facts<'_> {
             return false;
         };
         let matters = |it: &&FaultReport| {
-            let felt = self.felt(it);
+            let felt = self.impact_span(it);
             it.id != fault.id
                 && it.outcome != Outcome::Skipped
                 && *felt.start() <= until
                 && *felt.end() >= fault.times.began_ns
-                && (!detects.pairwise || touches(it, node, other))
+                && (!detects.pairwise || affects_pair(it, node, other))
         };
         !self.faults.iter().any(|it| matters(&it))
     }
 
-    fn missed(&self, fault: &FaultReport, (node, other): (u8, u8), said: &Said) -> Violation {
+    fn missed_failure(
+        &self,
+        fault: &FaultReport,
+        (node, other): (u8, u8),
+        reply: &SuspectList,
+    ) -> DetectorViolation {
         let (node, other) = (node_name(node), node_name(other));
-        let after = said.asked - fault.times.effective_ns.unwrap_or(fault.times.began_ns);
-        let allowed = Human(Duration::from_nanos(self.allowed()));
+        let after = reply.sent_ns - fault.times.effective_ns.unwrap_or(fault.times.began_ns);
+        let allowed = HumanTime(Duration::from_nanos(self.limit_ns()));
         let shown = format!(
             "{node} did not suspect {other} {} after fault {} ({} {}) took effect; the limit is {allowed}",
-            Human(Duration::from_nanos(after)),
+            HumanTime(Duration::from_nanos(after)),
             fault.id,
             fault.fault,
             fault.targets.join(" "),
@@ -312,35 +323,35 @@ impl Facts<'_> {
             "fault": fault.id,
             "node": node,
             "unsuspected": other,
-            "asked_ns": said.asked,
+            "asked_ns": reply.sent_ns,
             "effective_ns": fault.times.effective_ns,
-            "allowed_ns": self.allowed(),
+            "allowed_ns": self.limit_ns(),
         });
         violation("Strong Completeness", &shown, evidence)
     }
 
     /// How long reachable nodes were suspected, with the kind of fault during which that began.
-    fn wrong(&self, answers: &Answers) -> Vec<(&'static str, u64)> {
-        let first = answers.values().filter_map(|said| said.first());
-        let began = first.map(|said| said.told).min().unwrap_or_default();
+    fn false_suspicions(&self, answers: &SuspectLists) -> Vec<(&'static str, u64)> {
+        let first = answers.values().filter_map(|reply| reply.first());
+        let began = first.map(|reply| reply.done_ns).min().unwrap_or_default();
         let mut wrong = Vec::new();
-        for (node, said) in answers {
+        for (node, reply) in answers {
             for other in (1..=self.nodes).filter(|other| other != node) {
                 let mut since = None;
-                for said in said {
-                    let excused = said.told < began + self.allowed()
-                        || self.is_excused(*node, other, said.told);
-                    match (said.suspects.contains(&other) && !excused, since) {
-                        (true, None) => since = Some(said.told),
+                for reply in reply {
+                    let excused = reply.done_ns < began + self.limit_ns()
+                        || self.is_excused(*node, other, reply.done_ns);
+                    match (reply.suspects.contains(&other) && !excused, since) {
+                        (true, None) => since = Some(reply.done_ns),
                         (false, Some(from)) => {
-                            wrong.push((self.open_at(from), said.told - from));
+                            wrong.push((self.fault_at(from), reply.done_ns - from));
                             since = None;
                         }
                         _ => {}
                     }
                 }
-                if let (Some(from), Some(last)) = (since, said.last()) {
-                    wrong.push((self.open_at(from), last.told - from));
+                if let (Some(from), Some(last)) = (since, reply.last()) {
+                    wrong.push((self.fault_at(from), last.done_ns - from));
                 }
             }
         }
@@ -350,30 +361,33 @@ impl Facts<'_> {
     /// Whether a current or recent fault justifies a suspicion.
     fn is_excused(&self, node: u8, other: u8, at: u64) -> bool {
         let mut faults = self.faults.iter();
-        faults.any(|fault| self.felt(fault).contains(&at) && touches(fault, node, other))
+        faults
+            .any(|fault| self.impact_span(fault).contains(&at) && affects_pair(fault, node, other))
     }
 
     /// The kind of the latest active fault.
-    fn open_at(&self, at: u64) -> &'static str {
-        let is_open = |fault: &&FaultReport| (fault.times.began_ns..=end(fault)).contains(&at);
+    fn fault_at(&self, at: u64) -> &'static str {
+        let is_open =
+            |fault: &&FaultReport| (fault.times.began_ns..=fault_end(fault)).contains(&at);
         let open = self.faults.iter().filter(is_open);
         let latest = open.max_by_key(|fault| fault.times.began_ns);
         latest.map_or(NO_FAULT, |fault| fault.fault.name())
     }
 
     /// Finds a node that is suspected in every answer since half of the time to settle was over.
-    fn unsettled(&self, answers: &Answers) -> Option<Violation> {
+    fn check_accuracy(&self, answers: &SuspectLists) -> Option<DetectorViolation> {
         let (healed, detects) = (self.healed?, self.detects?);
-        let by = healed + nanos(settles(detects.within));
-        let half = healed + nanos(settles(detects.within)) / 2;
-        for (node, said) in answers {
-            let after: Vec<&Said> = said.iter().filter(|said| said.asked >= half).collect();
-            let last = after.last().filter(|last| last.asked >= by);
+        let by = healed + nanos(settle_time(detects.within));
+        let half = healed + nanos(settle_time(detects.within)) / 2;
+        for (node, reply) in answers {
+            let after: Vec<&SuspectList> =
+                reply.iter().filter(|reply| reply.sent_ns >= half).collect();
+            let last = after.last().filter(|last| last.sent_ns >= by);
             let Some(last) = last else { continue };
-            let suspected = |other: &u8| after.iter().all(|said| said.suspects.contains(other));
+            let suspected = |other: &u8| after.iter().all(|reply| reply.suspects.contains(other));
             if let Some(other) = last.suspects.iter().find(|other| suspected(other)) {
                 let (node, other) = (node_name(*node), node_name(*other));
-                let time = Human(Duration::from_nanos(last.asked - healed));
+                let time = HumanTime(Duration::from_nanos(last.sent_ns - healed));
                 let count = after.len();
                 let shown = format!(
                     "{node} still suspects {other} {time} after everything was healed, as in its last {count} answers"
@@ -382,7 +396,7 @@ impl Facts<'_> {
                     "node": node,
                     "suspected": other,
                     "healed_ns": healed,
-                    "asked_ns": last.asked,
+                    "asked_ns": last.sent_ns,
                     "answers": count,
                 });
                 return Some(violation("Eventual Strong Accuracy", &shown, evidence));
@@ -391,10 +405,14 @@ impl Facts<'_> {
         None
     }
 
-    fn about(&self, seen: &BTreeMap<&'static str, Seen>, answers: &Answers) -> String {
+    fn about(
+        &self,
+        stats: &BTreeMap<&'static str, DetectionStats>,
+        answers: &SuspectLists,
+    ) -> String {
         let count: usize = answers.values().map(Vec::len).sum();
-        let judged: u64 = seen.values().map(|seen| seen.judged).sum();
-        let wrong: usize = seen.values().map(|seen| seen.wrong.len()).sum();
+        let judged: u64 = stats.values().map(|stats| stats.judged).sum();
+        let wrong: usize = stats.values().map(|stats| stats.mistakes.len()).sum();
         format!(
             "{count} answers from {} nodes; {judged} failures had to be suspected in time; {wrong} false suspicions",
             answers.len()
@@ -402,23 +420,27 @@ impl Facts<'_> {
     }
 
     /// Why the answers are not enough for a verdict.
-    fn missing(&self, seen: &BTreeMap<&'static str, Seen>, answers: &Answers) -> Option<String> {
+    fn why_unknown(
+        &self,
+        stats: &BTreeMap<&'static str, DetectionStats>,
+        answers: &SuspectLists,
+    ) -> Option<String> {
         let silent = (1..=self.nodes).find(|node| !answers.contains_key(node));
         if let Some(node) = silent {
             return Some(format!("{} gave no answer", node_name(node)));
         }
-        let judged = seen.values().any(|seen| seen.judged > 0);
+        let judged = stats.values().any(|stats| stats.judged > 0);
         let mut in_effect = self.faults.iter().filter(|fault| fault.effective);
-        let noticeable = in_effect.any(|fault| !self.pairs(fault).is_empty());
+        let noticeable = in_effect.any(|fault| !self.suspect_pairs(fault).is_empty());
         if self.detects.is_none() || judged || !noticeable {
             return None;
         }
-        let unasked: u64 = seen.values().map(|seen| seen.unasked).sum();
+        let unasked: u64 = stats.values().map(|stats| stats.unasked).sum();
         Some(match unasked {
             0 => format!(
                 "no fault lasted for {} without overlapping another, and nodes have that long to notice \
                  it; try --faults kill, so that faults do not overlap",
-                Human(Duration::from_nanos(self.allowed()))
+                HumanTime(Duration::from_nanos(self.limit_ns()))
             ),
             _ => "no node answered throughout a fault, until the time by which it had to notice it"
                 .to_owned(),
@@ -427,15 +449,15 @@ impl Facts<'_> {
 }
 
 /// Whether a node answered all the time.
-fn is_attentive(said: &[Said], from: u64, to: u64) -> bool {
-    let answered = said.iter().map(|said| said.told);
+fn kept_answering(reply: &[SuspectList], from: u64, to: u64) -> bool {
+    let answered = reply.iter().map(|reply| reply.done_ns);
     let answered = answered.filter(|told| (from..=to).contains(told));
     let times = [from].into_iter().chain(answered).chain([to]);
-    times.is_sorted_by(|before, next| next - before <= nanos(ATTENTIVE))
+    times.is_sorted_by(|before, next| next - before <= nanos(ANSWER_GAP_MAX))
 }
 
 /// Whether a fault hits one of two nodes, or separates them.
-fn touches(fault: &FaultReport, node: u8, other: u8) -> bool {
+fn affects_pair(fault: &FaultReport, node: u8, other: u8) -> bool {
     let hit = targets(fault);
     match fault.shape {
         Some(Shape::Bridge) => true,
@@ -446,7 +468,7 @@ fn touches(fault: &FaultReport, node: u8, other: u8) -> bool {
 }
 
 /// When a fault could no longer have effects.
-fn end(fault: &FaultReport) -> u64 {
+fn fault_end(fault: &FaultReport) -> u64 {
     match fault.outcome {
         Outcome::Skipped => fault.times.began_ns,
         _ => fault.times.healed_ns.unwrap_or(u64::MAX),
@@ -462,12 +484,12 @@ fn nanos(time: Duration) -> u64 {
     u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
 }
 
-fn figures(facts: &Facts<'_>, seen: &BTreeMap<&'static str, Seen>) -> Figures {
-    let promise = facts.detects.map(|detects| Promise {
+fn figures(facts: &DetectionRun<'_>, stats: &BTreeMap<&'static str, DetectionStats>) -> CheckTable {
+    let promise = facts.detects.map(|detects| DetectorPromise {
         within_ms: detects.within.as_millis() as u64,
         pairwise: detects.pairwise,
     });
-    let within = facts.detects.map(|detects| allowed(detects.within));
+    let within = facts.detects.map(|detects| detection_limit(detects.within));
     let mut kinds = Vec::new();
     let titles = [
         ["fault", "count", "unnoticed", "noticed first, ms"],
@@ -475,32 +497,32 @@ fn figures(facts: &Facts<'_>, seen: &BTreeMap<&'static str, Seen>) -> Figures {
     ];
     let titles = titles.as_flattened().iter();
     let mut rows = vec![titles.map(ToString::to_string).collect()];
-    for (kind, seen) in seen {
-        let first = Spread::of(seen.first.clone());
-        let last = Spread::of(seen.last.clone());
-        let wrong = Spread::of(seen.wrong.clone());
+    for (kind, stats) in stats {
+        let first = Percentiles::new(stats.first.clone());
+        let last = Percentiles::new(stats.last.clone());
+        let wrong = Percentiles::new(stats.mistakes.clone());
         kinds.push(json!({
             "fault": kind,
-            "count": seen.faults,
-            "unnoticed": seen.unnoticed,
+            "count": stats.faults,
+            "unnoticed": stats.unnoticed,
             "first_ms": first,
             "last_ms": last,
-            "judged": seen.judged,
-            "unasked": seen.unasked,
-            "false_suspicions": { "count": seen.wrong.len(), "lasting_ms": wrong },
+            "judged": stats.judged,
+            "unasked": stats.unasked,
+            "false_suspicions": { "count": stats.mistakes.len(), "lasting_ms": wrong },
         }));
         rows.push(vec![
             (*kind).to_owned(),
-            seen.faults.to_string(),
-            seen.unnoticed.to_string(),
-            Spread::shown(first),
-            Spread::shown(last),
-            seen.judged.to_string(),
-            seen.wrong.len().to_string(),
-            Spread::shown(wrong),
+            stats.faults.to_string(),
+            stats.unnoticed.to_string(),
+            Percentiles::cell(first),
+            Percentiles::cell(last),
+            stats.judged.to_string(),
+            stats.mistakes.len().to_string(),
+            Percentiles::cell(wrong),
         ]);
     }
-    Figures {
+    CheckTable {
         data: json!({
             "promise": promise,
             "allowed_ms": within.map(|within| within.as_millis() as u64),

@@ -8,19 +8,19 @@ use tokio::time::{Instant, sleep};
 use tribunal_nemesis::{Node, node_name};
 use tribunal_runtime::adapter::NodeStatus;
 
-use super::cluster::Stage;
+use super::cluster::LiveCluster;
 use super::load;
 
-const POLL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// After so many polls without progress, the cluster receives another operation.
-const STIR: u32 = 20;
+const NOOP_POLLS: u32 = 20;
 
 /// How long replicas that have caught up may take to show the same position in one poll.
-const EVEN_LIMIT: Duration = Duration::from_secs(10);
+const ALIGN_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Replica {
+pub struct ReplicaDigest {
     pub node: String,
     /// The position up to which it has applied decisions.
     pub applied: u64,
@@ -28,70 +28,70 @@ pub struct Replica {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Lag {
-    pub stays: Replica,
+pub struct ReplicaLag {
+    pub stays: ReplicaDigest,
     /// The most advanced replica.
-    pub ahead: Replica,
+    pub ahead: ReplicaDigest,
     /// How long no lagging node has made progress.
     pub still_ms: u64,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum Digests {
+pub enum DigestResult {
     #[default]
-    NotAsked,
+    Skipped,
     /// The system does not report digests, or has a single node.
     NothingToCompare,
-    Equal(Vec<Replica>),
+    Equal(Vec<ReplicaDigest>),
     /// So many nodes answer clients alike, in systems that report no digests.
     Agree(usize),
     /// What two nodes answer when they had time to agree.
     Disagree(String),
     /// Different digests at the same position.
-    Different(Replica, Replica),
+    Different(ReplicaDigest, ReplicaDigest),
     /// A node made no progress while others did.
-    Behind(Lag),
+    Behind(ReplicaLag),
     /// The replicas did not reach the same position, and this many nodes were silent.
-    Apart(Vec<Replica>, usize),
+    Apart(Vec<ReplicaDigest>, usize),
 }
 
 /// Polls the replicas until all have the same position, two differ, or no lagging node makes
 /// progress for `patience`.
-pub async fn compare(stage: &Stage, patience: Duration) -> Digests {
-    if stage.trial.system.described_in().is_some() {
-        return Digests::NothingToCompare;
+pub async fn compare(cluster: &LiveCluster, timeout: Duration) -> DigestResult {
+    if cluster.run.system.described_in().is_some() {
+        return DigestResult::NothingToCompare;
     }
-    let (nodes, began) = (stage.trial.plans.len(), Instant::now());
-    let mut comparison = Comparison {
-        patience,
-        ..Comparison::default()
+    let (nodes, began) = (cluster.run.plans.len(), Instant::now());
+    let mut comparison = DigestPoller {
+        timeout,
+        ..DigestPoller::default()
     };
     loop {
-        let statuses = stage.statuses().await;
+        let statuses = cluster.statuses().await;
         let silent = nodes - statuses.len();
-        let telling = statuses.values().any(|status| status.digest.is_some());
-        if silent == 0 && (!telling || nodes < 2) {
-            return Digests::NothingToCompare;
+        let has_digests = statuses.values().any(|status| status.digest.is_some());
+        if silent == 0 && (!has_digests || nodes < 2) {
+            return DigestResult::NothingToCompare;
         }
-        if let Some(ended) = comparison.look(began.elapsed(), &replicas(&statuses), silent) {
+        if let Some(ended) = comparison.on_poll(began.elapsed(), &replicas(&statuses), silent) {
             return ended;
         }
         if comparison.is_stuck {
-            load::stir(&stage.trial, comparison.stirs as usize).await;
+            load::send_noop(&cluster.run, comparison.noops as usize).await;
         }
-        sleep(POLL).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
 /// The replicas that should reach the same position: only voters, if the membership can change.
-fn replicas(statuses: &BTreeMap<Node, NodeStatus>) -> Vec<Replica> {
+fn replicas(statuses: &BTreeMap<Node, NodeStatus>) -> Vec<ReplicaDigest> {
     let leaders = statuses.values().filter(|status| status.leads);
     let leader = leaders.max_by_key(|status| status.epoch);
     let members = leader.and_then(|status| status.members.as_ref());
     let is_voter = |node| members.is_none_or(|members| members.voters.contains(node));
     let voters = statuses.iter().filter(|(node, _)| is_voter(node));
     let replica = |(node, status): (&Node, &NodeStatus)| {
-        Some(Replica {
+        Some(ReplicaDigest {
             node: node_name(*node),
             applied: status.applied,
             digest: status.digest?,
@@ -106,69 +106,74 @@ fn replicas(statuses: &BTreeMap<Node, NodeStatus>) -> Vec<Replica> {
 /// that takes. A lack of progress is counted in polls, so that a slow machine or a stalled harness
 /// does not count against the nodes.
 #[derive(Default)]
-struct Comparison {
-    patience: Duration,
+struct DigestPoller {
+    timeout: Duration,
     /// The first replica that was seen at each position.
-    seen: BTreeMap<u64, Replica>,
+    seen: BTreeMap<u64, ReplicaDigest>,
     /// The most advanced position at first.
     goal: u64,
     reached: BTreeMap<String, u64>,
     /// The last time a node came closer to the goal, and the most advanced position then.
     moved: (Duration, u64),
     /// Polls without progress since then.
-    still: u32,
+    idle_polls: u32,
     /// Set if the cluster should receive another operation.
     is_stuck: bool,
-    stirs: u32,
+    noops: u32,
 }
 
-impl Comparison {
+impl DigestPoller {
     /// Processes a poll. Returns the result when it is clear.
-    fn look(&mut self, now: Duration, replicas: &[Replica], silent: usize) -> Option<Digests> {
-        if let Some((one, other)) = different(&mut self.seen, replicas) {
-            return Some(Digests::Different(one, other));
+    fn on_poll(
+        &mut self,
+        now: Duration,
+        replicas: &[ReplicaDigest],
+        silent: usize,
+    ) -> Option<DigestResult> {
+        if let Some((one, other)) = find_mismatch(&mut self.seen, replicas) {
+            return Some(DigestResult::Different(one, other));
         }
-        let is_even = |pair: &[Replica]| pair[0].applied == pair[1].applied;
+        let is_even = |pair: &[ReplicaDigest]| pair[0].applied == pair[1].applied;
         let are_even = !replicas.is_empty() && replicas.windows(2).all(is_even);
         if silent == 0 && are_even {
-            return Some(Digests::Equal(replicas.to_vec()));
+            return Some(DigestResult::Equal(replicas.to_vec()));
         }
         let ahead = replicas.iter().max_by_key(|replica| replica.applied);
         let front = ahead.map_or(0, |ahead| ahead.applied);
         if self.reached.is_empty() {
             self.goal = front;
         }
-        match self.comes_nearer(replicas) {
-            true => (self.moved, self.still) = ((now, front), 0),
-            false => self.still += u32::from(silent == 0),
+        match self.has_advanced(replicas) {
+            true => (self.moved, self.idle_polls) = ((now, front), 0),
+            false => self.idle_polls += u32::from(silent == 0),
         }
-        let stays = self.last(replicas);
+        let stays = self.slowest(replicas);
         self.is_stuck = stays.is_some()
-            && (self.still > 0 && self.still.is_multiple_of(STIR))
-            && POLL * STIR * self.stirs < self.patience;
-        self.stirs += u32::from(self.is_stuck);
+            && (self.idle_polls > 0 && self.idle_polls.is_multiple_of(NOOP_POLLS))
+            && POLL_INTERVAL * NOOP_POLLS * self.noops < self.timeout;
+        self.noops += u32::from(self.is_stuck);
         let (since, front_then) = self.moved;
         let still = now.saturating_sub(since);
         // A node that has applied nothing may be a spare.
         if let (Some(stays), Some(ahead)) = (stays.filter(|it| it.applied > 0), ahead)
-            && POLL * self.still >= self.patience
+            && POLL_INTERVAL * self.idle_polls >= self.timeout
             && front > front_then
         {
-            return Some(Digests::Behind(Lag {
+            return Some(DigestResult::Behind(ReplicaLag {
                 stays: stays.clone(),
                 ahead: ahead.clone(),
                 still_ms: still.as_millis() as u64,
             }));
         }
         let limit = match stays {
-            Some(_) => 2 * self.patience,
-            None => self.patience.min(EVEN_LIMIT),
+            Some(_) => 2 * self.timeout,
+            None => self.timeout.min(ALIGN_TIMEOUT),
         };
-        (still >= limit).then(|| Digests::Apart(replicas.to_vec(), silent))
+        (still >= limit).then(|| DigestResult::Apart(replicas.to_vec(), silent))
     }
 
     /// Whether a node below the goal has advanced.
-    fn comes_nearer(&mut self, replicas: &[Replica]) -> bool {
+    fn has_advanced(&mut self, replicas: &[ReplicaDigest]) -> bool {
         let mut nearer = false;
         for replica in replicas {
             let reached = self.reached.entry(replica.node.clone()).or_insert(0);
@@ -179,17 +184,17 @@ impl Comparison {
     }
 
     /// The last replica below the goal.
-    fn last<'a>(&self, replicas: &'a [Replica]) -> Option<&'a Replica> {
-        let is_behind = |it: &&Replica| self.reached[&it.node] < self.goal;
+    fn slowest<'a>(&self, replicas: &'a [ReplicaDigest]) -> Option<&'a ReplicaDigest> {
+        let is_behind = |it: &&ReplicaDigest| self.reached[&it.node] < self.goal;
         let behind = replicas.iter().filter(is_behind);
         behind.min_by_key(|replica| replica.applied)
     }
 }
 
-fn different(
-    seen: &mut BTreeMap<u64, Replica>,
-    replicas: &[Replica],
-) -> Option<(Replica, Replica)> {
+fn find_mismatch(
+    seen: &mut BTreeMap<u64, ReplicaDigest>,
+    replicas: &[ReplicaDigest],
+) -> Option<(ReplicaDigest, ReplicaDigest)> {
     for replica in replicas {
         let first = seen.entry(replica.applied);
         let first = first.or_insert_with(|| replica.clone());
@@ -207,17 +212,17 @@ mod tests {
     const PATIENCE: Duration = Duration::from_secs(30);
 
     /// Looks at nodes for a time, of which these say where they are after so many looks.
-    fn after(looks: u32, silent: usize, said: impl Fn(u32) -> Vec<u64>) -> Option<Digests> {
-        let mut comparison = Comparison {
-            patience: PATIENCE,
-            ..Comparison::default()
+    fn after(looks: u32, silent: usize, said: impl Fn(u32) -> Vec<u64>) -> Option<DigestResult> {
+        let mut comparison = DigestPoller {
+            timeout: PATIENCE,
+            ..DigestPoller::default()
         };
         (0..looks).find_map(|look| {
             let replicas = (1..)
                 .zip(said(look))
                 .map(|(node, at)| replica(node, at, at));
-            let replicas: Vec<Replica> = replicas.collect();
-            comparison.look(POLL * look, &replicas, silent)
+            let replicas: Vec<ReplicaDigest> = replicas.collect();
+            comparison.on_poll(POLL_INTERVAL * look, &replicas, silent)
         })
     }
 
@@ -225,7 +230,7 @@ mod tests {
     fn a_node_that_stands_still_while_others_go_on_does_not_catch_up() {
         let stays = |look: u32| vec![90 + u64::from(look) / 20, 50, 90];
         assert_eq!(after(600, 0, stays), None);
-        let Some(Digests::Behind(lag)) = after(601, 0, stays) else {
+        let Some(DigestResult::Behind(lag)) = after(601, 0, stays) else {
             panic!("n2 stays where it is");
         };
         assert_eq!((&*lag.stays.node, lag.stays.applied), ("n2", 50));
@@ -236,7 +241,7 @@ mod tests {
     #[test]
     fn a_node_that_moves_has_all_the_time_it_needs() {
         let comes = |look: u32| vec![90, (50 + u64::from(look) / 500).min(90)];
-        let Some(Digests::Equal(replicas)) = after(30_000, 0, comes) else {
+        let Some(DigestResult::Equal(replicas)) = after(30_000, 0, comes) else {
             panic!("n2 comes to 90");
         };
         assert_eq!(replicas[1].applied, 90);
@@ -245,7 +250,7 @@ mod tests {
     #[test]
     fn nobody_is_blamed_for_what_nobody_can_tell() {
         let goes_on = |look: u32| 90 + u64::from(look) / 20;
-        let is_apart = |ended| matches!(ended, Some(Digests::Apart(..)));
+        let is_apart = |ended| matches!(ended, Some(DigestResult::Apart(..)));
         // A node is silent; nobody goes on; one may be a spare; one is as far as all were.
         assert!(is_apart(after(2_000, 1, |look| vec![goes_on(look), 50])));
         assert!(is_apart(after(2_000, 0, |_| vec![90, 50])));
@@ -256,8 +261,8 @@ mod tests {
         ])));
     }
 
-    fn replica(node: u8, applied: u64, digest: u64) -> Replica {
-        Replica {
+    fn replica(node: u8, applied: u64, digest: u64) -> ReplicaDigest {
+        ReplicaDigest {
             node: node_name(node),
             applied,
             digest,
@@ -268,11 +273,11 @@ mod tests {
     fn replicas_are_compared_at_equal_positions_only() {
         let mut seen = BTreeMap::new();
         assert_eq!(
-            different(&mut seen, &[replica(1, 5, 50), replica(2, 6, 60)]),
+            find_mismatch(&mut seen, &[replica(1, 5, 50), replica(2, 6, 60)]),
             None
         );
         let late = replica(2, 5, 51);
-        let found = different(&mut seen, std::slice::from_ref(&late));
+        let found = find_mismatch(&mut seen, std::slice::from_ref(&late));
         assert_eq!(found, Some((replica(1, 5, 50), late)));
     }
 }

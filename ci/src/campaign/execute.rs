@@ -8,25 +8,25 @@ use tribunal_nemesis::schedule::Schedule;
 use tribunal_nemesis::{FaultReport, node_name};
 
 use super::Campaign;
-use super::conduct::{self, Record, Running};
-use super::digests::Digests;
-use super::folder::{Folder, write};
-use super::leaders::role_in;
+use super::conduct::{self, ActiveRun, RunRecord};
+use super::digests::DigestResult;
+use super::folder::{RunFolder, write};
+use super::leaders::answerer_role;
 use super::meter::ByOperation;
-use super::online::Seen;
+use super::online::LiveResult;
 use super::options::CONCURRENCY_MAX;
-use super::progress::Progress;
-use super::report::{Check, Note, Phase, Report, conclude};
-use super::shared::{NO_FAULT, Trial};
-use super::{files, history, judge, traces, untested};
+use super::progress::RunProgress;
+use super::report::{Check, PhaseReport, RunNote, RunReport, overall_verdict};
+use super::run_state::{NO_FAULT, RunState};
+use super::{fd_limit, history, judge, traces, untested};
 use crate::exit::usage;
 use crate::interrupt::Interrupt;
 use crate::messages;
 use crate::output::{pretty, shell_path};
-use crate::picture::{Picture, REPORT};
 use crate::program;
+use crate::run_report::{REPORT, RunPage};
 use crate::systems;
-use crate::units::{Human, unix_ms};
+use crate::units::{HumanTime, unix_ms};
 use crate::workload::Judge;
 
 /// Conducts a run with the faults of its campaign. Returns the cluster too if it keeps running.
@@ -35,129 +35,129 @@ pub async fn run(
     out: &Path,
     leave_running: bool,
     interrupt: Interrupt,
-    progress: Progress,
-) -> anyhow::Result<(Report, Option<Running>)> {
-    let schedule = campaign.faults_of_run()?;
-    scheduled(campaign, schedule, out, leave_running, interrupt, progress).await
+    progress: RunProgress,
+) -> anyhow::Result<(RunReport, Option<ActiveRun>)> {
+    let schedule = campaign.load_schedule()?;
+    run_schedule(campaign, schedule, out, leave_running, interrupt, progress).await
 }
 
 /// Like [`run`], with these faults.
-pub async fn scheduled(
+pub async fn run_schedule(
     campaign: &Campaign,
     mut schedule: Schedule,
     out: &Path,
     leave_running: bool,
     interrupt: Interrupt,
-    progress: Progress,
-) -> anyhow::Result<(Report, Option<Running>)> {
+    progress: RunProgress,
+) -> anyhow::Result<(RunReport, Option<ActiveRun>)> {
     let mut campaign = campaign.clone();
     let system = systems::start(&campaign.known, campaign.bug.as_deref(), campaign.tuning())?;
-    campaign.check_abilities(&*system, &campaign.requested_faults(&schedule))?;
+    campaign.check_support(&*system, &campaign.requested_faults(&schedule))?;
     campaign.check_crashes(&*system, &schedule)?;
-    campaign.check_calls(&*system, &schedule)?;
-    let folder = Folder::create(out, &campaign)?;
-    folder.keep_plan(&campaign, &schedule)?;
+    campaign.check_syscalls(&*system, &schedule)?;
+    let folder = RunFolder::create(out, &campaign)?;
+    folder.save_plan(&campaign, &schedule)?;
     let progress = Arc::new(progress);
     let (name, place) = (&campaign.known.name, folder.shown().display());
-    progress.say(&format!("{name} with seed {} in {place}", campaign.seed));
+    progress.print_line(&format!("{name} with seed {} in {place}", campaign.seed));
     let (planned, faults) = (&mut campaign, &mut schedule);
     let conducted = tokio::select! {
         done = conduct::conduct(system, planned, faults, &folder, &progress, interrupt) => done,
-        () = folder.removed() => Err(usage(format!(
+        () = folder.await_removal() => Err(usage(format!(
             "{place} was removed during the run: the nodes are stopped, and there is nothing left to check"
         ))),
     };
     let conducted = match conducted {
         Ok(running) if running.record.exits.is_empty() => Ok(running),
-        failed => folder.has_room().and(failed),
+        failed => folder.check_space().and(failed),
     };
-    let conducted = conducted.and_then(|running| files::sufficed().map(|()| running));
+    let conducted = conducted.and_then(|running| fd_limit::check().map(|()| running));
     let mut running = conducted.inspect_err(|_| progress.finish())?;
     if !leave_running {
         running.stop().await;
     }
-    let record = running.record(&campaign);
-    let trial = Arc::clone(&running.stage.trial);
+    let record = running.take_record(&campaign);
+    let run = Arc::clone(&running.cluster.run);
     let running = leave_running.then_some(running);
-    trial.enter("check");
-    let checks = checks(&campaign, &schedule, &folder, &trial, &record).await;
+    run.enter_phase("check");
+    let checks = run_checks(&campaign, &schedule, &folder, &run, &record).await;
     progress.finish();
     let mut checks = checks?;
-    let unpromised = judge::unpromised(&campaign, &schedule, &record.faults);
-    judge::excuse(&mut checks, &campaign.known.name, &unpromised);
-    let mut report = summarize(&campaign, &folder, &trial, &record, checks);
+    let unpromised = judge::unpromised_kinds(&campaign, &schedule, &record.faults);
+    judge::excuse_violations(&mut checks, &campaign.known.name, &unpromised);
+    let mut report = summarize(&campaign, &folder, &run, &record, checks);
     report.beyond_contract = unpromised;
     let requested = campaign.requested_faults(&schedule);
-    report.untested = untested::list(&campaign, &requested, &report.faults);
-    let keep = |report: &Report| -> anyhow::Result<()> {
+    report.untested = untested::find_gaps(&campaign, &requested, &report.faults);
+    let save = |report: &RunReport| -> anyhow::Result<()> {
         let text = pretty(&serde_json::to_string(report)?);
         write(&folder.verdict(), &format!("{text}\n"))
     };
     // Even with a full disk, the verdict still counts.
-    if let Err(error) = keep(&report) {
+    if let Err(error) = save(&report) {
         let why = format!("the verdict could not be saved: {error:#}");
         tracing::warn!("{why}");
-        report.notes.push(Note::Telling(why));
+        report.notes.push(RunNote::Telling(why));
     }
-    let drawn = Picture::of(folder.absolute());
-    match drawn.and_then(|it| it.write_into(folder.absolute()).map(|()| it.lines())) {
+    let page = RunPage::read(folder.absolute());
+    match page.and_then(|it| it.write_into(folder.absolute()).map(|()| it.chart())) {
         Ok(lines) => report.lines = Some(lines),
         // The verdict does not depend on the page.
         Err(error) => {
             tracing::warn!("no page of the run was written: {error:#}");
             report.page = None;
-            let _ = keep(&report);
+            let _ = save(&report);
         }
     }
     Ok((report, running))
 }
 
-async fn checks(
+async fn run_checks(
     campaign: &Campaign,
     schedule: &Schedule,
-    folder: &Folder,
-    trial: &Trial,
-    record: &Record,
+    folder: &RunFolder,
+    run: &RunState,
+    record: &RunRecord,
 ) -> anyhow::Result<Vec<Check>> {
     let mut checks = vec![match campaign.judge() {
         Judge::History(oracle) => {
             let leaders = record.leaders.clone();
-            let role = move |history: &_, judged: &_| role_in(&leaders, history, judged);
+            let role = move |history: &_, judged: &_| answerer_role(&leaders, history, judged);
             history::check(oracle, campaign, folder, role).await?
         }
-        Judge::Detection => judge::detection(trial, record, folder)?,
+        Judge::Detection => judge::check_detection(run, record, folder)?,
     }];
-    judge::agree(record, &mut checks);
-    checks.extend(judge::digest(record));
-    checks.extend(judge::termination(record));
+    judge::cross_check(record, &mut checks);
+    checks.extend(judge::check_digests(record));
+    checks.extend(judge::check_termination(record));
     checks.extend(traces::check(campaign, folder, &record.faults).await?);
-    checks.extend(judge::liveness(record, campaign.nodes));
-    checks.push(judge::crash(trial, record, folder));
+    checks.extend(judge::check_liveness(record, campaign.nodes));
+    checks.push(judge::check_crashes(run, record, folder));
     let needed = campaign.needed_faults(schedule);
-    checks.push(judge::activity(trial, record, campaign, &needed));
+    checks.push(judge::check_activity(run, record, campaign, &needed));
     Ok(checks)
 }
 
 fn summarize(
     campaign: &Campaign,
-    folder: &Folder,
-    trial: &Trial,
-    record: &Record,
+    folder: &RunFolder,
+    run: &RunState,
+    record: &RunRecord,
     checks: Vec<Check>,
-) -> Report {
-    let (verdict, reason) = conclude(&checks);
-    let phases = trial.phases();
+) -> RunReport {
+    let (verdict, reason) = overall_verdict(&checks);
+    let phases = run.phases();
     let load = phases.iter().find(|phase| phase.phase == "load");
     let ok_per_second = load.map_or(0.0, |load| load.counts.ok as f64 / load.seconds);
-    let notes = notes(campaign, folder.absolute(), (trial, record), load);
-    let meter = trial.meter();
+    let notes = collect_notes(campaign, folder.absolute(), (run, record), load);
+    let meter = run.meter();
     let mut faults = record.faults.clone();
-    trial.met().add_to(&mut faults);
+    run.exposure().add_to(&mut faults);
     meter.add_outages_to(&mut faults);
     // For the user, the run began before the history did.
-    let (began, started) = (trial.progress.began, trial.recorder.started());
+    let (began, started) = (run.progress.began, run.recorder.started());
     let offset = started.saturating_duration_since(began);
-    Report {
+    RunReport {
         command: "run",
         verdict,
         reason,
@@ -182,27 +182,27 @@ fn summarize(
         page: Some(folder.shown().join(REPORT)),
         lines: None,
         phases,
-        by_operation: meter.operations(),
-        by_fault: meter.conditions(),
+        by_operation: meter.by_operation(),
+        by_fault: meter.by_fault(),
         cpu: record.cpu,
         notes,
     }
 }
 
-fn notes(
+fn collect_notes(
     campaign: &Campaign,
     folder: &Path,
-    (trial, record): (&Trial, &Record),
-    load: Option<&Phase>,
-) -> Vec<Note> {
+    (run, record): (&RunState, &RunRecord),
+    load: Option<&PhaseReport>,
+) -> Vec<RunNote> {
     let mut notes = campaign.unknown_operations();
-    notes.extend(load.and_then(|load| shortfall(campaign, load, &trial.meter().operations())));
-    notes.extend(trial.met().unmet(&record.faults));
-    let conditions = trial.meter().conditions();
+    notes.extend(load.and_then(|load| rate_shortfall(campaign, load, &run.meter().by_operation())));
+    notes.extend(run.exposure().notes(&record.faults));
+    let conditions = run.meter().by_fault();
     let mut under_faults = conditions.iter().filter(|it| it.during != NO_FAULT);
-    let is_struck = record.faults.iter().any(|fault| fault.effective);
+    let had_faults = record.faults.iter().any(|fault| fault.effective);
     let mut note = |text: &str| notes.push(text.to_owned());
-    if is_struck && under_faults.all(|it| it.counts.ok == 0) {
+    if had_faults && under_faults.all(|it| it.counts.ok == 0) {
         note(
             "no operation took effect while a fault was in place: this run says little about the system \
              under faults",
@@ -213,7 +213,7 @@ fn notes(
             "interrupted: the checks cover only what was recorded, without final reads or a comparison \
              of replicas",
         );
-    } else if record.digests == Digests::NothingToCompare {
+    } else if record.digests == DigestResult::NothingToCompare {
         note("replicas were not compared: the nodes report no digests, or there is only one node");
     }
     if record.stopped {
@@ -227,19 +227,23 @@ fn notes(
         format!("{} refused its final reads: {why}", node_name(node.node))
     }));
     notes.extend(record.restarts.notes());
-    notes.extend(trial.system.troubles());
-    let operations = trial.meter().all.total();
-    notes.extend(messages::counted(folder, operations));
-    let mut notes: Vec<Note> = notes.into_iter().map(Note::Telling).collect();
-    notes.extend(record.online.as_ref().map(Seen::note));
-    let without_effect = without_effect(&record.faults).into_iter();
-    notes.extend(without_effect.map(Note::Telling));
+    notes.extend(run.system.troubles());
+    let operations = run.meter().all.total();
+    notes.extend(messages::summarize(folder, operations));
+    let mut notes: Vec<RunNote> = notes.into_iter().map(RunNote::Telling).collect();
+    notes.extend(record.online.as_ref().map(LiveResult::note));
+    let without_effect = ineffective_faults(&record.faults).into_iter();
+    notes.extend(without_effect.map(RunNote::Telling));
     notes
 }
 
 /// Reports that clients were much slower than the requested `--rate` because they waited for
 /// answers. The median ignores the few answers that are late because of faults.
-fn shortfall(campaign: &Campaign, load: &Phase, operations: &[ByOperation]) -> Option<String> {
+fn rate_shortfall(
+    campaign: &Campaign,
+    load: &PhaseReport,
+    operations: &[ByOperation],
+) -> Option<String> {
     let reached = load.counts.total() as f64 / load.seconds;
     let most = operations.iter().max_by_key(|it| it.counts.ok)?;
     let wait = most.latency_ms?.p50 / 1e3;
@@ -253,13 +257,13 @@ fn shortfall(campaign: &Campaign, load: &Phase, operations: &[ByOperation]) -> O
             "asked for {rate} operations/s, clients reached {reached:.0}/s: each of the {clients} clients \
              waits {} for an answer. Try --concurrency {enough}; if that changes little, the nodes or this \
              machine can do no more",
-            Human(Duration::from_secs_f64(wait))
+            HumanTime(Duration::from_secs_f64(wait))
         )
     })
 }
 
 /// Faults that did not take effect, and why.
-fn without_effect(faults: &[FaultReport]) -> Vec<String> {
+fn ineffective_faults(faults: &[FaultReport]) -> Vec<String> {
     let without = faults.iter().filter(|fault| !fault.effective);
     let why = |fault: &FaultReport| fault.reason.clone().unwrap_or("no evidence".to_owned());
     let without: Vec<(&FaultReport, String)> = without.map(|fault| (fault, why(fault))).collect();

@@ -17,7 +17,7 @@ use tribunal_nemesis::schedule::Schedule;
 use super::Campaign;
 use super::OUT;
 use crate::exit::usage;
-use crate::output::{shell_path, write_whole};
+use crate::output::{shell_path, write_atomic};
 use crate::program;
 
 pub const CAMPAIGN: &str = "campaign.toml";
@@ -39,10 +39,10 @@ pub const PATH: &str = "path.json";
 pub const BY_PATH: &str = "path";
 const SEED: &str = "seed";
 
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// How many runs an error lists.
-const NAMED: usize = 8;
+const LISTED_MAX: usize = 8;
 
 /// The folder of one run.
 ///
@@ -59,28 +59,28 @@ const NAMED: usize = 8;
 ///     latest                 links to the newest run
 /// ```
 #[derive(Clone, Debug)]
-pub struct Folder {
+pub struct RunFolder {
     shown: PathBuf,
     absolute: PathBuf,
     /// Locked while a process uses the run.
-    _held: Arc<File>,
+    _lock: Arc<File>,
 }
 
-impl Folder {
+impl RunFolder {
     /// Creates the folder of a new run, and links `latest` to it. Runs have numbers instead of
     /// dates, so that campaigns that start in the same second do not collide.
-    pub fn create(out: &Path, campaign: &Campaign) -> anyhow::Result<Folder> {
+    pub fn create(out: &Path, campaign: &Campaign) -> anyhow::Result<RunFolder> {
         let seed = format!("{SEED}{}", campaign.seed);
-        Folder::named(out, &campaign.known.name, &seed)
+        RunFolder::create_named(out, &campaign.known.name, &seed)
     }
 
     /// The same for a run of this system, whose name ends in `what`: a seed or [`BY_PATH`].
-    pub fn named(out: &Path, system: &str, what: &str) -> anyhow::Result<Folder> {
+    pub fn create_named(out: &Path, system: &str, what: &str) -> anyhow::Result<RunFolder> {
         let reading = || format!("create a run's folder in {}", out.display());
-        fs::create_dir_all(out).map_err(|error| refused(out, &error))?;
+        fs::create_dir_all(out).map_err(|error| create_error(out, &error))?;
         // No other run may start between counting and linking, or `latest` could be the older one.
-        let _folder = locked(out).with_context(reading)?;
-        let mut count = last_count(out, system).with_context(reading)? + 1;
+        let _folder = lock_folder(out).with_context(reading)?;
+        let mut count = last_number(out, system).with_context(reading)? + 1;
         loop {
             let name = format!("{system}-{count:04}-{what}");
             let shown = out.join(&name);
@@ -88,30 +88,30 @@ impl Folder {
             match fs::create_dir(&shown) {
                 Ok(()) => {
                     let absolute = shown.canonicalize().with_context(reading)?;
-                    let held = locked(&shown).with_context(reading)?;
+                    let held = lock_folder(&shown).with_context(reading)?;
                     point_latest(out, &shown);
-                    return Ok(Folder {
+                    return Ok(RunFolder {
                         shown,
                         absolute,
-                        _held: Arc::new(held),
+                        _lock: Arc::new(held),
                     });
                 }
                 Err(error) if error.kind() == ErrorKind::AlreadyExists => count += 1,
-                Err(error) => return Err(refused(out, &error)),
+                Err(error) => return Err(create_error(out, &error)),
             }
         }
     }
 
-    pub fn keep_plan(&self, campaign: &Campaign, schedule: &Schedule) -> anyhow::Result<()> {
+    pub fn save_plan(&self, campaign: &Campaign, schedule: &Schedule) -> anyhow::Result<()> {
         write(&self.absolute.join(CAMPAIGN), &campaign.to_toml()?)?;
         write(&self.absolute.join(SCHEDULE), &schedule.to_json())
     }
 
     /// Fails if the disk is full. Nodes crash then, which says nothing about the system.
-    pub fn has_room(&self) -> anyhow::Result<()> {
-        let trial = self.absolute.join(".room");
-        let written = fs::write(&trial, [0; 1 << 16]);
-        let _ = fs::remove_file(trial);
+    pub fn check_space(&self) -> anyhow::Result<()> {
+        let probe = self.absolute.join(".room");
+        let written = fs::write(&probe, [0; 1 << 16]);
+        let _ = fs::remove_file(probe);
         match written {
             Err(error) if error.kind() == ErrorKind::StorageFull => refuse!(
                 "No space left on device: the disk of {} is full. Free some space, or choose another \
@@ -125,9 +125,9 @@ impl Folder {
     }
 
     /// Waits until the folder has been removed. Later events would be lost.
-    pub async fn removed(&self) {
+    pub async fn await_removal(&self) {
         while self.absolute.is_dir() {
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -162,7 +162,7 @@ impl Folder {
 }
 
 /// Locks a folder until the file is dropped, if its file system can do that.
-fn locked(folder: &Path) -> io::Result<File> {
+fn lock_folder(folder: &Path) -> io::Result<File> {
     let file = File::open(folder)?;
     if let Err(error) = file.lock() {
         tracing::warn!(%error, "cannot lock {}", folder.display());
@@ -171,7 +171,7 @@ fn locked(folder: &Path) -> io::Result<File> {
 }
 
 /// Resolves `latest` and `.` to the run's own folder.
-pub fn itself(run: &Path) -> PathBuf {
+pub fn resolve_link(run: &Path) -> PathBuf {
     // With a trailing slash, the path would mean the link's target.
     let run: PathBuf = run.components().collect();
     match (run.file_name(), fs::read_link(&run)) {
@@ -183,7 +183,7 @@ pub fn itself(run: &Path) -> PathBuf {
 
 /// The folder for new runs: `out`, or else the one that holds `run`.
 pub fn out_for(out: Option<PathBuf>, run: &Path) -> PathBuf {
-    out.unwrap_or_else(|| match itself(run).parent() {
+    out.unwrap_or_else(|| match resolve_link(run).parent() {
         Some(parent) if parent.as_os_str().is_empty() => ".".into(),
         Some(parent) => parent.to_owned(),
         None => OUT.into(),
@@ -191,7 +191,7 @@ pub fn out_for(out: Option<PathBuf>, run: &Path) -> PathBuf {
 }
 
 pub fn write(path: &Path, text: &str) -> anyhow::Result<()> {
-    let written = write_whole(path, text);
+    let written = write_atomic(path, text);
     written.map_err(|error| match error.kind() {
         ErrorKind::StorageFull => usage(format!(
             "cannot write {}: {error}; free some space, or choose another folder with --out",
@@ -201,7 +201,7 @@ pub fn write(path: &Path, text: &str) -> anyhow::Result<()> {
     })
 }
 
-pub fn refused(out: &Path, error: &io::Error) -> anyhow::Error {
+pub fn create_error(out: &Path, error: &io::Error) -> anyhow::Error {
     usage(format!(
         "cannot create a run's folder in {}: {error}; --out names another",
         out.display()
@@ -229,18 +229,18 @@ pub fn level_of(history: &Path) -> Option<String> {
 }
 
 /// The highest number of a run of this system.
-fn last_count(out: &Path, system: &str) -> io::Result<u64> {
+fn last_number(out: &Path, system: &str) -> io::Result<u64> {
     let mut greatest = 0;
     for entry in fs::read_dir(out)? {
         let name = entry?.file_name();
-        let count = name.to_str().and_then(|name| count_of(name, system));
+        let count = name.to_str().and_then(|name| run_number(name, system));
         greatest = greatest.max(count.unwrap_or(0));
     }
     Ok(greatest)
 }
 
 /// The `7` in `raft-0007-seed42`.
-fn count_of(name: &str, system: &str) -> Option<u64> {
+fn run_number(name: &str, system: &str) -> Option<u64> {
     let rest = name.strip_prefix(system)?.strip_prefix('-')?;
     let (count, what) = rest.split_once('-')?;
     let is_run = what == BY_PATH || what.starts_with(SEED);
@@ -271,7 +271,7 @@ pub fn remove(out: &Path, run: &Path) {
 }
 
 /// The error for a folder without `file`. It lists the runs in the folder, and the command to type.
-pub fn no_run(folder: &Path, file: &str, command: &str) -> anyhow::Error {
+pub fn no_run_error(folder: &Path, file: &str, command: &str) -> anyhow::Error {
     let shown = folder.display();
     if folder.join(PATH).is_file() {
         let why = "this run followed a path, and only `replay` works with it";
@@ -283,8 +283,8 @@ pub fn no_run(folder: &Path, file: &str, command: &str) -> anyhow::Error {
         let path = folder.join(newest);
         let program = program::name();
         sentence += &format!("; try `{program} {command} {}`", shell_path(&path));
-        let more = runs.len().saturating_sub(NAMED);
-        runs.truncate(NAMED);
+        let more = runs.len().saturating_sub(LISTED_MAX);
+        runs.truncate(LISTED_MAX);
         sentence += &format!("\nruns here: {}", runs.join(", "));
         if more > 0 {
             sentence += &format!(" and {more} more");
@@ -308,13 +308,13 @@ fn runs_in(folder: &Path, file: &str) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::campaign::config::tests::campaign;
+    use crate::campaign::resolve::tests::campaign;
 
     #[test]
     fn runs_are_counted_and_latest_points_to_the_newest() {
         let out = tempfile::tempdir().unwrap();
-        let one = Folder::create(out.path(), &campaign("raft", 5)).unwrap();
-        let two = Folder::create(out.path(), &campaign("raft", 6)).unwrap();
+        let one = RunFolder::create(out.path(), &campaign("raft", 5)).unwrap();
+        let two = RunFolder::create(out.path(), &campaign("raft", 6)).unwrap();
         assert!(one.shown().ends_with("raft-0001-seed5"));
         assert!(two.shown().ends_with("raft-0002-seed6"));
         let latest = fs::read_link(out.path().join("latest")).unwrap();
@@ -326,14 +326,14 @@ mod tests {
         let out = tempfile::tempdir().unwrap();
         let number = |path: &Path| {
             let name = path.file_name().unwrap().to_string_lossy().into_owned();
-            count_of(&name, "raft").unwrap()
+            run_number(&name, "raft").unwrap()
         };
         let out = out.path();
         std::thread::scope(|scope| {
             for seed in 0..8 {
                 scope.spawn(move || {
                     for _ in 0..50 {
-                        let mine = Folder::create(out, &campaign("raft", seed)).unwrap();
+                        let mine = RunFolder::create(out, &campaign("raft", seed)).unwrap();
                         // Whatever it points to is there, and begun no earlier.
                         let latest = out.join(LATEST).canonicalize().unwrap();
                         assert!(number(&latest) >= number(mine.shown()));
@@ -347,24 +347,24 @@ mod tests {
     fn a_folder_of_runs_is_refused_with_the_runs_in_it() {
         let out = tempfile::tempdir().unwrap();
         for seed in 1..=10 {
-            let run = Folder::create(out.path(), &campaign("raft", seed)).unwrap();
+            let run = RunFolder::create(out.path(), &campaign("raft", seed)).unwrap();
             fs::write(run.history(), "").unwrap();
         }
-        let error = no_run(out.path(), HISTORY, "verify").to_string();
+        let error = no_run_error(out.path(), HISTORY, "verify").to_string();
         assert!(error.contains("/latest`"), "{error}");
         assert!(
             error.contains("runs here: latest, raft-0010-seed10, "),
             "{error}"
         );
         assert!(error.ends_with(" and 3 more"), "{error}");
-        let error = no_run(&out.path().join("latest"), CAMPAIGN, "replay").to_string();
+        let error = no_run_error(&out.path().join("latest"), CAMPAIGN, "replay").to_string();
         assert!(!error.contains("runs here"), "{error}");
     }
 
     #[test]
     fn a_count_is_read_from_its_own_system_only() {
-        assert_eq!(count_of("raft-0007-seed42", "raft"), Some(7));
-        assert_eq!(count_of("raft-election-0007-seed42", "raft"), None);
-        assert_eq!(count_of("latest", "raft"), None);
+        assert_eq!(run_number("raft-0007-seed42", "raft"), Some(7));
+        assert_eq!(run_number("raft-election-0007-seed42", "raft"), None);
+        assert_eq!(run_number("latest", "raft"), None);
     }
 }

@@ -7,21 +7,21 @@ use tribunal_checker::Limits;
 use tribunal_histories::History;
 
 use super::Campaign;
-use super::folder::Folder;
+use super::folder::RunFolder;
 use super::report::Check;
+use crate::html::{self, HistoryPage, NextCommand, PageFact, PageInfo};
 use crate::output::shell_path;
-use crate::page::{self, About, Fact, Next, Page};
 use crate::{diagnosis, program};
-use tribunal_checker::oracle::{Judged, Oracle};
+use tribunal_checker::checkers::{Checker, CheckerReport};
 
 /// Checks the history of a run, and draws a history without a valid order as a page. `role`
 /// describes the role of the node that gave the refuted answer. An error is a harness failure,
 /// because the recorder wrote an invalid history.
 pub async fn check(
-    oracle: Oracle,
+    oracle: Checker,
     campaign: &Campaign,
-    folder: &Folder,
-    role: impl FnOnce(&History, &Judged) -> Option<String> + Send + 'static,
+    folder: &RunFolder,
+    role: impl FnOnce(&History, &CheckerReport) -> Option<String> + Send + 'static,
 ) -> anyhow::Result<Check> {
     let limits = Limits {
         time: Some(campaign.check_timeout.0),
@@ -29,7 +29,7 @@ pub async fn check(
         ..Limits::default()
     };
     let path = folder.history();
-    let about = about(campaign, folder.shown());
+    let about = page_info(campaign, folder.shown());
     let target = folder.page();
     let judging = tokio::task::spawn_blocking(move || {
         let history = History::open(&path)?;
@@ -38,7 +38,8 @@ pub async fn check(
         if let Some((says, role)) = says.as_mut().zip(role(&history, &judged)) {
             *says += &format!(" {role}");
         }
-        let drawn = (says.clone()).and_then(|says| draw(&history, &judged, says, about, target));
+        let drawn =
+            (says.clone()).and_then(|says| write_page(&history, &judged, says, about, target));
         anyhow::Ok((judged, drawn, says))
     });
     let judging = judging.await.context("a checker panicked")?;
@@ -57,15 +58,15 @@ pub async fn check(
 }
 
 /// Writes the page of a violation, and returns its path. The verdict does not depend on it.
-fn draw(
+fn write_page(
     history: &History,
-    judged: &Judged,
+    judged: &CheckerReport,
     says: String,
-    about: About,
+    about: PageInfo,
     target: PathBuf,
 ) -> Option<PathBuf> {
-    let page = Page::new(history, judged.proof()?, says, about).ok()?;
-    match page::write(&target, &page) {
+    let page = HistoryPage::new(history, judged.proof()?, says, about).ok()?;
+    match html::write(&target, &page) {
         Ok(()) => Some(target),
         Err(error) => {
             tracing::warn!(%error, "cannot write {}", target.display());
@@ -75,15 +76,15 @@ fn draw(
 }
 
 /// The facts about a run for the page of its history.
-pub fn about(campaign: &Campaign, run: &Path) -> About {
-    let mut facts = vec![Fact::new("system", &campaign.known.name)];
-    facts.extend(campaign.bug.iter().map(|bug| Fact::new("bug", bug)));
-    facts.push(Fact::new("seed", campaign.seed));
-    facts.push(Fact::new("nodes", campaign.nodes));
-    facts.push(Fact::new("workload", &campaign.workload));
-    facts.push(Fact::new("run", run.display()));
+pub fn page_info(campaign: &Campaign, run: &Path) -> PageInfo {
+    let mut facts = vec![PageFact::new("system", &campaign.known.name)];
+    facts.extend(campaign.bug.iter().map(|bug| PageFact::new("bug", bug)));
+    facts.push(PageFact::new("seed", campaign.seed));
+    facts.push(PageFact::new("nodes", campaign.nodes));
+    facts.push(PageFact::new("workload", &campaign.workload));
+    facts.push(PageFact::new("run", run.display()));
     let (word, program) = (shell_path(run), program::name());
-    let next = |about, command: String| Next { about, command };
+    let next = |about, command: String| NextCommand { about, command };
     let mut steps = vec![
         next("run it again", format!("{program} replay {word}")),
         next("judge it again", format!("{program} verify {word}")),
@@ -94,7 +95,7 @@ pub fn about(campaign: &Campaign, run: &Path) -> About {
     }
     let bug = campaign.bug.as_ref();
     let bug = bug.map_or_else(String::new, |bug| format!(" with {bug}"));
-    About {
+    PageInfo {
         title: format!("{}{bug}, seed {}", campaign.known.name, campaign.seed),
         facts,
         next: steps,

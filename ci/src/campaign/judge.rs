@@ -24,76 +24,80 @@ use serde_json::json;
 use tribunal_nemesis::nemesis::PUT_BACK;
 use tribunal_nemesis::process::ExitEvent;
 use tribunal_nemesis::schedule::Schedule;
-use tribunal_nemesis::{Ends, FaultKind, FaultReport, Outcome, node_name};
+use tribunal_nemesis::{ExitEffect, FaultKind, FaultReport, Outcome, node_name};
 
 use super::Campaign;
-use super::conduct::{Record, Stuck};
-use super::contract::excused;
+use super::conduct::{NoRecovery, RunRecord};
+use super::contract::beyond_contract_reason;
 use super::detection;
-use super::digests::Digests;
-use super::doubts::{self, Termination};
-use super::folder::Folder;
-use super::load::Unanswered;
+use super::digests::DigestResult;
+use super::folder::RunFolder;
+use super::in_doubt::{self, Termination};
+use super::load::MissedReads;
+use super::minority_loss::MinorityLoss;
 use super::report::Check;
-use super::shared::Trial;
-use super::survivors::Survivors;
-use super::values::List;
+use super::run_state::RunState;
+use super::types::List;
 use crate::exit::Conclusion;
 use crate::output::joined;
-use crate::units::Human;
+use crate::units::HumanTime;
 
 /// Rust's panic message. A crash in other languages shows in the exit code.
 const PANIC: &str = "panicked at";
 
 /// An outage proves nothing if the harness was stalled for more than one part in ten of it.
-const STILL_MAX: u32 = 10;
+const STALL_DIVISOR: u32 = 10;
 
 const PANIC_LINES: usize = 12;
 
-pub fn detection(trial: &Trial, record: &Record, folder: &Folder) -> anyhow::Result<Check> {
-    let nodes = trial.plans.len() as u8;
-    let healed = (record.is_whole() && !record.interrupted).then_some(record.healing.healed_ns);
-    let facts = detection::Facts {
+pub fn check_detection(
+    run: &RunState,
+    record: &RunRecord,
+    folder: &RunFolder,
+) -> anyhow::Result<Check> {
+    let nodes = run.plans.len() as u8;
+    let healed = (record.is_healed() && !record.interrupted).then_some(record.healing.healed_ns);
+    let facts = detection::DetectionRun {
         nodes,
         faults: &record.faults,
-        detects: trial.system.detects(nodes),
+        detects: run.system.detects(nodes),
         healed: healed.filter(|at| *at > 0),
     };
     detection::check(&facts, folder)
 }
 
-pub fn crash(trial: &Trial, record: &Record, folder: &Folder) -> Check {
-    let nodes = trial.plans.len() as u8;
-    let about = match trial.system.is_elsewhere() {
+pub fn check_crashes(run: &RunState, record: &RunRecord, folder: &RunFolder) -> Check {
+    let nodes = run.plans.len() as u8;
+    let about = match run.system.is_elsewhere() {
         false => format!("none of {nodes} nodes crashed or panicked"),
         true => format!("no panic in the logs of {nodes} nodes, which run elsewhere"),
     };
     let is_own = |event: &&ExitEvent| !event.exit.from_outside();
     let mut own = record.exits.iter().filter(is_own);
     if let Some(event) = own.next() {
-        return crashed(event, 1 + own.count());
+        return crash_result(event, 1 + own.count());
     }
     let refused = |node: u8| {
         let mut faults = record.faults.iter();
         let name = node_name(node);
         faults.any(|fault| {
-            let lacks = fault.fault.info().ends == Ends::Maybe;
+            let lacks = fault.fault.info().ends == ExitEffect::Maybe;
             fault.targets.contains(&name)
                 && (fault.evidence.facts.contains_key(PUT_BACK)
                     || lacks && fault.outcome != Outcome::Skipped)
         })
     };
     // A node may panic over damaged files, and over calls that failed.
-    let is_left = |node: &u8| !refused(*node) && !record.restarts.have(*node);
+    let is_left = |node: &u8| !refused(*node) && !record.restarts.contains(*node);
     for node in (1..=nodes).filter(is_left) {
         let log = folder.node(node).join("log");
-        if let Some(lines) = panic_in(&log) {
+        if let Some(lines) = find_panic(&log) {
             let witness =
                 json!({ "node": format!("n{node}"), "exit": null, "log": log, "lines": lines });
             let about = format!("n{node} panicked");
             return Check {
                 says: Some(format!("{about}.")),
-                ..Check::invalid("crash", about, witness, last_words(&log, &lines))
+                ..Check::invalid("crash", about, witness, log_tail(&log, &lines))
             };
         }
     }
@@ -107,15 +111,15 @@ pub fn crash(trial: &Trial, record: &Record, folder: &Folder) -> Check {
     }
 }
 
-fn crashed(event: &ExitEvent, count: usize) -> Check {
+fn crash_result(event: &ExitEvent, count: usize) -> Check {
     let (node, exit) = (node_name(event.node), event.exit);
     let about = match count {
         1 => format!("{node} {exit} unexpectedly"),
         _ => format!("{node} {exit} unexpectedly, the first of {count} crashes"),
     };
     // With backtraces, the last lines do not show the reason.
-    let lines = panic_in(&event.log).unwrap_or_else(|| event.last_lines.clone());
-    let shown = last_words(&event.log, &lines);
+    let lines = find_panic(&event.log).unwrap_or_else(|| event.last_lines.clone());
+    let shown = log_tail(&event.log, &lines);
     let witness = json!({
         "node": node,
         "exit": exit.to_string(),
@@ -128,12 +132,12 @@ fn crashed(event: &ExitEvent, count: usize) -> Check {
     }
 }
 
-fn last_words(log: &Path, lines: &[String]) -> String {
+fn log_tail(log: &Path, lines: &[String]) -> String {
     let lines = lines.iter().map(|line| format!("\n  {line}"));
     format!("the end of {}:{}", log.display(), lines.collect::<String>())
 }
 
-fn panic_in(log: &Path) -> Option<Vec<String>> {
+fn find_panic(log: &Path) -> Option<Vec<String>> {
     // A missing log shows elsewhere.
     let lines = BufReader::new(File::open(log).ok()?).lines();
     let lines = lines.map_while(Result::ok);
@@ -144,7 +148,7 @@ fn panic_in(log: &Path) -> Option<Vec<String>> {
 
 /// Turns a valid verdict into an unknown one if the online checker found a violation. One of the
 /// two checkers must be wrong.
-pub fn agree(record: &Record, checks: &mut [Check]) {
+pub fn cross_check(record: &RunRecord, checks: &mut [Check]) {
     let online = record.online.as_ref();
     let Some((key, event)) = online.and_then(|seen| seen.violation.as_ref()) else {
         return;
@@ -161,73 +165,77 @@ pub fn agree(record: &Record, checks: &mut [Check]) {
 }
 
 /// The faults of a run that the system does not claim to survive.
-pub fn unpromised(
+pub fn unpromised_kinds(
     campaign: &Campaign,
     schedule: &Schedule,
     faults: &[FaultReport],
 ) -> Vec<FaultKind> {
-    let struck = |place: &usize| {
-        let is_it = |report: &&FaultReport| report.id == *place as u64;
+    let was_injected = |index: &usize| {
+        let is_it = |report: &&FaultReport| report.id == *index as u64;
         let report = faults.iter().find(is_it);
         report.is_some_and(|report| report.outcome != Outcome::Skipped)
     };
-    let kind = |place: usize| match schedule.faults.get(place) {
+    let kind = |index: usize| match schedule.faults.get(index) {
         Some(fault) => Some(fault.fault),
         None => schedule.last.as_ref().map(|last| last.fault),
     };
-    let unpromised = campaign.unpromised(schedule).into_iter();
-    let kinds: BTreeSet<FaultKind> = unpromised.filter(struck).filter_map(kind).collect();
+    let unpromised = campaign.unpromised_faults(schedule).into_iter();
+    let kinds: BTreeSet<FaultKind> = unpromised.filter(was_injected).filter_map(kind).collect();
     kinds.into_iter().collect()
 }
 
 /// Turns violations into unknown verdicts if there were faults that the system does not claim to
 /// survive. The evidence stays.
-pub fn excuse(checks: &mut [Check], system: &str, unpromised: &[FaultKind]) {
+pub fn excuse_violations(checks: &mut [Check], system: &str, unpromised: &[FaultKind]) {
     let faults = List(unpromised.to_vec()).to_string();
     let is_excused =
         |check: &&mut Check| check.verdict == Conclusion::Invalid && !unpromised.is_empty();
     for check in checks.iter_mut().filter(is_excused) {
         let what = check.says.as_ref().unwrap_or(&check.about);
-        check.reason = Some(excused(what, system, &faults));
+        check.reason = Some(beyond_contract_reason(what, system, &faults));
         check.verdict = Conclusion::Unknown;
     }
 }
 
 /// Checks that replicas are equal at equal positions, and reach the same one.
-pub fn digest(record: &Record) -> Option<Check> {
+pub fn check_digests(record: &RunRecord) -> Option<Check> {
     Some(match &record.digests {
-        Digests::NotAsked | Digests::NothingToCompare => return None,
-        Digests::Equal(replicas) => {
+        DigestResult::Skipped | DigestResult::NothingToCompare => return None,
+        DigestResult::Equal(replicas) => {
             let (count, applied) = (replicas.len(), replicas[0].applied);
             let about = format!("{count} replicas are equal at position {applied}");
             Check::valid("digest", about)
         }
-        Digests::Agree(nodes) => Check::valid("digest", format!("{nodes} nodes hold the same")),
-        Digests::Disagree(why) => Check::invalid("digest", why, json!({ "why": why }), why.clone()),
-        Digests::Different(one, other) => {
+        DigestResult::Agree(nodes) => {
+            Check::valid("digest", format!("{nodes} nodes hold the same"))
+        }
+        DigestResult::Disagree(why) => {
+            Check::invalid("digest", why, json!({ "why": why }), why.clone())
+        }
+        DigestResult::Different(one, other) => {
             let shown = format!(
                 "replicas differ at position {}: {} has digest {:016x}, and {} has {:016x}",
                 one.applied, one.node, one.digest, other.node, other.digest
             );
             Check::invalid("digest", shown.clone(), json!([one, other]), shown)
         }
-        Digests::Behind(lag) => {
+        DigestResult::Behind(lag) => {
             let (stays, ahead) = (&lag.stays, &lag.ahead);
             let shown = format!(
                 "{} does not catch up after the heal: it has been at position {} for {}, and {} is at {}",
                 stays.node,
                 stays.applied,
-                Human(Duration::from_millis(lag.still_ms)),
+                HumanTime(Duration::from_millis(lag.still_ms)),
                 ahead.node,
                 ahead.applied
             );
             // A node may be waiting for one that is gone, or for a leader.
-            match record.is_whole() && record.recovered.is_some() {
+            match record.is_healed() && record.recovered.is_some() {
                 true => Check::invalid("digest", shown.clone(), json!(lag), shown),
                 false => Check::unknown("digest", "replicas compared", shown),
             }
         }
-        Digests::Apart(replicas, silent) => {
+        DigestResult::Apart(replicas, silent) => {
             let places = replicas.iter();
             let places = places.map(|replica| format!("{} at {}", replica.node, replica.applied));
             let silent = (*silent > 0).then(|| format!("{silent} silent"));
@@ -239,102 +247,116 @@ pub fn digest(record: &Record) -> Option<Check> {
 }
 
 /// Checks that all transactions are decided after the heal. `None` without transactions or load.
-pub fn termination(record: &Record) -> Option<Check> {
-    let found = match record.is_whole() {
+pub fn check_termination(record: &RunRecord) -> Option<Check> {
+    let found = match record.is_healed() {
         true => &record.termination,
         // A missing node may be the one that knows the decision.
-        false => &Termination::NotAsked,
+        false => &Termination::Skipped,
     };
-    Some(doubts::check(found, record.blocked.as_ref()?))
+    Some(in_doubt::check(found, record.blocked.as_ref()?))
 }
 
 pub const LIVENESS: &str = "liveness";
 
 /// Checks that the healed cluster serves again, with every node. `None` if the run ended before.
-pub fn liveness(record: &Record, nodes: u8) -> Option<Check> {
+pub fn check_liveness(record: &RunRecord, nodes: u8) -> Option<Check> {
     let survivors = record.survivors.as_ref();
-    let is_well = record.is_whole() && record.recovered.is_some();
+    let is_well = record.is_healed() && record.recovered.is_some();
     let reads = record.unanswered.as_ref().filter(|_| is_well);
     let found = [
-        recovery(record),
-        survivors.and_then(|it| survival(it, record.is_whole())),
-        reads.and_then(|(unanswered, still)| silence(unanswered, nodes.into(), *still)),
+        check_recovery(record),
+        survivors.and_then(|it| check_minority_loss(it, record.is_healed())),
+        reads.and_then(|(unanswered, stalled)| {
+            check_final_reads(unanswered, nodes.into(), *stalled)
+        }),
     ];
     let found = found.into_iter().flatten();
     found.max_by_key(|check| check.verdict)
 }
 
-fn recovery(record: &Record) -> Option<Check> {
+fn check_recovery(record: &RunRecord) -> Option<Check> {
     let (since, healed) = match record.faults.is_empty() {
         true => ("after the load", ""),
         false => ("after the heal", ", though every fault was healed"),
     };
     if let Some(recovered) = record.recovered {
-        let mut about = format!("served {} {since}", Human(recovered));
+        let mut about = format!("served {} {since}", HumanTime(recovered));
         if let Some(alone) = record.survivors.as_ref().filter(|it| it.missing.is_empty()) {
-            let served = format!(" served {}", Human(alone.time));
-            about += &format!("; {}", alone.who(&served));
+            let served = format!(" served {}", HumanTime(alone.time));
+            about += &format!("; {}", alone.describe(&served));
         }
         return Some(Check::valid(LIVENESS, about));
     }
-    let Stuck { time, still, why } = record.stuck.as_ref()?;
-    let about = format!("served nothing for {} {since}", Human(*time));
+    let NoRecovery { time, stalled, why } = record.stuck.as_ref()?;
+    let about = format!("served nothing for {} {since}", HumanTime(*time));
     let says = format!("The cluster {about}{healed}.");
-    let still = Some(*still).filter(|still| *still > *time / STILL_MAX);
+    let stalled = Some(*stalled).filter(|stalled| *stalled > *time / STALL_DIVISOR);
     let evidence = (json!({ "why": why }), why.clone());
-    Some(unserved(about, record.is_whole(), still, says, evidence))
+    Some(outage_result(
+        about,
+        record.is_healed(),
+        stalled,
+        says,
+        evidence,
+    ))
 }
 
 /// Checks that the other nodes serve while a few stay broken. `None` if they did.
-fn survival(survivors: &Survivors, is_whole: bool) -> Option<Check> {
+fn check_minority_loss(survivors: &MinorityLoss, is_healed: bool) -> Option<Check> {
     if survivors.missing.is_empty() {
         return None;
     }
-    let about = survivors.who("");
+    let about = survivors.describe("");
     let missing = survivors.missing.join(", ");
-    let shown = format!("{about}: {missing} for {}", Human(survivors.time));
+    let shown = format!("{about}: {missing} for {}", HumanTime(survivors.time));
     let says = "The remaining nodes do not serve while a few others are gone.".to_owned();
     let witness = json!({ "away": survivors.last, "why": survivors.missing });
     let evidence = (witness, shown);
-    Some(unserved(about, is_whole, survivors.still, says, evidence))
+    Some(outage_result(
+        about,
+        is_healed,
+        survivors.stalled,
+        says,
+        evidence,
+    ))
 }
 
 /// Checks that every node that ever served clients does so after the heal. Others may be standbys.
-fn silence(unanswered: &[Unanswered], nodes: usize, still: Duration) -> Option<Check> {
-    let others_did = do_some_serve(unanswered, nodes);
-    let is_silent = |node: &&Unanswered| {
+fn check_final_reads(unanswered: &[MissedReads], nodes: usize, stalled: Duration) -> Option<Check> {
+    let others_did = does_any_serve(unanswered, nodes);
+    let is_silent = |node: &&MissedReads| {
         let is_answer = node.why.is_none() || node.refused && others_did;
         node.served && !is_answer
     };
     let silent = unanswered.iter().find(is_silent)?;
-    let (node, time) = (node_name(silent.node), Human(silent.time));
+    let (node, time) = (node_name(silent.node), HumanTime(silent.time));
     let others = if others_did { ", while others did" } else { "" };
     let about = format!("{node} answered no read for {time} after the heal{others}");
     let says = format!("{about}.");
-    let still = Some(still).filter(|still| *still > silent.time / STILL_MAX);
+    let stalled = Some(stalled).filter(|stalled| *stalled > silent.time / STALL_DIVISOR);
     let why = silent.why.clone().unwrap_or_default();
     let evidence = (json!({ "node": node, "why": why }), why);
-    Some(unserved(about, true, still, says, evidence))
+    Some(outage_result(about, true, stalled, says, evidence))
 }
 
-fn do_some_serve(unanswered: &[Unanswered], nodes: usize) -> bool {
+fn does_any_serve(unanswered: &[MissedReads], nodes: usize) -> bool {
     let in_vain = unanswered.iter().filter(|node| node.why.is_some());
     in_vain.count() < nodes
 }
 
 /// A violation, unless something is still broken or the harness was stalled for too long.
-fn unserved(
+fn outage_result(
     about: String,
-    is_whole: bool,
-    still: Option<Duration>,
+    is_healed: bool,
+    stalled: Option<Duration>,
     says: String,
     (witness, shown): (serde_json::Value, String),
 ) -> Check {
-    let excuse = match still {
-        _ if !is_whole => "a node crashed, or a fault was not healed".to_owned(),
-        Some(still) => {
-            let still = Human(still);
-            format!("the harness itself was stalled for {still} of that time")
+    let excuse = match stalled {
+        _ if !is_healed => "a node crashed, or a fault was not healed".to_owned(),
+        Some(stalled) => {
+            let stalled = HumanTime(stalled);
+            format!("the harness itself was stalled for {stalled} of that time")
         }
         None => {
             return Check {
@@ -347,20 +369,20 @@ fn unserved(
 }
 
 /// The kinds of operations of which none took effect.
-pub fn operations_without_effect(trial: &Trial, campaign: &Campaign) -> Vec<&'static str> {
-    let operations = trial.meter().operations();
+pub fn operations_without_effect(run: &RunState, campaign: &Campaign) -> Vec<&'static str> {
+    let operations = run.meter().by_operation();
     let has_effect = |f: &&str| operations.iter().any(|it| it.f == *f && it.counts.ok > 0);
     campaign.operations().filter(|f| !has_effect(f)).collect()
 }
 
 /// Checks that enough happened for the run to mean something.
-pub fn activity(
-    trial: &Trial,
-    record: &Record,
+pub fn check_activity(
+    run: &RunState,
+    record: &RunRecord,
     campaign: &Campaign,
     needed: &[FaultKind],
 ) -> Check {
-    let without_effect = operations_without_effect(trial, campaign).into_iter();
+    let without_effect = operations_without_effect(run, campaign).into_iter();
     let mut missing: Vec<String> = without_effect
         .map(|f| format!("no {f} took effect"))
         .collect();
@@ -368,23 +390,27 @@ pub fn activity(
     let effective = faults.iter().filter(|fault| fault.effective).count();
     let mut about = format!(
         "{} operations and {effective} of {} faults took effect",
-        trial.meter().all.ok,
+        run.meter().all.ok,
         faults.len()
     );
     // `--faults all` needs only one, and a series needs every kind only once in all its runs.
     if (campaign.all_faults && effective > 0) || (campaign.in_series && !campaign.all_faults) {
         let mut without = needed.to_vec();
-        without.retain(|kind| unseen(*kind, faults).is_some());
+        without.retain(|kind| why_ineffective(*kind, faults).is_some());
         if !without.is_empty() {
             about += &format!("; without effect: {}", List(without));
         }
     } else {
-        missing.extend(needed.iter().filter_map(|kind| unseen(*kind, faults)));
+        missing.extend(
+            needed
+                .iter()
+                .filter_map(|kind| why_ineffective(*kind, faults)),
+        );
     }
     if !record.interrupted {
         let unhealed = record.healing.unhealed.iter();
         missing.extend(unhealed.map(|what| format!("not healed: {what}")));
-        missing.extend(unsettled(record, campaign.nodes));
+        missing.extend(why_unsettled(record, campaign.nodes));
     } else {
         let why = "interrupted: the checks cover only what was recorded until then";
         missing.push(why.to_owned());
@@ -397,7 +423,7 @@ pub fn activity(
 
 /// Reports a kind of fault that never took effect. One effective fault is enough: the cluster may
 /// often have no leader for the others to hit.
-fn unseen(kind: FaultKind, faults: &[FaultReport]) -> Option<String> {
+fn why_ineffective(kind: FaultKind, faults: &[FaultReport]) -> Option<String> {
     let mut mine = faults.iter().filter(|fault| fault.fault == kind);
     if mine.clone().any(|fault| fault.effective) {
         return None;
@@ -407,7 +433,7 @@ fn unseen(kind: FaultKind, faults: &[FaultReport]) -> Option<String> {
     Some(format!("no {kind} took effect{why}"))
 }
 
-fn unsettled(record: &Record, nodes: u8) -> Option<String> {
+fn why_unsettled(record: &RunRecord, nodes: u8) -> Option<String> {
     if record.never_served.is_some() {
         return record.never_served.clone();
     }
@@ -415,9 +441,9 @@ fn unsettled(record: &Record, nodes: u8) -> Option<String> {
         return Some("the cluster did not serve again in time after the heal".to_owned());
     }
     let (unanswered, _) = record.unanswered.as_ref()?;
-    let others_did = do_some_serve(unanswered, nodes.into());
+    let others_did = does_any_serve(unanswered, nodes.into());
     let silent = unanswered.iter();
-    let refuses = |node: &Unanswered| node.refused && !(node.slow && node.served);
+    let refuses = |node: &MissedReads| node.refused && !(node.slow && node.served);
     let silent = silent.filter(|node| !(refuses(node) && others_did));
     let silent = silent.map(|node| {
         let name = node_name(node.node);
@@ -431,7 +457,7 @@ fn unsettled(record: &Record, nodes: u8) -> Option<String> {
 mod tests {
     use std::time::Instant;
 
-    use tribunal_nemesis::process::{Asked, Exit};
+    use tribunal_nemesis::process::{Exit, ExitRequest};
 
     use super::*;
 
@@ -443,19 +469,19 @@ mod tests {
             "fine\nthread 'main' panicked at x.rs:1:\nboom\n",
         )
         .unwrap();
-        assert_eq!(panic_in(file.path()).unwrap().len(), 2);
+        assert_eq!(find_panic(file.path()).unwrap().len(), 2);
         std::fs::write(file.path(), "fine\n").unwrap();
-        assert_eq!(panic_in(file.path()), None);
+        assert_eq!(find_panic(file.path()), None);
     }
 
     #[test]
     fn a_node_that_ended_is_told_with_its_last_words() {
-        let check = crashed(
+        let check = crash_result(
             &ExitEvent {
                 node: 2,
                 pid: 1,
                 exit: Exit::Code(3),
-                asked: Asked::Nothing,
+                asked: ExitRequest::Nothing,
                 last_lines: vec!["no disk".to_owned(), "  at x.py:1".to_owned()],
                 log: "nodes/2/log".into(),
                 at: Instant::now(),
@@ -471,9 +497,9 @@ mod tests {
     fn beyond_its_contract_no_system_is_refuted_and_the_evidence_stays() {
         let refuted = || Check::invalid("crash", "n1 ended", json!(1), "no disk".to_owned());
         let mut checks = [refuted(), Check::valid("digest", "equal")];
-        excuse(&mut checks, "mykv", &[]);
+        excuse_violations(&mut checks, "mykv", &[]);
         assert_eq!(checks[0].verdict, Conclusion::Invalid);
-        excuse(&mut checks, "mykv", &[FaultKind::DiskError]);
+        excuse_violations(&mut checks, "mykv", &[FaultKind::DiskError]);
         let [crash, digest] = checks;
         assert_eq!(
             (crash.verdict, crash.witness),
@@ -488,20 +514,20 @@ mod tests {
     fn whoever_is_left_must_serve_unless_the_harness_stood_still() {
         let seconds = Duration::from_secs;
         let last = r#"{"fault":"pause","targets":["n1","n4"]}"#;
-        let judged = |serve: bool, still, is_whole| {
+        let judged = |serve: bool, stalled, is_healed| {
             let missing = if serve {
                 vec![]
             } else {
                 vec!["no write took effect".to_owned()]
             };
-            let survivors = Survivors {
+            let survivors = MinorityLoss {
                 last: serde_json::from_str(last).unwrap(),
                 nodes: 5,
                 time: seconds(30),
-                still,
+                stalled,
                 missing,
             };
-            let check = survival(&survivors, is_whole)?;
+            let check = check_minority_loss(&survivors, is_healed)?;
             Some((check.verdict, check.about))
         };
         let about = "3 of 5 nodes after n1 and n4 were paused".to_owned();
@@ -517,7 +543,7 @@ mod tests {
 
     #[test]
     fn a_node_is_silent_unless_it_is_never_at_rest_or_leaves_it_to_others() {
-        let reads = |why: Option<&str>| Unanswered {
+        let reads = |why: Option<&str>| MissedReads {
             node: 3,
             reads: 7,
             time: Duration::from_secs(30),
@@ -527,26 +553,28 @@ mod tests {
             served: true,
         };
         let silent = [reads(None), reads(Some("no leader"))];
-        let check = silence(&silent, 5, Duration::ZERO).unwrap();
+        let check = check_final_reads(&silent, 5, Duration::ZERO).unwrap();
         let about = "n3 answered no read for 30.0 s after the heal, while others did";
         assert_eq!(
             (check.about.as_str(), check.verdict),
             (about, Conclusion::Invalid)
         );
-        assert!(silence(&silent[..1], 5, Duration::ZERO).is_none());
-        let still = silence(&silent, 5, Duration::from_secs(5)).unwrap();
-        assert_eq!(still.verdict, Conclusion::Unknown);
-        let spare = [Unanswered {
+        assert!(check_final_reads(&silent[..1], 5, Duration::ZERO).is_none());
+        let stalled = check_final_reads(&silent, 5, Duration::from_secs(5)).unwrap();
+        assert_eq!(stalled.verdict, Conclusion::Unknown);
+        let spare = [MissedReads {
             served: false,
             ..reads(Some("no leader"))
         }];
-        assert!(silence(&spare, 5, Duration::ZERO).is_none());
-        let standby = [Unanswered {
+        assert!(check_final_reads(&spare, 5, Duration::ZERO).is_none());
+        let standby = [MissedReads {
             refused: true,
             ..reads(Some("a standby"))
         }];
-        assert!(silence(&standby, 2, Duration::ZERO).is_none());
-        let about = silence(&standby, 1, Duration::ZERO).unwrap().about;
+        assert!(check_final_reads(&standby, 2, Duration::ZERO).is_none());
+        let about = check_final_reads(&standby, 1, Duration::ZERO)
+            .unwrap()
+            .about;
         assert_eq!(about, "n3 answered no read for 30.0 s after the heal");
     }
 
@@ -566,12 +594,15 @@ mod tests {
         };
         let mut faults = vec![report(false); 99];
         let said = "no membership took effect (no node says that it leads)";
-        assert_eq!(unseen(FaultKind::Membership, &faults).unwrap(), said);
         assert_eq!(
-            unseen(FaultKind::Kill, &faults).unwrap(),
+            why_ineffective(FaultKind::Membership, &faults).unwrap(),
+            said
+        );
+        assert_eq!(
+            why_ineffective(FaultKind::Kill, &faults).unwrap(),
             "no kill took effect"
         );
         faults.push(report(true));
-        assert_eq!(unseen(FaultKind::Membership, &faults), None);
+        assert_eq!(why_ineffective(FaultKind::Membership, &faults), None);
     }
 }

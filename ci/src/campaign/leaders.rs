@@ -3,41 +3,46 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use tribunal_checker::oracle::Judged;
+use tribunal_checker::checkers::CheckerReport;
 use tribunal_histories::History;
 use tribunal_nemesis::{Node, node_name};
 use tribunal_runtime::adapter::Capability;
 
-use super::cluster::{Stage, Watch};
+use super::cluster::{LiveCluster, NodePoller};
 use super::report::Leadership;
 
 /// Ten polls a second reduced the throughput of a busy cluster by a tenth.
-const POLL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// If answers are slow, the pause is this many times as long. Beyond the maximum, there are no
 /// polls.
 const POLL_SLOW: (u32, Duration) = (20, Duration::from_secs(4));
 
 /// Starts polling if the nodes report who leads.
-pub async fn watch(stage: &Arc<Stage>) -> Option<Watch<Vec<Leadership>>> {
-    let capabilities = stage.trial.system.capabilities();
+pub async fn spawn_poller(cluster: &Arc<LiveCluster>) -> Option<NodePoller<Vec<Leadership>>> {
+    let capabilities = cluster.run.system.capabilities();
     if !capabilities.contains(&Capability::Leader) {
         return None;
     }
     let asked = Instant::now();
-    stage.statuses().await;
-    let pause = POLL.max(POLL_SLOW.0 * asked.elapsed());
+    cluster.statuses().await;
+    let pause = POLL_INTERVAL.max(POLL_SLOW.0 * asked.elapsed());
     (pause <= POLL_SLOW.1).then(|| {
-        stage.watch(pause, Vec::new(), |all, node, (asked, _), status| {
+        cluster.poll_nodes(pause, Vec::new(), |all, node, (asked, _), status| {
             let leads = status.filter(|it| it.leads);
             let leads = leads.map(|it| (it.epoch, it.led_for.unwrap_or_default()));
-            note(all, node, asked, leads);
+            record_status(all, node, asked, leads);
         })
     })
 }
 
 /// Processes an answer: the epoch in which the node leads, and for how long.
-fn note(all: &mut Vec<Leadership>, node: Node, at: Duration, leads: Option<(u64, Duration)>) {
+fn record_status(
+    all: &mut Vec<Leadership>,
+    node: Node,
+    at: Duration,
+    leads: Option<(u64, Duration)>,
+) {
     let (node, at_ms) = (node_name(node), at.as_millis() as u64);
     let last = all.iter_mut().rfind(|it| it.node == node);
     let is_same = |it: &&mut Leadership| leads.is_some_and(|(epoch, _)| epoch == it.epoch);
@@ -61,14 +66,18 @@ fn note(all: &mut Vec<Leadership>, node: Node, at: Duration, leads: Option<(u64,
 }
 
 /// Describes whether the node led when it gave the unexplained answer.
-pub fn role_in(leaders: &[Leadership], history: &History, judged: &Judged) -> Option<String> {
+pub fn answerer_role(
+    leaders: &[Leadership],
+    history: &History,
+    judged: &CheckerReport,
+) -> Option<String> {
     let completed = judged.unordered.as_ref()?.refuted.as_ref()?.completed?;
     let mut events = history.events.iter();
     let answer = events.find(|event| event.index == completed)?;
-    role(leaders, answer.node.as_deref()?, answer.time / 1_000_000)
+    describe_role(leaders, answer.node.as_deref()?, answer.time / 1_000_000)
 }
 
-fn role(leaders: &[Leadership], node: &str, at: u64) -> Option<String> {
+fn describe_role(leaders: &[Leadership], node: &str, at: u64) -> Option<String> {
     let led = |it: &&Leadership| it.from_ms <= at && it.until_ms.is_none_or(|until| at < until);
     let leader = leaders.iter().rfind(led)?;
     let since = leader.from_ms as f64 / 1e3;
@@ -100,13 +109,13 @@ mod tests {
             (4, 16_000, Some((3, 3_900))),
         ] {
             let leads = leads.map(|(epoch, ms)| (epoch, Duration::from_millis(ms)));
-            note(&mut leaders, node, Duration::from_millis(at), leads);
+            record_status(&mut leaders, node, Duration::from_millis(at), leads);
         }
         let times = leaders.iter().map(|it| (it.from_ms, it.until_ms));
         let expected = [(0, Some(13_000)), (12_100, Some(15_000)), (16_000, None)];
         assert_eq!(times.collect::<Vec<_>>(), expected);
         leaders.truncate(2);
-        let said = |node, at| role(&leaders, node, at).unwrap_or_default();
+        let said = |node, at| describe_role(&leaders, node, at).unwrap_or_default();
         assert_eq!(said("n1", 100), "n1 was the leader then.");
         assert_eq!(
             said("n2", 100),

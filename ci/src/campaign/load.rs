@@ -8,36 +8,36 @@ use rand_chacha::ChaCha8Rng;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
-use tribunal_checker::converging::SETTLES;
+use tribunal_checker::crdt::SETTLE_TIME;
 use tribunal_histories::Value;
 use tribunal_nemesis::node_name;
-use tribunal_runtime::adapter::{Client, Completion, Invocation, NodeNumber, Pending};
+use tribunal_runtime::adapter::{BoxFuture, Client, Completion, Invocation, NodeNumber};
 
-use super::digests::Digests;
-use super::files::STRAYS_MAX;
-use super::shared::Trial;
-use crate::units::Human;
+use super::digests::DigestResult;
+use super::fd_limit::BACKGROUND_MAX;
+use super::run_state::RunState;
+use crate::units::HumanTime;
 use crate::workload::REST_AFTER_FAILURE;
 
 /// How far a worker may fall behind its pace. More would cause a burst after a long fault.
 const LAG_MAX: Duration = Duration::from_millis(500);
 
 /// Number of clients that share the final reads of a node.
-const PARTS: usize = 4;
+const READERS: usize = 4;
 
 /// The random pace of a worker, so that workers do not run in lockstep. Its mean gives the rate.
-pub struct Pace {
+pub struct WorkerPace {
     stream: ChaCha8Rng,
     mean: Duration,
     next: Instant,
 }
 
-impl Pace {
+impl WorkerPace {
     /// `workers` share `rate` operations per second.
-    pub fn new(seed: u64, worker: usize, workers: usize, rate: f64) -> Pace {
+    pub fn new(seed: u64, worker: usize, workers: usize, rate: f64) -> WorkerPace {
         let mut stream = ChaCha8Rng::seed_from_u64(seed);
         stream.set_stream(worker as u64);
-        Pace {
+        WorkerPace {
             stream,
             mean: Duration::from_secs_f64((workers as f64 / rate).min(3600.0)),
             next: Instant::now(),
@@ -58,14 +58,14 @@ impl Pace {
 /// An operation that takes longer than `patience` stays open in the background while a new process
 /// goes on. Otherwise all workers would soon hang on a paused or isolated leader, and no client
 /// would reach its successor.
-pub async fn work(
-    trial: Arc<Trial>,
+pub async fn run_worker(
+    run: Arc<RunState>,
     worker: usize,
-    mut pace: Pace,
+    mut pace: WorkerPace,
     patience: Duration,
     mut stop: watch::Receiver<bool>,
 ) -> anyhow::Result<()> {
-    let mut strays = JoinSet::new();
+    let mut background = JoinSet::new();
     let mut free = None;
     loop {
         tokio::select! {
@@ -75,18 +75,18 @@ pub async fn work(
         }
         let operation = tokio::select! {
             biased;
-            operation = trial.gate.enter() => operation,
+            operation = run.gate.enter() => operation,
             _ = stop.wait_for(|stop| *stop) => break,
         };
-        let client = free.take().unwrap_or_else(|| trial.client(worker));
-        let invocation = trial.workload().next(worker);
-        let mut asking: Pending<'static, _> =
-            Box::pin(ask(Arc::clone(&trial), worker, client, invocation.clone()));
-        let may_stray = strays.len() < STRAYS_MAX;
+        let client = free.take().unwrap_or_else(|| run.client(worker));
+        let invocation = run.workload().next(worker);
+        let mut pending: BoxFuture<'static, _> =
+            Box::pin(invoke(Arc::clone(&run), worker, client, invocation.clone()));
+        let has_room = background.len() < BACKGROUND_MAX;
         let (client, completion) = tokio::select! {
-            asked = &mut asking => asked?,
-            () = sleep(patience), if may_stray => {
-                strays.spawn(asking);
+            asked = &mut pending => asked?,
+            () = sleep(patience), if has_room => {
+                background.spawn(pending);
                 continue;
             }
         };
@@ -94,47 +94,47 @@ pub async fn work(
         if !matches!(completion, Completion::Info(_)) {
             free = Some(client);
         }
-        let is_usual = trial.entry.refusable.contains(&invocation.f.as_str());
+        let is_usual = run.entry.refusable.contains(&invocation.f.as_str());
         if matches!(completion, Completion::Fail(_)) && !is_usual {
             // A healthy system would not fail, so give it time.
             let _ = timeout(REST_AFTER_FAILURE, stop.wait_for(|stop| *stop)).await;
         }
-        while let Some(finished) = strays.try_join_next() {
+        while let Some(finished) = background.try_join_next() {
             finished??;
         }
     }
-    while let Some(finished) = strays.join_next().await {
+    while let Some(finished) = background.join_next().await {
         finished??;
     }
     Ok(())
 }
 
-type Asker = (u64, Box<dyn Client>);
+type ProcessClient = (u64, Box<dyn Client>);
 
-async fn ask(
-    trial: Arc<Trial>,
+async fn invoke(
+    run: Arc<RunState>,
     worker: usize,
-    (process, mut client): Asker,
+    (process, mut client): ProcessClient,
     invocation: Invocation,
-) -> anyhow::Result<(Asker, Completion)> {
-    let asked = Instant::now();
-    let completion = trial.perform(process, client.as_mut(), &invocation).await?;
-    trial.workload().observe(worker, &invocation, &completion);
+) -> anyhow::Result<(ProcessClient, Completion)> {
+    let sent_at = Instant::now();
+    let completion = run.perform(process, client.as_mut(), &invocation).await?;
+    run.workload().observe(worker, &invocation, &completion);
     if let Completion::Ok(_) = completion {
-        trial.meter().answered(worker, Some(&invocation.f));
-    } else if refuses(&trial, &completion, asked.elapsed()) {
-        trial.meter().answered(worker, None);
+        run.meter().record_answer(worker, Some(&invocation.f));
+    } else if is_refusal(&run, &completion, sent_at.elapsed()) {
+        run.meter().record_answer(worker, None);
     }
     Ok(((process, client), completion))
 }
 
 /// Whether a node of a third-party system refused the request before the timeout, like a standby.
-fn refuses(trial: &Trial, completion: &Completion, took: Duration) -> bool {
-    let is_refusal = matches!(completion, Completion::Fail(_) | Completion::Refused(_));
-    is_refusal && took < trial.options.timeout && trial.system.described_in().is_some()
+fn is_refusal(run: &RunState, completion: &Completion, took: Duration) -> bool {
+    let has_failed = matches!(completion, Completion::Fail(_) | Completion::Refused(_));
+    has_failed && took < run.options.timeout && run.system.described_in().is_some()
 }
 
-pub struct Unanswered {
+pub struct MissedReads {
     pub node: NodeNumber,
     /// The number of reads without an answer.
     pub reads: usize,
@@ -155,19 +155,19 @@ pub struct Unanswered {
 /// leaves one read unanswered for `limit` is skipped. A read is repeated for up to `settles` while
 /// the answer shows that the system has not come to rest.
 pub async fn final_reads(
-    trial: &Arc<Trial>,
+    run: &Arc<RunState>,
     limit: Duration,
     settles: Duration,
-) -> anyhow::Result<Vec<Unanswered>> {
+) -> anyhow::Result<Vec<MissedReads>> {
     let rests_by = Instant::now() + settles;
-    let reads = trial.workload().final_reads();
-    trial.progress.count_up_to(reads.len() * trial.plans.len());
+    let reads = run.workload().final_reads();
+    run.progress.set_total(reads.len() * run.plans.len());
     let mut nodes = JoinSet::new();
-    for place in 0..trial.plans.len() {
-        for part in 0..PARTS {
-            let reads = reads.iter().skip(part).step_by(PARTS).cloned().collect();
-            let read: Pending<'static, _> =
-                Box::pin(read_all(Arc::clone(trial), place, reads, limit, rests_by));
+    for index in 0..run.plans.len() {
+        for part in 0..READERS {
+            let reads = reads.iter().skip(part).step_by(READERS).cloned().collect();
+            let read: BoxFuture<'static, _> =
+                Box::pin(read_all(Arc::clone(run), index, reads, limit, rests_by));
             nodes.spawn(read);
         }
     }
@@ -175,7 +175,7 @@ pub async fn final_reads(
     while let Some(done) = nodes.join_next().await {
         unanswered.extend(done??);
     }
-    unanswered.sort_by_key(|reads: &Unanswered| reads.node);
+    unanswered.sort_by_key(|reads: &MissedReads| reads.node);
     unanswered.dedup_by(|next, first| {
         let is_same = next.node == first.node;
         first.reads += if is_same { next.reads } else { 0 };
@@ -185,32 +185,32 @@ pub async fn final_reads(
 }
 
 async fn read_all(
-    trial: Arc<Trial>,
-    place: usize,
+    run: Arc<RunState>,
+    index: usize,
     reads: Vec<Invocation>,
     limit: Duration,
     rests_by: Instant,
-) -> anyhow::Result<Option<Unanswered>> {
-    let (mut process, mut client) = trial.client(place);
+) -> anyhow::Result<Option<MissedReads>> {
+    let (mut process, mut client) = run.client(index);
     for (count, read) in reads.iter().enumerate() {
         let began = Instant::now();
         let (mut last, mut refused, mut waited) = (None, false, Duration::ZERO);
         loop {
             if began.elapsed() >= limit {
-                return Ok(Some(Unanswered {
-                    node: trial.plans[place].node,
+                return Ok(Some(MissedReads {
+                    node: run.plans[index].node,
                     reads: reads.len() - count,
                     time: began.elapsed(),
                     why: last,
                     refused,
                     slow: waited > began.elapsed() * 9 / 10,
-                    served: trial.meter().ever_answered(place, trial.plans.len()),
+                    served: run.meter().ever_answered(index, run.plans.len()),
                 }));
             }
-            let asked = Instant::now();
-            let done = trial.perform(process, client.as_mut(), read).await?;
-            refused = refuses(&trial, &done, asked.elapsed());
-            waited += asked.elapsed();
+            let sent_at = Instant::now();
+            let done = run.perform(process, client.as_mut(), read).await?;
+            refused = is_refusal(&run, &done, sent_at.elapsed());
+            waited += sent_at.elapsed();
             last = match &done {
                 Completion::Ok(_) => None,
                 Completion::Fail(why) | Completion::Refused(why) | Completion::Info(why) => {
@@ -218,40 +218,40 @@ async fn read_all(
                 }
             };
             match done {
-                done if trial.entry.is_answer(&done) => {
-                    if trial.workload().drains() && !trial.workload().is_at_rest(&done) {
+                done if run.entry.is_answer(&done) => {
+                    if run.workload().drains() && !run.workload().is_at_rest(&done) {
                         continue;
                     }
-                    if trial.workload().is_at_rest(&done) || Instant::now() >= rests_by {
+                    if run.workload().is_at_rest(&done) || Instant::now() >= rests_by {
                         break;
                     }
                     sleep(REST_AFTER_FAILURE).await;
                 }
-                Completion::Info(_) => (process, client) = trial.client(place),
+                Completion::Info(_) => (process, client) = run.client(index),
                 _ => sleep(REST_AFTER_FAILURE).await,
             }
         }
-        trial.progress.count();
+        run.progress.advance();
     }
     Ok(None)
 }
 
 /// Sends reads that are not recorded until a node answers. Returns the last error at the deadline.
-pub async fn serves(trial: &Trial, deadline: Instant) -> Result<(), String> {
-    let probe = trial.workload().probe();
-    let mut place = 0;
+pub async fn await_answer(run: &RunState, deadline: Instant) -> Result<(), String> {
+    let probe = run.workload().probe();
+    let mut index = 0;
     let mut last = "no answer in time".to_owned();
     loop {
-        let (_, mut client) = trial.client(place);
+        let (_, mut client) = run.client(index);
         match timeout_at(deadline, client.invoke(&probe)).await {
-            Ok(done) if trial.entry.is_answer(&done) => return Ok(()),
+            Ok(done) if run.entry.is_answer(&done) => return Ok(()),
             Ok(Completion::Fail(why) | Completion::Refused(why) | Completion::Info(why)) => {
                 last = why;
             }
             Ok(Completion::Ok(_)) => {}
             Err(_) => return Err(last),
         }
-        if let Some(why) = trial.system.gives_up() {
+        if let Some(why) = run.system.gives_up() {
             return Err(why);
         }
         // An immediate answer also counts after the deadline.
@@ -259,46 +259,46 @@ pub async fn serves(trial: &Trial, deadline: Instant) -> Result<(), String> {
             return Err(last);
         }
         sleep(Duration::from_millis(10)).await;
-        place += 1;
+        index += 1;
     }
 }
 
 /// Gives replicas time to agree, and compares what they hold then; `None` if the workload needs no
 /// time. The reads are not recorded.
-pub async fn converge(trial: &Trial) -> Option<Digests> {
-    let settles = trial.workload().settles();
+pub async fn await_convergence(run: &RunState) -> Option<DigestResult> {
+    let settles = run.workload().settle_time();
     if settles.is_zero() {
         return None;
     }
-    trial.enter("agreement");
-    let (began, probe) = (Instant::now(), trial.workload().probe());
+    run.enter_phase("agreement");
+    let (began, probe) = (Instant::now(), run.workload().probe());
     // The last round may end before every node has answered.
-    let mut seen = Digests::NothingToCompare;
+    let mut seen = DigestResult::NothingToCompare;
     loop {
         let (mut held, mut rests) = (Vec::new(), true);
-        for (place, plan) in trial.plans.iter().enumerate() {
-            let (_, mut client) = trial.client(place);
+        for (index, plan) in run.plans.iter().enumerate() {
+            let (_, mut client) = run.client(index);
             let done = timeout_at(began + settles, client.invoke(&probe)).await;
             if let Ok(Completion::Ok(value)) = done {
-                held.push((node_name(plan.node), in_order(value.clone())));
-                rests &= trial.workload().is_at_rest(&Completion::Ok(value));
+                held.push((node_name(plan.node), sorted(value.clone())));
+                rests &= run.workload().is_at_rest(&Completion::Ok(value));
             }
         }
         let other = held.iter().find(|(_, value)| *value != held[0].1);
-        let is_even = held.len() == trial.plans.len() && other.is_none();
+        let is_even = held.len() == run.plans.len() && other.is_none();
         // With updates of unknown outcome, nobody knows what they should agree on.
         let may_end = rests || began.elapsed() >= settles / 4;
         if let Some((node, value)) = other {
-            let [first, second] = [&held[0].1, value].map(amount);
-            let (time, one) = (Human(settles), &held[0].0);
-            seen = Digests::Disagree(format!(
+            let [first, second] = [&held[0].1, value].map(describe_value);
+            let (time, one) = (HumanTime(settles), &held[0].0);
+            seen = DigestResult::Disagree(format!(
                 "{time} after the last update, {one} has {first}, and {node} has {second}"
             ));
         } else if is_even && held.len() > 1 {
-            seen = Digests::Agree(held.len());
+            seen = DigestResult::Agree(held.len());
         }
         if is_even && may_end || began.elapsed() >= settles {
-            sleep_until(began + SETTLES).await;
+            sleep_until(began + SETTLE_TIME).await;
             return Some(seen);
         }
         sleep(REST_AFTER_FAILURE).await;
@@ -306,7 +306,7 @@ pub async fn converge(trial: &Trial) -> Option<Digests> {
 }
 
 /// A set has no order.
-fn in_order(value: Value) -> Value {
+fn sorted(value: Value) -> Value {
     match value {
         Value::List(mut all) => {
             all.sort();
@@ -316,7 +316,7 @@ fn in_order(value: Value) -> Value {
     }
 }
 
-fn amount(value: &Value) -> String {
+fn describe_value(value: &Value) -> String {
     match value {
         Value::List(all) => format!("{} elements", all.len()),
         other => other.to_string(),
@@ -324,23 +324,23 @@ fn amount(value: &Value) -> String {
 }
 
 /// Performs an operation that is not recorded. A node may only learn of the last decision with it.
-pub async fn stir(trial: &Trial, place: usize) {
-    let invocation = trial.workload().next(0);
-    let (_, mut client) = trial.client(place);
-    let _ = timeout(trial.options.timeout, client.invoke(&invocation)).await;
+pub async fn send_noop(run: &RunState, index: usize) {
+    let invocation = run.workload().next(0);
+    let (_, mut client) = run.client(index);
+    let _ = timeout(run.options.timeout, client.invoke(&invocation)).await;
 }
 
 /// Writes the initial values from the history's header, without recording that.
-pub async fn set_up(trial: &Trial, deadline: Instant) -> Result<(), String> {
-    let Some(invocation) = trial.workload().set_up() else {
+pub async fn set_up(run: &RunState, deadline: Instant) -> Result<(), String> {
+    let Some(invocation) = run.workload().set_up() else {
         return Ok(());
     };
     loop {
-        let (_, mut client) = trial.client(0);
+        let (_, mut client) = run.client(0);
         let done = timeout_at(deadline, client.invoke(&invocation)).await;
         let why = match done {
             Ok(Completion::Ok(_)) => {
-                await_initial_values(trial, deadline).await;
+                await_initial_values(run, deadline).await;
                 return Ok(());
             }
             Ok(Completion::Fail(why) | Completion::Refused(why)) => why,
@@ -359,13 +359,13 @@ pub async fn set_up(trial: &Trial, deadline: Instant) -> Result<(), String> {
 
 /// Waits until no node answers from a snapshot without the initial values. Nodes that refuse reads
 /// are left out.
-async fn await_initial_values(trial: &Trial, deadline: Instant) {
-    let reads = trial.workload().final_reads();
-    for (place, read) in
-        (0..trial.plans.len()).flat_map(|place| reads.iter().map(move |it| (place, it)))
+async fn await_initial_values(run: &RunState, deadline: Instant) {
+    let reads = run.workload().final_reads();
+    for (index, read) in
+        (0..run.plans.len()).flat_map(|index| reads.iter().map(move |it| (index, it)))
     {
         loop {
-            let (_, mut client) = trial.client(place);
+            let (_, mut client) = run.client(index);
             match timeout_at(deadline, client.invoke(read)).await {
                 Ok(Completion::Ok(value)) if lacks_values(&value) => {}
                 _ => break,
@@ -389,7 +389,7 @@ mod tests {
 
     #[test]
     fn a_pace_keeps_the_rate_of_all_workers_together() {
-        let mut pace = Pace::new(1, 0, 10, 500.0);
+        let mut pace = WorkerPace::new(1, 0, 10, 500.0);
         let began = Instant::now();
         let last = (0..1_000).fold(began, |last, _| pace.next(last));
         let each = (last - began) / 1_000;
@@ -398,7 +398,7 @@ mod tests {
 
     #[test]
     fn lost_time_is_not_made_up_by_a_burst() {
-        let mut pace = Pace::new(1, 0, 1, 100.0);
+        let mut pace = WorkerPace::new(1, 0, 1, 100.0);
         let much_later = Instant::now() + Duration::from_secs(60);
         assert!(pace.next(much_later) + LAG_MAX >= much_later);
     }

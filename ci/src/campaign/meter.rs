@@ -19,13 +19,13 @@ pub const OUTAGE: &str = "longest_without_ok_ms";
 const OUTAGE_MIN: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Counts {
+pub struct OpCounts {
     pub ok: u64,
     pub fail: u64,
     pub info: u64,
 }
 
-impl Counts {
+impl OpCounts {
     pub fn total(self) -> u64 {
         self.ok + self.fail + self.info
     }
@@ -40,41 +40,41 @@ impl Counts {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Tally {
-    pub counts: Counts,
+pub struct PhaseCounts {
+    pub counts: OpCounts,
     /// Operations that a healthy system would not refuse.
-    telling: Counts,
+    expected: OpCounts,
 }
 
-impl Tally {
+impl PhaseCounts {
     /// The successful share of the operations that a healthy system would not refuse.
     pub fn availability(self) -> Option<f64> {
-        let Counts { ok, .. } = self.telling;
-        (self.telling.total() > 0).then(|| ok as f64 / self.telling.total() as f64)
+        let OpCounts { ok, .. } = self.expected;
+        (self.expected.total() > 0).then(|| ok as f64 / self.expected.total() as f64)
     }
 
-    fn add(&mut self, sample: &Sample<'_>) {
+    fn add(&mut self, sample: &OpSample<'_>) {
         self.counts.add(sample.completion);
         if !sample.refusable {
-            self.telling.add(sample.completion);
+            self.expected.add(sample.completion);
         }
     }
 }
 
-struct Operations {
-    counts: Counts,
+struct OpStats {
+    counts: OpCounts,
     ok_latency_us: Histogram<u32>,
 }
 
 #[derive(Default)]
-pub struct Meter {
-    by_f: BTreeMap<String, Operations>,
-    by_phase: BTreeMap<&'static str, Tally>,
+pub struct LoadMeter {
+    by_f: BTreeMap<String, OpStats>,
+    by_phase: BTreeMap<&'static str, PhaseCounts>,
     /// By worker, the operations that took effect since the last reset. Empty if all were refused.
     answered: BTreeMap<usize, BTreeSet<String>>,
     ever_answered: BTreeSet<usize>,
-    by_condition: BTreeMap<String, Tally>,
-    pub all: Counts,
+    by_condition: BTreeMap<String, PhaseCounts>,
+    pub all: OpCounts,
     pub first_ok: Option<Duration>,
     last_ok: Option<Duration>,
     /// The earliest invocation of the operations that ended since the last success.
@@ -83,10 +83,10 @@ pub struct Meter {
     /// From when to when no operation took effect although clients tried.
     outages: Vec<(Duration, Duration)>,
     /// When the last operation failed, if none took effect since.
-    in_vain: Option<Duration>,
+    last_failure: Option<Duration>,
 }
 
-pub struct Sample<'a> {
+pub struct OpSample<'a> {
     pub f: &'a str,
     /// Whether a healthy system may refuse it.
     pub refusable: bool,
@@ -103,7 +103,7 @@ pub struct Sample<'a> {
 pub struct ByOperation {
     pub f: String,
     #[serde(flatten)]
-    pub counts: Counts,
+    pub counts: OpCounts,
     /// Of the operations that took effect.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latency_ms: Option<Latencies>,
@@ -122,13 +122,13 @@ pub struct Latencies {
 pub struct Availability {
     pub during: String,
     #[serde(flatten)]
-    pub counts: Counts,
+    pub counts: OpCounts,
     /// The successful share of the operations that a healthy system would not refuse.
     pub availability: Option<f64>,
 }
 
-impl Meter {
-    pub fn count(&mut self, sample: &Sample<'_>) {
+impl LoadMeter {
+    pub fn record(&mut self, sample: &OpSample<'_>) {
         self.all.add(sample.completion);
         self.by_phase.entry(sample.phase).or_default().add(sample);
         for condition in sample.conditions {
@@ -136,8 +136,8 @@ impl Meter {
             tally.or_default().add(sample);
         }
         let operations = self.by_f.entry(sample.f.to_owned());
-        let operations = operations.or_insert_with(|| Operations {
-            counts: Counts::default(),
+        let operations = operations.or_insert_with(|| OpStats {
+            counts: OpCounts::default(),
             ok_latency_us: Histogram::new_with_bounds(1, SLOWEST_US, 3)
                 .expect("the bounds are in order"),
         });
@@ -147,13 +147,13 @@ impl Meter {
         if let Completion::Ok(_) = sample.completion {
             let us = u64::try_from(sample.latency.as_micros()).unwrap_or(SLOWEST_US);
             operations.ok_latency_us.saturating_record(us);
-            self.ok_at(sample.at);
+            self.record_ok(sample.at);
         } else if !sample.refusable {
-            self.in_vain = self.in_vain.max(Some(sample.at));
+            self.last_failure = self.last_failure.max(Some(sample.at));
         }
     }
 
-    fn ok_at(&mut self, at: Duration) {
+    fn record_ok(&mut self, at: Duration) {
         self.first_ok.get_or_insert(at);
         // A time without requests is no outage.
         if let (Some(last), Some(asked)) = (self.last_ok, self.asked_since.take()) {
@@ -165,13 +165,13 @@ impl Meter {
             }
         }
         self.last_ok = self.last_ok.max(Some(at));
-        self.in_vain = None;
+        self.last_failure = None;
     }
 
     /// The longest outage, including one that has not ended.
     pub fn longest_without_ok(&self) -> Duration {
         let since = self.asked_since.max(self.last_ok);
-        let still = self.in_vain.zip(since);
+        let still = self.last_failure.zip(since);
         let still = still.map_or(Duration::ZERO, |(until, since)| until.saturating_sub(since));
         self.longest_without_ok.max(still)
     }
@@ -181,30 +181,30 @@ impl Meter {
         for report in reports.iter_mut().filter(|report| report.effective) {
             let healed = report.times.healed_ns;
             let until = healed.map_or(Duration::MAX, Duration::from_nanos);
-            let outage = self.outage(Duration::from_nanos(report.times.began_ns), until);
+            let outage = self.longest_outage(Duration::from_nanos(report.times.began_ns), until);
             let outage = Value::Int(outage.as_millis() as i64);
             report.evidence.facts.insert(OUTAGE.to_owned(), outage);
         }
     }
 
     /// The longest outage that overlaps this time.
-    fn outage(&self, from: Duration, until: Duration) -> Duration {
+    fn longest_outage(&self, from: Duration, until: Duration) -> Duration {
         let met = |(since, at): &&(Duration, Duration)| *since <= until && from < *at;
         let met = self.outages.iter().filter(met);
         let longest = met.map(|(since, at)| *at - *since).max();
         longest.unwrap_or_default()
     }
 
-    pub fn operations(&self) -> Vec<ByOperation> {
-        let one = |(f, operations): (&String, &Operations)| ByOperation {
+    pub fn by_operation(&self) -> Vec<ByOperation> {
+        let one = |(f, operations): (&String, &OpStats)| ByOperation {
             f: f.clone(),
             counts: operations.counts,
-            latency_ms: summary(&operations.ok_latency_us),
+            latency_ms: latencies(&operations.ok_latency_us),
         };
         self.by_f.iter().map(one).collect()
     }
 
-    pub fn phase(&self, phase: &str) -> Tally {
+    pub fn phase(&self, phase: &str) -> PhaseCounts {
         self.by_phase.get(phase).copied().unwrap_or_default()
     }
 
@@ -217,16 +217,16 @@ impl Meter {
     }
 
     /// Records that a worker had an answer: a successful operation `f`, or a refusal.
-    pub fn answered(&mut self, worker: usize, f: Option<&str>) {
+    pub fn record_answer(&mut self, worker: usize, f: Option<&str>) {
         self.ever_answered.insert(worker);
         let known = self.answered.entry(worker).or_default();
         known.extend(f.map(str::to_owned));
     }
 
     /// Whether a node ever answered a worker. Workers are assigned to the nodes in turn.
-    pub fn ever_answered(&self, place: usize, nodes: usize) -> bool {
+    pub fn ever_answered(&self, index: usize, nodes: usize) -> bool {
         let mut workers = self.ever_answered.iter();
-        workers.any(|worker| worker % nodes == place)
+        workers.any(|worker| worker % nodes == index)
     }
 
     pub fn forget_answers(&mut self) {
@@ -246,8 +246,8 @@ impl Meter {
         (workers, operations.cloned().collect())
     }
 
-    pub fn conditions(&self) -> Vec<Availability> {
-        let one = |(condition, tally): (&String, &Tally)| Availability {
+    pub fn by_fault(&self) -> Vec<Availability> {
+        let one = |(condition, tally): (&String, &PhaseCounts)| Availability {
             during: condition.clone(),
             counts: tally.counts,
             availability: tally.availability(),
@@ -256,7 +256,7 @@ impl Meter {
     }
 }
 
-fn summary(histogram: &Histogram<u32>) -> Option<Latencies> {
+fn latencies(histogram: &Histogram<u32>) -> Option<Latencies> {
     let ms = |us: u64| us as f64 / 1e3;
     (!histogram.is_empty()).then(|| Latencies {
         p50: ms(histogram.value_at_quantile(0.50)),
@@ -270,8 +270,8 @@ fn summary(histogram: &Histogram<u32>) -> Option<Latencies> {
 mod tests {
     use super::*;
 
-    fn count(meter: &mut Meter, at_ms: u64, completion: Completion) {
-        meter.count(&Sample {
+    fn count(meter: &mut LoadMeter, at_ms: u64, completion: Completion) {
+        meter.record(&OpSample {
             f: "read",
             refusable: false,
             phase: "load",
@@ -284,18 +284,18 @@ mod tests {
 
     #[test]
     fn operations_are_counted_by_kind_phase_and_open_fault() {
-        let mut meter = Meter::default();
+        let mut meter = LoadMeter::default();
         count(&mut meter, 10, Completion::Ok(Value::Null));
         count(&mut meter, 15, Completion::Info("timeout".to_owned()));
         count(&mut meter, 90, Completion::Ok(Value::Null));
-        let expected = Counts {
+        let expected = OpCounts {
             ok: 2,
             fail: 0,
             info: 1,
         };
         assert_eq!(meter.all, expected);
         assert_eq!(meter.phase("load").counts, expected);
-        assert_eq!(meter.conditions()[0].counts, expected);
+        assert_eq!(meter.by_fault()[0].counts, expected);
         assert_eq!(meter.phase("load").availability(), Some(2.0 / 3.0));
         // From when the next one was asked.
         assert_eq!(meter.longest_without_ok(), Duration::from_millis(79));
@@ -314,29 +314,29 @@ mod tests {
             (6300, 9000, 0),
         ] {
             let [from, until, outage] = [from, until, outage].map(Duration::from_millis);
-            assert_eq!(meter.outage(from, until), outage);
+            assert_eq!(meter.longest_outage(from, until), outage);
         }
-        let latency = meter.operations()[0].latency_ms.unwrap();
+        let latency = meter.by_operation()[0].latency_ms.unwrap();
         assert!((3.9..4.1).contains(&latency.p50));
     }
 
     #[test]
     fn everybody_is_answered_once_each_worker_and_each_operation_was() {
-        let mut meter = Meter::default();
+        let mut meter = LoadMeter::default();
         let operations = ["read".to_owned(), "write".to_owned()];
         let write = &operations[1..];
-        meter.answered(0, Some("read"));
+        meter.record_answer(0, Some("read"));
         assert_eq!(
             meter.unanswered(&[0, 2], &operations),
             (vec![2], write.to_vec())
         );
         // A refusal is an answer, and takes no effect.
-        meter.answered(2, None);
+        meter.record_answer(2, None);
         assert_eq!(
             meter.unanswered(&[0, 2], &operations),
             (vec![], write.to_vec())
         );
-        meter.answered(0, Some("write"));
+        meter.record_answer(0, Some("write"));
         assert_eq!(meter.unanswered(&[0, 2], &operations), (vec![], vec![]));
         meter.forget_answers();
         assert_eq!(meter.unanswered(&[0], write), (vec![0], write.to_vec()));

@@ -2,42 +2,44 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | [`options`], [`asked`], [`values`] | the options, and those of faults |
-//! | [`config`], [`refusals`] | defaults that depend on the system, and what is refused |
+//! | [`options`], [`fault_flags`], [`types`] | the options, and those of faults |
+//! | [`resolve`], [`validate`] | defaults that depend on the system, and what is refused |
 //! | [`contract`] | faults that the system does not claim to survive |
 //! | [`folder`] | a run's folder |
 //! | [`execute`], [`conduct`] | one run: from folder to verdict, and from start to stop |
-//! | [`start`], [`cluster`], [`net`], [`shared`] | starting nodes; nodes, links and operations |
-//! | [`load`], [`files`] | clients, and enough file descriptors for them |
+//! | [`start`], [`cluster`], [`net`], [`run_state`] | starting nodes; nodes, links and operations |
+//! | [`load`], [`fd_limit`] | clients, and enough file descriptors for them |
 //! | [`restarts`] | nodes that are restarted when they fail |
 //! | [`quiet_period`] | moments in which no client asks |
-//! | [`survivors`] | whether the other nodes serve while a few stay broken |
+//! | [`minority_loss`] | whether the other nodes serve while a few stay broken |
 //! | [`shrink`], [`series`] | a smaller reproduction; seed after seed |
-//! | [`follow`] | a path of the model checker as a run |
-//! | [`tryout`] | a short run that checks the description of a system |
-//! | [`judge`], [`online`], [`digests`], [`history`], [`detection`], [`doubts`], [`traces`] | checkers |
-//! | [`meter`], [`met`], [`leaders`], [`progress`], [`cpu`] | figures, during the run and after it |
-//! | [`report`], [`table`] | the report, as data and for the terminal |
+//! | [`path_replay`] | a path of the model checker as a run |
+//! | [`adapter_check`] | a short run that checks the description of a system |
+//! | [`judge`], [`online`], [`digests`], [`history`], [`detection`], [`in_doubt`], [`traces`] | checkers |
+//! | [`meter`], [`fault_exposure`], [`leaders`], [`progress`], [`cpu`] | figures, during the run and after it |
+//! | [`report`], [`report_text`] | the report, as data and for the terminal |
 //! | [`untested`] | what was asked for and not reached |
 //!
 //! Only [`traces`] may distinguish built-in systems from others. All other modules see systems
 //! through `tribunal_runtime::adapter`, and faults through `tribunal_nemesis`.
 
-mod asked;
-pub mod config;
 pub mod contract;
 pub mod detection;
+mod fault_flags;
 pub mod folder;
 pub mod history;
 pub(crate) mod meter;
 mod options;
-mod refusals;
 pub(crate) mod report;
+pub mod resolve;
 pub mod traces;
+mod types;
 mod untested;
-mod values;
+mod validate;
 
 // Modules that start nodes, or are needed only for that.
+#[cfg(unix)]
+mod adapter_check;
 #[cfg(unix)]
 mod cluster;
 #[cfg(unix)]
@@ -47,13 +49,13 @@ mod cpu;
 #[cfg(unix)]
 mod digests;
 #[cfg(unix)]
-mod doubts;
-#[cfg(unix)]
 mod execute;
 #[cfg(unix)]
-mod files;
+mod fault_exposure;
 #[cfg(unix)]
-mod follow;
+mod fd_limit;
+#[cfg(unix)]
+mod in_doubt;
 #[cfg(unix)]
 mod judge;
 #[cfg(unix)]
@@ -61,33 +63,31 @@ mod leaders;
 #[cfg(unix)]
 mod load;
 #[cfg(unix)]
-mod lock;
-#[cfg(unix)]
-mod met;
+mod minority_loss;
 #[cfg(unix)]
 mod net;
 #[cfg(unix)]
 mod online;
 #[cfg(unix)]
+mod path_replay;
+#[cfg(unix)]
 mod progress;
 #[cfg(unix)]
 mod quiet_period;
 #[cfg(unix)]
+mod report_text;
+#[cfg(unix)]
 mod restarts;
 #[cfg(unix)]
-mod series;
+mod run_state;
 #[cfg(unix)]
-mod shared;
+mod series;
 #[cfg(unix)]
 mod shrink;
 #[cfg_attr(windows, path = "start/windows.rs")]
 mod start;
 #[cfg(unix)]
-mod survivors;
-#[cfg(unix)]
-mod table;
-#[cfg(unix)]
-mod tryout;
+mod sync;
 
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
@@ -96,15 +96,15 @@ use anyhow::Context;
 use clap::Args;
 use serde_json::json;
 
-use crate::units::{Time, shard, whole};
-pub use asked::faults_named;
-use folder::{CAMPAIGN, no_run};
-pub use options::{Campaign, Options};
+use crate::units::{Time, in_range, parse_shard};
+pub use fault_flags::faults_named;
+use folder::{CAMPAIGN, no_run_error};
+pub use options::{Campaign, UserOptions};
 pub use report::Leadership;
 pub use start::{
     check_platform, lacking_addresses, lacking_user, replay, run, shrink, soak, try_out,
 };
-pub use values::{Choice, List, Net, Share};
+pub use types::{List, NetKind, SettingArg, Share};
 
 const OUT: &str = "tribunal-runs";
 
@@ -113,11 +113,11 @@ const THREADS: usize = 2;
 
 /// A campaign as it is asked for, and where its runs are kept.
 #[derive(Args, Debug)]
-pub struct Asked {
+pub struct CampaignArgs {
     /// The system to run (see `tribunal list systems`)
     pub system: Option<String>,
     #[command(flatten)]
-    pub options: Options,
+    pub options: UserOptions,
     /// Read the campaign from a file; flags override it
     #[arg(long, value_name = "FILE")]
     pub campaign: Option<PathBuf>,
@@ -133,9 +133,9 @@ pub struct Asked {
 )]
 pub struct RunArgs {
     #[command(flatten)]
-    pub asked: Asked,
+    pub asked: CampaignArgs,
     /// Run the campaign N times, each time with the next seed
-    #[arg(long, value_name = "N", default_value_t = 1, value_parser = whole(1..=u32::MAX))]
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = in_range(1..=u32::MAX))]
     pub test_count: u32,
     /// Keep the cluster running after the verdict, until Ctrl-C
     #[arg(long)]
@@ -146,12 +146,12 @@ pub struct RunArgs {
 #[derive(Args, Debug)]
 pub struct SoakArgs {
     #[command(flatten)]
-    pub asked: Asked,
+    pub asked: CampaignArgs,
     /// Time after which no new run starts
     #[arg(long = "for", value_name = "TIME", default_value = "8h")]
     pub limit: Time,
     /// Run only the K-th of N parts of the seeds, to share them between N machines
-    #[arg(long, value_name = "K/N", value_parser = shard)]
+    #[arg(long, value_name = "K/N", value_parser = parse_shard)]
     pub shard: Option<(usize, usize)>,
     /// Keep all files of every run, including valid runs and repeated failures
     #[arg(long)]
@@ -167,7 +167,7 @@ pub struct ReplayArgs {
     #[arg(long, short, value_name = "DIR")]
     pub out: Option<PathBuf>,
     /// Run it N times: a failure may depend on timing that no seed controls
-    #[arg(long, value_name = "N", default_value_t = 1, value_parser = whole(1..=u32::MAX))]
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = in_range(1..=u32::MAX))]
     pub times: u32,
 }
 
@@ -180,18 +180,22 @@ pub struct ShrinkArgs {
     #[arg(long, short, value_name = "DIR")]
     pub out: Option<PathBuf>,
     /// Run each campaign at most N times; a failure that occurs only sometimes needs more
-    #[arg(long, value_name = "N", default_value_t = 5, value_parser = whole(1..=1000_u32))]
+    #[arg(long, value_name = "N", default_value_t = 5, value_parser = in_range(1..=1000_u32))]
     pub tries: u32,
     /// Time after which the search stops with the smallest campaign so far
     #[arg(long, value_name = "TIME", default_value = "15m")]
     pub time_limit: Time,
 }
 
-impl Asked {
-    fn options(&self) -> anyhow::Result<Options> {
-        let from_file = self.campaign.as_deref().map(Options::read).transpose()?;
-        let flags = Options::from(json!({ "system": self.system })).or(self.options.clone());
-        flags.outrank(&from_file.unwrap_or_default())
+impl CampaignArgs {
+    fn options(&self) -> anyhow::Result<UserOptions> {
+        let from_file = self
+            .campaign
+            .as_deref()
+            .map(UserOptions::read)
+            .transpose()?;
+        let flags = UserOptions::from(json!({ "system": self.system })).or(self.options.clone());
+        flags.override_file(&from_file.unwrap_or_default())
     }
 
     pub fn campaign(&self) -> anyhow::Result<Campaign> {
@@ -200,7 +204,7 @@ impl Asked {
 }
 
 /// The campaign in a run's folder, for `command`.
-pub fn recorded(run: &Path, command: &str) -> anyhow::Result<Campaign> {
+pub fn read_campaign(run: &Path, command: &str) -> anyhow::Result<Campaign> {
     if !run.is_dir() {
         let is_there = if run.exists() { "a file" } else { "nothing" };
         refuse!(
@@ -208,21 +212,21 @@ pub fn recorded(run: &Path, command: &str) -> anyhow::Result<Campaign> {
             run.display()
         );
     }
-    let asked = run.join(CAMPAIGN);
-    if !asked.exists() {
-        return Err(no_run(run, CAMPAIGN, command));
+    let file = run.join(CAMPAIGN);
+    if !file.exists() {
+        return Err(no_run_error(run, CAMPAIGN, command));
     }
-    let options = Options::read(&asked)?;
+    let options = UserOptions::read(&file)?;
     match Campaign::resolve(&options) {
-        Ok(campaign) if campaign.faults_of_run().is_ok() => Ok(campaign),
+        Ok(campaign) if campaign.load_schedule().is_ok() => Ok(campaign),
         // A recorded run can be repeated even if the system's contract has changed.
-        _ => Campaign::resolve(&Options::from(json!({ "beyond-contract": true })).or(options)),
+        _ => Campaign::resolve(&UserOptions::from(json!({ "beyond-contract": true })).or(options)),
     }
 }
 
 /// Runs a future to completion. The box saves compile time: tokio's ways to run a future are
 /// compiled for each type.
-pub(crate) fn complete<T>(future: impl Future<Output = T>) -> anyhow::Result<T> {
+pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> anyhow::Result<T> {
     let future: Pin<Box<dyn Future<Output = T> + '_>> = Box::pin(future);
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(THREADS)

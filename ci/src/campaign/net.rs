@@ -11,22 +11,22 @@ use std::sync::Arc;
 
 use anyhow::Context;
 use tribunal_adapter::{NodePlan, System};
-use tribunal_nemesis::inside::{self, is_inside};
-use tribunal_nemesis::links::{Journal, Link, Links, Road};
+use tribunal_nemesis::links::{Link, Links, MessageLog, ProxyRoute};
 use tribunal_nemesis::loopback::{self, Loopback};
+use tribunal_nemesis::netns::{self, is_inside};
 use tribunal_nemesis::ports::{self, PortLease};
 use tribunal_nemesis::{Network, Node};
 
 use super::Campaign;
-use super::folder::Folder;
-use super::values::Net;
+use super::folder::RunFolder;
+use super::types::NetKind;
 use crate::exit::usage;
 use crate::messages::JOURNAL;
 
 /// Decides how to link the nodes. If that needs a network namespace, runs this program again inside
 /// one, and exits with its result.
-pub fn enter(campaign: &mut Campaign, leave_running: bool) -> anyhow::Result<()> {
-    decide(campaign, leave_running)?;
+pub fn enter_namespace(campaign: &mut Campaign, leave_running: bool) -> anyhow::Result<()> {
+    choose_net(campaign, leave_running)?;
     if !campaign.known.shares_ports() || is_inside() {
         return Ok(());
     }
@@ -39,10 +39,10 @@ pub fn enter(campaign: &mut Campaign, leave_running: bool) -> anyhow::Result<()>
     }
 }
 
-fn decide(campaign: &mut Campaign, leave_running: bool) -> anyhow::Result<()> {
-    if campaign.known.is_elsewhere() {
+fn choose_net(campaign: &mut Campaign, leave_running: bool) -> anyhow::Result<()> {
+    if campaign.known.is_remote() {
         return match campaign.net {
-            Net::Auto => Ok(()),
+            NetKind::Auto => Ok(()),
             _ => refuse!(
                 "the nodes of {} run elsewhere, and this machine does not link them; leave out --net",
                 campaign.known.name
@@ -54,36 +54,36 @@ fn decide(campaign: &mut Campaign, leave_running: bool) -> anyhow::Result<()> {
     let may_advertise = campaign.known.shares_ports();
     let advertises = campaign.known.advertises();
     let name = &campaign.known.name;
-    let special = campaign.asks_of_switch(&campaign.faults_of_run()?);
+    let special = campaign.needs_switch(&campaign.load_schedule()?);
     match (campaign.net, &special) {
-        (Net::Router, _) if !campaign.known.sends_lines() => refuse!(
+        (NetKind::Router, _) if !campaign.known.sends_lines() => refuse!(
             "--net router is for nodes whose messages are lines, as `messages` in a system.toml says, and \
              {name} has no such nodes; try --net switch"
         ),
-        (Net::Router, Some(fault)) => {
+        (NetKind::Router, Some(fault)) => {
             refuse!("--net router cannot inject {fault}; try --net switch")
         }
-        (Net::Auto, None) if campaign.knows_messages() && !is_inside() => {
-            campaign.net = Net::Router;
+        (NetKind::Auto, None) if campaign.uses_router() && !is_inside() => {
+            campaign.net = NetKind::Router;
         }
         _ => {}
     }
-    if campaign.net == Net::Router {
+    if campaign.net == NetKind::Router {
         return Ok(());
     }
-    if let Some(fault) = special.as_ref().filter(|_| campaign.net == Net::Proxy) {
+    if let Some(fault) = special.as_ref().filter(|_| campaign.net == NetKind::Proxy) {
         refuse!("proxies do not see packets, so they cannot inject {fault}; try --net switch");
     }
-    if campaign.net == Net::Proxy && advertises {
+    if campaign.net == NetKind::Proxy && advertises {
         refuse!(
             "the nodes of {name} tell each other their own addresses, and would bypass the \
              proxies; try --net switch"
         );
     }
-    if is_inside() || campaign.net == Net::Proxy {
+    if is_inside() || campaign.net == NetKind::Proxy {
         return Ok(());
     }
-    let must = campaign.net == Net::Switch || advertises || special.is_some();
+    let must = campaign.net == NetKind::Switch || advertises || special.is_some();
     if must && leave_running {
         refuse!(
             "no other program could reach nodes on a switch, so --leave-running needs --net proxy"
@@ -92,10 +92,10 @@ fn decide(campaign: &mut Campaign, leave_running: bool) -> anyhow::Result<()> {
     if !must && (!may_advertise || leave_running) {
         return Ok(());
     }
-    match inside::probe() {
+    match netns::probe() {
         Ok(_) => {
             let arguments = std::env::args_os().skip(1).collect();
-            let code = inside::run_again(arguments).context("run in a network of its own")?;
+            let code = netns::run_again(arguments).context("run in a network of its own")?;
             std::process::exit(code)
         }
         Err(obstacle) if must => {
@@ -106,7 +106,7 @@ fn decide(campaign: &mut Campaign, leave_running: bool) -> anyhow::Result<()> {
             )
         }
         Err(obstacle) => {
-            campaign.net = Net::Proxy;
+            campaign.net = NetKind::Proxy;
             eprintln!(
                 "note: the nodes are linked by proxies, and bypass them if they tell each other their own \
                  addresses; a network of their own is not possible here: {obstacle}; try: {}",
@@ -118,7 +118,7 @@ fn decide(campaign: &mut Campaign, leave_running: bool) -> anyhow::Result<()> {
 }
 
 /// A network without nodes.
-pub struct Laid {
+pub struct RunNetwork {
     pub plans: Arc<[NodePlan]>,
     pub links: Box<dyn Network>,
     /// The network namespace of each node, if it has its own.
@@ -127,18 +127,18 @@ pub struct Laid {
     pub leases: Box<dyn Any + Send + Sync>,
 }
 
-pub async fn lay(
+pub async fn set_up(
     system: &dyn System,
     campaign: &Campaign,
-    folder: &Folder,
-) -> anyhow::Result<Laid> {
+    folder: &RunFolder,
+) -> anyhow::Result<RunNetwork> {
     let nodes: Vec<Node> = (1..=campaign.nodes).collect();
     let ports = system.ports();
     if system.is_elsewhere() {
         // The system's client knows the real addresses, and there are no links to control.
         let at = SocketAddr::from(([0, 0, 0, 0], ports.first().copied().unwrap_or(0)));
-        return Ok(Laid {
-            plans: plans(campaign, folder, |_| (at, at), |_, _| at),
+        return Ok(RunNetwork {
+            plans: plan_nodes(campaign, folder, |_| (at, at), |_, _| at),
             links: Box::new(Links::along(Vec::new()).await?),
             namespaces: BTreeMap::new(),
             leases: Box::new(()),
@@ -146,20 +146,20 @@ pub async fn lay(
     }
     #[cfg(target_os = "linux")]
     if is_inside() {
-        return switched::lay(&nodes, ports, campaign, folder);
+        return switched::set_up(&nodes, ports, campaign, folder);
     }
     match ports {
-        [] => between_ports(&nodes, campaign, folder).await,
-        ports => between_addresses(&nodes, ports, campaign, folder).await,
+        [] => link_ports(&nodes, campaign, folder).await,
+        ports => link_addresses(&nodes, ports, campaign, folder).await,
     }
 }
 
 /// For nodes that accept any port: all share the address of this machine.
-async fn between_ports(
+async fn link_ports(
     nodes: &[Node],
     campaign: &Campaign,
-    folder: &Folder,
-) -> anyhow::Result<Laid> {
+    folder: &RunFolder,
+) -> anyhow::Result<RunNetwork> {
     let ports = ports::lease(2 * nodes.len()).context("find free ports")?;
     let (for_peers, for_clients) = ports.split_at(nodes.len());
     let addresses = |ports: &[PortLease]| -> BTreeMap<Node, SocketAddr> {
@@ -169,8 +169,8 @@ async fn between_ports(
     let (peers, clients) = (addresses(for_peers), addresses(for_clients));
     let links = Links::open(&peers).await.context("link the nodes")?;
     let own = |node| (peers[&node], clients[&node]);
-    Ok(Laid {
-        plans: plans(campaign, folder, own, |from, to| links.peers(from)[&to]),
+    Ok(RunNetwork {
+        plans: plan_nodes(campaign, folder, own, |from, to| links.peers(from)[&to]),
         links: Box::new(links),
         namespaces: BTreeMap::new(),
         leases: Box::new(ports),
@@ -178,16 +178,16 @@ async fn between_ports(
 }
 
 /// For nodes that all use the same ports: each has its own address.
-async fn between_addresses(
+async fn link_addresses(
     nodes: &[Node],
     ports: &[u16],
     campaign: &Campaign,
-    folder: &Folder,
-) -> anyhow::Result<Laid> {
+    folder: &RunFolder,
+) -> anyhow::Result<RunNetwork> {
     let loopback = Loopback::lease().context("find free addresses")?;
     let mut roads = Vec::new();
     for link in Link::among(nodes) {
-        roads.extend(ports.iter().map(|port| Road {
+        roads.extend(ports.iter().map(|port| ProxyRoute {
             link,
             listen: (loopback.between(link.from, link.to), *port).into(),
             target: (loopback.of(link.to), *port).into(),
@@ -204,8 +204,8 @@ async fn between_addresses(
         })?;
     }
     let links = match campaign.net {
-        Net::Router => {
-            let journal = Journal::create(&folder.absolute().join(JOURNAL), campaign.seed);
+        NetKind::Router => {
+            let journal = MessageLog::create(&folder.absolute().join(JOURNAL), campaign.seed);
             Links::of_messages(roads, journal.context("create the journal of messages")?).await
         }
         _ => Links::along(roads).await,
@@ -213,8 +213,8 @@ async fn between_addresses(
     let links = links.context("link the nodes")?;
     let own = |node| SocketAddr::from((loopback.of(node), ports[0]));
     let between = |from, to| (loopback.between(from, to), ports[0]).into();
-    Ok(Laid {
-        plans: plans(campaign, folder, |node| (own(node), own(node)), between),
+    Ok(RunNetwork {
+        plans: plan_nodes(campaign, folder, |node| (own(node), own(node)), between),
         links: Box::new(links),
         namespaces: BTreeMap::new(),
         leases: Box::new(loopback),
@@ -223,9 +223,9 @@ async fn between_addresses(
 
 /// Plans the nodes. `own` returns a node's addresses for peers and for clients, and `between` the
 /// address at which the first node reaches the second.
-fn plans(
+fn plan_nodes(
     campaign: &Campaign,
-    folder: &Folder,
+    folder: &RunFolder,
     own: impl Fn(Node) -> (SocketAddr, SocketAddr),
     between: impl Fn(Node, Node) -> SocketAddr,
 ) -> Arc<[NodePlan]> {

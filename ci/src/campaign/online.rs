@@ -10,11 +10,11 @@ use tokio::sync::watch;
 use tribunal_checker::Online;
 use tribunal_histories::{Header, Recorder};
 
-use super::lock::lock;
-use super::report::Note;
-use crate::units::Human;
+use super::report::RunNote;
+use super::sync::lock;
+use crate::units::HumanTime;
 use crate::workload::Judge;
-use tribunal_checker::oracle::Oracle;
+use tribunal_checker::checkers::Checker;
 
 /// The minimum pause before the checker judges all events that wait.
 const FLUSH_INTERVAL: Duration = Duration::from_millis(10);
@@ -22,13 +22,13 @@ const FLUSH_INTERVAL: Duration = Duration::from_millis(10);
 /// The pause is also this many times as long as the last flush took.
 const FLUSH_BACKOFF: u32 = 20;
 
-pub struct Watch {
-    seen: Arc<Mutex<Seen>>,
+pub struct LiveChecker {
+    result: Arc<Mutex<LiveResult>>,
     violated: watch::Receiver<bool>,
 }
 
 #[derive(Clone, Debug, Default)]
-pub struct Seen {
+pub struct LiveResult {
     /// The longest delay between recording an event and checking it.
     pub lag: Duration,
     /// The number of keys for which the checker was too slow.
@@ -39,8 +39,8 @@ pub struct Seen {
     pub violation: Option<(String, u64)>,
 }
 
-impl Seen {
-    pub fn note(&self) -> Note {
+impl LiveResult {
+    pub fn note(&self) -> RunNote {
         let seen = match &self.violation {
             // The verdict may name an earlier one, on a key that was given up here.
             Some(_) if self.given_up > 0 => "a violation".to_owned(),
@@ -57,24 +57,24 @@ impl Seen {
             1 => "; one key was too hard to check live".to_owned(),
             keys => format!("; {keys} keys were too hard to check live"),
         };
-        let lag = Human(self.lag);
+        let lag = HumanTime(self.lag);
         let note =
             format!("checked live: {seen} (the checker lagged by up to {lag}){given_up}{ended}");
         match self.violation.is_none() && given_up.is_empty() && ended.is_empty() {
-            true => Note::Usual(note),
-            false => Note::Telling(note),
+            true => RunNote::Usual(note),
+            false => RunNote::Telling(note),
         }
     }
 }
 
-impl Watch {
+impl LiveChecker {
     /// Starts checking what `recorder` records. `None` if the workload needs no valid order.
-    pub fn begin(judge: Judge, header: &Header, recorder: &Recorder) -> Option<Watch> {
-        let Judge::History(Oracle::Order(spec)) = judge else {
+    pub fn spawn(judge: Judge, header: &Header, recorder: &Recorder) -> Option<LiveChecker> {
+        let Judge::History(Checker::Order(spec)) = judge else {
             return None;
         };
-        let (tell, violated) = watch::channel(false);
-        let seen = Arc::new(Mutex::new(Seen::default()));
+        let (sender, violated) = watch::channel(false);
+        let seen = Arc::new(Mutex::new(LiveResult::default()));
         let shared = Arc::clone(&seen);
         let events = recorder.watch();
         let mut online = Online::new(header, spec).in_batches();
@@ -118,18 +118,21 @@ impl Watch {
                     // Violations may be found in another order.
                     let all = seen.violation.take().into_iter().chain([place]);
                     seen.violation = all.min_by_key(|(_, event)| *event);
-                    tell.send_replace(true);
+                    sender.send_replace(true);
                 }
             }
         });
-        Some(Watch { seen, violated })
+        Some(LiveChecker {
+            result: seen,
+            violated,
+        })
     }
 
-    pub fn seen(&self) -> Seen {
-        lock(&self.seen).clone()
+    pub fn result(&self) -> LiveResult {
+        lock(&self.result).clone()
     }
 
-    pub async fn violated(&self) {
+    pub async fn await_violation(&self) {
         let mut violated = self.violated.clone();
         if violated.wait_for(|violated| *violated).await.is_err() {
             // The checker has stopped, so there will be no violation.
@@ -144,28 +147,28 @@ mod tests {
 
     #[test]
     fn people_are_told_what_was_not_as_usual() {
-        let usual = Seen::default();
-        let hard = Seen {
+        let usual = LiveResult::default();
+        let hard = LiveResult {
             given_up: 2,
-            ..Seen::default()
+            ..LiveResult::default()
         };
-        let broken = Seen {
+        let broken = LiveResult {
             violation: Some(("7".to_owned(), 40)),
-            ..Seen::default()
+            ..LiveResult::default()
         };
-        assert!(matches!(usual.note(), Note::Usual(_)));
+        assert!(matches!(usual.note(), RunNote::Usual(_)));
         for (seen, says) in [
             (hard, "2 keys were too hard"),
             (broken.clone(), "first violation on key 7"),
             (
-                Seen {
+                LiveResult {
                     given_up: 1,
                     ..broken
                 },
                 "checked live: a violation (",
             ),
         ] {
-            assert!(matches!(seen.note(), Note::Telling(note) if note.contains(says)));
+            assert!(matches!(seen.note(), RunNote::Telling(note) if note.contains(says)));
         }
     }
 }

@@ -1,5 +1,5 @@
 //! The options of a campaign. Each is one field of [`Campaign`], with the same name and spelling as
-//! a flag and in a campaign file. [`Options`] holds those that the user gave.
+//! a flag and in a campaign file. [`UserOptions`] holds those that the user gave.
 
 use std::error::Error;
 use std::path::{Path, PathBuf};
@@ -11,14 +11,14 @@ use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use tribunal_adapter::Manifest;
-use tribunal_adapter::toml_fields::{self, Mistake};
+use tribunal_adapter::toml_fields::{self, TomlError};
 use tribunal_nemesis::FaultKind;
 
-use super::asked::{FaultOptions, Faults};
-use super::values::{Choice, List, Net, Share};
+use super::fault_flags::{FaultOptions, FaultsArg};
+use super::types::{List, NetKind, SettingArg, Share};
 use crate::exit::usage;
-use crate::systems::{Known, declare_faults};
-use crate::units::{Size, Time, whole};
+use crate::systems::{SystemInfo, declare_faults};
+use crate::units::{Size, Time, in_range};
 
 /// A campaign. [`Campaign::resolve`] fills in the defaults that depend on the system and the
 /// workload. Serialized, it is a campaign file. A run's folder keeps it, so that a replay does not
@@ -32,7 +32,7 @@ pub struct Campaign {
     #[arg(long, value_name = "NAME")]
     pub bug: Option<String>,
     /// Number of nodes in the cluster [default: 5]
-    #[arg(long, short = 'n', value_name = "N", value_parser = whole(1..=NODES_MAX))]
+    #[arg(long, short = 'n', value_name = "N", value_parser = in_range(1..=NODES_MAX))]
     pub nodes: u8,
     /// Operations that clients perform (see `tribunal list workloads`) [default: the
     /// workload that fits the system]
@@ -47,7 +47,7 @@ pub struct Campaign {
         help_heading = "Faults"
     )]
     #[serde(rename = "faults")]
-    pub asked_faults: Option<Faults>,
+    pub asked_faults: Option<FaultsArg>,
     /// Inject exactly the faults in this file, instead of drawing them from the seed
     #[arg(long, value_name = "FILE", help_heading = "Faults",
         conflicts_with_all = ["faults", "targets", "shapes", "cuts", "clocks", "strength", "fault_interval", "fault_lasts", "recovery", "quiet", "max_faulty"])]
@@ -72,15 +72,15 @@ pub struct Campaign {
         help_heading = "Faults",
         default_value = "auto"
     )]
-    pub net: Net,
+    pub net: NetKind,
     /// Time during which clients send operations and faults occur [default: 20s; longer if the cluster recovers slowly]
     #[arg(long, short, value_name = "TIME")]
     pub time: Time,
     /// Seed of the operations and faults [default: random, and printed]
-    #[arg(long, short, value_name = "S", value_parser = whole(0..=SEED_MAX))]
+    #[arg(long, short, value_name = "S", value_parser = in_range(0..=SEED_MAX))]
     pub seed: u64,
     /// Maximum number of keys in a transaction [default: 4, or 2 if the workload groups its keys]
-    #[arg(long, value_name = "N", value_parser = whole(1..=64_u8), help_heading = "Clients")]
+    #[arg(long, value_name = "N", value_parser = in_range(1..=64_u8), help_heading = "Clients")]
     pub txn_keys: Option<u8>,
     /// Share of reads among the operations of transactions, or among transactions if the workload
     /// groups its keys [default: depends on the workload]
@@ -90,7 +90,7 @@ pub struct Campaign {
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Clients")]
     pub zipf: Option<bool>,
     /// Number of clients that work at the same time [default: twice the nodes, at least 6]
-    #[arg(long, short, value_name = "N", value_parser = whole(1..=CONCURRENCY_MAX), help_heading = "Clients")]
+    #[arg(long, short, value_name = "N", value_parser = in_range(1..=CONCURRENCY_MAX), help_heading = "Clients")]
     pub concurrency: u16,
     /// How long an operation may take before another client takes over
     #[arg(
@@ -101,14 +101,14 @@ pub struct Campaign {
     )]
     pub patience: Time,
     /// Operations per second that all clients together aim for
-    #[arg(long, value_name = "R", value_parser = positive, help_heading = "Clients", default_value = "500")]
+    #[arg(long, value_name = "R", value_parser = parse_positive, help_heading = "Clients", default_value = "500")]
     pub rate: f64,
     /// Number of keys in use at the same time [default: 6, or 12 with
     /// transactions]
-    #[arg(long, value_name = "N", value_parser = whole(1..=u16::MAX), help_heading = "Clients")]
+    #[arg(long, value_name = "N", value_parser = in_range(1..=u16::MAX), help_heading = "Clients")]
     pub keys: u16,
     /// Approximate number of operations on a key before a new key replaces it
-    #[arg(long, value_name = "N", value_parser = whole(1..=u32::MAX), help_heading = "Clients", default_value = "300")]
+    #[arg(long, value_name = "N", value_parser = in_range(1..=u32::MAX), help_heading = "Clients", default_value = "300")]
     pub ops_per_key: u32,
     /// Time after which a client gives up on an operation
     #[arg(
@@ -137,11 +137,11 @@ pub struct Campaign {
     #[arg(long, action = ArgAction::Set, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Judging")]
     pub trace: bool,
     /// Number of log entries after which a node compacts its log [default: the system's]
-    #[arg(long, value_name = "N", value_parser = whole(1..=u32::MAX), help_heading = "Nodes")]
+    #[arg(long, value_name = "N", value_parser = in_range(1..=u32::MAX), help_heading = "Nodes")]
     pub compact_after: Option<u32>,
     /// Change a setting of the system (see `tribunal list settings`)
     #[arg(long, value_name = "NAME=VALUE", help_heading = "Nodes")]
-    pub set: Vec<Choice>,
+    pub set: Vec<SettingArg>,
     /// Isolation level to check for (see `tribunal list levels`) [default: depends on the workload]
     #[arg(long, value_name = "LEVEL", help_heading = "Judging")]
     pub level: Option<String>,
@@ -167,7 +167,7 @@ pub struct Campaign {
     /// Looked up again when a file is read.
     #[arg(skip)]
     #[serde(skip)]
-    pub known: Known,
+    pub known: SystemInfo,
     /// Takes the place of `asked_faults` when the campaign is resolved.
     #[arg(skip)]
     #[serde(skip)]
@@ -184,7 +184,7 @@ pub struct Campaign {
 
 /// The fields of a [`Campaign`] that the user gave, by their names in a campaign file.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Options(Map<String, Value>);
+pub struct UserOptions(Map<String, Value>);
 
 /// There is a link for every ordered pair of nodes.
 pub(super) const NODES_MAX: u8 = 64;
@@ -194,7 +194,7 @@ pub const CONCURRENCY_MAX: u16 = 1024;
 /// TOML has no greater number.
 pub const SEED_MAX: u64 = i64::MAX as u64;
 
-fn positive(text: &str) -> Result<f64, String> {
+fn parse_positive(text: &str) -> Result<f64, String> {
     let number = text.parse().ok();
     let number = number.filter(|rate: &f64| rate.is_finite() && *rate > 0.0);
     number.ok_or_else(|| format!("expected a number above 0, not `{text}`"))
@@ -202,7 +202,7 @@ fn positive(text: &str) -> Result<f64, String> {
 
 /// The flags of a campaign. None is required.
 fn flags() -> Command {
-    Options::augment_args(Command::default().no_binary_name(true))
+    UserOptions::augment_args(Command::default().no_binary_name(true))
 }
 
 impl Campaign {
@@ -216,61 +216,61 @@ impl Campaign {
     }
 }
 
-impl Args for Options {
+impl Args for UserOptions {
     fn augment_args(command: Command) -> Command {
         Campaign::augment_args_for_update(command)
     }
 
     fn augment_args_for_update(command: Command) -> Command {
-        Options::augment_args(command)
+        UserOptions::augment_args(command)
     }
 }
 
-impl FromArgMatches for Options {
-    fn from_arg_matches(matches: &ArgMatches) -> Result<Options, clap::Error> {
+impl FromArgMatches for UserOptions {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<UserOptions, clap::Error> {
         let mut campaign = Campaign::default();
         campaign.update_from_arg_matches(matches)?;
         let is_typed = |id: &str| matches.value_source(id) == Some(ValueSource::CommandLine);
         let typed = matches.ids().filter(|id| is_typed(id.as_str()));
         let names: Vec<String> = typed.map(|id| id.as_str().replace('_', "-")).collect();
-        let options = Options::of(&campaign, |name| names.iter().any(|it| it == name));
+        let options = UserOptions::select(&campaign, |name| names.iter().any(|it| it == name));
         options.map_err(|why| clap::Error::raw(ErrorKind::InvalidUtf8, why))
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        *self = Options::from_arg_matches(matches)?.or(self.clone());
+        *self = UserOptions::from_arg_matches(matches)?.or(self.clone());
         Ok(())
     }
 }
 
 /// Takes the fields of an object. `null` means that a field is not given.
-impl From<Value> for Options {
-    fn from(object: Value) -> Options {
+impl From<Value> for UserOptions {
+    fn from(object: Value) -> UserOptions {
         let mut fields = object.as_object().cloned().unwrap_or_default();
         fields.retain(|_, value| !value.is_null());
-        Options(fields)
+        UserOptions(fields)
     }
 }
 
-impl Options {
-    fn of(campaign: &Campaign, is_given: impl Fn(&str) -> bool) -> Result<Options, String> {
+impl UserOptions {
+    fn select(campaign: &Campaign, is_given: impl Fn(&str) -> bool) -> Result<UserOptions, String> {
         // Only a path that is no UTF-8 cannot be written.
         let fields = serde_json::to_value(campaign).map_err(|why| format!("--schedule: {why}"))?;
-        let mut options = Options::from(fields);
+        let mut options = UserOptions::from(fields);
         options.0.retain(|name, _| is_given(name));
         Ok(options)
     }
 
     /// Reads a campaign file. Paths in it are relative to its own folder.
-    pub fn read(path: &Path) -> anyhow::Result<Options> {
+    pub fn read(path: &Path) -> anyhow::Result<UserOptions> {
         let text = std::fs::read_to_string(path)
             .map_err(|error| usage(format!("{}: {error}", path.display())))?;
         declare_faults([path.as_os_str()]);
         let folder = path.parent().unwrap_or(Path::new(""));
-        Options::parse(&text, folder).map_err(|mistake| usage(mistake.in_file(path, &text)))
+        UserOptions::parse(&text, folder).map_err(|mistake| usage(mistake.in_file(path, &text)))
     }
 
-    fn parse(text: &str, folder: &Path) -> Result<Options, Mistake> {
+    fn parse(text: &str, folder: &Path) -> Result<UserOptions, TomlError> {
         let (table, flags) = (toml_fields::parse(text)?, flags());
         let names = flags.get_arguments().filter_map(Arg::get_long);
         let names: Vec<&str> = ["system"]
@@ -286,8 +286,8 @@ impl Options {
         if Manifest::is_file(&campaign.system) {
             campaign.system = folder.join(&campaign.system).to_string_lossy().into_owned();
         }
-        let options = Options::of(&campaign, |name| table.contains_key(name));
-        let options = options.map_err(|what| Mistake { what, at: None })?;
+        let options = UserOptions::select(&campaign, |name| table.contains_key(name));
+        let options = options.map_err(|what| TomlError { what, at: None })?;
         // Only the flags know the ranges of numbers. JSON has no infinite ones.
         for (name, value) in &table {
             let number = match (options.0.get(&**name.get_ref()), value.get_ref().as_float()) {
@@ -300,7 +300,7 @@ impl Options {
                 .try_get_matches_from([format!("--{name}={number}")]);
             if let Some(why) = parsed.as_ref().err().and_then(Error::source) {
                 let (what, at) = (format!("`{name}`: {why}"), Some(value.span().start));
-                return Err(Mistake { what, at });
+                return Err(TomlError { what, at });
             }
         }
         Ok(options)
@@ -316,30 +316,30 @@ impl Options {
     }
 
     /// These options, with those of `other` for missing ones.
-    pub fn or(self, mut other: Options) -> Options {
+    pub fn or(self, mut other: UserOptions) -> UserOptions {
         other.0.extend(self.0);
         other
     }
 
     /// Puts these flags over a file. They also override its schedule if they change how faults are
     /// drawn, and its options for faults that they do not ask for.
-    pub fn outrank(self, file: &Options) -> anyhow::Result<Options> {
-        let (flags, mut kept) = (self.with_defaults()?, file.with_defaults()?);
+    pub fn override_file(self, file: &UserOptions) -> anyhow::Result<UserOptions> {
+        let (flags, mut merged) = (self.with_defaults()?, file.with_defaults()?);
         if flags.asked_faults.is_some() || flags.draw != FaultOptions::default() {
-            kept.schedule = None;
+            merged.schedule = None;
         }
         // `recovery` and an explicit pace exclude each other.
-        if flags.draw.has_pace() {
-            kept.draw.recovery = None;
+        if flags.draw.has_intervals() {
+            merged.draw.recovery = None;
         }
         if flags.draw.recovery.is_some() {
-            (kept.draw.fault_interval, kept.draw.fault_lasts) = (None, None);
+            (merged.draw.fault_interval, merged.draw.fault_lasts) = (None, None);
         }
-        if let Some(Faults::These(faults)) = &flags.asked_faults {
-            kept.draw.remove_unused(&faults.0, &faults.0);
-            kept.all_faults = false;
+        if let Some(FaultsArg::These(faults)) = &flags.asked_faults {
+            merged.draw.remove_unused(&faults.0, &faults.0);
+            merged.all_faults = false;
         }
-        Ok(self.or(Options::of(&kept, |name| file.has(name)).map_err(usage)?))
+        Ok(self.or(UserOptions::select(&merged, |name| file.has(name)).map_err(usage)?))
     }
 }
 
@@ -348,7 +348,7 @@ mod tests {
     use super::*;
 
     fn refused(text: &str) -> String {
-        let mistake = Options::parse(text, Path::new("")).unwrap_err();
+        let mistake = UserOptions::parse(text, Path::new("")).unwrap_err();
         mistake.in_file(Path::new("campaign.toml"), text)
     }
 
@@ -398,13 +398,13 @@ mod tests {
         ] {
             assert_eq!(refused(text), format!("campaign.toml:{expected}"));
         }
-        assert!(Options::parse("rate = 1_000.5\nkeys = 1_000", Path::new("")).is_ok());
+        assert!(UserOptions::parse("rate = 1_000.5\nkeys = 1_000", Path::new("")).is_ok());
     }
 
     fn flags_over(file: &str, words: &[&str]) -> Campaign {
-        let file = Options::parse(file, Path::new("")).unwrap();
-        let typed = Options::from_arg_matches(&flags().get_matches_from(words)).unwrap();
-        typed.outrank(&file).unwrap().with_defaults().unwrap()
+        let file = UserOptions::parse(file, Path::new("")).unwrap();
+        let typed = UserOptions::from_arg_matches(&flags().get_matches_from(words)).unwrap();
+        typed.override_file(&file).unwrap().with_defaults().unwrap()
     }
 
     #[test]

@@ -6,146 +6,146 @@ use std::io::IsTerminal;
 use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use super::lock::lock;
-use super::meter::Counts;
+use super::meter::OpCounts;
+use super::sync::lock;
 use crate::output::joined;
-use crate::progress::{period, renew};
+use crate::progress::{period, redraw};
 
 /// The phase in which a few nodes stay broken.
-pub const WITHOUT_SOME: &str = "without some";
+pub const MINORITY_DOWN: &str = "without some";
 
 const SPINNER: &[char] = &['⠋', '⠙', '⠹', '⠸', '⠼', '⠴', '⠦', '⠧', '⠇', '⠏'];
 
-pub struct Progress {
+pub struct RunProgress {
     /// When the run began, for the user.
     pub began: Instant,
-    terminal: bool,
+    is_terminal: bool,
     /// The prefix for a run in a series.
-    of_many: Option<String>,
-    state: Mutex<State>,
+    prefix: Option<String>,
+    state: Mutex<ProgressState>,
 }
 
 #[derive(Default)]
-struct State {
+struct ProgressState {
     phase: String,
     /// The finished and the total number of steps in this phase.
     done: Option<(usize, usize)>,
     open_faults: BTreeMap<u64, String>,
     /// When and with which counts the line was last updated.
     shown: Duration,
-    shown_counts: Counts,
+    shown_counts: OpCounts,
     /// The current line on the terminal, and the number of lines so far.
     line: String,
     lines: usize,
 }
 
-impl Progress {
-    pub fn new(began: Instant, of_many: Option<String>) -> Progress {
-        Progress {
+impl RunProgress {
+    pub fn new(began: Instant, prefix: Option<String>) -> RunProgress {
+        RunProgress {
             began,
-            terminal: std::io::stderr().is_terminal(),
-            of_many,
+            is_terminal: std::io::stderr().is_terminal(),
+            prefix,
             state: Mutex::default(),
         }
     }
 
     pub fn period(&self) -> Duration {
-        period(self.terminal)
+        period(self.is_terminal)
     }
 
-    pub fn phase(&self, name: &str) {
-        let name = shown_phase(name);
+    pub fn set_phase(&self, name: &str) {
+        let name = phase_label(name);
         let mut state = self.state();
         (state.phase, state.done) = (name.to_owned(), None);
-        if self.terminal {
+        if self.is_terminal {
             let seconds = self.began.elapsed().as_secs_f64();
-            self.renew(&mut state, &format!("{seconds:>6.1} s  {name}"));
+            self.redraw(&mut state, &format!("{seconds:>6.1} s  {name}"));
         } else {
             drop(state);
-            self.say(name);
+            self.print_line(name);
         }
     }
 
-    pub fn count_up_to(&self, parts: usize) {
+    pub fn set_total(&self, parts: usize) {
         self.state().done = Some((0, parts));
     }
 
-    pub fn count(&self) {
+    pub fn advance(&self) {
         if let Some((done, _)) = &mut self.state().done {
             *done += 1;
         }
     }
 
     /// Prints a line that stays.
-    pub fn say(&self, line: &str) {
-        if self.of_many.is_some() {
+    pub fn print_line(&self, line: &str) {
+        if self.prefix.is_some() {
             return;
         }
         let line = format!("{:>6.1} s  {line}", self.began.elapsed().as_secs_f64());
         let state = self.state();
-        if self.terminal {
-            let _ = renew("");
+        if self.is_terminal {
+            let _ = redraw("");
         }
         eprintln!("{line}");
-        if self.terminal {
-            let _ = renew(&state.line);
+        if self.is_terminal {
+            let _ = redraw(&state.line);
         }
     }
 
-    pub fn fault_opens(&self, id: u64, shown: String) {
+    pub fn add_fault(&self, id: u64, shown: String) {
         self.state().open_faults.insert(id, shown);
     }
 
-    pub fn fault_closes(&self, id: u64) {
+    pub fn remove_fault(&self, id: u64) {
         self.state().open_faults.remove(&id);
     }
 
     /// Updates the display, with rates since the last update.
-    pub fn tick(&self, counts: Counts) {
+    pub fn tick(&self, counts: OpCounts) {
         let mut state = self.state();
         let line = state.line(counts, self.began.elapsed());
-        match (self.terminal, &self.of_many) {
-            (true, _) => self.renew(&mut state, &line),
+        match (self.is_terminal, &self.prefix) {
+            (true, _) => self.redraw(&mut state, &line),
             (false, None) => eprintln!("{line}"),
             (false, Some(_)) => {}
         }
     }
 
     /// Replaces the line on the terminal.
-    fn renew(&self, state: &mut State, line: &str) {
+    fn redraw(&self, state: &mut ProgressState, line: &str) {
         state.lines += 1;
         let spinner = SPINNER[state.lines % SPINNER.len()];
-        state.line = match &self.of_many {
+        state.line = match &self.prefix {
             Some(place) => format!("{spinner} {place}  {}", line.trim_start()),
             None => format!("{spinner} {line}"),
         };
         // The run does not depend on the display.
-        let _ = renew(&state.line);
+        let _ = redraw(&state.line);
     }
 
     pub fn finish(&self) {
-        if self.terminal {
+        if self.is_terminal {
             self.state().line.clear();
-            let _ = renew("");
+            let _ = redraw("");
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, ProgressState> {
         lock(&self.state)
     }
 }
 
 /// The name of a phase for users. Reports keep the old name for programs that look for it.
-pub fn shown_phase(name: &str) -> &str {
+pub fn phase_label(name: &str) -> &str {
     match name {
-        WITHOUT_SOME => "minority down",
+        MINORITY_DOWN => "minority down",
         "quiet" => "recovery",
         name => name,
     }
 }
 
-impl State {
-    fn line(&mut self, counts: Counts, elapsed: Duration) -> String {
+impl ProgressState {
+    fn line(&mut self, counts: OpCounts, elapsed: Duration) -> String {
         let since = elapsed.saturating_sub(self.shown).as_secs_f64().max(1e-3);
         let rate = |now: u64, before: u64| (now.saturating_sub(before)) as f64 / since;
         let before = std::mem::replace(&mut self.shown_counts, counts);
@@ -175,14 +175,14 @@ mod tests {
 
     #[test]
     fn a_phase_of_many_parts_says_how_many_are_done() {
-        let progress = Progress::new(Instant::now(), None);
-        let line = || progress.state().line(Counts::default(), Duration::ZERO);
-        progress.phase("final reads");
+        let progress = RunProgress::new(Instant::now(), None);
+        let line = || progress.state().line(OpCounts::default(), Duration::ZERO);
+        progress.set_phase("final reads");
         assert!(line().contains("final reads  0 operations"));
-        progress.count_up_to(1000);
-        (0..250).for_each(|_| progress.count());
+        progress.set_total(1000);
+        (0..250).for_each(|_| progress.advance());
         assert!(line().contains("final reads 250 of 1000  "));
-        progress.phase("digests");
+        progress.set_phase("digests");
         assert!(line().contains("  digests  "));
     }
 }

@@ -8,10 +8,10 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tribunal_nemesis::cluster::QuietPeriod;
-use tribunal_nemesis::{Node, Pending};
+use tribunal_nemesis::{BoxFuture, Node};
 use tribunal_runtime::adapter::{Completion, Invocation};
 
-use super::shared::Trial;
+use super::run_state::RunState;
 use crate::workload::REST_AFTER_FAILURE;
 
 /// How long to wait for open operations, for the last write, and for the read of it. Other faults
@@ -79,18 +79,18 @@ impl Drop for PauseGuard {
 }
 
 /// Stops all clients, and writes one more time, if possible through one of these nodes.
-pub async fn begin(trial: &Arc<Trial>, nodes: &[Node]) -> QuietPeriod {
-    let (clients, _) = trial.gate.close(QUIET_TIMEOUT).await;
-    let mut places: Vec<usize> = (0..trial.plans.len()).collect();
-    places.sort_by_key(|place| !nodes.contains(&trial.plans[*place].node));
+pub async fn begin(run: &Arc<RunState>, nodes: &[Node]) -> QuietPeriod {
+    let (clients, _) = run.gate.close(QUIET_TIMEOUT).await;
+    let mut indices: Vec<usize> = (0..run.plans.len()).collect();
+    indices.sort_by_key(|index| !nodes.contains(&run.plans[*index].node));
     let mut open = JoinSet::new();
-    let read = write(trial, &places, &mut open).await;
-    let (trial, place) = (Arc::clone(trial), places[0]);
+    let read = write_fresh_key(run, &indices, &mut open).await;
+    let (run, index) = (Arc::clone(run), indices[0]);
     QuietPeriod {
         is_acknowledged: read.is_some(),
         read_back: Box::pin(async move {
             if let Some(read) = read {
-                read_back(&trial, place, &read).await;
+                read_back(&run, index, &read).await;
             }
             // The history needs an end of every operation.
             open.join_all().await;
@@ -100,18 +100,18 @@ pub async fn begin(trial: &Arc<Trial>, nodes: &[Node]) -> QuietPeriod {
 }
 
 /// Returns the read of the first write that is acknowledged in time. Others stay open.
-async fn write(
-    trial: &Arc<Trial>,
-    places: &[usize],
+async fn write_fresh_key(
+    run: &Arc<RunState>,
+    indices: &[usize],
     open: &mut JoinSet<Option<Invocation>>,
 ) -> Option<Invocation> {
     let until = Instant::now() + QUIET_TIMEOUT;
-    for place in places.iter().copied().cycle() {
+    for index in indices.iter().copied().cycle() {
         // No value may be written twice, even if the first write had no effect.
-        let [write, read] = trial.workload().write_to_fresh_key()?;
-        let writer = Arc::clone(trial);
-        let writing: Pending<'static, _> = Box::pin(async move {
-            let (process, mut client) = writer.client(place);
+        let [write, read] = run.workload().write_to_fresh_key()?;
+        let writer = Arc::clone(run);
+        let writing: BoxFuture<'static, _> = Box::pin(async move {
+            let (process, mut client) = writer.client(index);
             // If the harness fails, the next operation of a worker shows it.
             let done = writer.perform(process, client.as_mut(), &write).await;
             matches!(done, Ok(Completion::Ok(_))).then_some(read)
@@ -132,11 +132,11 @@ async fn write(
 }
 
 /// Reads until there is an answer, or until the time is up. The final reads include it, too.
-async fn read_back(trial: &Trial, place: usize, read: &Invocation) {
+async fn read_back(run: &RunState, index: usize, read: &Invocation) {
     let until = Instant::now() + QUIET_TIMEOUT;
     while Instant::now() < until {
-        let (process, mut client) = trial.client(place);
-        match trial.perform(process, client.as_mut(), read).await {
+        let (process, mut client) = run.client(index);
+        match run.perform(process, client.as_mut(), read).await {
             Ok(Completion::Ok(_)) | Err(_) => return,
             Ok(_) => sleep(REST_AFTER_FAILURE).await,
         }

@@ -6,13 +6,13 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tribunal_nemesis::{FaultKind, FaultReport};
 
-use super::meter::{Availability, ByOperation, Counts};
-use super::untested::Untested;
+use super::meter::{Availability, ByOperation, OpCounts};
+use super::untested::CoverageGap;
 use crate::exit::Conclusion;
 use crate::output::joined;
 
 #[derive(Clone, Debug, Serialize)]
-pub struct Report {
+pub struct RunReport {
     pub command: &'static str,
     pub verdict: Conclusion,
     /// Why the verdict is unknown.
@@ -25,7 +25,7 @@ pub struct Report {
     pub bug: Option<String>,
     pub nodes: u8,
     pub seed: u64,
-    pub operations: Counts,
+    pub operations: OpCounts,
     pub faults: Vec<FaultReport>,
     /// Sorted by epoch, if the nodes report who leads.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -35,7 +35,7 @@ pub struct Report {
     pub beyond_contract: Vec<FaultKind>,
     /// What was asked for and not reached.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub untested: Vec<Untested>,
+    pub untested: Vec<CoverageGap>,
     pub checks: Vec<Check>,
     pub replay: String,
     pub seconds: f64,
@@ -47,12 +47,12 @@ pub struct Report {
     pub seconds_to_recover: Option<f64>,
     /// Milliseconds since 1970, to find the run in the nodes' logs.
     pub began_unix_ms: u64,
-    pub phases: Vec<Phase>,
+    pub phases: Vec<PhaseReport>,
     pub by_operation: Vec<ByOperation>,
     /// Counts by the faults that were active at the invocation.
     pub by_fault: Vec<Availability>,
-    pub cpu: Cpu,
-    pub notes: Vec<Note>,
+    pub cpu: CpuUsage,
+    pub notes: Vec<RunNote>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub page: Option<PathBuf>,
     #[serde(skip)]
@@ -73,7 +73,7 @@ pub struct Leadership {
 /// A note in addition to the verdict. JSON has all notes, and the terminal only the telling ones.
 #[derive(Clone, Debug, Serialize)]
 #[serde(untagged)]
-pub enum Note {
+pub enum RunNote {
     Telling(String),
     /// Confirms that all was as usual.
     Usual(String),
@@ -97,12 +97,12 @@ pub struct Check {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub page: Option<PathBuf>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub figures: Option<Figures>,
+    pub figures: Option<CheckTable>,
 }
 
 #[derive(Clone, Debug, Serialize)]
 #[serde(transparent)]
-pub struct Figures {
+pub struct CheckTable {
     pub data: Value,
     #[serde(skip)]
     pub title: String,
@@ -112,18 +112,18 @@ pub struct Figures {
 }
 
 #[derive(Clone, Debug, Serialize)]
-pub struct Phase {
+pub struct PhaseReport {
     pub phase: &'static str,
     pub seconds: f64,
     #[serde(flatten)]
-    pub counts: Counts,
+    pub counts: OpCounts,
     /// The successful share of the operations that a healthy system would not refuse.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub availability: Option<f64>,
 }
 
 #[derive(Clone, Copy, Debug, Default, Serialize)]
-pub struct Cpu {
+pub struct CpuUsage {
     /// Includes clients, links, recording and checking.
     pub harness: f64,
     pub nodes: f64,
@@ -131,9 +131,9 @@ pub struct Cpu {
     pub harness_share: f64,
 }
 
-impl Report {
+impl RunReport {
     /// The first check with this verdict.
-    pub fn first(&self, verdict: Conclusion) -> Option<&Check> {
+    pub fn first_check(&self, verdict: Conclusion) -> Option<&Check> {
         self.checks.iter().find(|check| check.verdict == verdict)
     }
 }
@@ -179,7 +179,7 @@ pub fn load_phase(report: &Value) -> &Value {
 }
 
 /// The combined verdict, with the reason if it is unknown.
-pub fn conclude(checks: &[Check]) -> (Conclusion, Option<String>) {
+pub fn overall_verdict(checks: &[Check]) -> (Conclusion, Option<String>) {
     let worst = checks.iter().map(|check| check.verdict).max();
     let verdict = worst.unwrap_or(Conclusion::Unknown);
     let unknown = |check: &&Check| check.verdict == Conclusion::Unknown;
@@ -200,16 +200,16 @@ mod tests {
         let unknown = || Check::unknown("digest", "", "no node could tell".to_owned());
         let invalid = Check::invalid("crash", "", Value::Null, String::new());
         assert_eq!(
-            conclude(&[unknown(), invalid, unknown()]),
+            overall_verdict(&[unknown(), invalid, unknown()]),
             (Conclusion::Invalid, None)
         );
-        let (verdict, reason) = conclude(&[Check::valid("crash", ""), unknown()]);
+        let (verdict, reason) = overall_verdict(&[Check::valid("crash", ""), unknown()]);
         assert_eq!(verdict, Conclusion::Unknown);
         assert_eq!(reason.as_deref(), Some("digest: no node could tell"));
     }
 
     #[test]
     fn no_check_at_all_is_not_valid() {
-        assert_eq!(conclude(&[]).0, Conclusion::Unknown);
+        assert_eq!(overall_verdict(&[]).0, Conclusion::Unknown);
     }
 }

@@ -9,15 +9,15 @@ use tokio::time::sleep;
 use tribunal_nemesis::process::{Exit, ExitEvent};
 use tribunal_nemesis::{Cluster, node_name};
 
-use super::cluster::Stage;
-use super::lock::lock;
+use super::cluster::LiveCluster;
+use super::sync::lock;
 use crate::units::times;
 
 /// systemd's `RestartSec`.
-const AFTER: Duration = Duration::from_millis(100);
+const RESTART_DELAY: Duration = Duration::from_millis(100);
 
 /// systemd's `StartLimitBurst` and `StartLimitIntervalSec`: a node that fails more often stays down.
-const MOST: (usize, Duration) = (5, Duration::from_secs(10));
+const RESTART_LIMIT: (usize, Duration) = (5, Duration::from_secs(10));
 
 /// The ends after which a node was restarted.
 #[derive(Clone, Default)]
@@ -25,22 +25,24 @@ pub struct Restarts(Arc<Mutex<Vec<ExitEvent>>>);
 
 impl Restarts {
     /// Restarts the nodes of a stage from now on. Returns the ends that are still unexpected.
-    pub fn begin(
+    pub fn supervise(
         &self,
-        stage: &Arc<Stage>,
+        cluster: &Arc<LiveCluster>,
         mut exits: UnboundedReceiver<ExitEvent>,
     ) -> UnboundedReceiver<ExitEvent> {
         let (send, others) = unbounded_channel();
-        let (restarts, stage) = (self.clone(), Arc::downgrade(stage));
+        let (restarts, cluster) = (self.clone(), Arc::downgrade(cluster));
         tokio::spawn(async move {
             while let Some(event) = exits.recv().await {
                 let is_failure = event.exit != Exit::Code(0) && restarts.may_restart(&event);
                 if is_failure {
-                    sleep(AFTER).await;
+                    sleep(RESTART_DELAY).await;
                 }
                 // Nodes end with their stage.
-                let Some(stage) = stage.upgrade() else { return };
-                if is_failure && stage.processes().restart(event.node).await.is_ok() {
+                let Some(cluster) = cluster.upgrade() else {
+                    return;
+                };
+                if is_failure && cluster.processes().restart(event.node).await.is_ok() {
                     lock(&restarts.0).push(event);
                 } else if send.send(event).is_err() {
                     return;
@@ -53,13 +55,13 @@ impl Restarts {
     fn may_restart(&self, event: &ExitEvent) -> bool {
         let all = lock(&self.0);
         let lately = all.iter().filter(|it| {
-            it.node == event.node && event.at.saturating_duration_since(it.at) < MOST.1
+            it.node == event.node && event.at.saturating_duration_since(it.at) < RESTART_LIMIT.1
         });
-        lately.count() < MOST.0
+        lately.count() < RESTART_LIMIT.0
     }
 
     /// Whether this node was restarted.
-    pub fn have(&self, node: u8) -> bool {
+    pub fn contains(&self, node: u8) -> bool {
         lock(&self.0).iter().any(|event| event.node == node)
     }
 
@@ -82,7 +84,7 @@ impl Restarts {
 mod tests {
     use std::time::Instant;
 
-    use tribunal_nemesis::process::Asked;
+    use tribunal_nemesis::process::ExitRequest;
 
     use super::*;
 
@@ -94,7 +96,7 @@ mod tests {
             node,
             pid: 1,
             exit: Exit::Signal(6),
-            asked: Asked::Nothing,
+            asked: ExitRequest::Nothing,
             last_lines: Vec::new(),
             log: "log".into(),
             at: begin + Duration::from_secs(after),

@@ -13,32 +13,32 @@ use serde::Serialize;
 use super::Campaign;
 use super::folder::{self, CAMPAIGN, LATEST, SCHEDULE, VERDICT};
 use super::options::SEED_MAX;
-use super::progress::Progress;
-use super::report::Report;
+use super::progress::RunProgress;
+use super::report::RunReport;
 use super::{SoakArgs, execute};
 use crate::exit::Conclusion;
 use crate::interrupt::Interrupt;
-use crate::merge::Part;
-use crate::output::{self, Answer};
-use crate::summary::{self, Summary};
-use crate::units::{Human, unix_ms};
+use crate::merge::ShardResult;
+use crate::output::{self, CliOutput};
+use crate::summary::{self, ResultSummary};
+use crate::units::{HumanTime, unix_ms};
 
 /// How many runs with the same failure are kept completely. Later ones only allow a `replay`.
-const ALIKE_WHOLE: usize = 5;
+const FULL_RUNS_MAX: usize = 5;
 
 /// How often `soak` prints a sign of life without a terminal.
-const SIGN_OF_LIFE: Duration = Duration::from_secs(600);
+const STATUS_INTERVAL: Duration = Duration::from_secs(600);
 
 /// How many consecutive harness failures end the series.
-const TROUBLES_MAX: u32 = 3;
+const FAILURES_MAX: u32 = 3;
 
 #[derive(Default, Serialize)]
-pub struct Series {
+pub struct RunSeries {
     /// Empty for `soak`, which has too many runs.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    runs: Vec<Report>,
+    runs: Vec<RunReport>,
     #[serde(flatten)]
-    what: Summary,
+    what: ResultSummary,
     /// The files with the summary, as text and as a page.
     summary: PathBuf,
     page: PathBuf,
@@ -50,33 +50,33 @@ pub async fn run(
     out: &Path,
     (count, step): (u32, u32),
     interrupt: Interrupt,
-) -> anyhow::Result<Answer<Series>> {
-    let least = Human(campaign.time.0.saturating_mul(count));
+) -> anyhow::Result<CliOutput<RunSeries>> {
+    let least = HumanTime(campaign.time.0.saturating_mul(count));
     eprintln!("{count} runs, with at least {least} of load in total");
     let began = Instant::now();
-    let mut series = Series::default();
+    let mut series = RunSeries::default();
     series.what.planned = Some(count);
     series.what.missed = needed_faults(campaign)?;
     for number in 0..count {
         let campaign = with_seed(campaign, u64::from(step) * u64::from(number));
         eprintln!("run {} of {count}, seed {}", number + 1, campaign.seed);
-        let progress = Progress::new(Instant::now(), None);
+        let progress = RunProgress::new(Instant::now(), None);
         let run = execute::run(&campaign, out, false, interrupt.clone(), progress);
         let (report, _) = run.await?;
         let verdict = report.verdict;
-        series.what.add(&report, began.elapsed());
+        series.what.add_run(&report, began.elapsed());
         if number == 0 {
-            series.name(out, &report);
+            series.name_files(out, &report);
         }
-        series.keep()?;
-        let left = series.left(out, &report, count - number - 1);
+        series.save()?;
+        let left = series.forecast(out, &report, count - number - 1);
         series.runs.push(report);
         eprintln!("run {} of {count}: {verdict}{left}", number + 1);
-        if interrupt.is_asked() {
+        if interrupt.is_set() {
             break;
         }
     }
-    Ok(series.answer("run"))
+    Ok(series.into_output("run"))
 }
 
 /// Runs the campaign with increasing seeds until the time is up, whatever the verdicts.
@@ -84,13 +84,13 @@ pub async fn soak(
     campaign: &Campaign,
     args: &SoakArgs,
     interrupt: Interrupt,
-) -> anyhow::Result<Answer<Series>> {
+) -> anyhow::Result<CliOutput<RunSeries>> {
     let out = &args.asked.out;
     let (part, parts) = args.shard.unwrap_or((1, 1));
-    let mut series = Series {
+    let mut series = RunSeries {
         summary: out.join("summary.txt"),
         page: out.join("summary.html"),
-        ..Series::default()
+        ..RunSeries::default()
     };
     series.what.missed = needed_faults(campaign)?;
     let keeps = match args.keep_all {
@@ -106,58 +106,58 @@ pub async fn soak(
     let of = format!("soak {system}{} --seed {seed}", bug.collect::<String>());
     // The options as typed, since a machine may lack a network that another has.
     let plan = format!("{:?} {limit}", args.asked.options()?);
-    let keep = |series: &Series, is_complete| {
-        let part = Part {
+    let save = |series: &RunSeries, is_complete| {
+        let part = ShardResult {
             began_unix_ms,
             is_complete,
             seconds: series.what.time.as_secs_f64(),
             missed: series.what.missed.clone(),
-            ..Part::new(of.clone(), &plan, args.shard, &series.what)
+            ..ShardResult::new(of.clone(), &plan, args.shard, &series.what)
         };
-        part.keep(out)
+        part.save(out)
     };
-    keep(&series, false)?;
-    let (mut number, mut troubles, mut told) = (0, 0, began);
+    save(&series, false)?;
+    let (mut number, mut failures, mut printed) = (0, 0, began);
     loop {
         let campaign = nth(number);
         number += 1;
         let place = format!("run {number}, seed {}", campaign.seed);
-        let progress = Progress::new(Instant::now(), Some(place));
+        let progress = RunProgress::new(Instant::now(), Some(place));
         match execute::run(&campaign, out, false, interrupt.clone(), progress).await {
             Ok((report, _)) => {
-                troubles = 0;
-                let is_cut = interrupt.is_asked() && report.verdict != Conclusion::Invalid;
+                failures = 0;
+                let is_cut = interrupt.is_set() && report.verdict != Conclusion::Invalid;
                 match is_cut {
                     // An interrupted run proves nothing, and would make the result unknown.
                     true => folder::remove(out, &report.run),
-                    false => series.take(&report, began.elapsed(), args),
+                    false => series.add_run(&report, began.elapsed(), args),
                 }
-                series.keep()?;
-                keep(&series, false)?;
+                series.save()?;
+                save(&series, false)?;
             }
             Err(error) if number == 1 => return Err(error),
             Err(error) => {
-                troubles += 1;
+                failures += 1;
                 eprintln!("seed {}: not counted: {error:#}", campaign.seed);
-                if troubles == TROUBLES_MAX {
+                if failures == FAILURES_MAX {
                     return Err(error.context(format!(
-                        "{TROUBLES_MAX} runs in a row could not be finished; {} lists the others",
+                        "{FAILURES_MAX} runs in a row could not be finished; {} lists the others",
                         series.summary.display()
                     )));
                 }
             }
         }
-        if told.elapsed() > SIGN_OF_LIFE {
+        if printed.elapsed() > STATUS_INTERVAL {
             eprintln!("{}", series.what.heading());
-            told = Instant::now();
+            printed = Instant::now();
         }
         // Do not start a run that would probably end too late.
         let passed = began.elapsed();
-        if interrupt.is_asked() || passed + passed / number as u32 > limit.0 {
+        if interrupt.is_set() || passed + passed / number as u32 > limit.0 {
             break;
         }
     }
-    keep(&series, !interrupt.is_asked())?;
+    save(&series, !interrupt.is_set())?;
     if args.shard.is_some() {
         // Another part may have them: `merge` knows.
         series.what.missed.clear();
@@ -166,42 +166,42 @@ pub async fn soak(
     if let Some(kind) = worst.filter(|_| !out.join(LATEST).exists()) {
         folder::point_latest(out, &kind.runs[0].run);
     }
-    Ok(series.answer("soak"))
+    Ok(series.into_output("soak"))
 }
 
 /// The kinds of fault of which all runs together need an effect.
 fn needed_faults(campaign: &Campaign) -> anyhow::Result<BTreeSet<String>> {
-    let needed = campaign.needed_faults(&campaign.faults_of_run()?);
+    let needed = campaign.needed_faults(&campaign.load_schedule()?);
     let needed = needed.into_iter().filter(|_| !campaign.all_faults);
     Ok(needed.map(|kind| kind.to_string()).collect())
 }
 
-fn with_seed(campaign: &Campaign, greater: u64) -> Campaign {
+fn with_seed(campaign: &Campaign, offset: u64) -> Campaign {
     Campaign {
         in_series: true,
-        seed: campaign.seed.wrapping_add(greater) & SEED_MAX,
+        seed: campaign.seed.wrapping_add(offset) & SEED_MAX,
         ..campaign.clone()
     }
 }
 
-impl Series {
-    fn answer(self, command: &'static str) -> Answer<Series> {
+impl RunSeries {
+    fn into_output(self, command: &'static str) -> CliOutput<RunSeries> {
         let (verdict, reason) = self.what.verdict();
-        Answer::new(command, verdict, reason, self.what.time, self)
+        CliOutput::new(command, verdict, reason, self.what.time, self)
     }
 
     /// Counts a run of `soak`, reports a failure, and removes files that are not needed.
-    fn take(&mut self, report: &Report, passed: Duration, args: &SoakArgs) {
-        let alike = self.what.add(report, passed);
+    fn add_run(&mut self, report: &RunReport, passed: Duration, args: &SoakArgs) {
+        let alike = self.what.add_run(report, passed);
         if alike.is_some() {
             let (verdict, seed, replay) = (report.verdict, report.seed, &report.replay);
-            let kind = summary::kind(report);
-            let passed = Human(passed).to_string();
+            let kind = summary::failure_kind(report);
+            let passed = HumanTime(passed).to_string();
             eprintln!("{passed:>9}  {verdict:7}  seed {seed}  {kind}  {replay}");
         }
         match alike {
             _ if args.keep_all => {}
-            Some(alike) if alike > ALIKE_WHOLE => leave_plan(&report.run),
+            Some(alike) if alike > FULL_RUNS_MAX => keep_plan_only(&report.run),
             Some(_) => {}
             None => {
                 self.what.valid.clear();
@@ -211,13 +211,13 @@ impl Series {
     }
 
     /// Estimates the time for more runs, and whether the disk has room for them.
-    fn left(&self, out: &Path, last: &Report, runs: u32) -> String {
+    fn forecast(&self, out: &Path, last: &RunReport, runs: u32) -> String {
         if runs == 0 {
             return String::new();
         }
         let each = self.what.time / (self.runs.len() + 1) as u32;
-        let time = Human(each.saturating_mul(runs));
-        let bytes = size(&last.run).max(1);
+        let time = HumanTime(each.saturating_mul(runs));
+        let bytes = folder_size(&last.run).max(1);
         let needed = bytes.saturating_mul(runs.into());
         // The types are narrower on macOS.
         let free = statvfs(out).map_or(u128::MAX, |disk| {
@@ -233,7 +233,7 @@ impl Series {
     }
 
     /// Names the summary after the first run.
-    fn name(&mut self, out: &Path, first: &Report) {
+    fn name_files(&mut self, out: &Path, first: &RunReport) {
         let first = first.run.file_name().unwrap_or_default();
         let first = first.to_string_lossy();
         let name = first.split("-seed").next().unwrap_or_default();
@@ -241,15 +241,15 @@ impl Series {
         (self.summary, self.page) = (file("txt"), file("html"));
     }
 
-    fn keep(&self) -> anyhow::Result<()> {
+    fn save(&self) -> anyhow::Result<()> {
         let folder = self.page.parent().unwrap_or(Path::new(""));
         let files = [
-            (&self.summary, self.what.whole()),
+            (&self.summary, self.what.full_text()),
             (&self.page, self.what.page(folder, &self.what.heading(), "")),
         ];
         for (file, text) in files {
             let writing = || format!("write {}", file.display());
-            output::write_whole(file, &text).with_context(writing)?;
+            output::write_atomic(file, &text).with_context(writing)?;
         }
         Ok(())
     }
@@ -258,13 +258,13 @@ impl Series {
         let (summary, page) = (self.summary.display(), self.page.display());
         let shown = self.what.show();
         let mut text = format!("{shown}\n\nsummary: {summary}\npage:    {page}");
-        text += &self.what.next();
+        text += &self.what.shrink_hint();
         text
     }
 }
 
 /// Removes all files of a run that `replay` does not need.
-fn leave_plan(run: &Path) {
+fn keep_plan_only(run: &Path) {
     for entry in fs::read_dir(run).into_iter().flatten().flatten() {
         let path = entry.path();
         let is_needed = |name: &&str| path.ends_with(name);
@@ -275,10 +275,10 @@ fn leave_plan(run: &Path) {
     }
 }
 
-fn size(folder: &Path) -> u64 {
+fn folder_size(folder: &Path) -> u64 {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     let each = entries.map(|entry| match entry.metadata() {
-        Ok(found) if found.is_dir() => size(&entry.path()),
+        Ok(found) if found.is_dir() => folder_size(&entry.path()),
         Ok(found) => found.len(),
         Err(_) => 0,
     });

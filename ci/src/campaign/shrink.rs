@@ -2,8 +2,8 @@
 //! this module runs it. Only the folder of the smallest failing run stays.
 
 mod plan;
+mod report;
 mod search;
-mod told;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,40 +11,40 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use serde_json::Value;
-use tribunal_checker::oracle::Oracle;
-use tribunal_nemesis::inside::is_inside;
+use tribunal_checker::checkers::Checker;
+use tribunal_nemesis::netns::is_inside;
 
-use self::plan::Plan;
-use self::search::{Found, MARGIN, Outcome, Tally, Trials};
-use self::told::{NotAgain, Other, Shrunk, Summary};
+use self::plan::ShrinkPlan;
+use self::report::{NotReproduced, OtherFinding, ShrinkReport, ShrinkSummary};
+use self::search::{FailRate, MARGIN, PlanOutcome, PlanRunner, SmallestPlan};
 use super::Campaign;
-use super::folder::{self, CAMPAIGN, LATEST, VERDICT, itself, write};
+use super::folder::{self, CAMPAIGN, LATEST, VERDICT, resolve_link, write};
 use super::judge::LIVENESS;
-use super::progress::Progress;
-use super::report::{Report, load_phase};
-use super::values::Net;
-use super::{ShrinkArgs, complete, execute, files, net, recorded};
-use crate::exit::{Conclusion, Usage, usage};
+use super::progress::RunProgress;
+use super::report::{RunReport, load_phase};
+use super::types::NetKind;
+use super::{ShrinkArgs, block_on, execute, fd_limit, net, read_campaign};
+use crate::exit::{Conclusion, UsageError, usage};
 use crate::interrupt::Interrupt;
-use crate::output::{self, Answer, Format, shell_path, shell_word};
+use crate::output::{self, CliOutput, OutputFormat, shell_path, shell_word};
 use crate::program;
-use crate::units::{Human, Time};
+use crate::units::{HumanTime, Time};
 use crate::workload::Judge;
 
 /// The estimated time of a run besides its load, until one was measured.
-const AROUND_LOAD: Duration = Duration::from_secs(2);
+const RUN_OVERHEAD: Duration = Duration::from_secs(2);
 
-pub fn run(args: &ShrinkArgs, format: Format) -> anyhow::Result<Conclusion> {
+pub fn run(args: &ShrinkArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
-    let mut whole = recorded(&args.run, "shrink")?;
-    let (checker, load) = refuted(&args.run, &whole.system)?;
-    files::make_room(&whole)?;
-    net::enter(&mut whole, false)?;
+    let mut whole = read_campaign(&args.run, "shrink")?;
+    let (checker, load) = failed_check(&args.run, &whole.system)?;
+    fd_limit::raise(&whole)?;
+    net::enter_namespace(&mut whole, false)?;
     if is_inside() {
         // Without the fault that needs the switch, nodes would be connected in another way.
-        whole.net = Net::Switch;
+        whole.net = NetKind::Switch;
     }
-    let mut before = Plan::of(&whole, whole.faults_of_run()?);
+    let mut before = ShrinkPlan::new(&whole, whole.load_schedule()?);
     if let Some(stopped) = load.map(|load| load + MARGIN)
         && stopped < before.time
     {
@@ -53,28 +53,28 @@ pub fn run(args: &ShrinkArgs, format: Format) -> anyhow::Result<Conclusion> {
     }
     // Only liveness is checked after the heal.
     before.last = before.last.filter(|_| checker == LIVENESS);
-    let is_order = matches!(whole.judge(), Judge::History(Oracle::Order(_)));
+    let is_order = matches!(whole.judge(), Judge::History(Checker::Order(_)));
     whole.stop_on_invalid |= is_order && checker == "linearizability";
     let out = folder::out_for(args.out.clone(), &args.run);
     // Resolve `latest` now, because new runs will change it.
-    let from = itself(&args.run);
+    let from = resolve_link(&args.run);
     let latest = out.join(LATEST);
-    let latest = latest.exists().then(|| itself(&latest));
+    let latest = latest.exists().then(|| resolve_link(&latest));
     let says = "ending with the smallest campaign so far";
-    let (interrupt, _runtime) = Interrupt::listen_alone(says)?;
+    let (interrupt, _runtime) = Interrupt::listen_blocking(says)?;
     let limit = args.time_limit;
     eprintln!("{}: the check {checker} failed; {before}", from.display());
     eprintln!(
         "looking for a smaller campaign that still fails, for at most {limit}; Ctrl-C keeps the smallest so far"
     );
-    let mut runs = Runs {
-        whole,
+    let mut runs = ShrinkRunner {
+        campaign: whole,
         out,
         checker,
         interrupt,
         began,
         limit: limit.0,
-        around: AROUND_LOAD,
+        overhead: RUN_OVERHEAD,
         failing: None,
         step: "the same again",
         before_step: (0, 0),
@@ -84,7 +84,7 @@ pub fn run(args: &ShrinkArgs, format: Format) -> anyhow::Result<Conclusion> {
         others: Vec::new(),
         refused: None,
     };
-    let tally = match search::smallest(&mut runs, before.clone(), args.tries) {
+    let tally = match search::find_smallest(&mut runs, before.clone(), args.tries) {
         Ok(found) => {
             let shrunk = runs.finish(from, before, found)?;
             output::emit(format, &shrunk, || shrunk.show())?;
@@ -98,21 +98,21 @@ pub fn run(args: &ShrinkArgs, format: Format) -> anyhow::Result<Conclusion> {
     if let Some(error) = runs.refused {
         return Err(error);
     }
-    let not_again = NotAgain {
+    let not_again = NotReproduced {
         run: from,
         tries: tally.runs,
     };
-    let reason = match runs.interrupt.is_asked() {
+    let reason = match runs.interrupt.is_set() {
         true => format!("interrupted before the check {} failed again", runs.checker),
         false => not_again.reason(&runs.checker, args),
     };
     let shown = format!("verdict: unknown: {reason}");
     let (verdict, time) = (Conclusion::Unknown, began.elapsed());
-    Answer::new("shrink", verdict, Some(reason), time, not_again).tell(format, |_| shown)
+    CliOutput::new("shrink", verdict, Some(reason), time, not_again).print(format, |_| shown)
 }
 
 /// The first checker that refuted a run, and the length of the load.
-fn refuted(run: &Path, system: &str) -> anyhow::Result<(String, Option<Duration>)> {
+fn failed_check(run: &Path, system: &str) -> anyhow::Result<(String, Option<Duration>)> {
     let (shown, program) = (shell_path(run), program::name());
     let file = run.join(VERDICT);
     let text = fs::read_to_string(&file).map_err(|error| {
@@ -141,15 +141,15 @@ fn refuted(run: &Path, system: &str) -> anyhow::Result<(String, Option<Duration>
 }
 
 /// Runs plans, and keeps the folders of failed runs as long as they may be needed.
-struct Runs {
-    whole: Campaign,
+struct ShrinkRunner {
+    campaign: Campaign,
     out: PathBuf,
     checker: String,
     interrupt: Interrupt,
     began: Instant,
     limit: Duration,
     /// The time of the last run besides its load.
-    around: Duration,
+    overhead: Duration,
     /// The time of the last failing run, which may have ended early.
     failing: Option<Duration>,
     step: &'static str,
@@ -157,48 +157,48 @@ struct Runs {
     before_step: (u32, usize),
     count: u32,
     /// The first failing run of the current plan.
-    failed: Option<Report>,
+    failed: Option<RunReport>,
     /// A run of each kept plan.
-    kept: Vec<Report>,
+    kept: Vec<RunReport>,
     /// A run for each other checker that reported a violation.
-    others: Vec<Report>,
+    others: Vec<RunReport>,
     refused: Option<anyhow::Error>,
 }
 
-impl Trials for Runs {
-    fn run(&mut self, plan: &Plan, spare: u32) -> Outcome {
-        let whole = plan.time + self.around;
+impl PlanRunner for ShrinkRunner {
+    fn run(&mut self, plan: &ShrinkPlan, spare: u32) -> PlanOutcome {
+        let whole = plan.time + self.overhead;
         let each = self.failing.map_or(whole, |failing| failing.min(whole));
         let needed = whole + each.saturating_mul(spare);
         let left = self.limit.saturating_sub(self.began.elapsed());
-        if self.interrupt.is_asked() || needed > left {
-            return Outcome::Over;
+        if self.interrupt.is_set() || needed > left {
+            return PlanOutcome::TimeUp;
         }
         let report = match self.execute(plan) {
             Ok(report) => report,
             Err(error) => {
-                if error.downcast_ref::<Usage>().is_none() {
+                if error.downcast_ref::<UsageError>().is_none() {
                     eprintln!("a run could not be finished, and does not count: {error:#}");
                 }
                 self.refused = Some(error);
-                return Outcome::Refused;
+                return PlanOutcome::Refused;
             }
         };
         self.count += 1;
         let load = report.phases.iter().find(|phase| phase.phase == "load");
         let load = Duration::from_secs_f64(load.map_or(0.0, |load| load.seconds));
         let took = Duration::from_secs_f64(report.seconds);
-        self.around = took.saturating_sub(load);
-        if refutes(&report, &self.checker) {
+        self.overhead = took.saturating_sub(load);
+        if has_failed(&report, &self.checker) {
             self.failing = Some(took);
             match self.failed {
                 None => self.failed = Some(report),
                 Some(_) => self.discard(&report),
             }
-            return Outcome::Fails(load);
+            return PlanOutcome::Fails(load);
         }
-        match report.first(Conclusion::Invalid).map(|it| it.checker) {
-            Some(other) if !self.others.iter().any(|known| refutes(known, other)) => {
+        match report.first_check(Conclusion::Invalid).map(|it| it.checker) {
+            Some(other) if !self.others.iter().any(|known| has_failed(known, other)) => {
                 let run = report.run.display();
                 eprintln!(
                     "  {run} failed the check {other} instead: a different finding, which is kept"
@@ -207,23 +207,23 @@ impl Trials for Runs {
             }
             _ => self.discard(&report),
         }
-        match self.interrupt.is_asked() {
-            true => Outcome::Over,
-            false => Outcome::Passes,
+        match self.interrupt.is_set() {
+            true => PlanOutcome::TimeUp,
+            false => PlanOutcome::Passes,
         }
     }
 
-    fn step(&mut self, name: &'static str) {
+    fn begin_step(&mut self, name: &'static str) {
         let (runs, kept) = self.before_step;
         if self.count > runs && self.kept.len() == kept {
             let runs = self.count - runs;
-            self.say(&format!("nothing smaller fails; runs: {runs}"));
+            self.print_step(&format!("nothing smaller fails; runs: {runs}"));
         }
         self.before_step = (self.count, self.kept.len());
         self.step = name;
     }
 
-    fn decided(&mut self, plan: &Plan, tally: Tally, kept: bool) {
+    fn on_decision(&mut self, plan: &ShrinkPlan, tally: FailRate, kept: bool) {
         let Some(report) = self.failed.take() else {
             return;
         };
@@ -231,32 +231,40 @@ impl Trials for Runs {
             return self.discard(&report);
         }
         self.kept.push(report);
-        self.say(&format!("{plan}; failed in {tally}"));
+        self.print_step(&format!("{plan}; failed in {tally}"));
     }
 }
 
-impl Runs {
+impl ShrinkRunner {
     /// Prints the result of a step, and the elapsed share of the time.
-    fn say(&self, what: &str) {
-        let (passed, limit) = (Human(self.began.elapsed()).to_string(), Time(self.limit));
+    fn print_step(&self, what: &str) {
+        let (passed, limit) = (
+            HumanTime(self.began.elapsed()).to_string(),
+            Time(self.limit),
+        );
         eprintln!("{passed:>8} of {limit}  {}: {what}", self.step);
     }
 
-    fn discard(&self, report: &Report) {
+    fn discard(&self, report: &RunReport) {
         folder::remove(&self.out, &report.run);
     }
 
-    fn execute(&self, plan: &Plan) -> anyhow::Result<Report> {
-        let (campaign, schedule) = plan.of_campaign(&self.whole)?;
+    fn execute(&self, plan: &ShrinkPlan) -> anyhow::Result<RunReport> {
+        let (campaign, schedule) = plan.apply_to(&self.campaign)?;
         let place = format!("{}, run {}", self.step, self.count + 1);
-        let progress = Progress::new(Instant::now(), Some(place));
+        let progress = RunProgress::new(Instant::now(), Some(place));
         let interrupt = self.interrupt.clone();
-        let run = execute::scheduled(&campaign, schedule, &self.out, false, interrupt, progress);
-        Ok(complete(run)??.0)
+        let run = execute::run_schedule(&campaign, schedule, &self.out, false, interrupt, progress);
+        Ok(block_on(run)??.0)
     }
 
     /// Keeps only the folder of the smallest run, and adds how often it fails.
-    fn finish(mut self, from: PathBuf, before: Plan, found: Found) -> anyhow::Result<Shrunk> {
+    fn finish(
+        mut self,
+        from: PathBuf,
+        before: ShrinkPlan,
+        found: SmallestPlan,
+    ) -> anyhow::Result<ShrinkReport> {
         let mut report = self.kept.swap_remove(found.number);
         let others = self.kept.iter().chain(&self.failed);
         others.for_each(|other| self.discard(other));
@@ -269,13 +277,13 @@ impl Runs {
         write(&file, &text)?;
         report.command = "shrink";
         let others = self.others.iter().filter_map(|other| {
-            Some(Other {
-                checker: other.first(Conclusion::Invalid)?.checker.to_owned(),
+            Some(OtherFinding {
+                checker: other.first_check(Conclusion::Invalid)?.checker.to_owned(),
                 run: other.run.clone(),
             })
         });
-        Ok(Shrunk {
-            shrunk: Summary {
+        Ok(ShrinkReport {
+            shrunk: ShrinkSummary {
                 from,
                 checker: self.checker,
                 tally,
@@ -291,7 +299,7 @@ impl Runs {
     }
 }
 
-fn refutes(report: &Report, checker: &str) -> bool {
+fn has_failed(report: &RunReport, checker: &str) -> bool {
     let mut checks = report.checks.iter();
     checks.any(|check| check.checker == checker && check.verdict == Conclusion::Invalid)
 }

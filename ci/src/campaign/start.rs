@@ -8,17 +8,17 @@ use tribunal_nemesis::loopback;
 use tribunal_nemesis::process::try_user;
 
 use super::Campaign;
+pub use super::adapter_check::run as try_out;
 use super::folder::{self, PATH, VERDICT};
-use super::progress::Progress;
+use super::progress::RunProgress;
 pub use super::shrink::run as shrink;
-pub use super::tryout::run as try_out;
 use super::{
-    OUT, ReplayArgs, RunArgs, SoakArgs, complete, execute, files, follow, net, recorded, series,
-    table,
+    OUT, ReplayArgs, RunArgs, SoakArgs, block_on, execute, fd_limit, net, path_replay,
+    read_campaign, report_text, series,
 };
 use crate::exit::Conclusion;
 use crate::interrupt::Interrupt;
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use crate::program;
 
 /// Whether this platform can run nodes.
@@ -36,11 +36,11 @@ pub fn lacking_user() -> Option<String> {
     try_user().err().map(|error| error.to_string())
 }
 
-pub fn run(args: RunArgs, format: Format) -> anyhow::Result<Conclusion> {
+pub fn run(args: RunArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
     let mut campaign = args.asked.campaign()?;
-    files::make_room(&campaign)?;
-    net::enter(&mut campaign, args.leave_running)?;
+    fd_limit::raise(&campaign)?;
+    net::enter_namespace(&mut campaign, args.leave_running)?;
     let out = &args.asked.out;
     if args.test_count == 1 {
         return run_and_show(&campaign, out, args.leave_running, format, began);
@@ -51,23 +51,23 @@ pub fn run(args: RunArgs, format: Format) -> anyhow::Result<Conclusion> {
     run_series(&campaign, out, (args.test_count, 1), format)
 }
 
-pub fn soak(args: &SoakArgs, format: Format) -> anyhow::Result<Conclusion> {
+pub fn soak(args: &SoakArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
     let options = args.asked.options()?;
     if args.shard.is_some() && !options.has("seed") {
         refuse!("--shard needs --seed, so that all machines count from the same one");
     }
     let mut campaign = Campaign::resolve(&options)?;
-    files::make_room(&campaign)?;
-    net::enter(&mut campaign, false)?;
-    let series = complete(async { series::soak(&campaign, args, listen()?).await })??;
+    fd_limit::raise(&campaign)?;
+    net::enter_namespace(&mut campaign, false)?;
+    let series = block_on(async { series::soak(&campaign, args, listen_for_interrupt()?).await })??;
     output::emit(format, &series, || series.own.show())?;
     if series.verdict == Conclusion::Valid {
-        campaign.note_what_shows()?;
+        campaign.print_bug_hint()?;
     }
     Ok(series.verdict)
 }
 
-pub fn replay(args: ReplayArgs, format: Format) -> anyhow::Result<Conclusion> {
+pub fn replay(args: ReplayArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
     if args.run.is_file() || args.run.join(PATH).is_file() {
         if args.times > 1 {
@@ -79,11 +79,11 @@ pub fn replay(args: ReplayArgs, format: Format) -> anyhow::Result<Conclusion> {
             true => args.out.unwrap_or_else(|| OUT.into()),
             false => folder::out_for(args.out, &args.run),
         };
-        return follow::run(&args.run, &out, format);
+        return path_replay::run(&args.run, &out, format);
     }
-    let mut campaign = recorded(&args.run, "replay")?;
-    files::make_room(&campaign)?;
-    net::enter(&mut campaign, false)?;
+    let mut campaign = read_campaign(&args.run, "replay")?;
+    fd_limit::raise(&campaign)?;
+    net::enter_namespace(&mut campaign, false)?;
     let out = folder::out_for(args.out.clone(), &args.run);
     let verdict = match args.times {
         1 => run_and_show(&campaign, &out, false, format, began)?,
@@ -91,7 +91,7 @@ pub fn replay(args: ReplayArgs, format: Format) -> anyhow::Result<Conclusion> {
     };
     let before = fs::read_to_string(args.run.join(VERDICT)).unwrap_or_default();
     let before: serde_json::Value = serde_json::from_str(&before).unwrap_or_default();
-    let may_refute = || Ok::<_, anyhow::Error>(campaign.promises(&campaign.faults_of_run()?));
+    let may_refute = || Ok::<_, anyhow::Error>(campaign.is_promised(&campaign.load_schedule()?));
     if before["verdict"] == "invalid" && verdict != Conclusion::Invalid && may_refute()? {
         let (run, program) = (output::shell_path(&args.run), program::name());
         eprintln!(
@@ -106,20 +106,20 @@ fn run_and_show(
     campaign: &Campaign,
     out: &Path,
     leave_running: bool,
-    format: Format,
+    format: OutputFormat,
     began: Instant,
 ) -> anyhow::Result<Conclusion> {
-    complete(async {
-        let mut interrupt = listen()?;
-        let progress = Progress::new(began, None);
+    block_on(async {
+        let mut interrupt = listen_for_interrupt()?;
+        let progress = RunProgress::new(began, None);
         let run = execute::run(campaign, out, leave_running, interrupt.clone(), progress);
         let (report, running) = run.await?;
-        output::emit(format, &report, || table::show(&report))?;
+        output::emit(format, &report, || report_text::show(&report))?;
         if report.verdict == Conclusion::Valid {
-            campaign.note_what_shows()?;
+            campaign.print_bug_hint()?;
         }
         if let Some(running) = running {
-            running.leave(&mut interrupt).await;
+            running.keep_running(&mut interrupt).await;
         }
         Ok(report.verdict)
     })?
@@ -129,14 +129,15 @@ fn run_series(
     campaign: &Campaign,
     out: &Path,
     times: (u32, u32),
-    format: Format,
+    format: OutputFormat,
 ) -> anyhow::Result<Conclusion> {
-    let series = complete(async { series::run(campaign, out, times, listen()?).await })??;
+    let series =
+        block_on(async { series::run(campaign, out, times, listen_for_interrupt()?).await })??;
     output::emit(format, &series, || series.own.show())?;
     Ok(series.verdict)
 }
 
-fn listen() -> anyhow::Result<Interrupt> {
+fn listen_for_interrupt() -> anyhow::Result<Interrupt> {
     let first = "healing, stopping and checking what was recorded";
     let second = "; `tribunal verify` checks the history";
     Interrupt::listen(first, second)

@@ -8,20 +8,20 @@ use serde_json::json;
 use tribunal_machine::NodeId;
 use tribunal_nemesis::FaultReport;
 use tribunal_runtime::systems::BuiltIn;
-use tribunal_runtime::trace::{Judged, TraceError};
+use tribunal_runtime::trace::{TraceError, TraceVerdict};
 
 use super::Campaign;
-use super::folder::{Folder, trace_of};
+use super::folder::{RunFolder, trace_of};
 use super::report::Check;
 use crate::exit::Conclusion;
-use crate::systems::By;
+use crate::systems::SystemSource;
 
-pub fn judge(system: &BuiltIn, nodes: u8, run: &Path) -> Result<Judged, TraceError> {
+pub fn judge(system: &BuiltIn, nodes: u8, run: &Path) -> Result<TraceVerdict, TraceError> {
     let traces = (1..=nodes).map(|node| (NodeId(node), trace_of(run, node)));
     system.judge_traces(&traces.collect::<BTreeMap<_, _>>())
 }
 
-pub fn conclude(judged: &Judged) -> (Conclusion, Option<String>) {
+pub fn verdict(judged: &TraceVerdict) -> (Conclusion, Option<String>) {
     if judged.violation.is_some() {
         return (Conclusion::Invalid, None);
     }
@@ -39,10 +39,10 @@ pub fn conclude(judged: &Judged) -> (Conclusion, Option<String>) {
 /// the data next to a node's journal.
 pub async fn check(
     campaign: &Campaign,
-    folder: &Folder,
+    folder: &RunFolder,
     faults: &[FaultReport],
 ) -> anyhow::Result<Option<Check>> {
-    let (By::Us(system), true) = (&campaign.known.by, campaign.trace) else {
+    let (SystemSource::BuiltIn(system), true) = (&campaign.known.source, campaign.trace) else {
         return Ok(None);
     };
     let (system, nodes, run) = (*system, campaign.nodes, folder.absolute().to_owned());
@@ -63,7 +63,7 @@ pub async fn check(
                 let witness = json!({ "explanation": shown });
                 return Ok(Some(Check::invalid("trace", about, witness, shown)));
             }
-            match (conclude(&judged), &judged.violation) {
+            match (verdict(&judged), &judged.violation) {
                 (_, Some(violation)) => {
                     let shown = format!("the machine and its runtime disagree: {violation}");
                     let witness = json!({ "explanation": shown, "violation": violation });

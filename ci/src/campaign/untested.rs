@@ -13,7 +13,7 @@ use crate::output::joined;
 
 /// A kind of fault, the nodes that it left out, and a sentence about them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Untested {
+pub struct CoverageGap {
     pub fault: FaultKind,
     pub nodes: Vec<String>,
     pub about: String,
@@ -21,7 +21,11 @@ pub struct Untested {
 
 /// Lists what was not reached. If the user chose the targets or the schedule, other nodes are left
 /// out on purpose.
-pub fn list(campaign: &Campaign, requested: &[FaultKind], faults: &[FaultReport]) -> Vec<Untested> {
+pub fn find_gaps(
+    campaign: &Campaign,
+    requested: &[FaultKind],
+    faults: &[FaultReport],
+) -> Vec<CoverageGap> {
     let is_chosen = campaign.draw.targets.is_some() || campaign.draw.shapes.is_some();
     if is_chosen || campaign.schedule.is_some() {
         return Vec::new();
@@ -29,20 +33,20 @@ pub fn list(campaign: &Campaign, requested: &[FaultKind], faults: &[FaultReport]
     let is_on_nodes =
         |kind: &&FaultKind| **kind == FaultKind::Partition || FaultKind::ON_NODES.contains(kind);
     let kinds = requested.iter().filter(is_on_nodes);
-    let mut workload = (campaign.workload().make)(campaign.workload_shape());
+    let mut workload = (campaign.workload().make)(campaign.load_params());
     let has_last_write = workload.write_to_fresh_key().is_some();
     kinds
-        .flat_map(|kind| of_kind(*kind, campaign.nodes, faults, has_last_write))
+        .flat_map(|kind| gaps_of(*kind, campaign.nodes, faults, has_last_write))
         .collect()
 }
 
 /// `has_last_write`: whether the workload has a write for the time right before a kill.
-fn of_kind(
+fn gaps_of(
     kind: FaultKind,
     nodes: u8,
     faults: &[FaultReport],
     has_last_write: bool,
-) -> Vec<Untested> {
+) -> Vec<CoverageGap> {
     let mine = faults.iter().filter(|it| it.fault == kind && it.effective);
     let mine: Vec<&FaultReport> = mine.collect();
     if mine.is_empty() {
@@ -73,7 +77,7 @@ fn of_kind(
     let untested = [(missed, never), (in_doubt, no_write)].into_iter();
     let untested = untested.filter(|(nodes, _)| !nodes.is_empty());
     untested
-        .map(|(nodes, about)| Untested {
+        .map(|(nodes, about)| CoverageGap {
             fault: kind,
             nodes,
             about,
@@ -133,7 +137,7 @@ mod tests {
             report("pause", &["n1", "n2", "n3"], json!({})),
         ];
         let about = |kind| {
-            let untested = of_kind(kind, 3, &faults, true).into_iter();
+            let untested = gaps_of(kind, 3, &faults, true).into_iter();
             untested.map(|it| it.about).collect::<Vec<_>>()
         };
         let no_write = "no acknowledged write preceded a kill of n2";

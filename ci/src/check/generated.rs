@@ -15,10 +15,10 @@ use tribunal_search::registry::System;
 use tribunal_search::search::Order;
 use tribunal_search::{CheckOptions, Limit, Report};
 
-use super::{BoundArgs, CheckArgs, Limits};
+use super::{BoundArgs, CheckArgs, LimitArgs};
 use crate::interrupt::Interrupt;
-use crate::progress::Line;
-use crate::units::grouped;
+use crate::progress::ProgressLine;
+use crate::units::with_commas;
 
 /// The states of a search in the first round. Each later round allows four times as many.
 const STATES: u64 = 50_000;
@@ -31,7 +31,7 @@ const FEATURES_MAX: usize = 4;
 
 /// What the generated searches covered.
 #[derive(Clone, Debug, Default, Serialize)]
-pub struct Generated {
+pub struct GeneratedStats {
     /// The searches that began.
     pub searches: u64,
     /// Those that visited all their states.
@@ -40,12 +40,12 @@ pub struct Generated {
     pub seconds: f64,
 }
 
-impl fmt::Display for Generated {
+impl fmt::Display for GeneratedStats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.searches == 0 {
             return f.write_str("nothing, since the other searches took all the time");
         }
-        let [searches, whole, states] = [self.searches, self.whole, self.states].map(grouped);
+        let [searches, whole, states] = [self.searches, self.whole, self.states].map(with_commas);
         write!(
             f,
             "{states} states of {searches} searches, {whole} of them to the end"
@@ -55,7 +55,7 @@ impl fmt::Display for Generated {
 
 /// Something that a search has and another lacks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Feature {
+enum SearchFeature {
     From(&'static str),
     /// One more of what is limited.
     More(Limit),
@@ -69,11 +69,11 @@ pub fn search(
     system: &dyn System,
     args: &CheckArgs,
     time: Duration,
-) -> anyhow::Result<(Generated, Option<(Report, String)>)> {
+) -> anyhow::Result<(GeneratedStats, Option<(Report, String)>)> {
     let first = "no further search begins";
-    let (interrupt, _runtime) = Interrupt::listen_alone(first)?;
-    let (mut line, began) = (Line::new(), Instant::now());
-    let mut all = Generated::default();
+    let (interrupt, _runtime) = Interrupt::listen_blocking(first)?;
+    let (mut line, began) = (ProgressLine::new(), Instant::now());
+    let mut all = GeneratedStats::default();
     let (starts, features) = (starts(system), features(system));
     let mut known = BTreeSet::new();
     let mut refuted = None;
@@ -81,7 +81,7 @@ pub fn search(
     'rounds: for round in 0.. {
         let most = STATES << (2 * round).min(20);
         let before = all.searches;
-        let searches = pairs(&starts, &features, FEATURES + round, round);
+        let searches = cover_pairs(&starts, &features, FEATURES + round, round);
         let mine = searches.into_iter().skip(part - 1).step_by(parts);
         for search in mine {
             if began.elapsed() >= time || interrupt.flow().is_break() {
@@ -91,7 +91,7 @@ pub fn search(
             if known.contains(&search) {
                 continue;
             }
-            let args = asked(system, args, &search);
+            let args = search_args(system, args, &search);
             let Ok(options) = args.options(system) else {
                 continue;
             };
@@ -104,7 +104,7 @@ pub fn search(
             let report = system.check(&options, &mut |progress| {
                 let now = progress.states_unique;
                 line.show(|| {
-                    let (states, passed) = (grouped(states + now), began.elapsed().as_secs());
+                    let (states, passed) = (with_commas(states + now), began.elapsed().as_secs());
                     let whole = time.as_secs();
                     format!("generated search {number}, {states} states in {passed} of {whole} s")
                 });
@@ -125,7 +125,7 @@ pub fn search(
                 known.insert(search);
             }
             if report.violated().next().is_some() {
-                refuted = Some((report, args.repeat("")));
+                refuted = Some((report, args.command_line("")));
                 break 'rounds;
             }
         }
@@ -139,14 +139,14 @@ pub fn search(
     Ok((all, refuted))
 }
 
-fn starts(system: &dyn System) -> Vec<Feature> {
+fn starts(system: &dyn System) -> Vec<SearchFeature> {
     let prefixes = system.prefixes().into_iter().map(|(name, _)| name);
     let all = [START].into_iter().chain(prefixes);
-    all.map(Feature::From).collect()
+    all.map(SearchFeature::From).collect()
 }
 
 /// Everything that the system accepts, each thing at its smallest.
-fn features(system: &dyn System) -> Vec<Feature> {
+fn features(system: &dyn System) -> Vec<SearchFeature> {
     let limits = Limit::ALL
         .into_iter()
         .filter(|limit| *limit != Limit::InFlight && system.lacks(*limit).is_none());
@@ -154,35 +154,43 @@ fn features(system: &dyn System) -> Vec<Feature> {
         let next = setting.default.saturating_add(1).min(setting.most);
         let others = BTreeSet::from([setting.least, next]);
         let others = others.into_iter().filter(|value| *value != setting.default);
-        others.map(|value| Feature::Set(setting.name, value))
+        others.map(|value| SearchFeature::Set(setting.name, value))
     });
-    let limits = limits.map(Feature::More);
-    limits.chain([Feature::Node]).chain(settings).collect()
+    let limits = limits.map(SearchFeature::More);
+    limits
+        .chain([SearchFeature::Node])
+        .chain(settings)
+        .collect()
 }
 
 /// Searches of a start and `size` features, in which every two features, and each feature and
 /// start, meet at least once. Another `turn` combines them in another order.
-fn pairs(starts: &[Feature], features: &[Feature], size: usize, turn: usize) -> Vec<Vec<Feature>> {
+fn cover_pairs(
+    starts: &[SearchFeature],
+    features: &[SearchFeature],
+    size: usize,
+    turn: usize,
+) -> Vec<Vec<SearchFeature>> {
     let size = size.min(FEATURES_MAX).min(features.len());
     let mut all = features.to_vec();
     all.rotate_left(turn * 5 % features.len().max(1));
-    let meet = |one: Feature, other: Feature| (one.min(other), one.max(other));
-    let among = |place: usize| all[place..].iter().map(move |other| (place, *other));
+    let meet = |one: SearchFeature, other: SearchFeature| (one.min(other), one.max(other));
+    let among = |index: usize| all[index..].iter().map(move |other| (index, *other));
     let two = (0..all.len())
         .flat_map(among)
-        .map(|(place, other)| meet(all[place], other));
+        .map(|(index, other)| meet(all[index], other));
     let with_start = starts
         .iter()
         .flat_map(|start| all.iter().map(|it| meet(*start, *it)));
-    let mut left: BTreeSet<(Feature, Feature)> = two.chain(with_start).collect();
+    let mut left: BTreeSet<(SearchFeature, SearchFeature)> = two.chain(with_start).collect();
     let mut searches = Vec::new();
     while let Some(&pair) = left.first() {
-        let new = |search: &[Feature], next: Feature| {
+        let new = |search: &[SearchFeature], next: SearchFeature| {
             let met = search.iter().map(|one| meet(*one, next));
             met.collect::<BTreeSet<_>>().intersection(&left).count()
         };
         let mut search = match pair {
-            (start @ Feature::From(_), other) => vec![start, other],
+            (start @ SearchFeature::From(_), other) => vec![start, other],
             (one, other) => {
                 let start = starts
                     .iter()
@@ -197,8 +205,8 @@ fn pairs(starts: &[Feature], features: &[Feature], size: usize, turn: usize) -> 
                 None => break,
             }
         }
-        for (place, one) in search.iter().enumerate() {
-            for other in &search[place + 1..] {
+        for (index, one) in search.iter().enumerate() {
+            for other in &search[index + 1..] {
                 left.remove(&meet(*one, *other));
             }
         }
@@ -210,12 +218,12 @@ fn pairs(starts: &[Feature], features: &[Feature], size: usize, turn: usize) -> 
 }
 
 /// The command line of a search.
-fn asked(system: &dyn System, args: &CheckArgs, search: &[Feature]) -> CheckArgs {
+fn search_args(system: &dyn System, args: &CheckArgs, search: &[SearchFeature]) -> CheckArgs {
     let usual = system.default_bounds();
     let mut bounds = BoundArgs {
         wide: false,
         nodes: None,
-        limits: Limits(Limit::ALL.into_iter().map(|limit| (limit, 0)).collect()),
+        limits: LimitArgs(Limit::ALL.into_iter().map(|limit| (limit, 0)).collect()),
         drift: None,
         set: Vec::new(),
     };
@@ -224,10 +232,10 @@ fn asked(system: &dyn System, args: &CheckArgs, search: &[Feature]) -> CheckArgs
     let mut from = None;
     for feature in search {
         match *feature {
-            Feature::From(start) => from = Some(start.to_owned()),
-            Feature::More(limit) => *limits.entry(limit).or_default() += 1,
-            Feature::Node => bounds.nodes = Some(bounds.nodes.unwrap_or(usual.nodes) + 1),
-            Feature::Set(name, value) => bounds.set.push((name.to_owned(), value)),
+            SearchFeature::From(start) => from = Some(start.to_owned()),
+            SearchFeature::More(limit) => *limits.entry(limit).or_default() += 1,
+            SearchFeature::Node => bounds.nodes = Some(bounds.nodes.unwrap_or(usual.nodes) + 1),
+            SearchFeature::Set(name, value) => bounds.set.push((name.to_owned(), value)),
         }
     }
     // A system need not do without more nodes than its own searches stop for good.
@@ -253,9 +261,10 @@ mod tests {
         let system = crate::systems::model("raft").unwrap();
         let (starts, features) = (starts(system.as_ref()), features(system.as_ref()));
         for round in 0..4 {
-            let searches = pairs(&starts, &features, FEATURES + round, round);
-            let meet = |one: &Feature, other: &Feature| {
-                let has = |search: &&Vec<Feature>| search.contains(one) && search.contains(other);
+            let searches = cover_pairs(&starts, &features, FEATURES + round, round);
+            let meet = |one: &SearchFeature, other: &SearchFeature| {
+                let has =
+                    |search: &&Vec<SearchFeature>| search.contains(one) && search.contains(other);
                 searches.iter().any(|search| has(&search))
             };
             for one in &features {
@@ -288,16 +297,16 @@ mod tests {
         let system = crate::systems::model("raft").unwrap();
         let args = command(&["raft"]);
         let search = [
-            Feature::From("elected"),
-            Feature::More(Limit::Crashes),
-            Feature::Set("pre-vote", 1),
+            SearchFeature::From("elected"),
+            SearchFeature::More(Limit::Crashes),
+            SearchFeature::Set("pre-vote", 1),
         ];
-        let args = asked(system.as_ref(), &args, &search);
+        let args = search_args(system.as_ref(), &args, &search);
         let bounds = args.options(system.as_ref()).unwrap().bounds;
         let some = |limit: &Limit| bounds.get(*limit) > 0;
         let some: Vec<Limit> = Limit::ALL.into_iter().filter(some).collect();
         assert_eq!(some, [Limit::Operations, Limit::Crashes]);
-        let command = args.repeat("");
+        let command = args.command_line("");
         assert!(
             command.contains("--from elected") && command.contains("--set pre-vote=1"),
             "{command}"

@@ -12,17 +12,17 @@ use tribunal_search::report::{
 };
 use tribunal_search::{Granularity, Limit, Report};
 
-use super::generated::Generated;
+use super::generated::GeneratedStats;
 use crate::exit::Conclusion;
-use crate::output::{self, Answer, joined, object};
+use crate::output::{self, CliOutput, joined, object};
 use crate::program;
-use crate::simulate::Seen;
-use crate::simulate::show::{self as simulate, Simulated};
-use crate::units::{Human, grouped, times};
+use crate::simulate::SimulationRun;
+use crate::simulate::show::{self as simulate, SimulateJson};
+use crate::units::{HumanTime, times, with_commas};
 
 /// The fields that only `check` has in its JSON.
 #[derive(Serialize)]
-pub struct Checked {
+pub struct CheckJson {
     system: &'static str,
     bug: Option<&'static str>,
     host: &'static str,
@@ -44,9 +44,9 @@ pub struct Checked {
     repeat: String,
     /// The seeds with which a whole check ends.
     #[serde(skip_serializing_if = "Option::is_none")]
-    simulated: Option<Answer<Simulated>>,
+    simulated: Option<CliOutput<SimulateJson>>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    generated: Option<Generated>,
+    generated: Option<GeneratedStats>,
     /// The command that continues after a limit ended the search.
     #[serde(skip_serializing_if = "Option::is_none")]
     go_on: Option<String>,
@@ -54,15 +54,19 @@ pub struct Checked {
 
 /// What a check found: its searches, and the seeds and the generated searches with which it may
 /// have ended.
-type Whole<'a> = (&'a Report, Option<&'a Seen>, Option<&'a Generated>);
+type CheckResults<'a> = (
+    &'a Report,
+    Option<&'a SimulationRun>,
+    Option<&'a GeneratedStats>,
+);
 
 /// What a simulation refutes counts like the rest.
-pub fn answer(
-    (report, seen, generated): Whole<'_>,
+pub fn to_json(
+    (report, seen, generated): CheckResults<'_>,
     repeat: &str,
     go_on: Option<&str>,
-) -> Answer<Checked> {
-    let objects = seen.and_then(Seen::objects);
+) -> CliOutput<CheckJson> {
+    let objects = seen.and_then(SimulationRun::objection);
     let refutes = seen.filter(|_| objects == Some(&Verdict::Invalid));
     let broken = refutes.iter().flat_map(|seen| &seen.report.properties);
     let broken = broken.filter(|property| property.result == PropertyResult::Violated);
@@ -71,7 +75,7 @@ pub fn answer(
     let properties = report.properties.iter().filter(is_other);
     let properties = properties.chain(broken.iter().copied());
     let bounds = report.bounds.iter();
-    let own = Checked {
+    let own = CheckJson {
         system: report.system,
         bug: report.bug,
         host: report.host.name(),
@@ -89,25 +93,25 @@ pub fn answer(
         collision_probability: report.collision_probability(),
         limits_hit: report.limits_hit.iter().map(|limit| limit.name()).collect(),
         coverage: coverage(actions(report), &report.properties),
-        properties: properties.map(property).collect(),
+        properties: properties.map(property_json).collect(),
         never_happened: report.never.iter().map(|limit| limit.name()).collect(),
-        profiles: report.profiles.iter().map(profile).collect(),
+        profiles: report.profiles.iter().map(profile_json).collect(),
         notes: notes(report),
         repeat: refutes.map_or(repeat, |seen| &seen.repeat).to_owned(),
-        simulated: seen.map(|seen| simulate::answer(&seen.report, &seen.repeat)),
+        simulated: seen.map(|seen| simulate::to_json(&seen.report, &seen.repeat)),
         generated: generated.cloned(),
         go_on: go_on.map(str::to_owned),
     };
     let time = report.time + seen.map_or(Duration::ZERO, |seen| seen.report.time);
-    judged("check", objects.unwrap_or(&report.verdict), time, own)
+    with_verdict("check", objects.unwrap_or(&report.verdict), time, own)
 }
 
-fn profile(profile: &ProfileReport) -> Value {
+fn profile_json(profile: &ProfileReport) -> Value {
     let bounds = profile.bounds.iter();
     json!({
         "name": profile.name,
         "from": profile.from,
-        "verdict": concluded(&profile.verdict),
+        "verdict": to_conclusion(&profile.verdict),
         "why": profile.why,
         "seconds": profile.time.as_secs_f64(),
         "states": { "generated": profile.states_generated, "unique": profile.states_unique },
@@ -117,7 +121,7 @@ fn profile(profile: &ProfileReport) -> Value {
 
 /// Notes on a user's own protocol that are no violations.
 fn notes(report: &Report) -> Vec<String> {
-    if !program::adds(report.system) || report.verdict != Verdict::Valid {
+    if !program::is_own(report.system) || report.verdict != Verdict::Valid {
         return Vec::new();
     }
     let unheeded = report.messages.iter().filter(|(_, reacts)| !reacts);
@@ -127,20 +131,20 @@ fn notes(report: &Report) -> Vec<String> {
     unheeded.map(note).collect()
 }
 
-pub(crate) fn judged<T>(
+pub(crate) fn with_verdict<T>(
     command: &'static str,
     verdict: &Verdict,
     time: Duration,
     own: T,
-) -> Answer<T> {
+) -> CliOutput<T> {
     let reason = match verdict {
         Verdict::Unknown(reason) => Some(reason.clone()),
         Verdict::Valid | Verdict::Invalid => None,
     };
-    Answer::new(command, concluded(verdict), reason, time, own)
+    CliOutput::new(command, to_conclusion(verdict), reason, time, own)
 }
 
-pub(crate) fn concluded(verdict: &Verdict) -> Conclusion {
+pub(crate) fn to_conclusion(verdict: &Verdict) -> Conclusion {
     match verdict {
         Verdict::Valid => Conclusion::Valid,
         Verdict::Invalid => Conclusion::Invalid,
@@ -168,7 +172,7 @@ pub(crate) fn coverage(
     })
 }
 
-pub(crate) fn property(property: &PropertyReport) -> Value {
+pub(crate) fn property_json(property: &PropertyReport) -> Value {
     let mut object = json!({
         "name": property.name,
         "kind": property.kind.word(),
@@ -180,13 +184,13 @@ pub(crate) fn property(property: &PropertyReport) -> Value {
         if let Some(hint) = &property.hint {
             object["hint"] = json!(hint);
         }
-        object["path"] = property.path.iter().map(step).collect();
+        object["path"] = property.path.iter().map(step_json).collect();
         object["script"] = json!(property.script);
     }
     object
 }
 
-fn step(step: &PathStep) -> Value {
+fn step_json(step: &PathStep) -> Value {
     json!({
         "step": step.number,
         "prefix": step.prefix,
@@ -196,50 +200,50 @@ fn step(step: &PathStep) -> Value {
 }
 
 /// The text for the terminal. With `picture`, it also says how to draw a violation.
-pub fn human((report, seen, generated): Whole<'_>, repeat: &str, picture: bool) -> String {
+pub fn to_text((report, seen, generated): CheckResults<'_>, repeat: &str, picture: bool) -> String {
     let mut text = format!("{}\n\n", title(report));
     if report.profiles.len() > 1 {
-        text += &table(profiles(report));
+        text += &table(profile_rows(report));
     }
-    let objects = seen.and_then(Seen::objects);
-    if let (Some(Verdict::Invalid), Some(Seen { report, repeat, .. })) = (objects, seen) {
+    let objects = seen.and_then(SimulationRun::objection);
+    if let (Some(Verdict::Invalid), Some(SimulationRun { report, repeat, .. })) = (objects, seen) {
         text += "No search refuted it, but a simulation of larger clusters did.\n\n";
-        return text + &simulate::human(report, repeat, picture);
+        return text + &simulate::to_text(report, repeat, picture);
     }
-    text += &table(properties(&report.properties, "states"));
-    text += &table(figures(report));
+    text += &table(property_rows(&report.properties, "states"));
+    text += &table(figure_rows(report));
     let mut rows = Builder::new();
-    happened(&mut rows, actions(report));
+    add_action_rows(&mut rows, actions(report));
     text += &table(rows);
     for property in report.violated() {
-        text += &path(property);
+        text += &path_text(property);
     }
     for note in notes(report) {
         text += &format!("note: {note}\n");
     }
     let (verdict, properties) = (objects.unwrap_or(&report.verdict), &report.properties);
-    let seeds = seen.map(|seen| simulate::covered(&seen.report));
+    let seeds = seen.map(|seen| simulate::describe_coverage(&seen.report));
     let seeds = seeds.map(|seeds| format!(", and {seeds} of larger clusters"));
-    let covered = covered(report) + &seeds.unwrap_or_default();
-    text += &ending(verdict, properties, &covered, repeat, picture);
+    let covered = describe_coverage(report) + &seeds.unwrap_or_default();
+    text += &footer(verdict, properties, &covered, repeat, picture);
     if let Some(generated) = generated {
         text += &format!("\ngenerated: {generated}");
     }
     if *verdict == Verdict::Valid {
-        text += &left_out(report);
+        text += &not_covered(report);
     }
     text
 }
 
-fn covered(report: &Report) -> String {
-    let states = grouped(report.states_unique);
+fn describe_coverage(report: &Report) -> String {
+    let states = with_commas(report.states_unique);
     match report.profiles.len() {
-        0 | 1 => within(&report.bounds, report.from, report.settings),
+        0 | 1 => describe_bounds(&report.bounds, report.from, report.settings),
         count => format!("all {states} states of {count} searches"),
     }
 }
 
-fn within(bounds: &[(&str, u64)], from: Option<&str>, settings: &[Setting]) -> String {
+fn describe_bounds(bounds: &[(&str, u64)], from: Option<&str>, settings: &[Setting]) -> String {
     let of = |name: &str| bounds.iter().find(|(known, _)| *known == name);
     let counted = |count: u64, one: &str, many: &str| match count {
         1 => format!("1 {one}"),
@@ -248,7 +252,7 @@ fn within(bounds: &[(&str, u64)], from: Option<&str>, settings: &[Setting]) -> S
     let nodes = counted(of("nodes").map_or(0, |(_, count)| *count), "node", "nodes");
     let some = Limit::ALL.into_iter().filter_map(|limit| {
         let (_, count) = of(limit.name()).filter(|(_, count)| *count > 0)?;
-        let (one, many) = spoken(limit);
+        let (one, many) = limit_nouns(limit);
         Some(counted(*count, one, many))
     });
     let some: Vec<String> = some.collect();
@@ -266,7 +270,7 @@ fn within(bounds: &[(&str, u64)], from: Option<&str>, settings: &[Setting]) -> S
 }
 
 /// The singular and the plural of an event that a limit counts.
-pub(super) fn spoken(limit: Limit) -> (&'static str, &'static str) {
+pub(super) fn limit_nouns(limit: Limit) -> (&'static str, &'static str) {
     match limit {
         Limit::Elections => ("election timeout", "election timeouts"),
         Limit::Timers => ("other timeout", "other timeouts"),
@@ -287,8 +291,8 @@ pub(super) fn spoken(limit: Limit) -> (&'static str, &'static str) {
 }
 
 /// The events and properties that a valid verdict does not cover.
-fn left_out(report: &Report) -> String {
-    let never = report.never.iter().map(|limit| spoken(*limit).1);
+fn not_covered(report: &Report) -> String {
+    let never = report.never.iter().map(|limit| limit_nouns(*limit).1);
     let untested = report.properties.iter().filter_map(|property| {
         (property.result == PropertyResult::NotTested).then_some(property.name)
     });
@@ -312,11 +316,11 @@ fn title(report: &Report) -> String {
         (0 | 1, None) => {}
         (count, _) => return format!("{title}: {count} searches"),
     }
-    format!("{title}: {}", bounds(&report.bounds, report.settings))
+    format!("{title}: {}", bounds_text(&report.bounds, report.settings))
 }
 
 /// The bounds of a search, without limits of 0 and settings with their default.
-pub(crate) fn bounds(bounds: &[(&str, u64)], settings: &[Setting]) -> String {
+pub(crate) fn bounds_text(bounds: &[(&str, u64)], settings: &[Setting]) -> String {
     let is_chosen = |(name, value): &&(&str, u64)| {
         let setting = settings.iter().find(|setting| setting.name == *name);
         *value != setting.map_or(0, |setting| setting.default.into())
@@ -326,14 +330,14 @@ pub(crate) fn bounds(bounds: &[(&str, u64)], settings: &[Setting]) -> String {
     joined(chosen, ", ").replace('_', "-")
 }
 
-fn profiles(report: &Report) -> Builder {
+fn profile_rows(report: &Report) -> Builder {
     let mut rows = Builder::new();
     for profile in &report.profiles {
-        let verdict = concluded(&profile.verdict).to_string();
-        let states = format!("{} states", grouped(profile.states_unique));
+        let verdict = to_conclusion(&profile.verdict).to_string();
+        let states = format!("{} states", with_commas(profile.states_unique));
         let why = profile.why.iter().map(|why| format!("{why}; "));
         let from = profile.from.map(|from| format!(", from {from}"));
-        let bounds = bounds(&profile.bounds, report.settings);
+        let bounds = bounds_text(&profile.bounds, report.settings);
         let about = why.collect::<String>() + &bounds + &from.unwrap_or_default();
         rows.push_record([profile.name, &verdict, &states, &about]);
     }
@@ -341,7 +345,7 @@ fn profiles(report: &Report) -> Builder {
 }
 
 /// The result of each property. Goals are counted in `reached_in`.
-pub(crate) fn properties(properties: &[PropertyReport], reached_in: &str) -> Builder {
+pub(crate) fn property_rows(properties: &[PropertyReport], reached_in: &str) -> Builder {
     let mut rows = Builder::new();
     for property in properties {
         let detail = match (property.kind, property.count) {
@@ -356,9 +360,11 @@ pub(crate) fn properties(properties: &[PropertyReport], reached_in: &str) -> Bui
                     }
             }
             (PropertyKind::Sometimes, Some(1)) => "in 1 seed".to_owned(),
-            (PropertyKind::Sometimes, Some(count)) => format!("in {} {reached_in}", grouped(count)),
+            (PropertyKind::Sometimes, Some(count)) => {
+                format!("in {} {reached_in}", with_commas(count))
+            }
             (PropertyKind::Always, Some(count)) if property.why.is_none() => {
-                format!("from {} {reached_in}", grouped(count))
+                format!("from {} {reached_in}", with_commas(count))
             }
             _ => property.why.clone().unwrap_or_default(),
         };
@@ -368,27 +374,30 @@ pub(crate) fn properties(properties: &[PropertyReport], reached_in: &str) -> Bui
     rows
 }
 
-fn figures(report: &Report) -> Builder {
+fn figure_rows(report: &Report) -> Builder {
     let mut rows = Builder::new();
     let mut row = |name: &str, value: String| rows.push_record([name.to_owned(), value]);
     let rate = report.states_unique as f64 / report.time.as_secs_f64().max(1e-9);
     let [rate, unique, all] =
-        [rate as u64, report.states_unique, report.states_generated].map(grouped);
+        [rate as u64, report.states_unique, report.states_generated].map(with_commas);
     row("states", format!("{unique} different, {all} generated"));
     if report.states_on_ways > 0 {
-        row("states on paths", grouped(report.states_on_ways));
+        row("states on paths", with_commas(report.states_on_ways));
     }
     row("longest path", format!("{} states", report.depth));
-    row("time", format!("{}, {rate} states/s", Human(report.time)));
+    row(
+        "time",
+        format!("{}, {rate} states/s", HumanTime(report.time)),
+    );
     if let Some(bytes) = report.memory_peak {
         row("memory", format!("{} MiB at most", bytes.div_ceil(1 << 20)));
     }
     let chance = report.collision_probability();
     let chance = format!("probability below {chance:.1e} that a state was skipped");
     row("collisions", chance);
-    let is_told =
+    let is_shown =
         |limit: &&Limit| report.profiles.len() > 1 || !report.bounds.contains(&(limit.name(), 0));
-    let hit = report.limits_hit.iter().filter(is_told);
+    let hit = report.limits_hit.iter().filter(is_shown);
     let hit = joined(hit.map(|limit| limit.name()), ", ").replace('_', "-");
     if !hit.is_empty() {
         row("bounds reached", hit);
@@ -396,7 +405,10 @@ fn figures(report: &Report) -> Builder {
     rows
 }
 
-pub(crate) fn happened(rows: &mut Builder, actions: impl Iterator<Item = (&'static str, u64)>) {
+pub(crate) fn add_action_rows(
+    rows: &mut Builder,
+    actions: impl Iterator<Item = (&'static str, u64)>,
+) {
     for (name, count) in actions.filter(|(_, count)| *count > 0) {
         rows.push_record([name.to_owned(), times(count)]);
     }
@@ -406,7 +418,7 @@ pub(crate) fn table(rows: Builder) -> String {
     format!("{}\n\n", output::table(rows))
 }
 
-pub(crate) fn path(property: &PropertyReport) -> String {
+pub(crate) fn path_text(property: &PropertyReport) -> String {
     let path = match property.is_shortest {
         true => "the shortest path",
         false => "a path",
@@ -431,7 +443,7 @@ pub(crate) fn path(property: &PropertyReport) -> String {
 
 /// The verdict, with the violated properties or missed goals, and the commands that show a
 /// violation again. With `picture`, also as a drawing.
-pub(crate) fn ending(
+pub(crate) fn footer(
     verdict: &Verdict,
     properties: &[PropertyReport],
     valid: &str,
@@ -482,12 +494,12 @@ mod tests {
             timeout: None,
             threads: 1,
         };
-        let seen = Seen {
+        let seen = SimulationRun {
             report: system.simulate(&options, &mut |_| Continue(())).unwrap(),
             repeat: "tribunal simulate raft --seeds 7".to_owned(),
             limit: Duration::from_secs(5),
         };
-        let answer = answer((&report, Some(&seen), None), "tribunal check raft", None);
+        let answer = to_json((&report, Some(&seen), None), "tribunal check raft", None);
         let answer = serde_json::to_value(answer).unwrap();
         assert_eq!(
             (&answer["verdict"], &answer["repeat"]),
@@ -502,7 +514,7 @@ mod tests {
                 .count()
                 == 1
         );
-        let text = human((&report, Some(&seen), None), "tribunal check raft", false);
+        let text = to_text((&report, Some(&seen), None), "tribunal check raft", false);
         assert!(
             text.ends_with("again:   tribunal simulate raft --seeds 7"),
             "{text}"

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::campaign::folder::CAMPAIGN;
 use crate::exit::usage;
 use crate::output::{self, shell_path};
-use crate::summary::{Row, Summary};
+use crate::summary::{ResultRow, ResultSummary};
 use crate::units::unix_ms;
 
 const FORMAT: u32 = 1;
@@ -20,7 +20,7 @@ const ENDING: &str = ".part.json";
 
 /// The results of one part of a suite, a soak or a check, or of a whole one.
 #[derive(Serialize, Deserialize)]
-pub struct Part<S = Summary> {
+pub struct ShardResult<S = ResultSummary> {
     pub format: u32,
     /// The command that was split, such as `suite trial.toml`.
     pub of: String,
@@ -40,14 +40,14 @@ pub struct Part<S = Summary> {
     #[serde(flatten)]
     pub summary: S,
     /// Valid results by name. A soak only counts its valid runs.
-    pub valid: Vec<Row>,
+    pub valid: Vec<ResultRow>,
 }
 
-impl<S: Serialize> Part<S> {
+impl<S: Serialize> ShardResult<S> {
     pub fn new(of: String, plan: impl Hash, shard: Option<(usize, usize)>, summary: S) -> Self {
         let mut hasher = DefaultHasher::new();
         (env!("CARGO_PKG_VERSION"), plan).hash(&mut hasher);
-        Part {
+        ShardResult {
             format: FORMAT,
             of,
             plan: format!("{:016x}", hasher.finish()),
@@ -65,7 +65,7 @@ impl<S: Serialize> Part<S> {
 
     /// Writes it to a folder, and replaces an earlier result of the same part. A command does so when
     /// it begins, too: if it is killed, nobody takes the earlier result for its own.
-    pub fn keep(&self, folder: &Path) -> anyhow::Result<()> {
+    pub fn save(&self, folder: &Path) -> anyhow::Result<()> {
         let letter = |letter: char| match letter.is_alphanumeric() {
             true => letter,
             false => '-',
@@ -75,19 +75,19 @@ impl<S: Serialize> Part<S> {
         let file = folder.join(format!("{of}-{plan}-{number}-of-{count}{ENDING}"));
         let text = serde_json::to_string(self)?;
         fs::create_dir_all(folder).with_context(|| format!("create {}", folder.display()))?;
-        output::write_whole(&file, &text).with_context(|| format!("write {}", file.display()))
+        output::write_atomic(&file, &text).with_context(|| format!("write {}", file.display()))
     }
 }
 
 /// A part with its file.
-pub type Found = (PathBuf, Part);
+pub type ShardFile = (PathBuf, ShardResult);
 
 /// All parts in these folders, and what could not be read.
-pub fn read_all(folders: &[PathBuf]) -> anyhow::Result<(Vec<Found>, Vec<String>)> {
+pub fn read_all(folders: &[PathBuf]) -> anyhow::Result<(Vec<ShardFile>, Vec<String>)> {
     let (mut parts, mut problems, mut known) = (Vec::new(), Vec::new(), BTreeSet::new());
     for folder in folders {
         let (mut files, shown) = (Vec::new(), folder.display());
-        if let Err(error) = search(folder, &mut files) {
+        if let Err(error) = find_files(folder, &mut files) {
             problems.push(format!("cannot read {shown}: {error}"));
         } else if files.is_empty() {
             problems.push(format!("{shown} has no results"));
@@ -112,7 +112,7 @@ pub fn read_all(folders: &[PathBuf]) -> anyhow::Result<(Vec<Found>, Vec<String>)
     Ok((parts, problems))
 }
 
-fn search(folder: &Path, files: &mut Vec<PathBuf>) -> std::io::Result<()> {
+fn find_files(folder: &Path, files: &mut Vec<PathBuf>) -> std::io::Result<()> {
     if folder.is_file() {
         files.push(folder.to_owned());
         return Ok(());
@@ -121,7 +121,7 @@ fn search(folder: &Path, files: &mut Vec<PathBuf>) -> std::io::Result<()> {
         let path = entry?.path();
         // Thousands of runs have nothing to find.
         if path.is_dir() && !path.is_symlink() && !path.join(CAMPAIGN).exists() {
-            search(&path, files)?;
+            find_files(&path, files)?;
         } else if path.to_string_lossy().ends_with(ENDING) {
             files.push(path);
         }
@@ -129,10 +129,10 @@ fn search(folder: &Path, files: &mut Vec<PathBuf>) -> std::io::Result<()> {
     Ok(())
 }
 
-fn read(file: &Path) -> anyhow::Result<Part> {
+fn read(file: &Path) -> anyhow::Result<ShardResult> {
     let shown = file.display();
     let text = fs::read_to_string(file).map_err(|error| usage(format!("{shown}: {error}")))?;
-    let part: Result<Part, _> = serde_json::from_str(&text);
+    let part: Result<ShardResult, _> = serde_json::from_str(&text);
     let mut part = part.map_err(|error| {
         let (line, column) = (error.line(), error.column());
         usage(format!(

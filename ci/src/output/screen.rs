@@ -10,12 +10,12 @@ use tabled::settings::object::Columns;
 use tabled::settings::peaker::{Peaker, PriorityMax};
 use tabled::settings::{Format, Padding, Style, Width};
 use terminal_size::terminal_size_of;
-use tribunal_histories::shown::plain;
+use tribunal_histories::escape::plain;
 
 use crate::program;
 
 /// The width of a drawing in a file.
-const USUAL: usize = 120;
+const DEFAULT_WIDTH: usize = 120;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Screen {
@@ -48,7 +48,7 @@ impl Screen {
     }
 
     /// Prepares a text for output.
-    pub fn dress(screen: Option<Screen>, text: &str) -> String {
+    pub fn render(screen: Option<Screen>, text: &str) -> String {
         let text = plain(text);
         let Some(Screen { width, has_colours }) = screen else {
             return text.into_owned();
@@ -57,12 +57,14 @@ impl Screen {
         let mut fitting = Vec::new();
         for part in lines.chunk_by(|one, other| is_lane(one) == is_lane(other)) {
             match is_lane(part[0]) {
-                true => fitting.extend(panels(part, width)),
-                false => fitting.extend(part.iter().flat_map(|line| folded(line, width))),
+                true => fitting.extend(split_panels(part, width)),
+                false => fitting.extend(part.iter().flat_map(|line| wrap_line(line, width))),
             }
         }
         if has_colours {
-            fitting.iter_mut().for_each(|line| *line = coloured(line));
+            fitting
+                .iter_mut()
+                .for_each(|line| *line = colour_verdicts(line));
         }
         fitting.join("\n")
     }
@@ -76,22 +78,22 @@ pub fn is_lane(line: &str) -> bool {
 
 /// The width for drawings on stdout.
 pub fn width() -> usize {
-    Screen::of_stdout().map_or(USUAL, |screen| screen.width)
+    Screen::of_stdout().map_or(DEFAULT_WIDTH, |screen| screen.width)
 }
 
 /// Formats rows as a table without lines.
 pub fn table(rows: Builder) -> String {
-    fitted(rows.build())
+    fit_table(rows.build())
 }
 
 /// Formats a table with its own settings.
-pub fn fitted(table: Table) -> String {
+pub fn fit_table(table: Table) -> String {
     let width = Screen::of_stdout().map_or(usize::MAX, |screen| screen.width);
-    fitted_to(table, width)
+    fit_to_width(table, width)
 }
 
 /// Wraps columns between words. If that is not enough, breaks the longest words, such as paths.
-fn fitted_to(mut table: Table, width: usize) -> String {
+fn fit_to_width(mut table: Table, width: usize) -> String {
     let mut longest = vec![0; table.count_columns()];
     let shown = Format::positioned(|cell, at| {
         let cell = plain(cell).into_owned();
@@ -112,11 +114,11 @@ fn fitted_to(mut table: Table, width: usize) -> String {
     if let Some(column) = widest.filter(|_| all > width) {
         let room = longest[column].saturating_sub(all - width).max(10);
         longest[column] = room;
-        let parts = Format::content(|cell| parted(cell, room));
+        let parts = Format::content(|cell| break_words(cell, room));
         table.modify(Columns::one(column), parts);
     }
     let fit = Width::wrap(width).keep_words(true);
-    table.with(fit.priority(Words(longest)));
+    table.with(fit.priority(LongestWords(longest)));
     // Wrapping can leave a space at the beginning of a line.
     let trimmed = Format::content(|cell| cell.replace("\n ", "\n"));
     table.with(trimmed);
@@ -124,7 +126,7 @@ fn fitted_to(mut table: Table, width: usize) -> String {
 }
 
 /// Inserts spaces into long words, after `/` and `-`.
-fn parted(text: &str, width: usize) -> String {
+fn break_words(text: &str, width: usize) -> String {
     let (mut parts, mut length) = (String::new(), 0);
     for part in text.split_inclusive([' ', '/', '-']) {
         let more = part.chars().count();
@@ -139,9 +141,9 @@ fn parted(text: &str, width: usize) -> String {
 }
 
 /// The longest word of each column. A column becomes narrower than that only after all others.
-struct Words(Vec<usize>);
+struct LongestWords(Vec<usize>);
 
-impl Peaker for Words {
+impl Peaker for LongestWords {
     fn peak(&mut self, least: &[usize], widths: &[usize]) -> Option<usize> {
         // One more for the gap.
         let words: Vec<usize> = self.0.iter().map(|word| word + 1).collect();
@@ -152,11 +154,11 @@ impl Peaker for Words {
 }
 
 /// Wraps a line, with a hanging indent. Lines with a command stay whole.
-pub fn folded(line: &str, width: usize) -> Vec<String> {
-    if line.chars().count() <= width || is_typed(line) {
+pub fn wrap_line(line: &str, width: usize) -> Vec<String> {
+    if line.chars().count() <= width || is_command(line) {
         return vec![line.to_owned()];
     }
-    let before = hanging(line, width);
+    let before = hanging_indent(line, width);
     let (mut lines, mut now) = (Vec::new(), String::new());
     for word in words(line) {
         let length = now.chars().count();
@@ -172,14 +174,14 @@ pub fn folded(line: &str, width: usize) -> Vec<String> {
 }
 
 /// The indent of the following lines: the last column, as after `note:    `, or the first word.
-fn hanging(line: &str, width: usize) -> usize {
+fn hanging_indent(line: &str, width: usize) -> usize {
     let head: String = line.chars().take(width / 2).collect();
     let gap = head.rfind("  ").map(|at| head[..at].chars().count() + 2);
     gap.unwrap_or(head.len() - head.trim_start().len())
 }
 
 /// Whether a line is a command to copy, which must stay whole.
-fn is_typed(line: &str) -> bool {
+fn is_command(line: &str) -> bool {
     const LABELS: [&str; 7] = [
         "again:", "go on:", "next:", "page:", "picture:", "run:", "try it:",
     ];
@@ -206,7 +208,7 @@ fn words(line: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Splits lanes of operations into panels that fit, one below the other. Omits empty lanes.
-fn panels(lanes: &[&str], width: usize) -> Vec<String> {
+fn split_panels(lanes: &[&str], width: usize) -> Vec<String> {
     let lines: Vec<Vec<char>> = lanes.iter().map(|lane| lane.chars().collect()).collect();
     let longest = lines.iter().map(Vec::len).max().unwrap_or(0);
     let drawn = |line: &Vec<char>| line.iter().position(|letter| "[=".contains(*letter));
@@ -219,7 +221,7 @@ fn panels(lanes: &[&str], width: usize) -> Vec<String> {
         let most = from + width - names;
         // Cut between bars if the line stays at least half full, otherwise inside long ones.
         let least = from + (width - names) / 2;
-        let parts = |at: usize, by| lines.iter().all(|line| is_parted(line, at, by));
+        let parts = |at: usize, by| lines.iter().all(|line| can_split(line, at, by));
         let find = |by| (least..=most).rev().find(|at| parts(*at, by));
         let until = find("=").or_else(|| find("=-")).unwrap_or(most);
         if from > names {
@@ -238,7 +240,7 @@ fn panels(lanes: &[&str], width: usize) -> Vec<String> {
 }
 
 /// Whether a lane can be cut here: between two bars, or inside one drawn with these characters.
-fn is_parted(line: &[char], at: usize, drawn: &str) -> bool {
+fn can_split(line: &[char], at: usize, drawn: &str) -> bool {
     let (Some(before), Some(after)) = (line.get(at - 1), line.get(at)) else {
         return true;
     };
@@ -248,7 +250,7 @@ fn is_parted(line: &[char], at: usize, drawn: &str) -> bool {
 }
 
 /// Colours the verdicts in a line: in a cell of their own, or after `verdict:`.
-fn coloured(line: &str) -> String {
+fn colour_verdicts(line: &str) -> String {
     const COLOURS: [(&str, &str); 5] = [
         ("valid", "32"),
         ("invalid", "31"),
@@ -290,7 +292,7 @@ mod tests {
             width,
             has_colours: false,
         };
-        Screen::dress(Some(screen), text)
+        Screen::render(Some(screen), text)
     }
 
     #[test]
@@ -339,12 +341,12 @@ mod tests {
         };
         let long = ["an unbreakable", "list of several short words", "1.5 ms"];
         assert_eq!(
-            fitted_to(table(long), 34),
+            fit_to_width(table(long), 34),
             " an           list of      1.5 ms\n unbreakable  several            \n              short words        "
         );
         let path = ["runs/raft-0001-seed42", "strict-serializable", "1.5 ms"];
         assert_eq!(
-            fitted_to(table(path), 42),
+            fit_to_width(table(path), 42),
             " runs/raft-   strict-serializable  1.5 ms\n 0001-seed42                             "
         );
     }
@@ -362,14 +364,14 @@ mod tests {
                 "a valid run of unknown: kind",
             ),
         ] {
-            assert_eq!(coloured(line), wanted);
+            assert_eq!(colour_verdicts(line), wanted);
         }
     }
 
     #[test]
     fn a_file_has_neither_colour_nor_escape_sequences() {
         let text = format!("verdict: valid {}\x1b[31m", "x ".repeat(100));
-        let left = Screen::dress(None, &text);
+        let left = Screen::render(None, &text);
         assert_eq!(left, text.replace('\x1b', "\\u001b"));
     }
 }

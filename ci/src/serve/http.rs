@@ -8,10 +8,10 @@ use std::time::Duration;
 const HEAD_MAX: u64 = 64 << 10;
 
 /// The timeout for a silent client.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, PartialEq, Eq)]
-pub struct Request {
+pub struct HttpRequest {
     pub method: String,
     /// Without `?` and `#`.
     pub path: String,
@@ -19,45 +19,46 @@ pub struct Request {
     pub host: Option<String>,
 }
 
-pub struct Answer {
+pub struct Response {
     status: u16,
     headers: Vec<(&'static str, String)>,
-    body: Body,
+    body: ResponseBody,
 }
 
-enum Body {
+enum ResponseBody {
     Text(String),
     File(File),
 }
 
-impl Answer {
-    pub fn text(text: String, kind: &str) -> Answer {
-        Answer::new(Body::Text(text)).with("Content-Type", &format!("{kind}; charset=utf-8"))
+impl Response {
+    pub fn text(text: String, kind: &str) -> Response {
+        Response::new(ResponseBody::Text(text))
+            .header("Content-Type", &format!("{kind}; charset=utf-8"))
     }
 
-    pub fn file(file: File, kind: &str) -> Answer {
-        Answer::new(Body::File(file)).with("Content-Type", kind)
+    pub fn file(file: File, kind: &str) -> Response {
+        Response::new(ResponseBody::File(file)).header("Content-Type", kind)
     }
 
-    pub fn refused(status: u16, why: &str) -> Answer {
-        let answer = Answer::text(format!("{why}\n"), "text/plain");
-        Answer { status, ..answer }
+    pub fn error(status: u16, why: &str) -> Response {
+        let answer = Response::text(format!("{why}\n"), "text/plain");
+        Response { status, ..answer }
     }
 
-    fn new(body: Body) -> Answer {
+    fn new(body: ResponseBody) -> Response {
         let headers = vec![
             ("Cache-Control", "no-store".to_owned()),
             ("X-Content-Type-Options", "nosniff".to_owned()),
             ("Connection", "close".to_owned()),
         ];
-        Answer {
+        Response {
             status: 200,
             headers,
             body,
         }
     }
 
-    pub fn with(mut self, name: &'static str, value: &str) -> Answer {
+    pub fn header(mut self, name: &'static str, value: &str) -> Response {
         // A newline in the value could add another header.
         self.headers.push((name, value.replace(['\r', '\n'], "")));
         self
@@ -65,10 +66,10 @@ impl Answer {
 
     fn write(self, mut to: &TcpStream, has_body: bool) -> io::Result<()> {
         let length = match &self.body {
-            Body::Text(text) => text.len() as u64,
-            Body::File(file) => file.metadata()?.len(),
+            ResponseBody::Text(text) => text.len() as u64,
+            ResponseBody::File(file) => file.metadata()?.len(),
         };
-        let mut head = format!("HTTP/1.1 {} {}\r\n", self.status, reason(self.status));
+        let mut head = format!("HTTP/1.1 {} {}\r\n", self.status, status_text(self.status));
         for (name, value) in &self.headers {
             head += &format!("{name}: {value}\r\n");
         }
@@ -76,14 +77,14 @@ impl Answer {
         to.write_all(head.as_bytes())?;
         match self.body {
             _ if !has_body => Ok(()),
-            Body::Text(text) => to.write_all(text.as_bytes()),
+            ResponseBody::Text(text) => to.write_all(text.as_bytes()),
             // The file may grow in the meantime.
-            Body::File(file) => io::copy(&mut file.take(length), &mut to).map(drop),
+            ResponseBody::File(file) => io::copy(&mut file.take(length), &mut to).map(drop),
         }
     }
 }
 
-fn reason(status: u16) -> &'static str {
+fn status_text(status: u16) -> &'static str {
     match status {
         200 => "OK",
         301 => "Moved Permanently",
@@ -96,10 +97,10 @@ fn reason(status: u16) -> &'static str {
     }
 }
 
-pub fn serve(stream: &TcpStream, answer: impl FnOnce(&Request) -> Answer) -> io::Result<()> {
-    stream.set_read_timeout(Some(PATIENCE))?;
-    stream.set_write_timeout(Some(PATIENCE))?;
-    let (answer, has_body) = match read(stream)? {
+pub fn serve(stream: &TcpStream, answer: impl FnOnce(&HttpRequest) -> Response) -> io::Result<()> {
+    stream.set_read_timeout(Some(TIMEOUT))?;
+    stream.set_write_timeout(Some(TIMEOUT))?;
+    let (answer, has_body) = match read_request(stream)? {
         Ok(request) => (answer(&request), request.method != "HEAD"),
         Err(refused) => (refused, true),
     };
@@ -110,7 +111,7 @@ pub fn serve(stream: &TcpStream, answer: impl FnOnce(&Request) -> Answer) -> io:
 }
 
 /// Reads the head of a request, or returns the answer that refuses it.
-fn read(from: impl Read) -> io::Result<Result<Request, Answer>> {
+fn read_request(from: impl Read) -> io::Result<Result<HttpRequest, Response>> {
     let mut head = BufReader::new(from.take(HEAD_MAX));
     let mut next = || {
         let mut line = Vec::new();
@@ -131,16 +132,16 @@ fn read(from: impl Read) -> io::Result<Result<Request, Answer>> {
         line = next()?;
         if line.is_none() {
             let why = "expected the whole head of a request, of at most 64 KiB";
-            return Ok(Err(Answer::refused(431, why)));
+            return Ok(Err(Response::error(431, why)));
         }
     }
     let first = first.unwrap_or_default();
     let mut words = first.split(' ');
     let (Some(method), Some(address)) = (words.next(), words.next()) else {
-        return Ok(Err(Answer::refused(400, "expected a request of HTTP")));
+        return Ok(Err(Response::error(400, "expected a request of HTTP")));
     };
     let path = address.split(['?', '#']).next().unwrap_or_default();
-    Ok(Ok(Request {
+    Ok(Ok(HttpRequest {
         method: method.to_owned(),
         path: path.to_owned(),
         host,
@@ -153,9 +154,13 @@ mod tests {
 
     #[test]
     fn a_head_is_read_up_to_a_limit() {
-        let read = |text: &str| read(text.as_bytes()).unwrap().map_err(|it| it.status);
+        let read = |text: &str| {
+            read_request(text.as_bytes())
+                .unwrap()
+                .map_err(|it| it.status)
+        };
         let request = read("GET /run/a?b#c HTTP/1.1\r\nA: b\r\nhost: localhost:1\r\n\r\n");
-        let wanted = Request {
+        let wanted = HttpRequest {
             method: "GET".to_owned(),
             path: "/run/a".to_owned(),
             host: Some("localhost:1".to_owned()),

@@ -9,7 +9,7 @@ use serde::Serialize;
 use tribunal_histories::{Event, Kind, Process, Value};
 
 use crate::output::joined;
-use crate::picture::bars;
+use crate::run_report::sparkline;
 
 /// The amount to read at once, so that a long history does not block the page.
 const BYTES_MAX: u64 = 16 << 20;
@@ -18,7 +18,7 @@ const BYTES_MAX: u64 = 16 << 20;
 const SECONDS: u64 = 60;
 
 #[derive(Clone, Debug, Default, Serialize)]
-pub struct Live {
+pub struct LiveProgress {
     #[serde(skip)]
     read: u64,
     pub ok: u64,
@@ -36,9 +36,9 @@ pub struct Live {
     recent: BTreeMap<u64, (u32, u64)>,
 }
 
-impl Live {
+impl LiveProgress {
     /// Reads the new events. An incomplete line waits for the next call.
-    pub fn read_on(&mut self, path: &Path) {
+    pub fn read_more(&mut self, path: &Path) {
         let Ok(mut file) = File::open(path) else {
             return;
         };
@@ -64,7 +64,7 @@ impl Live {
                 _ => "",
             };
             match edge {
-                "begin" => self.open.push((event.fault, named(event))),
+                "begin" => self.open.push((event.fault, fault_label(event))),
                 _ => self.open.retain(|(fault, _)| *fault != event.fault),
             }
             return;
@@ -72,7 +72,7 @@ impl Live {
         if let Process::Client(process) = event.process {
             match event.kind {
                 Kind::Invoke => drop(self.begun.insert(process, event.time)),
-                _ => self.end(event, process),
+                _ => self.on_completion(event, process),
             }
         }
         match event.kind {
@@ -83,7 +83,7 @@ impl Live {
         }
     }
 
-    fn end(&mut self, event: &Event, process: u64) {
+    fn on_completion(&mut self, event: &Event, process: u64) {
         let second = event.time / 1_000_000_000;
         let begun = self.begun.remove(&process).unwrap_or(event.time);
         if event.kind == Kind::Ok {
@@ -95,7 +95,7 @@ impl Live {
     }
 
     /// Rate and latency over the last minute, as two lines of block characters.
-    pub fn drawing(&self) -> String {
+    pub fn chart(&self) -> String {
         let now = self.seconds as u64;
         let seconds = (now + 1).saturating_sub(SECONDS)..=now;
         let all = seconds.map(|at| self.recent.get(&at).copied().unwrap_or_default());
@@ -105,16 +105,16 @@ impl Live {
         let most = |values: &[f64]| values.iter().copied().fold(0.0, f64::max);
         format!(
             "ok/s  {}  up to {:.0}\nmean  {}  up to {:.1} ms",
-            bars(&rates),
+            sparkline(&rates),
             most(&rates),
-            bars(&latencies),
+            sparkline(&latencies),
             most(&latencies)
         )
     }
 
     /// The progress in words. For a finished run, it includes the faults that were active at its
     /// end.
-    pub fn say(&self, is_running: bool) -> String {
+    pub fn summary(&self, is_running: bool) -> String {
         let counts = format!("{} ok, {} fail, {} info", self.ok, self.fail, self.info);
         if self.open.is_empty() {
             return counts;
@@ -126,7 +126,7 @@ impl Live {
 }
 
 /// A fault with its targets: `kill n1 n3`.
-fn named(event: &Event) -> String {
+fn fault_label(event: &Event) -> String {
     let targets = match event.field("targets") {
         Some(Value::List(targets)) => &targets[..],
         _ => &[],
@@ -150,13 +150,13 @@ mod tests {
             );
             serde_json::from_str::<Event>(&line).unwrap()
         };
-        let mut live = Live::default();
+        let mut live = LiveProgress::default();
         live.add(&event("begin"));
-        assert_eq!(live.say(true), "0 ok, 0 fail, 0 info; now: kill n1 n3");
+        assert_eq!(live.summary(true), "0 ok, 0 fail, 0 info; now: kill n1 n3");
         let ended = "0 ok, 0 fail, 0 info; ended during: kill n1 n3";
-        assert_eq!(live.say(false), ended);
+        assert_eq!(live.summary(false), ended);
         live.add(&event("end"));
-        assert_eq!(live.say(true), "0 ok, 0 fail, 0 info");
+        assert_eq!(live.summary(true), "0 ok, 0 fail, 0 info");
     }
 
     #[test]
@@ -165,7 +165,7 @@ mod tests {
             time: time * 1_000_000,
             ..Event::new(Process::Client(1), kind, "read", Value::Null)
         };
-        let mut live = Live::default();
+        let mut live = LiveProgress::default();
         for second in 0..100 {
             let took = if second == 98 { 80 } else { 10 };
             live.add(&event(second * 1_000, Kind::Invoke));
@@ -176,6 +176,6 @@ mod tests {
             "ok/s  {}  up to 1\nmean  {slow}  up to 80.0 ms",
             "█".repeat(60)
         );
-        assert_eq!(live.drawing(), drawing);
+        assert_eq!(live.chart(), drawing);
     }
 }

@@ -8,20 +8,20 @@ use std::time::SystemTime;
 use serde::Serialize;
 use serde_json::Value as Json;
 
-use super::live::Live;
+use super::live::LiveProgress;
 use crate::campaign::folder::{CAMPAIGN, HISTORY, PAGE, VERDICT};
-use crate::picture::REPORT;
+use crate::run_report::REPORT;
 
 #[derive(Default)]
-pub struct Runs {
+pub struct RunIndex {
     root: PathBuf,
     /// Verdicts by run, cached until the file changes.
-    judged: BTreeMap<String, (Option<SystemTime>, Run)>,
-    going: BTreeMap<String, Live>,
+    judged: BTreeMap<String, (Option<SystemTime>, RunRow)>,
+    running: BTreeMap<String, LiveProgress>,
 }
 
 #[derive(Clone, Debug, Default, Serialize)]
-pub struct Run {
+pub struct RunRow {
     name: String,
     /// The verdict, `running` or `no verdict`.
     state: String,
@@ -40,22 +40,22 @@ pub struct Run {
     why: String,
     pages: Vec<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    live: Option<Live>,
+    live: Option<LiveProgress>,
     /// The last minute of a running campaign.
     #[serde(skip_serializing_if = "Option::is_none")]
     drawing: Option<String>,
 }
 
-impl Runs {
-    pub fn new(root: PathBuf) -> Runs {
-        Runs {
+impl RunIndex {
+    pub fn new(root: PathBuf) -> RunIndex {
+        RunIndex {
             root,
-            ..Runs::default()
+            ..RunIndex::default()
         }
     }
 
     /// All runs, the newest first.
-    pub fn rows(&mut self) -> Vec<Run> {
+    pub fn rows(&mut self) -> Vec<RunRow> {
         let entries = fs::read_dir(&self.root).into_iter().flatten().flatten();
         // Skip the link `latest`.
         let folders = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
@@ -72,7 +72,7 @@ impl Runs {
         rows
     }
 
-    fn row(&mut self, path: &Path, name: String) -> Run {
+    fn row(&mut self, path: &Path, name: String) -> RunRow {
         let written = |file| fs::metadata(path.join(file)).and_then(|about| about.modified());
         let is_judged = written(VERDICT).ok();
         if let Some((when, run)) = self.judged.get(&name)
@@ -83,36 +83,36 @@ impl Runs {
         }
         let text = fs::read_to_string(path.join(VERDICT)).unwrap_or_default();
         if let Ok(verdict) = serde_json::from_str::<Json>(&text) {
-            let run = judged(path, &name, &verdict);
-            self.going.remove(&name);
+            let run = finished_row(path, &name, &verdict);
+            self.running.remove(&name);
             self.judged.insert(name, (is_judged, run.clone()));
             return run;
         }
-        let mut run = asked(path, &name);
+        let mut run = unfinished_row(path, &name);
         let made = written(CAMPAIGN).ok();
         let made = made.and_then(|time| time.duration_since(SystemTime::UNIX_EPOCH).ok());
         run.began_unix_ms = made.map(|time| time.as_millis() as u64);
-        let is_running = is_held(path);
+        let is_running = is_locked(path);
         let state = if is_running { "running" } else { "no verdict" };
         run.state = state.to_owned();
-        let live = self.going.entry(name).or_default();
-        live.read_on(&path.join(HISTORY));
+        let live = self.running.entry(name).or_default();
+        live.read_more(&path.join(HISTORY));
         run.ok = Some(live.ok);
         run.seconds = Some(live.seconds);
-        run.why = live.say(is_running);
-        run.drawing = is_running.then(|| live.drawing());
+        run.why = live.summary(is_running);
+        run.drawing = is_running.then(|| live.chart());
         run.live = Some(live.clone());
         run
     }
 }
 
 /// Whether a process still works on the run, which locks its folder.
-fn is_held(path: &Path) -> bool {
+fn is_locked(path: &Path) -> bool {
     let folder = File::open(path);
     folder.is_ok_and(|folder| matches!(folder.try_lock_shared(), Err(TryLockError::WouldBlock)))
 }
 
-fn judged(path: &Path, name: &str, verdict: &Json) -> Run {
+fn finished_row(path: &Path, name: &str, verdict: &Json) -> RunRow {
     let text = |name: &str| verdict[name].as_str().unwrap_or_default().to_owned();
     let mut faults: Vec<String> = Vec::new();
     for fault in verdict["faults"].as_array().into_iter().flatten() {
@@ -142,7 +142,7 @@ fn judged(path: &Path, name: &str, verdict: &Json) -> Run {
         Some(bug) => format!("{} with {bug}", text("system")),
         None => text("system"),
     };
-    Run {
+    RunRow {
         name: name.to_owned(),
         state: text("verdict"),
         system,
@@ -157,24 +157,24 @@ fn judged(path: &Path, name: &str, verdict: &Json) -> Run {
             false => why.join("; "),
         },
         pages: pages.collect(),
-        ..Run::default()
+        ..RunRow::default()
     }
 }
 
 /// The row of a run without a verdict, from its campaign file.
-fn asked(path: &Path, name: &str) -> Run {
+fn unfinished_row(path: &Path, name: &str) -> RunRow {
     let text = fs::read_to_string(path.join(CAMPAIGN)).unwrap_or_default();
     let campaign: toml::Table = text.parse().unwrap_or_default();
     let number = |name: &str| campaign.get(name).and_then(toml::Value::as_integer);
     let faults = campaign.get("faults").and_then(toml::Value::as_array);
     let names = faults.into_iter().flatten().filter_map(toml::Value::as_str);
     let system = campaign.get("system").and_then(toml::Value::as_str);
-    Run {
+    RunRow {
         name: name.to_owned(),
         system: system.unwrap_or_default().to_owned(),
         seed: number("seed").and_then(|seed| seed.try_into().ok()),
         nodes: number("nodes").and_then(|nodes| nodes.try_into().ok()),
         faults: names.map(str::to_owned).collect(),
-        ..Run::default()
+        ..RunRow::default()
     }
 }

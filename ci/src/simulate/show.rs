@@ -6,18 +6,20 @@ use std::time::Duration;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 use tabled::builder::Builder;
+use tribunal_search::coverage::ActionKind;
 use tribunal_search::report::{PropertyReport, PropertyResult};
-use tribunal_search::simulate::{Failing, Fault, Report};
-use tribunal_search::tally::Kind;
+use tribunal_search::simulate::{FailingSeed, Fault, Report};
 
-use crate::check::show::{coverage, ending, happened, judged, path, properties, property, table};
-use crate::output::{Answer, joined, object};
-use crate::units::{Human, grouped};
+use crate::check::show::{
+    add_action_rows, coverage, footer, path_text, property_json, property_rows, table, with_verdict,
+};
+use crate::output::{CliOutput, joined, object};
+use crate::units::{HumanTime, with_commas};
 
 /// The fields that only a simulation has in its JSON. Those that depend on the speed of the machine
 /// have `second` in their names.
 #[derive(Serialize)]
-pub struct Simulated {
+pub struct SimulateJson {
     seeds_per_second: f64,
     steps_per_second: f64,
     system: &'static str,
@@ -37,11 +39,11 @@ pub struct Simulated {
     repeat: String,
 }
 
-pub fn answer(report: &Report, repeat: &str) -> Answer<Simulated> {
+pub fn to_json(report: &Report, repeat: &str) -> CliOutput<SimulateJson> {
     let counts = &report.counts;
     let [ok, open, failed] = counts.operations;
     let settings = report.settings.iter();
-    let own = Simulated {
+    let own = SimulateJson {
         seeds_per_second: report.seeds_per_second(),
         steps_per_second: report.steps_per_second(),
         system: report.system,
@@ -56,69 +58,75 @@ pub fn answer(report: &Report, repeat: &str) -> Answer<Simulated> {
         virtual_time: Duration::from_micros(counts.virtual_micros).as_secs_f64(),
         digest: format!("{:016x}", report.digest),
         operations: json!({ "ok": ok, "open": open, "fail": failed }),
-        faults: faults(report).map(fault).collect(),
+        faults: faults(report).map(fault_json).collect(),
         coverage: coverage(actions(report), &report.properties),
         healed: json!({
             "runs": counts.healed,
             "slowest": Duration::from_micros(counts.healed_slowest).as_secs_f64(),
         }),
-        failing: report.failing.as_ref().map(failing),
-        properties: report.properties.iter().map(property).collect(),
+        failing: report.failing.as_ref().map(failing_json),
+        properties: report.properties.iter().map(property_json).collect(),
         repeat: repeat.to_owned(),
     };
-    judged("simulate", &report.verdict, report.time, own)
+    with_verdict("simulate", &report.verdict, report.time, own)
 }
 
 /// The kinds of faults that happened, with the number of faults and of those with an effect.
 fn faults(report: &Report) -> impl Iterator<Item = (Fault, u64, u64)> {
     let counts = report.counts.faults;
     let all = Fault::ALL.into_iter().zip(counts);
-    all.filter(|(_, (struck, _))| *struck > 0)
-        .map(|(fault, (struck, effective))| (fault, struck, effective))
+    all.filter(|(_, (injected, _))| *injected > 0)
+        .map(|(fault, (injected, effective))| (fault, injected, effective))
 }
 
-fn fault((fault, struck, effective): (Fault, u64, u64)) -> Value {
-    json!({ "fault": fault.name(), "struck": struck, "effective": effective })
+fn fault_json((fault, injected, effective): (Fault, u64, u64)) -> Value {
+    json!({ "fault": fault.name(), "struck": injected, "effective": effective })
 }
 
 fn actions(report: &Report) -> impl Iterator<Item = (&'static str, u64)> {
-    let all = Kind::ALL.into_iter().zip(report.counts.actions);
+    let all = ActionKind::ALL.into_iter().zip(report.counts.actions);
     all.filter(|(_, count)| *count > 0)
         .map(|(kind, count)| (kind.name(), count))
 }
 
-fn failing(failing: &Failing) -> Value {
+fn failing_json(failing: &FailingSeed) -> Value {
     let conditions = failing.conditions.iter();
     let conditions = object(conditions.map(|(name, value)| (*name, json!(value))));
     json!({ "seed": failing.seed, "steps": failing.drawn, "conditions": conditions })
 }
 
 /// The text for the terminal. With `picture`, it also says how to draw a violation.
-pub fn human(report: &Report, repeat: &str, picture: bool) -> String {
+pub fn to_text(report: &Report, repeat: &str, picture: bool) -> String {
     let mut text = format!("{}\n\n", title(report));
-    text += &table(properties(&report.properties, "seeds"));
-    text += &table(figures(report));
-    text += &table(events(report));
+    text += &table(property_rows(&report.properties, "seeds"));
+    text += &table(figure_rows(report));
+    text += &table(event_rows(report));
     let violated = violated(report);
     if let (Some(failing), Some(property)) = (&report.failing, violated) {
-        let Failing { seed, first, .. } = failing;
+        let FailingSeed { seed, first, .. } = failing;
         let why = match seed == first {
             true => String::new(),
             false => format!(", which is easier to follow than that of seed {first}"),
         };
         writeln!(text, "the run of seed {seed}{why}:").expect("writing to a string");
-        text += &table(drawn(failing, property));
-        text += &path(property);
+        text += &table(condition_rows(failing, property));
+        text += &path_text(property);
     }
     let (verdict, properties) = (&report.verdict, &report.properties);
-    text + &ending(verdict, properties, &covered(report), repeat, picture)
+    text + &footer(
+        verdict,
+        properties,
+        &describe_coverage(report),
+        repeat,
+        picture,
+    )
 }
 
-pub fn covered(report: &Report) -> String {
+pub fn describe_coverage(report: &Report) -> String {
     match report.seeds_run {
         1 => format!("the run of seed {}", report.seeds.first),
-        count if count < report.seeds.count() => format!("the first {} seeds", grouped(count)),
-        count => format!("all {} seeds", grouped(count)),
+        count if count < report.seeds.count() => format!("the first {} seeds", with_commas(count)),
+        count => format!("all {} seeds", with_commas(count)),
     }
 }
 
@@ -133,26 +141,26 @@ fn title(report: &Report) -> String {
     format!("{}{bug}: seeds {}", report.system, report.seeds)
 }
 
-fn figures(report: &Report) -> Builder {
+fn figure_rows(report: &Report) -> Builder {
     let counts = &report.counts;
     let [ok, open, failed] = counts.operations;
     let mut rows = Builder::new();
     let mut row = |name: &str, value: String| rows.push_record([name.to_owned(), value]);
     let (seeds, steps) = (report.seeds_per_second(), report.steps_per_second());
-    let run = grouped(report.seeds_run);
+    let run = with_commas(report.seeds_run);
     row("seeds", format!("{run} at {seeds:.0}/s"));
     if !report.settings.is_empty() {
-        row("settings", settings(report));
+        row("settings", settings_text(report));
     }
-    let (all, steps) = (grouped(counts.steps), grouped(steps as u64));
+    let (all, steps) = (with_commas(counts.steps), with_commas(steps as u64));
     row("steps", format!("{all} at {steps}/s"));
-    row("time", Human(report.time).to_string());
-    let virtual_time = Human(Duration::from_micros(counts.virtual_micros));
+    row("time", HumanTime(report.time).to_string());
+    let virtual_time = HumanTime(Duration::from_micros(counts.virtual_micros));
     row("virtual time", virtual_time.to_string());
     let operations = format!("{ok} answered, {open} open, {failed} failed");
     row("operations", operations);
     if counts.healed > 0 {
-        let slowest = Human(Duration::from_micros(counts.healed_slowest));
+        let slowest = HumanTime(Duration::from_micros(counts.healed_slowest));
         row("recovery", format!("served again within {slowest}"));
     }
     row("digest", format!("{:016x}", report.digest));
@@ -160,23 +168,23 @@ fn figures(report: &Report) -> Builder {
 }
 
 /// The values of each setting that seeds choose from.
-fn settings(report: &Report) -> String {
+fn settings_text(report: &Report) -> String {
     let setting = |(name, values): &(&str, Vec<u8>)| format!("{name} {}", joined(values, " or "));
     joined(report.settings.iter().map(setting), ", ")
 }
 
-fn events(report: &Report) -> Builder {
+fn event_rows(report: &Report) -> Builder {
     let mut rows = Builder::new();
-    for (fault, struck, effective) in faults(report) {
-        let [struck, effective] = [struck, effective].map(grouped);
-        let detail = format!("{struck} times, {effective} with an effect");
+    for (fault, injected, effective) in faults(report) {
+        let [injected, effective] = [injected, effective].map(with_commas);
+        let detail = format!("{injected} times, {effective} with an effect");
         rows.push_record([format!("fault {}", fault.name()), detail]);
     }
-    happened(&mut rows, actions(report));
+    add_action_rows(&mut rows, actions(report));
     rows
 }
 
-fn drawn(failing: &Failing, property: &PropertyReport) -> Builder {
+fn condition_rows(failing: &FailingSeed, property: &PropertyReport) -> Builder {
     let mut rows = Builder::new();
     let conditions = failing.conditions.iter();
     for (name, value) in conditions.filter(|(_, value)| !value.is_empty()) {

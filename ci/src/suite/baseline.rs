@@ -9,15 +9,15 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::file::{Entry, Refused};
-use super::item::Item;
+use super::file::{SuiteEntry, Validator};
+use super::runner::EntryResult;
 use crate::campaign::report::load_phase;
-use crate::exit::{Conclusion, unwritten, usage};
-use crate::merge::part;
+use crate::exit::{Conclusion, usage, write_error};
+use crate::merge::select_shard;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Figures {
+pub struct EntryFigures {
     seconds: f64,
     /// The number of different states of a check.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -31,20 +31,20 @@ pub struct Figures {
 
 /// The results by entry.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Baseline(BTreeMap<String, Figures>);
+pub struct Baseline(BTreeMap<String, EntryFigures>);
 
-impl Figures {
+impl EntryFigures {
     /// The figures in a command's answer. For a violation, only the time is meaningful: a search
     /// with several threads ends at a random state.
-    pub fn of(answer: &Value, expected: Conclusion) -> Figures {
+    pub fn new(answer: &Value, expected: Conclusion) -> EntryFigures {
         let seconds = answer["seconds"].as_f64().unwrap_or_default();
         if expected == Conclusion::Invalid {
-            return Figures {
+            return EntryFigures {
                 seconds,
-                ..Figures::default()
+                ..EntryFigures::default()
             };
         }
-        Figures {
+        EntryFigures {
             seconds,
             states: answer["states"]["unique"].as_u64(),
             operations: answer["operations"]["ok"].as_u64(),
@@ -53,7 +53,7 @@ impl Figures {
     }
 
     /// The figures that are out of bounds, with both values.
-    fn changes(&self, now: &Figures, is_refuted: bool) -> Vec<String> {
+    fn changes(&self, now: &EntryFigures, is_refuted: bool) -> Vec<String> {
         let mut changes = Vec::new();
         if let (Some(before), Some(now)) = (self.states, now.states)
             && before != now
@@ -80,21 +80,21 @@ impl Figures {
 }
 
 impl Baseline {
-    pub fn of(items: &[Item]) -> Baseline {
-        let is_known = |item: &&Item| item.conclusion() == Conclusion::Valid;
+    pub fn new(items: &[EntryResult]) -> Baseline {
+        let is_known = |item: &&EntryResult| item.conclusion() == Conclusion::Valid;
         let known = items.iter().filter(is_known);
         let all = known.map(|item| (item.name.clone(), item.figures));
         Baseline(all.collect())
     }
 
     /// Reads the baselines of these suites. A missing file is an error only if `must_be` is set.
-    pub fn read(suites: &[PathBuf], must_be: bool) -> anyhow::Result<Baseline> {
+    pub fn read(suites: &[PathBuf], is_required: bool) -> anyhow::Result<Baseline> {
         let mut all = Baseline::default();
         for suite in suites {
-            let path = beside(suite);
+            let path = path_for(suite);
             let text = match fs::read_to_string(&path) {
                 Ok(text) => text,
-                Err(_) if !must_be => continue,
+                Err(_) if !is_required => continue,
                 Err(error) => {
                     let path = path.display();
                     refuse!("{path}: {error}; create it with --save-baseline");
@@ -110,34 +110,34 @@ impl Baseline {
     }
 
     /// Updates the baselines of these suites. Entries that did not run keep their figures.
-    pub fn write(&self, suites: &[PathBuf], refuses: Refused) -> anyhow::Result<()> {
+    pub fn write(&self, suites: &[PathBuf], refuses: Validator) -> anyhow::Result<()> {
         for suite in suites {
             let mut all = Baseline::read(std::slice::from_ref(suite), false)?;
             let entries = super::file::read(suite, refuses)?;
             let is_there = |name: &String| entries.iter().any(|entry| entry.name == *name);
             all.0.extend(self.0.clone());
             all.0.retain(|name, _| is_there(name));
-            let path = beside(suite);
+            let path = path_for(suite);
             let text = serde_json::to_string_pretty(&all)? + "\n";
-            fs::write(&path, text).map_err(|error| unwritten(&path, &error))?;
+            fs::write(&path, text).map_err(|error| write_error(&path, &error))?;
         }
         Ok(())
     }
 
-    pub fn changes(&self, item: &Item) -> Vec<String> {
+    pub fn changes(&self, item: &EntryResult) -> Vec<String> {
         let before = self.0.get(&item.name);
         let is_refuted = item.expected == Conclusion::Invalid;
         before.map_or_else(Vec::new, |before| before.changes(&item.figures, is_refuted))
     }
 
     /// One of several shards with similar run times.
-    pub fn part(&self, entries: Vec<Entry>, shard: (usize, usize)) -> Vec<Entry> {
-        let known = |entry: &Entry| self.0.get(&entry.name).map_or(0.0, |it| it.seconds);
-        part(entries, |entry| (known(entry), entry.name.clone()), shard)
+    pub fn select_shard(&self, entries: Vec<SuiteEntry>, shard: (usize, usize)) -> Vec<SuiteEntry> {
+        let known = |entry: &SuiteEntry| self.0.get(&entry.name).map_or(0.0, |it| it.seconds);
+        select_shard(entries, |entry| (known(entry), entry.name.clone()), shard)
     }
 }
 
-pub fn beside(suite: &Path) -> PathBuf {
+pub fn path_for(suite: &Path) -> PathBuf {
     suite.with_extension("baseline.json")
 }
 
@@ -145,8 +145,8 @@ pub fn beside(suite: &Path) -> PathBuf {
 mod tests {
     use super::*;
 
-    fn figures(seconds: f64, operations: u64) -> Figures {
-        Figures {
+    fn figures(seconds: f64, operations: u64) -> EntryFigures {
+        EntryFigures {
             seconds,
             operations: Some(operations),
             availability: Some(0.9),
@@ -158,7 +158,7 @@ mod tests {
     fn what_is_out_of_bounds_is_told_with_both_numbers() {
         let before = figures(2.0, 1_000);
         assert_eq!(before.changes(&figures(9.0, 600), false), [""; 0]);
-        let slow = Figures {
+        let slow = EntryFigures {
             availability: Some(0.7),
             states: Some(101),
             ..figures(2.0, 400)
@@ -173,7 +173,7 @@ mod tests {
         let of = |seconds: f64, states: u64| {
             let states = serde_json::json!({ "unique": states });
             let answer = serde_json::json!({ "seconds": seconds, "states": states });
-            Figures::of(&answer, Conclusion::Invalid)
+            EntryFigures::new(&answer, Conclusion::Invalid)
         };
         let before = of(2.0, 100);
         assert_eq!(before.states, None);
@@ -185,14 +185,16 @@ mod tests {
     fn every_entry_is_in_one_part_and_parts_take_as_long() {
         let entry = |name: &str| {
             let text = format!("name = \"{name}\"\ncommand = [\"check\", \"raft\"]");
-            tribunal_adapter::toml_fields::read::<Entry>(&text).unwrap()
+            tribunal_adapter::toml_fields::read::<SuiteEntry>(&text).unwrap()
         };
         let lengths = [("a", 8.0), ("b", 1.0), ("c", 2.0), ("d", 3.0), ("e", 2.0)];
         let known = lengths.map(|(name, seconds)| (name.to_owned(), figures(seconds, 1)));
-        let entries: Vec<Entry> = lengths.iter().map(|(name, _)| entry(name)).collect();
+        let entries: Vec<SuiteEntry> = lengths.iter().map(|(name, _)| entry(name)).collect();
         let parts = |baseline: &Baseline| {
             let names = |part| {
-                let mine = baseline.part(entries.clone(), (part, 2)).into_iter();
+                let mine = baseline
+                    .select_shard(entries.clone(), (part, 2))
+                    .into_iter();
                 mine.map(|entry| entry.name).collect::<String>()
             };
             [names(1), names(2)]

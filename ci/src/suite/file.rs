@@ -5,9 +5,9 @@ use std::fs;
 use std::path::Path;
 
 use serde::{Deserialize, Deserializer};
-use tribunal_adapter::toml_fields::Mistake;
+use tribunal_adapter::toml_fields::TomlError;
 
-use super::variants::{Written, written};
+use super::variants::{RawEntry, raw_entries};
 use crate::exit::{Conclusion, first_lines, usage};
 use crate::units::Time;
 
@@ -16,14 +16,14 @@ const COMMANDS: [&str; 6] = ["run", "check", "simulate", "verify", "replay", "fi
 
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "a table")]
-pub struct Entry {
+pub struct SuiteEntry {
     pub name: String,
     /// Without the program's name.
-    #[serde(deserialize_with = "words")]
+    #[serde(deserialize_with = "parse_words")]
     pub command: Vec<String>,
     #[serde(default = "valid")]
     pub expected: Conclusion,
-    pub seeds: Option<Seeds>,
+    pub seeds: Option<SeedRange>,
     /// How many seeds must have the expected verdict; all by default.
     pub at_least: Option<usize>,
     /// Runs all seeds even after the entry is decided, for the table of bugs.
@@ -41,7 +41,7 @@ pub struct Entry {
 }
 
 /// Parses the words of a command. The error for a single string shows the correct form.
-pub fn words<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
+pub fn parse_words<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
     let words = Vec::deserialize(deserializer);
     words.map_err(|_| serde::de::Error::custom("expected a list: [\"run\", \"raft\"]"))
 }
@@ -56,18 +56,18 @@ fn ten_minutes() -> Time {
 
 /// Seeds, both ends included: `1..10`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Seeds(pub Vec<u64>);
+pub struct SeedRange(pub Vec<u64>);
 
 /// For more seeds, use `simulate`, which has its own.
 const SEEDS_MAX: u64 = 10_000;
 
-impl<'de> Deserialize<'de> for Seeds {
+impl<'de> Deserialize<'de> for SeedRange {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
         let (first, last) = text.split_once("..").unwrap_or((&text, &text));
         let both = first.trim().parse().ok().zip(last.trim().parse().ok());
         let both = both.filter(|(first, last)| first <= last && last - first < SEEDS_MAX);
-        let seeds = both.map(|(first, last): (u64, u64)| Seeds((first..=last).collect()));
+        let seeds = both.map(|(first, last): (u64, u64)| SeedRange((first..=last).collect()));
         seeds.ok_or_else(|| {
             serde::de::Error::custom(format!("expected seeds such as \"1..10\", not {text:?}"))
         })
@@ -75,14 +75,14 @@ impl<'de> Deserialize<'de> for Seeds {
 }
 
 /// Why a command line would be refused, if it would.
-pub type Refused = fn(&[String]) -> Option<String>;
+pub type Validator = fn(&[String]) -> Option<String>;
 
 /// Reads a suite. Errors are one line with the position in the file.
-pub fn read(path: &Path, refuses: Refused) -> anyhow::Result<Vec<Entry>> {
+pub fn read(path: &Path, validate: Validator) -> anyhow::Result<Vec<SuiteEntry>> {
     let shown = path.display();
     let text = fs::read_to_string(path).map_err(|error| usage(format!("{shown}: {error}")))?;
-    let refused = |mistake: Mistake| usage(mistake.in_file(path, &text));
-    let written = written(&text).map_err(refused)?;
+    let refused = |mistake: TomlError| usage(mistake.in_file(path, &text));
+    let written = raw_entries(&text).map_err(refused)?;
     if written.is_empty() {
         return Err(usage(format!("{shown}: expected at least one [[entry]]")));
     }
@@ -90,14 +90,14 @@ pub fn read(path: &Path, refuses: Refused) -> anyhow::Result<Vec<Entry>> {
     let mut entries = Vec::new();
     for written in &written {
         let entry = written.entry().map_err(refused)?;
-        let wrong = check(&entry, refuses).or_else(|| {
+        let wrong = check_entry(&entry, validate).or_else(|| {
             let again = !names.insert(entry.name.clone());
             again.then(|| ("name", "expected a name that no other entry has".to_owned()))
         });
         if let Some(wrong) = wrong {
-            return Err(refused(Mistake {
+            return Err(refused(TomlError {
                 what: format!("entry `{}`: {}", entry.name, wrong.1),
-                at: place(written, &wrong, refuses),
+                at: error_position(written, &wrong, validate),
             }));
         }
         entries.push(entry);
@@ -106,17 +106,24 @@ pub fn read(path: &Path, refuses: Refused) -> anyhow::Result<Vec<Entry>> {
 }
 
 /// The position of a mistake, in the variant's part of a command only if the entry is valid alone.
-fn place(written: &Written<'_>, wrong: &(&'static str, String), refuses: Refused) -> Option<usize> {
-    let plain = written.plain();
-    let alone = plain.entry().ok().and_then(|entry| check(&entry, refuses));
+fn error_position(
+    written: &RawEntry<'_>,
+    wrong: &(&'static str, String),
+    validate: Validator,
+) -> Option<usize> {
+    let plain = written.without_variant();
+    let alone = plain
+        .entry()
+        .ok()
+        .and_then(|entry| check_entry(&entry, validate));
     match wrong.0 == "command" && alone.as_ref() == Some(wrong) {
-        true => plain.place("command"),
-        false => written.place(wrong.0),
+        true => plain.position("command"),
+        false => written.position(wrong.0),
     }
 }
 
 /// Finds a wrong field, and describes the mistake.
-fn check(entry: &Entry, refuses: Refused) -> Option<(&'static str, String)> {
+fn check_entry(entry: &SuiteEntry, validate: Validator) -> Option<(&'static str, String)> {
     let words = entry.command.iter().map(String::as_str);
     let command = entry.command.first().map_or("", String::as_str);
     if !COMMANDS.contains(&command) {
@@ -128,7 +135,7 @@ fn check(entry: &Entry, refuses: Refused) -> Option<(&'static str, String)> {
         let why = "expected no --format, because the suite reads the answers itself";
         return Some(("command", why.to_owned()));
     }
-    if let Some(error) = refuses(&entry.command) {
+    if let Some(error) = validate(&entry.command) {
         let said = first_lines(&error, 1);
         return Some(("command", said.trim_start_matches("error: ").to_owned()));
     }
@@ -152,10 +159,10 @@ fn check(entry: &Entry, refuses: Refused) -> Option<(&'static str, String)> {
     })
 }
 
-impl Entry {
+impl SuiteEntry {
     /// Keeps only the first seeds, and requires the same share of them.
-    pub fn with_seeds(mut self, most: usize) -> Entry {
-        if let Some(Seeds(seeds)) = self.seeds.as_mut().filter(|seeds| seeds.0.len() > most) {
+    pub fn with_seeds(mut self, most: usize) -> SuiteEntry {
+        if let Some(SeedRange(seeds)) = self.seeds.as_mut().filter(|seeds| seeds.0.len() > most) {
             let all = seeds.len();
             seeds.truncate(most);
             self.at_least = self.at_least.map(|least| (least * most).div_ceil(all));
@@ -168,11 +175,11 @@ impl Entry {
 mod tests {
     use super::*;
 
-    fn read_text(text: &str) -> Result<Vec<Entry>, String> {
+    fn read_text(text: &str) -> Result<Vec<SuiteEntry>, String> {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("s.toml");
         std::fs::write(&path, text).unwrap();
-        let read = read(&path, crate::cli::refused).map_err(|error| error.to_string());
+        let read = read(&path, crate::cli::usage_error).map_err(|error| error.to_string());
         read.map_err(|error| error.rsplit('/').next().unwrap_or_default().to_owned())
     }
 

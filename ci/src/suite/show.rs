@@ -3,48 +3,48 @@
 use std::path::Path;
 use std::time::Duration;
 
+use super::bug_table;
 use super::count;
-use super::file::Entry;
-use super::found;
-use super::item::{Item, Met, NOT_RUN};
+use super::file::SuiteEntry;
+use super::runner::{EntryResult, NOT_RUN, SeedsMet};
 use crate::exit::{Conclusion, first_lines};
-use crate::output::{self, Format, joined, shell_path};
+use crate::output::{self, OutputFormat, joined, shell_path};
 
-pub struct Progress {
+pub struct SuiteProgress {
     /// Whether errors become annotations, as on GitHub.
     annotates: bool,
-    format: Format,
+    format: OutputFormat,
 }
 
-impl Progress {
-    pub fn begin(entries: usize, left_out: usize, format: Format) -> Progress {
+impl SuiteProgress {
+    pub fn begin(entries: usize, left_out: usize, format: OutputFormat) -> SuiteProgress {
         let others = match left_out {
             0 => String::new(),
             left_out => format!(", {left_out} left out"),
         };
         eprintln!("    Starting {entries} entries{others}");
-        Progress {
+        SuiteProgress {
             annotates: std::env::var_os("GITHUB_ACTIONS").is_some(),
             format,
         }
     }
 
-    pub fn tell(&self, item: &Item) {
-        eprintln!("{}", line(item));
+    pub fn print_result(&self, item: &EntryResult) {
+        eprintln!("{}", result_line(item));
         if item.conclusion() == Conclusion::Valid {
             return;
         }
         for detail in details(item) {
             eprintln!("             {detail}");
         }
-        if self.annotates && self.format == Format::Human {
+        if self.annotates && self.format == OutputFormat::Human {
             // The summary has it too.
-            let _ = output::line(&annotation(item));
+            let _ = output::print_line(&annotation(item));
         }
     }
 }
 
-fn line(item: &Item) -> String {
+fn result_line(item: &EntryResult) -> String {
     let word = match item.conclusion() {
         Conclusion::Valid => "PASS",
         Conclusion::Invalid => "FAIL",
@@ -54,8 +54,8 @@ fn line(item: &Item) -> String {
     format!("{word:>12} [{seconds:>8.3}s] {name} ({outcome})")
 }
 
-pub fn outcome(item: &Item) -> String {
-    let is_any = item.seeds.is_some_and(Met::expects_nothing);
+pub fn outcome(item: &EntryResult) -> String {
+    let is_any = item.seeds.is_some_and(SeedsMet::expects_nothing);
     let expected = match is_any || item.verdict == item.expected.word() {
         true => String::new(),
         false => format!(", expected {}", item.expected),
@@ -68,7 +68,7 @@ pub fn outcome(item: &Item) -> String {
 }
 
 /// Why it failed, the command, and the folder.
-pub fn details(item: &Item) -> Vec<String> {
+pub fn details(item: &EntryResult) -> Vec<String> {
     let mut details = Vec::new();
     details.extend(item.changed.iter().cloned());
     let why = item.reason.as_deref().map(|why| first_lines(why, 13));
@@ -79,7 +79,7 @@ pub fn details(item: &Item) -> Vec<String> {
 }
 
 /// An error that GitHub shows next to the change.
-fn annotation(item: &Item) -> String {
+fn annotation(item: &EntryResult) -> String {
     let escape = |text: &str| {
         text.replace('%', "%25")
             .replace('\r', "%0D")
@@ -90,7 +90,7 @@ fn annotation(item: &Item) -> String {
     format!("::error title={title}::{}", escape(&text))
 }
 
-pub fn list(entries: &[Entry]) -> String {
+pub fn list(entries: &[SuiteEntry]) -> String {
     let lines = entries.iter().map(|entry| {
         let tags = match entry.tags.is_empty() {
             true => String::new(),
@@ -106,8 +106,8 @@ pub fn list(entries: &[Entry]) -> String {
 }
 
 /// The numbers of results, and the entries that need attention.
-pub fn summary(items: &[Item], page: Option<&Path>, time: Duration) -> String {
-    let is_run = |item: &&Item| item.verdict != NOT_RUN;
+pub fn summary(items: &[EntryResult], page: Option<&Path>, time: Duration) -> String {
+    let is_run = |item: &&EntryResult| item.verdict != NOT_RUN;
     let not_run = items.len() - items.iter().filter(is_run).count();
     let mut text = format!(
         "------------\n     Summary [{:>8.3}s] {} entries: {} passed, {} failed, {} unknown, {not_run} not run",
@@ -119,13 +119,13 @@ pub fn summary(items: &[Item], page: Option<&Path>, time: Duration) -> String {
     );
     for item in items.iter().filter(is_run) {
         if item.conclusion() != Conclusion::Valid {
-            text += &format!("\n{}", line(item));
+            text += &format!("\n{}", result_line(item));
         }
     }
-    if let Some(table) = found::table(items) {
+    if let Some(table) = bug_table::table(items) {
         text += &format!("\n\n{table}");
     }
-    if let Some(smallest) = found::smallest(items) {
+    if let Some(smallest) = bug_table::smallest_runs(items) {
         text += &format!("\n\n{smallest}");
     }
     if let Some(page) = page {

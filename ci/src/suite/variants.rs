@@ -15,9 +15,9 @@
 use serde::Deserialize;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
-use tribunal_adapter::toml_fields::{self, Mistake};
+use tribunal_adapter::toml_fields::{self, TomlError};
 
-use super::file::{Entry, words};
+use super::file::{SuiteEntry, parse_words};
 
 /// Fields of an entry that a variant can replace.
 const COMMON: [&str; 7] = [
@@ -31,7 +31,7 @@ const COMMON: [&str; 7] = [
 ];
 
 /// An entry with one of its variants.
-pub struct Written<'a> {
+pub struct RawEntry<'a> {
     fields: Spanned<DeValue<'a>>,
     variant: Option<Spanned<DeValue<'a>>>,
 }
@@ -39,16 +39,16 @@ pub struct Written<'a> {
 /// What a variant adds to the entry's command. Its other fields replace those of the entry.
 #[derive(Deserialize)]
 #[serde(expecting = "a table")]
-struct Added {
+struct EntryVariant {
     name: String,
-    #[serde(default, deserialize_with = "words")]
+    #[serde(default, deserialize_with = "parse_words")]
     add: Vec<String>,
     #[serde(default)]
     tags: Vec<String>,
 }
 
 /// Finds the entries of a suite, one for each variant. Unknown fields are an error.
-pub fn written(text: &str) -> Result<Vec<Written<'_>>, Mistake> {
+pub fn raw_entries(text: &str) -> Result<Vec<RawEntry<'_>>, TomlError> {
     let mut suite = toml_fields::parse(text)?;
     toml_fields::check_fields(&suite, &["entry", "with"])?;
     let of_all = suite.remove("with").map(|all| tables(all, "[[with]]"));
@@ -67,7 +67,7 @@ pub fn written(text: &str) -> Result<Vec<Written<'_>>, Mistake> {
         let mut variants = variants.transpose()?.unwrap_or_default();
         variants.extend(of_all.iter().cloned());
         if variants.is_empty() {
-            written.push(Written {
+            written.push(RawEntry {
                 fields,
                 variant: None,
             });
@@ -77,7 +77,7 @@ pub fn written(text: &str) -> Result<Vec<Written<'_>>, Mistake> {
             if let Some(own) = variant.get_ref().as_table() {
                 check_fields(own, ["name", "add"])?;
             }
-            written.push(Written {
+            written.push(RawEntry {
                 fields: fields.clone(),
                 variant: Some(variant),
             });
@@ -89,35 +89,35 @@ pub fn written(text: &str) -> Result<Vec<Written<'_>>, Mistake> {
 fn tables<'a>(
     all: Spanned<DeValue<'a>>,
     header: &str,
-) -> Result<Vec<Spanned<DeValue<'a>>>, Mistake> {
+) -> Result<Vec<Spanned<DeValue<'a>>>, TomlError> {
     let at = Some(all.span().start);
     match all.into_inner() {
         DeValue::Array(tables) if !tables.is_empty() => Ok(tables.into_iter().collect()),
-        _ => Err(Mistake {
+        _ => Err(TomlError {
             what: format!("expected tables, each below a line {header}"),
             at,
         }),
     }
 }
 
-fn check_fields<const N: usize>(fields: &DeTable<'_>, own: [&str; N]) -> Result<(), Mistake> {
+fn check_fields<const N: usize>(fields: &DeTable<'_>, own: [&str; N]) -> Result<(), TomlError> {
     toml_fields::check_fields(fields, &[&own[..], &COMMON].concat())
 }
 
-impl Written<'_> {
+impl RawEntry<'_> {
     /// Reads the entry. Missing fields and wrong values are errors.
-    pub fn entry(&self) -> Result<Entry, Mistake> {
+    pub fn entry(&self) -> Result<SuiteEntry, TomlError> {
         let mut fields = self.fields.clone();
         let Some(variant) = &self.variant else {
             return toml_fields::read_value(fields);
         };
-        let added: Added = toml_fields::read_value(variant.clone())?;
+        let added: EntryVariant = toml_fields::read_value(variant.clone())?;
         if let (DeValue::Table(all), Some(own)) = (fields.get_mut(), variant.get_ref().as_table()) {
             let outranks = |name: &str| !["name", "add", "tags"].contains(&name);
             let own = own.iter().filter(|(name, _)| outranks(name.get_ref()));
             all.extend(own.map(|(name, value)| (name.clone(), value.clone())));
         }
-        let mut entry: Entry = toml_fields::read_value(fields)?;
+        let mut entry: SuiteEntry = toml_fields::read_value(fields)?;
         entry.name = format!("{}: {}", entry.name, added.name);
         entry.command.extend(added.add);
         entry.tags.retain(|tag| !added.tags.contains(tag));
@@ -125,15 +125,15 @@ impl Written<'_> {
         Ok(entry)
     }
 
-    pub fn plain(&self) -> Written<'_> {
-        Written {
+    pub fn without_variant(&self) -> RawEntry<'_> {
+        RawEntry {
             fields: self.fields.clone(),
             variant: None,
         }
     }
 
     /// The position of a field's value, in the variant if it has one.
-    pub fn place(&self, field: &str) -> Option<usize> {
+    pub fn position(&self, field: &str) -> Option<usize> {
         let place = |fields: &Spanned<DeValue<'_>>, field| {
             let fields = fields.get_ref().as_table()?;
             Some(fields.get(field)?.span().start)

@@ -4,13 +4,13 @@
 use std::borrow::Cow;
 
 use tribunal_checker::Limits;
-use tribunal_checker::oracle::{Judged, Oracle};
-use tribunal_checker::transactions::Case as Known;
+use tribunal_checker::checkers::{Checker, CheckerReport};
+use tribunal_checker::transactions::Analysis as Known;
 use tribunal_histories::transactions::Transactions;
 
-use super::{Case, VerifyArgs};
+use super::{LoadedFile, VerifyArgs};
 use crate::exit::{Conclusion, usage};
-use crate::input::unreadable;
+use crate::input::read_error;
 use crate::output;
 
 pub(super) fn check(args: &VerifyArgs) -> anyhow::Result<()> {
@@ -21,13 +21,13 @@ pub(super) fn check(args: &VerifyArgs) -> anyhow::Result<()> {
 }
 
 pub(super) fn write(
-    case: &Case,
-    oracle: Oracle,
-    judged: &Judged,
+    case: &LoadedFile,
+    oracle: Checker,
+    judged: &CheckerReport,
     args: &VerifyArgs,
     limits: &Limits,
 ) -> anyhow::Result<()> {
-    let (Some(path), Oracle::Level(level)) = (&args.certificate, oracle) else {
+    let (Some(path), Checker::Level(level)) = (&args.certificate, oracle) else {
         return Ok(());
     };
     if judged.verdict != Conclusion::Valid {
@@ -36,7 +36,7 @@ pub(super) fn write(
     }
     let all = match &case.transactions {
         Some(all) => Cow::Borrowed(all),
-        None => Cow::Owned(Transactions::of(&case.history).map_err(unreadable)?),
+        None => Cow::Owned(Transactions::of(&case.history).map_err(read_error)?),
     };
     let nil = args.nil().unwrap_or(all.nil);
     let known = Known::of(&all, Some(nil)).ok();
@@ -51,7 +51,7 @@ pub(super) fn write(
     let text = serde_json::to_string(&certificate)?;
     let shown = path.display();
     // The verdict is reported even if the disk is full.
-    match output::write_whole(path, &(text + "\n")) {
+    match output::write_atomic(path, &(text + "\n")) {
         Ok(()) => eprintln!(
             "{shown}: an order of all transactions; replayed, every read returned what it had returned"
         ),

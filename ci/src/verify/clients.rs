@@ -2,16 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use tribunal_histories::shown::in_line;
+use tribunal_histories::escape::in_line;
 
 use crate::output::{is_lane, joined};
 
 const NAME_MAX: usize = 24;
 const NUMBERED: &str = "process ";
 
-pub fn named(witness: &str, clients: &BTreeMap<u64, String>) -> String {
-    let called = clients.iter().map(|(number, name)| (*number, called(name)));
-    let names = Names(called.collect());
+pub fn with_names(witness: &str, clients: &BTreeMap<u64, String>) -> String {
+    let called = clients
+        .iter()
+        .map(|(number, name)| (*number, client_label(name)));
+    let names = ClientNames(called.collect());
     let lines: Vec<&str> = witness.split('\n').collect();
     let parts = lines.chunk_by(|one, other| is_lane(one) == is_lane(other));
     let named = parts.flat_map(|part| match is_lane(part[0]) {
@@ -21,7 +23,7 @@ pub fn named(witness: &str, clients: &BTreeMap<u64, String>) -> String {
     joined(named, "\n")
 }
 
-fn called(name: &str) -> String {
+fn client_label(name: &str) -> String {
     let name: String = in_line(name).chars().take(NAME_MAX).collect();
     match name.starts_with("client") {
         true => name,
@@ -29,14 +31,14 @@ fn called(name: &str) -> String {
     }
 }
 
-struct Names(BTreeMap<u64, String>);
+struct ClientNames(BTreeMap<u64, String>);
 
-impl Names {
+impl ClientNames {
     fn in_lanes(&self, lanes: &[&str]) -> Vec<String> {
         let number = 2 + NUMBERED.len();
         let numbered = lanes.iter();
         let numbered = numbered.filter_map(|lane| lane[2..].strip_prefix(NUMBERED));
-        let end = number + numbered.map(digits).max().unwrap_or(0);
+        let end = number + numbered.map(count_digits).max().unwrap_or(0);
         let named = lanes.iter().map(|lane| lane[2..end].trim_end());
         let named: Vec<String> = named.map(|name| self.in_text(name)).collect();
         let width = named.iter().map(|name| name.chars().count()).max();
@@ -62,7 +64,7 @@ impl Names {
         let mut parts = text.split(NUMBERED);
         let mut named = parts.next().unwrap_or_default().to_owned();
         for part in parts {
-            let (number, rest) = part.split_at(digits(part));
+            let (number, rest) = part.split_at(count_digits(part));
             let number: Option<u64> = number.parse().ok();
             // In quotes, `process 1` is a value.
             let name = number.and_then(|number| self.0.get(&number));
@@ -75,7 +77,7 @@ impl Names {
     }
 }
 
-fn digits(text: &str) -> usize {
+fn count_digits(text: &str) -> usize {
     text.bytes().take_while(u8::is_ascii_digit).count()
 }
 
@@ -102,7 +104,7 @@ mod tests {
       #1  client alice write 1             holds 1
        !  process 12 read 7                has no place"#;
         let clients = [(0, "alice".to_owned()), (1, "b".to_owned())].into();
-        assert_eq!(named(witness, &clients), wanted);
-        assert_eq!(named(witness, &BTreeMap::new()), witness);
+        assert_eq!(with_names(witness, &clients), wanted);
+        assert_eq!(with_names(witness, &BTreeMap::new()), witness);
     }
 }

@@ -3,9 +3,9 @@
 use tribunal_histories::Value;
 use tribunal_histories::transactions::TXN;
 
-use super::Case;
+use super::LoadedFile;
 
-pub(super) fn hide(mut case: Case) -> Case {
+pub(super) fn put_reads_first(mut case: LoadedFile) -> LoadedFile {
     let reads =
         |micro: &Value| matches!(micro, Value::List(parts) if parts.first() == Some(&"r".into()));
     for event in &mut case.history.events {

@@ -6,15 +6,15 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::show::command;
-use super::{Case, VerifyArgs};
+use super::{LoadedFile, VerifyArgs};
 use crate::campaign;
 use crate::exit::usage;
-use crate::input::unreadable;
+use crate::html::{self, HistoryPage, NextCommand, PageFact, PageInfo};
+use crate::input::read_error;
 use crate::output::can_write;
-use crate::page::{self, About, Fact, Next, Page};
-use tribunal_checker::oracle::Judged;
+use tribunal_checker::checkers::CheckerReport;
 
-fn refuse(path: &Path, why: &dyn std::fmt::Display) -> anyhow::Error {
+fn write_error(path: &Path, why: &dyn std::fmt::Display) -> anyhow::Error {
     usage(format!("cannot write the page {}: {why}", path.display()))
 }
 
@@ -23,30 +23,30 @@ fn refuse(path: &Path, why: &dyn std::fmt::Display) -> anyhow::Error {
 pub fn targets(html: &Path, inputs: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
     if inputs.len() == 1 {
         if html.is_dir() {
-            return Err(refuse(html, &"it is a folder; name a file"));
+            return Err(write_error(html, &"it is a folder; name a file"));
         }
-        check(html).map_err(|error| refuse(html, &error))?;
+        check_target(html).map_err(|error| write_error(html, &error))?;
         return Ok(vec![html.to_owned()]);
     }
     if html.exists() && !html.is_dir() {
         let why = "it is a file; the pages of several histories need a folder";
-        return Err(refuse(html, &why));
+        return Err(write_error(html, &why));
     }
-    let targets = names(inputs).into_iter();
+    let targets = file_names(inputs).into_iter();
     let targets = targets.map(|name| html.join(format!("{name}.html")));
     let targets: Vec<PathBuf> = targets.collect();
     for target in targets.iter().filter(|target| target.exists()) {
-        check(target).map_err(|error| refuse(target, &error))?;
+        check_target(target).map_err(|error| write_error(target, &error))?;
     }
     Ok(targets)
 }
 
-fn check(path: &Path) -> std::io::Result<()> {
-    page::check(path)?;
+fn check_target(path: &Path) -> std::io::Result<()> {
+    html::check_target(path)?;
     can_write(path)
 }
 
-fn names(inputs: &[PathBuf]) -> Vec<String> {
+fn file_names(inputs: &[PathBuf]) -> Vec<String> {
     let mut taken = BTreeSet::new();
     let named = |input: &PathBuf| {
         let real = input.canonicalize().ok();
@@ -67,8 +67,8 @@ fn names(inputs: &[PathBuf]) -> Vec<String> {
 }
 
 pub fn write(
-    case: &Case,
-    judged: &Judged,
+    case: &LoadedFile,
+    judged: &CheckerReport,
     says: Option<&String>,
     args: &VerifyArgs,
 ) -> anyhow::Result<Option<PathBuf>> {
@@ -81,31 +81,32 @@ pub fn write(
         Some(_) => Cow::Owned(super::read_again(case, args)?),
         None => Cow::Borrowed(&case.history),
     };
-    let page = Page::new(&history, proof, says.clone(), about(case, args)).map_err(unreadable)?;
+    let page = HistoryPage::new(&history, proof, says.clone(), page_info(case, args))
+        .map_err(read_error)?;
     let folder = target.parent().filter(|_| args.files.len() > 1);
     let made = folder.map_or(Ok(()), fs::create_dir_all);
-    let written = made.and_then(|()| page::write(target, &page));
-    written.map_err(|error| refuse(target, &error))?;
+    let written = made.and_then(|()| html::write(target, &page));
+    written.map_err(|error| write_error(target, &error))?;
     Ok(Some(target.clone()))
 }
 
-fn about(case: &Case, args: &VerifyArgs) -> About {
-    let again = format!("{}{}", command(&case.file), args.typed());
+fn page_info(case: &LoadedFile, args: &VerifyArgs) -> PageInfo {
+    let again = format!("{}{}", command(&case.file), args.to_flags());
     let campaign = case.file.is_dir();
-    let campaign = campaign.then(|| campaign::recorded(&case.file, "verify").ok());
+    let campaign = campaign.then(|| campaign::read_campaign(&case.file, "verify").ok());
     if let Some(campaign) = campaign.flatten() {
-        let mut about = campaign::history::about(&campaign, &case.file);
+        let mut about = campaign::history::page_info(&campaign, &case.file);
         about.next[1].command = again;
         return about;
     }
-    About {
+    PageInfo {
         title: case.file.display().to_string(),
         facts: vec![
-            Fact::new("file", case.file.display()),
-            Fact::new("read as", case.format.name()),
-            Fact::new("checked as", case.judge.name()),
+            PageFact::new("file", case.file.display()),
+            PageFact::new("read as", case.format.name()),
+            PageFact::new("checked as", case.judge.name()),
         ],
-        next: vec![Next {
+        next: vec![NextCommand {
             about: "check it again",
             command: again,
         }],
@@ -124,7 +125,7 @@ mod tests {
     fn each_input_has_a_page_of_its_own() {
         let inputs = paths(&["a/history.jsonl", "b/history.edn", "history-2", "..x", "/"]);
         let named = ["history", "history-2", "history-2-2", ".", "history-3"];
-        assert_eq!(names(&inputs), named);
+        assert_eq!(file_names(&inputs), named);
     }
 
     #[test]

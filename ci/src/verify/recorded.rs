@@ -7,15 +7,15 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-use crate::campaign::contract::excused;
+use crate::campaign::contract::beyond_contract_reason;
 use crate::campaign::detection;
 use crate::campaign::folder::{HISTORY, VERDICT};
 use crate::exit::Conclusion;
 use crate::output::joined;
-use tribunal_checker::oracle::Oracle;
+use tribunal_checker::checkers::Checker;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Recorded {
+pub struct RecordedRun {
     pub verdict: Conclusion,
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub reason: Option<String>,
@@ -38,7 +38,7 @@ pub struct RecordedCheck {
 }
 
 /// Completes a sentence from the verdict of the run, which also names the leader.
-pub fn whole(folder: &Path, says: String) -> String {
+pub fn full_sentence(folder: &Path, says: String) -> String {
     let text = fs::read_to_string(folder.join(VERDICT)).unwrap_or_default();
     let verdict: Json = serde_json::from_str(&text).unwrap_or_default();
     let checks = verdict["checks"].as_array().into_iter().flatten();
@@ -47,8 +47,8 @@ pub fn whole(folder: &Path, says: String) -> String {
     same.unwrap_or(says)
 }
 
-impl Recorded {
-    pub fn of(folder: &Path, now: Conclusion) -> Option<Recorded> {
+impl RecordedRun {
+    pub fn read(folder: &Path, now: Conclusion) -> Option<RecordedRun> {
         if !folder.is_dir() {
             return None;
         }
@@ -63,8 +63,8 @@ impl Recorded {
                 return None;
             }
         };
-        match serde_json::from_str::<Recorded>(&text) {
-            Ok(recorded) => Some(Recorded {
+        match serde_json::from_str::<RecordedRun>(&text) {
+            Ok(recorded) => Some(RecordedRun {
                 differs: recorded.difference(recorded.excused(now)),
                 ..recorded
             }),
@@ -88,11 +88,11 @@ impl Recorded {
         if self.excused(*verdict) != *verdict {
             *verdict = self.excused(*verdict);
             let faults = self.beyond_contract.join(",");
-            *reason = Some(excused(seen, &self.system, &faults));
+            *reason = Some(beyond_contract_reason(seen, &self.system, &faults));
         }
     }
 
-    pub fn count(&self, found: usize, verdict: &mut Conclusion, reason: &mut Option<String>) {
+    pub fn check_count(&self, found: usize, verdict: &mut Conclusion, reason: &mut Option<String>) {
         let counted: usize = self.operations.values().sum();
         if *verdict == Conclusion::Valid && counted != found && !self.operations.is_empty() {
             *verdict = Conclusion::Unknown;
@@ -105,7 +105,7 @@ impl Recorded {
 
     fn difference(&self, now: Conclusion) -> Option<String> {
         let of_history = |check: &&RecordedCheck| {
-            Oracle::is_checker(&check.checker) || check.checker == detection::NAME
+            Checker::is_checker(&check.checker) || check.checker == detection::NAME
         };
         if let Some(check) = self.checks.iter().find(of_history)
             && check.verdict != now
@@ -148,7 +148,7 @@ mod tests {
     #[test]
     fn the_same_verdict_differs_in_nothing() {
         let folder = recorded("valid", "valid", "valid");
-        let recorded = Recorded::of(folder.path(), Conclusion::Valid).unwrap();
+        let recorded = RecordedRun::read(folder.path(), Conclusion::Valid).unwrap();
         assert_eq!(
             (recorded.verdict, recorded.differs),
             (Conclusion::Valid, None)
@@ -159,14 +159,14 @@ mod tests {
     #[test]
     fn what_a_run_saw_beside_its_history_is_named() {
         let folder = recorded("invalid", "valid", "invalid");
-        let recorded = Recorded::of(folder.path(), Conclusion::Valid).unwrap();
+        let recorded = RecordedRun::read(folder.path(), Conclusion::Valid).unwrap();
         let differs = recorded.differs.unwrap();
         assert!(differs.contains("invalid (crash invalid)"), "{differs}");
         let path = folder.path().join(VERDICT);
         let text = fs::read_to_string(&path).unwrap();
         let says = r#""says":"A stale read. n1 led.","verdict":"invalid""#;
         fs::write(&path, text.replace(r#""verdict":"invalid""#, says)).unwrap();
-        let whole = |says: &str| whole(folder.path(), says.to_owned());
+        let whole = |says: &str| full_sentence(folder.path(), says.to_owned());
         assert_eq!(whole("A stale read."), "A stale read. n1 led.");
         assert_eq!(whole("A lost write."), "A lost write.");
     }
@@ -174,7 +174,7 @@ mod tests {
     #[test]
     fn another_judgement_of_the_history_is_named_even_under_one_verdict() {
         let folder = recorded("invalid", "valid", "invalid");
-        let recorded = Recorded::of(folder.path(), Conclusion::Invalid).unwrap();
+        let recorded = RecordedRun::read(folder.path(), Conclusion::Invalid).unwrap();
         let differs = recorded.differs.unwrap();
         assert!(
             differs.contains("its history valid, but this check says invalid"),
@@ -189,7 +189,7 @@ mod tests {
         let text = fs::read_to_string(&path).unwrap();
         let beyond = r#"{"system":"redis","beyond_contract":["power-loss"],"#;
         fs::write(&path, text.replacen('{', beyond, 1)).unwrap();
-        let recorded = Recorded::of(folder.path(), Conclusion::Invalid).unwrap();
+        let recorded = RecordedRun::read(folder.path(), Conclusion::Invalid).unwrap();
         assert_eq!(recorded.differs, None);
         let (mut verdict, mut reason) = (Conclusion::Invalid, None);
         recorded.excuse(&mut verdict, &mut reason, "A write was lost.");
@@ -207,8 +207,8 @@ mod tests {
     #[test]
     fn a_run_without_a_verdict_has_none() {
         let folder = tempfile::tempdir().unwrap();
-        assert_eq!(Recorded::of(folder.path(), Conclusion::Valid), None);
+        assert_eq!(RecordedRun::read(folder.path(), Conclusion::Valid), None);
         fs::write(folder.path().join(VERDICT), "{").unwrap();
-        assert_eq!(Recorded::of(folder.path(), Conclusion::Valid), None);
+        assert_eq!(RecordedRun::read(folder.path(), Conclusion::Valid), None);
     }
 }

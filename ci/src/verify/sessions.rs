@@ -1,33 +1,42 @@
 //! Levels for histories that have no times, only the order within each session. The tools for these
 //! formats include that order in every level.
 
-use tribunal_checker::oracle::Oracle;
-use tribunal_checker::transactions::level::KeepsTo;
+use tribunal_checker::checkers::Checker;
+use tribunal_checker::transactions::level::ExtraOrder;
 use tribunal_checker::transactions::{Level, Levels};
 use tribunal_histories::{History, Order};
 
-use super::meant::ask;
-use super::{Case, VerifyArgs, show};
+use super::infer_spec::ask_user;
+use super::{LoadedFile, VerifyArgs, show};
 use crate::exit::usage;
 use crate::workload::Judge;
 
 const NO_TIMES: &str = "it has no times, only the order of the transactions in each session";
 
-pub fn keep_to(mut case: Case, args: &VerifyArgs) -> anyhow::Result<Case> {
+pub fn adapt_level(mut case: LoadedFile, args: &VerifyArgs) -> anyhow::Result<LoadedFile> {
     if case.history.header.order == Order::Time {
         return Ok(case);
     }
     let level = match case.judge {
-        Judge::History(Oracle::Level(level)) => level,
-        other => return Err(by_time(&case, args, other.name(), Level::Serializable)),
+        Judge::History(Checker::Level(level)) => level,
+        other => {
+            return Err(needs_times_error(
+                &case,
+                args,
+                other.name(),
+                Level::Serializable,
+            ));
+        }
     };
-    let kept = within(level);
-    case.judge = Judge::History(Oracle::Level(kept));
+    let kept = session_level(level);
+    case.judge = Judge::History(Checker::Level(kept));
     match (&args.level, level.keeps_to) {
         (None, _) => case.history.because = Some(NO_TIMES.to_owned()),
-        (Some(_), KeepsTo::Time) => return Err(by_time(&case, args, level.name(), level)),
-        (Some(_), KeepsTo::Sessions) => {}
-        (Some(_), KeepsTo::Nothing) => {
+        (Some(_), ExtraOrder::Time) => {
+            return Err(needs_times_error(&case, args, level.name(), level));
+        }
+        (Some(_), ExtraOrder::Sessions) => {}
+        (Some(_), ExtraOrder::Nothing) => {
             case.warning = Some(format!(
                 "checked as {kept}, because tools for this format include the order in each session \
                  in {level}"
@@ -37,15 +46,20 @@ pub fn keep_to(mut case: Case, args: &VerifyArgs) -> anyhow::Result<Case> {
     Ok(case)
 }
 
-fn within(level: Level) -> Level {
+fn session_level(level: Level) -> Level {
     Level {
-        keeps_to: KeepsTo::Sessions,
+        keeps_to: ExtraOrder::Sessions,
         ..level
     }
 }
 
-fn by_time(case: &Case, args: &VerifyArgs, name: &str, level: Level) -> anyhow::Error {
-    let mut typed = args.typed();
+fn needs_times_error(
+    case: &LoadedFile,
+    args: &VerifyArgs,
+    name: &str,
+    level: Level,
+) -> anyhow::Error {
+    let mut typed = args.to_flags();
     for (flag, value) in [("--level", &args.level), ("--spec", &args.spec)] {
         if let Some(value) = value {
             typed = typed.replace(&format!(" {flag} {value}"), "");
@@ -53,15 +67,15 @@ fn by_time(case: &Case, args: &VerifyArgs, name: &str, level: Level) -> anyhow::
     }
     let again = format!("{}{typed}", show::command(&case.file));
     let why = format!("{name} needs times, and {NO_TIMES}; the strongest possible check is");
-    let level = format!("--level {}", within(level));
-    usage(ask(&case.file, &why, &again, [level]).to_string())
+    let level = format!("--level {}", session_level(level));
+    usage(ask_user(&case.file, &why, &again, [level]).to_string())
 }
 
-pub fn known(mut levels: Levels, history: &History) -> Levels {
+pub fn session_levels(mut levels: Levels, history: &History) -> Levels {
     if history.header.order == Order::Sessions {
         for all in [&mut levels.hold, &mut levels.broken] {
-            for level in all.iter_mut().filter(|it| it.keeps_to == KeepsTo::Time) {
-                *level = within(*level);
+            for level in all.iter_mut().filter(|it| it.keeps_to == ExtraOrder::Time) {
+                *level = session_level(*level);
             }
             all.sort_unstable();
             all.dedup();

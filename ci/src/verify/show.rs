@@ -9,16 +9,16 @@ use tribunal_checker::transactions::{Level, Levels};
 use tribunal_histories::Format;
 
 use super::FileReport;
-use super::answer::Report;
+use super::joint::JointReport;
 use crate::campaign::detection;
 use crate::exit::Conclusion;
 use crate::output::{self, joined, shell_path};
 use crate::program;
-use crate::units::Human;
+use crate::units::HumanTime;
 
-pub fn report(report: &Report<FileReport>, html: Option<&Path>) -> String {
+pub fn report(report: &JointReport<FileReport>, html: Option<&Path>) -> String {
     let (verdict, of) = (report.verdict, &report.own.files);
-    let (files, pages, next) = (files(of), pages(of, html), next(of));
+    let (files, pages, next) = (files(of), pages(of, html), next_command(of));
     format!("{files}\nverdict: {verdict}\n{pages}{next}")
 }
 
@@ -66,7 +66,7 @@ pub fn files(files: &[FileReport]) -> String {
             file.operations.to_string(),
             file.keys.to_string(),
             file.spec.to_owned(),
-            Human(Duration::from_secs_f64(file.seconds)).to_string(),
+            HumanTime(Duration::from_secs_f64(file.seconds)).to_string(),
             file.verdict.to_string(),
         ];
         if are_foreign {
@@ -88,7 +88,7 @@ pub fn files(files: &[FileReport]) -> String {
             let _ = write!(text, "\n{name} {broken}:\n{says}\n{witness}");
         }
         if let Some(levels) = file.levels.as_ref().filter(|_| file.shown.is_some()) {
-            let _ = write!(text, "\n{}", known(levels));
+            let _ = write!(text, "\n{}", levels_text(levels));
         }
         if let Some(staleness) = file.staleness.filter(|_| file.verdict == Conclusion::Valid) {
             let _ = writeln!(text, "\n{name}: {staleness}");
@@ -122,10 +122,10 @@ pub fn files(files: &[FileReport]) -> String {
     text
 }
 
-fn next(files: &[FileReport]) -> String {
+fn next_command(files: &[FileReport]) -> String {
     let invalid = |file: &&FileReport| file.verdict == Conclusion::Invalid;
     if let Some(file) = files.iter().find(invalid) {
-        let (again, typed) = (again(&file.file), &file.typed);
+        let (again, typed) = (again_line(&file.file), &file.typed);
         let page = match file.checker != detection::NAME && file.page.is_none() {
             true => " --html refuted.html",
             false => "",
@@ -137,7 +137,7 @@ fn next(files: &[FileReport]) -> String {
     let Some((file, more)) = limited else {
         return String::new();
     };
-    let again = again(&file.file);
+    let again = again_line(&file.file);
     match file.engine {
         // Another engine may succeed.
         Some(engine) => {
@@ -148,7 +148,7 @@ fn next(files: &[FileReport]) -> String {
     }
 }
 
-fn again(file: &Path) -> String {
+fn again_line(file: &Path) -> String {
     format!("again:   {}", command(file))
 }
 
@@ -160,7 +160,7 @@ pub fn command(file: &Path) -> String {
     }
 }
 
-fn known(levels: &Levels) -> String {
+fn levels_text(levels: &Levels) -> String {
     let names = |levels: &[Level]| joined(levels.iter().map(|level| level.name()), ", ");
     let hold = match levels.hold.is_empty() {
         true => "No isolation level is known to hold.".to_owned(),

@@ -6,20 +6,20 @@ use std::time::{Duration, Instant};
 
 use serde::Serialize;
 use tabled::builder::Builder;
-use tribunal_runtime::trace::replay::Tally;
+use tribunal_runtime::trace::replay::TraceCounts;
 use tribunal_runtime::trace::{TraceError, Violation};
 
-use super::answer::{Report, SetAside, finish, of_all};
+use super::joint::{FileErrors, JointReport, joint_report, print_report};
 use super::show::command;
 use crate::campaign::{self, traces};
 use crate::exit::{Conclusion, usage};
-use crate::output::{self, Format, shell_path};
+use crate::output::{self, OutputFormat, shell_path};
 use crate::program;
-use crate::systems::By;
-use crate::units::Human;
+use crate::systems::SystemSource;
+use crate::units::HumanTime;
 
 #[derive(Debug, Serialize)]
-struct Row {
+struct TraceReport {
     file: PathBuf,
     system: String,
     operations: usize,
@@ -35,21 +35,21 @@ struct Row {
     witness: Option<Violation>,
 }
 
-pub fn run(runs: &[PathBuf], format: Format) -> anyhow::Result<Conclusion> {
+pub fn run(runs: &[PathBuf], format: OutputFormat) -> anyhow::Result<Conclusion> {
     let begun = Instant::now();
-    let mut set_aside = SetAside::default();
+    let mut set_aside = FileErrors::default();
     let mut rows = Vec::new();
     for run in runs {
-        rows.extend(set_aside.unless_broken(run, || judge(run)));
+        rows.extend(set_aside.catch_panic(run, || judge_run(run)));
     }
-    let report = of_all(begun, rows, |row| (row.verdict, row.reason.as_ref()));
-    finish(format, &report, &set_aside, show, files)
+    let report = joint_report(begun, rows, |row| (row.verdict, row.reason.as_ref()));
+    print_report(format, &report, &set_aside, show, table)
 }
 
-fn judge(run: &Path) -> anyhow::Result<Row> {
+fn judge_run(run: &Path) -> anyhow::Result<TraceReport> {
     let begun = Instant::now();
-    let campaign = campaign::recorded(run, "verify --trace")?;
-    let By::Us(system) = &campaign.known.by else {
+    let campaign = campaign::read_campaign(run, "verify --trace")?;
+    let SystemSource::BuiltIn(system) = &campaign.known.source else {
         refuse!(
             "{}: the nodes of {} record no traces; `{}` checks the history",
             run.display(),
@@ -69,9 +69,9 @@ fn judge(run: &Path) -> anyhow::Result<Row> {
         TraceError::Io { source, .. } => usage(format!("cannot {error}: {source}")),
         _ => usage(error.to_string()),
     })?;
-    let (verdict, reason) = traces::conclude(&judged);
-    let total = |of: fn(&Tally) -> usize| judged.nodes.values().map(of).sum();
-    Ok(Row {
+    let (verdict, reason) = traces::verdict(&judged);
+    let total = |of: fn(&TraceCounts) -> usize| judged.nodes.values().map(of).sum();
+    Ok(TraceReport {
         file: run.to_owned(),
         system: campaign.system,
         operations: judged.steps(),
@@ -87,16 +87,16 @@ fn judge(run: &Path) -> anyhow::Result<Row> {
     })
 }
 
-fn show(report: &Report<Row>) -> String {
+fn show(report: &JointReport<TraceReport>) -> String {
     let rows = &report.own.files;
     let invalid = rows.iter().find(|row| row.witness.is_some());
     let again = invalid.map_or_else(String::new, |row| {
         format!("\nagain:   {} --trace", command(&row.file))
     });
-    format!("{}\nverdict: {}{again}", files(rows), report.verdict)
+    format!("{}\nverdict: {}{again}", table(rows), report.verdict)
 }
 
-fn files(files: &[Row]) -> String {
+fn table(files: &[TraceReport]) -> String {
     let mut rows = Builder::default();
     rows.push_record([
         "run", "starts", "steps", "states", "outputs", "persists", "time", "verdict",
@@ -109,7 +109,7 @@ fn files(files: &[Row]) -> String {
             row.states.to_string(),
             row.outputs.to_string(),
             row.persists.to_string(),
-            Human(Duration::from_secs_f64(row.seconds)).to_string(),
+            HumanTime(Duration::from_secs_f64(row.seconds)).to_string(),
             row.verdict.to_string(),
         ]);
     }

@@ -10,32 +10,32 @@ use tribunal_histories::Value;
 use tribunal_runtime::adapter::Invocation;
 
 use super::transactions::{first_key, micro, probe, txn};
-use super::{Shape, Workload, asks};
+use super::{LoadParams, Workload, op};
 
 /// The balance of each account at first.
 const BALANCE: i64 = 10;
 
 const AMOUNT_MAX: i64 = 5;
 
-pub struct Bank {
+pub struct BankWorkload {
     nodes: u8,
     probe: Invocation,
     accounts: Vec<i64>,
     worker_streams: Vec<ChaCha8Rng>,
 }
 
-impl Bank {
-    pub fn new(shape: &Shape) -> Self {
-        let first = first_key(shape);
-        Bank {
-            nodes: shape.nodes,
-            probe: probe(shape),
-            accounts: (first..first + shape.keys.max(2) as i64).collect(),
-            worker_streams: shape.worker_streams(),
+impl BankWorkload {
+    pub fn new(params: &LoadParams) -> Self {
+        let first = first_key(params);
+        BankWorkload {
+            nodes: params.nodes,
+            probe: probe(params),
+            accounts: (first..first + params.keys.max(2) as i64).collect(),
+            worker_streams: params.worker_streams(),
         }
     }
 
-    fn each(&self, balance: Value) -> Value {
+    fn per_account(&self, balance: Value) -> Value {
         let accounts = self.accounts.iter();
         let mut balances = BTreeMap::new();
         balances.extend(accounts.map(|account| (account.to_string(), balance.clone())));
@@ -43,11 +43,11 @@ impl Bank {
     }
 
     fn read(&self) -> Invocation {
-        asks(READ, Value::Null, self.each(Value::Null))
+        op(READ, Value::Null, self.per_account(Value::Null))
     }
 }
 
-impl Workload for Bank {
+impl Workload for BankWorkload {
     fn next(&mut self, worker: usize) -> Invocation {
         let stream = &mut self.worker_streams[worker];
         // Workers take turns at the nodes: every node gets both kinds.
@@ -62,11 +62,11 @@ impl Workload for Bank {
         let (from, to) = (self.accounts[from], self.accounts[to]);
         let parts = [("from", from), ("to", to), ("amount", amount)];
         let parts = parts.map(|(name, value)| (name.to_owned(), Value::Int(value)));
-        asks(TRANSFER, Value::Null, Value::Map(BTreeMap::from(parts)))
+        op(TRANSFER, Value::Null, Value::Map(BTreeMap::from(parts)))
     }
 
     fn initial(&self) -> Value {
-        self.each(Value::Int(BALANCE))
+        self.per_account(Value::Int(BALANCE))
     }
 
     fn set_up(&self) -> Option<Invocation> {
@@ -89,8 +89,8 @@ mod tests {
     use super::*;
     use crate::workload::tests::shape;
 
-    fn bank(seed: u64) -> Bank {
-        Bank::new(&Shape {
+    fn bank(seed: u64) -> BankWorkload {
+        BankWorkload::new(&LoadParams {
             workers: 6,
             keys: 5,
             ..shape(seed)

@@ -4,16 +4,16 @@ use tribunal_checker::echo::ECHO;
 use tribunal_histories::Value;
 use tribunal_runtime::adapter::Invocation;
 
-use super::{Workload, asks};
+use super::{Workload, op};
 
 #[derive(Default)]
-pub struct Echo(i64);
+pub struct EchoWorkload(i64);
 
-impl Workload for Echo {
+impl Workload for EchoWorkload {
     fn next(&mut self, _: usize) -> Invocation {
         self.0 += 1;
         let said = format!("Please echo {}", self.0);
-        asks(ECHO, Value::Null, Value::Text(said))
+        op(ECHO, Value::Null, Value::Text(said))
     }
 
     fn final_reads(&self) -> Vec<Invocation> {
@@ -21,6 +21,6 @@ impl Workload for Echo {
     }
 
     fn probe(&self) -> Invocation {
-        asks(ECHO, Value::Null, Value::Text("Please echo".to_owned()))
+        op(ECHO, Value::Null, Value::Text("Please echo".to_owned()))
     }
 }

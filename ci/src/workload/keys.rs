@@ -10,53 +10,53 @@ use std::collections::VecDeque;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use super::Shape;
+use super::LoadParams;
 
 /// The number of operations of a key that is replaced early.
-const FEW: u64 = 8;
+const EARLY_OPERATIONS: u64 = 8;
 
-/// The number of keys that are replaced after [`FEW`] operations. Later ones serve longer, because
+/// The number of keys that are replaced after [`EARLY_OPERATIONS`] operations. Later ones serve longer, because
 /// every key takes time at the end of the run.
-const LEFT: u64 = 128;
+const EARLY_KEYS: u64 = 128;
 
 /// The number of idle keys that are read now and then. They are the newest ones.
-const VISITED: usize = 64;
+const IDLE_KEYS: usize = 64;
 
 /// One of this many reads is for an idle key.
-const VISITS: usize = 4;
+const IDLE_READ_PERIOD: usize = 4;
 
-pub struct Keys {
+pub struct KeyPool {
     /// The key before the first one.
     unused: i64,
     operations_per_key: u64,
-    in_use: Vec<Key>,
+    in_use: Vec<ActiveKey>,
     next: i64,
     /// The number of operations in the last place, whose keys are left early.
     early: u64,
-    visited: VecDeque<i64>,
+    idle: VecDeque<i64>,
 }
 
-struct Key {
+struct ActiveKey {
     key: i64,
     operations: u64,
 }
 
-impl Keys {
-    pub fn new(shape: &Shape) -> Keys {
-        Keys::after(shape.keys_from, shape)
+impl KeyPool {
+    pub fn new(params: &LoadParams) -> KeyPool {
+        KeyPool::after(params.keys_from, params)
     }
 
     /// Those after this one.
-    pub fn after(unused: i64, shape: &Shape) -> Keys {
-        let next = unused + 1 + shape.keys.max(1) as i64;
-        let new = |key| Key { key, operations: 0 };
-        Keys {
+    pub fn after(unused: i64, params: &LoadParams) -> KeyPool {
+        let next = unused + 1 + params.keys.max(1) as i64;
+        let new = |key| ActiveKey { key, operations: 0 };
+        KeyPool {
             unused,
-            operations_per_key: shape.operations_per_key.max(1),
+            operations_per_key: params.operations_per_key.max(1),
             in_use: (unused + 1..next).map(new).collect(),
             next,
             early: 0,
-            visited: VecDeque::new(),
+            idle: VecDeque::new(),
         }
     }
 
@@ -67,37 +67,37 @@ impl Keys {
 
     /// Draws a key to read, now and then an idle one.
     pub fn draw_to_read(&mut self, stream: &mut ChaCha8Rng) -> i64 {
-        let idle = self.visit(stream);
+        let idle = self.draw_idle(stream);
         idle.unwrap_or_else(|| self.draw(stream))
     }
 
     /// Returns an idle key to read, now and then.
-    pub fn visit(&self, stream: &mut ChaCha8Rng) -> Option<i64> {
-        let place = stream.random_range(0..VISITS * VISITED);
-        self.visited.get(place).copied()
+    pub fn draw_idle(&self, stream: &mut ChaCha8Rng) -> Option<i64> {
+        let slot = stream.random_range(0..IDLE_READ_PERIOD * IDLE_KEYS);
+        self.idle.get(slot).copied()
     }
 
     /// Returns the key in this place for one more operation.
-    pub fn take(&mut self, place: usize) -> i64 {
-        if self.is_over(place) {
-            self.replace(place);
+    pub fn take(&mut self, slot: usize) -> i64 {
+        if self.is_used_up(slot) {
+            self.replace(slot);
         }
-        self.early += u64::from(self.is_early(place));
-        self.in_use[place].operations += 1;
-        self.in_use[place].key
+        self.early += u64::from(self.is_early(slot));
+        self.in_use[slot].operations += 1;
+        self.in_use[slot].key
     }
 
     /// Counts one more operation of a key. Returns false if the key is no longer in use.
-    pub fn again(&mut self, key: i64) -> bool {
+    pub fn reuse(&mut self, key: i64) -> bool {
         let found = self.in_use.iter().position(|it| it.key == key);
-        let place = found.filter(|&place| !self.is_over(place));
-        place.map(|place| self.take(place)).is_some()
+        let slot = found.filter(|&slot| !self.is_used_up(slot));
+        slot.map(|slot| self.take(slot)).is_some()
     }
 
     /// Replaces a key now.
-    pub fn leave(&mut self, key: i64) {
-        if let Some(place) = self.in_use.iter().position(|it| it.key == key) {
-            self.replace(place);
+    pub fn retire(&mut self, key: i64) {
+        if let Some(slot) = self.in_use.iter().position(|it| it.key == key) {
+            self.replace(slot);
         }
     }
 
@@ -107,28 +107,28 @@ impl Keys {
         self.next - 1
     }
 
-    fn is_early(&self, place: usize) -> bool {
-        place % 2 == 1
+    fn is_early(&self, slot: usize) -> bool {
+        slot % 2 == 1
     }
 
     /// The limits of the busy keys differ a little. Otherwise all would be replaced at the same
     /// moment, and a fault would only affect new keys.
-    fn is_over(&self, place: usize) -> bool {
-        let (key, most) = (&self.in_use[place], self.operations_per_key);
-        let most = match self.is_early(place) {
-            true => most.min(FEW.max(self.early / LEFT)),
+    fn is_used_up(&self, slot: usize) -> bool {
+        let (key, most) = (&self.in_use[slot], self.operations_per_key);
+        let most = match self.is_early(slot) {
+            true => most.min(EARLY_OPERATIONS.max(self.early / EARLY_KEYS)),
             false => most - most / 25 * (key.key as u64 % 5),
         };
         key.operations >= most
     }
 
-    fn replace(&mut self, place: usize) {
-        let key = self.in_use[place].key;
+    fn replace(&mut self, slot: usize) {
+        let key = self.in_use[slot].key;
         if key / 2 % 2 == 0 {
-            self.visited.push_front(key);
-            self.visited.truncate(VISITED);
+            self.idle.push_front(key);
+            self.idle.truncate(IDLE_KEYS);
         }
-        self.in_use[place] = Key {
+        self.in_use[slot] = ActiveKey {
             key: self.next,
             operations: 0,
         };
@@ -159,23 +159,26 @@ mod tests {
 
     #[test]
     fn some_keys_are_left_early_and_half_of_them_not_read_before_the_end() {
-        let mut keys = Keys::new(&shape(3));
+        let mut keys = KeyPool::new(&shape(3));
         let mut stream = shape(3).stream(1);
         let mut asked: BTreeMap<i64, u64> = BTreeMap::new();
         let mut visited = BTreeMap::new();
         for at in 0..20_000 {
             *asked.entry(keys.draw(&mut stream)).or_default() += 1;
-            if let Some(key) = keys.visit(&mut stream) {
-                assert!(!keys.again(key), "{key} is in use");
+            if let Some(key) = keys.draw_idle(&mut stream) {
+                assert!(!keys.reuse(key), "{key} is in use");
                 visited.insert(key, at);
             }
         }
         assert!(keys.used().eq(asked.keys().copied()));
         let few = asked.values().filter(|count| **count < 20).count();
-        assert!((LEFT as usize..3 * LEFT as usize).contains(&few), "{few}");
+        assert!(
+            (EARLY_KEYS as usize..3 * EARLY_KEYS as usize).contains(&few),
+            "{few}"
+        );
         assert!((asked.len() / 3..asked.len() * 2 / 3).contains(&visited.len()));
         let (&last, _) = asked.last_key_value().expect("keys");
-        keys.leave(last);
-        assert!(!keys.again(last) && keys.used().any(|key| key == last));
+        keys.retire(last);
+        assert!(!keys.reuse(last) && keys.used().any(|key| key == last));
     }
 }

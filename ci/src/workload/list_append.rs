@@ -8,45 +8,45 @@ use rand_chacha::ChaCha8Rng;
 use tribunal_histories::Value;
 use tribunal_runtime::adapter::Invocation;
 
-use super::keys::Keys;
-use super::transactions::{Spread, first_key, micro, probe, read, txn};
-use super::{Shape, Workload};
+use super::keys::KeyPool;
+use super::transactions::{Distribution, first_key, micro, probe, read, txn};
+use super::{LoadParams, Workload};
 
 /// The generator of the workloads `list-append` and `rw-register`.
 pub struct ListAppend {
-    shape: Shape,
+    params: LoadParams,
     /// What changes a key: `append`, or `w`.
     change: &'static str,
-    spread: Spread,
+    spread: Distribution,
     worker_streams: Vec<ChaCha8Rng>,
-    keys: Keys,
+    keys: KeyPool,
     next_value: i64,
 }
 
 impl ListAppend {
-    pub fn new(shape: Shape) -> Self {
-        ListAppend::of("append", shape)
+    pub fn new(params: LoadParams) -> Self {
+        ListAppend::with_update("append", params)
     }
 
-    pub fn registers(shape: Shape) -> Self {
-        ListAppend::of("w", shape)
+    pub fn registers(params: LoadParams) -> Self {
+        ListAppend::with_update("w", params)
     }
 
-    fn of(change: &'static str, shape: Shape) -> Self {
+    fn with_update(change: &'static str, params: LoadParams) -> Self {
         ListAppend {
             change,
-            spread: Spread::over(shape.keys, shape.txns.zipf),
-            worker_streams: shape.worker_streams(),
-            keys: Keys::after(first_key(&shape) - 1, &shape),
+            spread: Distribution::over(params.keys, params.txns.zipf),
+            worker_streams: params.worker_streams(),
+            keys: KeyPool::after(first_key(&params) - 1, &params),
             next_value: 0,
-            shape,
+            params,
         }
     }
 
-    fn micro(&mut self, worker: usize) -> Value {
+    fn draw_micro(&mut self, worker: usize) -> Value {
         let stream = &mut self.worker_streams[worker];
-        let reads = self.shape.txns.reads.draw(stream);
-        if let Some(idle) = self.keys.visit(stream).filter(|_| reads) {
+        let reads = self.params.txns.reads.draw(stream);
+        if let Some(idle) = self.keys.draw_idle(stream).filter(|_| reads) {
             return read(idle);
         }
         let key = self.keys.take(self.spread.draw(stream));
@@ -64,9 +64,9 @@ impl ListAppend {
 
 impl Workload for ListAppend {
     fn next(&mut self, worker: usize) -> Invocation {
-        let most = self.shape.txns.keys.max(1);
+        let most = self.params.txns.keys.max(1);
         let length = self.worker_streams[worker].random_range(1..=most);
-        txn((0..length).map(|_| self.micro(worker)).collect())
+        txn((0..length).map(|_| self.draw_micro(worker)).collect())
     }
 
     fn write_to_fresh_key(&mut self) -> Option<[Invocation; 2]> {
@@ -79,7 +79,7 @@ impl Workload for ListAppend {
     }
 
     fn probe(&self) -> Invocation {
-        probe(&self.shape)
+        probe(&self.params)
     }
 }
 

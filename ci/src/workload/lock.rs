@@ -9,59 +9,63 @@ use rand_chacha::ChaCha8Rng;
 use tribunal_histories::Value;
 use tribunal_runtime::adapter::{Completion, Invocation};
 
-use super::keys::Keys;
-use super::{ACQUIRE, RELEASE, Shape, Workload, asks};
+use super::keys::KeyPool;
+use super::{ACQUIRE, LoadParams, RELEASE, Workload, op};
 
-pub struct Lock {
+pub struct LockWorkload {
     worker_streams: Vec<ChaCha8Rng>,
-    keys: Keys,
-    workers: Vec<Worker>,
+    keys: KeyPool,
+    workers: Vec<LockWorker>,
 }
 
 #[derive(Clone, Default)]
-struct Worker {
+struct LockWorker {
     /// Its operation in progress.
-    asks: Option<Invocation>,
+    pending: Option<Invocation>,
     /// The lock that its client holds.
     holds: Option<i64>,
 }
 
-impl Lock {
-    pub fn new(shape: Shape) -> Self {
-        Lock {
-            worker_streams: shape.worker_streams(),
-            workers: vec![Worker::default(); shape.workers],
-            keys: Keys::new(&shape),
+impl LockWorkload {
+    pub fn new(params: LoadParams) -> Self {
+        LockWorkload {
+            worker_streams: params.worker_streams(),
+            workers: vec![LockWorker::default(); params.workers],
+            keys: KeyPool::new(&params),
         }
     }
 
-    fn leave(&mut self, asked: &Invocation) {
+    fn retire_key(&mut self, asked: &Invocation) {
         if let Value::Int(key) = asked.key {
-            self.keys.leave(key);
+            self.keys.retire(key);
         }
     }
 }
 
-impl Workload for Lock {
+impl Workload for LockWorkload {
     fn next(&mut self, worker: usize) -> Invocation {
-        if let Some(open) = self.workers[worker].asks.take() {
-            self.leave(&open);
+        if let Some(open) = self.workers[worker].pending.take() {
+            self.retire_key(&open);
         }
         let held = self.workers[worker].holds.take();
-        let invocation = match held.filter(|&key| self.keys.again(key)) {
-            Some(key) => asks(RELEASE, key, Value::Null),
+        let invocation = match held.filter(|&key| self.keys.reuse(key)) {
+            Some(key) => op(RELEASE, key, Value::Null),
             None => {
                 let stream = &mut self.worker_streams[worker];
                 let key = self.keys.draw(stream);
-                asks(ACQUIRE, key, Value::Null)
+                op(ACQUIRE, key, Value::Null)
             }
         };
-        self.workers[worker].asks = Some(invocation.clone());
+        self.workers[worker].pending = Some(invocation.clone());
         invocation
     }
 
     fn observe(&mut self, worker: usize, invocation: &Invocation, completion: &Completion) {
-        let Some(Worker { asks, holds }) = self.workers.get_mut(worker) else {
+        let Some(LockWorker {
+            pending: asks,
+            holds,
+        }) = self.workers.get_mut(worker)
+        else {
             return;
         };
         if asks.as_ref() != Some(invocation) {
@@ -69,7 +73,7 @@ impl Workload for Lock {
         }
         *asks = None;
         let is_held = match (&*invocation.f, completion) {
-            (_, Completion::Info(_)) => return self.leave(invocation),
+            (_, Completion::Info(_)) => return self.retire_key(invocation),
             (ACQUIRE, Completion::Ok(answer)) => *answer != Value::Bool(false),
             (ACQUIRE, _) => false,
             (_, completion) => !matches!(completion, Completion::Ok(_)),
@@ -81,12 +85,12 @@ impl Workload for Lock {
 
     fn final_reads(&self) -> Vec<Invocation> {
         let all = self.keys.used();
-        all.map(|key| asks(ACQUIRE, key, Value::Null)).collect()
+        all.map(|key| op(ACQUIRE, key, Value::Null)).collect()
     }
 
     /// The first client acquires this lock, and the others are refused. Both are answers.
     fn probe(&self) -> Invocation {
-        asks(ACQUIRE, self.keys.unused(), Value::Null)
+        op(ACQUIRE, self.keys.unused(), Value::Null)
     }
 }
 
@@ -97,7 +101,7 @@ mod tests {
 
     #[test]
     fn who_holds_a_lock_releases_it_and_who_may_be_gone_is_not_waited_for() {
-        let mut lock = Lock::new(shape(3));
+        let mut lock = LockWorkload::new(shape(3));
         let got = lock.next(0);
         assert_eq!(got.f, ACQUIRE);
         lock.observe(0, &got, &Completion::Ok(Value::Null));

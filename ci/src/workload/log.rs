@@ -11,28 +11,28 @@ use tribunal_checker::offset_log::{POLL, SEND};
 use tribunal_histories::Value;
 use tribunal_runtime::adapter::{Completion, Invocation};
 
-use super::keys::Keys;
-use super::{Shape, Workload, asks};
+use super::keys::KeyPool;
+use super::{LoadParams, Workload, op};
 
 /// Of a hundred operations so many poll.
 const POLLS_IN_100: u32 = 50;
 
 /// How far before the last known offset a poll may start.
-const BACK: i64 = 10;
+const REWIND_MAX: i64 = 10;
 
-pub struct Log {
+pub struct LogWorkload {
     worker_streams: Vec<ChaCha8Rng>,
-    keys: Keys,
+    keys: KeyPool,
     next_message: i64,
     /// The last known offset of each log.
     last: BTreeMap<i64, i64>,
 }
 
-impl Log {
-    pub fn new(shape: Shape) -> Self {
-        Log {
-            worker_streams: shape.worker_streams(),
-            keys: Keys::new(&shape),
+impl LogWorkload {
+    pub fn new(params: LoadParams) -> Self {
+        LogWorkload {
+            worker_streams: params.worker_streams(),
+            keys: KeyPool::new(&params),
             next_message: 0,
             last: BTreeMap::new(),
         }
@@ -40,21 +40,21 @@ impl Log {
 }
 
 fn poll(key: i64, from: i64) -> Invocation {
-    asks(POLL, key, Value::Int(from))
+    op(POLL, key, Value::Int(from))
 }
 
-impl Workload for Log {
+impl Workload for LogWorkload {
     fn next(&mut self, worker: usize) -> Invocation {
         let stream = &mut self.worker_streams[worker];
         if stream.random_range(0..100) < POLLS_IN_100 {
             let key = self.keys.draw_to_read(stream);
-            let back = stream.random_range(0..=BACK);
+            let back = stream.random_range(0..=REWIND_MAX);
             let last = self.last.get(&key).copied().unwrap_or(0);
             return poll(key, last.saturating_sub(back).max(0));
         }
         self.next_message += 1;
         let key = self.keys.draw(stream);
-        asks(SEND, key, Value::Int(self.next_message))
+        op(SEND, key, Value::Int(self.next_message))
     }
 
     fn observe(&mut self, _: usize, invocation: &Invocation, completion: &Completion) {
@@ -84,7 +84,7 @@ mod tests {
 
     #[test]
     fn logs_are_polled_near_their_end_and_whole_when_all_is_over() {
-        let mut log = Log::new(shape(3));
+        let mut log = LogWorkload::new(shape(3));
         let sent = (0..).map(|at| log.next(at % 4)).find(|it| it.f == SEND);
         let sent = sent.expect("a message");
         log.observe(0, &sent, &Completion::Ok(Value::Int(40)));

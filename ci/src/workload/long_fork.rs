@@ -10,37 +10,37 @@ use rand_chacha::ChaCha8Rng;
 use tribunal_histories::Value;
 use tribunal_runtime::adapter::Invocation;
 
-use super::transactions::{Groups, micro, probe, txn};
-use super::{SCAN, Shape, Workload};
+use super::transactions::{KeyGroups, micro, probe, txn};
+use super::{LoadParams, SCAN, Workload};
 
 /// The generator of the workloads `long-fork` and `predicates`.
 pub struct LongFork {
-    shape: Shape,
+    params: LoadParams,
     /// Whether keys are searched for by what they hold, also by who writes.
     searches: bool,
     worker_streams: Vec<ChaCha8Rng>,
-    groups: Groups,
+    groups: KeyGroups,
 }
 
 impl LongFork {
-    pub fn new(shape: Shape) -> Self {
+    pub fn new(params: LoadParams) -> Self {
         LongFork {
             searches: false,
-            worker_streams: shape.worker_streams(),
-            groups: Groups::new(&shape),
-            shape,
+            worker_streams: params.worker_streams(),
+            groups: KeyGroups::new(&params),
+            params,
         }
     }
 
-    pub fn predicates(shape: Shape) -> Self {
+    pub fn predicates(params: LoadParams) -> Self {
         LongFork {
             searches: true,
-            ..LongFork::new(shape)
+            ..LongFork::new(params)
         }
     }
 
     /// A transaction that reads by key, or by what keys hold.
-    fn asked(&self, mut invocation: Invocation) -> Invocation {
+    fn maybe_scan(&self, mut invocation: Invocation) -> Invocation {
         if self.searches {
             invocation.f = SCAN.to_owned();
         }
@@ -51,11 +51,11 @@ impl LongFork {
 impl Workload for LongFork {
     fn next(&mut self, worker: usize) -> Invocation {
         let stream = &mut self.worker_streams[worker];
-        let place = self.groups.draw(stream);
-        if self.shape.txns.reads.draw(stream) {
-            return self.asked(txn(self.groups.reads(self.groups.at(place))));
+        let slot = self.groups.draw(stream);
+        if self.params.txns.reads.draw(stream) {
+            return self.maybe_scan(txn(self.groups.reads(self.groups.at(slot))));
         }
-        let (first, written) = self.groups.count(place, self.groups.size as u64);
+        let (first, written) = self.groups.take(slot, self.groups.size as u64);
         let key = first + written as i64;
         let mut micros = Vec::new();
         if self.searches {
@@ -63,16 +63,16 @@ impl Workload for LongFork {
         }
         // By its value a key can be searched for.
         micros.push(micro("w", key, Value::Int(key)));
-        self.asked(txn(micros))
+        self.maybe_scan(txn(micros))
     }
 
     fn final_reads(&self) -> Vec<Invocation> {
         let reads = self.groups.final_reads().into_iter();
-        reads.map(|read| self.asked(read)).collect()
+        reads.map(|read| self.maybe_scan(read)).collect()
     }
 
     fn probe(&self) -> Invocation {
-        self.asked(probe(&self.shape))
+        self.maybe_scan(probe(&self.params))
     }
 }
 
@@ -81,13 +81,13 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::workload::Txns;
+    use crate::workload::TxnParams;
     use crate::workload::tests::shape;
 
     #[test]
     fn who_searches_does_so_before_it_adds() {
-        let mut workload = LongFork::predicates(Shape {
-            txns: Txns::new(2, 0),
+        let mut workload = LongFork::predicates(LoadParams {
+            txns: TxnParams::new(2, 0),
             ..shape(3)
         });
         let asked = workload.next(0);
@@ -101,9 +101,9 @@ mod tests {
 
     #[test]
     fn every_key_is_written_once_and_groups_are_read_whole() {
-        let mut workload = LongFork::new(Shape {
+        let mut workload = LongFork::new(LoadParams {
             keys: 6,
-            txns: Txns::new(3, 50),
+            txns: TxnParams::new(3, 50),
             ..shape(3)
         });
         let (mut written, mut reads) = (BTreeSet::new(), 0);

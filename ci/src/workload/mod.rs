@@ -4,15 +4,15 @@
 //! stream, and learns from completions. It knows no time, node or system, so tests need none.
 
 mod bank;
-mod changes;
-mod converging;
+mod crdt;
+pub mod custom;
 mod echo;
 mod keys;
 mod list_append;
 mod lock;
 mod log;
 mod long_fork;
-pub mod object;
+mod reads_and_updates;
 mod register;
 mod suspects;
 mod total_queue;
@@ -24,9 +24,9 @@ use std::time::Duration;
 
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
-use tribunal_checker::converging::Object;
+use tribunal_checker::checkers::Checker;
+use tribunal_checker::crdt::CrdtKind;
 use tribunal_checker::echo::ECHO;
-use tribunal_checker::oracle::Oracle;
 use tribunal_checker::transactions::bank as banking;
 use tribunal_checker::transactions::level::Guarantee;
 use tribunal_checker::transactions::{Level, TXN};
@@ -42,7 +42,7 @@ use crate::program;
 
 /// The parameters of a workload.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Shape {
+pub struct LoadParams {
     pub seed: u64,
     pub nodes: u8,
     /// Each has its own stream.
@@ -51,15 +51,15 @@ pub struct Shape {
     pub keys: usize,
     /// Roughly how many operations a key serves. Short histories are checked faster.
     pub operations_per_key: u64,
-    pub txns: Txns,
+    pub txns: TxnParams,
     /// Optional operations that the system does not have.
-    pub lacks: Vec<&'static str>,
+    pub unsupported: Vec<&'static str>,
     /// The first unused key: not 0 if the system still holds the keys of earlier runs.
     pub keys_from: i64,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Txns {
+pub struct TxnParams {
     /// The maximum number of keys in one, or the exact number if keys come in groups.
     pub keys: u8,
     /// The share of reads among operations, or among transactions if each of them reads a group.
@@ -68,10 +68,10 @@ pub struct Txns {
     pub zipf: bool,
 }
 
-impl Txns {
+impl TxnParams {
     /// So many keys, of all keys alike, and so many reads in a hundred.
-    pub const fn new(keys: u8, reads: u8) -> Txns {
-        Txns {
+    pub const fn new(keys: u8, reads: u8) -> TxnParams {
+        TxnParams {
             keys,
             reads: Share(reads),
             zipf: false,
@@ -79,7 +79,7 @@ impl Txns {
     }
 }
 
-impl Shape {
+impl LoadParams {
     /// One of the streams of randomness.
     fn stream(&self, number: u64) -> ChaCha8Rng {
         let mut stream = ChaCha8Rng::seed_from_u64(self.seed);
@@ -120,7 +120,7 @@ pub trait Workload: Send {
     }
 
     /// How long replicas may take to agree before the final reads.
-    fn settles(&self) -> Duration {
+    fn settle_time(&self) -> Duration {
         Duration::ZERO
     }
 
@@ -143,7 +143,7 @@ pub trait Workload: Send {
 }
 
 /// A workload as the command line offers it.
-pub struct Entry {
+pub struct WorkloadInfo {
     /// The name, as `--workload` takes it.
     pub name: &'static str,
     /// Its summary, in a sentence.
@@ -156,21 +156,21 @@ pub struct Entry {
     pub refusable: &'static [&'static str],
     pub judge: Judge,
     /// The kind of system that it asks.
-    pub asks: Asks,
+    pub object: ObjectKind,
     /// Another ability that it needs.
     pub needs: Option<Capability>,
-    pub usual: Usual,
-    pub make: &'static Make,
+    pub defaults: RunDefaults,
+    pub make: &'static MakeWorkload,
 }
 
-impl Entry {
+impl WorkloadInfo {
     /// Why a level says nothing of what it records, if that is so.
-    pub fn refuses(&self, level: Oracle) -> Option<String> {
-        let Oracle::Level(asked) = level else {
+    pub fn level_error(&self, level: Checker) -> Option<String> {
+        let Checker::Level(asked) = level else {
             return None;
         };
         let allows_phantoms = asked.guarantee == Guarantee::RepeatableRead;
-        (allows_phantoms && self.asks == Asks::Searches).then(|| {
+        (allows_phantoms && self.object == ObjectKind::Searches).then(|| {
             format!(
                 "--level {asked} allows phantoms, and the workload {} looks for nothing else; try --level \
                  serializable",
@@ -180,11 +180,11 @@ impl Entry {
     }
 }
 
-type Make = dyn Fn(Shape) -> Box<dyn Workload> + Send + Sync;
+type MakeWorkload = dyn Fn(LoadParams) -> Box<dyn Workload> + Send + Sync;
 
 /// A kind of system, by what its nodes answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Asks {
+pub enum ObjectKind {
     /// A store of keys, each on its own.
     Keys,
     Sets,
@@ -201,12 +201,12 @@ pub enum Asks {
     Searches,
     Detectors,
     /// The object of a protocol of one's own, by its name.
-    Object(&'static str),
+    Custom(&'static str),
 }
 
 /// The defaults of a run.
 #[derive(Clone, Copy, Debug)]
-pub struct Usual {
+pub struct RunDefaults {
     pub time: Duration,
     /// The mean interval and duration of faults of one kind, for runs of at least this time. By
     /// default, both depend on the time.
@@ -216,11 +216,11 @@ pub struct Usual {
     /// More of them cannot be asked for at once.
     pub keys_max: u16,
     /// The measure of transactions, where that can be chosen.
-    pub txns: Option<Txns>,
+    pub txns: Option<TxnParams>,
 }
 
-impl Usual {
-    const BRIEF: Usual = Usual {
+impl RunDefaults {
+    const BASE: RunDefaults = RunDefaults {
         time: Duration::from_secs(20),
         faults: None,
         keys: 6,
@@ -229,15 +229,15 @@ impl Usual {
     };
 
     /// Where operations are about several keys, and refused when they meet.
-    const OF_TRANSACTIONS: Usual = Usual {
+    const OF_TRANSACTIONS: RunDefaults = RunDefaults {
         keys: 12,
-        ..Usual::BRIEF
+        ..RunDefaults::BASE
     };
 
-    const fn of_transactions(keys: u8, reads: u8) -> Usual {
-        Usual {
-            txns: Some(Txns::new(keys, reads)),
-            ..Usual::OF_TRANSACTIONS
+    const fn of_transactions(keys: u8, reads: u8) -> RunDefaults {
+        RunDefaults {
+            txns: Some(TxnParams::new(keys, reads)),
+            ..RunDefaults::OF_TRANSACTIONS
         }
     }
 }
@@ -246,7 +246,7 @@ impl Usual {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Judge {
     /// The history is enough.
-    History(Oracle),
+    History(Checker),
     /// Compares the suspicions of nodes with the faults.
     Detection,
 }
@@ -254,11 +254,11 @@ pub enum Judge {
 impl Judge {
     /// The same at an isolation level that was asked for; of a bank there is one.
     pub fn at_level(self, name: &str) -> Judge {
-        match (self, name.parse().map(Oracle::Level)) {
-            (Judge::History(Oracle::Level(_)), Ok(level)) => Judge::History(level),
-            (Judge::History(Oracle::Bank { overdrafts, .. }), Ok(_)) => {
+        match (self, name.parse().map(Checker::Level)) {
+            (Judge::History(Checker::Level(_)), Ok(level)) => Judge::History(level),
+            (Judge::History(Checker::Bank { overdrafts, .. }), Ok(_)) => {
                 let snapshots = true;
-                Judge::History(Oracle::Bank {
+                Judge::History(Checker::Bank {
                     overdrafts,
                     snapshots,
                 })
@@ -288,211 +288,211 @@ const RELEASE: &str = "release";
 pub const SCAN: &str = "scan";
 
 /// Every workload there is, those of the program's own protocols last.
-pub fn all() -> Vec<&'static Entry> {
-    let own = program::added();
-    let own = own.iter().filter_map(object::entry);
+pub fn all() -> Vec<&'static WorkloadInfo> {
+    let own = program::own_protocols();
+    let own = own.iter().filter_map(custom::entry);
     WORKLOADS.iter().chain(own).collect()
 }
 
 /// The plainest one. Others say only what is different.
-const SET: Entry = Entry {
+const SET: WorkloadInfo = WorkloadInfo {
     name: "set",
     about: "each element is added to a set once, and whole sets are read",
     operations: &["add", "read"],
     optional: &[],
     refusable: &[],
-    judge: Judge::History(Oracle::Order(Spec::Set)),
-    asks: Asks::Sets,
+    judge: Judge::History(Checker::Order(Spec::Set)),
+    object: ObjectKind::Sets,
     needs: None,
-    usual: Usual::BRIEF,
-    make: &|shape| Box::new(changes::Changes::of_sets(shape)),
+    defaults: RunDefaults::BASE,
+    make: &|shape| Box::new(reads_and_updates::ReadsAndUpdates::of_sets(shape)),
 };
 
-const LIST_APPEND: Entry = Entry {
+const LIST_APPEND: WorkloadInfo = WorkloadInfo {
     name: "list-append",
     about: "transactions that append to lists and read them",
     operations: &[TXN],
-    judge: Judge::History(Oracle::Level(Level::StrictSerializable)),
-    asks: Asks::Transactions,
-    usual: Usual::of_transactions(4, 65),
+    judge: Judge::History(Checker::Level(Level::StrictSerializable)),
+    object: ObjectKind::Transactions,
+    defaults: RunDefaults::of_transactions(4, 65),
     make: &|shape| Box::new(list_append::ListAppend::new(shape)),
     ..SET
 };
 
 /// Every workload that is shipped.
-pub static WORKLOADS: &[Entry] = &[
-    Entry {
+pub static WORKLOADS: &[WorkloadInfo] = &[
+    WorkloadInfo {
         name: "register",
         about: "reads, writes and cas per key; half of the keys get distinct values, the others one of a few",
         operations: &["read", "write", "cas"],
         optional: &["cas"],
-        judge: Judge::History(Oracle::Order(Spec::CasRegister)),
-        asks: Asks::Keys,
-        make: &|shape| Box::new(register::Register::new(shape)),
+        judge: Judge::History(Checker::Order(Spec::CasRegister)),
+        object: ObjectKind::Keys,
+        make: &|shape| Box::new(register::RegisterWorkload::new(shape)),
         ..SET
     },
     SET,
-    Entry {
+    WorkloadInfo {
         name: "total-queue",
         about: "each element is enqueued once and dequeued; the queues are emptied at the end",
         operations: &[queues::ENQUEUE, queues::DEQUEUE],
-        judge: Judge::History(Oracle::Drained),
-        asks: Asks::Queues,
+        judge: Judge::History(Checker::Drained),
+        object: ObjectKind::Queues,
         make: &|shape| Box::new(total_queue::TotalQueue::new(&shape)),
         ..SET
     },
-    Entry {
+    WorkloadInfo {
         name: "counter",
         about: "counters are incremented and read",
         operations: &[INCREMENT, "read"],
-        judge: Judge::History(Oracle::Order(Spec::Counter)),
-        asks: Asks::Counters,
-        make: &|shape| Box::new(changes::Changes::of_counters(shape)),
+        judge: Judge::History(Checker::Order(Spec::Counter)),
+        object: ObjectKind::Counters,
+        make: &|shape| Box::new(reads_and_updates::ReadsAndUpdates::of_counters(shape)),
         ..SET
     },
-    Entry {
+    WorkloadInfo {
         name: "g-set",
         about: "elements are added to one set; in the end, every node has all of them",
-        judge: Judge::History(Oracle::Converging(Object::Set)),
-        make: &|shape| Box::new(converging::Converging::new(&shape, Object::Set, 1)),
+        judge: Judge::History(Checker::Converging(CrdtKind::Set)),
+        make: &|shape| Box::new(crdt::CrdtWorkload::new(&shape, CrdtKind::Set, 1)),
         ..SET
     },
-    Entry {
+    WorkloadInfo {
         name: "g-counter",
         about: "numbers are added to one counter; in the end, every node has the sum",
-        judge: Judge::History(Oracle::Converging(Object::Counter)),
-        make: &|shape| Box::new(converging::Converging::new(&shape, Object::Counter, 1)),
+        judge: Judge::History(Checker::Converging(CrdtKind::Counter)),
+        make: &|shape| Box::new(crdt::CrdtWorkload::new(&shape, CrdtKind::Counter, 1)),
         ..SET
     },
-    Entry {
+    WorkloadInfo {
         name: "pn-counter",
         about: "like g-counter, with numbers below 0",
-        judge: Judge::History(Oracle::Converging(Object::Counter)),
-        make: &|shape| Box::new(converging::Converging::new(&shape, Object::Counter, -5)),
+        judge: Judge::History(Checker::Converging(CrdtKind::Counter)),
+        make: &|shape| Box::new(crdt::CrdtWorkload::new(&shape, CrdtKind::Counter, -5)),
         ..SET
     },
-    Entry {
+    WorkloadInfo {
         name: "echo",
         about: "every node returns what it is sent",
         operations: &[ECHO],
-        judge: Judge::History(Oracle::Echo),
-        asks: Asks::Ids,
-        make: &|_| Box::new(echo::Echo::default()),
+        judge: Judge::History(Checker::Echo),
+        object: ObjectKind::Ids,
+        make: &|_| Box::new(echo::EchoWorkload::default()),
         ..SET
     },
-    Entry {
+    WorkloadInfo {
         name: "lock",
         about: "locks are acquired and released; no two clients hold one at the same time",
         operations: &[ACQUIRE, RELEASE],
-        judge: Judge::History(Oracle::Order(Spec::OwnedMutex)),
-        asks: Asks::Locks,
+        judge: Judge::History(Checker::Order(Spec::OwnedMutex)),
+        object: ObjectKind::Locks,
         // Clients are to meet at them.
-        usual: Usual {
+        defaults: RunDefaults {
             keys: 3,
-            ..Usual::BRIEF
+            ..RunDefaults::BASE
         },
-        make: &|shape| Box::new(lock::Lock::new(shape)),
+        make: &|shape| Box::new(lock::LockWorkload::new(shape)),
         ..SET
     },
-    Entry {
+    WorkloadInfo {
         name: "unique-ids",
         about: "ids are generated; none is given out twice",
         operations: &[ids::GENERATE],
-        judge: Judge::History(Oracle::UniqueIds),
-        asks: Asks::Ids,
+        judge: Judge::History(Checker::UniqueIds),
+        object: ObjectKind::Ids,
         make: &|_| Box::new(unique_ids::UniqueIds),
         ..SET
     },
-    Entry {
+    WorkloadInfo {
         name: "log",
         about: "messages are sent to logs and polled by offset; none is lost or moved",
         operations: &[offset_log::SEND, offset_log::POLL],
         // Of a history whose header says so; see `judge_of_run`.
-        judge: Judge::History(Oracle::Order(Spec::Log)),
-        asks: Asks::Logs,
-        make: &|shape| Box::new(log::Log::new(shape)),
+        judge: Judge::History(Checker::Order(Spec::Log)),
+        object: ObjectKind::Logs,
+        make: &|shape| Box::new(log::LogWorkload::new(shape)),
         ..SET
     },
-    Entry {
+    WorkloadInfo {
         name: "local-reads",
         about: "set per key, and get from one node's own copy; each returns the position it reflects",
         operations: &[reads::SET, reads::GET],
         // A node refuses a client that has seen more than the node has.
         refusable: &[reads::GET],
-        judge: Judge::History(Oracle::LocalReads),
-        asks: Asks::Keys,
+        judge: Judge::History(Checker::LocalReads),
+        object: ObjectKind::Keys,
         needs: Some(Capability::LocalReads),
-        make: &|shape| Box::new(changes::Changes::with_local_reads(shape)),
+        make: &|shape| Box::new(reads_and_updates::ReadsAndUpdates::with_local_reads(shape)),
         ..SET
     },
     LIST_APPEND,
-    Entry {
+    WorkloadInfo {
         name: "snapshots",
         about: "like list-append, but a transaction may read from an older snapshot",
-        judge: Judge::History(Oracle::Level(Level::SnapshotIsolation)),
+        judge: Judge::History(Checker::Level(Level::SnapshotIsolation)),
         ..LIST_APPEND
     },
-    Entry {
+    WorkloadInfo {
         name: "rw-register",
         about: "transactions that write registers and read them",
         make: &|shape| Box::new(list_append::ListAppend::registers(shape)),
         ..LIST_APPEND
     },
-    Entry {
+    WorkloadInfo {
         name: "long-fork",
         about: "keys are written one after the other and read together",
-        usual: Usual::of_transactions(2, 80),
+        defaults: RunDefaults::of_transactions(2, 80),
         make: &|shape| Box::new(long_fork::LongFork::new(shape)),
         ..LIST_APPEND
     },
-    Entry {
+    WorkloadInfo {
         name: "predicates",
         about: "transactions that search for keys by value, and add one",
         operations: &[SCAN],
-        asks: Asks::Searches,
-        usual: Usual::of_transactions(2, 50),
+        object: ObjectKind::Searches,
+        defaults: RunDefaults::of_transactions(2, 50),
         make: &|shape| Box::new(long_fork::LongFork::predicates(shape)),
         ..LIST_APPEND
     },
-    Entry {
+    WorkloadInfo {
         name: "write-skew",
         about: "transactions that read a pair of keys and write one of them",
-        usual: Usual::of_transactions(2, 25),
+        defaults: RunDefaults::of_transactions(2, 25),
         make: &|shape| Box::new(write_skew::WriteSkew::new(shape)),
         ..LIST_APPEND
     },
-    Entry {
+    WorkloadInfo {
         name: "bank",
         about: "transfers between accounts that must not be overdrawn, and reads of all accounts",
         operations: &[banking::TRANSFER, banking::READ],
-        judge: Judge::History(Oracle::BANK),
-        asks: Asks::Transactions,
+        judge: Judge::History(Checker::BANK),
+        object: ObjectKind::Transactions,
         // Every read is of all accounts.
-        usual: Usual {
+        defaults: RunDefaults {
             keys_max: 256,
-            ..Usual::OF_TRANSACTIONS
+            ..RunDefaults::OF_TRANSACTIONS
         },
-        make: &|shape| Box::new(bank::Bank::new(&shape)),
+        make: &|shape| Box::new(bank::BankWorkload::new(&shape)),
         ..SET
     },
-    Entry {
+    WorkloadInfo {
         name: "suspects",
         about: "every node reports which others it suspects to have failed",
         operations: &[SUSPECTS],
         judge: Judge::Detection,
-        asks: Asks::Detectors,
+        object: ObjectKind::Detectors,
         // A fault says something if it lasts until it must be noticed.
-        usual: Usual {
+        defaults: RunDefaults {
             time: Duration::from_secs(60),
             faults: Some((Duration::from_secs(14), Duration::from_secs(5))),
-            ..Usual::BRIEF
+            ..RunDefaults::BASE
         },
-        make: &|shape| Box::new(suspects::Suspects::new(&shape)),
+        make: &|shape| Box::new(suspects::SuspectsWorkload::new(&shape)),
         ..SET
     },
 ];
 
-impl Entry {
+impl WorkloadInfo {
     /// Whether a system with these operations supports it.
     pub fn fits(&self, operations: &[String]) -> bool {
         let has = |f: &&str| operations.iter().any(|own| own == f);
@@ -500,20 +500,20 @@ impl Entry {
         self.needs.is_none() && must.filter(|f| !self.optional.contains(f)).all(has)
     }
 
-    pub fn is_of_transactions(&self) -> bool {
-        matches!(self.asks, Asks::Transactions | Asks::Searches)
+    pub fn has_transactions(&self) -> bool {
+        matches!(self.object, ObjectKind::Transactions | ObjectKind::Searches)
     }
 
     /// Whether its object has a specification of its own.
     pub fn is_own(&self) -> bool {
-        matches!(self.judge, Judge::History(Oracle::Order(Spec::Own(_))))
+        matches!(self.judge, Judge::History(Checker::Order(Spec::Own(_))))
     }
 
     /// What judges its runs. It differs from `judge` for `log`, because a history with this name in
     /// its header has `append` and `read`.
     pub fn judge_of_run(&self) -> Judge {
-        match self.asks {
-            Asks::Logs => Judge::History(Oracle::OffsetLog),
+        match self.object {
+            ObjectKind::Logs => Judge::History(Checker::OffsetLog),
             _ => self.judge,
         }
     }
@@ -521,30 +521,32 @@ impl Entry {
     /// Whether a completion is an answer. A refusal is one if another client holds the lock.
     pub fn is_answer(&self, completion: &Completion) -> bool {
         match completion {
-            Completion::Refused(_) => self.asks == Asks::Locks,
+            Completion::Refused(_) => self.object == ObjectKind::Locks,
             completion => matches!(completion, Completion::Ok(_)),
         }
     }
 
     /// The answer as recorded in the history. Without an answer, that is usually the argument.
-    pub fn recorded<'a>(&self, asked: &'a Invocation, answer: &'a Value) -> &'a Value {
-        match (answer, self.asks) {
-            (Value::Null, Asks::Counters) if asked.f == "read" => &Value::Int(0),
-            (Value::Null, Asks::Logs) => answer,
-            (Value::Bool(false), Asks::Locks) => answer,
+    pub fn recorded_value<'a>(&self, request: &'a Invocation, answer: &'a Value) -> &'a Value {
+        match (answer, self.object) {
+            (Value::Null, ObjectKind::Counters) if request.f == "read" => &Value::Int(0),
+            (Value::Null, ObjectKind::Logs) => answer,
+            (Value::Bool(false), ObjectKind::Locks) => answer,
             // Some drivers return a token.
-            (_, Asks::Locks) => &Value::Bool(true),
+            (_, ObjectKind::Locks) => &Value::Bool(true),
             // Of an object of one's own only that knows what nothing means.
-            (Value::Null, _) if !self.is_own() => &asked.value,
+            (Value::Null, _) if !self.is_own() => &request.value,
             _ => answer,
         }
     }
 
     /// The name of its histories. For a well-known object, that is the name of its specification.
-    fn recorded_as(&self) -> &'static str {
-        match (self.asks, self.judge) {
-            (Asks::Logs, _) => self.judge_of_run().name(),
-            (Asks::Object(_), Judge::History(Oracle::Order(spec))) if !self.is_own() => spec.name(),
+    fn history_name(&self) -> &'static str {
+        match (self.object, self.judge) {
+            (ObjectKind::Logs, _) => self.judge_of_run().name(),
+            (ObjectKind::Custom(_), Judge::History(Checker::Order(spec))) if !self.is_own() => {
+                spec.name()
+            }
             _ => self.name,
         }
     }
@@ -554,13 +556,13 @@ impl Entry {
     pub fn header(&self, initial: Value) -> Header {
         Header {
             initial,
-            ..Header::new(self.recorded_as())
+            ..Header::new(self.history_name())
         }
     }
 }
 
 /// An operation on a key; on none, where its value names several.
-fn asks(f: &str, key: impl Into<Value>, value: Value) -> Invocation {
+fn op(f: &str, key: impl Into<Value>, value: Value) -> Invocation {
     Invocation {
         f: f.to_owned(),
         key: key.into(),
@@ -569,7 +571,7 @@ fn asks(f: &str, key: impl Into<Value>, value: Value) -> Invocation {
 }
 
 fn read(key: i64) -> Invocation {
-    asks("read", key, Value::Null)
+    op("read", key, Value::Null)
 }
 
 /// Says which value a key has after a completion, if that tells.
@@ -592,15 +594,15 @@ mod tests {
     use super::*;
 
     /// A shape as small as tests like it.
-    pub fn shape(seed: u64) -> Shape {
-        Shape {
+    pub fn shape(seed: u64) -> LoadParams {
+        LoadParams {
             seed,
             nodes: 3,
             workers: 4,
             keys: 3,
             operations_per_key: 50,
-            txns: Txns::new(4, 50),
-            lacks: Vec::new(),
+            txns: TxnParams::new(4, 50),
+            unsupported: Vec::new(),
             keys_from: 0,
         }
     }
@@ -615,7 +617,7 @@ mod tests {
             };
             assert_eq!(drawn(7), drawn(7), "{}", entry.name);
             // Whom nodes suspect is asked in turn, and ids are all alike.
-            let is_drawn = !matches!(entry.asks, Asks::Detectors | Asks::Ids);
+            let is_drawn = !matches!(entry.object, ObjectKind::Detectors | ObjectKind::Ids);
             assert_eq!(drawn(7) != drawn(8), is_drawn, "{}", entry.name);
         }
     }

@@ -13,8 +13,8 @@ use rand_chacha::ChaCha8Rng;
 use tribunal_histories::Value;
 use tribunal_runtime::adapter::{Completion, Invocation};
 
-use super::keys::Keys;
-use super::{Shape, Workload, asks, read, value_after};
+use super::keys::KeyPool;
+use super::{LoadParams, Workload, op, read, value_after};
 
 /// The number of values that a key with a small domain takes.
 const DOMAIN: i64 = 5;
@@ -22,21 +22,21 @@ const DOMAIN: i64 = 5;
 /// The number of lately seen values that a key remembers for its next cas.
 const REMEMBERED: usize = 4;
 
-pub struct Register {
+pub struct RegisterWorkload {
     has_cas: bool,
-    keys: Keys,
-    lately_seen: BTreeMap<i64, VecDeque<Value>>,
+    keys: KeyPool,
+    recent: BTreeMap<i64, VecDeque<Value>>,
     worker_streams: Vec<ChaCha8Rng>,
     next_value: i64,
 }
 
-impl Register {
-    pub fn new(shape: Shape) -> Self {
-        Register {
-            has_cas: !shape.lacks.contains(&"cas"),
-            keys: Keys::new(&shape),
-            lately_seen: BTreeMap::new(),
-            worker_streams: shape.worker_streams(),
+impl RegisterWorkload {
+    pub fn new(params: LoadParams) -> Self {
+        RegisterWorkload {
+            has_cas: !params.unsupported.contains(&"cas"),
+            keys: KeyPool::new(&params),
+            recent: BTreeMap::new(),
+            worker_streams: params.worker_streams(),
             next_value: DOMAIN,
         }
     }
@@ -50,7 +50,7 @@ impl Register {
     }
 
     fn old_value(&mut self, worker: usize, key: i64) -> Value {
-        let Some(seen) = self.lately_seen.get(&key) else {
+        let Some(seen) = self.recent.get(&key) else {
             return Value::Null;
         };
         // The newest half of the time: most cas should have a chance.
@@ -64,7 +64,7 @@ impl Register {
     }
 }
 
-impl Workload for Register {
+impl Workload for RegisterWorkload {
     fn next(&mut self, worker: usize) -> Invocation {
         let stream = &mut self.worker_streams[worker];
         let reads_in_100 = if worker % 2 == 1 { 100 } else { 25 };
@@ -80,7 +80,7 @@ impl Workload for Register {
             let new = self.new_value(worker, key);
             ("cas", Value::List(vec![old, new]))
         };
-        asks(f, key, value)
+        op(f, key, value)
     }
 
     fn observe(&mut self, _: usize, invocation: &Invocation, completion: &Completion) {
@@ -88,7 +88,7 @@ impl Workload for Register {
         else {
             return;
         };
-        let seen = self.lately_seen.entry(*key).or_default();
+        let seen = self.recent.entry(*key).or_default();
         if seen.front() != Some(&value) {
             seen.push_front(value);
             seen.truncate(REMEMBERED);
@@ -98,7 +98,7 @@ impl Workload for Register {
     fn write_to_fresh_key(&mut self) -> Option<[Invocation; 2]> {
         let key = self.keys.fresh();
         self.next_value += 1;
-        Some([asks("write", key, Value::Int(self.next_value)), read(key)])
+        Some([op("write", key, Value::Int(self.next_value)), read(key)])
     }
 
     fn final_reads(&self) -> Vec<Invocation> {
@@ -117,8 +117,8 @@ mod tests {
     use super::*;
     use crate::workload::tests::shape;
 
-    fn register(seed: u64) -> Register {
-        Register::new(shape(seed))
+    fn register(seed: u64) -> RegisterWorkload {
+        RegisterWorkload::new(shape(seed))
     }
 
     fn drawn(seed: u64, count: usize) -> Vec<Invocation> {
@@ -194,7 +194,7 @@ mod tests {
 
     #[test]
     fn final_reads_ask_for_every_key_that_was_used_and_for_no_other() {
-        let mut register = Register::new(Shape {
+        let mut register = RegisterWorkload::new(LoadParams {
             keys: 200,
             operations_per_key: 3,
             ..shape(2)

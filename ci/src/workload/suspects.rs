@@ -5,32 +5,34 @@ use tribunal_histories::Value;
 use tribunal_runtime::adapter::{Completion, Invocation};
 use tribunal_runtime::client::SUSPECTS;
 
-use super::{Shape, Workload, asks};
+use super::{LoadParams, Workload, op};
 
-pub struct Suspects {
+pub struct SuspectsWorkload {
     nodes: u8,
 }
 
-impl Suspects {
-    pub fn new(shape: &Shape) -> Self {
-        Suspects { nodes: shape.nodes }
+impl SuspectsWorkload {
+    pub fn new(params: &LoadParams) -> Self {
+        SuspectsWorkload {
+            nodes: params.nodes,
+        }
     }
 }
 
 /// A question to a node, by its place from 0.
-fn question(place: usize, nodes: u8) -> Invocation {
-    let node = 1 + place % usize::from(nodes.max(1));
-    asks(SUSPECTS, Value::Text(format!("n{node}")), Value::Null)
+fn query(index: usize, nodes: u8) -> Invocation {
+    let node = 1 + index % usize::from(nodes.max(1));
+    op(SUSPECTS, Value::Text(format!("n{node}")), Value::Null)
 }
 
-impl Workload for Suspects {
+impl Workload for SuspectsWorkload {
     fn next(&mut self, worker: usize) -> Invocation {
-        question(worker, self.nodes)
+        query(worker, self.nodes)
     }
 
     fn final_reads(&self) -> Vec<Invocation> {
         let places = 0..usize::from(self.nodes);
-        places.map(|place| question(place, self.nodes)).collect()
+        places.map(|index| query(index, self.nodes)).collect()
     }
 
     fn is_at_rest(&self, completion: &Completion) -> bool {
@@ -38,7 +40,7 @@ impl Workload for Suspects {
     }
 
     fn probe(&self) -> Invocation {
-        question(0, self.nodes)
+        query(0, self.nodes)
     }
 }
 
@@ -48,7 +50,7 @@ mod tests {
 
     #[test]
     fn every_node_is_asked_as_often_as_any_other() {
-        let mut suspects = Suspects { nodes: 3 };
+        let mut suspects = SuspectsWorkload { nodes: 3 };
         let keys: Vec<Value> = (0..6).map(|worker| suspects.next(worker).key).collect();
         let names = ["n1", "n2", "n3", "n1", "n2", "n3"].map(|name| Value::Text(name.to_owned()));
         assert_eq!(keys, names);
@@ -57,7 +59,7 @@ mod tests {
 
     #[test]
     fn a_node_is_at_rest_when_it_suspects_nobody() {
-        let suspects = Suspects { nodes: 3 };
+        let suspects = SuspectsWorkload { nodes: 3 };
         let told = |names: Vec<Value>| Completion::Ok(Value::List(names));
         assert!(suspects.is_at_rest(&told(Vec::new())));
         assert!(!suspects.is_at_rest(&told(vec![Value::Text("n2".to_owned())])));

@@ -9,7 +9,7 @@ use tribunal_checker::total_queue::{DEQUEUE, ENQUEUE};
 use tribunal_histories::Value;
 use tribunal_runtime::adapter::{Completion, Invocation};
 
-use super::{Shape, Workload, asks};
+use super::{LoadParams, Workload, op};
 
 /// The percentage of dequeues: less than half, so that queues are rarely empty.
 const OUT_IN_100: u32 = 45;
@@ -23,11 +23,11 @@ pub struct TotalQueue {
 }
 
 impl TotalQueue {
-    pub fn new(shape: &Shape) -> Self {
+    pub fn new(params: &LoadParams) -> Self {
         TotalQueue {
-            worker_streams: shape.worker_streams(),
-            queues: shape.keys.max(1) as i64,
-            unused: shape.keys_from,
+            worker_streams: params.worker_streams(),
+            queues: params.keys.max(1) as i64,
+            unused: params.keys_from,
             next_element: 0,
         }
     }
@@ -41,7 +41,7 @@ impl Workload for TotalQueue {
             return dequeue(queue);
         }
         self.next_element += 1;
-        asks(ENQUEUE, queue, Value::Int(self.next_element))
+        op(ENQUEUE, queue, Value::Int(self.next_element))
     }
 
     fn final_reads(&self) -> Vec<Invocation> {
@@ -63,7 +63,7 @@ impl Workload for TotalQueue {
 }
 
 fn dequeue(queue: i64) -> Invocation {
-    asks(DEQUEUE, queue, Value::Null)
+    op(DEQUEUE, queue, Value::Null)
 }
 
 #[cfg(test)]

@@ -6,10 +6,10 @@ use tribunal_checker::transactions::TXN;
 use tribunal_histories::Value;
 use tribunal_runtime::adapter::Invocation;
 
-use super::{Shape, asks};
+use super::{LoadParams, op};
 
 pub fn txn(micros: Vec<Value>) -> Invocation {
-    asks(TXN, Value::Null, Value::List(micros))
+    op(TXN, Value::Null, Value::List(micros))
 }
 
 /// `["r", key, null]`.
@@ -24,17 +24,17 @@ pub fn micro(f: &str, key: i64, value: Value) -> Value {
 
 /// The first key that a workload may use. Reads of the keys before it show whether every part of a
 /// store serves that spreads its keys over the nodes by their remainder.
-pub fn first_key(shape: &Shape) -> i64 {
-    shape.keys_from + i64::from(shape.nodes.max(1))
+pub fn first_key(params: &LoadParams) -> i64 {
+    params.keys_from + i64::from(params.nodes.max(1))
 }
 
 /// Reads a key of each node, none of which the workload touches.
-pub fn probe(shape: &Shape) -> Invocation {
-    txn((shape.keys_from..first_key(shape)).map(read).collect())
+pub fn probe(params: &LoadParams) -> Invocation {
+    txn((params.keys_from..first_key(params)).map(read).collect())
 }
 
 /// Draws which of the keys, or groups of them, a transaction asks for.
-pub enum Spread {
+pub enum Distribution {
     /// Each as often as any other.
     Even(usize),
     /// The second half as often as the first, the third a third as often, and so on
@@ -43,26 +43,26 @@ pub enum Spread {
 }
 
 /// The share of the first one.
-const FIRST: u64 = 1 << 32;
+const FIRST_SHARE: u64 = 1 << 32;
 
-impl Spread {
-    pub fn over(count: usize, is_zipf: bool) -> Spread {
+impl Distribution {
+    pub fn over(count: usize, is_zipf: bool) -> Distribution {
         let count = count.max(1);
         if !is_zipf {
-            return Spread::Even(count);
+            return Distribution::Even(count);
         }
         let add = |sum: &mut u64, place| {
-            *sum += FIRST / place;
+            *sum += FIRST_SHARE / place;
             Some(*sum)
         };
-        Spread::Zipf((1..=count as u64).scan(0, add).collect())
+        Distribution::Zipf((1..=count as u64).scan(0, add).collect())
     }
 
     pub fn draw(&self, stream: &mut ChaCha8Rng) -> usize {
         match self {
-            Spread::Even(count) => stream.random_range(0..*count),
-            Spread::Zipf(ends) => {
-                let end = ends.last().copied().unwrap_or(FIRST);
+            Distribution::Even(count) => stream.random_range(0..*count),
+            Distribution::Zipf(ends) => {
+                let end = ends.last().copied().unwrap_or(FIRST_SHARE);
                 let drawn = stream.random_range(0..end);
                 ends.partition_point(|end| *end <= drawn)
             }
@@ -71,28 +71,28 @@ impl Spread {
 }
 
 /// Keys that are asked for together, a few groups of them at a time.
-pub struct Groups {
+pub struct KeyGroups {
     /// How many keys each has; they follow one another, and so belong to different nodes.
     pub size: i64,
     first_key: i64,
     next_key: i64,
-    spread: Spread,
+    spread: Distribution,
     /// The first key of each, and how often it was asked for.
     used: Vec<(i64, u64)>,
 }
 
-impl Groups {
+impl KeyGroups {
     /// As many as the shape has keys for.
-    pub fn new(shape: &Shape) -> Groups {
-        let size = shape.txns.keys.max(1);
-        let count = (shape.keys / usize::from(size)).max(1);
-        let (size, first_key) = (i64::from(size), first_key(shape));
+    pub fn new(params: &LoadParams) -> KeyGroups {
+        let size = params.txns.keys.max(1);
+        let count = (params.keys / usize::from(size)).max(1);
+        let (size, first_key) = (i64::from(size), first_key(params));
         let firsts = (0..count as i64).map(|place| first_key + place * size);
-        Groups {
+        KeyGroups {
             size,
             first_key,
             next_key: first_key + count as i64 * size,
-            spread: Spread::over(count, shape.txns.zipf),
+            spread: Distribution::over(count, params.txns.zipf),
             used: firsts.map(|first| (first, 0)).collect(),
         }
     }
@@ -107,7 +107,7 @@ impl Groups {
 
     /// Counts one more use of the group at a place, and puts a new one there if it had so
     /// many: its first key, and how often it was used before.
-    pub fn count(&mut self, place: usize, most: u64) -> (i64, u64) {
+    pub fn take(&mut self, place: usize, most: u64) -> (i64, u64) {
         if self.used[place].1 >= most {
             self.used[place] = (self.next_key, 0);
             self.next_key += self.size;
@@ -137,13 +137,13 @@ mod tests {
 
     #[test]
     fn some_are_drawn_as_often_as_zipf_says() {
-        let drawn = |spread: Spread| {
+        let drawn = |spread: Distribution| {
             let mut stream = ChaCha8Rng::seed_from_u64(1);
             let mut counts = [0_u32; 4];
             (0..25_000).for_each(|_| counts[spread.draw(&mut stream)] += 1);
             counts.map(|count| (count + 500) / 1000)
         };
-        assert_eq!(drawn(Spread::over(4, true)), [12, 6, 4, 3]);
-        assert_eq!(drawn(Spread::over(4, false)), [6, 6, 6, 6]);
+        assert_eq!(drawn(Distribution::over(4, true)), [12, 6, 4, 3]);
+        assert_eq!(drawn(Distribution::over(4, false)), [6, 6, 6, 6]);
     }
 }

@@ -4,23 +4,23 @@ use tribunal_checker::unique_ids::GENERATE;
 use tribunal_histories::Value;
 use tribunal_runtime::adapter::Invocation;
 
-use super::{Workload, asks};
+use super::{Workload, op};
 
 /// The number of final requests to every node. A node that forgot the last ids returns them again.
-const LAST: usize = 20;
+const FINAL_REQUESTS: usize = 20;
 
 pub struct UniqueIds;
 
 impl Workload for UniqueIds {
     fn next(&mut self, _: usize) -> Invocation {
-        asks(GENERATE, Value::Null, Value::Null)
+        op(GENERATE, Value::Null, Value::Null)
     }
 
     fn final_reads(&self) -> Vec<Invocation> {
-        vec![self.probe(); LAST]
+        vec![self.probe(); FINAL_REQUESTS]
     }
 
     fn probe(&self) -> Invocation {
-        asks(GENERATE, Value::Null, Value::Null)
+        op(GENERATE, Value::Null, Value::Null)
     }
 }

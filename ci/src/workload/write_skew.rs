@@ -10,23 +10,23 @@ use rand_chacha::ChaCha8Rng;
 use tribunal_histories::Value;
 use tribunal_runtime::adapter::Invocation;
 
-use super::transactions::{Groups, micro, probe, txn};
-use super::{Shape, Workload};
+use super::transactions::{KeyGroups, micro, probe, txn};
+use super::{LoadParams, Workload};
 
 pub struct WriteSkew {
-    shape: Shape,
+    params: LoadParams,
     worker_streams: Vec<ChaCha8Rng>,
-    groups: Groups,
+    groups: KeyGroups,
     next_value: i64,
 }
 
 impl WriteSkew {
-    pub fn new(shape: Shape) -> Self {
+    pub fn new(params: LoadParams) -> Self {
         WriteSkew {
-            worker_streams: shape.worker_streams(),
-            groups: Groups::new(&shape),
+            worker_streams: params.worker_streams(),
+            groups: KeyGroups::new(&params),
             next_value: 0,
-            shape,
+            params,
         }
     }
 }
@@ -34,11 +34,11 @@ impl WriteSkew {
 impl Workload for WriteSkew {
     fn next(&mut self, worker: usize) -> Invocation {
         let stream = &mut self.worker_streams[worker];
-        let place = self.groups.draw(stream);
+        let slot = self.groups.draw(stream);
         // A transaction asks each of the keys at least once.
-        let (first, _) = self.groups.count(place, self.shape.operations_per_key);
+        let (first, _) = self.groups.take(slot, self.params.operations_per_key);
         let mut micros = self.groups.reads(first);
-        if !self.shape.txns.reads.draw(stream) {
+        if !self.params.txns.reads.draw(stream) {
             let key = first + stream.random_range(0..self.groups.size);
             self.next_value += 1;
             micros.push(micro("w", key, Value::Int(self.next_value)));
@@ -51,7 +51,7 @@ impl Workload for WriteSkew {
     }
 
     fn probe(&self) -> Invocation {
-        probe(&self.shape)
+        probe(&self.params)
     }
 }
 
@@ -60,13 +60,13 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::workload::Txns;
+    use crate::workload::TxnParams;
     use crate::workload::tests::shape;
 
     fn workload(seed: u64) -> WriteSkew {
-        WriteSkew::new(Shape {
+        WriteSkew::new(LoadParams {
             keys: 4,
-            txns: Txns::new(2, 25),
+            txns: TxnParams::new(2, 25),
             ..shape(seed)
         })
     }

@@ -18,8 +18,8 @@ use tribunal_runtime::adapter::{
 };
 use tribunal_runtime::client::Connection;
 use tribunal_runtime::service::Body;
-use tribunal_runtime::systems::{BuiltIn, Local, Tuning};
-use tribunal_runtime::trace::{Judged, TraceError, Violation};
+use tribunal_runtime::systems::{BuiltIn, LocalSystem, Tuning};
+use tribunal_runtime::trace::{TraceError, TraceVerdict, Violation};
 
 /// How long anything may take before a test gives up.
 pub const PATIENCE: Duration = Duration::from_secs(30);
@@ -28,7 +28,7 @@ const PROGRAM: &str = env!("CARGO_BIN_EXE_tribunal");
 
 /// Nodes of one cluster, numbered from 1.
 pub struct Cluster {
-    pub system: Local,
+    pub system: LocalSystem,
     built_in: &'static BuiltIn,
     pub plans: Vec<NodePlan>,
     /// More arguments for every node.
@@ -63,7 +63,7 @@ impl Cluster {
         };
         Cluster {
             built_in,
-            system: Local::new(built_in)
+            system: LocalSystem::new(built_in)
                 .unwrap()
                 .with_program(PROGRAM)
                 .with_tuning(Tuning {
@@ -231,7 +231,7 @@ impl Cluster {
     }
 
     /// What there is, held against the machine.
-    pub fn try_judge_traces(&self) -> Result<Judged, TraceError> {
+    pub fn try_judge_traces(&self) -> Result<TraceVerdict, TraceError> {
         self.built_in.judge_traces(&self.traces())
     }
 

@@ -4,7 +4,7 @@
 use std::fs;
 
 use tokio::task::JoinSet;
-use tribunal_runtime::trace::{Line, Violation};
+use tribunal_runtime::trace::{TraceLine, Violation};
 
 use super::cluster::{Cluster, until, write};
 
@@ -67,10 +67,10 @@ async fn an_incarnation_that_is_not_raised_is_noticed() {
     );
 }
 
-type Change = fn(&mut Vec<Line>);
+type Change = fn(&mut Vec<TraceLine>);
 
 /// The place of a line in the middle of those that are wanted.
-fn place(lines: &[Line], wanted: fn(&Line) -> bool) -> usize {
+fn place(lines: &[TraceLine], wanted: fn(&TraceLine) -> bool) -> usize {
     let places = lines.iter().enumerate().filter(|(_, line)| wanted(line));
     let places: Vec<usize> = places.map(|(place, _)| place).collect();
     places[places.len() / 2]
@@ -83,7 +83,7 @@ fn changed(cluster: &mut Cluster, node: u8, change: Change) -> Violation {
     let whole = before
         .lines()
         .filter_map(|line| serde_json::from_str(line).ok());
-    let mut lines: Vec<Line> = whole.collect();
+    let mut lines: Vec<TraceLine> = whole.collect();
     change(&mut lines);
     let text = lines
         .iter()
@@ -101,40 +101,41 @@ async fn every_kind_of_false_line_is_noticed() {
 
     let cases: [(u8, &str, Change); 6] = [
         (1, "its outputs:", |lines| {
-            let step = place(lines, |line| matches!(line, Line::Step(_)));
-            let Line::Step(step) = &mut lines[step] else {
+            let step = place(lines, |line| matches!(line, TraceLine::Step(_)));
+            let TraceLine::Step(step) = &mut lines[step] else {
                 return;
             };
             step.outputs.0 ^= 1;
         }),
         (1, "its state:", |lines| {
-            let hashed = |line: &Line| matches!(line, Line::Step(step) if step.state.is_some());
+            let hashed =
+                |line: &TraceLine| matches!(line, TraceLine::Step(step) if step.state.is_some());
             let step = place(lines, hashed);
-            let Line::Step(step) = &mut lines[step] else {
+            let TraceLine::Step(step) = &mut lines[step] else {
                 return;
             };
             step.state.as_mut().unwrap().0 ^= 1;
         }),
         (3, "more persists", |lines| {
-            let handed = place(lines, |line| matches!(line, Line::Handed(_)));
+            let handed = place(lines, |line| matches!(line, TraceLine::Handed(_)));
             lines.remove(handed);
         }),
         (3, "persists that are not durable", |lines| {
-            let durable = place(lines, |line| matches!(line, Line::Durable(_)));
+            let durable = place(lines, |line| matches!(line, TraceLine::Durable(_)));
             lines.remove(durable);
         }),
         (2, "what it found", |lines| {
             let restart = lines
                 .iter()
-                .rposition(|line| matches!(line, Line::Start(_)));
-            let Line::Start(start) = &mut lines[restart.unwrap()] else {
+                .rposition(|line| matches!(line, TraceLine::Start(_)));
+            let TraceLine::Start(start) = &mut lines[restart.unwrap()] else {
                 return;
             };
             start.found.0 ^= 1;
         }),
         (1, "is delivered once more than", |lines| {
             // What leaves at the very end is missed by nobody.
-            let leaves = place(lines, |line| matches!(line, Line::Leaves(_)));
+            let leaves = place(lines, |line| matches!(line, TraceLine::Leaves(_)));
             lines.truncate(leaves);
         }),
     ];

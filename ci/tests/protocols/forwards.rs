@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use tribunal::protocol::objects::{Register, RegisterCall};
-use tribunal::protocol::{Bug, Host, Last, NodeId, Protocol, RequestId, Span};
+use tribunal::protocol::{Bug, Host, LastValue, NodeId, Protocol, RequestId, Span};
 
 /// Who keeps the number.
 const KEEPER: NodeId = NodeId(1);
@@ -39,10 +39,10 @@ impl Protocol for Forwards {
     const ABOUT: &'static str = "n1 keeps a number, and the others ask it";
     type Message = Message;
     type Timer = ();
-    type Disk = Last<Kept>;
+    type Disk = LastValue<Kept>;
     type Object = Register;
 
-    fn start(disk: &Last<Kept>, _: &mut Host<'_, Self>) -> Self {
+    fn start(disk: &LastValue<Kept>, _: &mut Host<'_, Self>) -> Self {
         Forwards {
             kept: disk.0.clone(),
             asked: 0,

@@ -5,12 +5,12 @@ use std::fmt::Write as _;
 
 use serde::{Deserialize, Serialize};
 use tribunal::protocol::objects::{Counter, CounterCall};
-use tribunal::protocol::{Bug, Host, Last, NodeId, Property, Protocol, RequestId, Span};
+use tribunal::protocol::{Bug, Host, LastValue, NodeId, Property, Protocol, RequestId, Span};
 
 /// A number that one node after the other adds to, while it has the token.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Ring {
-    count: Last<i64>,
+    count: LastValue<i64>,
     has_token: bool,
     rounds: u64,
     waiting: Vec<RequestId>,
@@ -38,10 +38,10 @@ impl Protocol for Ring {
     const ABOUT: &'static str = "a counter that is passed on";
     type Message = Message;
     type Timer = ();
-    type Disk = Last<i64>;
+    type Disk = LastValue<i64>;
     type Object = Counter;
 
-    fn start(disk: &Last<i64>, host: &mut Host<'_, Self>) -> Self {
+    fn start(disk: &LastValue<i64>, host: &mut Host<'_, Self>) -> Self {
         host.set_timer((), Span::Retry);
         Ring {
             count: *disk,

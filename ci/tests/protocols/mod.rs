@@ -9,7 +9,7 @@ mod forwards;
 #[path = "../../../docs/examples/lease/src/lease.rs"]
 mod lease;
 mod libraries;
-#[path = "../../../impls/own/templates/mine.rs"]
+#[path = "../../../impls/own/templates/protocol.rs"]
 mod mine;
 mod mistakes;
 #[path = "../../../docs/examples/primary-backup/src/primary_backup.rs"]
@@ -18,10 +18,10 @@ mod primary_backup;
 use std::fs;
 use std::path::Path;
 
-use tribunal::{Added, system};
+use tribunal::{Registration, system};
 
 fn typed(words: &str) -> u8 {
-    let systems: [Added; 4] = [
+    let systems: [Registration; 4] = [
         system::<mine::Mine>(),
         system::<abd::Abd>(),
         system::<chain::Chain>(),
@@ -120,7 +120,7 @@ fn the_page_shows_what_the_crates_have() {
     let sources = [
         "docs/examples/abd/src/abd.rs",
         "impls/own/templates/main.rs",
-        "impls/own/templates/mine.rs",
+        "impls/own/templates/protocol.rs",
     ];
     let sources = sources.map(|path| without_margin(&read(path)));
     let page = read("docs/own-protocol.md");

@@ -14,12 +14,12 @@ use std::collections::{BTreeMap, BinaryHeap, HashMap};
 use crate::{Event, History, Kind, Process, Value, objects};
 
 #[derive(Clone, Debug)]
-pub(super) struct Call {
+pub(super) struct TimedOp {
     pub(super) process: Option<u64>,
     pub(super) f: String,
     pub(super) key: Option<Value>,
-    pub(super) asked: Value,
-    pub(super) told: Value,
+    pub(super) argument: Value,
+    pub(super) result: Value,
     pub(super) outcome: Kind,
     pub(super) error: Option<String>,
     pub(super) begin: u64,
@@ -28,30 +28,30 @@ pub(super) struct Call {
 }
 
 /// Adds the events of operations. Returns the processes that are a later session of another one.
-pub(super) fn put_into(history: &mut History, mut calls: Vec<Call>) -> BTreeMap<u64, u64> {
+pub(super) fn add_operations(history: &mut History, mut calls: Vec<TimedOp>) -> BTreeMap<u64, u64> {
     let mut sessions = BTreeMap::new();
     calls.sort_by_key(|it| (it.begin, it.end.unwrap_or(u64::MAX)));
-    let [gone_on, beside] = begin_sessions(&mut calls, &mut sessions);
-    history.notes.extend(say_sessions(gone_on));
-    if beside > 0 {
+    let [resumed, threads] = begin_sessions(&mut calls, &mut sessions);
+    history.notes.extend(sessions_note(resumed));
+    if threads > 0 {
         history.notes.push(
             "a client had several operations open at once, so it was treated as several clients, \
                 such as threads with one name"
                 .to_owned(),
         );
     }
-    let processes = processes(&calls);
-    for (place, kind) in order(&calls, &processes) {
+    let processes = assign_processes(&calls);
+    for (place, kind) in order_events(&calls, &processes) {
         let call = &calls[place];
         history.push(
-            call.event(history.events.len(), processes[place], kind),
+            call.to_event(history.events.len(), processes[place], kind),
             call.line,
         );
     }
     sessions
 }
 
-pub(super) fn say_sessions(count: usize) -> Option<String> {
+pub(super) fn sessions_note(count: usize) -> Option<String> {
     let times = if count == 1 { "time" } else { "times" };
     (count > 0).then(|| {
         format!("processes continued after `info` {count} {times}, each time as a new session")
@@ -60,7 +60,7 @@ pub(super) fn say_sessions(count: usize) -> Option<String> {
 
 /// The sessions of a process. It has several at once if threads share its name.
 #[derive(Default)]
-struct Sessions {
+struct ProcessSessions {
     /// Idle sessions, each with its number and the time at which it became idle.
     free: Vec<(u64, u64)>,
     /// When the first operation with an unknown outcome ended.
@@ -68,13 +68,13 @@ struct Sessions {
 }
 
 /// Splits processes into sessions. Counts those after an unknown outcome, and those of threads.
-fn begin_sessions(calls: &mut [Call], later: &mut BTreeMap<u64, u64>) -> [usize; 2] {
+fn begin_sessions(calls: &mut [TimedOp], later: &mut BTreeMap<u64, u64>) -> [usize; 2] {
     let most = calls.iter().filter_map(|call| call.process).max();
     let mut next = most.map_or(0, |most| most.saturating_add(1));
     // A lock depends on its holder, so its clients are not split into threads.
-    let is_lock = |call: &Call| objects::usual(objects::LEASE, &call.f).is_some();
+    let is_lock = |call: &TimedOp| objects::canonical_name(objects::LEASE, &call.f).is_some();
     let has_locks = calls.first().is_some_and(is_lock);
-    let mut processes: HashMap<u64, Sessions> = HashMap::new();
+    let mut processes: HashMap<u64, ProcessSessions> = HashMap::new();
     let mut counts = [0; 2];
     for call in calls {
         let is_open = call.is_open();
@@ -105,11 +105,11 @@ fn begin_sessions(calls: &mut [Call], later: &mut BTreeMap<u64, u64>) -> [usize;
     counts
 }
 
-fn processes(calls: &[Call]) -> Vec<u64> {
+fn assign_processes(calls: &[TimedOp]) -> Vec<u64> {
     let mut idle = BinaryHeap::new();
     let mut busy: BinaryHeap<Reverse<(u64, u64)>> = BinaryHeap::new();
     let mut next = 0;
-    let mut allot = |call: &Call| {
+    let mut allot = |call: &TimedOp| {
         while let Some(&Reverse((end, process))) = busy.peek()
             && end < call.begin
         {
@@ -132,7 +132,7 @@ fn processes(calls: &[Call]) -> Vec<u64> {
         .collect()
 }
 
-fn order(calls: &[Call], processes: &[u64]) -> Vec<(usize, Kind)> {
+fn order_events(calls: &[TimedOp], processes: &[u64]) -> Vec<(usize, Kind)> {
     let mut ends: Vec<(u64, u64, usize, Kind)> = Vec::with_capacity(2 * calls.len());
     for (place, call) in calls.iter().enumerate() {
         let process = processes[place];
@@ -172,16 +172,16 @@ fn order(calls: &[Call], processes: &[u64]) -> Vec<(usize, Kind)> {
     ordered
 }
 
-impl Call {
+impl TimedOp {
     fn is_open(&self) -> bool {
         self.outcome == Kind::Info || self.end.is_none()
     }
 
-    fn event(&self, index: usize, process: u64, kind: Kind) -> Event {
+    fn to_event(&self, index: usize, process: u64, kind: Kind) -> Event {
         let is_begin = kind == Kind::Invoke;
         let (time, value) = match is_begin {
-            true => (self.begin, &self.asked),
-            false => (self.end.unwrap_or(self.begin), &self.told),
+            true => (self.begin, &self.argument),
+            false => (self.end.unwrap_or(self.begin), &self.result),
         };
         Event {
             index: index as u64,

@@ -11,17 +11,17 @@ mod text;
 
 use std::io::{BufReader, Cursor, Read};
 
-use super::json::Json;
-use super::rows::Notation;
-use super::source::{Fault, Place, Source, Step};
-use super::{LOOKED_AT, without_blanks};
+use super::json::JsonReader;
+use super::rows::RecordReader;
+use super::source::{ByteReader, ParseError, ParseResult, Position};
+use super::{SNIFF_BYTES, without_blanks};
 use crate::Value;
+use crate::decompress::read_prefix;
 use crate::transactions::Transactions;
-use crate::transactions::sessions::Sessions;
-use crate::unpacked::first;
+use crate::transactions::sessions::SessionBuilder;
 
-pub(super) fn begins(text: &str) -> bool {
-    text::begins(text) || is_json(text)
+pub(super) fn is_dbcop(text: &str) -> bool {
+    text::is_text(text) || is_json(text)
 }
 
 fn is_json(text: &str) -> bool {
@@ -33,56 +33,56 @@ fn is_json(text: &str) -> bool {
     session.is_some_and(|rest| is_transaction(rest.trim_start_matches(['[', ']', ','])))
 }
 
-pub(super) fn transactions(mut source: impl Read) -> Step<Transactions> {
-    let begins = first(&mut source, LOOKED_AT)?;
-    let is_text = text::begins(&String::from_utf8_lossy(&begins));
+pub(super) fn read_sessions(mut source: impl Read) -> ParseResult<Transactions> {
+    let begins = read_prefix(&mut source, SNIFF_BYTES)?;
+    let is_text = text::is_text(&String::from_utf8_lossy(&begins));
     let source = Cursor::new(begins).chain(source);
     match is_text {
-        true => text::transactions(BufReader::new(source)),
-        false => of_json(source),
+        true => text::read_text(BufReader::new(source)),
+        false => read_json(source),
     }
 }
 
-fn of_json(source: impl Read) -> Step<Transactions> {
-    let mut json = Json::new(Source::new(source));
-    let whole = json.value()?;
-    if let Some((place, expected)) = json.odd_mut().take() {
-        return Err(Fault::At(place, expected));
+fn read_json(source: impl Read) -> ParseResult<Transactions> {
+    let mut json = JsonReader::new(ByteReader::new(source));
+    let whole = json.next_value()?;
+    if let Some((place, expected)) = json.invalid_mut().take() {
+        return Err(ParseError::At(place, expected));
     }
     let sessions = match whole {
         Value::Map(mut fields) => fields.remove("data").unwrap_or_default(),
         other => other,
     };
-    let mut all = Sessions::new();
-    for (session, transactions) in (1..).zip(list(sessions)?) {
-        for transaction in list(transactions)? {
-            add_transaction(&mut all, session, transaction).ok_or_else(wrong)?;
+    let mut all = SessionBuilder::new();
+    for (session, transactions) in (1..).zip(expect_list(sessions)?) {
+        for transaction in expect_list(transactions)? {
+            add_transaction(&mut all, session, transaction).ok_or_else(shape_error)?;
         }
     }
     Ok(all.finish())
 }
 
-fn wrong() -> Fault {
+fn shape_error() -> ParseError {
     let expected = "sessions of transactions, such as \
                     [[{\"events\":[{\"Write\":{\"variable\":0,\"version\":1}}],\"committed\":true}]]";
-    Fault::At(Place::of_line(1), expected.to_owned())
+    ParseError::At(Position::of_line(1), expected.to_owned())
 }
 
-fn list(value: Value) -> Step<Vec<Value>> {
+fn expect_list(value: Value) -> ParseResult<Vec<Value>> {
     match value {
         Value::List(all) => Ok(all),
-        _ => Err(wrong()),
+        _ => Err(shape_error()),
     }
 }
 
-struct Act {
+struct DbcopEvent {
     writes: bool,
     variable: Value,
     version: Value,
 }
 
 /// Returns `None` if the value is not a transaction.
-fn add_transaction(all: &mut Sessions, session: u64, value: Value) -> Option<()> {
+fn add_transaction(all: &mut SessionBuilder, session: u64, value: Value) -> Option<()> {
     let Value::Map(mut fields) = value else {
         return None;
     };
@@ -96,27 +96,27 @@ fn add_transaction(all: &mut Sessions, session: u64, value: Value) -> Option<()>
         return None;
     };
     all.begin(session, is_committed);
-    for event in events.into_iter().filter(|event| !is_undone(event)) {
-        Act::of(event)?.add_to(all);
+    for event in events.into_iter().filter(|event| !is_failed(event)) {
+        DbcopEvent::parse(event)?.add_to(all);
     }
     Some(())
 }
 
-fn is_undone(event: &Value) -> bool {
+fn is_failed(event: &Value) -> bool {
     matches!(event, Value::Map(fields) if fields.get("success") == Some(&Value::Bool(false)))
 }
 
-impl Act {
-    fn add_to(&self, all: &mut Sessions) {
+impl DbcopEvent {
+    fn add_to(&self, all: &mut SessionBuilder) {
         let variable = all.atom(&self.variable);
         let version = all.atom(&self.version);
         match self.writes {
-            true => all.writes(variable, version),
-            false => all.reads(variable, version),
+            true => all.add_write(variable, version),
+            false => all.add_read(variable, version),
         }
     }
 
-    fn of(event: Value) -> Option<Act> {
+    fn parse(event: Value) -> Option<DbcopEvent> {
         let (writes, variable, version) = match event {
             Value::List(parts) => match <[Value; 3]>::try_from(parts).ok()? {
                 [Value::Text(name), variable, version] if name == "r" || name == "w" => {
@@ -148,7 +148,7 @@ impl Act {
             _ => return None,
         };
         let is_plain = !matches!(version, Value::List(_) | Value::Map(_));
-        is_plain.then_some(Act {
+        is_plain.then_some(DbcopEvent {
             writes,
             variable,
             version,

@@ -9,39 +9,41 @@
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 
-use super::rows::Notation;
-use super::source::{Fault, Place, Source, Step, TEXT_MAX, TOKEN_MAX, text, utf8};
+use super::rows::RecordReader;
+use super::source::{
+    ByteReader, ParseError, ParseResult, Position, TEXT_MAX, TOKEN_MAX, into_string, utf8,
+};
 use crate::Value;
 
-pub(super) struct Edn<R> {
-    source: Source<R>,
+pub(super) struct EdnReader<R> {
+    source: ByteReader<R>,
     token: Vec<u8>,
     depth: usize,
-    odd: Option<(Place, String)>,
-    outer: Outer,
+    invalid: Option<(Position, String)>,
+    outer: EdnContainer,
 }
 
 /// What surrounds the operations: nothing in a `Row`, or a list `Until` its closing byte.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Outer {
+enum EdnContainer {
     Unknown,
     Row,
     Until(u8),
     Ended,
 }
 
-impl<R: Read> Edn<R> {
-    pub(super) fn new(source: Source<R>) -> Self {
-        Edn {
+impl<R: Read> EdnReader<R> {
+    pub(super) fn new(source: ByteReader<R>) -> Self {
+        EdnReader {
             source,
             token: Vec::new(),
             depth: 0,
-            odd: None,
-            outer: Outer::Unknown,
+            invalid: None,
+            outer: EdnContainer::Unknown,
         }
     }
 
-    pub(super) fn first_comment(&mut self) -> Step<Option<String>> {
+    pub(super) fn first_comment(&mut self) -> ParseResult<Option<String>> {
         if self.source.peek()? != Some(b';') {
             return Ok(None);
         }
@@ -55,11 +57,11 @@ impl<R: Read> Edn<R> {
         Ok(Some(comment.trim_start_matches(';').trim().to_owned()))
     }
 
-    pub(super) fn has_ended(&mut self) -> Step<bool> {
-        Ok(self.blank()?.is_none())
+    pub(super) fn has_ended(&mut self) -> ParseResult<bool> {
+        Ok(self.skip_blanks()?.is_none())
     }
 
-    fn blank(&mut self) -> Step<Option<u8>> {
+    fn skip_blanks(&mut self) -> ParseResult<Option<u8>> {
         loop {
             match self.source.peek()? {
                 Some(b' ' | b'\n' | b'\r' | b'\t' | b',' | b'\x0c' | b'\x0b') => {
@@ -78,71 +80,75 @@ impl<R: Read> Edn<R> {
         }
     }
 
-    fn enter(&mut self) -> Step<()> {
+    fn enter(&mut self) -> ParseResult<()> {
         self.depth += 1;
         self.source.check_depth(self.depth)
     }
 
-    fn odd(&mut self, place: Place, found: impl FnOnce() -> String) {
-        if self.odd.is_none() {
+    fn set_invalid(&mut self, place: Position, found: impl FnOnce() -> String) {
+        if self.invalid.is_none() {
             let expected = "nil, true, false, a whole number, a string, a keyword, or a list, \
                             set or map of such";
-            self.odd = Some((place, format!("{expected}, found {}", found())));
+            self.invalid = Some((place, format!("{expected}, found {}", found())));
         }
     }
 
-    fn token(&mut self) -> Step<()> {
+    fn read_token(&mut self) -> ParseResult<()> {
         self.token.clear();
         self.rest_of_token()
     }
 
-    fn rest_of_token(&mut self) -> Step<()> {
-        self.source
-            .take_while(&mut self.token, TOKEN_MAX, "a name or number", is_part)
+    fn rest_of_token(&mut self) -> ParseResult<()> {
+        self.source.take_while(
+            &mut self.token,
+            TOKEN_MAX,
+            "a name or number",
+            is_token_byte,
+        )
     }
 
-    fn value_here(&mut self, first: u8) -> Step<Value> {
+    fn value_here(&mut self, first: u8) -> ParseResult<Value> {
         let place = self.source.place();
         match first {
-            b'"' => Ok(Value::Text(self.string()?)),
+            b'"' => Ok(Value::Text(self.read_string()?)),
             b':' => {
-                self.token()?;
+                self.read_token()?;
                 let name = utf8(&self.token[1..], place)?;
                 if name.is_empty() {
                     return Err(self.source.expected("a keyword's name after the colon"));
                 }
                 Ok(Value::Text(name.to_owned()))
             }
-            b'[' => Ok(Value::List(self.list(b']')?)),
-            b'(' => Ok(Value::List(self.list(b')')?)),
-            b'{' => self.map(),
-            b'#' => self.dispatched(),
+            b'[' => Ok(Value::List(self.read_list(b']')?)),
+            b'(' => Ok(Value::List(self.read_list(b')')?)),
+            b'{' => self.read_map(),
+            b'#' => self.read_dispatch(),
             b'\\' => {
                 self.source.advance();
                 // The character itself can be a delimiter, as in `\)`.
                 if self.source.next()?.is_some() {
-                    self.token()?;
+                    self.read_token()?;
                 }
-                self.odd(place, || "a character".to_owned());
+                self.set_invalid(place, || "a character".to_owned());
                 Ok(Value::Null)
             }
-            b'0'..=b'9' => self.number(),
+            b'0'..=b'9' => self.read_number(),
             b'+' | b'-'
                 if self
                     .source
                     .peek_second()?
                     .is_some_and(|it| it.is_ascii_digit()) =>
             {
-                self.number()
+                self.read_number()
             }
             _ if is_delimiter(first) => Err(self.source.expected("a value")),
-            _ => self.symbol(),
+            _ => self.read_symbol(),
         }
     }
 
-    fn symbol(&mut self) -> Step<Value> {
+    fn read_symbol(&mut self) -> ParseResult<Value> {
         let place = self.source.place();
-        self.token()?;
+        self.read_token()?;
         let name = utf8(&self.token, place)?;
         match name {
             "nil" => Ok(Value::Null),
@@ -150,19 +156,19 @@ impl<R: Read> Edn<R> {
             "false" => Ok(Value::Bool(false)),
             _ => {
                 let name = name.to_owned();
-                self.odd(place, || format!("the symbol {name}"));
+                self.set_invalid(place, || format!("the symbol {name}"));
                 Ok(Value::Text(name))
             }
         }
     }
 
-    fn number(&mut self) -> Step<Value> {
+    fn read_number(&mut self) -> ParseResult<Value> {
         let place = self.source.place();
         self.token.clear();
         let is_digit = |byte: u8| byte.is_ascii_digit();
         self.source
             .take_while(&mut self.token, TOKEN_MAX, "a name or number", is_digit)?;
-        let ends = !self.source.peek()?.is_some_and(is_part);
+        let ends = !self.source.peek()?.is_some_and(is_token_byte);
         if let [first, rest @ ..] = self.token.as_slice()
             && ends
             && rest.len() < 18
@@ -184,21 +190,21 @@ impl<R: Read> Edn<R> {
                 let digits = digits.to_owned();
                 let is_plain = |byte: u8| byte.is_ascii_digit() || b"+-.".contains(&byte);
                 if !is_whole && (!digits.contains('.') || !digits.bytes().all(is_plain)) {
-                    self.odd(place, || format!("the number {digits}"));
+                    self.set_invalid(place, || format!("the number {digits}"));
                 }
                 Ok(Value::Text(digits))
             }
         }
     }
 
-    fn string(&mut self) -> Step<String> {
+    fn read_string(&mut self) -> ParseResult<String> {
         let begins = self.source.place();
         let mut bytes = Vec::new();
         self.string_into(&mut bytes)?;
-        text(bytes, begins)
+        into_string(bytes, begins)
     }
 
-    fn string_into(&mut self, bytes: &mut Vec<u8>) -> Step<()> {
+    fn string_into(&mut self, bytes: &mut Vec<u8>) -> ParseResult<()> {
         let begins = self.source.place();
         self.source.advance();
         loop {
@@ -207,7 +213,7 @@ impl<R: Read> Edn<R> {
             match self.source.next()? {
                 Some(b'"') => return Ok(()),
                 Some(b'\\') => {
-                    let escaped = self.source.escaped("")?;
+                    let escaped = self.source.read_escape("")?;
                     bytes.extend_from_slice(escaped.encode_utf8(&mut [0; 4]).as_bytes());
                 }
                 Some(byte) => bytes.push(byte),
@@ -220,12 +226,12 @@ impl<R: Read> Edn<R> {
         }
     }
 
-    fn list(&mut self, end: u8) -> Step<Vec<Value>> {
+    fn read_list(&mut self, end: u8) -> ParseResult<Vec<Value>> {
         let begins = self.source.place();
         self.source.advance();
         self.enter()?;
         let mut values = Vec::new();
-        while let Some(first) = self.until(end, begins)? {
+        while let Some(first) = self.next_element(end, begins)? {
             values.push(self.value_here(first)?);
         }
         self.depth -= 1;
@@ -233,8 +239,8 @@ impl<R: Read> Edn<R> {
     }
 
     /// Returns the first byte of the next value, or skips `end` and returns none.
-    fn until(&mut self, end: u8, begins: Place) -> Step<Option<u8>> {
-        match self.blank()? {
+    fn next_element(&mut self, end: u8, begins: Position) -> ParseResult<Option<u8>> {
+        match self.skip_blanks()? {
             Some(byte) if byte == end => {
                 self.source.advance();
                 Ok(None)
@@ -248,27 +254,27 @@ impl<R: Read> Edn<R> {
         }
     }
 
-    fn map(&mut self) -> Step<Value> {
+    fn read_map(&mut self) -> ParseResult<Value> {
         let begins = self.source.place();
         self.source.advance();
         self.enter()?;
         let mut map = BTreeMap::new();
-        while let Some(first) = self.until(b'}', begins)? {
+        while let Some(first) = self.next_element(b'}', begins)? {
             let place = self.source.place();
             let name = match self.value_here(first)? {
                 Value::Text(name) => name,
                 Value::Int(number) => number.to_string(),
                 other => {
-                    self.odd(place, || format!("{other} as a key"));
+                    self.set_invalid(place, || format!("{other} as a key"));
                     other.to_string()
                 }
             };
-            let Some(first) = self.until(b'}', begins)? else {
+            let Some(first) = self.next_element(b'}', begins)? else {
                 return Err(self.source.expected("a value for the last key of the map"));
             };
             let value = self.value_here(first)?;
             if map.contains_key(&name) {
-                self.odd(place, || format!("the key {name} twice"));
+                self.set_invalid(place, || format!("the key {name} twice"));
             }
             map.insert(name, value);
         }
@@ -276,55 +282,56 @@ impl<R: Read> Edn<R> {
         Ok(Value::Map(map))
     }
 
-    fn dispatched(&mut self) -> Step<Value> {
+    fn read_dispatch(&mut self) -> ParseResult<Value> {
         let place = self.source.place();
         self.source.advance();
         match self.source.peek()? {
             Some(b'{') => {
-                let mut values = self.list(b'}')?;
+                let mut values = self.read_list(b'}')?;
                 // Clojure prints a set in any order.
                 values.sort_unstable();
                 Ok(Value::List(values))
             }
             Some(b'#') => {
                 self.source.advance();
-                self.token()?;
+                self.read_token()?;
                 let name = utf8(&self.token, place)?.to_owned();
-                self.odd(place, || format!("##{name}"));
+                self.set_invalid(place, || format!("##{name}"));
                 Ok(Value::Text(name))
             }
             _ => {
-                self.token()?;
+                self.read_token()?;
                 let tag = utf8(&self.token, place)?.to_owned();
-                self.odd(place, || format!("the tagged literal #{tag}"));
+                self.set_invalid(place, || format!("the tagged literal #{tag}"));
                 self.enter()?;
-                let value = self.form()?;
+                let value = self.read_form()?;
                 self.depth -= 1;
                 Ok(value)
             }
         }
     }
 
-    fn form(&mut self) -> Step<Value> {
-        match self.blank()? {
+    fn read_form(&mut self) -> ParseResult<Value> {
+        match self.skip_blanks()? {
             Some(first) => self.value_here(first),
             None => Err(self.source.expected("a value")),
         }
     }
 
-    fn discard(&mut self) -> Step<()> {
-        let odd = self.odd.take();
-        self.form()?;
-        self.odd = odd;
+    fn discard(&mut self) -> ParseResult<()> {
+        let odd = self.invalid.take();
+        self.read_form()?;
+        self.invalid = odd;
         Ok(())
     }
 
-    fn name(&mut self, into: &mut Vec<u8>) -> Step<bool> {
+    fn read_name(&mut self, into: &mut Vec<u8>) -> ParseResult<bool> {
         into.clear();
-        match self.blank()? {
+        match self.skip_blanks()? {
             Some(b':') => {
                 self.source.advance();
-                self.source.take_while(into, TOKEN_MAX, "a name", is_part)?;
+                self.source
+                    .take_while(into, TOKEN_MAX, "a name", is_token_byte)?;
                 Ok(true)
             }
             Some(b'"') => {
@@ -335,44 +342,44 @@ impl<R: Read> Edn<R> {
         }
     }
 
-    fn record_name(&mut self) -> Step<Option<u8>> {
+    fn record_name(&mut self) -> ParseResult<Option<u8>> {
         let place = self.source.place();
         self.source.advance();
-        self.token()?;
+        self.read_token()?;
         if !self.token.ends_with(b".Op") {
             let expected = "an operation: a map such as {:process 0, :type :invoke, :f :read}, or \
                             a record #jepsen.history.Op{…}";
-            return Err(Fault::At(place, expected.to_owned()));
+            return Err(ParseError::At(place, expected.to_owned()));
         }
-        self.blank()
+        self.skip_blanks()
     }
 }
 
-impl<R: Read> Notation for Edn<R> {
-    fn record(&mut self) -> Step<Option<Place>> {
-        let mut next = self.blank()?;
-        if self.outer == Outer::Unknown {
+impl<R: Read> RecordReader for EdnReader<R> {
+    fn next_record(&mut self) -> ParseResult<Option<Position>> {
+        let mut next = self.skip_blanks()?;
+        if self.outer == EdnContainer::Unknown {
             self.outer = match next {
-                Some(b'[') => Outer::Until(b']'),
-                Some(b'(') => Outer::Until(b')'),
-                _ => Outer::Row,
+                Some(b'[') => EdnContainer::Until(b']'),
+                Some(b'(') => EdnContainer::Until(b')'),
+                _ => EdnContainer::Row,
             };
-            if self.outer != Outer::Row {
+            if self.outer != EdnContainer::Row {
                 self.source.advance();
-                next = self.blank()?;
+                next = self.skip_blanks()?;
             }
         }
         match (self.outer, next) {
-            (Outer::Row | Outer::Ended, None) => return Ok(None),
-            (Outer::Ended, Some(_)) => {
+            (EdnContainer::Row | EdnContainer::Ended, None) => return Ok(None),
+            (EdnContainer::Ended, Some(_)) => {
                 return Err(self.source.expected("nothing after the list of operations"));
             }
-            (Outer::Until(end), Some(byte)) if byte == end => {
+            (EdnContainer::Until(end), Some(byte)) if byte == end => {
                 self.source.advance();
-                self.outer = Outer::Ended;
-                return self.record();
+                self.outer = EdnContainer::Ended;
+                return self.next_record();
             }
-            (Outer::Until(end), None) => {
+            (EdnContainer::Until(end), None) => {
                 let expected = format!("an operation, or the {} of their list", end as char);
                 return Err(self.source.expected(expected));
             }
@@ -387,19 +394,19 @@ impl<R: Read> Notation for Edn<R> {
             return Err(self.source.expected(shown));
         }
         self.source.advance();
-        self.odd = None;
+        self.invalid = None;
         Ok(Some(place))
     }
 
-    fn field(&mut self, into: &mut Vec<u8>) -> Step<bool> {
+    fn next_field(&mut self, into: &mut Vec<u8>) -> ParseResult<bool> {
         into.clear();
-        match self.blank()? {
+        match self.skip_blanks()? {
             Some(b'}') => {
                 self.source.advance();
                 Ok(false)
             }
             None => Err(self.source.expected("the } of an operation")),
-            Some(_) if self.name(into)? => Ok(true),
+            Some(_) if self.read_name(into)? => Ok(true),
             Some(_) => {
                 // No known field has such a name, so it is read as empty.
                 self.discard()?;
@@ -408,26 +415,26 @@ impl<R: Read> Notation for Edn<R> {
         }
     }
 
-    fn value(&mut self) -> Step<Value> {
-        self.form()
+    fn next_value(&mut self) -> ParseResult<Value> {
+        self.read_form()
     }
 
-    fn place(&mut self) -> Step<Place> {
-        self.blank()?;
+    fn place(&mut self) -> ParseResult<Position> {
+        self.skip_blanks()?;
         Ok(self.source.place())
     }
 
-    fn is_over(&mut self) -> bool {
-        self.outer == Outer::Row && matches!(self.source.peek(), Ok(None))
+    fn is_at_end(&mut self) -> bool {
+        self.outer == EdnContainer::Row && matches!(self.source.peek(), Ok(None))
     }
 
-    fn odd_mut(&mut self) -> &mut Option<(Place, String)> {
-        &mut self.odd
+    fn invalid_mut(&mut self) -> &mut Option<(Position, String)> {
+        &mut self.invalid
     }
 }
 
 #[inline]
-fn is_part(byte: u8) -> bool {
+fn is_token_byte(byte: u8) -> bool {
     const PARTS: [bool; 256] = {
         let mut parts = [true; 256];
         let ends = b" \t\n\r\x0b\x0c,()[]{}\";";
@@ -523,22 +530,22 @@ mod tests {
     use super::*;
     use crate::value::tests::any_value;
 
-    fn edn(text: &str) -> Edn<&[u8]> {
-        Edn::new(Source::new(text.as_bytes()))
+    fn edn(text: &str) -> EdnReader<&[u8]> {
+        EdnReader::new(ByteReader::new(text.as_bytes()))
     }
 
     fn read(text: &str) -> Result<(Value, Option<String>), String> {
         let mut edn = edn(text);
-        match edn.value() {
+        match edn.next_value() {
             Ok(value) => Ok((
                 value,
-                edn.odd
+                edn.invalid
                     .map(|(place, odd)| format!("{}: {odd}", place.column)),
             )),
-            Err(Fault::At(place, expected) | Fault::Asks(place, expected, _)) => {
+            Err(ParseError::At(place, expected) | ParseError::Ambiguous(place, expected, _)) => {
                 Err(format!("{}:{}: {expected}", place.line, place.column))
             }
-            Err(Fault::Io(error)) => Err(error.to_string()),
+            Err(ParseError::Io(error)) => Err(error.to_string()),
         }
     }
 

@@ -10,14 +10,14 @@ use std::fs;
 use std::io::Read;
 use std::path::{self, Path, PathBuf};
 
-use super::calls::{self, Call};
-use super::json::Json;
-use super::rows::Notation;
-use super::source::{Fault, Source, Step};
+use super::calls::{self, TimedOp};
+use super::json::JsonReader;
+use super::rows::RecordReader;
+use super::source::{ByteReader, ParseError, ParseResult};
 use super::without_blanks;
 use crate::{Header, History, Kind, Value};
 
-pub(super) fn begins(text: &str) -> bool {
+pub(super) fn is_report(text: &str) -> bool {
     let plain = without_blanks(text, 1 << 10);
     let plain = plain.trim_start_matches('[');
     plain.starts_with("{\"ClientId\":")
@@ -57,32 +57,34 @@ pub fn run_of(file: &Path) -> Option<PathBuf> {
     (clients(run).len() > 1).then(|| run.to_owned())
 }
 
-pub(super) fn read(source: impl Read) -> Step<History> {
-    let mut json = Json::new(Source::new(source));
+pub(super) fn read(source: impl Read) -> ParseResult<History> {
+    let mut json = JsonReader::new(ByteReader::new(source));
     let mut calls = Vec::new();
     let (mut leased, mut left_out) = (BTreeSet::new(), 0);
     let mut name = Vec::new();
-    while let Some(place) = json.record()? {
+    while let Some(place) = json.next_record()? {
         let mut fields = BTreeMap::new();
-        while json.field(&mut name)? {
-            let value = json.value()?;
+        while json.next_field(&mut name)? {
+            let value = json.next_value()?;
             fields.insert(String::from_utf8_lossy(&name).into_owned(), value);
         }
-        *json.odd_mut() = None;
-        let operation = Operation::of(&fields).ok_or_else(|| {
+        *json.invalid_mut() = None;
+        let operation = EtcdOperation::parse(&fields).ok_or_else(|| {
             let expected = "an operation with ClientId, Input, Call, Output and Return";
-            Fault::At(place, expected.to_owned())
+            ParseError::At(place, expected.to_owned())
         })?;
-        let does = operation.does(&mut leased);
-        left_out += usize::from(does.is_empty());
+        let effects = operation.effects(&mut leased);
+        left_out += usize::from(effects.is_empty());
         calls.extend(
-            does.into_iter()
-                .map(|(key, does)| operation.call(key, does, place.line)),
+            effects
+                .into_iter()
+                .map(|(key, effects)| operation.to_timed_op(key, effects, place.line)),
         );
     }
     let all = calls.len();
-    calls
-        .retain(|call: &Call| !matches!(&call.key, Some(Value::Text(key)) if leased.contains(key)));
+    calls.retain(
+        |call: &TimedOp| !matches!(&call.key, Some(Value::Text(key)) if leased.contains(key)),
+    );
     let mut history = History::new(Header::new("kv"), Vec::new());
     history.because = Some("it comes from etcd".to_owned());
     history.notes.push(
@@ -99,7 +101,7 @@ pub(super) fn read(source: impl Read) -> Step<History> {
             all - calls.len()
         ));
     }
-    calls::put_into(&mut history, calls);
+    calls::add_operations(&mut history, calls);
     Ok(history)
 }
 
@@ -107,21 +109,21 @@ fn field<'a>(value: &'a Value, name: &str) -> Option<&'a Value> {
     value.field(name).filter(|value| **value != Value::Null)
 }
 
-fn text<'a>(value: &'a Value, name: &str) -> &'a str {
+fn text_field<'a>(value: &'a Value, name: &str) -> &'a str {
     match field(value, name) {
         Some(Value::Text(text)) => text,
         _ => "",
     }
 }
 
-fn number(value: &Value, name: &str) -> i64 {
+fn int_field(value: &Value, name: &str) -> i64 {
     match field(value, name) {
         Some(Value::Int(number)) => *number,
         _ => 0,
     }
 }
 
-fn all<'a>(value: &'a Value, name: &str) -> &'a [Value] {
+fn list_field<'a>(value: &'a Value, name: &str) -> &'a [Value] {
     match field(value, name) {
         Some(Value::List(all)) => all,
         _ => &[],
@@ -131,34 +133,34 @@ fn all<'a>(value: &'a Value, name: &str) -> &'a [Value] {
 /// etcd records only the hash of a long text.
 fn content(value: Option<&Value>) -> Value {
     match value {
-        Some(value) if number(value, "Hash") != 0 => {
-            format!("hash {}", number(value, "Hash")).as_str().into()
+        Some(value) if int_field(value, "Hash") != 0 => {
+            format!("hash {}", int_field(value, "Hash")).as_str().into()
         }
-        Some(value) => text(value, "Value").into(),
+        Some(value) => text_field(value, "Value").into(),
         None => "".into(),
     }
 }
 
-struct Operation<'a> {
+struct EtcdOperation<'a> {
     input: &'a Value,
     output: &'a Value,
     call: u64,
     end: u64,
 }
 
-enum Does {
+enum KeyEffect {
     Get(Value),
     Put(Value),
     Delete,
 }
 
-impl<'a> Operation<'a> {
-    fn of(fields: &'a BTreeMap<String, Value>) -> Option<Self> {
+impl<'a> EtcdOperation<'a> {
+    fn parse(fields: &'a BTreeMap<String, Value>) -> Option<Self> {
         let time = |name: &str| match fields.get(name) {
             Some(Value::Int(time)) => u64::try_from(*time).ok(),
             _ => None,
         };
-        Some(Operation {
+        Some(EtcdOperation {
             input: fields.get("Input")?,
             output: fields.get("Output")?,
             call: time("Call")?,
@@ -168,17 +170,17 @@ impl<'a> Operation<'a> {
 
     fn is_answered(&self) -> bool {
         let is_partial = |name| field(self.output, name) == Some(&Value::Bool(true));
-        let has_error =
-            !text(self.output, "Error").is_empty() || !text(self.output, "ClientError").is_empty();
+        let has_error = !text_field(self.output, "Error").is_empty()
+            || !text_field(self.output, "ClientError").is_empty();
         !has_error && !is_partial("PartialResponse") && !is_partial("Persisted")
     }
 
-    fn does(&self, leased: &mut BTreeSet<String>) -> Vec<(String, Does)> {
+    fn effects(&self, leased: &mut BTreeSet<String>) -> Vec<(String, KeyEffect)> {
         if let Some(range) = field(self.input, "Range") {
             if let Some(answer) = field(self.output, "Range")
-                && number(range, "Revision") == 0
+                && int_field(range, "Revision") == 0
             {
-                return found_by(range, answer).into_iter().collect();
+                return range_read(range, answer).into_iter().collect();
             }
             return Vec::new();
         }
@@ -187,7 +189,7 @@ impl<'a> Operation<'a> {
         };
         let answer = field(self.output, "Txn");
         let failed = answer.map(|answer| field(answer, "Failure") == Some(&Value::Bool(true)));
-        let results = answer.map_or(&[][..], |answer| all(answer, "Results"));
+        let results = answer.map_or(&[][..], |answer| list_field(answer, "Results"));
         let branches = [
             (false, "OperationsOnSuccess"),
             (true, "OperationsOnFailure"),
@@ -196,28 +198,29 @@ impl<'a> Operation<'a> {
         let branches = branches
             .into_iter()
             .filter(|(fails, _)| failed.is_none_or(|failed| failed == *fails));
-        let branch = |(_, name)| branch(all(txn, name), results, leased);
+        let branch = |(_, name)| branch_effects(list_field(txn, name), results, leased);
         branches.flat_map(branch).collect()
     }
 
-    fn call(&self, key: String, does: Does, line: usize) -> Call {
-        let (f, asked, told) = match does {
-            Does::Get(found) => ("get", Value::Null, found),
-            Does::Put(value) => ("put", value.clone(), value),
-            Does::Delete => ("delete", Value::Null, Value::Null),
+    fn to_timed_op(&self, key: String, effect: KeyEffect, line: usize) -> TimedOp {
+        let (f, argument, result) = match effect {
+            KeyEffect::Get(found) => ("get", Value::Null, found),
+            KeyEffect::Put(value) => ("put", value.clone(), value),
+            KeyEffect::Delete => ("delete", Value::Null, Value::Null),
         };
-        Call {
+        TimedOp {
             process: None,
             f: f.to_owned(),
             key: Some(Value::Text(key)),
-            asked,
-            told,
+            argument,
+            result,
             outcome: if self.is_answered() {
                 Kind::Ok
             } else {
                 Kind::Info
             },
-            error: Some(text(self.output, "Error").to_owned()).filter(|error| !error.is_empty()),
+            error: Some(text_field(self.output, "Error").to_owned())
+                .filter(|error| !error.is_empty()),
             begin: self.call,
             end: Some(self.end),
             line,
@@ -225,48 +228,53 @@ impl<'a> Operation<'a> {
     }
 }
 
-fn branch(
+fn branch_effects(
     operations: &[Value],
     results: &[Value],
     leased: &mut BTreeSet<String>,
-) -> BTreeMap<String, Does> {
-    let mut does = BTreeMap::new();
+) -> BTreeMap<String, KeyEffect> {
+    let mut effects = BTreeMap::new();
     for (place, operation) in operations.iter().enumerate() {
         let part = |name| field(operation, name).unwrap_or(operation);
-        match text(operation, "Type") {
+        match text_field(operation, "Type") {
             "put-operation" | "put" => {
                 let put = part("Put");
-                let key = text(put, "Key").to_owned();
-                if number(put, "LeaseID") != 0 {
+                let key = text_field(put, "Key").to_owned();
+                if int_field(put, "LeaseID") != 0 {
                     leased.insert(key.clone());
                 }
-                does.insert(key, Does::Put(content(field(put, "Value"))));
+                effects.insert(key, KeyEffect::Put(content(field(put, "Value"))));
             }
             "delete-operation" | "delete" => {
-                does.insert(text(part("Delete"), "Key").to_owned(), Does::Delete);
+                effects.insert(
+                    text_field(part("Delete"), "Key").to_owned(),
+                    KeyEffect::Delete,
+                );
             }
             "range-operation" | "range" => {
                 let found = results
                     .get(place)
-                    .and_then(|answer| found_by(part("Range"), answer));
+                    .and_then(|answer| range_read(part("Range"), answer));
                 // A read of the transaction's own write shows nothing about the store.
-                does.extend(found.filter(|(key, _)| !does.contains_key(key)));
+                effects.extend(found.filter(|(key, _)| !effects.contains_key(key)));
             }
             _ => {}
         }
     }
-    does
+    effects
 }
 
-fn found_by(range: &Value, answer: &Value) -> Option<(String, Does)> {
-    let key = match text(range, "Start") {
-        "" => text(range, "Key"),
+fn range_read(range: &Value, answer: &Value) -> Option<(String, KeyEffect)> {
+    let key = match text_field(range, "Start") {
+        "" => text_field(range, "Key"),
         start => start,
     };
-    if !text(range, "End").is_empty() || field(range, "WithPrefix") == Some(&Value::Bool(true)) {
+    if !text_field(range, "End").is_empty()
+        || field(range, "WithPrefix") == Some(&Value::Bool(true))
+    {
         return None;
     }
-    let found = all(answer, "KVs").first();
+    let found = list_field(answer, "KVs").first();
     let found = found.map_or(Value::Null, |found| content(field(found, "Value")));
-    Some((key.to_owned(), Does::Get(found)))
+    Some((key.to_owned(), KeyEffect::Get(found)))
 }

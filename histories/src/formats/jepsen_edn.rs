@@ -9,38 +9,40 @@ use std::io::{self, Read, Write};
 
 use serde::{Deserialize, Serialize};
 
-use super::edn::{self, Edn};
-use super::outcome::Words;
-use super::passes;
-use super::rows::{Row, Rows};
-use super::source::{Fault, Place, Source, Step};
+use super::edn::{self, EdnReader};
+use super::import;
+use super::outcome::Vocabulary;
+use super::rows::{RawRow, RowReader};
+use super::source::{ByteReader, ParseError, ParseResult, Position};
 use crate::{Event, Header, History, Kind, Process, Value};
 
 #[derive(Serialize, Deserialize)]
-struct Comment<H> {
+struct HeaderComment<H> {
     #[serde(flatten)]
     header: H,
     tuples: bool,
 }
 
-pub(super) fn read(source: impl Read, words: Words) -> Step<History> {
-    let mut edn = Edn::new(Source::new(source));
+pub(super) fn read(source: impl Read, words: Vocabulary) -> ParseResult<History> {
+    let mut edn = EdnReader::new(ByteReader::new(source));
     match edn.first_comment()? {
-        Some(comment) if comment.starts_with("{\"format\"") => own(&comment, Rows::new(edn)),
-        _ => passes::read(edn, words),
+        Some(comment) if comment.starts_with("{\"format\"") => {
+            read_native(&comment, RowReader::new(edn))
+        }
+        _ => import::read(edn, words),
     }
 }
 
-fn own(comment: &str, mut rows: Rows<Edn<impl Read>>) -> Step<History> {
-    let refuse = |expected: String| Fault::At(Place::of_line(1), expected);
-    let comment: Comment<Header> = serde_json::from_str(comment)
+fn read_native(comment: &str, mut rows: RowReader<EdnReader<impl Read>>) -> ParseResult<History> {
+    let refuse = |expected: String| ParseError::At(Position::of_line(1), expected);
+    let comment: HeaderComment<Header> = serde_json::from_str(comment)
         .map_err(|error| refuse(format!("a header in the comment: {error}")))?;
-    let checked = comment.header.check();
+    let checked = comment.header.validate();
     checked.map_err(|(_, expected)| refuse(expected))?;
     let mut history = History::new(comment.header, Vec::new());
     while let Some(row) = rows.next()? {
         let line = row.place.line;
-        let mut event = own_event(row, &rows.names)?;
+        let mut event = native_event(row, &rows.names)?;
         if comment.tuples
             && event.process != Process::Nemesis
             && matches!(&event.value, Value::List(both) if both.len() == 2)
@@ -54,14 +56,14 @@ fn own(comment: &str, mut rows: Rows<Edn<impl Read>>) -> Step<History> {
     Ok(history)
 }
 
-fn own_event(row: Row, names: &[String]) -> Step<Event> {
+fn native_event(row: RawRow, names: &[String]) -> ParseResult<Event> {
     let mut event = Event::new(Process::Nemesis, Kind::Info, "", Value::Null);
-    let mut odd = None;
+    let mut invalid = None;
     let mut missing: Vec<&str> = vec!["process", "type", "f"];
     for field in row.fields {
         let name = &*names[field.name];
         missing.retain(|it| *it != name);
-        let refuse = |expected: &str| Fault::At(field.place, expected.to_owned());
+        let refuse = |expected: &str| ParseError::At(field.place, expected.to_owned());
         // A number above `i64::MAX` is read as a text.
         let number = match &field.value {
             Value::Int(number) => u64::try_from(*number).ok(),
@@ -81,10 +83,10 @@ fn own_event(row: Row, names: &[String]) -> Step<Event> {
             }
             ("f", Value::Text(f)) => event.f = f,
             ("f", _) => return Err(refuse("the name of an operation")),
-            ("value", value) => (event.value, odd) = (value, odd.or(field.odd)),
+            ("value", value) => (event.value, invalid) = (value, invalid.or(field.invalid)),
             ("key", key) => {
                 event.key = Some(key).filter(|key| *key != Value::Null);
-                odd = odd.or(field.odd);
+                invalid = invalid.or(field.invalid);
             }
             ("error", Value::Text(error)) => event.error = Some(error),
             ("node", Value::Text(node)) => event.node = Some(node),
@@ -96,10 +98,10 @@ fn own_event(row: Row, names: &[String]) -> Step<Event> {
     }
     if let Some(name) = missing.first() {
         let expected = format!("an operation with a field `{name}`");
-        return Err(Fault::At(row.place, expected));
+        return Err(ParseError::At(row.place, expected));
     }
-    match odd.filter(|_| event.process != Process::Nemesis) {
-        Some((place, expected)) => Err(Fault::At(place, expected)),
+    match invalid.filter(|_| event.process != Process::Nemesis) {
+        Some((place, expected)) => Err(ParseError::At(place, expected)),
         None => Ok(event),
     }
 }
@@ -109,7 +111,7 @@ pub(crate) fn write(history: &History, sink: &mut impl Write) -> io::Result<()> 
     let mut events = history.events.iter();
     let tuples = !events.clone().all(is_nemesis)
         && events.all(|event| event.key.is_some() != is_nemesis(event));
-    let comment = Comment {
+    let comment = HeaderComment {
         header: &history.header,
         tuples,
     };

@@ -18,26 +18,26 @@
 
 use std::io::BufRead;
 
-use super::edn::Edn;
-use super::lines::Lines;
-use super::names::Names;
-use super::outcome::Words;
-use super::passes;
-use super::rows::{Field, Notation, Row};
-use super::source::{Fault, Place, Source, Step};
+use super::edn::EdnReader;
+use super::fields::RecordSet;
+use super::import;
+use super::lines::LineReader;
+use super::outcome::Vocabulary;
+use super::rows::{RawField, RawRow, RecordReader};
+use super::source::{ByteReader, ParseError, ParseResult, Position};
 use crate::{History, Value};
 
 const LOGGER: &str = "jepsen.util";
 
 pub(super) fn is_etcd(line: &str) -> bool {
-    line.starts_with("INFO") && operation(line).is_some()
+    line.starts_with("INFO") && find_operation(line).is_some()
 }
 
 pub(super) fn is_json(line: &str) -> bool {
     line.starts_with('{') && line.contains("\"logger_name\":") && line.contains("\"message\":")
 }
 
-fn message(line: &str) -> Option<String> {
+fn json_message(line: &str) -> Option<String> {
     #[derive(serde::Deserialize)]
     struct Logged {
         message: String,
@@ -47,11 +47,11 @@ fn message(line: &str) -> Option<String> {
 }
 
 pub(super) fn is_line(line: &str) -> bool {
-    operation(line).is_some() || line.contains("{GMT}\t") && line.contains("[jepsen ")
+    find_operation(line).is_some() || line.contains("{GMT}\t") && line.contains("[jepsen ")
 }
 
 /// The offset of the operation on a line.
-fn operation(line: &str) -> Option<usize> {
+fn find_operation(line: &str) -> Option<usize> {
     let rest = match line.find(LOGGER) {
         Some(logger) => {
             let rest = line[logger + LOGGER.len()..].trim_start();
@@ -67,52 +67,55 @@ fn operation(line: &str) -> Option<usize> {
     (is_kind && (is_number || process == ":nemesis")).then(|| line.len() - rest.len())
 }
 
-pub(super) fn read(source: impl BufRead, words: Words) -> Step<History> {
-    let mut lines = Lines::new(source);
-    let mut names = Names::new(words);
+pub(super) fn read(source: impl BufRead, words: Vocabulary) -> ParseResult<History> {
+    let mut lines = LineReader::new(source);
+    let mut names = RecordSet::new(words);
     while lines.next()? {
         // The lines of other loggers need not be UTF-8.
         let line = String::from_utf8_lossy(&lines.line);
-        let logged = is_json(&line).then(|| message(&line)).flatten();
-        if operation(logged.as_deref().unwrap_or(&line)).is_none() {
+        let logged = is_json(&line).then(|| json_message(&line)).flatten();
+        if find_operation(logged.as_deref().unwrap_or(&line)).is_none() {
             continue;
         }
         let line = match &logged {
             Some(logged) => logged,
             None => lines.text()?,
         };
-        let Some(at) = operation(line) else {
+        let Some(at) = find_operation(line) else {
             continue;
         };
-        let place = Place {
+        let place = Position {
             line: lines.number,
             column: at + 1,
         };
-        let edn = Edn::new(Source::of_line(&line.as_bytes()[at..], place));
-        names.read(row(edn, place)?, &NAMES.map(str::to_owned))?;
+        let edn = EdnReader::new(ByteReader::of_line(&line.as_bytes()[at..], place));
+        names.add_row(parse_row(edn, place)?, &COLUMNS.map(str::to_owned))?;
     }
     if names.records.is_empty() {
         let expected = "a line such as `0 :invoke :read nil`".to_owned();
-        return Err(Fault::At(Place::of_line(1), expected));
+        return Err(ParseError::At(Position::of_line(1), expected));
     }
-    passes::settle(names)
+    import::build_history(names)
 }
 
-const NAMES: [&str; 5] = ["process", "type", "f", "value", "error"];
+const COLUMNS: [&str; 5] = ["process", "type", "f", "value", "error"];
 
-fn row(mut edn: Edn<std::io::Empty>, place: Place) -> Step<Row> {
-    let mut fields: Vec<Field> = Vec::new();
+fn parse_row(mut edn: EdnReader<std::io::Empty>, place: Position) -> ParseResult<RawRow> {
+    let mut fields: Vec<RawField> = Vec::new();
     for mut name in 0..4 {
         if edn.has_ended()? {
             break;
         }
-        let (place, value) = (edn.place()?, edn.value()?);
-        let odd = edn.odd_mut().take();
-        if name == 2 && (odd.is_some() || !matches!(value, Value::Text(_))) {
-            return Err(Fault::At(place, "an operation such as :read".to_owned()));
+        let (place, value) = (edn.place()?, edn.next_value()?);
+        let invalid = edn.invalid_mut().take();
+        if name == 2 && (invalid.is_some() || !matches!(value, Value::Text(_))) {
+            return Err(ParseError::At(
+                place,
+                "an operation such as :read".to_owned(),
+            ));
         }
         let is = |at: usize, words: &[&str]| {
-            let field = fields.get(at).map(|field: &Field| &field.value);
+            let field = fields.get(at).map(|field: &RawField| &field.value);
             matches!(field, Some(Value::Text(word)) if words.contains(&&**word))
         };
         if name == 3
@@ -122,8 +125,8 @@ fn row(mut edn: Edn<std::io::Empty>, place: Place) -> Step<Row> {
         {
             name = 4;
         }
-        let field = Field::new(name, place, value);
-        fields.push(Field { odd, ..field });
+        let field = RawField::new(name, place, value);
+        fields.push(RawField { invalid, ..field });
     }
-    Ok(Row { place, fields })
+    Ok(RawRow { place, fields })
 }

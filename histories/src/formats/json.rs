@@ -8,36 +8,38 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::io::Read;
 
-use super::names::Role;
-use super::rows::{Notation, are_records};
-use super::source::{Fault, Place, Source, Step, TEXT_MAX, TOKEN_MAX, text, utf8};
+use super::fields::FieldKind;
+use super::rows::{RecordReader, are_records};
+use super::source::{
+    ByteReader, ParseError, ParseResult, Position, TEXT_MAX, TOKEN_MAX, into_string, utf8,
+};
 use super::times;
 use crate::Value;
-use crate::words::{self, plain};
+use crate::synonyms::{self, normalize};
 
-pub(super) struct Json<R> {
-    source: Source<R>,
+pub(super) struct JsonReader<R> {
+    source: ByteReader<R>,
     token: Vec<u8>,
     depth: usize,
-    odd: Option<(Place, String)>,
-    outer: Outer,
+    invalid: Option<(Position, String)>,
+    outer: JsonContainer,
     has_field: bool,
     /// Fields that were read during the search for a list of operations.
-    held: Option<VecDeque<Held>>,
+    buffered: Option<VecDeque<BufferedField>>,
     /// The current client, if each client has its own list.
     client: Option<String>,
 }
 
-struct Held {
+struct BufferedField {
     name: Vec<u8>,
-    place: Place,
+    place: Position,
     value: Value,
-    odd: Option<(Place, String)>,
+    invalid: Option<(Position, String)>,
 }
 
 /// What surrounds the operations: nothing in a `Row`, or else an array.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Outer {
+enum JsonContainer {
     Unknown,
     Row,
     Begun,
@@ -47,25 +49,25 @@ enum Outer {
     Ended,
 }
 
-impl<R: Read> Json<R> {
-    pub(super) fn new(source: Source<R>) -> Self {
-        Json {
+impl<R: Read> JsonReader<R> {
+    pub(super) fn new(source: ByteReader<R>) -> Self {
+        JsonReader {
             source,
             token: Vec::new(),
             depth: 0,
-            odd: None,
-            outer: Outer::Unknown,
+            invalid: None,
+            outer: JsonContainer::Unknown,
             has_field: false,
-            held: None,
+            buffered: None,
             client: None,
         }
     }
 
-    pub(super) fn has_ended(&mut self) -> Step<bool> {
-        Ok(self.blank()?.is_none())
+    pub(super) fn has_ended(&mut self) -> ParseResult<bool> {
+        Ok(self.skip_blanks()?.is_none())
     }
 
-    fn blank(&mut self) -> Step<Option<u8>> {
+    fn skip_blanks(&mut self) -> ParseResult<Option<u8>> {
         loop {
             match self.source.peek()? {
                 Some(b' ' | b'\n' | b'\r' | b'\t') => self.source.advance(),
@@ -75,79 +77,83 @@ impl<R: Read> Json<R> {
     }
 
     /// Reads an object's fields. At a list of operations, returns none, with the first in `held`.
-    fn look_inside(&mut self, depth: usize) -> Step<Option<Vec<Held>>> {
+    fn scan_object(&mut self, depth: usize) -> ParseResult<Option<Vec<BufferedField>>> {
         self.source.check_depth(depth)?;
-        let mut fields: Vec<Held> = Vec::new();
-        while let Some(first) = self.until(b'}', fields.is_empty())? {
+        let mut fields: Vec<BufferedField> = Vec::new();
+        while let Some(first) = self.next_element(b'}', fields.is_empty())? {
             let mut name = Vec::new();
             self.field_name(first, &mut name)?;
-            let next = self.blank()?;
+            let next = self.skip_blanks()?;
             let place = self.source.place();
             // A list in an operation's own field, such as its value, is data.
             let is_own = |name: &[u8]| {
-                use Role::{Client, Input, Key, Op, Result, Value};
-                matches!(role(name), Some(Value | Input | Result | Key | Client | Op))
+                use FieldKind::{Client, Input, Key, Op, Result, Value};
+                matches!(
+                    field_kind(name),
+                    Some(Value | Input | Result | Key | Client | Op)
+                )
             };
             // An object with a start time may be a transaction, whose steps have no times.
-            let is_time = |name: &[u8]| role(name) == Some(Role::Start);
+            let is_time = |name: &[u8]| field_kind(name) == Some(FieldKind::Start);
             let has_begin = fields.iter().any(|field| is_time(&field.name));
             let may_hold = !is_own(&name) && !fields.iter().any(|field| is_own(&field.name));
             let value = match next {
                 Some(b'[') if may_hold => match self.list_of_operations(&name, has_begin)? {
                     Some(value) => value,
                     None => {
-                        self.outer = Outer::Inside(depth);
+                        self.outer = JsonContainer::Inside(depth);
                         return Ok(None);
                     }
                 },
                 Some(b'{') if may_hold => {
                     self.source.advance();
-                    let Some(inner) = self.look_inside(depth + 1)? else {
+                    let Some(inner) = self.scan_object(depth + 1)? else {
                         return Ok(None);
                     };
-                    let named =
-                        |held: Held| (String::from_utf8_lossy(&held.name).into_owned(), held.value);
+                    let named = |held: BufferedField| {
+                        (String::from_utf8_lossy(&held.name).into_owned(), held.value)
+                    };
                     Value::Map(inner.into_iter().map(named).collect())
                 }
                 next => self.value_here(next)?,
             };
-            let odd = self.odd.take();
-            fields.push(Held {
+            let invalid = self.invalid.take();
+            fields.push(BufferedField {
                 name,
                 place,
                 value,
-                odd,
+                invalid,
             });
         }
         Ok(Some(fields))
     }
 
     /// Reads an array. If it contains operations, returns none, with the first in `held`.
-    fn list_of_operations(&mut self, name: &[u8], has_begin: bool) -> Step<Option<Value>> {
+    fn list_of_operations(&mut self, name: &[u8], has_begin: bool) -> ParseResult<Option<Value>> {
         self.enter()?;
         let mut values = Vec::new();
-        while let Some(first) = self.until(b']', values.is_empty())? {
+        while let Some(first) = self.next_element(b']', values.is_empty())? {
             let place = self.source.place();
             let value = self.value_here(Some(first))?;
             if let Value::Map(fields) = &value
                 && values.is_empty()
                 && is_operation(fields)
-                && (!has_begin || fields.keys().any(|name| times::is_told_by(name)))
+                && (!has_begin || fields.keys().any(|name| times::is_time_field(name)))
             {
                 self.depth -= 1;
-                let odd = self.odd.take();
-                let held = fields.iter().map(|(name, value)| Held {
+                let invalid = self.invalid.take();
+                let held = fields.iter().map(|(name, value)| BufferedField {
                     name: name.clone().into_bytes(),
                     place,
                     value: value.clone(),
-                    odd: odd.clone().filter(|_| matches!(value, Value::Text(_))),
+                    invalid: invalid.clone().filter(|_| matches!(value, Value::Text(_))),
                 });
-                let mut held: VecDeque<Held> = held.collect();
+                let mut held: VecDeque<BufferedField> = held.collect();
                 let name = String::from_utf8_lossy(name);
-                let is_client = !words::is("list", "field", &plain(&name));
+                let is_client = !synonyms::means("list", "field", &normalize(&name));
                 self.client = is_client.then(|| name.into_owned());
                 held.extend(self.client_field(place));
-                self.held = Some(held);
+                self.buffered = Some(held);
                 return Ok(None);
             }
             values.push(value);
@@ -157,74 +163,74 @@ impl<R: Read> Json<R> {
     }
 
     /// The last field of an operation in a client's list.
-    fn client_field(&self, place: Place) -> Option<Held> {
-        Some(Held {
+    fn client_field(&self, place: Position) -> Option<BufferedField> {
+        Some(BufferedField {
             name: b"client".to_vec(),
             place,
             value: Value::Text(self.client.clone()?),
-            odd: None,
+            invalid: None,
         })
     }
 
     /// Skips the rest of `depth` objects, up to the next client's list. Refuses any other list.
-    fn leave(&mut self, depth: usize) -> Step<()> {
+    fn leave_objects(&mut self, depth: usize) -> ParseResult<()> {
         for left in (1..=depth).rev() {
-            while let Some(first) = self.until(b'}', false)? {
+            while let Some(first) = self.next_element(b'}', false)? {
                 let mut name = Vec::new();
                 self.field_name(first, &mut name)?;
-                let next = self.blank()?;
+                let next = self.skip_blanks()?;
                 let place = self.source.place();
                 if self.client.is_some() && next == Some(b'[') {
                     if self.list_of_operations(&name, false)?.is_none() {
-                        self.outer = Outer::Inside(left);
+                        self.outer = JsonContainer::Inside(left);
                         return Ok(());
                     }
                     continue;
                 }
-                if let Value::List(all) = self.value()?
+                if let Value::List(all) = self.next_value()?
                     && let Some(Value::Map(fields)) = all.first()
                     && is_operation(fields)
                 {
                     let name = String::from_utf8_lossy(&name).into_owned();
                     let expected = format!("one list of operations, found another in `{name}`");
-                    return Err(Fault::At(place, expected));
+                    return Err(ParseError::At(place, expected));
                 }
             }
         }
-        self.odd = None;
+        self.invalid = None;
         Ok(())
     }
 
-    fn value_here(&mut self, first: Option<u8>) -> Step<Value> {
+    fn value_here(&mut self, first: Option<u8>) -> ParseResult<Value> {
         match first {
-            Some(b'"') => Ok(Value::Text(self.string()?)),
-            Some(b'[') => self.array(),
-            Some(b'{') => self.object(),
-            Some(b'-' | b'0'..=b'9') => self.number(),
+            Some(b'"') => Ok(Value::Text(self.read_string()?)),
+            Some(b'[') => self.read_array(),
+            Some(b'{') => self.read_object(),
+            Some(b'-' | b'0'..=b'9') => self.read_number(),
             Some(b'a'..=b'z' | b'N') => {
                 let place = self.source.place();
-                self.token(|byte| byte.is_ascii_alphanumeric())?;
+                self.read_token(|byte| byte.is_ascii_alphanumeric())?;
                 match self.token.as_slice() {
                     // Python writes NaN for an empty cell of a data frame.
                     b"null" | b"NaN" => Ok(Value::Null),
                     b"true" => Ok(Value::Bool(true)),
                     b"false" => Ok(Value::Bool(false)),
-                    _ => Err(Fault::At(place, "a JSON value".to_owned())),
+                    _ => Err(ParseError::At(place, "a JSON value".to_owned())),
                 }
             }
             _ => Err(self.source.expected("a JSON value")),
         }
     }
 
-    fn token(&mut self, is_part: impl Fn(u8) -> bool) -> Step<()> {
+    fn read_token(&mut self, is_part: impl Fn(u8) -> bool) -> ParseResult<()> {
         self.token.clear();
         self.source
             .take_while(&mut self.token, TOKEN_MAX, "a number", is_part)
     }
 
-    fn number(&mut self) -> Step<Value> {
+    fn read_number(&mut self) -> ParseResult<Value> {
         let place = self.source.place();
-        self.token(|byte| byte.is_ascii_digit() || b"+-.eE".contains(&byte))?;
+        self.read_token(|byte| byte.is_ascii_digit() || b"+-.eE".contains(&byte))?;
         let number = utf8(&self.token, place)?;
         let unsigned = number.strip_prefix('-').unwrap_or(number);
         if let Ok(whole) = number.parse()
@@ -239,23 +245,23 @@ impl<R: Read> Json<R> {
             return Ok(Value::Int(whole));
         }
         if serde_json::from_str::<serde_json::Number>(number).is_err() {
-            return Err(Fault::At(place, format!("a number, found {number}")));
+            return Err(ParseError::At(place, format!("a number, found {number}")));
         }
-        if self.odd.is_none() && number.contains(['e', 'E']) {
+        if self.invalid.is_none() && number.contains(['e', 'E']) {
             let expected = format!("a whole number of 64 bits, found {number}");
-            self.odd = Some((place, expected));
+            self.invalid = Some((place, expected));
         }
         Ok(Value::Text(number.to_owned()))
     }
 
-    fn string(&mut self) -> Step<String> {
+    fn read_string(&mut self) -> ParseResult<String> {
         let begins = self.source.place();
         let mut bytes = Vec::new();
         self.string_into(&mut bytes)?;
-        text(bytes, begins)
+        into_string(bytes, begins)
     }
 
-    fn string_into(&mut self, bytes: &mut Vec<u8>) -> Step<()> {
+    fn string_into(&mut self, bytes: &mut Vec<u8>) -> ParseResult<()> {
         self.source.advance();
         loop {
             let plain = |byte| !matches!(byte, b'"' | b'\\' | 0..=0x1f);
@@ -267,7 +273,7 @@ impl<R: Read> Json<R> {
                 }
                 Some(b'\\') => {
                     self.source.advance();
-                    let escaped = self.source.escaped("/ ")?;
+                    let escaped = self.source.read_escape("/ ")?;
                     bytes.extend_from_slice(escaped.encode_utf8(&mut [0; 4]).as_bytes());
                 }
                 _ => return Err(self.source.expected("the end of a string")),
@@ -275,15 +281,15 @@ impl<R: Read> Json<R> {
         }
     }
 
-    fn enter(&mut self) -> Step<()> {
+    fn enter(&mut self) -> ParseResult<()> {
         self.source.advance();
         self.depth += 1;
         self.source.check_depth(self.depth)
     }
 
     /// Returns the first byte of the next element, or skips `end` and returns none.
-    fn until(&mut self, end: u8, is_first: bool) -> Step<Option<u8>> {
-        let next = self.blank()?;
+    fn next_element(&mut self, end: u8, is_first: bool) -> ParseResult<Option<u8>> {
+        let next = self.skip_blanks()?;
         if next == Some(end) {
             self.source.advance();
             return Ok(None);
@@ -296,33 +302,33 @@ impl<R: Read> Json<R> {
             return Err(self.source.expected(expected));
         }
         self.source.advance();
-        match self.blank()? {
+        match self.skip_blanks()? {
             Some(byte) if byte != end => Ok(Some(byte)),
             _ => Err(self.source.expected("another value after the comma")),
         }
     }
 
-    fn array(&mut self) -> Step<Value> {
+    fn read_array(&mut self) -> ParseResult<Value> {
         self.enter()?;
         let mut values = Vec::new();
-        while let Some(first) = self.until(b']', values.is_empty())? {
+        while let Some(first) = self.next_element(b']', values.is_empty())? {
             values.push(self.value_here(Some(first))?);
         }
         self.depth -= 1;
         Ok(Value::List(values))
     }
 
-    fn object(&mut self) -> Step<Value> {
+    fn read_object(&mut self) -> ParseResult<Value> {
         self.enter()?;
         let mut map = BTreeMap::new();
-        while let Some(first) = self.until(b'}', map.is_empty())? {
+        while let Some(first) = self.next_element(b'}', map.is_empty())? {
             let place = self.source.place();
             let mut name = Vec::new();
             self.field_name(first, &mut name)?;
-            let name = text(name, place)?;
-            let value = self.value()?;
+            let name = into_string(name, place)?;
+            let value = self.next_value()?;
             if map.contains_key(&name) {
-                return Err(Fault::At(
+                return Err(ParseError::At(
                     place,
                     format!("each field once, found {name} again"),
                 ));
@@ -333,12 +339,12 @@ impl<R: Read> Json<R> {
         Ok(Value::Map(map))
     }
 
-    fn field_name(&mut self, first: u8, into: &mut Vec<u8>) -> Step<()> {
+    fn field_name(&mut self, first: u8, into: &mut Vec<u8>) -> ParseResult<()> {
         if first != b'"' {
             return Err(self.source.expected("a field's name in double quotes"));
         }
         self.string_into(into)?;
-        if self.blank()? != Some(b':') {
+        if self.skip_blanks()? != Some(b':') {
             return Err(self.source.expected("a colon after the field's name"));
         }
         self.source.advance();
@@ -346,43 +352,43 @@ impl<R: Read> Json<R> {
     }
 }
 
-impl<R: Read> Notation for Json<R> {
-    fn record(&mut self) -> Step<Option<Place>> {
-        self.held = None;
-        if self.outer == Outer::Unknown {
-            self.outer = match self.blank()? {
+impl<R: Read> RecordReader for JsonReader<R> {
+    fn next_record(&mut self) -> ParseResult<Option<Position>> {
+        self.buffered = None;
+        if self.outer == JsonContainer::Unknown {
+            self.outer = match self.skip_blanks()? {
                 Some(b'[') => {
                     self.source.advance();
-                    Outer::Begun
+                    JsonContainer::Begun
                 }
-                _ => Outer::Row,
+                _ => JsonContainer::Row,
             };
             let place = self.source.place();
-            if self.outer == Outer::Row && self.source.peek()? == Some(b'{') {
+            if self.outer == JsonContainer::Row && self.source.peek()? == Some(b'{') {
                 self.source.advance();
-                if let Some(fields) = self.look_inside(1)? {
-                    self.held = Some(fields.into());
+                if let Some(fields) = self.scan_object(1)? {
+                    self.buffered = Some(fields.into());
                 }
                 return Ok(Some(place));
             }
         }
         let next = match self.outer {
-            Outer::Inside(depth) => {
-                let next = self.until(b']', false)?;
+            JsonContainer::Inside(depth) => {
+                let next = self.next_element(b']', false)?;
                 if next.is_none() {
-                    self.outer = Outer::Ended;
-                    self.leave(depth)?;
-                    if let Some(first) = self.held.as_ref().and_then(VecDeque::front) {
+                    self.outer = JsonContainer::Ended;
+                    self.leave_objects(depth)?;
+                    if let Some(first) = self.buffered.as_ref().and_then(VecDeque::front) {
                         return Ok(Some(first.place));
                     }
                 }
                 next
             }
-            Outer::Begun | Outer::Array => {
-                let next = self.until(b']', self.outer == Outer::Begun)?;
+            JsonContainer::Begun | JsonContainer::Array => {
+                let next = self.next_element(b']', self.outer == JsonContainer::Begun)?;
                 self.outer = match next {
-                    Some(_) => Outer::Array,
-                    None => Outer::Ended,
+                    Some(_) => JsonContainer::Array,
+                    None => JsonContainer::Ended,
                 };
                 next
             }
@@ -390,81 +396,85 @@ impl<R: Read> Notation for Json<R> {
         };
         let next = match next {
             Some(byte) => Some(byte),
-            None => self.blank()?,
+            None => self.skip_blanks()?,
         };
         match next {
-            None if matches!(self.outer, Outer::Row | Outer::Ended) => Ok(None),
-            Some(_) if self.outer == Outer::Ended => Err(self
+            None if matches!(self.outer, JsonContainer::Row | JsonContainer::Ended) => Ok(None),
+            Some(_) if self.outer == JsonContainer::Ended => Err(self
                 .source
                 .expected("nothing after the array of operations")),
             Some(b'{') => {
                 let place = self.source.place();
                 self.source.advance();
-                self.odd = None;
+                self.invalid = None;
                 self.has_field = false;
                 Ok(Some(place))
             }
-            _ => Err(self.source.expected(SHOWN)),
+            _ => Err(self.source.expected(EXAMPLE)),
         }
     }
 
-    fn field(&mut self, into: &mut Vec<u8>) -> Step<bool> {
+    fn next_field(&mut self, into: &mut Vec<u8>) -> ParseResult<bool> {
         into.clear();
-        if let Some(held) = &self.held {
+        if let Some(held) = &self.buffered {
             into.extend(held.front().iter().flat_map(|held| &held.name));
             return Ok(!held.is_empty());
         }
-        let Some(first) = self.until(b'}', !self.has_field)? else {
+        let Some(first) = self.next_element(b'}', !self.has_field)? else {
             if self.client.is_none() {
                 return Ok(false);
             }
             let place = self.place()?;
-            self.held = Some(self.client_field(place).into_iter().collect());
-            return self.field(into);
+            self.buffered = Some(self.client_field(place).into_iter().collect());
+            return self.next_field(into);
         };
         self.has_field = true;
         self.field_name(first, into)?;
         Ok(true)
     }
 
-    fn value(&mut self) -> Step<Value> {
-        if let Some(held) = self.held.as_mut().and_then(VecDeque::pop_front) {
-            self.odd = self.odd.take().or(held.odd);
+    fn next_value(&mut self) -> ParseResult<Value> {
+        if let Some(held) = self.buffered.as_mut().and_then(VecDeque::pop_front) {
+            self.invalid = self.invalid.take().or(held.invalid);
             return Ok(held.value);
         }
-        let first = self.blank()?;
+        let first = self.skip_blanks()?;
         self.value_here(first)
     }
 
-    fn place(&mut self) -> Step<Place> {
-        if let Some(held) = self.held.as_ref().and_then(VecDeque::front) {
+    fn place(&mut self) -> ParseResult<Position> {
+        if let Some(held) = self.buffered.as_ref().and_then(VecDeque::front) {
             return Ok(held.place);
         }
-        self.blank()?;
+        self.skip_blanks()?;
         Ok(self.source.place())
     }
 
-    fn is_over(&mut self) -> bool {
-        self.outer == Outer::Row && matches!(self.source.peek(), Ok(None))
+    fn is_at_end(&mut self) -> bool {
+        self.outer == JsonContainer::Row && matches!(self.source.peek(), Ok(None))
     }
 
-    fn odd_mut(&mut self) -> &mut Option<(Place, String)> {
-        &mut self.odd
+    fn invalid_mut(&mut self) -> &mut Option<(Position, String)> {
+        &mut self.invalid
     }
 }
 
-const SHOWN: &str = r#"an object such as {"process":0,"type":"invoke","f":"read","value":null}"#;
+const EXAMPLE: &str = r#"an object such as {"process":0,"type":"invoke","f":"read","value":null}"#;
 
-fn role(name: &[u8]) -> Option<Role> {
-    Role::of(&String::from_utf8_lossy(name))
+fn field_kind(name: &[u8]) -> Option<FieldKind> {
+    FieldKind::named(&String::from_utf8_lossy(name))
 }
 
 fn is_operation(fields: &BTreeMap<String, Value>) -> bool {
-    use Role::{Client, Input, Key, Op, Result, Start, Type, Value};
+    use FieldKind::{Client, Input, Key, Op, Result, Start, Type, Value};
     if fields.values().any(are_records) {
         return true;
     }
-    let has = |is: fn(Role) -> bool| fields.keys().any(|name| Role::of(name).is_some_and(is));
+    let has = |is: fn(FieldKind) -> bool| {
+        fields
+            .keys()
+            .any(|name| FieldKind::named(name).is_some_and(is))
+    };
     has(|role| matches!(role, Key | Value | Input | Result | Client))
         && has(|role| matches!(role, Op | Type | Start))
 }
@@ -478,13 +488,13 @@ mod tests {
     use crate::value::tests::any_value;
 
     fn read(text: &str) -> Result<(Value, bool), String> {
-        let mut json = Json::new(Source::new(text.as_bytes()));
-        match json.value() {
-            Ok(value) => Ok((value, json.odd.is_some())),
-            Err(Fault::At(place, expected) | Fault::Asks(place, expected, _)) => {
+        let mut json = JsonReader::new(ByteReader::new(text.as_bytes()));
+        match json.next_value() {
+            Ok(value) => Ok((value, json.invalid.is_some())),
+            Err(ParseError::At(place, expected) | ParseError::Ambiguous(place, expected, _)) => {
                 Err(format!("{}:{}: {expected}", place.line, place.column))
             }
-            Err(Fault::Io(error)) => Err(error.to_string()),
+            Err(ParseError::Io(error)) => Err(error.to_string()),
         }
     }
 

@@ -7,15 +7,15 @@ use std::io::{self, BufRead, Write};
 
 use serde::de::DeserializeOwned;
 
-use super::lines::Lines;
-use super::source::Step;
+use super::lines::LineReader;
+use super::source::ParseResult;
 use crate::{Event, Header, History, Truncated};
 
 /// After this many events, mistakes in them are reported before the rest is read.
-const EARLY: usize = 1 << 12;
+const EARLY_CHECK: usize = 1 << 12;
 
-pub(super) fn read(source: impl BufRead) -> Step<History> {
-    let mut lines = Lines::new(source);
+pub(super) fn read(source: impl BufRead) -> ParseResult<History> {
+    let mut lines = LineReader::new(source);
     let no_header = || format!("a header: {}", Header::new("register").to_line());
     if !lines.next()? {
         return Err(lines.expected(1, no_header()));
@@ -27,7 +27,7 @@ pub(super) fn read(source: impl BufRead) -> Step<History> {
                 false => lines.expected(1, no_header()),
             },
         )?;
-    if let Err((field, expected)) = header.check() {
+    if let Err((field, expected)) = header.validate() {
         let at = String::from_utf8_lossy(&lines.line).find(&format!("\"{field}\""));
         return Err(lines.expected(at.map_or(1, |at| at + 1), expected));
     }
@@ -36,7 +36,7 @@ pub(super) fn read(source: impl BufRead) -> Step<History> {
         match parse::<Event>(&lines.line) {
             Ok(event) => {
                 history.push(event, lines.number);
-                if history.events.len() == EARLY && history.pairs().is_err() {
+                if history.events.len() == EARLY_CHECK && history.pairs().is_err() {
                     return Ok(history);
                 }
             }
@@ -63,33 +63,33 @@ pub(crate) fn write(history: &History, sink: &mut impl Write) -> io::Result<()> 
 
 fn parse<T: DeserializeOwned>(line: &[u8]) -> Result<T, (usize, String)> {
     serde_json::from_slice(line.trim_ascii_end())
-        .map_err(|error| (error.column().max(1), explain(&error)))
+        .map_err(|error| (error.column().max(1), reword_error(&error)))
 }
 
 /// Rewords the error so that it can follow "expected".
-fn explain(error: &serde_json::Error) -> String {
+fn reword_error(error: &serde_json::Error) -> String {
     let text = error.to_string();
     let end = text.rfind(" at line ").unwrap_or(text.len());
-    let said = &text[..end];
-    if let Some((found, expected)) = said.split_once(", expected ") {
+    let message = &text[..end];
+    if let Some((found, expected)) = message.split_once(", expected ") {
         let found = found.trim_start_matches("invalid type: ");
         return format!(
             "{}, found {found}",
             expected.replace("u64", "a whole number")
         );
     }
-    if let Some(field) = said.strip_prefix("missing field ") {
+    if let Some(field) = message.strip_prefix("missing field ") {
         return format!("a field {field}");
     }
-    match said {
+    match message {
         "expected value" | "expected ident" => "a JSON value".to_owned(),
         "key must be a string" => "a field's name in double quotes".to_owned(),
         "trailing characters" => "the end of the line".to_owned(),
         "trailing comma" => "another field after the comma".to_owned(),
-        _ if said.starts_with("EOF") => "the rest of the line, found its end".to_owned(),
-        _ => match said.strip_prefix("expected ") {
+        _ if message.starts_with("EOF") => "the rest of the line, found its end".to_owned(),
+        _ => match message.strip_prefix("expected ") {
             Some(expected) => expected.to_owned(),
-            None => format!("a JSON object ({said})"),
+            None => format!("a JSON object ({message})"),
         },
     }
 }

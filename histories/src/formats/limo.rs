@@ -16,13 +16,13 @@
 use std::collections::HashMap;
 use std::io::BufRead;
 
-use super::lines::Lines;
-use super::names::Names;
-use super::outcome::Words;
-use super::passes;
-use super::rows::{Field, Row};
-use super::source::{Place, Step};
-use crate::objects::is_asking;
+use super::fields::RecordSet;
+use super::import;
+use super::lines::LineReader;
+use super::outcome::Vocabulary;
+use super::rows::{RawField, RawRow};
+use super::source::{ParseResult, Position};
+use crate::objects::is_read_only;
 use crate::{Header, History, Value, objects};
 
 const OBJECTS: [(&str, &[&str]); 4] = [
@@ -33,12 +33,12 @@ const OBJECTS: [(&str, &[&str]); 4] = [
 ];
 
 /// What stands on a line.
-const NAMES: [&str; 4] = ["process", "type", "f", "value"];
+const COLUMNS: [&str; 4] = ["process", "type", "f", "value"];
 
 /// Reads it.
-pub(super) fn read(source: impl BufRead) -> Step<History> {
-    let mut lines = Lines::new(source);
-    let mut names = Names::new(Words::default());
+pub(super) fn read(source: impl BufRead) -> ParseResult<History> {
+    let mut lines = LineReader::new(source);
+    let mut names = RecordSet::new(Vocabulary::default());
     let mut workload = None;
     // What each thread called, with what stood there.
     let mut open: HashMap<String, (String, Value)> = HashMap::new();
@@ -79,9 +79,9 @@ pub(super) fn read(source: impl BufRead) -> Step<History> {
         let (f, value) = match word {
             "call" => {
                 let (f, argument) = rest.split_at(rest.find([' ', '(']).unwrap_or(rest.len()));
-                let called = (f.to_owned(), value(argument));
+                let called = (f.to_owned(), parse_argument(argument));
                 open.insert(thread.to_owned(), called.clone());
-                match is_asking(f) {
+                match is_read_only(f) {
                     true => (called.0, Value::Null),
                     false => called,
                 }
@@ -91,38 +91,38 @@ pub(super) fn read(source: impl BufRead) -> Step<History> {
                 let (f, before) =
                     called.ok_or_else(|| refuse("a call by this thread before it"))?;
                 // The result may stand at the call.
-                let returned = Some(value(rest)).filter(|value| *value != Value::Null);
+                let returned = Some(parse_argument(rest)).filter(|value| *value != Value::Null);
                 (f, returned.unwrap_or(before))
             }
         };
-        let place = Place::of_line(lines.number);
-        let values = [value_of(thread), word.into(), Value::Text(f), value];
-        let field = |(name, value)| Field::new(name, place, value);
+        let place = Position::of_line(lines.number);
+        let values = [parse_scalar(thread), word.into(), Value::Text(f), value];
+        let field = |(name, value)| RawField::new(name, place, value);
         let fields = values.into_iter().enumerate().map(field).collect();
-        names.read(Row { place, fields }, &NAMES.map(str::to_owned))?;
+        names.add_row(RawRow { place, fields }, &COLUMNS.map(str::to_owned))?;
     }
     let Some(&(workload, object)) = workload else {
         return Err(lines.expected(1, "a line `# @object stack`".to_owned()));
     };
-    let settled = passes::settle(names)?;
+    let settled = import::build_history(names)?;
     let mut history = History::new(Header::new(workload), settled.events);
     history.lines = settled.lines;
     for event in &mut history.events {
-        objects::spell(event, object);
+        objects::canonicalize(event, object);
     }
     Ok(history)
 }
 
 /// What an argument is: a number, a name, or nothing.
-fn value(argument: &str) -> Value {
+fn parse_argument(argument: &str) -> Value {
     match argument.trim_matches([' ', '(', ')']) {
         "" | "empty" | "Empty" => Value::Null,
         "true" => Value::Bool(true),
         "false" => Value::Bool(false),
-        text => value_of(text),
+        text => parse_scalar(text),
     }
 }
 
-fn value_of(text: &str) -> Value {
+fn parse_scalar(text: &str) -> Value {
     text.parse().map_or_else(|_| text.into(), Value::Int)
 }

@@ -2,27 +2,27 @@
 
 use std::io::{BufRead, Read};
 
-use super::source::{Fault, Place, Step};
+use super::source::{ParseError, ParseResult, Position};
 
 const LINE_MAX: usize = 1 << 24;
 
-pub(super) struct Lines<R> {
+pub(super) struct LineReader<R> {
     source: R,
     pub(super) number: usize,
     /// With its newline, if it has one.
     pub(super) line: Vec<u8>,
 }
 
-impl<R: BufRead> Lines<R> {
+impl<R: BufRead> LineReader<R> {
     pub(super) fn new(source: R) -> Self {
-        Lines {
+        LineReader {
             source,
             number: 0,
             line: Vec::new(),
         }
     }
 
-    pub(super) fn next(&mut self) -> Step<bool> {
+    pub(super) fn next(&mut self) -> ParseResult<bool> {
         loop {
             self.line.clear();
             let mut limited = (&mut self.source).take(LINE_MAX as u64 + 1);
@@ -40,19 +40,19 @@ impl<R: BufRead> Lines<R> {
         }
     }
 
-    pub(super) fn text(&self) -> Step<&str> {
+    pub(super) fn text(&self) -> ParseResult<&str> {
         std::str::from_utf8(&self.line)
             .map_err(|error| self.expected(error.valid_up_to() + 1, "text in UTF-8".to_owned()))
     }
 
-    pub(super) fn expected(&self, column: usize, expected: String) -> Fault {
+    pub(super) fn expected(&self, column: usize, expected: String) -> ParseError {
         let line = self.number;
-        Fault::At(Place { line, column }, expected)
+        ParseError::At(Position { line, column }, expected)
     }
 }
 
 /// Each word with its column in bytes, from 1.
-pub(super) fn words(line: &str) -> impl Iterator<Item = (usize, &str)> {
+pub(super) fn split_words(line: &str) -> impl Iterator<Item = (usize, &str)> {
     line.split_ascii_whitespace()
         .map(|word| (word.as_ptr() as usize - line.as_ptr() as usize + 1, word))
 }

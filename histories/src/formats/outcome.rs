@@ -5,18 +5,20 @@
 //! elsewhere; so is an object where objects are written.
 
 mod answer;
-mod says;
+mod status_words;
 
 use std::collections::BTreeMap;
 
-use self::answer::Evidence;
-pub(super) use self::says::{Ended, Means, Says, Words, is_about, is_nothing};
-use super::ask;
-use super::names::{Names, Part, Role};
-use super::pairs::Pairs;
-use super::source::{Place, Step};
-use crate::objects::{is_asking, takes};
-use crate::words::plain;
+use self::answer::AnswerStyle;
+pub(super) use self::status_words::{
+    Meaning, StatusField, StatusKind, Vocabulary, is_about, is_nothing,
+};
+use super::ambiguity;
+use super::fields::{FieldKind, RecordPart, RecordSet};
+use super::pairs::PairedRecords;
+use super::source::{ParseResult, Position};
+use crate::objects::{argument_count, is_read_only};
+use crate::synonyms::normalize;
 use crate::{Kind, Value};
 
 /// Meanings that the user gave for words and fields of a file.
@@ -32,16 +34,17 @@ pub struct Meanings {
 impl Meanings {
     /// `word` stands for this outcome, whatever it usually means.
     pub fn say(&mut self, word: &str, outcome: Kind) {
-        self.words.insert(plain(ask::brief(word)), outcome);
+        self.words
+            .insert(normalize(ambiguity::truncate(word)), outcome);
     }
 
     /// The field `name` has the meaning of `known`, such as `value` or `start`; with `none`, it is
     /// ignored. Returns false if there is no field `known`.
     pub fn say_field(&mut self, name: &str, known: &str) -> bool {
-        let is_known = known == "none" || Role::of(known).is_some();
+        let is_known = known == "none" || FieldKind::named(known).is_some();
         if is_known {
             let known = if known == "none" { "" } else { known };
-            self.fields.insert(plain(name), known.to_owned());
+            self.fields.insert(normalize(name), known.to_owned());
         }
         is_known
     }
@@ -54,68 +57,71 @@ impl Meanings {
 
 /// Settles the outcome and the answer of every operation. Tells whether reads that found nothing
 /// say so in as many words.
-pub(super) fn settle(pairs: &mut Pairs, names: &mut Names) -> Step<bool> {
-    let mut evidence = Evidence::of(&pairs.records);
+pub(super) fn resolve_outcomes(
+    pairs: &mut PairedRecords,
+    names: &mut RecordSet,
+) -> ParseResult<bool> {
+    let mut evidence = AnswerStyle::infer(&pairs.records);
     let mut says_nothing = false;
     // Whether an operation of each name says what was asked or answered, and where the first stands.
-    let mut told: BTreeMap<String, (Place, bool)> = BTreeMap::new();
+    let mut has_data: BTreeMap<String, (Position, bool)> = BTreeMap::new();
     for place in 0..pairs.records.len() {
         let begun = pairs.begins[place];
         let record = &pairs.records[place];
-        if record.is_nemesis() || record.part == Part::Begin {
+        if record.is_nemesis() || record.part == RecordPart::Begin {
             continue;
         }
-        let (is_whole, at) = (record.part == Part::Whole, record.place);
+        let (is_whole, at) = (record.part == RecordPart::Whole, record.place);
         // An end need not repeat what is done.
         let f = match (&*record.f, begun) {
             ("", Some(begun)) => pairs.records[begun].f.clone(),
             _ => std::mem::take(&mut pairs.records[place].f),
         };
-        let it = Operation {
-            asks: is_asking(&f),
+        let it = PendingAnswer {
+            is_read: is_read_only(&f),
             is_whole,
-            asked: begun.and_then(|begun| pairs.records[begun].value.take()),
+            argument: begun.and_then(|begun| pairs.records[begun].value.take()),
             place: at,
             f,
         };
         let record = &mut pairs.records[place];
-        let more = record.more.as_mut();
-        let ended = more.map_or_else(Default::default, |more| std::mem::take(&mut more.ended));
+        let more = record.extras.as_mut();
+        let ended = more.map_or_else(Default::default, |more| std::mem::take(&mut more.statuses));
         let mut answer = match it.is_whole {
             true => record.answer.take(),
             false => record.value.take(),
         };
-        let means = match record.kind {
-            Some(Kind::Ok) if it.asks && names.words.say_absent(&ended) => Means::Absent,
-            Some(kind) => Means::Ended(kind),
-            None => names.words.ended(&ended, it.place)?,
+        let meaning = match record.kind {
+            Some(Kind::Ok) if it.is_read && names.words.is_absent(&ended) => Meaning::Absent,
+            Some(kind) => Meaning::Outcome(kind),
+            None => names.words.combine(&ended, it.place)?,
         };
-        let mut outcome = match means {
-            Means::Ended(kind) => kind,
-            Means::Absent if it.asks => {
+        let mut outcome = match meaning {
+            Meaning::Outcome(kind) => kind,
+            Meaning::Absent if it.is_read => {
                 says_nothing = true;
                 answer = Some(Value::Null);
                 Kind::Ok
             }
-            Means::Absent => Kind::Fail,
+            Meaning::Absent => Kind::Fail,
             _ => Kind::Ok,
         };
-        if outcome == Kind::Ok || !it.asks {
+        if outcome == Kind::Ok || !it.is_read {
             let is_there =
                 |value: &Option<Value>| value.as_ref().is_some_and(|it| *it != Value::Null);
-            let is_said = match it.asks {
-                true => answer.is_some() || it.is_whole && it.asked.is_some(),
-                false => is_there(&it.asked),
+            let is_given = match it.is_read {
+                true => answer.is_some() || it.is_whole && it.argument.is_some(),
+                false => is_there(&it.argument),
             };
-            match told.get_mut(&it.f) {
-                Some((_, is_known)) => *is_known |= is_said,
-                None => drop(told.insert(it.f.clone(), (it.place, is_said))),
+            match has_data.get_mut(&it.f) {
+                Some((_, is_known)) => *is_known |= is_given,
+                None => drop(has_data.insert(it.f.clone(), (it.place, is_given))),
             }
         }
         // A table may only have left it out.
-        says_nothing |= it.asks && it.is_whole && answer == Some(Value::Null);
-        let value = evidence.told(&it, answer, &mut outcome, &mut names.words)?;
-        let sum = evidence.sum(&it, &value).filter(|_| outcome == Kind::Ok);
+        says_nothing |= it.is_read && it.is_whole && answer == Some(Value::Null);
+        let value = evidence.resolve_answer(&it, answer, &mut outcome, &mut names.words)?;
+        let sum = evidence.delta(&it, &value).filter(|_| outcome == Kind::Ok);
         record.kind = Some(outcome);
         record.f = match sum {
             Some(_) => "add-and-get".to_owned(),
@@ -126,29 +132,29 @@ pub(super) fn settle(pairs: &mut Pairs, names: &mut Names) -> Step<bool> {
             false => record.value = Some(value),
         }
         if let Some(begun) = begun {
-            pairs.records[begun].value = sum.or(it.asked);
+            pairs.records[begun].value = sum.or(it.argument);
         }
     }
-    let mut told: Vec<_> = told.into_iter().collect();
-    told.sort_by_key(|(_, (place, _))| place.line);
-    for (f, (place, is_said)) in told {
-        if !is_said && (takes(&f) > 0 || is_asking(&f)) {
+    let mut has_data: Vec<_> = has_data.into_iter().collect();
+    has_data.sort_by_key(|(_, (place, _))| place.line);
+    for (f, (place, is_given)) in has_data {
+        if !is_given && (argument_count(&f) > 0 || is_read_only(&f)) {
             names.unknown.ask_for_value(&f, place)?;
         }
     }
     names.result.take_if(|_| !evidence.has_numbers());
     pairs.notes.extend(evidence.notes());
-    pairs.notes.extend(names.words.say());
+    pairs.notes.extend(names.words.summary());
     Ok(says_nothing)
 }
 
 /// An operation whose answer is settled.
-struct Operation {
+struct PendingAnswer {
     f: String,
     /// Whether it answers with what it found.
-    asks: bool,
+    is_read: bool,
     /// Whether one record has its begin and its end.
     is_whole: bool,
-    asked: Option<Value>,
-    place: Place,
+    argument: Option<Value>,
+    place: Position,
 }

@@ -6,16 +6,16 @@
 
 use std::collections::HashMap;
 
-use super::names::{Names, Part, Record, is_transaction, lacks};
-use super::source::{Fault, Place, Step};
-use super::times::{self, Unit};
-use crate::objects::is_asking;
+use super::fields::{OpRecord, RecordPart, RecordSet, is_transaction, missing_field};
+use super::source::{ParseError, ParseResult, Position};
+use super::times::{self, TimeUnit};
+use crate::objects::is_read_only;
 use crate::{Process, Value};
 
 /// The records of a file, and where each operation begins.
 #[derive(Default)]
-pub(super) struct Pairs {
-    pub(super) records: Vec<Record>,
+pub(super) struct PairedRecords {
+    pub(super) records: Vec<OpRecord>,
     /// The begin of each end; of others themselves.
     pub(super) begins: Vec<Option<usize>>,
     pub(super) are_whole: bool,
@@ -27,73 +27,80 @@ pub(super) struct Pairs {
 }
 
 /// Pairs what the records of a file say.
-pub(super) fn read(names: &mut Names) -> Step<Pairs> {
-    let mut pairs = Pairs {
+pub(super) fn pair_records(names: &mut RecordSet) -> ParseResult<PairedRecords> {
+    let mut pairs = PairedRecords {
         records: std::mem::take(&mut names.records),
-        ..Pairs::default()
+        ..PairedRecords::default()
     };
-    let is_whole = |record: &&Record| record.part == Part::Whole && !record.is_nemesis();
+    let is_whole = |record: &&OpRecord| record.part == RecordPart::Whole && !record.is_nemesis();
     let first = pairs.records.iter().find(is_whole);
-    let mut others = pairs.records.iter().filter(|it| it.part != Part::Whole);
+    let mut others = pairs
+        .records
+        .iter()
+        .filter(|it| it.part != RecordPart::Whole);
     if let (Some(first), Some(other)) = (first, others.next()) {
-        let place = Place::of_line(first.place.line.max(other.place.line));
+        let place = Position::of_line(first.place.line.max(other.place.line));
         let expected = "a start and an end for every operation, or a type for every one";
-        return Err(Fault::At(place, expected.to_owned()));
+        return Err(ParseError::At(place, expected.to_owned()));
     }
     pairs.are_whole = first.is_some();
     let is_nobodys = pairs.records.iter().any(|it| it.client.is_none());
     match pairs.are_whole {
         true => {
-            pairs.whole(names)?;
+            pairs.resolve_times(names)?;
             pairs.has_made_up = is_nobodys;
         }
-        false => pairs.ends(names, is_nobodys)?,
+        false => pairs.resolve_events(names, is_nobodys)?,
     }
-    pairs.begins = begins(&pairs.records);
+    pairs.begins = find_begins(&pairs.records);
     // An end need not repeat what is done, if its begin says it.
-    let says_nothing = |(record, begin): &(&Record, &Option<usize>)| {
+    let says_nothing = |(record, begin): &(&OpRecord, &Option<usize>)| {
         record.f.is_empty() && begin.is_none_or(|begin| pairs.records[begin].f.is_empty())
     };
     match pairs.records.iter().zip(&pairs.begins).find(says_nothing) {
-        Some((record, _)) => Err(lacks(record.place, "f", "what is done, such as read")),
+        Some((record, _)) => Err(missing_field(
+            record.place,
+            "f",
+            "what is done, such as read",
+        )),
         None => Ok(pairs),
     }
 }
 
 /// Where each operation begins.
-fn begins(records: &[Record]) -> Vec<Option<usize>> {
+fn find_begins(records: &[OpRecord]) -> Vec<Option<usize>> {
     let mut open: HashMap<Option<Process>, usize> = HashMap::new();
-    let begin = |(place, record): (usize, &Record)| match record.part {
-        Part::Whole => Some(place),
-        Part::Begin => {
+    let begin = |(place, record): (usize, &OpRecord)| match record.part {
+        RecordPart::Whole => Some(place),
+        RecordPart::Begin => {
             open.insert(record.client, place);
             Some(place)
         }
-        Part::End => open.remove(&record.client),
+        RecordPart::End => open.remove(&record.client),
     };
     records.iter().enumerate().map(begin).collect()
 }
 
-impl Pairs {
-    fn note(&mut self, text: impl Into<String>) {
+impl PairedRecords {
+    fn add_note(&mut self, text: impl Into<String>) {
         self.notes.push(text.into());
     }
 
     /// Gives the times of whole operations one unit, fills in those that are missing, and refuses
     /// those that cannot be meant.
-    fn whole(&mut self, names: &Names) -> Step<()> {
+    fn resolve_times(&mut self, names: &RecordSet) -> ParseResult<()> {
         let records = &mut self.records;
-        let unit_of_durations = times::last(records)?;
+        let unit_of_durations = times::apply_durations(records)?;
         let all = records.iter().flat_map(|it| [it.begin, it.end]);
-        let unit = Unit::of(all.flatten());
+        let unit = TimeUnit::infer(all.flatten());
         for record in &mut *records {
             let both = [&mut record.begin, &mut record.end];
             both.into_iter()
                 .flatten()
-                .for_each(|time| unit.settle(time));
+                .for_each(|time| unit.convert(time));
             if record.end.is_some_and(|end| Some(end) < record.begin) {
                 let expected = "an end that is not before the start";
-                return Err(Fault::At(record.place, expected.to_owned()));
+                return Err(ParseError::At(record.place, expected.to_owned()));
             }
         }
         if let [first, _, ..] = &**records
@@ -102,22 +109,22 @@ impl Pairs {
             names.unknown.ask_for_ends(first.place)?;
         }
         let count = records.iter().filter(|it| !it.is_nemesis()).count();
-        let filled = times::fill(records);
+        let filled = times::fill_missing(records);
         let sorted = || format!("{count} operations were sorted by their start and end times");
-        self.note(filled.unwrap_or_else(sorted));
+        self.add_note(filled.unwrap_or_else(sorted));
         self.notes.extend(unit_of_durations);
         Ok(())
     }
 
     /// Settles records of which each is one end of an operation.
-    fn ends(&mut self, names: &Names, is_nobodys: bool) -> Step<()> {
+    fn resolve_events(&mut self, names: &RecordSet, is_nobodys: bool) -> ParseResult<()> {
         let records = &mut self.records;
         let is_untimed = records.iter().any(|it| it.begin.is_none());
-        let unit = Unit::of(records.iter().filter_map(|it| it.begin));
+        let unit = TimeUnit::infer(records.iter().filter_map(|it| it.begin));
         for time in records.iter_mut().filter_map(|it| it.begin.as_mut()) {
-            unit.settle(time);
+            unit.convert(time);
         }
-        let is_begin = |it: &Record| it.part == Part::Begin;
+        let is_begin = |it: &OpRecord| it.part == RecordPart::Begin;
         let have_begins = records.iter().any(is_begin);
         if is_nobodys {
             let mut both = records.windows(2);
@@ -129,7 +136,7 @@ impl Pairs {
                 record.client = Some(Process::Client(number));
             }
             if have_begins {
-                self.note("no operation names its process, so all count as one client's");
+                self.add_note("no operation names its process, so all count as one client's");
             }
         }
         self.has_made_up = is_nobodys && !have_begins;
@@ -147,7 +154,7 @@ impl Pairs {
         let ends = std::mem::take(&mut self.records);
         // Of each client the place behind which its next operation may begin.
         let mut free: HashMap<Option<Process>, usize> = HashMap::new();
-        let mut begins: Vec<Vec<Record>> = ends.iter().map(|_| Vec::new()).collect();
+        let mut begins: Vec<Vec<OpRecord>> = ends.iter().map(|_| Vec::new()).collect();
         for (place, end) in ends.iter().enumerate().filter(|(_, it)| !it.is_nemesis()) {
             let after = free.insert(end.client, place + 1).unwrap_or(0);
             begins[after].push(begin_of(end));
@@ -160,7 +167,7 @@ impl Pairs {
             true => "all may have overlapped",
             false => "each may have begun as soon as its process was free",
         };
-        self.note(format!("operations have no start: {who}"));
+        self.add_note(format!("operations have no start: {who}"));
     }
 
     /// Puts logs of several clients that stand behind each other into the order of their times.
@@ -169,7 +176,7 @@ impl Pairs {
     /// there. Where logs were joined, every client stands in one of them, and the next log begins
     /// far before the end of the one before.
     fn order_joined(&mut self) {
-        let time = |record: &Record| record.begin.unwrap_or(0);
+        let time = |record: &OpRecord| record.begin.unwrap_or(0);
         let records = || self.records.iter().enumerate();
         let clients = records().filter(|(_, it)| !it.is_nemesis());
         let last: HashMap<_, _> = clients.map(|(place, it)| (it.client, place)).collect();
@@ -191,7 +198,7 @@ impl Pairs {
             return;
         }
         self.records.sort_by_key(time);
-        self.note(format!(
+        self.add_note(format!(
             "the file joins {} logs, each of which begins before the previous one ends; they were \
              sorted by time",
             joined + 1
@@ -203,7 +210,7 @@ impl Pairs {
 const JITTER: u64 = 100_000_000;
 
 /// Where times run back so far that no clock does it, if they do somewhere.
-fn running_back(records: &[Record]) -> Option<String> {
+fn running_back(records: &[OpRecord]) -> Option<String> {
     let times = || records.iter().filter_map(|it| it.begin);
     let span = times().max()? - times().min()?;
     let mut latest = 0_u64;
@@ -218,24 +225,24 @@ fn running_back(records: &[Record]) -> Option<String> {
 }
 
 /// The begin of an operation of which only the end is there.
-fn begin_of(end: &Record) -> Record {
-    Record {
+fn begin_of(end: &OpRecord) -> OpRecord {
+    OpRecord {
         place: end.place,
         client: end.client,
-        part: Part::Begin,
+        part: RecordPart::Begin,
         kind: None,
         f: end.f.clone(),
         key: end.key.clone(),
-        value: end.value.as_ref().map(|told| asked(&end.f, told)),
+        value: end.value.as_ref().map(|result| argument_of(&end.f, result)),
         answer: None,
         begin: end.begin,
         end: None,
-        more: None,
+        extras: None,
     }
 }
 
 /// What was asked of what became of it.
-pub(super) fn asked(f: &str, told: &Value) -> Value {
+pub(super) fn argument_of(f: &str, result: &Value) -> Value {
     let is_read = |name: &Value| matches!(name, Value::Text(name) if name == "r" || name == "read");
     let asked = |micro: &Value| match micro {
         Value::List(parts) if parts.first().is_some_and(is_read) => {
@@ -243,11 +250,11 @@ pub(super) fn asked(f: &str, told: &Value) -> Value {
         }
         other => other.clone(),
     };
-    match told {
-        Value::List(micros) if is_transaction(told) => {
+    match result {
+        Value::List(micros) if is_transaction(result) => {
             Value::List(micros.iter().map(asked).collect())
         }
-        _ if is_asking(f) => Value::Null,
+        _ if is_read_only(f) => Value::Null,
         other => other.clone(),
     }
 }

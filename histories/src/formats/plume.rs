@@ -6,26 +6,26 @@ use std::io::BufRead;
 
 use rustc_hash::FxHashMap;
 
-use super::lines::Lines;
-use super::source::Step;
+use super::lines::LineReader;
+use super::source::ParseResult;
 use crate::Value;
 use crate::transactions::Transactions;
 use crate::transactions::atoms::Atom;
-use crate::transactions::sessions::Sessions;
+use crate::transactions::sessions::SessionBuilder;
 
 const ABORTED: i64 = -1;
 
 pub(super) fn is_line(line: &str) -> bool {
-    Operation::of(line.as_bytes()).is_ok()
+    PlumeOp::parse(line.as_bytes()).is_ok()
 }
 
-pub(super) fn transactions(source: impl BufRead) -> Step<Transactions> {
-    let mut lines = Lines::new(source);
-    let mut sessions = Sessions::new();
-    let mut begun: FxHashMap<u64, Begun> = FxHashMap::default();
+pub(super) fn read_sessions(source: impl BufRead) -> ParseResult<Transactions> {
+    let mut lines = LineReader::new(source);
+    let mut sessions = SessionBuilder::new();
+    let mut begun: FxHashMap<u64, SessionTxns> = FxHashMap::default();
     let mut current = None;
     while lines.next()? {
-        let operation = Operation::of(&lines.line).map_err(|(column, expected)| {
+        let operation = PlumeOp::parse(&lines.line).map_err(|(column, expected)| {
             let example = "an operation is r(5,1,0,3) or w(5,1,0,3), with its key, value, session and \
                            transaction";
             lines.expected(column, format!("{expected}: {example}"))
@@ -41,18 +41,18 @@ pub(super) fn transactions(source: impl BufRead) -> Step<Transactions> {
                 None => known.add(transaction, sessions.begin(session, true)),
             }
         }
-        let key = atom(&mut sessions, operation.key);
-        let value = atom(&mut sessions, operation.value);
+        let key = intern_number(&mut sessions, operation.key);
+        let value = intern_number(&mut sessions, operation.value);
         match operation.writes {
-            true => sessions.writes(key, value),
-            false => sessions.reads(key, value),
+            true => sessions.add_write(key, value),
+            false => sessions.add_read(key, value),
         }
     }
     Ok(sessions.finish())
 }
 
 /// Some tools use hashes as keys, which may not fit an `i64`.
-fn atom(sessions: &mut Sessions, number: u64) -> Atom {
+fn intern_number(sessions: &mut SessionBuilder, number: u64) -> Atom {
     let small = i64::try_from(number).ok();
     small.and_then(Atom::of_int).unwrap_or_else(|| {
         let large = || Value::Text(number.to_string());
@@ -62,12 +62,12 @@ fn atom(sessions: &mut Sessions, number: u64) -> Atom {
 
 /// A session's transactions. Their numbers mostly grow, and then a new one needs no look-up.
 #[derive(Default)]
-struct Begun {
+struct SessionTxns {
     growing: Vec<(i64, u32)>,
     others: FxHashMap<i64, u32>,
 }
 
-impl Begun {
+impl SessionTxns {
     fn is_largest(&self, name: i64) -> bool {
         self.growing.last().is_none_or(|&(last, _)| last < name)
     }
@@ -89,7 +89,7 @@ impl Begun {
     }
 }
 
-struct Operation {
+struct PlumeOp {
     writes: bool,
     key: u64,
     value: u64,
@@ -97,38 +97,39 @@ struct Operation {
     transaction: i64,
 }
 
-impl Operation {
-    fn of(line: &[u8]) -> Result<Operation, (usize, &'static str)> {
-        let mut text = Text { rest: line };
-        let read = text.operation();
+impl PlumeOp {
+    fn parse(line: &[u8]) -> Result<PlumeOp, (usize, &'static str)> {
+        let mut text = PlumeCursor { rest: line };
+        let read = text.parse_op();
         read.map_err(|expected| (line.len() - text.rest.len() + 1, expected))
     }
 }
 
-struct Text<'a> {
+struct PlumeCursor<'a> {
     rest: &'a [u8],
 }
 
-impl Text<'_> {
-    fn operation(&mut self) -> Result<Operation, &'static str> {
-        let writes = self.takes(b'w');
+impl PlumeCursor<'_> {
+    fn parse_op(&mut self) -> Result<PlumeOp, &'static str> {
+        let writes = self.eat(b'w');
         if !writes {
             self.expect(b'r', "r or w")?;
         }
         self.expect(b'(', "a (")?;
-        let key = self.number()?;
+        let key = self.parse_number()?;
         self.expect(b',', "a comma")?;
-        let value = self.number()?;
+        let value = self.parse_number()?;
         self.expect(b',', "a comma")?;
-        let session = self.number()?;
+        let session = self.parse_number()?;
         self.expect(b',', "a comma")?;
-        let sign = if self.takes(b'-') { -1 } else { 1 };
-        let transaction = i64::try_from(self.number()?).map_err(|_| "a ) after fewer digits")?;
+        let sign = if self.eat(b'-') { -1 } else { 1 };
+        let transaction =
+            i64::try_from(self.parse_number()?).map_err(|_| "a ) after fewer digits")?;
         self.expect(b')', "a )")?;
         if !self.rest.trim_ascii().is_empty() {
             return Err("the end of the line");
         }
-        Ok(Operation {
+        Ok(PlumeOp {
             writes,
             key,
             value,
@@ -138,7 +139,7 @@ impl Text<'_> {
     }
 
     #[inline(always)]
-    fn takes(&mut self, byte: u8) -> bool {
+    fn eat(&mut self, byte: u8) -> bool {
         if let [b' ', ..] = self.rest {
             self.rest = self.rest.trim_ascii_start();
         }
@@ -153,11 +154,11 @@ impl Text<'_> {
 
     #[inline]
     fn expect(&mut self, byte: u8, name: &'static str) -> Result<(), &'static str> {
-        self.takes(byte).then_some(()).ok_or(name)
+        self.eat(byte).then_some(()).ok_or(name)
     }
 
     #[inline(always)]
-    fn number(&mut self) -> Result<u64, &'static str> {
+    fn parse_number(&mut self) -> Result<u64, &'static str> {
         if let [b' ', ..] = self.rest {
             self.rest = self.rest.trim_ascii_start();
         }

@@ -19,9 +19,9 @@
 
 use std::io::BufRead;
 
-use super::calls::{self, Call};
-use super::lines::{Lines, words};
-use super::source::Step;
+use super::calls::{self, TimedOp};
+use super::lines::{LineReader, split_words};
+use super::source::ParseResult;
 use crate::{Header, History, Kind, Value};
 
 const OBJECTS: &[(&str, &str)] = &[
@@ -35,13 +35,13 @@ const OBJECTS: &[(&str, &str)] = &[
     ("semaphore", "semaphore"),
 ];
 
-pub(super) fn object(name: &str) -> Option<&'static str> {
+pub(super) fn workload_of(name: &str) -> Option<&'static str> {
     let found = OBJECTS.iter().find(|(known, _)| *known == name);
     found.map(|(_, here)| *here)
 }
 
-pub(super) fn read(source: impl BufRead) -> Step<History> {
-    let mut lines = Lines::new(source);
+pub(super) fn read(source: impl BufRead) -> ParseResult<History> {
+    let mut lines = LineReader::new(source);
     let names = || {
         let names = OBJECTS.iter().map(|(name, _)| format!("# {name}"));
         let names: Vec<String> = names.collect();
@@ -52,15 +52,15 @@ pub(super) fn read(source: impl BufRead) -> Step<History> {
     }
     let named = lines.text()?.trim().strip_prefix('#').map(str::trim);
     let workload = named
-        .and_then(object)
+        .and_then(workload_of)
         .ok_or_else(|| lines.expected(1, names()))?;
-    let mut operations: Vec<Call> = Vec::new();
+    let mut operations: Vec<TimedOp> = Vec::new();
     while lines.next()? {
         let line = lines.text()?;
         if line.trim_start().starts_with('#') {
             continue;
         }
-        let operation = operation(line, lines.number, workload)
+        let operation = parse_line(line, lines.number, workload)
             .map_err(|(column, expected)| lines.expected(column, expected))?;
         if let Some(first) = operations.first()
             && first.process.is_some() != operation.process.is_some()
@@ -71,16 +71,20 @@ pub(super) fn read(source: impl BufRead) -> Step<History> {
         operations.push(operation);
     }
     let mut history = History::new(Header::new(workload), Vec::new());
-    calls::put_into(&mut history, operations);
+    calls::add_operations(&mut history, operations);
     if matches!(workload, "register" | "semaphore") {
         history.header.initial = Value::Int(0);
     }
     Ok(history)
 }
 
-fn operation(line: &str, number: usize, workload: &str) -> Result<Call, (usize, String)> {
-    let words: Vec<(usize, &str)> = words(line).take(8).collect();
-    let is_number = |at: usize| words.get(at).is_some_and(|(_, word)| whole(word).is_some());
+fn parse_line(line: &str, number: usize, workload: &str) -> Result<TimedOp, (usize, String)> {
+    let words: Vec<(usize, &str)> = split_words(line).take(8).collect();
+    let is_number = |at: usize| {
+        words
+            .get(at)
+            .is_some_and(|(_, word)| parse_int(word).is_some())
+    };
     let shown = || {
         let expected = "an operation: `push 3 1 4` (method, value, begin, end), with a result \
                         after the value for a set, or `0 1 4 PUSH 3`";
@@ -100,7 +104,7 @@ fn operation(line: &str, number: usize, workload: &str) -> Result<Call, (usize, 
     };
     let value = |at: usize| -> Result<i64, (usize, String)> {
         let &(column, word) = values.get(at).ok_or_else(shown)?;
-        let number = whole(word).ok_or((column, "a whole number".to_owned()))?;
+        let number = parse_int(word).ok_or((column, "a whole number".to_owned()))?;
         i64::try_from(number).map_err(|_| (column, "a whole number of 64 bits".to_owned()))
     };
     let time = |at: usize| -> Result<u64, (usize, String)> {
@@ -114,18 +118,18 @@ fn operation(line: &str, number: usize, workload: &str) -> Result<Call, (usize, 
     let first = value(0)?;
     let puts = |f| (f, Value::Int(first), Value::Int(first), 1);
     let takes = |f| {
-        let told = (first != -1).then_some(first);
-        (f, Value::Null, Value::from(told), 1)
+        let result = (first != -1).then_some(first);
+        (f, Value::Null, Value::from(result), 1)
     };
     let tells = |f| -> Result<_, (usize, String)> {
-        let told = match value(1)? {
+        let result = match value(1)? {
             0 => false,
             1 => true,
             _ => return Err((values[1].0, "a result: 0 or 1".to_owned())),
         };
-        Ok((f, Value::Int(first), Value::Bool(told), 2))
+        Ok((f, Value::Int(first), Value::Bool(result), 2))
     };
-    let (f, asked, told, count) = match method.as_str() {
+    let (f, argument, result, count) = match method.as_str() {
         "enq" => puts("enqueue"),
         "deq" => takes("dequeue"),
         f @ ("push" | "push_front" | "push_back") => puts(f),
@@ -157,12 +161,12 @@ fn operation(line: &str, number: usize, workload: &str) -> Result<Call, (usize, 
     if end < begin {
         return Err((1, "an end that is not before the start".to_owned()));
     }
-    Ok(Call {
+    Ok(TimedOp {
         process,
         f: f.to_owned(),
         key: None,
-        asked,
-        told,
+        argument,
+        result,
         outcome: Kind::Ok,
         error: None,
         begin,
@@ -171,6 +175,6 @@ fn operation(line: &str, number: usize, workload: &str) -> Result<Call, (usize, 
     })
 }
 
-fn whole(word: &str) -> Option<i128> {
+fn parse_int(word: &str) -> Option<i128> {
     word.parse().ok()
 }

@@ -7,10 +7,10 @@
 
 use std::io::Read;
 
-use super::edn::Edn;
-use super::outcome::Words;
-use super::passes;
-use super::source::{Fault, Place, Source, Step};
+use super::edn::EdnReader;
+use super::import;
+use super::outcome::Vocabulary;
+use super::source::{ByteReader, ParseError, ParseResult, Position};
 use crate::{Header, History, Kind, Value};
 
 pub(super) fn is_line(line: &str) -> bool {
@@ -18,8 +18,11 @@ pub(super) fn is_line(line: &str) -> bool {
     has(":key \"") && (has(":f :get") || has(":f :put") || has(":f :append"))
 }
 
-pub(super) fn read(source: impl Read) -> Step<History> {
-    let mut history = passes::read(Edn::new(Source::new(source)), Words::default())?;
+pub(super) fn read(source: impl Read) -> ParseResult<History> {
+    let mut history = import::read(
+        EdnReader::new(ByteReader::new(source)),
+        Vocabulary::default(),
+    )?;
     for (event, &line) in history.events.iter_mut().zip(&history.lines) {
         // Here, an empty text is a value and not nil.
         if event.f == "get" && event.kind == Kind::Ok && event.value == Value::Null {
@@ -29,7 +32,7 @@ pub(super) fn read(source: impl Read) -> Step<History> {
         let is_text = matches!(event.value, Value::Null | Value::Text(_));
         if !is_known || !is_text || event.key.is_none() {
             let expected = "get, put or append with a :key and a text as its :value";
-            return Err(Fault::At(Place::of_line(line), expected.to_owned()));
+            return Err(ParseError::At(Position::of_line(line), expected.to_owned()));
         }
     }
     history.header = Header {

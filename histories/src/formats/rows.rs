@@ -4,31 +4,31 @@
 
 use std::collections::VecDeque;
 
-use super::source::{Place, Step};
-use super::{names, times};
+use super::source::{ParseResult, Position};
+use super::{fields, times};
 use crate::Value;
 
 /// So many names of fields are told apart.
 const NAMES_MAX: usize = 1 << 10;
 
 /// A way to write records.
-pub(super) trait Notation {
+pub(super) trait RecordReader {
     /// Goes into the next record; where it begins, none at the end.
-    fn record(&mut self) -> Step<Option<Place>>;
+    fn next_record(&mut self) -> ParseResult<Option<Position>>;
     /// The name of the record's next field; false at its end.
-    fn field(&mut self, into: &mut Vec<u8>) -> Step<bool>;
+    fn next_field(&mut self, into: &mut Vec<u8>) -> ParseResult<bool>;
     /// The value that comes next.
-    fn value(&mut self) -> Step<Value>;
+    fn next_value(&mut self) -> ParseResult<Value>;
     /// Where the next value begins.
-    fn place(&mut self) -> Step<Place>;
+    fn place(&mut self) -> ParseResult<Position>;
     /// The first thing in the record that is no value, and what was expected in its place.
-    fn odd_mut(&mut self) -> &mut Option<(Place, String)>;
+    fn invalid_mut(&mut self) -> &mut Option<(Position, String)>;
     /// How something was taken, if that is to be told.
     fn note(&self) -> Option<String> {
         None
     }
     /// Whether the file ends here, where records stand in a row.
-    fn is_over(&mut self) -> bool {
+    fn is_at_end(&mut self) -> bool {
         false
     }
     /// Whether nothing stands where the last value does, as in a table.
@@ -38,48 +38,48 @@ pub(super) trait Notation {
 }
 
 /// A record of a file.
-pub(super) struct Row {
-    pub(super) place: Place,
-    pub(super) fields: Vec<Field>,
+pub(super) struct RawRow {
+    pub(super) place: Position,
+    pub(super) fields: Vec<RawField>,
 }
 
 /// A field of a record.
-pub(super) struct Field {
+pub(super) struct RawField {
     /// The number of its name.
     pub(super) name: usize,
-    pub(super) place: Place,
+    pub(super) place: Position,
     pub(super) value: Value,
     /// What in it is no value, and what was expected there.
-    pub(super) odd: Option<(Place, String)>,
+    pub(super) invalid: Option<(Position, String)>,
 }
 
-impl Field {
+impl RawField {
     /// A field with a valid value.
-    pub(super) fn new(name: usize, place: Place, value: Value) -> Field {
-        let odd = None;
-        Field {
+    pub(super) fn new(name: usize, place: Position, value: Value) -> RawField {
+        let invalid = None;
+        RawField {
             name,
             place,
             value,
-            odd,
+            invalid,
         }
     }
 }
 
 /// The rows of a file.
-pub(super) struct Rows<N> {
+pub(super) struct RowReader<N> {
     pub(super) notation: N,
     /// The names of all fields so far, as they are written.
     pub(super) names: Vec<String>,
     /// Records that stood in one that was read.
-    inner: VecDeque<Row>,
+    inner: VecDeque<RawRow>,
     /// The name that is read.
     name: Vec<u8>,
 }
 
-impl<N: Notation> Rows<N> {
+impl<N: RecordReader> RowReader<N> {
     pub(super) fn new(notation: N) -> Self {
-        Rows {
+        RowReader {
             notation,
             names: Vec::new(),
             inner: VecDeque::new(),
@@ -88,58 +88,59 @@ impl<N: Notation> Rows<N> {
     }
 
     /// The next row; none at the end.
-    pub(super) fn next(&mut self) -> Step<Option<Row>> {
+    pub(super) fn next(&mut self) -> ParseResult<Option<RawRow>> {
         if let Some(row) = self.inner.pop_front() {
             return Ok(Some(row));
         }
-        let Some(place) = self.notation.record()? else {
+        let Some(place) = self.notation.next_record()? else {
             return Ok(None);
         };
         let mut fields = Vec::with_capacity(self.names.len());
-        while self.notation.field(&mut self.name)? {
-            let name = number(&mut self.names, &self.name, fields.len());
+        while self.notation.next_field(&mut self.name)? {
+            let name = intern_name(&mut self.names, &self.name, fields.len());
             let place = self.notation.place()?;
-            let value = self.notation.value()?;
-            let odd = self.notation.odd_mut().take();
+            let value = self.notation.next_value()?;
+            let invalid = self.notation.invalid_mut().take();
             if !self.notation.is_blank() {
-                let field = Field::new(name, place, value);
-                fields.push(Field { odd, ..field });
+                let field = RawField::new(name, place, value);
+                fields.push(RawField { invalid, ..field });
             }
         }
-        self.split(Row { place, fields })
+        self.split(RawRow { place, fields })
     }
 
     /// The row, or the first of the records in it.
-    fn split(&mut self, row: Row) -> Step<Option<Row>> {
-        let holds =
-            |field: &Field| are_records(&field.value) && names::is_list(&self.names[field.name]);
+    fn split(&mut self, row: RawRow) -> ParseResult<Option<RawRow>> {
+        let holds = |field: &RawField| {
+            are_records(&field.value) && fields::is_list(&self.names[field.name])
+        };
         let Some(at) = row.fields.iter().position(holds) else {
             return Ok(Some(row));
         };
-        let Row { place, mut fields } = row;
+        let RawRow { place, mut fields } = row;
         let Value::List(records) = fields.swap_remove(at).value else {
             return self.next();
         };
-        let client = |field: &&Field| names::may_be_client(&self.names[field.name]);
+        let client = |field: &&RawField| fields::may_be_client(&self.names[field.name]);
         let client = fields.iter().find(client).map(|field| field.value.clone());
         for record in records {
             let Value::Map(inner) = record else { continue };
-            let names_client = inner.keys().any(|name| names::is_client(name));
+            let names_client = inner.keys().any(|name| fields::is_client(name));
             let client = client.clone().filter(|_| !names_client);
             let client = client.map(|client| ("client".to_owned(), client));
             let mut fields = Vec::new();
             for (name, value) in inner.into_iter().chain(client) {
-                let name = number(&mut self.names, name.as_bytes(), fields.len());
-                fields.push(Field::new(name, place, value));
+                let name = intern_name(&mut self.names, name.as_bytes(), fields.len());
+                fields.push(RawField::new(name, place, value));
             }
-            self.inner.push_back(Row { place, fields });
+            self.inner.push_back(RawRow { place, fields });
         }
         self.next()
     }
 }
 
 /// The number of a name, which is often the one at `probable`.
-fn number(names: &mut Vec<String>, name: &[u8], probable: usize) -> usize {
+fn intern_name(names: &mut Vec<String>, name: &[u8], probable: usize) -> usize {
     let name = String::from_utf8_lossy(name);
     if names.get(probable).is_some_and(|known| *known == name) {
         return probable;
@@ -155,7 +156,7 @@ fn number(names: &mut Vec<String>, name: &[u8], probable: usize) -> usize {
 /// Whether a list holds records: the steps of a transaction have no times.
 pub(super) fn are_records(list: &Value) -> bool {
     let is_record = |one: &Value| match one {
-        Value::Map(fields) => fields.keys().any(|name| times::is_told_by(name)),
+        Value::Map(fields) => fields.keys().any(|name| times::is_time_field(name)),
         _ => false,
     };
     matches!(list, Value::List(all) if !all.is_empty() && all.iter().all(is_record))

@@ -11,36 +11,36 @@ const BUFFER: usize = 1 << 16;
 
 /// Lines and columns count from 1, and columns count bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct Position {
     pub line: usize,
     pub column: usize,
 }
 
-impl Place {
+impl Position {
     /// The start of a line.
-    pub(super) fn of_line(line: usize) -> Place {
-        Place { line, column: 1 }
+    pub(super) fn of_line(line: usize) -> Position {
+        Position { line, column: 1 }
     }
 }
 
 #[derive(Debug)]
-pub(super) enum Fault {
+pub(super) enum ParseError {
     Io(io::Error),
     /// What was expected at this place.
-    At(Place, String),
+    At(Position, String),
     /// A place with several possible meanings, and the flags that choose one.
-    Asks(Place, String, Vec<String>),
+    Ambiguous(Position, String, Vec<String>),
 }
 
-impl From<io::Error> for Fault {
+impl From<io::Error> for ParseError {
     fn from(error: io::Error) -> Self {
-        Fault::Io(error)
+        ParseError::Io(error)
     }
 }
 
-pub(super) type Step<T> = Result<T, Fault>;
+pub(super) type ParseResult<T> = Result<T, ParseError>;
 
-pub(super) struct Source<R> {
+pub(super) struct ByteReader<R> {
     reader: R,
     buffer: Box<[u8]>,
     at: usize,
@@ -51,9 +51,9 @@ pub(super) struct Source<R> {
     line_begins: usize,
 }
 
-impl Source<io::Empty> {
-    pub(super) fn of_line(part: &[u8], place: Place) -> Self {
-        Source {
+impl ByteReader<io::Empty> {
+    pub(super) fn of_line(part: &[u8], place: Position) -> Self {
+        ByteReader {
             reader: io::empty(),
             buffer: part.into(),
             at: 0,
@@ -65,9 +65,9 @@ impl Source<io::Empty> {
     }
 }
 
-impl<R: Read> Source<R> {
+impl<R: Read> ByteReader<R> {
     pub(super) fn new(reader: R) -> Self {
-        Source {
+        ByteReader {
             reader,
             buffer: vec![0; BUFFER].into_boxed_slice(),
             at: 0,
@@ -78,22 +78,22 @@ impl<R: Read> Source<R> {
         }
     }
 
-    pub(super) fn place(&self) -> Place {
-        Place {
+    pub(super) fn place(&self) -> Position {
+        Position {
             line: self.line,
             column: self.before + self.at - self.line_begins + 1,
         }
     }
 
     #[inline]
-    pub(super) fn peek(&mut self) -> Step<Option<u8>> {
+    pub(super) fn peek(&mut self) -> ParseResult<Option<u8>> {
         if self.at == self.end && !self.fill()? {
             return Ok(None);
         }
         Ok(Some(self.buffer[self.at]))
     }
 
-    pub(super) fn peek_second(&mut self) -> Step<Option<u8>> {
+    pub(super) fn peek_second(&mut self) -> ParseResult<Option<u8>> {
         while self.end - self.at < 2 {
             if !self.fill()? {
                 return Ok(None);
@@ -111,7 +111,7 @@ impl<R: Read> Source<R> {
         self.at += 1;
     }
 
-    pub(super) fn next(&mut self) -> Step<Option<u8>> {
+    pub(super) fn next(&mut self) -> ParseResult<Option<u8>> {
         let byte = self.peek()?;
         if byte.is_some() {
             self.advance();
@@ -127,7 +127,7 @@ impl<R: Read> Source<R> {
         max: usize,
         what: &str,
         wanted: impl Fn(u8) -> bool,
-    ) -> Step<()> {
+    ) -> ParseResult<()> {
         loop {
             let rest = &self.buffer[self.at..self.end];
             let count = rest.iter().take_while(|&&byte| wanted(byte)).count();
@@ -142,11 +142,11 @@ impl<R: Read> Source<R> {
         }
     }
 
-    pub(super) fn expected(&self, expected: impl Into<String>) -> Fault {
-        Fault::At(self.place(), expected.into())
+    pub(super) fn expected(&self, expected: impl Into<String>) -> ParseError {
+        ParseError::At(self.place(), expected.into())
     }
 
-    fn fill(&mut self) -> Step<bool> {
+    fn fill(&mut self) -> ParseResult<bool> {
         self.buffer.copy_within(self.at..self.end, 0);
         self.before += self.at;
         self.end -= self.at;
@@ -158,13 +158,13 @@ impl<R: Read> Source<R> {
                     return Ok(count > 0);
                 }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) => return Err(Fault::Io(error)),
+                Err(error) => return Err(ParseError::Io(error)),
             }
         }
     }
 
     /// Refuses values that are nested too deep.
-    pub(super) fn check_depth(&self, depth: usize) -> Step<()> {
+    pub(super) fn check_depth(&self, depth: usize) -> ParseResult<()> {
         match depth > DEPTH_MAX {
             true => Err(self.expected(format!("values nested at most {DEPTH_MAX} deep"))),
             false => Ok(()),
@@ -172,7 +172,7 @@ impl<R: Read> Source<R> {
     }
 
     /// Reads what follows a backslash; `slash` is `/ ` where that can be escaped too.
-    pub(super) fn escaped(&mut self, slash: &str) -> Step<char> {
+    pub(super) fn read_escape(&mut self, slash: &str) -> ParseResult<char> {
         let place = self.place();
         Ok(match self.next()? {
             Some(b'n') => '\n',
@@ -185,19 +185,19 @@ impl<R: Read> Source<R> {
             Some(b'u') => return self.escaped_unicode(),
             _ => {
                 let expected = format!("one of n t r b f u \" \\ {slash}after the backslash");
-                return Err(Fault::At(place, expected));
+                return Err(ParseError::At(place, expected));
             }
         })
     }
 
     /// Reads the digits after `\u`, which may be those of a surrogate pair.
-    fn escaped_unicode(&mut self) -> Step<char> {
+    fn escaped_unicode(&mut self) -> ParseResult<char> {
         let place = self.place();
-        let first = self.unit()?;
+        let first = self.read_hex()?;
         let code = match first {
             0xD800..0xDC00 => {
                 let follows = self.next()? == Some(b'\\') && self.next()? == Some(b'u');
-                let second = if follows { self.unit()? } else { 0 };
+                let second = if follows { self.read_hex()? } else { 0 };
                 match second {
                     0xDC00..0xE000 => 0x10000 + ((first - 0xD800) << 10) + (second - 0xDC00),
                     _ => first,
@@ -205,10 +205,11 @@ impl<R: Read> Source<R> {
             }
             _ => first,
         };
-        char::from_u32(code).ok_or_else(|| Fault::At(place, "a character after \\u".to_owned()))
+        char::from_u32(code)
+            .ok_or_else(|| ParseError::At(place, "a character after \\u".to_owned()))
     }
 
-    fn unit(&mut self) -> Step<u32> {
+    fn read_hex(&mut self) -> ParseResult<u32> {
         let mut unit = 0;
         for _ in 0..4 {
             let digit = self.peek()?.and_then(|byte| (byte as char).to_digit(16));
@@ -220,10 +221,10 @@ impl<R: Read> Source<R> {
     }
 }
 
-pub(super) fn utf8(bytes: &[u8], place: Place) -> Step<&str> {
-    std::str::from_utf8(bytes).map_err(|_| Fault::At(place, "text in UTF-8".to_owned()))
+pub(super) fn utf8(bytes: &[u8], place: Position) -> ParseResult<&str> {
+    std::str::from_utf8(bytes).map_err(|_| ParseError::At(place, "text in UTF-8".to_owned()))
 }
 
-pub(super) fn text(bytes: Vec<u8>, place: Place) -> Step<String> {
-    String::from_utf8(bytes).map_err(|_| Fault::At(place, "text in UTF-8".to_owned()))
+pub(super) fn into_string(bytes: Vec<u8>, place: Position) -> ParseResult<String> {
+    String::from_utf8(bytes).map_err(|_| ParseError::At(place, "text in UTF-8".to_owned()))
 }

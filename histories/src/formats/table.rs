@@ -4,13 +4,13 @@
 
 use std::io::{self, BufRead, BufReader, Chain, Cursor, Read};
 
-use super::json::Json;
-use super::names::Role;
-use super::outcome::{Words, is_nothing};
-use super::rows::Notation;
-use super::source::{Fault, Place, Source, Step, TEXT_MAX};
+use super::fields::FieldKind;
+use super::json::JsonReader;
+use super::outcome::{Vocabulary, is_nothing};
+use super::rows::RecordReader;
+use super::source::{ByteReader, ParseError, ParseResult, Position, TEXT_MAX};
 use crate::Value;
-use crate::limits::Ended;
+use crate::limits::LimitReached;
 
 const SEPARATORS: [u8; 4] = [b',', b';', b'\t', b'|'];
 
@@ -19,27 +19,27 @@ const ABOVE_MAX: usize = 20;
 const NAMES_MAX: usize = 1 << 14;
 
 /// What follows the names: lines that the search has read already, then the rest.
-type Below<R> = Chain<Cursor<Vec<u8>>, BufReader<R>>;
+type TableBody<R> = Chain<Cursor<Vec<u8>>, BufReader<R>>;
 
-pub(super) struct Table<R> {
-    reader: csv::Reader<Bounded<Below<R>>>,
+pub(super) struct TableReader<R> {
+    reader: csv::Reader<LineLimit<TableBody<R>>>,
     names: Vec<Vec<u8>>,
     row: csv::StringRecord,
     /// Lines that the CSV reader does not count, because they are above the first record.
     above: usize,
     column: usize,
-    odd: Option<(Place, String)>,
+    invalid: Option<(Position, String)>,
     /// The first unusual word that was read as nil.
     nothing: Option<String>,
 }
 
 /// Refuses long lines, because the CSV reader would hold them in memory.
-struct Bounded<R> {
+struct LineLimit<R> {
     source: R,
     length: usize,
 }
 
-impl<R: Read> Read for Bounded<R> {
+impl<R: Read> Read for LineLimit<R> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         let count = self.source.read(into)?;
         let behind = into[..count].iter().rev().position(|byte| *byte == b'\n');
@@ -53,7 +53,7 @@ impl<R: Read> Read for Bounded<R> {
     }
 }
 
-fn take_line(source: &mut impl BufRead, line: &mut Vec<u8>) -> Step<bool> {
+fn take_line(source: &mut impl BufRead, line: &mut Vec<u8>) -> ParseResult<bool> {
     loop {
         let Some(&byte) = source.fill_buf()?.first() else {
             return Ok(false);
@@ -66,8 +66,8 @@ fn take_line(source: &mut impl BufRead, line: &mut Vec<u8>) -> Step<bool> {
     }
 }
 
-pub(super) fn separator(line: &str) -> Option<u8> {
-    separator_of(line, |name| Role::of(name).is_some())
+pub(super) fn find_separator(line: &str) -> Option<u8> {
+    separator_of(line, |name| FieldKind::named(name).is_some())
 }
 
 fn separator_of(line: &str, is_name: impl Fn(&str) -> bool) -> Option<u8> {
@@ -91,9 +91,9 @@ fn separator_of_any(line: &str) -> Option<u8> {
         .then_some(best)
 }
 
-impl<R: Read> Table<R> {
+impl<R: Read> TableReader<R> {
     /// Takes the first line with three known names, or else the first that looks like names.
-    pub(super) fn new(source: R, words: &Words) -> Step<Self> {
+    pub(super) fn new(source: R, words: &Vocabulary) -> ParseResult<Self> {
         let mut source = BufReader::new(source);
         let mut lines: Vec<Vec<u8>> = Vec::new();
         let mut found = None;
@@ -105,7 +105,7 @@ impl<R: Read> Table<R> {
             }
             let text = std::str::from_utf8(&line)
                 .map_err(|_| expected(lines.len() + 1, 1, "text in UTF-8"))?;
-            let separator = separator_of(text, |name| words.know_field(name));
+            let separator = separator_of(text, |name| words.knows_field(name));
             found = separator.map(|separator| (lines.len(), separator));
             lines.push(line);
         }
@@ -120,7 +120,7 @@ impl<R: Read> Table<R> {
                 .flexible(true);
             let mut names = csv::StringRecord::new();
             let one_line = builder.from_reader(&lines[at][..]).read_record(&mut names);
-            one_line.map_err(|error| fault(error, at))?;
+            one_line.map_err(|error| csv_error(error, at))?;
             let names = names
                 .iter()
                 .map(|name| name.trim().to_ascii_lowercase().into_bytes());
@@ -129,13 +129,13 @@ impl<R: Read> Table<R> {
                 below.push(b'\n');
             }
             let source = Cursor::new(below).chain(source);
-            return Ok(Table {
-                reader: builder.from_reader(Bounded { source, length: 0 }),
+            return Ok(TableReader {
+                reader: builder.from_reader(LineLimit { source, length: 0 }),
                 names: names.collect(),
                 row: csv::StringRecord::new(),
                 above: at + 1,
                 column: 0,
-                odd: None,
+                invalid: None,
                 nothing: None,
             });
         }
@@ -148,30 +148,32 @@ impl<R: Read> Table<R> {
         self.row.get(self.column - 1).unwrap_or_default().trim()
     }
 
-    fn at(&self) -> Place {
+    fn position(&self) -> Position {
         let line = self.row.position().map_or(1, csv::Position::line);
-        Place {
+        Position {
             line: self.above + line as usize,
             column: self.column.max(1),
         }
     }
 }
 
-fn expected(line: usize, column: usize, what: &str) -> Fault {
-    Fault::At(Place { line, column }, what.to_owned())
+fn expected(line: usize, column: usize, what: &str) -> ParseError {
+    ParseError::At(Position { line, column }, what.to_owned())
 }
 
-fn fault(error: csv::Error, above: usize) -> Fault {
+fn csv_error(error: csv::Error, above: usize) -> ParseError {
     if let csv::ErrorKind::Io(source) = error.kind()
-        && source.get_ref().is_some_and(|inner| inner.is::<Ended>())
+        && source
+            .get_ref()
+            .is_some_and(|inner| inner.is::<LimitReached>())
     {
-        return Fault::Io(error.into());
+        return ParseError::Io(error.into());
     }
     let line = error.position().map_or(1, |at| at.line() as usize);
     expected(above + line, 1, &format!("a row of a table ({error})"))
 }
 
-fn value(cell: &str, place: Place) -> (Value, Option<(Place, String)>) {
+fn parse_cell(cell: &str, place: Position) -> (Value, Option<(Position, String)>) {
     if let Ok(number) = cell.parse() {
         return (Value::Int(number), None);
     }
@@ -187,9 +189,9 @@ fn value(cell: &str, place: Place) -> (Value, Option<(Place, String)>) {
     }
     let begins = cell.as_bytes()[0];
     if b"[{\"-0123456789tf".contains(&begins) {
-        let mut json = Json::new(Source::of_line(cell.as_bytes(), place));
-        if let (Ok(value), Ok(true)) = (json.value(), json.has_ended()) {
-            return (value, json.odd_mut().take());
+        let mut json = JsonReader::new(ByteReader::of_line(cell.as_bytes(), place));
+        if let (Ok(value), Ok(true)) = (json.next_value(), json.has_ended()) {
+            return (value, json.invalid_mut().take());
         }
     }
     // Clojure writes keywords with a colon.
@@ -197,32 +199,32 @@ fn value(cell: &str, place: Place) -> (Value, Option<(Place, String)>) {
     (Value::Text(name.to_owned()), None)
 }
 
-impl<R: Read> Notation for Table<R> {
-    fn record(&mut self) -> Step<Option<Place>> {
+impl<R: Read> RecordReader for TableReader<R> {
+    fn next_record(&mut self) -> ParseResult<Option<Position>> {
         loop {
             let read = self.reader.read_record(&mut self.row);
-            if !read.map_err(|error| fault(error, self.above))? {
+            if !read.map_err(|error| csv_error(error, self.above))? {
                 return Ok(None);
             }
             self.column = 0;
-            self.odd = None;
+            self.invalid = None;
             let cells = self.row.iter();
             let is_blank = cells.clone().all(|cell| cell.trim().is_empty());
             // Skips comments, code fences, rules, and the count of rows that databases print.
             let is_rule = |cell: &str| cell.bytes().all(|byte| b"-+:= ".contains(&byte));
-            let is_said = |cell: &str| {
+            let is_comment = |cell: &str| {
                 cell.starts_with('#')
                     || cell.starts_with("```")
                     || self.row.len() == 1 && cell.contains(" row")
             };
             let is_blank = is_blank || self.row.len() != 2 && cells.clone().all(is_rule);
-            if !is_blank && !cells.take(1).any(is_said) {
-                return Ok(Some(self.at()));
+            if !is_blank && !cells.take(1).any(is_comment) {
+                return Ok(Some(self.position()));
             }
         }
     }
 
-    fn field(&mut self, into: &mut Vec<u8>) -> Step<bool> {
+    fn next_field(&mut self, into: &mut Vec<u8>) -> ParseResult<bool> {
         into.clear();
         let Some(name) = self.names.get(self.column) else {
             return Ok(false);
@@ -232,23 +234,23 @@ impl<R: Read> Notation for Table<R> {
         Ok(true)
     }
 
-    fn value(&mut self) -> Step<Value> {
+    fn next_value(&mut self) -> ParseResult<Value> {
         let cell = self.cell();
-        let (value, odd) = value(cell, self.at());
+        let (value, invalid) = parse_cell(cell, self.position());
         let is_usual = matches!(cell, "" | "nil" | "null" | "None" | "NULL");
         if value == Value::Null && !is_usual && self.nothing.is_none() {
             self.nothing = Some(cell.to_owned());
         }
-        self.odd = self.odd.take().or(odd);
+        self.invalid = self.invalid.take().or(invalid);
         Ok(value)
     }
 
-    fn place(&mut self) -> Step<Place> {
-        Ok(self.at())
+    fn place(&mut self) -> ParseResult<Position> {
+        Ok(self.position())
     }
 
-    fn odd_mut(&mut self) -> &mut Option<(Place, String)> {
-        &mut self.odd
+    fn invalid_mut(&mut self) -> &mut Option<(Position, String)> {
+        &mut self.invalid
     }
 
     fn note(&self) -> Option<String> {

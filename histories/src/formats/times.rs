@@ -7,17 +7,17 @@
 use std::cmp::Ordering::Equal;
 use std::collections::HashMap;
 
-use super::ask;
-use super::names::{Record, Role};
-use super::source::{Fault, Place, Step};
-use crate::words::{self, plain};
-use crate::{Value, moment};
+use super::ambiguity;
+use super::fields::{FieldKind, OpRecord};
+use super::source::{ParseError, ParseResult, Position};
+use crate::synonyms::{self, normalize};
+use crate::{Value, datetime};
 
 /// Marks a time that was written with a fraction, and is held in millionths.
 const FRACTION: u64 = 1 << 63;
 
 /// What a million times a number must be below to be held.
-const HELD: f64 = 9.2e18;
+const MICROS_MAX: f64 = 9.2e18;
 
 /// How many seconds the units have that names end with.
 const SCALES: [(&str, f64); 4] = [("ms", 1e-3), ("us", 1e-6), ("ns", 1e-9), ("s", 1.0)];
@@ -25,18 +25,18 @@ const SCALES: [(&str, f64); 4] = [("ms", 1e-3), ("us", 1e-6), ("ns", 1e-9), ("s"
 /// What a name may be without its unit, and how many seconds that has: `durations` ends with `s`
 /// and with `ns`.
 pub(super) fn without_unit(plain: &str) -> impl Iterator<Item = (&str, f64)> {
-    words::all("unit").filter_map(move |(unit, word)| {
+    synonyms::words_in("unit").filter_map(move |(unit, word)| {
         let (_, scale) = SCALES.iter().find(|(known, _)| *known == unit)?;
         Some((plain.strip_suffix(word)?, *scale))
     })
 }
 
 /// How many seconds a number in a field of this name is a multiple of, if it says so.
-pub(super) fn scale(name: &str) -> Option<f64> {
-    let plain = plain(&name.replace(['µ', 'μ'], "u"));
+pub(super) fn unit_of_field(name: &str) -> Option<f64> {
+    let plain = normalize(&name.replace(['µ', 'μ'], "u"));
     let is_time = |name| {
         matches!(
-            words::meaning("field", name),
+            synonyms::meaning("field", name),
             Some("duration" | "start" | "end")
         )
     };
@@ -45,12 +45,15 @@ pub(super) fn scale(name: &str) -> Option<f64> {
 }
 
 /// Whether a field of this name tells a time.
-pub(super) fn is_told_by(name: &str) -> bool {
-    matches!(Role::of(name), Some(Role::Start | Role::End | Role::Time))
+pub(super) fn is_time_field(name: &str) -> bool {
+    matches!(
+        FieldKind::named(name),
+        Some(FieldKind::Start | FieldKind::End | FieldKind::Time)
+    )
 }
 
 /// A time as it is written.
-pub(super) fn of(value: &Value) -> Option<u64> {
+pub(super) fn parse_time(value: &Value) -> Option<u64> {
     match value {
         Value::Int(number) => Some(u64::try_from(*number).unwrap_or(0)),
         Value::Text(text) => {
@@ -61,15 +64,15 @@ pub(super) fn of(value: &Value) -> Option<u64> {
             if let Some(millis) = millis {
                 return millis.parse().ok();
             }
-            if let Some(micros) = moment::begins(text.trim()) {
+            if let Some(micros) = datetime::parse_datetime(text.trim()) {
                 return Some(FRACTION | micros);
             }
             // A comma is what some spreadsheets write.
             let Ok(number) = text.trim().replace(',', ".").parse::<f64>() else {
-                return moment::of_a_cell(text).map(|micros| FRACTION | micros);
+                return datetime::parse_cell(text).map(|micros| FRACTION | micros);
             };
             let number = number.max(0.0);
-            Some(match number * 1e6 < HELD {
+            Some(match number * 1e6 < MICROS_MAX {
                 true => FRACTION | (number * 1e6).round() as u64,
                 false => number as u64,
             })
@@ -78,7 +81,7 @@ pub(super) fn of(value: &Value) -> Option<u64> {
         Value::Map(fields) => {
             let inner = ["$date", "$numberLong", "$numberInt"];
             if let Some(inner) = inner.iter().find_map(|name| fields.get(*name)) {
-                return of(&match inner {
+                return parse_time(&match inner {
                     Value::Text(text) => text.parse().map_or_else(|_| inner.clone(), Value::Int),
                     other => other.clone(),
                 });
@@ -104,14 +107,14 @@ pub(super) fn is_before(time: u64, other: u64) -> bool {
 }
 
 /// Whether a number beside a time of today is one as well, and not before it.
-pub(super) fn is_reached(begin: u64, number: u64) -> bool {
-    held(begin) >= 1e8 && held(number) >= held(begin)
+pub(super) fn is_timestamp(begin: u64, number: u64) -> bool {
+    as_float(begin) >= 1e8 && as_float(number) >= as_float(begin)
 }
 
 /// What the times of a file count. Only their order decides anything, so that all that matters is
 /// that one unit holds for all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Unit {
+pub(super) enum TimeUnit {
     /// Nobody writes fractions: nanoseconds.
     Whole,
     /// Fractions are of seconds.
@@ -122,9 +125,9 @@ pub(super) enum Unit {
     Ones,
 }
 
-impl Unit {
+impl TimeUnit {
     /// The unit of all these times.
-    pub(super) fn of(times: impl Iterator<Item = u64>) -> Unit {
+    pub(super) fn infer(times: impl Iterator<Item = u64>) -> TimeUnit {
         let (mut has_fraction, mut most) = (false, 0);
         for time in times {
             let is_fraction = time & FRACTION != 0;
@@ -135,39 +138,39 @@ impl Unit {
             });
         }
         match most {
-            _ if !has_fraction => Unit::Whole,
-            0..9_200_000_000 => Unit::Seconds,
-            9_200_000_000..9_200_000_000_000 => Unit::Millionths,
-            _ => Unit::Ones,
+            _ if !has_fraction => TimeUnit::Whole,
+            0..9_200_000_000 => TimeUnit::Seconds,
+            9_200_000_000..9_200_000_000_000 => TimeUnit::Millionths,
+            _ => TimeUnit::Ones,
         }
     }
 
     /// A time in the unit of its file.
-    pub(super) fn settle(self, time: &mut u64) {
+    pub(super) fn convert(self, time: &mut u64) {
         let held = *time & !FRACTION;
         let is_fraction = *time & FRACTION != 0;
         *time = match (self, is_fraction) {
-            (Unit::Whole, _) | (Unit::Ones, false) => held,
-            (Unit::Ones, true) => held / 1_000_000,
-            (Unit::Millionths, true) => held,
-            (Unit::Millionths, false) => held * 1_000_000,
-            (Unit::Seconds, true) => held * 1_000,
-            (Unit::Seconds, false) => held * 1_000_000_000,
+            (TimeUnit::Whole, _) | (TimeUnit::Ones, false) => held,
+            (TimeUnit::Ones, true) => held / 1_000_000,
+            (TimeUnit::Millionths, true) => held,
+            (TimeUnit::Millionths, false) => held * 1_000_000,
+            (TimeUnit::Seconds, true) => held * 1_000,
+            (TimeUnit::Seconds, false) => held * 1_000_000_000,
         };
     }
 }
 
 /// The dates of a file that do not say which of their numbers is the month.
 #[derive(Debug, Default)]
-pub(super) struct Dates {
+pub(super) struct DateOrder {
     first: Option<String>,
     unclear: Option<String>,
 }
 
-impl Dates {
+impl DateOrder {
     /// Looks at a time. Refuses unclear dates where there are several: of one day it does not
     /// matter.
-    pub(super) fn see(&mut self, time: &str, place: Place) -> Step<()> {
+    pub(super) fn check(&mut self, time: &str, place: Position) -> ParseResult<()> {
         let date = time.split_whitespace().next().unwrap_or_default();
         let mut parts = date
             .split('/')
@@ -180,7 +183,7 @@ impl Dates {
         }
         let first = self.first.get_or_insert_with(|| date.to_owned());
         match &self.unclear {
-            Some(unclear) if first != date => Err(Fault::At(
+            Some(unclear) if first != date => Err(ParseError::At(
                 place,
                 format!(
                     "dates such as 2026-12-20, because it is unclear which number in {unclear} is \
@@ -194,7 +197,7 @@ impl Dates {
 
 /// How long something took, as it is written.
 #[derive(Clone, Debug)]
-pub(super) struct Lasts {
+pub(super) struct RawDuration {
     number: f64,
     /// The field that says it.
     name: String,
@@ -202,10 +205,10 @@ pub(super) struct Lasts {
     scale: Option<f64>,
 }
 
-impl Lasts {
+impl RawDuration {
     pub(super) fn new(value: &Value, name: &str, scale: Option<f64>) -> Option<Self> {
         let with_unit = match value {
-            Value::Text(text) => with_unit(text),
+            Value::Text(text) => parse_seconds(text),
             _ => None,
         };
         let name = if with_unit.is_some() {
@@ -220,10 +223,10 @@ impl Lasts {
                 let number = text.trim().replace(',', ".").parse().ok();
                 number.filter(|number| *number >= 0.0 && *number < 1e15)
             }
-            Value::Map(_) => of(value).map(|nanos| nanos as f64 / 1e9),
+            Value::Map(_) => parse_time(value).map(|nanos| nanos as f64 / 1e9),
             _ => None,
         })?;
-        Some(Lasts {
+        Some(RawDuration {
             number,
             name,
             scale,
@@ -232,7 +235,7 @@ impl Lasts {
 }
 
 /// How many seconds a text names with their unit, as Go does: `1.5ms`.
-fn with_unit(text: &str) -> Option<f64> {
+fn parse_seconds(text: &str) -> Option<f64> {
     let text = text.trim();
     // Java's `PT0.005S`, and .NET's `00:00:00.005`.
     let clock = text.strip_prefix("PT").and_then(|it| it.strip_suffix('S'));
@@ -255,8 +258,8 @@ fn with_unit(text: &str) -> Option<f64> {
 }
 
 /// Gives whole operations their other end of which it is known how long they took.
-pub(super) fn last(records: &mut [Record]) -> Step<Option<String>> {
-    let lasts = |record: &Record| record.more.as_ref()?.lasts.clone();
+pub(super) fn apply_durations(records: &mut [OpRecord]) -> ParseResult<Option<String>> {
+    let lasts = |record: &OpRecord| record.extras.as_ref()?.duration.clone();
     let Some((first, lasting)) = records.iter().find_map(|it| Some((it, lasts(it)?))) else {
         return Ok(None);
     };
@@ -292,9 +295,13 @@ pub(super) fn last(records: &mut [Record]) -> Step<Option<String>> {
 
 /// By what a duration is multiplied to be in the unit of the times beside it, and how that is known
 /// if not by a name.
-fn unit_beside(records: &[Record], record: &Record, lasts: &Lasts) -> Step<(f64, Option<String>)> {
+fn unit_beside(
+    records: &[OpRecord],
+    record: &OpRecord,
+    lasts: &RawDuration,
+) -> ParseResult<(f64, Option<String>)> {
     let time = record.begin.or(record.end).unwrap_or(0);
-    let number = held(time) as u64;
+    let number = as_float(time) as u64;
     let of_times = lasts.scale.or(match number {
         0..100_000_000 if time & FRACTION == 0 => None,
         0..100_000_000_000 => Some(1.0),
@@ -302,20 +309,20 @@ fn unit_beside(records: &[Record], record: &Record, lasts: &Lasts) -> Step<(f64,
         100_000_000_000_000..100_000_000_000_000_000 => Some(1e-6),
         _ => Some(1e-9),
     });
-    match (scale(&lasts.name), of_times) {
+    match (unit_of_field(&lasts.name), of_times) {
         (Some(lasting), Some(times)) => Ok((lasting / times, None)),
         // Small numbers beside each other have one unit.
         (_, None) => Ok((1.0, None)),
         (None, Some(times)) => {
             let name = &lasts.name;
-            if let Some((unit, fits)) = fitting(records, times) {
+            if let Some((unit, fits)) = infer_unit(records, times) {
                 let note =
                     format!("`{name}` counts {unit}: no other unit fits the times beside it");
                 return Ok((fits, Some(note)));
             }
             let question = format!("what is the unit of `{name}`: seconds, milliseconds, …?");
             let units = ["duration_s", "duration_ms", "duration_us", "duration_ns"];
-            ask::fields(
+            ambiguity::ask_fields(
                 record.place,
                 question,
                 &units.map(|unit| vec![(&**name, unit)]),
@@ -325,7 +332,7 @@ fn unit_beside(records: &[Record], record: &Record, lasts: &Lasts) -> Step<(f64,
 }
 
 /// A time as a number, with its fraction.
-fn held(time: u64) -> f64 {
+fn as_float(time: u64) -> f64 {
     match time & FRACTION {
         0 => time as f64,
         _ => (time & !FRACTION) as f64 / 1e6,
@@ -334,12 +341,12 @@ fn held(time: u64) -> f64 {
 
 /// The only unit in which operations fill a good part of the time until their client begins the next,
 /// and not more than that; as a multiple of that of the times, which have so many seconds.
-fn fitting(records: &[Record], times: f64) -> Option<(&'static str, f64)> {
+fn infer_unit(records: &[OpRecord], times: f64) -> Option<(&'static str, f64)> {
     let mut calls: Vec<_> = records
         .iter()
         .filter_map(|it| {
-            let lasts = it.more.as_ref()?.lasts.as_ref()?;
-            Some((it.client?, held(it.begin.or(it.end)?), lasts.number))
+            let lasts = it.extras.as_ref()?.duration.as_ref()?;
+            Some((it.client?, as_float(it.begin.or(it.end)?), lasts.number))
         })
         .collect();
     calls.sort_by(|one, other| {
@@ -359,7 +366,7 @@ fn fitting(records: &[Record], times: f64) -> Option<(&'static str, f64)> {
 }
 
 /// Fills in the begins or ends that whole operations lack; how that was done, in words.
-pub(super) fn fill(records: &mut [Record]) -> Option<String> {
+pub(super) fn fill_missing(records: &mut [OpRecord]) -> Option<String> {
     let mut order: Vec<usize> = (0..records.len()).collect();
     let missing = records.iter().filter(|it| it.begin.is_none()).count();
     if missing > 0 {
@@ -414,9 +421,12 @@ mod tests {
     fn all_times_of_a_file_have_one_unit() {
         let settled = |written: &[&str]| {
             let value = |text: &&str| text.parse().map_or_else(|_| Value::from(*text), Value::Int);
-            let mut times: Vec<u64> = written.iter().filter_map(|it| of(&value(it))).collect();
-            let unit = Unit::of(times.iter().copied());
-            times.iter_mut().for_each(|time| unit.settle(time));
+            let mut times: Vec<u64> = written
+                .iter()
+                .filter_map(|it| parse_time(&value(it)))
+                .collect();
+            let unit = TimeUnit::infer(times.iter().copied());
+            times.iter_mut().for_each(|time| unit.convert(time));
             times
         };
         assert_eq!(settled(&["3", "4"]), [3, 4]);

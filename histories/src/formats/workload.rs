@@ -3,14 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::names::is_transaction;
-use crate::objects::{self, usual};
-use crate::words::plain;
+use super::fields::is_transaction;
+use crate::objects::{self, canonical_name};
+use crate::synonyms::normalize;
 use crate::{Event, Header, History, Kind, Process, Value};
 
 /// What values look like, of all operations of clients together.
 #[derive(Default)]
-struct Shapes {
+struct ValueShapes {
     /// Some operation has a value, and each of those is a transaction.
     are_transactions: bool,
     /// A completed read found several values.
@@ -28,40 +28,40 @@ struct Shapes {
 /// called, such as `queue`.
 pub(super) fn guess(history: &mut History, named: Option<&str>) {
     let functions = operation_names(history);
-    let has_keys = clients(&history.events).any(|event| event.key.is_some());
+    let has_keys = client_events(&history.events).any(|event| event.key.is_some());
     let is_set = named == Some("set");
     let named = match named {
         Some("queue") => Some(objects::QUEUE),
         Some("stack") => Some(objects::STACK),
         _ => None,
     };
-    let named = named.filter(|it| functions.iter().all(|f| usual(it, f).is_some()));
+    let named = named.filter(|it| functions.iter().all(|f| canonical_name(it, f).is_some()));
     // As Go's are called, which anybody may release.
     let is_gos = !functions.is_empty() && functions.iter().all(|f| matches!(*f, "Lock" | "Unlock"));
-    let is_gos = is_gos && clients(&history.events).all(|event| event.value == Value::Null);
+    let is_gos = is_gos && client_events(&history.events).all(|event| event.value == Value::Null);
     if is_gos {
-        respell(history, objects::LOCK);
+        rename_all(history, objects::LOCK);
         history.header = Header::new("mutex");
         history.because = Some("its operations are Lock and Unlock".to_owned());
         return;
     }
     if named.is_none()
-        && let Some(choice) = choice(&functions, has_keys)
+        && let Some(choice) = find_choice(&functions, has_keys)
         // A lock that gives out tokens is another one.
-        && !clients(&history.events).any(|it| choice.workload == "a lock" && it.value != Value::Null)
+        && !client_events(&history.events).any(|it| choice.workload == "a lock" && it.value != Value::Null)
     {
         if choice.workload == "a lock" {
-            respell(history, objects::LOCK);
+            rename_all(history, objects::LOCK);
         }
         history.header = Header::new(choice.workload);
         history.because = Some(String::new());
         return;
     }
     without_versions(history);
-    let shapes = Shapes::of(&history.events);
+    let shapes = ValueShapes::infer(&history.events);
     match shapes.has_offsets {
-        true => respell(history, objects::OFFSET_LOG),
-        false => spell_as_usual(history, named),
+        true => rename_all(history, objects::OFFSET_LOG),
+        false => canonicalize_all(history, named),
     }
     if shapes.are_transactions {
         for event in clients_mut(&mut history.events) {
@@ -77,7 +77,7 @@ pub(super) fn guess(history: &mut History, named: Option<&str>) {
             "set".to_owned(),
             "its operations are those of Redis' sets".to_owned(),
         ),
-        false => workload(&functions, &Shapes::of(&history.events)),
+        false => name_workload(&functions, &ValueShapes::infer(&history.events)),
     };
     history.header = Header::new(&workload);
     history.because = Some(because);
@@ -86,15 +86,16 @@ pub(super) fn guess(history: &mut History, named: Option<&str>) {
 /// Takes the values out of what reads return with the version beside them. A set cannot hold what
 /// nobody wrote, or the same twice.
 fn without_versions(history: &mut History) {
-    let begins = clients(&history.events).filter(|it| it.kind == Kind::Invoke && it.f != "read");
+    let begins =
+        client_events(&history.events).filter(|it| it.kind == Kind::Invoke && it.f != "read");
     let written: BTreeSet<&Value> = begins.map(|it| &it.value).collect();
-    let are_writes = clients(&history.events).all(|it| matches!(&*it.f, "read" | "write"));
+    let are_writes = client_events(&history.events).all(|it| matches!(&*it.f, "read" | "write"));
     if !are_writes || written.iter().any(|it| matches!(it, Value::List(_))) {
         return;
     }
     let is_known = |value: &Value| *value == Value::Null || written.contains(value);
     let (mut are_pairs, mut are_sets) = (false, true);
-    for event in clients(&history.events).filter(|it| it.kind == Kind::Ok) {
+    for event in client_events(&history.events).filter(|it| it.kind == Kind::Ok) {
         let Value::List(both) = &event.value else {
             continue;
         };
@@ -120,15 +121,17 @@ fn without_versions(history: &mut History) {
 }
 
 fn operation_names(history: &History) -> BTreeSet<&str> {
-    clients(&history.events).map(|event| &*event.f).collect()
+    client_events(&history.events)
+        .map(|event| &*event.f)
+        .collect()
 }
 
 /// Gives all operations the standard names of an object.
-fn respell(history: &mut History, object: &[&'static str]) {
-    clients_mut(&mut history.events).for_each(|event| objects::spell(event, object));
+fn rename_all(history: &mut History, object: &[&'static str]) {
+    clients_mut(&mut history.events).for_each(|event| objects::canonicalize(event, object));
 }
 
-fn clients(events: &[Event]) -> impl Iterator<Item = &Event> {
+fn client_events(events: &[Event]) -> impl Iterator<Item = &Event> {
     events
         .iter()
         .filter(|event| event.process != Process::Nemesis)
@@ -140,11 +143,11 @@ fn clients_mut(events: &mut [Event]) -> impl Iterator<Item = &mut Event> {
         .filter(|event| event.process != Process::Nemesis)
 }
 
-impl Shapes {
-    fn of(events: &[Event]) -> Shapes {
-        let mut shapes = Shapes::default();
+impl ValueShapes {
+    fn infer(events: &[Event]) -> ValueShapes {
+        let mut shapes = ValueShapes::default();
         let mut is_other = false;
-        for event in clients(events) {
+        for event in client_events(events) {
             let is_read = event.f == "read";
             match &event.value {
                 Value::Null => {}
@@ -195,7 +198,7 @@ fn is_append(micro: &Value) -> bool {
 
 /// The workload that records such operations, and why it is taken for that. A name
 /// that nothing judges where they do not show it: the operations' own.
-fn workload(functions: &BTreeSet<&str>, shapes: &Shapes) -> (String, String) {
+fn name_workload(functions: &BTreeSet<&str>, shapes: &ValueShapes) -> (String, String) {
     let all_of = |known: &[&str]| functions.iter().all(|f| known.contains(f));
     let has = |f: &str| functions.contains(f);
     let brief = |f: &&str| f.chars().take(20).collect::<String>();
@@ -244,7 +247,7 @@ pub const SEVERAL: &str = "writes of one value, reads of several";
 
 /// Operations that several objects share. The user has to choose one.
 #[derive(Debug)]
-pub struct Choice {
+pub struct SpecChoice {
     /// The workload in the header.
     pub workload: &'static str,
     /// The question to the user.
@@ -254,32 +257,32 @@ pub struct Choice {
 }
 
 /// Every such choice.
-pub const CHOICES: [Choice; 5] = [
-    Choice {
+pub const CHOICES: [SpecChoice; 5] = [
+    SpecChoice {
         workload: SEVERAL,
         question: "writes have one value but reads return several, so this is not a register; is \
             it a set, whose reads return everything that was written?",
         specs: &["set"],
     },
-    Choice {
+    SpecChoice {
         workload: "a stack or a queue",
         question: "does the value that was pushed last come out first, as from a stack, or last, \
             as from a queue?",
         specs: &["stack", "queue"],
     },
-    Choice {
+    SpecChoice {
         workload: "a queue or a register",
         question: "do put and get without a key use a queue, which returns each value once, or a \
                    register?",
         specs: &["queue", "total-queue", "register"],
     },
-    Choice {
+    SpecChoice {
         workload: "accounts",
         question: "how much does an account hold before the first deposit or withdrawal: nothing \
             (0), or what the first reads tell?",
         specs: &["counter --initial 0", "counter --initial unknown"],
     },
-    Choice {
+    SpecChoice {
         workload: "a lock",
         question: "may anybody release this lock (mutex), only its holder (owned-mutex), or may its \
             holder also take it again (reentrant-mutex)?",
@@ -288,8 +291,8 @@ pub const CHOICES: [Choice; 5] = [
 ];
 
 /// The choice that operations of these names leave.
-fn choice(functions: &BTreeSet<&str>, has_keys: bool) -> Option<&'static Choice> {
-    let names: BTreeSet<String> = functions.iter().map(|f| plain(f)).collect();
+fn find_choice(functions: &BTreeSet<&str>, has_keys: bool) -> Option<&'static SpecChoice> {
+    let names: BTreeSet<String> = functions.iter().map(|f| normalize(f)).collect();
     let are = |both: [&str; 2]| {
         both.iter().all(|f| names.contains(*f))
             && names.iter().all(|f| both.contains(&&**f) || f == "peek")
@@ -306,7 +309,7 @@ fn choice(functions: &BTreeSet<&str>, has_keys: bool) -> Option<&'static Choice>
 
 /// Operations in other letters, or with other words for the same, get their usual names;
 /// those of the first object that has them all.
-fn spell_as_usual(history: &mut History, named: Option<&'static [&'static str]>) {
+fn canonicalize_all(history: &mut History, named: Option<&'static [&'static str]>) {
     let functions = operation_names(history);
     let has_all = |object: &&&[&str]| functions.iter().all(|f| object.contains(f));
     // Without offsets, messages are those of a queue.
@@ -319,11 +322,15 @@ fn spell_as_usual(history: &mut History, named: Option<&'static [&'static str]>)
     let is_small = |object: &&&[&str]| small.iter().all(|f| object.contains(&f.as_str()));
     // What a counter has as well shows no register that is changed in one step.
     let has_more = |object: &[&'static str]| {
-        let is_more = |f: &&str| usual(object, f).is_some_and(|f| !objects::COUNTER.contains(&f));
+        let is_more =
+            |f: &&str| canonical_name(object, f).is_some_and(|f| !objects::COUNTER.contains(&f));
         object != objects::RMW_REGISTER || functions.iter().any(is_more)
     };
     let has_names = |object: &&&[&'static str]| {
-        functions.iter().all(|f| usual(object, f).is_some()) && has_more(object)
+        functions
+            .iter()
+            .all(|f| canonical_name(object, f).is_some())
+            && has_more(object)
     };
     let found = || all().find(is_small).or_else(|| all().find(has_names));
     let Some(object) = named.or_else(|| found().copied()) else {
@@ -331,7 +338,7 @@ fn spell_as_usual(history: &mut History, named: Option<&'static [&'static str]>)
     };
     let names: BTreeMap<String, &str> = functions
         .iter()
-        .filter_map(|f| Some(((*f).to_owned(), usual(object, f)?)))
+        .filter_map(|f| Some(((*f).to_owned(), canonical_name(object, f)?)))
         .collect();
     let differs = |(f, usual): &(&String, &&str)| !f.eq_ignore_ascii_case(usual);
     let told: Vec<String> = names
@@ -369,3 +376,6 @@ fn name_as_elle(event: &mut Event) {
         }
     }
 }
+
+#[doc(hidden)] // former names
+pub use self::SpecChoice as Choice;

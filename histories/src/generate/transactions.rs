@@ -68,7 +68,7 @@ impl Shape {
 
 /// Generates a history. Each number of the script is one move of a client.
 pub fn history(shape: &Shape, script: &[u32]) -> History {
-    let mut cluster = Cluster::new(shape);
+    let mut cluster = TxnSim::new(shape);
     for &number in script {
         cluster.step(number);
     }
@@ -79,13 +79,13 @@ pub fn history(shape: &Shape, script: &[u32]) -> History {
     History::new(Header::new(workload), cluster.log.events)
 }
 
-struct Cluster<'a> {
+struct TxnSim<'a> {
     shape: &'a Shape,
-    store: Store,
+    store: VersionStore,
     /// The open transaction of each client.
-    clients: Vec<Option<Call>>,
+    clients: Vec<Option<GeneratedTxn>>,
     /// Transactions that ended with `info` and may still continue.
-    late: Vec<Call>,
+    late: Vec<GeneratedTxn>,
     /// The keys in use, and the number of writes to each.
     keys: Vec<(i64, u32)>,
     value_last: i64,
@@ -93,8 +93,8 @@ struct Cluster<'a> {
 }
 
 #[derive(Clone)]
-struct Call {
-    micros: Vec<Micro>,
+struct GeneratedTxn {
+    micros: Vec<GeneratedMicro>,
     done: usize,
     began: u64,
     is_over: bool,
@@ -102,7 +102,7 @@ struct Call {
 }
 
 #[derive(Clone)]
-struct Micro {
+struct GeneratedMicro {
     key: i64,
     /// `None` for a read.
     write: Option<i64>,
@@ -111,12 +111,12 @@ struct Micro {
 
 /// The writes to each key, with their times.
 #[derive(Default)]
-struct Store {
+struct VersionStore {
     keys: BTreeMap<i64, Vec<(u64, i64)>>,
     now: u64,
 }
 
-impl Store {
+impl VersionStore {
     fn read(&self, object: Object, key: i64, until: u64, own: &[i64]) -> Value {
         let written = self.keys.get(&key).into_iter().flatten();
         let before = written.filter(|(at, _)| *at <= until).map(|(_, it)| *it);
@@ -137,12 +137,12 @@ impl Store {
     }
 }
 
-impl<'a> Cluster<'a> {
+impl<'a> TxnSim<'a> {
     fn new(shape: &'a Shape) -> Self {
         let clients = shape.processes.max(1);
-        Cluster {
+        TxnSim {
             shape,
-            store: Store::default(),
+            store: VersionStore::default(),
             clients: vec![None; clients as usize],
             late: Vec::new(),
             keys: (0..i64::from(shape.keys.max(1)))
@@ -170,7 +170,7 @@ impl<'a> Cluster<'a> {
             };
             self.record(at, kind, &call);
         } else {
-            self.go_on(&mut call);
+            self.advance(&mut call);
             self.clients[at] = Some(call);
         }
     }
@@ -181,17 +181,17 @@ impl<'a> Cluster<'a> {
             let place = choice as usize % self.late.len();
             let mut call = self.late.swap_remove(place);
             if !call.is_over {
-                self.go_on(&mut call);
+                self.advance(&mut call);
                 self.late.push(call);
             }
             return;
         }
-        let call = self.draw(choice);
+        let call = self.draw_txn(choice);
         self.record(at, Kind::Invoke, &call);
         self.clients[at] = Some(call);
     }
 
-    fn draw(&mut self, choice: u32) -> Call {
+    fn draw_txn(&mut self, choice: u32) -> GeneratedTxn {
         let length = 1 + choice % self.shape.length_max.max(1);
         // Each micro-operation uses a few bits of the choice.
         let mut rest = u64::from(choice / self.shape.length_max.max(1));
@@ -199,7 +199,7 @@ impl<'a> Cluster<'a> {
             rest = rest.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
             let drawn = (rest >> 33) as usize;
             let slot = drawn / 2 % self.keys.len();
-            let mut micro = Micro {
+            let mut micro = GeneratedMicro {
                 key: self.keys[slot].0,
                 write: None,
                 seen: Value::Null,
@@ -207,12 +207,12 @@ impl<'a> Cluster<'a> {
             if drawn.is_multiple_of(2) {
                 self.value_last += 1;
                 micro.write = Some(self.value_last);
-                self.wear(slot);
+                self.count_write(slot);
             }
             micro
         });
         let micros = micros.collect();
-        Call {
+        GeneratedTxn {
             micros,
             done: 0,
             began: self.store.now,
@@ -222,22 +222,22 @@ impl<'a> Cluster<'a> {
     }
 
     /// Counts a write, and replaces the key after the last one.
-    fn wear(&mut self, slot: usize) {
+    fn count_write(&mut self, slot: usize) {
         self.keys[slot].1 += 1;
         if self.keys[slot].1 >= self.shape.writes_per_key {
             self.keys[slot] = (self.keys[slot].0 + self.keys.len() as i64, 0);
         }
     }
 
-    fn go_on(&mut self, call: &mut Call) {
+    fn advance(&mut self, call: &mut GeneratedTxn) {
         match self.shape.isolation {
             Isolation::StrictSerializable => {
-                self.perform(call, self.store.now);
+                self.read_snapshot(call, self.store.now);
                 self.commit(call);
             }
             Isolation::Snapshot | Isolation::SnapshotUnchecked if call.done == 0 => {
                 call.began = self.store.now;
-                self.perform(call, call.began);
+                self.read_snapshot(call, call.began);
             }
             Isolation::Snapshot => {
                 let mut written = call.micros.iter().filter(|micro| micro.write.is_some());
@@ -253,9 +253,9 @@ impl<'a> Cluster<'a> {
     }
 
     /// Reads a snapshot, plus the transaction's own writes.
-    fn perform(&self, call: &mut Call, until: u64) {
+    fn read_snapshot(&self, call: &mut GeneratedTxn, until: u64) {
         for at in 0..call.micros.len() {
-            let Micro { key, write, .. } = call.micros[at];
+            let GeneratedMicro { key, write, .. } = call.micros[at];
             let before = call.micros[..at].iter().filter(|micro| micro.key == key);
             let own: Vec<i64> = before.filter_map(|micro| micro.write).collect();
             if write.is_none() {
@@ -265,7 +265,7 @@ impl<'a> Cluster<'a> {
         call.done = call.micros.len();
     }
 
-    fn commit(&mut self, call: &mut Call) {
+    fn commit(&mut self, call: &mut GeneratedTxn) {
         self.store.now += 1;
         for micro in &call.micros {
             if let Some(value) = micro.write {
@@ -275,13 +275,13 @@ impl<'a> Cluster<'a> {
         call.is_over = true;
     }
 
-    fn perform_next(&mut self, call: &mut Call) {
+    fn perform_next(&mut self, call: &mut GeneratedTxn) {
         let micro = &mut call.micros[call.done];
         self.store.now += 1;
         match micro.write {
             Some(value) => self.store.write(micro.key, value),
             None => {
-                let Store { now, .. } = self.store;
+                let VersionStore { now, .. } = self.store;
                 micro.seen = self.store.read(self.shape.object, micro.key, now, &[]);
             }
         }
@@ -289,12 +289,12 @@ impl<'a> Cluster<'a> {
         call.is_over = call.done == call.micros.len();
     }
 
-    fn record(&mut self, at: usize, kind: Kind, call: &Call) {
+    fn record(&mut self, at: usize, kind: Kind, call: &GeneratedTxn) {
         let word = match self.shape.object {
             Object::Lists => "append",
             Object::Registers => "w",
         };
-        let told = |micro: &Micro| {
+        let to_value = |micro: &GeneratedMicro| {
             let (f, value) = match (micro.write, kind) {
                 (Some(value), _) => (word, value.into()),
                 (None, Kind::Ok) => ("r", micro.seen.clone()),
@@ -302,7 +302,7 @@ impl<'a> Cluster<'a> {
             };
             Value::List(vec![f.into(), micro.key.into(), value])
         };
-        let micros = Value::List(call.micros.iter().map(told).collect());
+        let micros = Value::List(call.micros.iter().map(to_value).collect());
         self.log.record(at, kind, "txn", None, micros);
     }
 }

@@ -12,7 +12,7 @@ impl Atom {
     /// Nil.
     pub const NIL: Atom = Atom(0);
 
-    /// `None` for a number that is too large, which needs a position in [`Atoms`].
+    /// `None` for a number that is too large, which needs a position in [`AtomTable`].
     #[inline]
     pub(crate) fn of_int(number: i64) -> Option<Atom> {
         let shifted = number << 1;
@@ -36,22 +36,22 @@ impl Atom {
 
 /// The values that are represented by their position.
 #[derive(Clone, Debug)]
-pub(super) struct Atoms {
+pub(super) struct AtomTable {
     values: Vec<Value>,
     places: FxHashMap<Value, u64>,
 }
 
-impl Default for Atoms {
+impl Default for AtomTable {
     fn default() -> Self {
-        Atoms {
+        AtomTable {
             values: vec![Value::Null],
             places: FxHashMap::from_iter([(Value::Null, 0)]),
         }
     }
 }
 
-impl Atoms {
-    pub(super) fn of(&mut self, value: &Value) -> Atom {
+impl AtomTable {
+    pub(super) fn intern(&mut self, value: &Value) -> Atom {
         if let Value::Int(number) = value
             && let Some(atom) = Atom::of_int(*number)
         {
@@ -84,8 +84,8 @@ mod tests {
     proptest! {
         #[test]
         fn an_atom_stands_for_one_value(one in any_value(), other in any_value()) {
-            let mut atoms = Atoms::default();
-            let (first, second) = (atoms.of(&one), atoms.of(&other));
+            let mut atoms = AtomTable::default();
+            let (first, second) = (atoms.intern(&one), atoms.intern(&other));
             prop_assert_eq!(first == second, one == other);
             prop_assert_eq!((atoms.value(first), atoms.value(second)), (one, other));
         }
@@ -93,7 +93,7 @@ mod tests {
 
     #[test]
     fn large_numbers_are_values_too() {
-        let mut atoms = Atoms::default();
+        let mut atoms = AtomTable::default();
         for number in [
             i64::MIN,
             i64::MIN / 2,
@@ -104,9 +104,9 @@ mod tests {
             i64::MAX / 2 + 1,
             i64::MAX,
         ] {
-            let atom = atoms.of(&number.into());
+            let atom = atoms.intern(&number.into());
             assert_eq!(atoms.value(atom), Value::Int(number));
         }
-        assert_eq!(atoms.of(&Value::Null), Atom::NIL);
+        assert_eq!(atoms.intern(&Value::Null), Atom::NIL);
     }
 }

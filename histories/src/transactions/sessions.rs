@@ -1,11 +1,11 @@
 //! Transactions whose order is known only within a session.
 //!
-//! Their events have no real times, so the history has [`Order::Sessions`]. In such formats, every
+//! Their events have no real times, so the history has [`Order::SessionBuilder`]. In such formats, every
 //! key begins with version 0. A read of 0 found the initial value, unless a transaction wrote 0.
 
 use super::atoms::Atom;
-use super::collecting::Collecting;
-use super::{Fate, Holds, Micro, TXN, Tag, Transactions};
+use super::builder::TxnBuilder;
+use super::{KeyType, Micro, MicroTag, TXN, Transactions, TxnOutcome};
 use crate::{Event, Header, Kind, Order, Process, Value};
 
 /// The header for such a history.
@@ -17,8 +17,8 @@ pub(crate) fn header() -> Header {
 }
 
 /// Collects transactions in the order of each session.
-pub(crate) struct Sessions {
-    collecting: Collecting,
+pub(crate) struct SessionBuilder {
+    builder: TxnBuilder,
     count: u32,
     is_aborted: bool,
     /// Places where an interrupted transaction continues.
@@ -28,12 +28,12 @@ pub(crate) struct Sessions {
     has_written_0: Vec<u32>,
 }
 
-impl Sessions {
+impl SessionBuilder {
     pub(crate) fn new() -> Self {
-        let mut collecting = Collecting::new(&header());
-        Sessions {
-            version_0: collecting.atom(&Value::Int(0)),
-            collecting,
+        let mut builder = TxnBuilder::new(&header());
+        SessionBuilder {
+            version_0: builder.atom(&Value::Int(0)),
+            builder,
             count: 0,
             is_aborted: false,
             resumed: Vec::new(),
@@ -44,9 +44,9 @@ impl Sessions {
     /// Begins the next transaction of a session. Later reads and writes belong to it.
     pub(crate) fn begin(&mut self, session: u64, is_committed: bool) -> u32 {
         let index = 2 * u64::from(self.count);
-        let txn = self.collecting.begin(session, index);
+        let txn = self.builder.begin(session, index);
         let kind = if is_committed { Kind::Ok } else { Kind::Fail };
-        self.collecting.end(txn, kind, index + 1);
+        self.builder.end(txn, kind, index + 1);
         self.is_aborted = !is_committed;
         self.count += 1;
         txn
@@ -55,47 +55,47 @@ impl Sessions {
     /// Continues an earlier transaction, which must be committed and not empty.
     pub(crate) fn resume(&mut self, txn: u32) {
         self.is_aborted = false;
-        let place = self.collecting.all.micros.len() as u32;
+        let place = self.builder.all.micros.len() as u32;
         self.resumed.push((place, txn));
     }
 
     pub(crate) fn atom(&mut self, value: &Value) -> Atom {
-        self.collecting.atom(value)
+        self.builder.atom(value)
     }
 
     #[inline]
-    pub(crate) fn reads(&mut self, key: Atom, seen: Atom) {
-        let key = self.collecting.key(key);
-        let place = self.collecting.reads(key);
+    pub(crate) fn add_read(&mut self, key: Atom, seen: Atom) {
+        let key = self.builder.intern_key(key);
+        let place = self.builder.add_read(key);
         // The reads of an aborted transaction prove nothing.
         if !self.is_aborted {
-            self.collecting.saw_value(place, seen);
+            self.builder.saw_value(place, seen);
         }
     }
 
     #[inline]
-    pub(crate) fn writes(&mut self, key: Atom, value: Atom) {
-        let key = self.collecting.key(key);
+    pub(crate) fn add_write(&mut self, key: Atom, value: Atom) {
+        let key = self.builder.intern_key(key);
         if value == self.version_0 && !self.is_aborted {
             self.has_written_0.push(key);
         }
-        let written = self.collecting.writes(key, value, Holds::Register);
+        let written = self.builder.add_write(key, value, KeyType::Register);
         written.expect("every key is a register");
     }
 
     pub(crate) fn finish(mut self) -> Transactions {
-        let all = self.collecting.finish();
+        let all = self.builder.finish();
         let mut all = all.expect("what can be wrong is so of lists");
         if !self.resumed.is_empty() {
-            join(&mut all, &self.resumed);
+            join_parts(&mut all, &self.resumed);
         }
         self.has_written_0.sort_unstable();
         for micro in &mut all.micros {
-            let is_first = micro.tag == Tag::SawValue
+            let is_first = micro.tag == MicroTag::SawValue
                 && micro.value == self.version_0
                 && self.has_written_0.binary_search(&micro.key).is_err();
             if is_first {
-                (micro.tag, micro.value) = (Tag::SawNothing, Atom::NIL);
+                (micro.tag, micro.value) = (MicroTag::SawNothing, Atom::NIL);
             }
         }
         all
@@ -103,7 +103,7 @@ impl Sessions {
 }
 
 /// Joins the parts of each transaction.
-fn join(all: &mut Transactions, resumed: &[(u32, u32)]) {
+fn join_parts(all: &mut Transactions, resumed: &[(u32, u32)]) {
     let begun = (0..).zip(&all.txns).map(|(txn, it)| (it.first, txn));
     let mut parts: Vec<(u32, u32)> = begun.chain(resumed.iter().copied()).collect();
     parts.sort_unstable();
@@ -128,9 +128,9 @@ fn join(all: &mut Transactions, resumed: &[(u32, u32)]) {
 pub(crate) fn events(all: &Transactions) -> impl Iterator<Item = Event> {
     let ends = (0..).zip(&all.txns).flat_map(|(number, txn)| {
         let completed = match txn.fate {
-            Fate::Committed => Kind::Ok,
-            Fate::Aborted => Kind::Fail,
-            Fate::Open => Kind::Info,
+            TxnOutcome::Committed => Kind::Ok,
+            TxnOutcome::Aborted => Kind::Fail,
+            TxnOutcome::Open => Kind::Info,
         };
         let invoked = (txn.invoked, Kind::Invoke);
         [invoked, (txn.invoked + 1, completed)].map(|(index, kind)| (number, index, kind))

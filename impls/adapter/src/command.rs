@@ -10,20 +10,20 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use crate::files::noted;
-use crate::group::apart;
-use crate::last_words::{last_words, lines_from};
+use crate::fd_exhaustion::track_fds;
+use crate::log_tail::{lines_from, log_tail};
+use crate::process_group::new_process_group;
 use crate::system::CommandLine;
 
 /// The time limit of a command.
 pub const LIMIT: Duration = Duration::from_secs(60);
 
 /// The number of last lines that are kept, and their maximum length.
-const LAST: (usize, usize) = (3, 200);
+const TAIL_MAX: (usize, usize) = (3, 200);
 
 /// The result of a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Done {
+pub struct CommandResult {
     /// The command line.
     pub command: String,
     /// Whether it exited with 0.
@@ -34,7 +34,7 @@ pub struct Done {
     pub last: Vec<String>,
 }
 
-impl fmt::Display for Done {
+impl fmt::Display for CommandResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "`{}` {}", self.command, self.ended)?;
         match self.last.is_empty() {
@@ -45,33 +45,33 @@ impl fmt::Display for Done {
 }
 
 /// Runs a command in `folder`, and appends its output to the file `output`.
-pub async fn run(line: &CommandLine, folder: &Path, output: &Path) -> Done {
-    let ended = noted(run_it(line, folder, output).await);
-    let (is_well, said, from) = match ended {
-        Ok((Some(status), from)) => (status.success(), in_words(status), from),
+pub async fn run(line: &CommandLine, folder: &Path, output: &Path) -> CommandResult {
+    let ended = track_fds(spawn_and_wait(line, folder, output).await);
+    let (is_well, summary, from) = match ended {
+        Ok((Some(status), from)) => (status.success(), describe_exit(status), from),
         Ok((None, from)) => (false, format!("did not finish within {LIMIT:?}"), from),
         Err(error) => (false, format!("cannot be run: {error}"), u64::MAX),
     };
-    Done {
-        command: shown(line),
+    CommandResult {
+        command: display_line(line),
         is_well,
-        ended: said,
-        last: last_words(lines_from(output, from), LAST.0)
+        ended: summary,
+        last: log_tail(lines_from(output, from), TAIL_MAX.0)
             .iter()
-            .map(|line| cut(line.trim()))
+            .map(|line| truncate(line.trim()))
             .collect(),
     }
 }
 
 /// How the command ended, if it did in time, and where its output begins in the file.
-async fn run_it(
+async fn spawn_and_wait(
     line: &CommandLine,
     folder: &Path,
     output: &Path,
 ) -> io::Result<(Option<ExitStatus>, u64)> {
     let log = OpenOptions::new().create(true).append(true).open(output)?;
     let from = log.metadata()?.len();
-    let mut command = prepare(line, folder);
+    let mut command = new_command(line, folder);
     command.stdin(Stdio::null()).stdout(log.try_clone()?);
     let mut child = command.stderr(log).spawn()?;
     match timeout(LIMIT, child.wait()).await {
@@ -81,44 +81,47 @@ async fn run_it(
 }
 
 /// A command that runs in `folder`, and is killed when its handle is dropped.
-pub(crate) fn prepare(line: &CommandLine, folder: &Path) -> tokio::process::Command {
+pub(crate) fn new_command(line: &CommandLine, folder: &Path) -> tokio::process::Command {
     let mut command = tokio::process::Command::new(&line.program);
     command.args(&line.arguments).envs(&line.environment);
     command.current_dir(folder).kill_on_drop(true);
     // Ctrl-C must only reach the harness, which heals first.
-    apart(command.as_std_mut());
+    new_process_group(command.as_std_mut());
     command
 }
 
-fn in_words(status: ExitStatus) -> String {
+fn describe_exit(status: ExitStatus) -> String {
     match status.code() {
         Some(code) => format!("exited with {code}"),
         None => format!("ended with {status}"),
     }
 }
 
-fn shown(line: &CommandLine) -> String {
+fn display_line(line: &CommandLine) -> String {
     let program = line.program.file_name().unwrap_or(line.program.as_os_str());
     let mut text = program.to_string_lossy().into_owned();
     for argument in &line.arguments {
         text += " ";
         text += argument;
     }
-    cut(&text)
+    truncate(&text)
 }
 
-fn cut(text: &str) -> String {
-    match text.char_indices().nth(LAST.1) {
+fn truncate(text: &str) -> String {
+    match text.char_indices().nth(TAIL_MAX.1) {
         Some((at, _)) => format!("{}…", &text[..at]),
         None => text.to_owned(),
     }
 }
 
+#[doc(hidden)] // former names
+pub use self::CommandResult as Done;
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    async fn done(script: &str) -> Done {
+    async fn done(script: &str) -> CommandResult {
         let folder = tempfile::tempdir().unwrap();
         let line = CommandLine {
             program: "/bin/sh".into(),

@@ -21,7 +21,7 @@ pub struct Contract {
     /// The number of nodes that can be down forever while the others serve.
     pub serves_without: Extent,
     /// The maximum error of a node's clock; any if not given.
-    #[serde(deserialize_with = "some_span")]
+    #[serde(deserialize_with = "nonzero_span")]
     pub clocks_within: Option<Duration>,
 }
 
@@ -67,7 +67,7 @@ impl<'de> Deserialize<'de> for Extent {
     }
 }
 
-fn some_span<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Duration>, D::Error> {
+fn nonzero_span<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Duration>, D::Error> {
     match span::deserialize(deserializer)? {
         Duration::ZERO => Err(de::Error::custom(
             "expected at least 1ms; for clocks that must be exact, use stands = { clock = \"none\" }",
@@ -80,8 +80,8 @@ fn some_span<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Durati
 fn by_fault<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<BTreeMap<String, Extent>, D::Error> {
-    struct Table;
-    impl<'de> Visitor<'de> for Table {
+    struct ExtentsVisitor;
+    impl<'de> Visitor<'de> for ExtentsVisitor {
         type Value = BTreeMap<String, Extent>;
 
         fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -92,7 +92,7 @@ fn by_fault<'de, D: Deserializer<'de>>(
             BTreeMap::deserialize(MapAccessDeserializer::new(faults))
         }
     }
-    deserializer.deserialize_any(Table)
+    deserializer.deserialize_any(ExtentsVisitor)
 }
 
 #[cfg(test)]

@@ -29,22 +29,22 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 use tribunal_histories::Value;
 
-use crate::files::noted;
-use crate::last_words::{cause_in, last_words, lines_from};
-use crate::system::{Client, CommandLine, Completion, Invocation, NodeNumber, Pending};
+use crate::fd_exhaustion::track_fds;
+use crate::log_tail::{cause_in, lines_from, log_tail};
+use crate::system::{BoxFuture, Client, CommandLine, Completion, Invocation, NodeNumber};
 
 const VERSION: u32 = 1;
 
 /// Operations that have an argument and still return data.
 const TOLD: [&str; 6] = ["read", "txn", "scan", "send", "poll", "echo"];
 
-const HELLO_LIMIT: Duration = Duration::from_secs(15);
+const HELLO_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The minimum time between restarts of a driver that keeps exiting.
 const RESTART_AFTER: Duration = Duration::from_millis(250);
 
 /// Give up after so many exits without a single successful operation.
-const HOPELESS: usize = 4;
+const EXITS_MAX: usize = 4;
 
 const LINE_BYTES_MAX: u64 = 64 << 20;
 
@@ -55,29 +55,29 @@ pub struct Driver {
     folder: PathBuf,
     log: PathBuf,
     nodes: BTreeMap<String, String>,
-    slots: Vec<tokio::sync::Mutex<Slot>>,
+    slots: Vec<tokio::sync::Mutex<DriverSlot>>,
     next_client: AtomicU64,
     next_id: AtomicU64,
-    troubles: Arc<Mutex<Troubles>>,
+    exits: Arc<Mutex<ExitLog>>,
 }
 
 #[derive(Debug, Default)]
-struct Slot {
-    session: Option<Arc<Session>>,
+struct DriverSlot {
+    session: Option<Arc<DriverProcess>>,
     started: Option<Instant>,
 }
 
 #[derive(Debug, Default)]
-struct Troubles {
+struct ExitLog {
     /// Whether any operation was ever performed.
-    served: bool,
+    has_served: bool,
     count: usize,
     first: String,
 }
 
 #[derive(Serialize)]
 #[serde(tag = "type", rename_all = "lowercase")]
-enum Said<'a> {
+enum DriverRequest<'a> {
     Hello {
         version: u32,
         nodes: &'a BTreeMap<String, String>,
@@ -106,7 +106,7 @@ fn is_null(value: &&Value) -> bool {
 }
 
 #[derive(Deserialize)]
-struct Answer {
+struct DriverReply {
     #[serde(rename = "type")]
     kind: String,
     client: Option<u64>,
@@ -119,27 +119,27 @@ struct Answer {
 
 /// The request that a line of a driver answers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-enum Asked {
+enum RequestKey {
     Hello,
     Open(u64),
     Invoke(u64),
 }
 
 /// The result of a request; an error if the driver is gone.
-type Outcome = Result<Completion, String>;
+type DriverResult = Result<Completion, String>;
 
 /// A running driver.
 #[derive(Debug)]
-struct Session {
+struct DriverProcess {
     lines: mpsc::UnboundedSender<String>,
-    waiting: Arc<Mutex<Waiting>>,
+    waiting: Arc<Mutex<OpenRequests>>,
     /// The reader and the writer; dropping them ends the driver.
     _tasks: JoinSet<()>,
 }
 
 #[derive(Debug, Default)]
-struct Waiting {
-    asked: HashMap<Asked, oneshot::Sender<Outcome>>,
+struct OpenRequests {
+    senders: HashMap<RequestKey, oneshot::Sender<DriverResult>>,
     /// Why there will be no more answers.
     ended: Option<String>,
 }
@@ -162,7 +162,7 @@ impl Driver {
             slots: (0..processes).map(|_| Default::default()).collect(),
             next_client: AtomicU64::new(1),
             next_id: AtomicU64::new(1),
-            troubles: Arc::default(),
+            exits: Arc::default(),
         }
     }
 
@@ -174,7 +174,7 @@ impl Driver {
 
     /// Returns how often drivers were restarted, and the first reason.
     pub fn troubles(&self) -> Option<String> {
-        let troubles = lock(&self.troubles);
+        let troubles = lock(&self.exits);
         match troubles.count {
             0 => None,
             1 => Some(format!("the driver was restarted: it {}", troubles.first)),
@@ -185,16 +185,16 @@ impl Driver {
         }
     }
 
-    /// Like [`Driver::troubles`], if the driver keeps failing and never performed an operation.
+    /// Like [`Driver::exits`], if the driver keeps failing and never performed an operation.
     pub fn gives_up(&self) -> Option<String> {
-        let is_hopeless = |troubles: &Troubles| !troubles.served && troubles.count >= HOPELESS;
-        let hopeless = is_hopeless(&lock(&self.troubles));
+        let is_hopeless = |troubles: &ExitLog| !troubles.has_served && troubles.count >= EXITS_MAX;
+        let hopeless = is_hopeless(&lock(&self.exits));
         hopeless.then(|| self.troubles())?
     }
 
     /// The driver with this number, started if necessary.
-    async fn session(&self, place: usize) -> Result<Arc<Session>, String> {
-        let mut slot = self.slots[place].lock().await;
+    async fn session(&self, index: usize) -> Result<Arc<DriverProcess>, String> {
+        let mut slot = self.slots[index].lock().await;
         if let Some(session) = &slot.session
             && lock(&session.waiting).ended.is_none()
         {
@@ -204,19 +204,19 @@ impl Driver {
             sleep_until(started + RESTART_AFTER).await;
         }
         slot.started = Some(Instant::now());
-        let session = noted(self.start()).map_err(|error| {
+        let session = track_fds(self.start()).map_err(|error| {
             let program = self.command.program.display();
             format!("the driver {program} cannot be started: {error}")
         })?;
-        let hello = Said::Hello {
+        let hello = DriverRequest::Hello {
             version: VERSION,
             nodes: &self.nodes,
         };
-        match timeout(HELLO_LIMIT, session.ask(Asked::Hello, &hello)).await {
+        match timeout(HELLO_TIMEOUT, session.request(RequestKey::Hello, &hello)).await {
             Ok(answer) => answer?,
             Err(_) => {
                 return Err(format!(
-                    "the driver did not answer `hello` within {HELLO_LIMIT:?}; does it flush its output?"
+                    "the driver did not answer `hello` within {HELLO_TIMEOUT:?}; does it flush its output?"
                 ));
             }
         };
@@ -225,29 +225,29 @@ impl Driver {
         Ok(session)
     }
 
-    fn start(&self) -> io::Result<Session> {
+    fn start(&self) -> io::Result<DriverProcess> {
         let log = OpenOptions::new()
             .create(true)
             .append(true)
             .open(&self.log)?;
         let from = log.metadata()?.len();
-        let mut command = crate::command::prepare(&self.command, &self.folder);
+        let mut command = crate::command::new_command(&self.command, &self.folder);
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command.stderr(log).spawn()?;
         let streams = child.stdin.take().zip(child.stdout.take());
         let (input, output) = streams.expect("both are piped");
         let (lines, to_write) = mpsc::unbounded_channel();
-        let waiting = Arc::<Mutex<Waiting>>::default();
+        let waiting = Arc::<Mutex<OpenRequests>>::default();
         let mut tasks = JoinSet::new();
-        let writing: Pending<'static, ()> = Box::pin(write(input, to_write));
+        let writing: BoxFuture<'static, ()> = Box::pin(write_lines(input, to_write));
         tasks.spawn(writing);
-        let (shared, troubles) = (Arc::clone(&waiting), Arc::clone(&self.troubles));
+        let (shared, troubles) = (Arc::clone(&waiting), Arc::clone(&self.exits));
         let log = self.log.clone();
-        let reading: Pending<'static, ()> = Box::pin(async move {
-            let why = read(output, &shared).await;
+        let reading: BoxFuture<'static, ()> = Box::pin(async move {
+            let why = read_replies(output, &shared).await;
             let why = match why {
                 Some(wrong) => wrong,
-                None => ended(child, &log, from).await,
+                None => describe_exit(child, &log, from).await,
             };
             let mut troubles = lock(&troubles);
             troubles.count += 1;
@@ -255,10 +255,10 @@ impl Driver {
                 troubles.first.clone_from(&why);
             }
             drop(troubles);
-            lock(&shared).end(&format!("the driver {why}"));
+            lock(&shared).fail_all(&format!("the driver {why}"));
         });
         tasks.spawn(reading);
-        Ok(Session {
+        Ok(DriverProcess {
             lines,
             waiting,
             _tasks: tasks,
@@ -266,7 +266,7 @@ impl Driver {
     }
 }
 
-async fn write(mut input: ChildStdin, mut lines: mpsc::UnboundedReceiver<String>) {
+async fn write_lines(mut input: ChildStdin, mut lines: mpsc::UnboundedReceiver<String>) {
     while let Some(line) = lines.recv().await {
         // A driver that does not read has exited, or its operations will time out.
         if input.write_all(line.as_bytes()).await.is_err() {
@@ -277,7 +277,7 @@ async fn write(mut input: ChildStdin, mut lines: mpsc::UnboundedReceiver<String>
 
 /// Delivers answers until the driver exits or breaks the protocol. Returns the reason as the end of
 /// a sentence that begins with `the driver`.
-async fn read(output: ChildStdout, waiting: &Mutex<Waiting>) -> Option<String> {
+async fn read_replies(output: ChildStdout, waiting: &Mutex<OpenRequests>) -> Option<String> {
     let mut output = BufReader::new(output);
     let mut line = Vec::new();
     loop {
@@ -293,31 +293,31 @@ async fn read(output: ChildStdout, waiting: &Mutex<Waiting>) -> Option<String> {
         if line.trim_ascii().is_empty() {
             continue;
         }
-        if let Err(wrong) = understand(&line, waiting) {
+        if let Err(wrong) = handle_reply(&line, waiting) {
             return Some(wrong);
         }
     }
 }
 
-fn understand(line: &[u8], waiting: &Mutex<Waiting>) -> Result<(), String> {
+fn handle_reply(line: &[u8], waiting: &Mutex<OpenRequests>) -> Result<(), String> {
     let shown = || {
         let text = String::from_utf8_lossy(line.trim_ascii());
         text.chars().take(200).collect::<String>()
     };
     let wrote = |problem: &str| format!("wrote `{}`, {problem}", shown());
-    let answer: Answer = serde_json::from_slice(line).map_err(|error| {
+    let answer: DriverReply = serde_json::from_slice(line).map_err(|error| {
         wrote(&format!(
             "which is not an answer in JSON ({error}); write log messages to stderr"
         ))
     })?;
     let require =
         |field: Option<u64>, name| field.ok_or_else(|| wrote(&format!("which lacks `{name}`")));
-    let of_client = || require(answer.client, "client").map(Asked::Open);
-    let of_id = || require(answer.id, "id").map(Asked::Invoke);
+    let of_client = || require(answer.client, "client").map(RequestKey::Open);
+    let of_id = || require(answer.id, "id").map(RequestKey::Invoke);
     let error = || answer.error.clone();
-    let (asked, completion) = match answer.kind.as_str() {
+    let (key, completion) = match answer.kind.as_str() {
         "hello_ok" => match answer.version {
-            Some(VERSION) => (Asked::Hello, Completion::Ok(Value::Null)),
+            Some(VERSION) => (RequestKey::Hello, Completion::Ok(Value::Null)),
             other => {
                 return Err(format!(
                     "speaks version {} of the protocol, not {VERSION}",
@@ -345,16 +345,16 @@ fn understand(line: &[u8], waiting: &Mutex<Waiting>) -> Result<(), String> {
             ));
         }
     };
-    let waits = lock(waiting).asked.remove(&asked);
-    let waits =
-        waits.ok_or_else(|| wrote("which answers no open request, or answers one twice"))?;
+    let sender = lock(waiting).senders.remove(&key);
+    let sender =
+        sender.ok_or_else(|| wrote("which answers no open request, or answers one twice"))?;
     // The client may have given up.
-    let _ = waits.send(Ok(completion));
+    let _ = sender.send(Ok(completion));
     Ok(())
 }
 
 /// How a driver ended, and why according to its log.
-async fn ended(mut child: Child, log: &Path, from: u64) -> String {
+async fn describe_exit(mut child: Child, log: &Path, from: u64) -> String {
     // A driver that closed its output is useless even if it is still running.
     let _ = child.start_kill();
     let how = match child.wait().await {
@@ -365,38 +365,38 @@ async fn ended(mut child: Child, log: &Path, from: u64) -> String {
         Err(error) => format!("ended: {error}"),
     };
     let lines = lines_from(log, from);
-    match cause_in(&lines).or_else(|| last_words(lines, 1).pop()) {
+    match cause_in(&lines).or_else(|| log_tail(lines, 1).pop()) {
         Some(why) => format!("{how}: {why} (its log is {})", log.display()),
         None => format!("{how} and wrote nothing to its log {}", log.display()),
     }
 }
 
-impl Waiting {
-    fn end(&mut self, why: &str) {
+impl OpenRequests {
+    fn fail_all(&mut self, why: &str) {
         self.ended = Some(why.to_owned());
-        for (_, waits) in self.asked.drain() {
-            let _ = waits.send(Err(why.to_owned()));
+        for (_, sender) in self.senders.drain() {
+            let _ = sender.send(Err(why.to_owned()));
         }
     }
 }
 
-impl Session {
-    async fn ask(&self, asked: Asked, said: &Said<'_>) -> Outcome {
+impl DriverProcess {
+    async fn request(&self, key: RequestKey, request: &DriverRequest<'_>) -> DriverResult {
         let (answer, answered) = oneshot::channel();
         {
             let mut waiting = lock(&self.waiting);
             if let Some(why) = &waiting.ended {
                 return Err(why.clone());
             }
-            waiting.asked.insert(asked, answer);
+            waiting.senders.insert(key, answer);
         }
-        self.say(said);
+        self.send(request);
         let gone = |_| Err("the driver has exited".to_owned());
         answered.await.unwrap_or_else(gone)
     }
 
-    fn say(&self, said: &Said<'_>) {
-        let line = serde_json::to_string(said).unwrap_or_default();
+    fn send(&self, request: &DriverRequest<'_>) {
+        let line = serde_json::to_string(request).unwrap_or_default();
         // If the driver has exited, the reader reports it.
         let _ = self.lines.send(line + "\n");
     }
@@ -408,18 +408,18 @@ pub struct DriverClient {
     node: NodeNumber,
     address: String,
     timeout: Duration,
-    open: Option<Open>,
+    open: Option<OpenClient>,
 }
 
-struct Open {
-    session: Arc<Session>,
+struct OpenClient {
+    session: Arc<DriverProcess>,
     client: u64,
 }
 
-impl Drop for Open {
+impl Drop for OpenClient {
     fn drop(&mut self) {
         let client = self.client;
-        self.session.say(&Said::Close { client });
+        self.session.send(&DriverRequest::Close { client });
     }
 }
 
@@ -439,24 +439,24 @@ impl DriverClient {
         }
     }
 
-    async fn open(&self) -> Result<Open, String> {
+    async fn open(&self) -> Result<OpenClient, String> {
         let client = self.driver.next_client.fetch_add(1, Ordering::Relaxed);
-        let place = client as usize % self.driver.slots.len();
-        let session = self.driver.session(place).await?;
-        let said = Said::Open {
+        let index = client as usize % self.driver.slots.len();
+        let session = self.driver.session(index).await?;
+        let request = DriverRequest::Open {
             client,
             node: &format!("n{}", self.node),
             address: &self.address,
         };
-        match session.ask(Asked::Open(client), &said).await? {
+        match session.request(RequestKey::Open(client), &request).await? {
             Completion::Fail(why) => Err(why),
-            _ => Ok(Open { session, client }),
+            _ => Ok(OpenClient { session, client }),
         }
     }
 
     async fn perform(&mut self, invocation: &Invocation) -> Completion {
         let deadline = Instant::now() + self.timeout;
-        let Open { session, client } = match &self.open {
+        let OpenClient { session, client } = match &self.open {
             Some(open) => open,
             // Before `open` succeeds, the operation has not been sent.
             None => match tokio::time::timeout_at(deadline, self.open()).await {
@@ -469,19 +469,19 @@ impl DriverClient {
             },
         };
         let id = self.driver.next_id.fetch_add(1, Ordering::Relaxed);
-        let said = Said::Invoke {
+        let request = DriverRequest::Invoke {
             client: *client,
             id,
             f: &invocation.f,
             key: &invocation.key,
             value: &invocation.value,
         };
-        let asked = session.ask(Asked::Invoke(id), &said);
+        let reply = session.request(RequestKey::Invoke(id), &request);
         // A write's value is its argument, whatever the server returned.
         let asks = invocation.value == Value::Null || TOLD.contains(&&*invocation.f);
-        match tokio::time::timeout_at(deadline, asked).await {
+        match tokio::time::timeout_at(deadline, reply).await {
             Ok(Ok(completion)) => {
-                lock(&self.driver.troubles).served = true;
+                lock(&self.driver.exits).has_served = true;
                 match completion {
                     Completion::Ok(_) if !asks => Completion::Ok(Value::Null),
                     completion => completion,
@@ -497,7 +497,7 @@ impl DriverClient {
 }
 
 impl Client for DriverClient {
-    fn invoke<'a>(&'a mut self, invocation: &'a Invocation) -> Pending<'a, Completion> {
+    fn invoke<'a>(&'a mut self, invocation: &'a Invocation) -> BoxFuture<'a, Completion> {
         Box::pin(self.perform(invocation))
     }
 

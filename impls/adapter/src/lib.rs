@@ -3,22 +3,22 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | [`system`] | the traits [`System`] and [`Client`], and their types |
+//! | [`system`] | the traits [`System`] and [`OpHandler`], and their types |
 //! | [`contract`] | the faults that a system promises to survive |
-//! | [`manifest`], [`says`] | reads and checks a `system.toml`; its fields |
+//! | [`manifest`], [`manifest_schema`] | reads and checks a `system.toml`; its fields |
 //! | [`settings`] | the settings of a manifest that users can choose |
 //! | [`template`] | texts with placeholders, such as `{address}` |
 //! | [`readiness`] | checks whether a node is ready, or leads |
-//! | [`foreign`] | implements the traits for the system of a manifest |
+//! | [`manifest_system`] | implements the traits for the system of a manifest |
 //! | [`command`] | runs commands that control a node |
 //! | [`driver`] | runs a driver: a client program that exchanges lines of JSON |
-//! | [`files`] | detects whether the harness ran out of open files |
-//! | [`last_words`] | the end of a log, including the line with the cause |
+//! | [`fd_exhaustion`] | detects whether the harness ran out of open files |
+//! | [`log_tail`] | the end of a log, including the line with the cause |
 //! | [`log_times`] | reads the time of a line of a log |
-//! | [`group`] | protects programs from Ctrl-C at the harness's terminal |
+//! | [`process_group`] | protects programs from Ctrl-C at the harness's terminal |
 //! | [`shipped`] | the manifests and drivers that are part of this program |
 //! | [`skeleton`] | the files that `tribunal adapter new` writes |
-//! | [`near`] | suggests a name for a misspelt one |
+//! | [`did_you_mean`] | suggests a name for a misspelt one |
 //! | [`quantity`] | parses a number with a unit |
 //! | [`span`] | parses and writes lengths of time |
 //! | [`toml_fields`] | reads TOML files into structs, with the position of errors |
@@ -28,17 +28,17 @@
 
 pub mod command;
 pub mod contract;
+pub mod did_you_mean;
 pub mod driver;
-pub mod files;
-pub mod foreign;
-pub mod group;
-pub mod last_words;
+pub mod fd_exhaustion;
+pub mod log_tail;
 pub mod log_times;
 pub mod manifest;
-pub mod near;
+pub mod manifest_schema;
+pub mod manifest_system;
+pub mod process_group;
 pub mod quantity;
 pub mod readiness;
-pub mod says;
 pub mod settings;
 pub mod shipped;
 pub mod skeleton;
@@ -49,6 +49,13 @@ pub mod toml_fields;
 mod unclosed;
 
 pub use contract::{Contract, Extent};
-pub use foreign::Foreign;
 pub use manifest::Manifest;
+pub use manifest_system::ManifestSystem;
 pub use system::*;
+
+#[doc(hidden)] // former names
+pub use self::{
+    ManifestSystem as Foreign, did_you_mean as near, fd_exhaustion as files,
+    log_tail as last_words, manifest_schema as says, manifest_system as foreign,
+    process_group as group,
+};

@@ -9,7 +9,7 @@
 //! | `I1220 08:12:13.123456`, `I261220 08:12:13.123456` | glog; CockroachDB |
 //! | `"ts":1766218333.123`, or in milliseconds, or as above | zap, in JSON |
 
-use tribunal_histories::moment;
+use tribunal_histories::datetime;
 
 /// Up to two words may come before the time, such as a level, a process or a thread.
 const WORDS_BEFORE: usize = 2;
@@ -23,8 +23,8 @@ const ZONE_MS: f64 = 900_000.0;
 
 /// The time of a line in milliseconds since 1970. The default zone is UTC, and a missing year is
 /// the one that brings the time closest to `near`.
-pub fn of(line: &str, near: f64) -> Option<f64> {
-    if let Some(at) = line.starts_with('{').then(|| of_json(line)).flatten() {
+pub fn parse_time(line: &str, near: f64) -> Option<f64> {
+    if let Some(at) = line.starts_with('{').then(|| from_json(line)).flatten() {
         return Some(at);
     }
     let words: Vec<&str> = line
@@ -32,15 +32,15 @@ pub fn of(line: &str, near: f64) -> Option<f64> {
         .take(WORDS_BEFORE + 4)
         .map(|word| word.trim_matches(['[', ']']))
         .collect();
-    (0..=WORDS_BEFORE).find_map(|from| of_words(words.get(from..)?, near))
+    (0..=WORDS_BEFORE).find_map(|from| from_words(words.get(from..)?, near))
 }
 
-fn of_json(line: &str) -> Option<f64> {
+fn from_json(line: &str) -> Option<f64> {
     let names = ["\"ts\":", "\"time\":", "\"timestamp\":"];
     let (_, value) = names.iter().find_map(|name| line.split_once(name))?;
     let value = value.trim_start();
     if let Some(text) = value.strip_prefix('"') {
-        return iso(text);
+        return from_iso(text);
     }
     let number: f64 = value.split([',', '}']).next()?.trim().parse().ok()?;
     // In seconds, this would be the year 5138.
@@ -48,11 +48,11 @@ fn of_json(line: &str) -> Option<f64> {
     Some(if is_seconds { number * 1e3 } else { number })
 }
 
-fn of_words(words: &[&str], near: f64) -> Option<f64> {
+fn from_words(words: &[&str], near: f64) -> Option<f64> {
     let month = |word: &str| MONTHS.iter().position(|name| *name == word);
     match words {
         [day, name, year, time, ..] if month(name).is_some() && !year.contains(':') => {
-            iso(&format!("{year}-{}-{day} {time}", month(name)? + 1))
+            from_iso(&format!("{year}-{}-{day} {time}", month(name)? + 1))
         }
         [name, day, time, ..] if month(name).is_some() => {
             in_some_year(&format!("{}-{day} {time}", month(name)? + 1), near)
@@ -60,7 +60,7 @@ fn of_words(words: &[&str], near: f64) -> Option<f64> {
         [date, time, ..] if date.starts_with(['I', 'W', 'E', 'F']) && date.is_ascii() => {
             match date.len() {
                 5 => in_some_year(&format!("{}-{} {time}", &date[1..3], &date[3..]), near),
-                7 => iso(&format!(
+                7 => from_iso(&format!(
                     "20{}-{}-{} {time}",
                     &date[1..3],
                     &date[3..5],
@@ -70,31 +70,36 @@ fn of_words(words: &[&str], near: f64) -> Option<f64> {
             }
         }
         [date, time, zone, ..] => {
-            iso(&format!("{} {time}{zone}", date.replace('/', "-"))).or_else(|| iso(date))
+            from_iso(&format!("{} {time}{zone}", date.replace('/', "-"))).or_else(|| from_iso(date))
         }
-        [date, time] => iso(&format!("{} {time}", date.replace('/', "-"))).or_else(|| iso(date)),
-        [date] => iso(date),
+        [date, time] => {
+            from_iso(&format!("{} {time}", date.replace('/', "-"))).or_else(|| from_iso(date))
+        }
+        [date] => from_iso(date),
         [] => None,
     }
 }
 
-fn iso(text: &str) -> Option<f64> {
-    moment::begins(text).map(|micros| micros as f64 / 1e3)
+fn from_iso(text: &str) -> Option<f64> {
+    datetime::parse_datetime(text).map(|micros| micros as f64 / 1e3)
 }
 
 fn in_some_year(text: &str, near: f64) -> Option<f64> {
     let year = 1970 + (near / 31_556_952_000.0) as i64;
-    let all = (year - 1..=year + 1).filter_map(|year| iso(&format!("{year}-{text}")));
+    let all = (year - 1..=year + 1).filter_map(|year| from_iso(&format!("{year}-{text}")));
     all.min_by(|one, other| (one - near).abs().total_cmp(&(other - near).abs()))
 }
 
 /// The offset of a node's clock from UTC, if its first line was written when the run `began`.
-pub fn ahead(first: f64, began: f64) -> f64 {
+pub fn utc_offset(first: f64, began: f64) -> f64 {
     let away = first - began;
     let zone = (away / ZONE_MS).round() * ZONE_MS;
     let fits = zone.abs() <= 56.0 * ZONE_MS && (away - zone).abs() < 60_000.0;
     if fits { zone } else { 0.0 }
 }
+
+#[doc(hidden)] // former names
+pub use self::{parse_time as of, utc_offset as ahead};
 
 #[cfg(test)]
 mod tests {
@@ -124,7 +129,7 @@ mod tests {
             ("I1220 08:12:13.123456   12 x.cc:1] up", 123.456),
             ("I261220 08:12:13.123456 12 x.go:1 up", 123.456),
         ] {
-            let at = of(line, second).unwrap_or_else(|| panic!("{line}"));
+            let at = parse_time(line, second).unwrap_or_else(|| panic!("{line}"));
             assert!((at - second - millis).abs() < 0.01, "{line}: {at}");
         }
         for line in [
@@ -135,24 +140,27 @@ mod tests {
             "{}",
             "I 1",
         ] {
-            assert_eq!(of(line, second), None, "{line}");
+            assert_eq!(parse_time(line, second), None, "{line}");
         }
     }
 
     #[test]
     fn a_year_that_is_not_told_is_the_nearest() {
-        let new_year = iso("2027-01-01 00:00:01").unwrap();
-        assert_eq!(of("Dec 31 23:59:59 x", new_year), Some(new_year - 2_000.0));
+        let new_year = from_iso("2027-01-01 00:00:01").unwrap();
         assert_eq!(
-            of("Jan  1 00:00:02 x", new_year - 5_000.0),
+            parse_time("Dec 31 23:59:59 x", new_year),
+            Some(new_year - 2_000.0)
+        );
+        assert_eq!(
+            parse_time("Jan  1 00:00:02 x", new_year - 5_000.0),
             Some(new_year + 1_000.0)
         );
     }
 
     #[test]
     fn a_zone_is_known_from_the_first_line() {
-        assert_eq!(ahead(3_600_000.0 + 1_500.0, 1_000.0), 3_600_000.0);
-        assert_eq!(ahead(1_500.0, 1_000.0), 0.0);
-        assert_eq!(ahead(400_000.0, 1_000.0), 0.0);
+        assert_eq!(utc_offset(3_600_000.0 + 1_500.0, 1_000.0), 3_600_000.0);
+        assert_eq!(utc_offset(1_500.0, 1_000.0), 0.0);
+        assert_eq!(utc_offset(400_000.0, 1_000.0), 0.0);
     }
 }

@@ -5,11 +5,11 @@
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
-use crate::says::Says;
-use crate::settings::{Settings, settle};
+use crate::manifest_schema::ManifestSchema;
+use crate::settings::{Settings, apply_settings};
 use crate::shipped::SYSTEMS;
 use crate::system::Capability;
-use crate::toml_fields::{self, Mistake, line_and_column};
+use crate::toml_fields::{self, TomlError, line_and_column};
 
 /// The name of the file in the folder of a system.
 pub const FILE: &str = "system.toml";
@@ -24,7 +24,7 @@ pub struct Manifest {
     /// Its folder.
     pub here: PathBuf,
     /// The fields of the file.
-    pub says: Says,
+    pub says: ManifestSchema,
 }
 
 impl Manifest {
@@ -72,7 +72,7 @@ impl Manifest {
     /// Describes a mistake in a top-level field or table that only the caller can recognise.
     pub fn mistake(&self, field: &str, what: impl Display) -> String {
         let text = std::fs::read_to_string(&self.path).unwrap_or_default();
-        let (line, column) = line_and_column(&text, place_of(&text, field).unwrap_or(0));
+        let (line, column) = line_and_column(&text, field_offset(&text, field).unwrap_or(0));
         format!("{}:{line}:{column}: {what}", self.path.display())
     }
 
@@ -92,7 +92,7 @@ impl Manifest {
         for pattern in named {
             let found = glob::glob(pattern).into_iter().flatten().flatten();
             let mut found: Vec<PathBuf> = found.collect();
-            found.sort_by_key(|folder| std::cmp::Reverse(version(folder)));
+            found.sort_by_key(|folder| std::cmp::Reverse(version_numbers(folder)));
             folders.extend(found);
         }
         let usual = std::env::var_os("PATH").unwrap_or_default();
@@ -111,13 +111,13 @@ impl Manifest {
             }),
         };
         found.ok_or_else(|| {
-            let mend = match needs {
+            let hint = match needs {
                 _ if name.contains('/') => "expected the path of a program".to_owned(),
                 "" => "install it, or correct its command".to_owned(),
                 needs => format!("install it: {needs}"),
             };
             format!(
-                "{}: the program `{name}` was not found; {mend}",
+                "{}: the program `{name}` was not found; {hint}",
                 self.path.display()
             )
         })
@@ -125,10 +125,10 @@ impl Manifest {
 }
 
 /// Parses a manifest, and checks that its parts fit together.
-fn read(text: &str, chosen: &Settings) -> Result<Says, Mistake> {
+fn read(text: &str, chosen: &Settings) -> Result<ManifestSchema, TomlError> {
     let mut fields = toml_fields::parse(text)?;
-    settle(&mut fields, chosen)?;
-    let mut says: Says = toml_fields::read_fields(fields)?;
+    apply_settings(&mut fields, chosen)?;
+    let mut says: ManifestSchema = toml_fields::read_fields(fields)?;
     let checked = match says.version {
         VERSION => says.check_operations().and_then(|()| says.check()),
         other => Err((
@@ -136,9 +136,9 @@ fn read(text: &str, chosen: &Settings) -> Result<Says, Mistake> {
             format!("expected version = {VERSION}, not {other}"),
         )),
     };
-    checked.map_err(|(field, what)| Mistake {
+    checked.map_err(|(field, what)| TomlError {
         what,
-        at: place_of(text, field),
+        at: field_offset(text, field),
     })?;
     let promised = says.client.promises();
     says.level = says.level.or(promised.map(str::to_owned));
@@ -146,7 +146,7 @@ fn read(text: &str, chosen: &Settings) -> Result<Says, Mistake> {
 }
 
 /// The position of a top-level field or table.
-fn place_of(text: &str, field: &str) -> Option<usize> {
+fn field_offset(text: &str, field: &str) -> Option<usize> {
     let mut at = 0;
     for line in text.split_inclusive('\n') {
         let name = line.trim_start_matches([' ', '\t', '[']);
@@ -160,7 +160,7 @@ fn place_of(text: &str, field: &str) -> Option<usize> {
 }
 
 /// The numbers in a path, for sorting by version.
-fn version(path: &Path) -> Vec<u64> {
+fn version_numbers(path: &Path) -> Vec<u64> {
     let text = path.to_string_lossy().into_owned();
     let numbers = text.split(|c: char| !c.is_ascii_digit());
     numbers.filter_map(|number| number.parse().ok()).collect()

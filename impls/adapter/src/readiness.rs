@@ -10,21 +10,21 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::task::spawn_blocking;
 
-use crate::files::noted;
-use crate::says::Command;
+use crate::fd_exhaustion::track_fds;
+use crate::manifest_schema::Command;
 use crate::shipped;
-use crate::system::Pending;
-use crate::template::{Surroundings, Template};
+use crate::system::BoxFuture;
+use crate::template::{Template, TemplateContext};
 
 /// The line in a node's log that marks a start. A line that shows that the node is ready counts
 /// only after the last start.
-pub const STARTED: &str = "-- started by tribunal --";
+pub const START_MARKER: &str = "-- started by tribunal --";
 
 const STATUS_LINE_MAX: u64 = 1024;
 
 /// A check with a yes or a reason as its result.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Question {
+pub enum NodeProbe {
     /// Does it accept connections on this port, or on its first one?
     Tcp(Option<u16>),
     /// Does it answer this line on this port with one that matches this pattern?
@@ -59,7 +59,7 @@ impl<'de> Deserialize<'de> for Pattern {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Table {
+struct ProbeFields {
     tcp: Option<u16>,
     send: Option<String>,
     answer: Option<Pattern>,
@@ -85,12 +85,12 @@ impl<'de> Deserialize<'de> for PortAndPath {
     }
 }
 
-impl<'de> Deserialize<'de> for Question {
+impl<'de> Deserialize<'de> for NodeProbe {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let table = Table::deserialize(deserializer)?;
+        let table = ProbeFields::deserialize(deserializer)?;
         let tcp = match (table.tcp, table.send, table.answer) {
-            (Some(port), Some(line), Some(answer)) => Some(Question::Line(port, line, answer)),
-            (port, None, None) => port.map(|port| Question::Tcp(Some(port))),
+            (Some(port), Some(line), Some(answer)) => Some(NodeProbe::Line(port, line, answer)),
+            (port, None, None) => port.map(|port| NodeProbe::Tcp(Some(port))),
             _ => {
                 return Err(serde::de::Error::custom(
                     "expected `tcp`, `send` and `answer` together, such as { tcp = 7000, send = \"role\", \
@@ -100,9 +100,9 @@ impl<'de> Deserialize<'de> for Question {
         };
         let mut asked = [
             tcp,
-            table.http.map(|at| Question::Http(at.0, at.1)),
-            table.log.map(Question::Log),
-            table.command.map(Question::Command),
+            table.http.map(|at| NodeProbe::Http(at.0, at.1)),
+            table.log.map(NodeProbe::Log),
+            table.command.map(NodeProbe::Command),
         ]
         .into_iter()
         .flatten();
@@ -115,47 +115,49 @@ impl<'de> Deserialize<'de> for Question {
     }
 }
 
-impl Question {
+impl NodeProbe {
     /// Runs the check for a node. Returns the reason if the result is no.
-    pub fn ask<'a>(&'a self, around: Surroundings<'a>) -> Pending<'a, Result<(), String>> {
-        Box::pin(self.ask_it(around))
+    pub fn ask<'a>(&'a self, context: TemplateContext<'a>) -> BoxFuture<'a, Result<(), String>> {
+        Box::pin(self.probe(context))
     }
 
-    async fn ask_it(&self, around: Surroundings<'_>) -> Result<(), String> {
-        let plan = around.plan.ok_or("no node is meant")?;
-        let reach = |port| around.reach(port).ok_or("no node is meant");
+    async fn probe(&self, context: TemplateContext<'_>) -> Result<(), String> {
+        let plan = context.plan.ok_or("no node is meant")?;
+        let reach = |port| context.reach(port).ok_or("no node is meant");
         match self {
-            Question::Tcp(port) => connect(&reach(*port)?).await.map(drop),
-            Question::Line(port, line, answer) => {
+            NodeProbe::Tcp(port) => connect(&reach(*port)?).await.map(drop),
+            NodeProbe::Line(port, line, answer) => {
                 let (request, name) = (format!("{line}\n"), format!("`{line}`"));
-                let told = exchange(&reach(Some(*port))?, &request, &name).await?;
-                let told = told.trim_end();
-                match answer.0.is_match(told) {
+                let reply = exchange(&reach(Some(*port))?, &request, &name).await?;
+                let reply = reply.trim_end();
+                match answer.0.is_match(reply) {
                     true => Ok(()),
-                    false => Err(format!("it answered `{line}` with {told:?}")),
+                    false => Err(format!("it answered `{line}` with {reply:?}")),
                 }
             }
-            Question::Http(port, path) => get(&reach(*port)?, path).await,
-            Question::Log(pattern) => {
+            NodeProbe::Http(port, path) => http_get(&reach(*port)?, path).await,
+            NodeProbe::Log(pattern) => {
                 let log = plan.data.with_file_name("log");
                 let text = std::fs::read(&log).unwrap_or_default();
                 let text = String::from_utf8_lossy(&text);
-                let own = text.rfind(STARTED).map_or(&*text, |start| &text[start..]);
+                let own = text
+                    .rfind(START_MARKER)
+                    .map_or(&*text, |start| &text[start..]);
                 match own.lines().any(|line| pattern.0.is_match(line)) {
                     true => Ok(()),
                     false => Err(format!("no log line matches /{}/", pattern.0.as_str())),
                 }
             }
-            Question::Command(command) => {
-                let words: Vec<String> = command.0.iter().map(|word| word.fill(around)).collect();
-                run(&words, around.here).await
+            NodeProbe::Command(command) => {
+                let words: Vec<String> = command.0.iter().map(|word| word.fill(context)).collect();
+                run_command(&words, context.here).await
             }
         }
     }
 }
 
 async fn connect((host, port): &(String, u16)) -> Result<TcpStream, String> {
-    let connected = noted(TcpStream::connect((host.as_str(), *port)).await);
+    let connected = track_fds(TcpStream::connect((host.as_str(), *port)).await);
     connected.map_err(|error| format!("it accepts no connection on {host}:{port}: {error}"))
 }
 
@@ -175,7 +177,7 @@ async fn exchange(at: &(String, u16), request: &str, name: &str) -> Result<Strin
 }
 
 /// Uses HTTP 1.0, which every server supports, and which closes the connection after the answer.
-async fn get(at: &(String, u16), path: &str) -> Result<(), String> {
+async fn http_get(at: &(String, u16), path: &str) -> Result<(), String> {
     let (host, port) = at;
     let request = format!("GET {path} HTTP/1.0\r\nHost: {host}:{port}\r\n\r\n");
     let line = exchange(at, &request, &format!("GET {path}")).await?;
@@ -189,7 +191,7 @@ async fn get(at: &(String, u16), path: &str) -> Result<(), String> {
     }
 }
 
-async fn run(words: &[String], here: &Path) -> Result<(), String> {
+async fn run_command(words: &[String], here: &Path) -> Result<(), String> {
     // Run this program's own command directly: a process would cost the run time.
     if let [program, driver, system, leads, address] = words
         && [driver, leads] == ["driver", "leads"]
@@ -206,16 +208,19 @@ async fn run(words: &[String], here: &Path) -> Result<(), String> {
         .current_dir(here)
         .stdin(Stdio::null())
         .kill_on_drop(true);
-    let output = noted(command.output().await);
+    let output = track_fds(command.output().await);
     let output = output.map_err(|error| format!("`{}` cannot be run: {error}", words[0]))?;
     if output.status.success() {
         return Ok(());
     }
-    let said = [output.stderr, output.stdout].concat();
-    let said = String::from_utf8_lossy(&said).into_owned();
-    let last = said.trim().lines().last().unwrap_or_default().to_owned();
+    let printed = [output.stderr, output.stdout].concat();
+    let printed = String::from_utf8_lossy(&printed).into_owned();
+    let last = printed.trim().lines().last().unwrap_or_default().to_owned();
     Err(format!("`{}` {}: {last}", words[0], output.status))
 }
+
+#[doc(hidden)] // former names
+pub use self::{NodeProbe as Question, START_MARKER as STARTED};
 
 #[cfg(test)]
 mod tests {
@@ -237,16 +242,16 @@ mod tests {
         }
     }
 
-    fn around<'a>(plan: &'a NodePlan, here: &'a Path) -> Surroundings<'a> {
-        Surroundings {
+    fn around<'a>(plan: &'a NodePlan, here: &'a Path) -> TemplateContext<'a> {
+        TemplateContext {
             plan: Some(plan),
             here,
             nodes: None,
         }
     }
 
-    fn question(text: &str) -> Question {
-        crate::toml_fields::read::<std::collections::BTreeMap<String, Question>>(text)
+    fn question(text: &str) -> NodeProbe {
+        crate::toml_fields::read::<std::collections::BTreeMap<String, NodeProbe>>(text)
             .unwrap()
             .remove("ready")
             .unwrap()
@@ -258,9 +263,9 @@ mod tests {
         let ready = question("ready = { log = 'serv(es|ing)' }");
         let plan = plan(folder.path());
         let log = folder.path().join("log");
-        std::fs::write(&log, format!("{STARTED}\nserving\n")).unwrap();
+        std::fs::write(&log, format!("{START_MARKER}\nserving\n")).unwrap();
         assert_eq!(ready.ask(around(&plan, folder.path())).await, Ok(()));
-        std::fs::write(&log, format!("{STARTED}\nserving\n{STARTED}\n")).unwrap();
+        std::fs::write(&log, format!("{START_MARKER}\nserving\n{START_MARKER}\n")).unwrap();
         assert!(ready.ask(around(&plan, folder.path())).await.is_err());
     }
 

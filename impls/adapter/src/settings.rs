@@ -7,15 +7,15 @@ use serde::de::Error as _;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use crate::toml_fields::Mistake;
+use crate::toml_fields::TomlError;
 
 /// The values of settings, by name.
 pub type Settings = BTreeMap<String, String>;
 
-const BEGINS: &str = "{set:";
+const PREFIX: &str = "{set:";
 
 /// Adds the chosen values to `[settings]`, and inserts all settings where they are used.
-pub(crate) fn settle(fields: &mut DeTable<'_>, chosen: &Settings) -> Result<(), Mistake> {
+pub(crate) fn apply_settings(fields: &mut DeTable<'_>, chosen: &Settings) -> Result<(), TomlError> {
     let mut settings = Settings::new();
     if let Some(DeValue::Table(usual)) = fields.get_mut("settings").map(Spanned::get_mut) {
         for (name, value) in usual {
@@ -30,22 +30,24 @@ pub(crate) fn settle(fields: &mut DeTable<'_>, chosen: &Settings) -> Result<(), 
         }
     }
     if let Some(stranger) = chosen.keys().find(|name| !settings.contains_key(*name)) {
-        return Err(unknown(stranger, &settings));
+        return Err(unknown_setting(stranger, &settings));
     }
     let mut values = fields.into_iter().map(|(_, value)| value);
-    values.try_for_each(|value| fill(value, &settings))
+    values.try_for_each(|value| fill_value(value, &settings))
 }
 
-fn fill(value: &mut Spanned<DeValue<'_>>, settings: &Settings) -> Result<(), Mistake> {
+fn fill_value(value: &mut Spanned<DeValue<'_>>, settings: &Settings) -> Result<(), TomlError> {
     let place = value.span().start;
     match value.get_mut() {
         DeValue::Table(fields) => {
             let mut values = fields.into_iter().map(|(_, value)| value);
-            values.try_for_each(|value| fill(value, settings))
+            values.try_for_each(|value| fill_value(value, settings))
         }
-        DeValue::Array(items) => items.iter_mut().try_for_each(|value| fill(value, settings)),
-        DeValue::String(text) if text.contains(BEGINS) => {
-            let filled = filled(text, settings).map_err(|mistake| Mistake {
+        DeValue::Array(items) => items
+            .iter_mut()
+            .try_for_each(|value| fill_value(value, settings)),
+        DeValue::String(text) if text.contains(PREFIX) => {
+            let filled = fill_text(text, settings).map_err(|mistake| TomlError {
                 at: Some(place),
                 ..mistake
             })?;
@@ -56,24 +58,26 @@ fn fill(value: &mut Spanned<DeValue<'_>>, settings: &Settings) -> Result<(), Mis
     }
 }
 
-fn filled(text: &str, settings: &Settings) -> Result<String, Mistake> {
-    let mut parts = text.split(BEGINS);
+fn fill_text(text: &str, settings: &Settings) -> Result<String, TomlError> {
+    let mut parts = text.split(PREFIX);
     let mut filled = parts.next().unwrap_or_default().to_owned();
     for part in parts {
         let Some((name, rest)) = part.split_once('}') else {
-            return Err(Mistake::custom(format!(
-                "expected a }} after {BEGINS}{part}"
+            return Err(TomlError::custom(format!(
+                "expected a }} after {PREFIX}{part}"
             )));
         };
-        let value = settings.get(name).ok_or_else(|| unknown(name, settings))?;
+        let value = settings
+            .get(name)
+            .ok_or_else(|| unknown_setting(name, settings))?;
         filled.extend([value, rest]);
     }
     Ok(filled)
 }
 
-fn unknown(name: &str, settings: &Settings) -> Mistake {
+fn unknown_setting(name: &str, settings: &Settings) -> TomlError {
     let known: Vec<&str> = settings.keys().map(String::as_str).collect();
-    Mistake::custom(match known.is_empty() {
+    TomlError::custom(match known.is_empty() {
         true => format!("there is no setting `{name}`; declare it under [settings]"),
         false => format!("there is no setting `{name}`; known: {}", known.join(", ")),
     })
@@ -93,7 +97,7 @@ mod tests {
             let chosen = chosen
                 .iter()
                 .map(|(name, value)| ((*name).into(), (*value).into()));
-            settle(&mut fields, &chosen.collect())?;
+            apply_settings(&mut fields, &chosen.collect())?;
             let value = Spanned::new(0..0, DeValue::Table(fields));
             toml_fields::read_value::<serde_json::Value>(value).map(|all| all.to_string())
         };

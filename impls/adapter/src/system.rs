@@ -11,7 +11,7 @@ use std::time::Duration;
 use tribunal_histories::Value;
 
 /// A future that a trait object can return.
-pub type Pending<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// The number of a node: 1 is `n1`.
 pub type NodeNumber = u8;
@@ -133,7 +133,7 @@ pub enum Administration {
 
 /// An action on a node or on the whole cluster, for which the system's description has a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Deed<'a> {
+pub enum AdminCommand<'a> {
     /// Start the node with its existing data.
     Start,
     /// Shut it down.
@@ -154,7 +154,7 @@ pub enum Deed<'a> {
 
 /// Other properties of a node's process.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Manners {
+pub struct ProcessOptions {
     /// The signal that shuts it down, such as `SIGINT`; SIGTERM if there is none.
     pub stop: Option<String>,
     /// The user that it sees instead of root.
@@ -167,7 +167,7 @@ pub struct Manners {
 
 /// Time limits for a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Patience {
+pub struct NodeTimeouts {
     /// From the start of all nodes until the cluster serves.
     pub start: Duration,
     /// From the restart of one until it is ready.
@@ -176,10 +176,10 @@ pub struct Patience {
     pub status: Duration,
 }
 
-impl Default for Patience {
+impl Default for NodeTimeouts {
     /// Limits for servers that start within milliseconds.
-    fn default() -> Patience {
-        Patience {
+    fn default() -> NodeTimeouts {
+        NodeTimeouts {
             start: Duration::from_secs(30),
             restart: Duration::from_secs(15),
             status: Duration::from_millis(500),
@@ -209,7 +209,7 @@ pub struct CrashKinds {
 
 /// How soon other nodes suspect a failed one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Detects {
+pub struct DetectionBound {
     /// The time after which all others suspect it, if nothing slows them down.
     pub within: Duration,
     /// Whether a node's opinion about another one does not depend on third nodes.
@@ -230,7 +230,7 @@ pub trait System: Send + Sync {
     }
 
     /// The status of a running node, or an error while it is not ready.
-    fn status<'a>(&'a self, plan: &'a NodePlan) -> Pending<'a, Result<NodeStatus, ClientError>>;
+    fn status<'a>(&'a self, plan: &'a NodePlan) -> BoxFuture<'a, Result<NodeStatus, ClientError>>;
 
     /// The exit code of a node that has ended itself on request, if the system supports that.
     fn crash_code(&self) -> Option<i32> {
@@ -247,7 +247,7 @@ pub trait System: Send + Sync {
         &'a self,
         _plan: &'a NodePlan,
         _place: Option<CrashPlace<'a>>,
-    ) -> Pending<'a, Result<(), ClientError>> {
+    ) -> BoxFuture<'a, Result<(), ClientError>> {
         let why = "its nodes cannot be asked to crash";
         Box::pin(async move { Err(ClientError::Protocol(why.to_owned())) })
     }
@@ -264,14 +264,14 @@ pub trait System: Send + Sync {
         &'a self,
         plan: &'a NodePlan,
         operation: Administration,
-    ) -> Pending<'a, Result<(), ClientError>> {
+    ) -> BoxFuture<'a, Result<(), ClientError>> {
         let _ = (plan, operation);
         Box::pin(async { Err(ClientError::NotSupported) })
     }
 
     /// How soon a failed node is suspected in a cluster of this size, if nodes report whom they
     /// suspect.
-    fn detects(&self, nodes: NodeNumber) -> Option<Detects> {
+    fn detects(&self, nodes: NodeNumber) -> Option<DetectionBound> {
         let _ = nodes;
         None
     }
@@ -288,23 +288,23 @@ pub trait System: Send + Sync {
     }
 
     /// Other properties of a node's process.
-    fn manners(&self, plan: &NodePlan) -> Manners {
+    fn manners(&self, plan: &NodePlan) -> ProcessOptions {
         let _ = plan;
-        Manners::default()
+        ProcessOptions::default()
     }
 
     /// The time limits for its nodes.
-    fn patience(&self) -> Patience {
-        Patience::default()
+    fn patience(&self) -> NodeTimeouts {
+        NodeTimeouts::default()
     }
 
-    /// Whether its nodes run elsewhere, so that the harness controls them only through a [`Deed`].
+    /// Whether its nodes run elsewhere, so that the harness controls them only through a [`AdminCommand`].
     fn is_elsewhere(&self) -> bool {
         false
     }
 
     /// Checks whether a node is up and has repaired all damage, or returns why not.
-    fn is_whole<'a>(&'a self, plan: &'a NodePlan) -> Pending<'a, Result<(), ClientError>> {
+    fn is_whole<'a>(&'a self, plan: &'a NodePlan) -> BoxFuture<'a, Result<(), ClientError>> {
         Box::pin(async move { self.status(plan).await.map(drop) })
     }
 
@@ -315,7 +315,7 @@ pub trait System: Send + Sync {
     }
 
     /// The command for an action on a node, if there is one.
-    fn deed(&self, deed: Deed<'_>, plan: &NodePlan) -> Option<CommandLine> {
+    fn deed(&self, deed: AdminCommand<'_>, plan: &NodePlan) -> Option<CommandLine> {
         let _ = (deed, plan);
         None
     }
@@ -331,7 +331,7 @@ pub trait System: Send + Sync {
         &'a self,
         plans: &'a [NodePlan],
         folder: &'a Path,
-    ) -> Pending<'a, Result<(), String>> {
+    ) -> BoxFuture<'a, Result<(), String>> {
         let _ = (plans, folder);
         Box::pin(async { Ok(()) })
     }
@@ -393,7 +393,7 @@ pub enum Completion {
 /// A logical client, which performs one operation at a time.
 pub trait Client: Send {
     /// Performs one operation. All errors are part of the completion.
-    fn invoke<'a>(&'a mut self, invocation: &'a Invocation) -> Pending<'a, Completion>;
+    fn invoke<'a>(&'a mut self, invocation: &'a Invocation) -> BoxFuture<'a, Completion>;
 
     /// The last node that it contacted, for the history.
     fn node(&self) -> NodeNumber;
@@ -422,3 +422,9 @@ pub enum ClientError {
     #[error("no answer within {0:?}")]
     Timeout(Duration),
 }
+
+#[doc(hidden)] // former names
+pub use self::{
+    AdminCommand as Deed, BoxFuture as Pending, DetectionBound as Detects,
+    NodeTimeouts as Patience, ProcessOptions as Manners,
+};

@@ -22,22 +22,22 @@ use std::path::Path;
 
 use serde::{Deserialize, Deserializer};
 
-use crate::says::Nodes;
+use crate::manifest_schema::Nodes;
 use crate::system::{NodeNumber, NodePlan};
 
 /// A text with placeholders.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Template(Vec<Part>);
+pub struct Template(Vec<Token>);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Part {
+enum Token {
     Text(String),
     Node,
     Number,
     Address,
     AddressOf(NodeNumber),
     Each {
-        but_itself: bool,
+        skips_self: bool,
         between: &'static str,
         of: Template,
     },
@@ -52,7 +52,7 @@ const ANYWHERE: &str = "{here}";
 
 /// The values of placeholders.
 #[derive(Clone, Copy, Debug)]
-pub struct Surroundings<'a> {
+pub struct TemplateContext<'a> {
     /// The node that the text is for, if there is one.
     pub plan: Option<&'a NodePlan>,
     /// The manifest's folder.
@@ -61,7 +61,7 @@ pub struct Surroundings<'a> {
     pub nodes: Option<&'a Nodes>,
 }
 
-impl Surroundings<'_> {
+impl TemplateContext<'_> {
     /// The address of the node for a port; the default is its first port.
     pub fn reach(&self, port: Option<u16>) -> Option<(String, u16)> {
         let plan = self.plan?;
@@ -102,12 +102,12 @@ impl Template {
         while let Some(brace) = rest.find('{') {
             plain += &rest[..brace];
             rest = &rest[brace..];
-            let (part, length) = part(rest)?;
+            let (part, length) = parse_token(rest)?;
             match part {
-                Part::Text(text) => plain += &text,
+                Token::Text(text) => plain += &text,
                 part => {
                     if !plain.is_empty() {
-                        parts.push(Part::Text(std::mem::take(&mut plain)));
+                        parts.push(Token::Text(std::mem::take(&mut plain)));
                     }
                     parts.push(part);
                 }
@@ -116,74 +116,81 @@ impl Template {
         }
         plain += rest;
         if !plain.is_empty() || parts.is_empty() {
-            parts.push(Part::Text(plain));
+            parts.push(Token::Text(plain));
         }
         Ok(Template(parts))
     }
 
     /// Whether it is the same for every node.
     pub fn is_for_all(&self) -> bool {
-        let same = |part: &Part| matches!(part, Part::Text(_) | Part::Here | Part::Tribunal);
+        let same = |part: &Token| matches!(part, Token::Text(_) | Token::Here | Token::Tribunal);
         self.0.iter().all(same)
     }
 
     /// Whether it depends on a single node.
     pub fn is_for_one(&self) -> bool {
-        let about_one = |part: &Part| match part {
-            Part::Node | Part::Number | Part::Address | Part::Data | Part::Folder => true,
-            Part::Each { but_itself, .. } => *but_itself,
-            Part::Text(_) | Part::AddressOf(_) | Part::Here | Part::Tribunal => false,
+        let about_one = |part: &Token| match part {
+            Token::Node | Token::Number | Token::Address | Token::Data | Token::Folder => true,
+            Token::Each {
+                skips_self: but_itself,
+                ..
+            } => *but_itself,
+            Token::Text(_) | Token::AddressOf(_) | Token::Here | Token::Tribunal => false,
         };
         self.0.iter().any(about_one)
     }
 
     /// Replaces all placeholders.
-    pub fn fill(&self, around: Surroundings<'_>) -> String {
-        let own = |plan: &NodePlan| Some((plan.node, around.addresses(plan).remove(&plan.node)?));
-        let listed = around.plan.and_then(own);
-        self.fill_for(around, listed.as_ref())
+    pub fn fill(&self, context: TemplateContext<'_>) -> String {
+        let own = |plan: &NodePlan| Some((plan.node, context.addresses(plan).remove(&plan.node)?));
+        let listed = context.plan.and_then(own);
+        self.fill_for(context, listed.as_ref())
     }
 
     /// Replaces the placeholders that do not depend on a node.
     pub(crate) fn fill_without_node(&self, here: &Path) -> String {
         let (plan, nodes) = (None, None);
-        self.fill(Surroundings { plan, here, nodes })
+        self.fill(TemplateContext { plan, here, nodes })
     }
 
-    fn fill_for(&self, around: Surroundings<'_>, listed: Option<&(NodeNumber, String)>) -> String {
+    fn fill_for(
+        &self,
+        context: TemplateContext<'_>,
+        listed: Option<&(NodeNumber, String)>,
+    ) -> String {
         let mut text = String::new();
         for part in &self.0 {
-            text += &match (part, around.plan, listed) {
-                (Part::Text(plain), ..) => plain.clone(),
-                (Part::Here, ..) => around.here.to_string_lossy().into_owned(),
-                (Part::Tribunal, ..) => std::env::current_exe()
+            text += &match (part, context.plan, listed) {
+                (Token::Text(plain), ..) => plain.clone(),
+                (Token::Here, ..) => context.here.to_string_lossy().into_owned(),
+                (Token::Tribunal, ..) => std::env::current_exe()
                     .unwrap_or_default()
                     .to_string_lossy()
                     .into_owned(),
-                (Part::Node, _, Some((node, _))) => format!("n{node}"),
-                (Part::Number, _, Some((node, _))) => node.to_string(),
-                (Part::Address, _, Some((_, address))) => address.clone(),
-                (Part::AddressOf(node), Some(plan), _) => {
+                (Token::Node, _, Some((node, _))) => format!("n{node}"),
+                (Token::Number, _, Some((node, _))) => node.to_string(),
+                (Token::Address, _, Some((_, address))) => address.clone(),
+                (Token::AddressOf(node), Some(plan), _) => {
                     // Without such a node, the address stays empty.
-                    around.addresses(plan).remove(node).unwrap_or_default()
+                    context.addresses(plan).remove(node).unwrap_or_default()
                 }
-                (Part::Data, Some(plan), _) => plan.data.to_string_lossy().into_owned(),
-                (Part::Folder, Some(plan), _) => {
+                (Token::Data, Some(plan), _) => plan.data.to_string_lossy().into_owned(),
+                (Token::Folder, Some(plan), _) => {
                     let folder = plan.data.parent().unwrap_or(&plan.data);
                     folder.to_string_lossy().into_owned()
                 }
                 (
-                    Part::Each {
-                        but_itself,
+                    Token::Each {
+                        skips_self: but_itself,
                         between,
                         of,
                     },
                     Some(plan),
                     _,
                 ) => {
-                    let nodes = around.addresses(plan).into_iter();
+                    let nodes = context.addresses(plan).into_iter();
                     let nodes = nodes.filter(|(node, _)| !but_itself || *node != plan.node);
-                    let each = nodes.map(|listed| of.fill_for(around, Some(&listed)));
+                    let each = nodes.map(|listed| of.fill_for(context, Some(&listed)));
                     each.collect::<Vec<String>>().join(between)
                 }
                 // The manifest's checks refuse this case.
@@ -195,16 +202,16 @@ impl Template {
 }
 
 /// Parses the part at the beginning of a text that begins with a brace. Returns its length too.
-fn part(text: &str) -> Result<(Part, usize), String> {
+fn parse_token(text: &str) -> Result<(Token, usize), String> {
     let word = |text: &str| {
         let end = text.find(|c: char| !c.is_ascii_lowercase() && !c.is_ascii_digit());
         end.filter(|end| *end > 0)
     };
-    let brace = Ok((Part::Text("{".to_owned()), 1));
+    let brace = Ok((Token::Text("{".to_owned()), 1));
     if let Some(inner) = text.strip_prefix("{{") {
         return match word(inner) {
             Some(end) if inner[end..].starts_with("}}") => {
-                Ok((Part::Text(format!("{{{}}}", &inner[..end])), end + 4))
+                Ok((Token::Text(format!("{{{}}}", &inner[..end])), end + 4))
             }
             _ => brace,
         };
@@ -221,12 +228,12 @@ fn part(text: &str) -> Result<(Part, usize), String> {
             "lines" => (false, "\n"),
             _ => return brace,
         };
-        let length = closing(listed).ok_or(format!("expected a }} after {{{name}:"))?;
+        let length = closing_brace(listed).ok_or(format!("expected a }} after {{{name}:"))?;
         let of = Template::parse(&listed[..length])?;
-        let is_listed = |part: &Part| {
+        let is_listed = |part: &Token| {
             matches!(
                 part,
-                Part::Text(_) | Part::Node | Part::Number | Part::Address
+                Token::Text(_) | Token::Node | Token::Number | Token::Address
             )
         };
         if !of.0.iter().all(is_listed) {
@@ -234,8 +241,8 @@ fn part(text: &str) -> Result<(Part, usize), String> {
                 "expected only {{node}}, {{number}} and {{address}} within {{{name}:…}}"
             ));
         }
-        let each = Part::Each {
-            but_itself,
+        let each = Token::Each {
+            skips_self: but_itself,
             between,
             of,
         };
@@ -245,20 +252,24 @@ fn part(text: &str) -> Result<(Part, usize), String> {
         return brace;
     }
     let found = match name {
-        "node" => Part::Node,
-        "number" => Part::Number,
-        "address" => Part::Address,
-        "data" => Part::Data,
-        "folder" => Part::Folder,
-        "here" => Part::Here,
-        "tribunal" => Part::Tribunal,
-        "peers" => Part::Each {
-            but_itself: false,
+        "node" => Token::Node,
+        "number" => Token::Number,
+        "address" => Token::Address,
+        "data" => Token::Data,
+        "folder" => Token::Folder,
+        "here" => Token::Here,
+        "tribunal" => Token::Tribunal,
+        "peers" => Token::Each {
+            skips_self: false,
             between: ",",
-            of: Template(vec![Part::Node, Part::Text("=".to_owned()), Part::Address]),
+            of: Template(vec![
+                Token::Node,
+                Token::Text("=".to_owned()),
+                Token::Address,
+            ]),
         },
         _ => match name.strip_prefix('n').map(str::parse) {
-            Some(Ok(node)) if node > 0 => Part::AddressOf(node),
+            Some(Ok(node)) if node > 0 => Token::AddressOf(node),
             _ => {
                 return Err(format!(
                     "unknown placeholder `{{{name}}}`, expected one of {{node}}, {{number}}, \
@@ -272,7 +283,7 @@ fn part(text: &str) -> Result<(Part, usize), String> {
 }
 
 /// The position of the brace that closes one before the text.
-fn closing(text: &str) -> Option<usize> {
+fn closing_brace(text: &str) -> Option<usize> {
     let mut depth = 0;
     for (at, character) in text.char_indices() {
         match character {
@@ -294,14 +305,14 @@ impl<'de> Deserialize<'de> for Template {
 
 /// A text that does not belong to a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Common(Template);
+pub struct GlobalTemplate(Template);
 
-impl Common {
+impl GlobalTemplate {
     /// Parses a text; an error if it has an unknown placeholder, or one for a node.
-    pub fn parse(text: &str) -> Result<Common, String> {
+    pub fn parse(text: &str) -> Result<GlobalTemplate, String> {
         let template = Template::parse(text)?;
         match template.is_for_all() {
-            true => Ok(Common(template)),
+            true => Ok(GlobalTemplate(template)),
             false => Err(format!(
                 "expected no placeholder here except {ANYWHERE}: the driver receives the nodes with `hello`"
             )),
@@ -314,12 +325,15 @@ impl Common {
     }
 }
 
-impl<'de> Deserialize<'de> for Common {
+impl<'de> Deserialize<'de> for GlobalTemplate {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
-        Common::parse(&text).map_err(serde::de::Error::custom)
+        GlobalTemplate::parse(&text).map_err(serde::de::Error::custom)
     }
 }
+
+#[doc(hidden)] // former names
+pub use self::{GlobalTemplate as Common, TemplateContext as Surroundings};
 
 #[cfg(test)]
 mod tests {
@@ -339,12 +353,12 @@ mod tests {
             cluster: "blue".into(),
             trace: None,
         };
-        let around = Surroundings {
+        let context = TemplateContext {
             plan: Some(&plan),
             here: Path::new("/kv"),
             nodes: None,
         };
-        Template::parse(text).map(|template| template.fill(around))
+        Template::parse(text).map(|template| template.fill(context))
     }
 
     #[test]

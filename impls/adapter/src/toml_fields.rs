@@ -15,12 +15,12 @@ use serde::ser::Serialize;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use crate::near::nearest;
-use crate::unclosed::{closing, unclosed};
+use crate::did_you_mean::did_you_mean;
+use crate::unclosed::{closer_of, find_unclosed};
 
 /// Writes one line for each field that is not empty, in the order of the struct.
 pub fn write(of: &impl Serialize) -> serde_json::Result<String> {
-    serde_json::Deserializer::from_str(&serde_json::to_string(of)?).deserialize_map(Writer)
+    serde_json::Deserializer::from_str(&serde_json::to_string(of)?).deserialize_map(LineWriter)
 }
 
 /// Reads a text: a description of the expected text, and its parser.
@@ -38,9 +38,9 @@ impl<T> Visitor<'_> for TextVisitor<T> {
     }
 }
 
-struct Writer;
+struct LineWriter;
 
-impl<'de> Visitor<'de> for Writer {
+impl<'de> Visitor<'de> for LineWriter {
     type Value = String;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -57,16 +57,16 @@ impl<'de> Visitor<'de> for Writer {
 }
 
 /// Parses a file whose tables are merged before [`read_value`] reads them.
-pub fn parse(text: &str) -> Result<DeTable<'_>, Mistake> {
+pub fn parse(text: &str) -> Result<DeTable<'_>, TomlError> {
     let table = DeTable::parse(text).map_err(|error| {
         let at = error.span().map(|span| span.start);
-        let opened = unclosed(text).filter(|(place, _)| at.is_none_or(|at| *place <= at));
+        let opened = find_unclosed(text).filter(|(place, _)| at.is_none_or(|at| *place <= at));
         match opened {
-            Some((place, by)) => Mistake {
-                what: format!("`{by}` is not closed, expected `{}`", closing(by)),
+            Some((place, by)) => TomlError {
+                what: format!("`{by}` is not closed, expected `{}`", closer_of(by)),
                 at: Some(place),
             },
-            None => Mistake {
+            None => TomlError {
                 what: error.message().to_owned(),
                 at,
             },
@@ -76,17 +76,17 @@ pub fn parse(text: &str) -> Result<DeTable<'_>, Mistake> {
 }
 
 /// Reads a struct.
-pub fn read<'de, T: Deserialize<'de>>(text: &'de str) -> Result<T, Mistake> {
+pub fn read<'de, T: Deserialize<'de>>(text: &'de str) -> Result<T, TomlError> {
     read_fields(parse(text)?)
 }
 
 /// Reads a struct from a parsed table.
-pub fn read_fields<'de, T: Deserialize<'de>>(fields: DeTable<'de>) -> Result<T, Mistake> {
-    T::deserialize(MapAccessDeserializer::new(Fields::new(fields)))
+pub fn read_fields<'de, T: Deserialize<'de>>(fields: DeTable<'de>) -> Result<T, TomlError> {
+    T::deserialize(MapAccessDeserializer::new(TableAccess::new(fields)))
 }
 
 /// Reads a parsed value.
-pub fn read_value<'de, T: Deserialize<'de>>(value: Spanned<DeValue<'de>>) -> Result<T, Mistake> {
+pub fn read_value<'de, T: Deserialize<'de>>(value: Spanned<DeValue<'de>>) -> Result<T, TomlError> {
     read_with_seed(std::marker::PhantomData, value)
 }
 
@@ -94,25 +94,25 @@ pub fn read_value<'de, T: Deserialize<'de>>(value: Spanned<DeValue<'de>>) -> Res
 fn read_with_seed<'de, S: DeserializeSeed<'de>>(
     seed: S,
     value: Spanned<DeValue<'de>>,
-) -> Result<S::Value, Mistake> {
+) -> Result<S::Value, TomlError> {
     let place = value.span().start;
-    let read = seed.deserialize(Item(value.into_inner()));
-    read.map_err(|mistake| mistake.or_at(place))
+    let read = seed.deserialize(ValueReader(value.into_inner()));
+    read.map_err(|error| error.or_at(place))
 }
 
 /// Refuses fields with unknown names. Structs with flattened parts cannot do that themselves.
-pub fn check_names(text: &str, known: &[&str]) -> Result<(), Mistake> {
+pub fn check_names(text: &str, known: &[&str]) -> Result<(), TomlError> {
     check_fields(&parse(text)?, known)
 }
 
 /// Like [`check_names`], for a parsed table.
-pub fn check_fields(fields: &DeTable<'_>, known: &[&str]) -> Result<(), Mistake> {
-    let stranger = fields
+pub fn check_fields(fields: &DeTable<'_>, known: &[&str]) -> Result<(), TomlError> {
+    let unknown = fields
         .keys()
         .find(|name| !known.contains(&&**name.get_ref()));
-    match stranger {
+    match unknown {
         None => Ok(()),
-        Some(name) => Err(Mistake::unknown(name.get_ref(), known).or_at(name.span().start)),
+        Some(name) => Err(TomlError::unknown(name.get_ref(), known).or_at(name.span().start)),
     }
 }
 
@@ -126,14 +126,14 @@ pub fn read_file<T: for<'de> Deserialize<'de>>(path: &Path) -> Result<T, String>
 /// A mistake in a file.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{what}")]
-pub struct Mistake {
+pub struct TomlError {
     /// The description.
     pub what: String,
     /// The byte position, if there is one.
     pub at: Option<usize>,
 }
 
-impl Mistake {
+impl TomlError {
     /// Describes it in one line, with its position in a file.
     pub fn in_file(&self, path: &Path, text: &str) -> String {
         let (line, column) = line_and_column(text, self.at.unwrap_or(0));
@@ -141,88 +141,88 @@ impl Mistake {
         format!("{}:{line}:{column}: {what}", path.display())
     }
 
-    fn unknown(field: &str, known: &[&str]) -> Mistake {
-        Mistake::custom(match nearest(field, known) {
+    fn unknown(field: &str, known: &[&str]) -> TomlError {
+        TomlError::custom(match did_you_mean(field, known) {
             Some(near) => format!("unknown field `{field}`; did you mean `{near}`?"),
             None => format!("unknown field `{field}`; known: {}", known.join(", ")),
         })
     }
 
     /// Adds a position unless an inner value has set one.
-    fn or_at(mut self, place: usize) -> Mistake {
+    fn or_at(mut self, place: usize) -> TomlError {
         self.at.get_or_insert(place);
         self
     }
 }
 
-impl serde::de::Error for Mistake {
+impl serde::de::Error for TomlError {
     fn custom<T: Display>(what: T) -> Self {
-        Mistake {
+        TomlError {
             what: what.to_string(),
             at: None,
         }
     }
 
     fn unknown_field(field: &str, expected: &'static [&'static str]) -> Self {
-        Mistake::unknown(field, expected)
+        TomlError::unknown(field, expected)
     }
 }
 
-struct Fields<'de> {
+struct TableAccess<'de> {
     left: <DeTable<'de> as IntoIterator>::IntoIter,
     value: Option<Spanned<DeValue<'de>>>,
 }
 
-impl<'de> Fields<'de> {
+impl<'de> TableAccess<'de> {
     fn new(table: DeTable<'de>) -> Self {
         let left = table.into_iter();
-        Fields { left, value: None }
+        TableAccess { left, value: None }
     }
 }
 
-impl<'de> MapAccess<'de> for Fields<'de> {
-    type Error = Mistake;
+impl<'de> MapAccess<'de> for TableAccess<'de> {
+    type Error = TomlError;
 
     fn next_key_seed<K: DeserializeSeed<'de>>(
         &mut self,
         seed: K,
-    ) -> Result<Option<K::Value>, Mistake> {
+    ) -> Result<Option<K::Value>, TomlError> {
         let Some((name, value)) = self.left.next() else {
             return Ok(None);
         };
         self.value = Some(value);
         let place = name.span().start;
-        let name: CowStrDeserializer<'_, Mistake> = name.into_inner().into_deserializer();
+        let name: CowStrDeserializer<'_, TomlError> = name.into_inner().into_deserializer();
         let read = seed.deserialize(name);
-        read.map(Some).map_err(|mistake| mistake.or_at(place))
+        read.map(Some).map_err(|error| error.or_at(place))
     }
 
-    fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, Mistake> {
+    fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, TomlError> {
         let value = self.value.take().expect("a key comes before its value");
         read_with_seed(seed, value)
     }
 }
 
-struct Items<'de>(std::vec::IntoIter<Spanned<DeValue<'de>>>);
+struct ArrayAccess<'de>(std::vec::IntoIter<Spanned<DeValue<'de>>>);
 
-impl<'de> SeqAccess<'de> for Items<'de> {
-    type Error = Mistake;
+impl<'de> SeqAccess<'de> for ArrayAccess<'de> {
+    type Error = TomlError;
 
     fn next_element_seed<T: DeserializeSeed<'de>>(
         &mut self,
         seed: T,
-    ) -> Result<Option<T::Value>, Mistake> {
+    ) -> Result<Option<T::Value>, TomlError> {
         let item = self.0.next();
         item.map(|item| read_with_seed(seed, item)).transpose()
     }
 }
 
-struct Item<'de>(DeValue<'de>);
+struct ValueReader<'de>(DeValue<'de>);
 
-impl<'de> Deserializer<'de> for Item<'de> {
-    type Error = Mistake;
+impl<'de> Deserializer<'de> for ValueReader<'de> {
+    type Error = TomlError;
 
-    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Mistake> {
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, TomlError> {
         match self.0 {
             DeValue::String(text) => visitor.visit_str(&text),
             DeValue::Integer(number) => {
@@ -233,22 +233,22 @@ impl<'de> Deserializer<'de> for Item<'de> {
                 ) {
                     (Ok(number), _) => visitor.visit_i64(number),
                     (_, Ok(number)) => visitor.visit_u64(number),
-                    _ => Err(Mistake::custom("integer number overflowed")),
+                    _ => Err(TomlError::custom("integer number overflowed")),
                 }
             }
             DeValue::Float(number) => match number.as_str().parse() {
                 Ok(number) => visitor.visit_f64(number),
-                Err(_) => Err(Mistake::custom("floating-point number overflowed")),
+                Err(_) => Err(TomlError::custom("floating-point number overflowed")),
             },
             DeValue::Boolean(is_so) => visitor.visit_bool(is_so),
-            DeValue::Array(items) => visitor.visit_seq(Items(items.into_iter())),
-            DeValue::Table(table) => visitor.visit_map(Fields::new(table)),
+            DeValue::Array(items) => visitor.visit_seq(ArrayAccess(items.into_iter())),
+            DeValue::Table(table) => visitor.visit_map(TableAccess::new(table)),
             // No field has this type, so this produces the usual error.
-            DeValue::Datetime(_) => visitor.visit_map(Fields::new(DeTable::default())),
+            DeValue::Datetime(_) => visitor.visit_map(TableAccess::new(DeTable::default())),
         }
     }
 
-    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Mistake> {
+    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, TomlError> {
         visitor.visit_some(self)
     }
 
@@ -256,7 +256,7 @@ impl<'de> Deserializer<'de> for Item<'de> {
         self,
         _name: &'static str,
         visitor: V,
-    ) -> Result<V::Value, Mistake> {
+    ) -> Result<V::Value, TomlError> {
         visitor.visit_newtype_struct(self)
     }
 
@@ -265,10 +265,10 @@ impl<'de> Deserializer<'de> for Item<'de> {
         _name: &'static str,
         _variants: &'static [&'static str],
         visitor: V,
-    ) -> Result<V::Value, Mistake> {
+    ) -> Result<V::Value, TomlError> {
         match self.0 {
             DeValue::String(text) => visitor.visit_enum(CowStrDeserializer::new(text)),
-            _ => Err(Mistake::custom("wanted string or table")),
+            _ => Err(TomlError::custom("wanted string or table")),
         }
     }
 
@@ -285,6 +285,9 @@ pub fn line_and_column(text: &str, at: usize) -> (usize, usize) {
     let line = before.matches('\n').count() + 1;
     (line, before[line_start..].chars().count() + 1)
 }
+
+#[doc(hidden)] // former names
+pub use self::TomlError as Mistake;
 
 #[cfg(test)]
 mod tests {
@@ -362,7 +365,7 @@ mod tests {
             "[nodes]\nx = 1",
         ] {
             let ours = read::<Every>(text);
-            let theirs = toml::from_str::<Every>(text).map_err(|error| Mistake {
+            let theirs = toml::from_str::<Every>(text).map_err(|error| TomlError {
                 what: error.message().to_owned(),
                 at: error.span().map(|span| span.start),
             });
@@ -373,14 +376,14 @@ mod tests {
     #[test]
     fn what_is_not_closed_is_told_where_it_was_opened() {
         let text = "nodes = 3\nfaults = [\"kill\"\nseed = 1\n";
-        let mistake = read::<Every>(text).unwrap_err();
+        let error = read::<Every>(text).unwrap_err();
         assert_eq!(
-            mistake.in_file(Path::new("x.toml"), text),
+            error.in_file(Path::new("x.toml"), text),
             "x.toml:2:10: `[` is not closed, expected `]`"
         );
         // What is wrong before that comes first.
-        let mistake = read::<Every>("nodes = = 3\nfaults = [").unwrap_err();
-        assert_eq!(mistake.at, Some(8));
+        let error = read::<Every>("nodes = = 3\nfaults = [").unwrap_err();
+        assert_eq!(error.at, Some(8));
     }
 
     #[test]

@@ -2,7 +2,7 @@
 //! makes sense, which can be a line later or at the end.
 
 /// The first unclosed bracket or quote in a TOML file, with its byte position.
-pub fn unclosed(text: &str) -> Option<(usize, char)> {
+pub fn find_unclosed(text: &str) -> Option<(usize, char)> {
     let bytes = text.as_bytes();
     let mut open: Vec<(usize, char)> = Vec::new();
     let mut at = 0;
@@ -13,7 +13,7 @@ pub fn unclosed(text: &str) -> Option<(usize, char)> {
                 let end = rest.iter().position(|&byte| byte == b'\n');
                 end.unwrap_or(rest.len())
             }
-            b'"' | b'\'' => match string(rest) {
+            b'"' | b'\'' => match string_length(rest) {
                 Some(length) => length,
                 None => return Some((at, byte.into())),
             },
@@ -23,7 +23,7 @@ pub fn unclosed(text: &str) -> Option<(usize, char)> {
             }
             b']' | b'}' => {
                 let (place, by) = open.pop()?;
-                if closing(by) != char::from(byte) {
+                if closer_of(by) != char::from(byte) {
                     return Some((place, by));
                 }
                 1
@@ -35,7 +35,7 @@ pub fn unclosed(text: &str) -> Option<(usize, char)> {
 }
 
 /// The character that closes it.
-pub fn closing(opened: char) -> char {
+pub fn closer_of(opened: char) -> char {
     match opened {
         '[' => ']',
         '{' => '}',
@@ -44,7 +44,7 @@ pub fn closing(opened: char) -> char {
 }
 
 /// The length of the string that begins here, if it ends.
-fn string(text: &[u8]) -> Option<usize> {
+fn string_length(text: &[u8]) -> Option<usize> {
     let quote = text[0];
     let is_long = text.starts_with(&[quote; 3]);
     let mut at = if is_long { 3 } else { 1 };
@@ -69,7 +69,7 @@ fn string(text: &[u8]) -> Option<usize> {
 
 #[cfg(test)]
 mod tests {
-    use super::unclosed;
+    use super::find_unclosed;
 
     #[test]
     fn what_is_not_closed_is_found_where_it_was_opened() {
@@ -83,7 +83,7 @@ mod tests {
             ("a = [\"]\\\"\", ']', \"\"\"\"[\"\" \n\"\"\"\"]\n# [", None),
             ("a = 1 ]\n", None),
         ] {
-            assert_eq!(unclosed(text), found, "{text}");
+            assert_eq!(find_unclosed(text), found, "{text}");
         }
     }
 }

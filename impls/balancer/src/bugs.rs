@@ -2,18 +2,18 @@
 
 use tribunal_own::Bug;
 
-const ONCE: &str = "Linearizability";
+const LINEARIZABILITY: &str = "Linearizability";
 
 pub(super) const BUGS: &[Bug] = &[
     Bug::new(
             "retries-without-ticket",
             "a request that is passed to another back end gets a new ticket, so it may be executed twice",
-            ONCE,
+            LINEARIZABILITY,
         ).with_source("nginx, proxy_next_upstream: by default, a request that changes data is not passed on, because it could be executed twice"),
     Bug::new(
             "tickets-used-again",
             "after a crash, a front end numbers its tickets from 1 again, and receives old answers",
-            ONCE,
+            LINEARIZABILITY,
         ).with_source("Ongaro's dissertation, §6.3: each session has a new name"),
     Bug::new(
             "fails-what-may-be-done",

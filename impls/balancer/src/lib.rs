@@ -6,30 +6,31 @@
 //! that it is executed only once.
 
 mod bugs;
+mod exactly_once;
+pub mod failure_detector;
 mod policy;
 mod properties;
-mod tickets;
-pub mod watch;
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use tribunal_own::objects::{At, Counter, CounterCall, Keyed};
-use tribunal_own::replicated::{self, COMPACT, Kept, LOG};
+use tribunal_own::objects::{Counter, CounterCall, Keyed, KeyedCall};
+use tribunal_own::replicated::{self, COMPACT, LOG, ReplicaDisk};
 use tribunal_own::{
-    Added, Answered, Bounds, Bug, Cluster, Disk, Has, Host, IS_ANSWERED, Limit, Node, NodeId,
-    Outcome, Part, Profile, Property, Protocol, Replicated, RequestId, Setting, Span, settings,
+    Bounds, Bug, Cluster, Disk, Embeds, Host, IS_ANSWERED, Limit, Node, NodeId, Outcome, Outcomes,
+    Profile, Property, Protocol, Registration, Replicated, RequestId, Setting, Span, Subprotocol,
+    settings,
 };
 
+use self::exactly_once::{ExactlyOnce, Ticket, Ticketed};
 pub use self::policy::by_key;
 pub use self::policy::{Policy, Turns};
-use self::tickets::{Once, Ticket, Ticketed};
-use crate::watch::Watch;
+use crate::failure_detector::FailureDetector;
 
 /// Clients increment numbers under keys, which shows lost and repeated requests.
-type Numbers = Keyed<Counter>;
-type Call = At<CounterCall>;
-type Store = Replicated<Once<Numbers>>;
+type KeyedCounters = Keyed<Counter>;
+type KeyCall = KeyedCall<CounterCall>;
+type CounterStore = Replicated<ExactlyOnce<KeyedCounters>>;
 
 settings! {
     POLICY = "policy", 1 in 0..=4:
@@ -47,11 +48,11 @@ pub enum Message {
     /// A heartbeat.
     Alive,
     /// A front end passes a request to a back end.
-    Serve(Ticketed<Call>),
+    Serve(Ticketed<KeyCall>),
     /// The back end answers.
     Served(Ticket, i64),
     /// A message of the store.
-    Store(replicated::Message<Ticketed<Call>>),
+    Store(replicated::Message<Ticketed<KeyCall>>),
 }
 
 /// The timers of a node.
@@ -71,14 +72,14 @@ pub enum Saved {
     /// The front end issues its first ticket since its start.
     Started,
     /// A record of the store.
-    Store(replicated::Saved<Ticketed<Call>>),
+    Store(replicated::Saved<Ticketed<KeyCall>>),
 }
 
 /// The state that survives a crash.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Durable {
     starts: u64,
-    store: Kept<Ticketed<Call>>,
+    store: ReplicaDisk<Ticketed<KeyCall>>,
 }
 
 impl Disk for Durable {
@@ -95,7 +96,7 @@ impl Disk for Durable {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Waiting {
     request: RequestId,
-    call: Call,
+    call: KeyCall,
     /// The back end that has it; n0 if none has it yet.
     at: NodeId,
 }
@@ -103,7 +104,7 @@ struct Waiting {
 /// One node: a front end and a back end.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Balancer {
-    watch: Watch,
+    watch: FailureDetector,
     turns: Turns,
     starts: u64,
     /// The number of tickets that the front end has issued since its start.
@@ -112,7 +113,7 @@ pub struct Balancer {
     /// The open requests of the back end to the store, by their numbers there.
     serving: BTreeMap<RequestId, (NodeId, Ticket)>,
     served: u64,
-    store: Part<Store>,
+    store: Subprotocol<CounterStore>,
 }
 
 impl Balancer {
@@ -122,25 +123,28 @@ impl Balancer {
     }
 
     /// Passes a new request to the back end that the policy chooses, and a retry to the next one.
-    fn hand_on(&mut self, number: u64, host: &mut Host<'_, Self>) {
+    fn dispatch(&mut self, number: u64, host: &mut Host<'_, Self>) {
         let Some(waiting) = self.waiting.get(&number) else {
             return;
         };
-        let (key, had) = (waiting.call.key, waiting.at);
+        let (key, previous) = (waiting.call.key, waiting.at);
         let nodes: Vec<NodeId> = host.nodes().collect();
         let mut free = nodes.clone();
         free.retain(|node| !self.is_suspected(*node, host));
-        let at = match had == NodeId::default() {
+        let at = match previous == NodeId::default() {
             true => {
                 let mut busy: BTreeMap<NodeId, u64> = BTreeMap::new();
                 for waiting in self.waiting.values() {
                     *busy.entry(waiting.at).or_default() += 1;
                 }
                 let draw = (host.id(), self.starts, number);
-                let policy = Policy::of(host);
+                let policy = Policy::from_host(host);
                 self.turns.next(policy, &nodes, &free, &busy, key, draw)
             }
-            false => *free.iter().find(|node| **node > had).unwrap_or(&free[0]),
+            false => *free
+                .iter()
+                .find(|node| **node > previous)
+                .unwrap_or(&free[0]),
         };
         let Some(waiting) = self.waiting.get_mut(&number) else {
             return;
@@ -153,27 +157,27 @@ impl Balancer {
         };
         let call = waiting.call;
         let settled = self.waiting.keys().next().map_or(number, |first| first - 1);
-        let asked = Ticketed {
+        let request = Ticketed {
             ticket,
             settled,
             call,
         };
         match at == host.id() {
-            true => self.serve(at, asked, host),
-            false => host.send(at, Message::Serve(asked)),
+            true => self.serve(at, request, host),
+            false => host.send(at, Message::Serve(request)),
         }
     }
 
-    fn serve(&mut self, front: NodeId, asked: Ticketed<Call>, host: &mut Host<'_, Self>) {
+    fn serve(&mut self, front: NodeId, request: Ticketed<KeyCall>, host: &mut Host<'_, Self>) {
         self.served += 1;
         let id = RequestId(self.served);
-        self.serving.insert(id, (front, asked.ticket));
-        let answered = self.store.on_request(id, asked, host);
-        self.answer(answered, host);
+        self.serving.insert(id, (front, request.ticket));
+        let outcomes = self.store.on_request(id, request, host);
+        self.on_store_outcomes(outcomes, host);
     }
 
-    fn answer(&mut self, answered: Answered<Option<i64>>, host: &mut Host<'_, Self>) {
-        for (id, outcome) in answered {
+    fn on_store_outcomes(&mut self, outcomes: Outcomes<Option<i64>>, host: &mut Host<'_, Self>) {
+        for (id, outcome) in outcomes {
             let Some((front, ticket)) = self.serving.remove(&id) else {
                 continue;
             };
@@ -182,13 +186,13 @@ impl Balancer {
                 continue;
             };
             match front == host.id() {
-                true => self.finish(ticket, returned, host),
+                true => self.answer_client(ticket, returned, host),
                 false => host.send(front, Message::Served(ticket, returned)),
             }
         }
     }
 
-    fn finish(&mut self, ticket: Ticket, returned: i64, host: &mut Host<'_, Self>) {
+    fn answer_client(&mut self, ticket: Ticket, returned: i64, host: &mut Host<'_, Self>) {
         if ticket.start == self.starts
             && let Some(waiting) = self.waiting.remove(&ticket.number)
         {
@@ -196,7 +200,7 @@ impl Balancer {
         }
     }
 
-    fn leave_suspects(&mut self, host: &mut Host<'_, Self>) {
+    fn drain_suspects(&mut self, host: &mut Host<'_, Self>) {
         let waits = self.waiting.iter();
         let left = waits.filter(|(_, waiting)| self.is_suspected(waiting.at, host));
         let left: Vec<u64> = left.map(|(number, _)| *number).collect();
@@ -206,7 +210,7 @@ impl Balancer {
             {
                 host.refuse(waiting.request, "the back end has failed");
             }
-            self.hand_on(number, host);
+            self.dispatch(number, host);
         }
     }
 }
@@ -217,23 +221,23 @@ impl Protocol for Balancer {
     type Message = Message;
     type Timer = Timer;
     type Disk = Durable;
-    type Object = Numbers;
+    type Object = KeyedCounters;
 
     fn start(disk: &Durable, host: &mut Host<'_, Self>) -> Self {
         host.set_timer(Timer::Beat, Span::Heartbeat);
         Balancer {
-            watch: Watch::default(),
+            watch: FailureDetector::default(),
             turns: Turns::default(),
             starts: disk.starts,
             tickets: 0,
             waiting: BTreeMap::new(),
             serving: BTreeMap::new(),
             served: 0,
-            store: Part::start(&disk.store, host),
+            store: Subprotocol::start(&disk.store, host),
         }
     }
 
-    fn on_request(&mut self, request: RequestId, call: Call, host: &mut Host<'_, Self>) {
+    fn on_request(&mut self, request: RequestId, call: KeyCall, host: &mut Host<'_, Self>) {
         if self.tickets == 0 && !host.is("tickets-used-again") {
             self.starts += 1;
             host.save(Saved::Started);
@@ -248,18 +252,18 @@ impl Protocol for Balancer {
             host.set_timer(Timer::Again, Span::Retry);
         }
         self.waiting.insert(self.tickets, waiting);
-        self.hand_on(self.tickets, host);
+        self.dispatch(self.tickets, host);
     }
 
     fn on_message(&mut self, from: NodeId, message: Message, host: &mut Host<'_, Self>) {
         self.watch.hear(from);
         match message {
             Message::Alive => {}
-            Message::Serve(asked) => self.serve(from, asked, host),
-            Message::Served(ticket, returned) => self.finish(ticket, returned, host),
+            Message::Serve(request) => self.serve(from, request, host),
+            Message::Served(ticket, returned) => self.answer_client(ticket, returned, host),
             Message::Store(message) => {
-                let answered = self.store.on_message(from, message, host);
-                self.answer(answered, host);
+                let outcomes = self.store.on_message(from, message, host);
+                self.on_store_outcomes(outcomes, host);
             }
         }
     }
@@ -272,19 +276,19 @@ impl Protocol for Balancer {
                 let patience = host.setting(PATIENCE.name);
                 self.watch.tick(host.peers(), patience);
                 if !host.is("leaves-requests-at-suspects") {
-                    self.leave_suspects(host);
+                    self.drain_suspects(host);
                 }
             }
             Timer::Again => {
                 let numbers: Vec<u64> = self.waiting.keys().copied().collect();
                 for number in numbers {
                     host.set_timer(Timer::Again, Span::Retry);
-                    self.ask_again(number, host);
+                    self.retry(number, host);
                 }
             }
             Timer::Store(timer) => {
-                let answered = self.store.on_timer(timer, host);
-                self.answer(answered, host);
+                let outcomes = self.store.on_timer(timer, host);
+                self.on_store_outcomes(outcomes, host);
             }
         }
     }
@@ -346,20 +350,20 @@ impl Protocol for Balancer {
 }
 
 impl Balancer {
-    fn ask_again(&mut self, number: u64, host: &mut Host<'_, Self>) {
+    fn retry(&mut self, number: u64, host: &mut Host<'_, Self>) {
         if host.is("retries-without-ticket")
             && let Some(waiting) = self.waiting.remove(&number)
         {
             self.tickets += 1;
             self.waiting.insert(self.tickets, waiting);
-            return self.hand_on(self.tickets, host);
+            return self.dispatch(self.tickets, host);
         }
-        self.hand_on(number, host);
+        self.dispatch(number, host);
     }
 }
 
-impl Has<Node<Store>> for Balancer {
-    fn message(message: replicated::Message<Ticketed<Call>>) -> Message {
+impl Embeds<Node<CounterStore>> for Balancer {
+    fn message(message: replicated::Message<Ticketed<KeyCall>>) -> Message {
         Message::Store(message)
     }
 
@@ -367,12 +371,15 @@ impl Has<Node<Store>> for Balancer {
         Timer::Store(timer)
     }
 
-    fn saved(saved: replicated::Saved<Ticketed<Call>>) -> Saved {
+    fn saved(saved: replicated::Saved<Ticketed<KeyCall>>) -> Saved {
         Saved::Store(saved)
     }
 }
 
 /// The system for the command line, compiled here so that other crates need not.
-pub fn system() -> Added {
-    Added::new::<Balancer>()
+pub fn system() -> Registration {
+    Registration::new::<Balancer>()
 }
+
+#[doc(hidden)] // former names
+pub use self::failure_detector as watch;

@@ -16,7 +16,7 @@ pub struct Policy {
 }
 
 impl Policy {
-    pub(super) fn of(host: &Host<'_, Balancer>) -> Policy {
+    pub(super) fn from_host(host: &Host<'_, Balancer>) -> Policy {
         Policy {
             number: host.setting(POLICY.name),
             weight: host.setting(WEIGHT.name),
@@ -62,10 +62,10 @@ impl Turns {
         let chosen = match policy.number {
             0 => {
                 let (node, start, number) = draw;
-                let drawn = mixed(mixed(mixed(node.0.into()) ^ start) ^ number);
+                let drawn = mix_bits(mix_bits(mix_bits(node.0.into()) ^ start) ^ number);
                 free[(drawn % free.len() as u64) as usize]
             }
-            1 => self.in_turn(free, policy),
+            1 => self.round_robin(free, policy),
             2 => self.by_weight(free, policy),
             3 => {
                 let waiting = |node: &&NodeId| busy.get(node).copied().unwrap_or(0);
@@ -82,7 +82,7 @@ impl Turns {
         chosen
     }
 
-    fn in_turn(&self, free: &[NodeId], policy: Policy) -> NodeId {
+    fn round_robin(&self, free: &[NodeId], policy: Policy) -> NodeId {
         let later = free.iter().find(|node| **node > self.last);
         match policy.bug {
             Some("begins-with-the-first") => free[0],
@@ -116,12 +116,12 @@ impl Turns {
 }
 
 /// The number of places of a node on the ring.
-const PLACES: u64 = 32;
+const VIRTUAL_NODES: u64 = 32;
 
 /// The node of a key: the next free one on a ring on which every node has many places. So only the
 /// keys of a missing node move (Karger et al., "Consistent Hashing and Random Trees", 1997).
 pub fn by_key(key: u64, nodes: &[NodeId], free: &[NodeId], bug: Option<&str>) -> NodeId {
-    let place = mixed(key);
+    let place = mix_bits(key);
     if bug == Some("keys-by-remainder") {
         return free[(place % free.len() as u64) as usize];
     }
@@ -129,14 +129,14 @@ pub fn by_key(key: u64, nodes: &[NodeId], free: &[NodeId], bug: Option<&str>) ->
         .iter()
         .filter(|node| free.contains(node))
         .flat_map(|node| {
-            let number = |copy| mixed(u64::from(node.0) << 32 | copy);
-            (0..PLACES).map(move |copy| (number(copy).wrapping_sub(place), *node))
+            let number = |copy| mix_bits(u64::from(node.0) << 32 | copy);
+            (0..VIRTUAL_NODES).map(move |copy| (number(copy).wrapping_sub(place), *node))
         });
     places.min().map_or(free[0], |(_, node)| node)
 }
 
 /// A number that depends on every bit of another one (the final step of SplitMix64).
-fn mixed(number: u64) -> u64 {
+fn mix_bits(number: u64) -> u64 {
     let mut mixed = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
     mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);

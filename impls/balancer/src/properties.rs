@@ -64,13 +64,13 @@ fn fair_shares(model: &Model<Balancer>, cluster: &Cluster<Balancer>, node: NodeI
         (2, NodeId(1)) => u64::from(setting(model, *node, WEIGHT.name)),
         _ => 1,
     };
-    let whole: u64 = given.keys().map(weight).sum();
-    let is_orderly = matches!(setting(model, node, POLICY.name), 1 | 2);
+    let total: u64 = given.keys().map(weight).sum();
+    let is_round_robin = matches!(setting(model, node, POLICY.name), 1 | 2);
     // Both sides are multiplied by the sum of the weights.
-    let ahead = |(node, had): &(&NodeId, &u64)| *had * whole >= all * weight(node) + whole;
-    match given.iter().find(ahead).filter(|_| is_orderly) {
+    let ahead = |(node, count): &(&NodeId, &u64)| *count * total >= all * weight(node) + total;
+    match given.iter().find(ahead).filter(|_| is_round_robin) {
         None => Ok(()),
-        Some((ahead, had)) => Err(format!("{ahead} has got {had} of {all} requests")),
+        Some((ahead, count)) => Err(format!("{ahead} has got {count} of {all} requests")),
     }
 }
 

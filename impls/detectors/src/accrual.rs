@@ -11,7 +11,7 @@
 use std::collections::VecDeque;
 
 use super::Wrong;
-use super::pulse::{Config, Patience, Pulse};
+use super::pulse::{Config, Pulse, SuspicionRule};
 
 /// One node of the accrual detector.
 pub type Accrual = Pulse<Window>;
@@ -24,7 +24,7 @@ impl Accrual {
 
 /// The settings. Times are in units of the node's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Likelihood {
+pub struct AccrualSettings {
     /// A peer with a greater φ, in thousandths, is suspected. Below [`PHI_MAX`].
     pub threshold: u64,
     /// The number of latest silences in the sample; at least 1.
@@ -42,7 +42,7 @@ pub struct Likelihood {
 pub struct Window(VecDeque<u64>);
 
 /// One standard deviation, in thousandths.
-const ONE: i128 = 1000;
+const SIGMA: i128 = 1000;
 
 /// φ in thousandths, for silences from 4 deviations below the mean to 8 above it, by quarters.
 const PHI: [u16; 49] = [
@@ -50,25 +50,25 @@ const PHI: [u16; 49] = [
     1397, 1643, 1913, 2207, 2526, 2870, 3239, 3633, 4053, 4499, 4971, 5469, 5993, 6543, 7119, 7721,
     8350, 9006, 9688, 10396, 11131, 11893, 12681, 13496, 14338, 15206,
 ];
-const PHI_FROM: i128 = -4 * ONE;
-const PHI_STEP: i128 = ONE / 4;
+const PHI_FROM: i128 = -4 * SIGMA;
+const PHI_STEP: i128 = SIGMA / 4;
 
 /// The greatest φ in the table, in thousandths.
 pub const PHI_MAX: u64 = PHI[PHI.len() - 1] as u64;
 
 impl Window {
     /// φ of a silence, in thousandths.
-    pub fn phi(&self, silence: u64, config: &Config<Likelihood>) -> u64 {
+    pub fn phi(&self, silence: u64, config: &Config<AccrualSettings>) -> u64 {
         let (mean, deviation) = self.mean_and_deviation(config);
-        let late = i128::from(silence) * ONE - mean;
+        let late = i128::from(silence) * SIGMA - mean;
         if deviation == 0 {
             return if late > 0 { PHI_MAX } else { 0 };
         }
-        phi(late * ONE / deviation)
+        phi(late * SIGMA / deviation)
     }
 
     /// Both in thousandths.
-    fn mean_and_deviation(&self, config: &Config<Likelihood>) -> (i128, i128) {
+    fn mean_and_deviation(&self, config: &Config<AccrualSettings>) -> (i128, i128) {
         let count = self.0.len().max(1) as i128;
         let silences = self.0.iter().map(|silence| i128::from(*silence));
         let (sum, squares) = match self.0.is_empty() {
@@ -79,12 +79,12 @@ impl Window {
             }
         };
         let spread = squares.map_or(0, |squares| count * squares - sum * sum);
-        let deviation = (spread * ONE * ONE / (count * count)).isqrt();
+        let deviation = (spread * SIGMA * SIGMA / (count * count)).isqrt();
         let least = match config.breaks(Wrong::DeviationWithoutFloor) {
             true => 0,
-            false => i128::from(config.patience.deviation_min) * ONE,
+            false => i128::from(config.patience.deviation_min) * SIGMA,
         };
-        (sum * ONE / count, deviation.max(least))
+        (sum * SIGMA / count, deviation.max(least))
     }
 }
 
@@ -101,23 +101,23 @@ fn phi(deviations: i128) -> u64 {
 /// Keeps the sum of squares from overflowing.
 const SILENCE_MAX: u64 = 1 << 40;
 
-impl Patience for Window {
+impl SuspicionRule for Window {
     const NAME: &'static str = "accrual";
-    type Settings = Likelihood;
+    type Settings = AccrualSettings;
 
-    fn new(_: &Config<Likelihood>) -> Self {
+    fn new(_: &Config<AccrualSettings>) -> Self {
         Window(VecDeque::new())
     }
 
-    fn is_over(&self, silence: u64, config: &Config<Likelihood>) -> bool {
-        let Likelihood {
+    fn is_over(&self, silence: u64, config: &Config<AccrualSettings>) -> bool {
+        let AccrualSettings {
             threshold, most, ..
         } = config.patience;
         let too_long = silence > most && !config.breaks(Wrong::NoLongestSilence);
         too_long || self.phi(silence.min(SILENCE_MAX), config) > threshold
     }
 
-    fn heard(&mut self, silence: u64, config: &Config<Likelihood>) {
+    fn heard(&mut self, silence: u64, config: &Config<AccrualSettings>) {
         self.0.push_back(silence.min(SILENCE_MAX));
         while self.0.len() > config.patience.window.max(1) {
             self.0.pop_front();
@@ -125,7 +125,7 @@ impl Patience for Window {
     }
 
     /// The silence of a failed peer says nothing about its normal behaviour.
-    fn was_mistaken(&mut self, _: &Config<Likelihood>) {}
+    fn was_mistaken(&mut self, _: &Config<AccrualSettings>) {}
 }
 
 #[cfg(test)]
@@ -133,8 +133,8 @@ mod tests {
     use super::*;
     use tribunal_machine::machine::NodeId;
 
-    fn config(deviation_min: u64) -> Config<Likelihood> {
-        let patience = Likelihood {
+    fn config(deviation_min: u64) -> Config<AccrualSettings> {
+        let patience = AccrualSettings {
             threshold: 1000,
             window: 4,
             expected: 10,

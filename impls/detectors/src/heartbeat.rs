@@ -4,7 +4,7 @@
 //! (Chandra and Toueg 1996, Figure 10).
 
 use super::Wrong;
-use super::pulse::{Config, Patience, Pulse};
+use super::pulse::{Config, Pulse, SuspicionRule};
 
 /// One node of the heartbeat detector.
 pub type Heartbeat = Pulse<Timeout>;
@@ -41,7 +41,7 @@ impl Timeouts {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Timeout(pub u64);
 
-impl Patience for Timeout {
+impl SuspicionRule for Timeout {
     const NAME: &'static str = "heartbeat";
     type Settings = Timeouts;
 

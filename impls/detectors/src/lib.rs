@@ -25,7 +25,7 @@
 //! [`Pulse`], of which [`Heartbeat`] and [`Accrual`] are two kinds, is a plain value that another
 //! machine can own. Call [`Pulse::hear`] for each message from a peer, [`Pulse::beat`] when your
 //! own timer expires, and [`Pulse::suspects`] for the result. It needs a clock. A machine without
-//! one embeds a [`RollCall`], whose timeout is a timer of that machine. The leaders of Raft and Zab
+//! one embeds a [`ActivityTracker`], whose timeout is a timer of that machine. The leaders of Raft and Zab
 //! do so, to step down when no quorum is heard.
 
 mod accrual;
@@ -42,13 +42,13 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-pub use self::accrual::{Accrual, Likelihood, PHI_MAX, Window};
+pub use self::accrual::{Accrual, AccrualSettings, PHI_MAX, Window};
 pub use self::bugs::{ACCRUAL_BUGS, HEARTBEAT_BUGS, OBSERVER_BUGS, Wrong};
 pub use self::heartbeat::{Heartbeat, Timeout, Timeouts};
 pub use self::observer::{Observer, ObserverConfig, ObserverMessage};
-pub use self::pulse::{Config, Patience, Pulse, PulseMessage};
+pub use self::pulse::{Config, Pulse, PulseMessage, SuspicionRule};
 pub use self::server::{ACCRUAL, HEARTBEAT, OBSERVER};
-pub use tribunal_machine::RollCall;
+pub use tribunal_machine::ActivityTracker;
 use tribunal_machine::machine::NodeId;
 
 /// The maximum difference between clocks, in their units.
@@ -59,7 +59,7 @@ pub const DRIFT: u64 = 1;
 pub struct Suspects;
 
 /// The suspected nodes.
-pub type Suspected = BTreeSet<NodeId>;
+pub type SuspectSet = BTreeSet<NodeId>;
 
 /// The timer for heartbeats, and for looking for silent nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -67,8 +67,14 @@ pub struct Beat;
 
 /// A detector keeps nothing on its disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Nothing {}
+pub enum NoRecord {}
 
-fn others(id: NodeId, nodes: impl IntoIterator<Item = NodeId>) -> BTreeSet<NodeId> {
+fn peers_of(id: NodeId, nodes: impl IntoIterator<Item = NodeId>) -> BTreeSet<NodeId> {
     nodes.into_iter().filter(|node| *node != id).collect()
 }
+
+#[doc(hidden)] // former names
+pub use self::{
+    AccrualSettings as Likelihood, ActivityTracker as RollCall, NoRecord as Nothing,
+    SuspectSet as Suspected, SuspicionRule as Patience,
+};

@@ -22,13 +22,13 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Beat, Nothing, Suspected, Suspects, Wrong, others};
+use super::{Beat, NoRecord, SuspectSet, Suspects, Wrong, peers_of};
 use tribunal_machine::machine::{
     Channel, ClockUse, Context, Gate, Input, Machine, NodeId, Outcome, Outputs, Span, View,
 };
 use tribunal_machine::sorted::Map;
 
-type Out = Outputs<Observer>;
+type ObserverOutputs = Outputs<Observer>;
 
 /// The configuration of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,7 +48,7 @@ pub struct ObserverConfig {
 impl ObserverConfig {
     /// A correct node, in a cluster where every node has an observer.
     pub fn new(id: NodeId, nodes: impl IntoIterator<Item = NodeId>, timeout: u64) -> Self {
-        let peers = others(id, nodes);
+        let peers = peers_of(id, nodes);
         let subjects = peers.iter().copied().chain([id]).collect();
         ObserverConfig {
             id,
@@ -140,7 +140,7 @@ impl Observer {
     }
 
     /// The suspected nodes.
-    pub fn suspects(&self) -> Suspected {
+    pub fn suspects(&self) -> SuspectSet {
         let peers = self.peers.keys().copied();
         peers.filter(|peer| self.is_suspected(*peer)).collect()
     }
@@ -171,26 +171,26 @@ impl Observer {
         self.beaten
     }
 
-    fn alive(&self) -> ObserverMessage {
+    fn alive_message(&self) -> ObserverMessage {
         ObserverMessage::Alive {
             epoch: self.epoch,
             observer: self.observer,
         }
     }
 
-    fn tell_everybody(&self, message: ObserverMessage, out: &mut Out) {
+    fn broadcast(&self, message: ObserverMessage, out: &mut ObserverOutputs) {
         for peer in self.peers.keys() {
             out.send_gated(*peer, message, Gate::Now);
         }
     }
 
-    fn beat(&mut self, context: Context<'_, Self>, out: &mut Out) {
+    fn beat(&mut self, context: Context<'_, Self>, out: &mut ObserverOutputs) {
         let clock = context.clock.0;
         let is_over = |since: u64| clock.saturating_sub(since) > context.config.timeout;
-        let away = is_over(self.beaten);
+        let was_paused = is_over(self.beaten);
         self.beaten = clock;
-        if away {
-            self.begin_anew(clock);
+        if was_paused {
+            self.reset_timeouts(clock);
         }
         let silent = |peer: &Peer| !peer.suspected && peer.replied.is_some_and(is_over);
         for peer in self.peers.values_mut().filter(|peer| silent(peer)) {
@@ -202,7 +202,7 @@ impl Observer {
         {
             self.suspect(observer);
         }
-        self.look_for_observer(context, out);
+        self.choose_observer(context, out);
         for subject in self.subjects() {
             out.send_gated(subject, ObserverMessage::Poll, Gate::Now);
         }
@@ -211,13 +211,13 @@ impl Observer {
                 node: *node,
                 epoch: peer.epoch,
             };
-            self.tell_everybody(suspicion, out);
+            self.broadcast(suspicion, out);
         }
         out.set_timer(Beat, Span::Heartbeat);
     }
 
     /// While the node was not running, it could not hear others.
-    fn begin_anew(&mut self, clock: u64) {
+    fn reset_timeouts(&mut self, clock: u64) {
         self.polled = clock;
         let owing = self
             .peers
@@ -233,7 +233,7 @@ impl Observer {
     }
 
     /// Chooses the first observer that is not suspected, or the very first if all are.
-    fn look_for_observer(&mut self, context: Context<'_, Self>, out: &mut Out) {
+    fn choose_observer(&mut self, context: Context<'_, Self>, out: &mut ObserverOutputs) {
         let mut order = context.config.observers(context.config.id);
         let first = order.clone().find(|node| !self.is_suspected(*node));
         let next = first.or_else(|| order.next());
@@ -245,7 +245,7 @@ impl Observer {
             self.polled = context.clock.0;
         }
         self.epoch += 1;
-        self.tell_everybody(self.alive(), out);
+        self.broadcast(self.alive_message(), out);
     }
 
     fn on_message(
@@ -253,14 +253,14 @@ impl Observer {
         context: Context<'_, Self>,
         from: NodeId,
         message: ObserverMessage,
-        out: &mut Out,
+        out: &mut ObserverOutputs,
     ) {
         match message {
             ObserverMessage::Poll => {
                 if self.observer == Some(from) {
                     self.polled = context.clock.0;
                 }
-                out.send_gated(from, self.alive(), Gate::Now);
+                out.send_gated(from, self.alive_message(), Gate::Now);
             }
             ObserverMessage::Alive { epoch, observer } => {
                 self.on_alive(context, (from, epoch), observer, out);
@@ -273,7 +273,7 @@ impl Observer {
                     && (epoch, true) > (peer.epoch, peer.suspected)
                 {
                     (peer.epoch, peer.suspected) = (epoch, true);
-                    self.look_for_observer(context, out);
+                    self.choose_observer(context, out);
                 }
             }
         }
@@ -284,7 +284,7 @@ impl Observer {
         context: Context<'_, Self>,
         (from, epoch): (NodeId, u64),
         observer: Option<NodeId>,
-        out: &mut Out,
+        out: &mut ObserverOutputs,
     ) {
         let Some(peer) = self.peers.get_mut(&from) else {
             return;
@@ -301,7 +301,7 @@ impl Observer {
         }
         let is_mine = observer == Some(context.config.id);
         peer.replied = is_mine.then_some(context.clock.0);
-        self.look_for_observer(context, out);
+        self.choose_observer(context, out);
     }
 
     /// Refutes a suspicion of this node.
@@ -310,16 +310,16 @@ impl Observer {
         context: Context<'_, Self>,
         from: NodeId,
         epoch: u64,
-        out: &mut Out,
+        out: &mut ObserverOutputs,
     ) {
         if epoch < self.epoch {
-            out.send_gated(from, self.alive(), Gate::Now);
+            out.send_gated(from, self.alive_message(), Gate::Now);
             return;
         }
         if !context.config.breaks(Wrong::RefutesInTheSameEpoch) {
             self.epoch = epoch + 1;
         }
-        self.tell_everybody(self.alive(), out);
+        self.broadcast(self.alive_message(), out);
     }
 }
 
@@ -334,21 +334,21 @@ impl Machine for Observer {
     type Message = ObserverMessage;
     type Timer = Beat;
     type Request = Suspects;
-    type Response = Suspected;
-    type Record = Nothing;
+    type Response = SuspectSet;
+    type Record = NoRecord;
     type Durable = ();
 
-    fn apply(_: &mut (), record: &Nothing) {
+    fn apply(_: &mut (), record: &NoRecord) {
         match *record {}
     }
 
-    fn recover(context: Context<'_, Self>, _: &(), out: &mut Out) -> Self {
+    fn recover(context: Context<'_, Self>, _: &(), out: &mut ObserverOutputs) -> Self {
         let mut observer = Observer::new(context.clock.0, context.config);
         observer.beat(context, out);
         observer
     }
 
-    fn step(&mut self, context: Context<'_, Self>, input: Input<Self>, out: &mut Out) {
+    fn step(&mut self, context: Context<'_, Self>, input: Input<Self>, out: &mut ObserverOutputs) {
         match input {
             Input::Message { from, message } => self.on_message(context, from, message, out),
             Input::Timer(Beat) => self.beat(context, out),

@@ -1,6 +1,6 @@
 //! Heartbeat detectors: every node sends heartbeats to all others, and suspects silent nodes.
 //!
-//! They differ in the silence that they tolerate: [`Patience`].
+//! They differ in the silence that they tolerate: [`SuspicionRule`].
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -8,14 +8,14 @@ use std::hash::Hash;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Beat, Nothing, Suspected, Suspects, Wrong, others};
+use super::{Beat, NoRecord, SuspectSet, Suspects, Wrong, peers_of};
 use tribunal_machine::machine::{
     Channel, ClockUse, Context, Gate, Input, Machine, NodeId, Outcome, Outputs, Span, View,
 };
 use tribunal_machine::sorted::Map;
 
 /// The rule for how long a peer may be silent.
-pub trait Patience: Clone + Eq + Hash + Debug + Send + Sync + 'static {
+pub trait SuspicionRule: Clone + Eq + Hash + Debug + Send + Sync + 'static {
     /// The name of the detector.
     const NAME: &'static str;
     /// The settings.
@@ -43,7 +43,7 @@ pub struct Config<S> {
     pub watched: BTreeSet<NodeId>,
     /// The nodes that watch it, and receive its heartbeats.
     pub audience: BTreeSet<NodeId>,
-    /// The settings of [`Patience`].
+    /// The settings of [`SuspicionRule`].
     pub patience: S,
     /// The rule that is broken, if any.
     pub bug: Option<Wrong>,
@@ -52,7 +52,7 @@ pub struct Config<S> {
 impl<S> Config<S> {
     /// A correct node, in a cluster where each node watches all others.
     pub fn new(id: NodeId, nodes: impl IntoIterator<Item = NodeId>, patience: S) -> Self {
-        let others = others(id, nodes);
+        let others = peers_of(id, nodes);
         Config {
             id,
             watched: others.clone(),
@@ -90,7 +90,7 @@ struct Peer<P> {
     patience: P,
 }
 
-impl<P: Patience> Pulse<P> {
+impl<P: SuspicionRule> Pulse<P> {
     /// Suspects no node yet.
     pub fn new(clock: u64, config: &Config<P::Settings>) -> Self {
         let known: &BTreeSet<NodeId> = match config.breaks(Wrong::UnheardNeverSuspected) {
@@ -123,25 +123,25 @@ impl<P: Patience> Pulse<P> {
 
     /// Suspects silent nodes. Returns the nodes that need a heartbeat.
     pub fn beat(&mut self, clock: u64, config: &Config<P::Settings>) -> BTreeSet<NodeId> {
-        let away = clock.saturating_sub(self.beaten);
+        let gap = clock.saturating_sub(self.beaten);
         self.beaten = clock;
         for peer in self.peers.values_mut().filter(|peer| !peer.suspected) {
             // While the node was not running, it could not hear others.
-            if peer.patience.is_over(away, config) {
+            if peer.patience.is_over(gap, config) {
                 peer.heard = clock;
             }
             let silence = clock.saturating_sub(peer.heard);
             peer.suspected = peer.patience.is_over(silence, config);
         }
-        let mut shown = config.audience.clone();
+        let mut receivers = config.audience.clone();
         if config.breaks(Wrong::SuspectsAreSentNothing) {
-            shown.retain(|peer| !self.is_suspected(*peer));
+            receivers.retain(|peer| !self.is_suspected(*peer));
         }
-        shown
+        receivers
     }
 
     /// The suspected nodes.
-    pub fn suspects(&self) -> Suspected {
+    pub fn suspects(&self) -> SuspectSet {
         let peers = self.peers.keys().copied();
         peers.filter(|peer| self.is_suspected(*peer)).collect()
     }
@@ -156,7 +156,7 @@ impl<P: Patience> Pulse<P> {
         self.beaten
     }
 
-    fn beat_and_show(&mut self, context: Context<'_, Self>, out: &mut Outputs<Self>) {
+    fn send_heartbeats(&mut self, context: Context<'_, Self>, out: &mut Outputs<Self>) {
         for peer in self.beat(context.clock.0, context.config) {
             out.send_gated(peer, PulseMessage::Heartbeat, Gate::Now);
         }
@@ -164,7 +164,7 @@ impl<P: Patience> Pulse<P> {
     }
 }
 
-impl<P: Patience> Peer<P> {
+impl<P: SuspicionRule> Peer<P> {
     fn new(clock: u64, config: &Config<P::Settings>) -> Self {
         Peer {
             heard: clock,
@@ -174,7 +174,7 @@ impl<P: Patience> Peer<P> {
     }
 }
 
-impl<P: Patience> Machine for Pulse<P> {
+impl<P: SuspicionRule> Machine for Pulse<P> {
     const NAME: &'static str = P::NAME;
     const FORMAT: u32 = 1;
     const CHANNEL: Channel = Channel::Unordered;
@@ -185,17 +185,17 @@ impl<P: Patience> Machine for Pulse<P> {
     type Message = PulseMessage;
     type Timer = Beat;
     type Request = Suspects;
-    type Response = Suspected;
-    type Record = Nothing;
+    type Response = SuspectSet;
+    type Record = NoRecord;
     type Durable = ();
 
-    fn apply(_: &mut (), record: &Nothing) {
+    fn apply(_: &mut (), record: &NoRecord) {
         match *record {}
     }
 
     fn recover(context: Context<'_, Self>, _: &(), out: &mut Outputs<Self>) -> Self {
         let mut pulse = Pulse::new(context.clock.0, context.config);
-        pulse.beat_and_show(context, out);
+        pulse.send_heartbeats(context, out);
         pulse
     }
 
@@ -205,7 +205,7 @@ impl<P: Patience> Machine for Pulse<P> {
                 from,
                 message: PulseMessage::Heartbeat,
             } => self.hear(from, context.clock.0, context.config),
-            Input::Timer(Beat) => self.beat_and_show(context, out),
+            Input::Timer(Beat) => self.send_heartbeats(context, out),
             Input::Request {
                 id,
                 request: Suspects,

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crate::{
-    ACCRUAL_BUGS, Accrual, Config, HEARTBEAT_BUGS, Heartbeat, Likelihood, OBSERVER_BUGS, Observer,
-    ObserverConfig, PHI_MAX, Patience, Pulse, Suspected, Suspects, Timeouts, Wrong,
+    ACCRUAL_BUGS, Accrual, AccrualSettings, Config, HEARTBEAT_BUGS, Heartbeat, OBSERVER_BUGS,
+    Observer, ObserverConfig, PHI_MAX, Pulse, SuspectSet, Suspects, SuspicionRule, Timeouts, Wrong,
 };
 use serde_json::Value as Json;
 
@@ -12,11 +12,11 @@ use tribunal_machine::Machine;
 use tribunal_runtime::adapter::{Client, ClientOptions, NodePlan};
 use tribunal_runtime::client::{SUSPECTS, SuspectsClient};
 use tribunal_runtime::service::{Body, Refusal, Service, one_field};
-use tribunal_runtime::settings::{Chosen, Setting};
+use tribunal_runtime::settings::{ChosenSettings, Setting};
 use tribunal_runtime::systems::{
-    BuiltIn, Playable, Refused, Silence, client_ports, everybody, wrong_version,
+    BuiltIn, ConfigError, ServerMachine, SuspicionTimeout, all_nodes, client_ports, wrong_version,
 };
-use tribunal_runtime::trace::Role;
+use tribunal_runtime::trace::NodeConfig;
 
 /// The server of the heartbeat detector.
 pub static HEARTBEAT: BuiltIn =
@@ -27,18 +27,18 @@ pub static OBSERVER: BuiltIn =
 /// The server of the accrual detector.
 pub static ACCRUAL: BuiltIn = BuiltIn::new::<Accrual>(Accrual::NAME, Accrual::ABOUT, ACCRUAL_BUGS);
 
-fn answered(suspected: &Suspected) -> Body {
+fn reply_body(suspected: &SuspectSet) -> Body {
     let names = suspected.iter().map(|node| Json::from(node.to_string()));
     one_field(SUSPECTS, names.collect::<Json>())
 }
 
-impl<P: Patience> Service for Pulse<P> {
+impl<P: SuspicionRule> Service for Pulse<P> {
     fn request(kind: &str, _body: &Body) -> Result<Suspects, Refusal> {
         Refusal::unless(SUSPECTS, kind).map(|()| Suspects)
     }
 
-    fn reply(_kind: &str, suspected: Suspected) -> Result<Body, Refusal> {
-        Ok(answered(&suspected))
+    fn reply(_kind: &str, suspected: SuspectSet) -> Result<Body, Refusal> {
+        Ok(reply_body(&suspected))
     }
 }
 
@@ -47,8 +47,8 @@ impl Service for Observer {
         Refusal::unless(SUSPECTS, kind).map(|()| Suspects)
     }
 
-    fn reply(_kind: &str, suspected: Suspected) -> Result<Body, Refusal> {
-        Ok(answered(&suspected))
+    fn reply(_kind: &str, suspected: SuspectSet) -> Result<Body, Refusal> {
+        Ok(reply_body(&suspected))
     }
 }
 
@@ -57,16 +57,16 @@ fn client(plan: &NodePlan, plans: &[NodePlan], options: &ClientOptions) -> Box<d
     Box::new(client)
 }
 
-fn silence(shortest_ms: u64, longest_ms: u64, pairwise: bool) -> Silence {
-    Silence {
+fn silence(shortest_ms: u64, longest_ms: u64, pairwise: bool) -> SuspicionTimeout {
+    SuspicionTimeout {
         shortest: Duration::from_millis(shortest_ms),
         longest: Duration::from_millis(longest_ms),
         pairwise,
     }
 }
 
-fn chosen(settings: &Chosen, name: &str, usual: u64) -> Result<u64, Refused> {
-    Ok(settings.count(name)?.unwrap_or(usual))
+fn setting_or(settings: &ChosenSettings, name: &str, default: u64) -> Result<u64, ConfigError> {
+    Ok(settings.count(name)?.unwrap_or(default))
 }
 
 const TIMEOUT: &str = "timeout-ms";
@@ -74,7 +74,7 @@ const STEP: &str = "timeout-step-ms";
 const MOST: &str = "timeout-most-ms";
 const TIMEOUT_MS: u64 = 400;
 
-impl Playable for Heartbeat {
+impl ServerMachine for Heartbeat {
     const WORKLOAD: &'static str = SUSPECTS;
     const SETTINGS: &'static [Setting] = &[
         Setting {
@@ -91,20 +91,20 @@ impl Playable for Heartbeat {
         },
     ];
 
-    fn config(role: &Role) -> Result<Config<Timeouts>, Refused> {
-        let first = chosen(&role.settings, TIMEOUT, TIMEOUT_MS)?;
+    fn config(role: &NodeConfig) -> Result<Config<Timeouts>, ConfigError> {
+        let first = setting_or(&role.settings, TIMEOUT, TIMEOUT_MS)?;
         let timeouts = Timeouts {
             first,
-            step: chosen(&role.settings, STEP, 100)?,
-            most: chosen(&role.settings, MOST, 2 * TIMEOUT_MS)?.max(first),
+            step: setting_or(&role.settings, STEP, 100)?,
+            most: setting_or(&role.settings, MOST, 2 * TIMEOUT_MS)?.max(first),
         };
         Ok(Config {
             bug: wrong_version(role, HEARTBEAT_BUGS, Wrong::named)?,
-            ..Config::new(role.node, everybody(role), timeouts)
+            ..Config::new(role.node, all_nodes(role), timeouts)
         })
     }
 
-    fn silence(config: &Config<Timeouts>) -> Option<Silence> {
+    fn silence(config: &Config<Timeouts>) -> Option<SuspicionTimeout> {
         let Timeouts { first, most, .. } = config.patience;
         Some(silence(first, most, true))
     }
@@ -120,7 +120,7 @@ const EXPECTED: &str = "expected-ms";
 const DEVIATION: &str = "deviation-ms";
 const LONGEST: &str = "longest-ms";
 
-impl Playable for Accrual {
+impl ServerMachine for Accrual {
     const WORKLOAD: &'static str = SUSPECTS;
     const SETTINGS: &'static [Setting] = &[
         Setting {
@@ -145,17 +145,17 @@ impl Playable for Accrual {
         },
     ];
 
-    fn config(role: &Role) -> Result<Config<Likelihood>, Refused> {
-        let set = |name, usual| chosen(&role.settings, name, usual);
+    fn config(role: &NodeConfig) -> Result<Config<AccrualSettings>, ConfigError> {
+        let set = |name, default| setting_or(&role.settings, name, default);
         let threshold = 1000 * set(PHI, 8)?;
         if threshold >= PHI_MAX {
-            return Err(Refused::Setting(format!(
+            return Err(ConfigError::Setting(format!(
                 "expected {PHI} to be at most {}, not {}",
                 PHI_MAX / 1000,
                 threshold / 1000
             )));
         }
-        let likelihood = Likelihood {
+        let likelihood = AccrualSettings {
             threshold,
             window: usize::try_from(set(WINDOW, 100)?).unwrap_or(usize::MAX),
             expected: set(EXPECTED, 50)?,
@@ -164,11 +164,11 @@ impl Playable for Accrual {
         };
         Ok(Config {
             bug: wrong_version(role, ACCRUAL_BUGS, Wrong::named)?,
-            ..Config::new(role.node, everybody(role), likelihood)
+            ..Config::new(role.node, all_nodes(role), likelihood)
         })
     }
 
-    fn silence(config: &Config<Likelihood>) -> Option<Silence> {
+    fn silence(config: &Config<AccrualSettings>) -> Option<SuspicionTimeout> {
         let most = config.patience.most;
         Some(silence(most, most, true))
     }
@@ -178,23 +178,23 @@ impl Playable for Accrual {
     }
 }
 
-impl Playable for Observer {
+impl ServerMachine for Observer {
     const WORKLOAD: &'static str = SUSPECTS;
     const SETTINGS: &'static [Setting] = &[Setting {
         name: TIMEOUT,
         about: "longest wait for a reply, or for a poll from the observer (400)",
     }];
 
-    fn config(role: &Role) -> Result<ObserverConfig, Refused> {
-        let timeout = chosen(&role.settings, TIMEOUT, TIMEOUT_MS)?;
+    fn config(role: &NodeConfig) -> Result<ObserverConfig, ConfigError> {
+        let timeout = setting_or(&role.settings, TIMEOUT, TIMEOUT_MS)?;
         Ok(ObserverConfig {
             bug: wrong_version(role, OBSERVER_BUGS, Wrong::named)?,
-            ..ObserverConfig::new(role.node, everybody(role), timeout)
+            ..ObserverConfig::new(role.node, all_nodes(role), timeout)
         })
     }
 
     /// A node may choose each of the others as its observer before it finds a running one.
-    fn silence(config: &ObserverConfig) -> Option<Silence> {
+    fn silence(config: &ObserverConfig) -> Option<SuspicionTimeout> {
         let others = config.peers.len() as u64;
         Some(silence(config.timeout, others * config.timeout, false))
     }
@@ -214,7 +214,7 @@ mod tests {
     fn whoever_asks_is_told_names() {
         assert_eq!(Heartbeat::request(SUSPECTS, &Body::new()), Ok(Suspects));
         assert!(Observer::request("read", &Body::new()).is_err());
-        let reply = Accrual::reply(SUSPECTS, Suspected::from([NodeId(2), NodeId(3)]));
+        let reply = Accrual::reply(SUSPECTS, SuspectSet::from([NodeId(2), NodeId(3)]));
         let text = Json::from(reply.unwrap()).to_string();
         assert_eq!(text, r#"{"suspects":["n2","n3"]}"#);
     }

@@ -17,7 +17,7 @@ struct Node<M: Machine> {
     said: Vec<(NodeId, M::Message)>,
 }
 
-impl<M: Machine<Timer = Beat, Request = Suspects, Response = Suspected, Durable = ()>> Node<M> {
+impl<M: Machine<Timer = Beat, Request = Suspects, Response = SuspectSet, Durable = ()>> Node<M> {
     fn new(config: M::Config) -> Self {
         let mut outputs = Outputs::new();
         let clock = Clock(0);
@@ -123,7 +123,7 @@ fn whoever_asks_is_told_whom_the_node_suspects() {
     });
     let answer = Output::Answer {
         id,
-        outcome: Outcome::Ok(Suspected::from([B, C])),
+        outcome: Outcome::Ok(SuspectSet::from([B, C])),
         gate: Gate::Now,
     };
     assert_eq!(outputs, [answer]);

@@ -2,14 +2,14 @@
 
 use tribunal_own::Bug;
 
-const ORDER: &str = "Linearizability";
-const PIECES: &str = "Enough Pieces";
+const LINEARIZABILITY: &str = "Linearizability";
+const ENOUGH_PIECES: &str = "Enough Pieces";
 
 pub(super) const BUGS: &[Bug] = &[
     Bug::new(
             "reads-unfinished",
             "a read asks for the newest version that any node has, even if too few nodes have a piece of it",
-            PIECES,
+            ENOUGH_PIECES,
         ).with_source("Cadambe et al. 2014: servers report only finished versions"),
     Bug::new(
             "write-hole",
@@ -19,12 +19,12 @@ pub(super) const BUGS: &[Bug] = &[
     Bug::new(
             "mixes-versions",
             "a node returns its newest piece, whichever version was requested",
-            ORDER,
+            LINEARIZABILITY,
         ).with_source("own: the available piece is mistaken for the requested one"),
     Bug::new(
             "forgets-too-early",
             "a node deletes its old piece when it receives a new one, before enough other nodes have theirs",
-            PIECES,
+            ENOUGH_PIECES,
         ).with_source("Cadambe et al. 2014: the third phase of a write prevents this"),
     Bug::new(
             "leaves-out-by-itself",
@@ -34,16 +34,16 @@ pub(super) const BUGS: &[Bug] = &[
     Bug::new(
             "few-are-a-quorum",
             "each step waits only for as many nodes as it takes to restore a text",
-            ORDER,
+            LINEARIZABILITY,
         ).with_source("Cadambe et al. 2014: any two quorums have k nodes in common"),
     Bug { hosts: &["staged", "run"], run_args: &["--time", "10s", "--faults", "damage", "--fault-interval", "1s", "--fault-lasts", "600ms"], ..Bug::new(
             "trusts-its-disk",
             "when a node starts, it does not check whether its disk has damaged its pieces",
-            PIECES,
+            ENOUGH_PIECES,
         ).with_source("Ganesan et al., \"Redundancy Does Not Imply Fault Tolerance\", 2017: systems do not notice damage on their disks") },
     Bug::new(
             "forgets-what-is-damaged",
             "a node drops damaged pieces, but no node writes them again",
-            PIECES,
+            ENOUGH_PIECES,
         ).with_source("Schwarz et al., \"Disk Scrubbing in Large Archival Storage Systems\", 2004: damage adds up if it is not repaired"),
 ];

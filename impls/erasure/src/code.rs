@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use reed_solomon_simd::{decode, encode};
 use tribunal_own::Setup;
 
-use super::{PARITY, places};
+use super::{PARITY, piece_holders};
 
 /// The number of pieces of each text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -21,8 +21,8 @@ pub type Piece = Vec<u8>;
 
 impl Code {
     /// One piece for each keeper. The chosen number of them may be missing, but not all.
-    pub(super) fn of(setup: &Setup) -> Code {
-        let places = places(setup).len();
+    pub(super) fn from_setup(setup: &Setup) -> Code {
+        let places = piece_holders(setup).len();
         let parity = usize::from(setup.setting(PARITY.name)).min(places - 1);
         Code {
             data: places - parity,

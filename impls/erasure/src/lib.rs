@@ -10,27 +10,28 @@ mod bugs;
 pub mod code;
 mod members;
 mod operation;
+mod pieces;
 mod properties;
-mod shelf;
 pub mod texts;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use tribunal_own::objects::{At, Keyed};
-use tribunal_own::replicated::{self, COMPACT, Kept, LOG};
+use tribunal_own::objects::{Keyed, KeyedCall};
+use tribunal_own::replicated::{self, COMPACT, LOG, ReplicaDisk};
 use tribunal_own::{
-    Added, Answered, Bounds, Bug, Cluster, Disk, Has, Host, Limit, Node, NodeId, Outcome, Part,
-    Profile, Property, Protocol, Replicated, RequestId, Setting, Setup, Span, settings,
+    Bounds, Bug, Cluster, Disk, Embeds, Host, Limit, Node, NodeId, Outcome, Outcomes, Profile,
+    Property, Protocol, Registration, Replicated, RequestId, Setting, Setup, Span, Subprotocol,
+    settings,
 };
 
 use self::code::Code;
 use self::members::{Change, Members};
 use self::operation::{Answer, Operation, Question};
-use self::shelf::{Laid, Shelf, Tag};
+use self::pieces::{PieceStore, StoredPiece, Tag};
 use self::texts::{Text, TextCall};
 use tribunal_balancer::by_key;
-use tribunal_balancer::watch::Watch;
+use tribunal_balancer::failure_detector::FailureDetector;
 
 settings! {
     /// The number of pieces that may be missing.
@@ -45,10 +46,10 @@ settings! {
         "number of nodes, the first ones, that keep pieces; 0 for all";
 }
 
-const REPAIRS: usize = 16;
+const REPAIRS_MAX: usize = 16;
 
 /// The request number for changes of the excluded nodes.
-const CHANGE: RequestId = RequestId(0);
+const CHANGE_ID: RequestId = RequestId(0);
 
 /// Identifies a question and its answers: the start of the asking node, and a number.
 pub type Round = (u64, u64);
@@ -92,7 +93,7 @@ pub enum Saved {
     /// The node asks its first question since its start.
     Started,
     /// The node has stored a piece of this version of a text.
-    Stored(u64, Tag, Laid),
+    Stored(u64, Tag, StoredPiece),
     /// The disk has damaged this piece, and the other nodes know it.
     Dropped(u64, Tag),
     /// Enough nodes have a piece of this version.
@@ -108,8 +109,8 @@ pub enum Saved {
 pub struct Durable {
     starts: u64,
     changes: u64,
-    shelves: BTreeMap<u64, Shelf>,
-    members: Kept<Change>,
+    shelves: BTreeMap<u64, PieceStore>,
+    members: ReplicaDisk<Change>,
 }
 
 impl Durable {
@@ -155,14 +156,14 @@ impl Disk for Durable {
 /// One node: it keeps pieces, and executes the requests of its clients.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Erasure {
-    shelves: BTreeMap<u64, Shelf>,
+    shelves: BTreeMap<u64, PieceStore>,
     starts: u64,
     asked: u64,
     operations: BTreeMap<u64, Operation>,
-    members: Part<Replicated<Members>>,
+    members: Subprotocol<Replicated<Members>>,
     /// The highest number of changes that the node has known, even before its start.
     changes: u64,
-    watch: Watch,
+    watch: FailureDetector,
     changing: Option<Change>,
     /// Pieces that its disk has damaged, until the other nodes know it.
     damaged: Vec<(u64, Tag)>,
@@ -182,18 +183,18 @@ impl Erasure {
             }
             _ => !out.contains(node),
         };
-        places(setup).into_iter().filter(is_in).collect()
+        piece_holders(setup).into_iter().filter(is_in).collect()
     }
 
     fn quorum(&self, setup: &Setup) -> usize {
-        let data = Code::of(setup).data;
+        let data = Code::from_setup(setup).data;
         match setup.bug {
             Some("few-are-a-quorum") => data,
             _ => (self.keepers(setup).len() + data).div_ceil(2),
         }
     }
 
-    fn begin(&mut self, operation: Operation, host: &mut Host<'_, Self>) {
+    fn start_operation(&mut self, operation: Operation, host: &mut Host<'_, Self>) {
         if self.asked == 0 {
             self.starts += 1;
             host.save(Saved::Started);
@@ -203,11 +204,11 @@ impl Erasure {
             host.set_timer(Timer::Again, Span::Retry);
         }
         self.operations.insert(self.asked, operation);
-        self.ask(self.asked, host);
+        self.ask_keepers(self.asked, host);
     }
 
     /// Asks all keepers that have not answered in this step.
-    fn ask(&mut self, number: u64, host: &mut Host<'_, Self>) {
+    fn ask_keepers(&mut self, number: u64, host: &mut Host<'_, Self>) {
         let operation = self.operations.get(&number);
         let Some(operation) = operation.filter(|_| self.knows_members()) else {
             return;
@@ -229,7 +230,7 @@ impl Erasure {
         }
         if keepers.contains(&host.id()) {
             let answer = self.answer(key, questions(host.id()), host);
-            self.hear(host.id(), number, answer, host);
+            self.on_answer(host.id(), number, answer, host);
         }
     }
 
@@ -245,27 +246,28 @@ impl Erasure {
             },
             Question::Store(tag, mut piece) => {
                 if host.is("write-hole")
-                    && place(key, host.id(), host.setup()) >= Code::of(host.setup()).data
+                    && piece_index(key, host.id(), host.setup())
+                        >= Code::from_setup(host.setup()).data
                     && let Some(old) = shelf.kept.values().next_back()
                 {
                     piece = old.piece().clone();
                 }
                 if !shelf.kept.contains_key(&tag) && tag >= shelf.finished {
-                    let piece = Laid::new(piece);
+                    let piece = StoredPiece::new(piece);
                     host.save(Saved::Stored(key, tag, piece.clone()));
                     shelf.store(tag, piece);
                 }
                 if host.is("forgets-too-early") {
-                    finish(key, shelf, tag, host);
+                    finish_version(key, shelf, tag, host);
                 }
                 Answer::Done
             }
             Question::Finish(tag) => {
-                finish(key, shelf, tag, host);
+                finish_version(key, shelf, tag, host);
                 Answer::Done
             }
             Question::Fetch(tag) => {
-                finish(key, shelf, tag, host);
+                finish_version(key, shelf, tag, host);
                 let piece = match host.bug() {
                     Some("mixes-versions") => shelf.kept.values().next_back(),
                     _ => shelf.kept.get(&tag),
@@ -278,31 +280,31 @@ impl Erasure {
         }
     }
 
-    fn hear(&mut self, from: NodeId, number: u64, answer: Answer, host: &mut Host<'_, Self>) {
-        let (code, quorum) = (Code::of(host.setup()), self.quorum(host.setup()));
+    fn on_answer(&mut self, from: NodeId, number: u64, answer: Answer, host: &mut Host<'_, Self>) {
+        let (code, quorum) = (Code::from_setup(host.setup()), self.quorum(host.setup()));
         let Some(operation) = self.operations.get_mut(&number) else {
             return;
         };
-        operation.hear(from, answer, host.setup());
+        operation.record_answer(from, answer, host.setup());
         let tag = (host.id(), (self.starts, number));
-        let Some(next) = operation.next(code, quorum, tag) else {
+        let Some(next) = operation.next_phase(code, quorum, tag) else {
             return;
         };
         let operation = self.operations.remove(&number);
         match (next, operation.and_then(|operation| operation.request)) {
-            (operation::Next::Step(next), _) => self.begin(next, host),
-            (operation::Next::Over(held), Some(request)) => host.answer(request, held),
+            (operation::NextPhase::Step(next), _) => self.start_operation(next, host),
+            (operation::NextPhase::Done(text), Some(request)) => host.answer(request, text),
             // The node answers its own questions within the call that asks them.
-            (operation::Next::Over(_), None) if from == host.id() => {}
-            (operation::Next::Over(_), None) => self.repair(host),
+            (operation::NextPhase::Done(_), None) if from == host.id() => {}
+            (operation::NextPhase::Done(_), None) => self.repair(host),
         }
     }
 
     /// Repeats all operations after a change of the excluded nodes: old answers no longer count.
-    fn begin_anew(&mut self, host: &mut Host<'_, Self>) {
+    fn restart_operations(&mut self, host: &mut Host<'_, Self>) {
         let operations = std::mem::take(&mut self.operations);
         for operation in operations.into_values() {
-            self.begin(operation.anew(), host);
+            self.start_operation(operation.restart(), host);
         }
     }
 
@@ -312,11 +314,16 @@ impl Erasure {
         self.members.held().changes >= self.changes
     }
 
-    fn changed(&mut self, before: u64, answered: Answered<bool>, host: &mut Host<'_, Self>) {
+    fn on_members_step(
+        &mut self,
+        before: u64,
+        outcomes: Outcomes<bool>,
+        host: &mut Host<'_, Self>,
+    ) {
         let was_done = |(_, outcome): &(RequestId, Outcome<bool>)| *outcome == Outcome::Ok(true);
-        if !answered.is_empty() {
+        if !outcomes.is_empty() {
             let asked = self.changing.take();
-            if matches!(asked, Some(Change::Damaged(_))) && answered.iter().any(was_done) {
+            if matches!(asked, Some(Change::Damaged(_))) && outcomes.iter().any(was_done) {
                 self.drop_damaged(host);
             }
         }
@@ -326,7 +333,7 @@ impl Erasure {
                 self.changes = changes;
                 host.save(Saved::Changed(changes));
             }
-            self.begin_anew(host);
+            self.restart_operations(host);
             self.repair(host);
         }
     }
@@ -341,15 +348,15 @@ impl Erasure {
         }
     }
 
-    fn change(&mut self, change: Change, host: &mut Host<'_, Self>) {
+    fn propose_change(&mut self, change: Change, host: &mut Host<'_, Self>) {
         self.changing = Some(change);
         let before = self.members.held().changes;
-        let answered = self.members.on_request(CHANGE, change, host);
-        self.changed(before, answered, host);
+        let outcomes = self.members.on_request(CHANGE_ID, change, host);
+        self.on_members_step(before, outcomes, host);
     }
 
     /// The node that keeps the log excludes silent nodes, and readmits nodes that have returned.
-    fn look_around(&mut self, host: &mut Host<'_, Self>) {
+    fn update_members(&mut self, host: &mut Host<'_, Self>) {
         let patience = host.setting(PATIENCE.name);
         self.watch.tick(host.peers(), patience);
         let heard = std::mem::take(&mut self.back);
@@ -369,7 +376,7 @@ impl Erasure {
         if let Some(change) = allowed.next()
             && self.members.keeps_log(host.id())
         {
-            self.change(change, host);
+            self.propose_change(change, host);
         }
     }
 
@@ -384,8 +391,8 @@ impl Erasure {
         let lacks = lacks
             .map(|(key, _)| *key)
             .filter(|key| !running.contains(key));
-        for key in lacks.take(REPAIRS).collect::<Vec<_>>() {
-            self.begin(Operation::new(None, key, TextCall::Read), host);
+        for key in lacks.take(REPAIRS_MAX).collect::<Vec<_>>() {
+            self.start_operation(Operation::new(None, key, TextCall::Read), host);
         }
     }
 
@@ -398,7 +405,7 @@ impl Erasure {
             return;
         }
         if !self.damaged.is_empty() {
-            return self.change(Change::Damaged(host.id()), host);
+            return self.propose_change(Change::Damaged(host.id()), host);
         }
         if members.out.contains(&host.id()) {
             return;
@@ -416,22 +423,22 @@ impl Erasure {
         let running = self.operations.values().filter(|one| one.request.is_none());
         let running: BTreeSet<u64> = running.map(|operation| operation.key).collect();
         if running.is_empty() && self.repairs.1.is_empty() {
-            return self.change(Change::Repaired(changes, host.id()), host);
+            return self.propose_change(Change::Repaired(changes, host.id()), host);
         }
-        for _ in running.len()..REPAIRS {
+        for _ in running.len()..REPAIRS_MAX {
             if let Some(key) = self.repairs.1.pop_first() {
-                self.begin(Operation::new(None, key, TextCall::Read), host);
+                self.start_operation(Operation::new(None, key, TextCall::Read), host);
             }
         }
     }
 }
 
 /// The number of nodes that may be down with the default parity.
-pub fn may_be_away(nodes: usize) -> usize {
+pub fn tolerated_failures(nodes: usize) -> usize {
     usize::from(PARITY.default).min(nodes - 1) / 2
 }
 
-fn places(setup: &Setup) -> Vec<NodeId> {
+fn piece_holders(setup: &Setup) -> Vec<NodeId> {
     let nodes = setup.nodes.iter().copied();
     match setup.setting(KEEPERS.name) {
         0 => nodes.collect(),
@@ -441,15 +448,15 @@ fn places(setup: &Setup) -> Vec<NodeId> {
 
 /// The piece of a text that belongs to a node. Texts begin at different nodes, so that no node has
 /// only parity pieces.
-fn place(key: u64, node: NodeId, setup: &Setup) -> usize {
-    let places = places(setup);
+fn piece_index(key: u64, node: NodeId, setup: &Setup) -> usize {
+    let places = piece_holders(setup);
     let first = by_key(key, &places, &places, None);
     let at = |node| places.iter().position(|other| *other == node);
     let (first, node) = (at(first).unwrap_or(0), at(node).unwrap_or(0));
     (node + places.len() - first) % places.len()
 }
 
-fn finish(key: u64, shelf: &mut Shelf, tag: Tag, host: &mut Host<'_, Erasure>) {
+fn finish_version(key: u64, shelf: &mut PieceStore, tag: Tag, host: &mut Host<'_, Erasure>) {
     if tag > shelf.finished {
         host.save(Saved::Finished(key, tag));
         shelf.finish(tag);
@@ -483,21 +490,26 @@ impl Protocol for Erasure {
             changes: disk.changes,
             asked: 0,
             operations: BTreeMap::new(),
-            members: Part::start(&disk.members, host),
-            watch: Watch::default(),
+            members: Subprotocol::start(&disk.members, host),
+            watch: FailureDetector::default(),
             changing: None,
             damaged,
             repairs: (None, BTreeSet::new()),
             back: BTreeSet::new(),
         };
         if !node.damaged.is_empty() {
-            node.change(Change::Damaged(host.id()), host);
+            node.propose_change(Change::Damaged(host.id()), host);
         }
         node
     }
 
-    fn on_request(&mut self, request: RequestId, call: At<TextCall>, host: &mut Host<'_, Self>) {
-        self.begin(Operation::new(Some(request), call.key, call.call), host);
+    fn on_request(
+        &mut self,
+        request: RequestId,
+        call: KeyedCall<TextCall>,
+        host: &mut Host<'_, Self>,
+    ) {
+        self.start_operation(Operation::new(Some(request), call.key, call.call), host);
     }
 
     fn on_message(&mut self, from: NodeId, message: Message, host: &mut Host<'_, Self>) {
@@ -520,13 +532,13 @@ impl Protocol for Erasure {
                 }
             }
             Message::Tell((start, number), answer) if start == self.starts => {
-                self.hear(from, number, answer, host);
+                self.on_answer(from, number, answer, host);
             }
             Message::Tell(..) => {}
             Message::Members(message) => {
                 let before = self.members.held().changes;
-                let answered = self.members.on_message(from, message, host);
-                self.changed(before, answered, host);
+                let outcomes = self.members.on_message(from, message, host);
+                self.on_members_step(before, outcomes, host);
             }
         }
     }
@@ -536,20 +548,20 @@ impl Protocol for Erasure {
             Timer::Beat => {
                 host.set_timer(Timer::Beat, Span::Heartbeat);
                 host.send_all(Message::Alive);
-                self.look_around(host);
+                self.update_members(host);
                 self.repair(host);
             }
             Timer::Again => {
                 let numbers: Vec<u64> = self.operations.keys().copied().collect();
                 for number in numbers {
                     host.set_timer(Timer::Again, Span::Retry);
-                    self.ask(number, host);
+                    self.ask_keepers(number, host);
                 }
             }
             Timer::Members(timer) => {
                 let before = self.members.held().changes;
-                let answered = self.members.on_timer(timer, host);
-                self.changed(before, answered, host);
+                let outcomes = self.members.on_timer(timer, host);
+                self.on_members_step(before, outcomes, host);
             }
         }
     }
@@ -598,12 +610,12 @@ impl Protocol for Erasure {
 
     /// Half as many nodes may be down as pieces may be missing.
     fn must_progress(cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
-        may_be_away(cluster.size()) >= cluster.size() - core.len()
+        tolerated_failures(cluster.size()) >= cluster.size() - core.len()
     }
 
     fn repairs(&self, setup: &Setup) -> bool {
         let is_whole = self.knows_members() && self.members.held().are_whole();
-        Code::of(setup).parity == 0 || !self.damaged.is_empty() || !is_whole
+        Code::from_setup(setup).parity == 0 || !self.damaged.is_empty() || !is_whole
     }
 
     const HAS_LEADERS: bool = true;
@@ -613,7 +625,7 @@ impl Protocol for Erasure {
     }
 }
 
-impl Has<Node<Replicated<Members>>> for Erasure {
+impl Embeds<Node<Replicated<Members>>> for Erasure {
     fn message(message: replicated::Message<Change>) -> Message {
         Message::Members(message)
     }
@@ -628,6 +640,9 @@ impl Has<Node<Replicated<Members>>> for Erasure {
 }
 
 /// The system for the command line, compiled here so that other crates need not.
-pub fn system() -> Added {
-    Added::new::<Erasure>()
+pub fn system() -> Registration {
+    Registration::new::<Erasure>()
 }
+
+#[doc(hidden)] // former names
+pub use self::tolerated_failures as may_be_away;

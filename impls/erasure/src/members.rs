@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use tribunal_own::{NodeId, Object, Setup};
 
 use super::code::Code;
-use super::places;
+use super::piece_holders;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Change {
@@ -47,7 +47,7 @@ impl Members {
     }
 
     pub fn allows(&self, change: Change, setup: &Setup) -> bool {
-        let places = places(setup);
+        let places = piece_holders(setup);
         let keepers = places.iter().filter(|node| !self.out.contains(node));
         let mut waits = keepers.filter(|node| !self.has_repaired(**node));
         match change {
@@ -57,7 +57,7 @@ impl Members {
             Change::Out(node) => {
                 places.contains(&node)
                     && !self.out.contains(&node)
-                    && self.out.len() < Code::of(setup).parity
+                    && self.out.len() < Code::from_setup(setup).parity
                     && waits.all(|waits| *waits == node)
             }
             Change::In(node) => {
@@ -66,7 +66,7 @@ impl Members {
         }
     }
 
-    fn change(&mut self, change: Change, setup: &Setup) {
+    fn apply_change(&mut self, change: Change, setup: &Setup) {
         match change {
             Change::Repaired(_, node) => {
                 self.repairing.remove(&node);
@@ -84,7 +84,7 @@ impl Members {
             }
         }
         self.changes += 1;
-        self.repairing = places(setup).into_iter().collect();
+        self.repairing = piece_holders(setup).into_iter().collect();
     }
 }
 
@@ -101,7 +101,7 @@ impl Object for Members {
     fn perform_at(members: &mut Members, change: &Change, setup: &Setup) -> bool {
         let allows = members.allows(*change, setup);
         if allows {
-            members.change(*change, setup);
+            members.apply_change(*change, setup);
         }
         allows
     }

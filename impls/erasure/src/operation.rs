@@ -15,9 +15,9 @@ use serde::{Deserialize, Serialize};
 use tribunal_own::{NodeId, RequestId, Setup};
 
 use super::code::{Code, Piece};
-use super::shelf::Tag;
+use super::pieces::Tag;
 use super::texts::TextCall;
-use super::{Round, place};
+use super::{Round, piece_index};
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Question {
@@ -42,7 +42,7 @@ pub enum Answer {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum Step {
+enum OpPhase {
     Newest(Tag),
     Store(Tag, String),
     Finish(Tag, String),
@@ -55,17 +55,17 @@ pub struct Operation {
     pub(super) request: Option<RequestId>,
     pub(super) key: u64,
     call: TextCall,
-    step: Step,
+    step: OpPhase,
     /// The nodes that have answered in this step.
     pub(super) heard: BTreeSet<NodeId>,
     /// Whether a node no longer had its piece.
     is_late: bool,
 }
 
-pub(super) enum Next {
+pub(super) enum NextPhase {
     Step(Operation),
     /// The operation is complete, with the text that it read.
-    Over(Option<String>),
+    Done(Option<String>),
 }
 
 impl Operation {
@@ -74,14 +74,14 @@ impl Operation {
             request,
             key,
             call,
-            step: Step::Newest(Tag::default()),
+            step: OpPhase::Newest(Tag::default()),
             heard: BTreeSet::new(),
             is_late: false,
         }
     }
 
-    fn to(&self, step: Step) -> Next {
-        Next::Step(Operation {
+    fn enter(&self, step: OpPhase) -> NextPhase {
+        NextPhase::Step(Operation {
             step,
             ..Operation::new(self.request, self.key, self.call.clone())
         })
@@ -89,10 +89,10 @@ impl Operation {
 
     /// Repeats the step without its answers. A version that was begun stays the same, since some
     /// nodes may have it, and the new keepers need their pieces.
-    pub(super) fn anew(self) -> Self {
+    pub(super) fn restart(self) -> Self {
         let step = match self.step {
-            Step::Newest(_) | Step::Fetch(..) => Step::Newest(Tag::default()),
-            Step::Store(tag, text) | Step::Finish(tag, text) => Step::Store(tag, text),
+            OpPhase::Newest(_) | OpPhase::Fetch(..) => OpPhase::Newest(Tag::default()),
+            OpPhase::Store(tag, text) | OpPhase::Finish(tag, text) => OpPhase::Store(tag, text),
         };
         Operation {
             step,
@@ -103,24 +103,26 @@ impl Operation {
     /// The question to each node in this step.
     pub(super) fn questions<'a>(&self, setup: &'a Setup) -> impl Fn(NodeId) -> Question + use<'a> {
         let pieces = match &self.step {
-            Step::Store(_, text) => Code::of(setup).split(text),
+            OpPhase::Store(_, text) => Code::from_setup(setup).split(text),
             _ => Vec::new(),
         };
         let (step, key) = (self.step.clone(), self.key);
         move |node| match step {
-            Step::Newest(_) => Question::Newest,
-            Step::Store(tag, _) => Question::Store(tag, pieces[place(key, node, setup)].clone()),
-            Step::Finish(tag, _) => Question::Finish(tag),
-            Step::Fetch(tag, _) => Question::Fetch(tag),
+            OpPhase::Newest(_) => Question::Newest,
+            OpPhase::Store(tag, _) => {
+                Question::Store(tag, pieces[piece_index(key, node, setup)].clone())
+            }
+            OpPhase::Finish(tag, _) => Question::Finish(tag),
+            OpPhase::Fetch(tag, _) => Question::Fetch(tag),
         }
     }
 
-    pub(super) fn hear(&mut self, from: NodeId, answer: Answer, setup: &Setup) {
+    pub(super) fn record_answer(&mut self, from: NodeId, answer: Answer, setup: &Setup) {
         self.heard.insert(from);
         match (&mut self.step, answer) {
-            (Step::Newest(newest), Answer::Newest(tag)) => *newest = tag.max(*newest),
-            (Step::Fetch(_, pieces), Answer::Piece(Some(piece))) => {
-                pieces.insert(place(self.key, from, setup), piece);
+            (OpPhase::Newest(newest), Answer::Newest(tag)) => *newest = tag.max(*newest),
+            (OpPhase::Fetch(_, pieces), Answer::Piece(Some(piece))) => {
+                pieces.insert(piece_index(self.key, from, setup), piece);
             }
             (_, Answer::Newer) => self.is_late = true,
             _ => {}
@@ -128,37 +130,41 @@ impl Operation {
     }
 
     /// The next step, once it is known. A write names its version by `tag`.
-    pub(super) fn next(
+    pub(super) fn next_phase(
         &self,
         code: Code,
         quorum: usize,
         (writer, round): (NodeId, Round),
-    ) -> Option<Next> {
+    ) -> Option<NextPhase> {
         if self.is_late {
-            return Some(self.to(Step::Newest(Tag::default())));
+            return Some(self.enter(OpPhase::Newest(Tag::default())));
         }
         if self.heard.len() < quorum {
             return None;
         }
         Some(match (&self.step, &self.call) {
-            (Step::Newest(tag), TextCall::Read) if *tag == Tag::default() => Next::Over(None),
-            (Step::Newest(tag), TextCall::Read) => self.to(Step::Fetch(*tag, BTreeMap::new())),
-            (Step::Newest(tag), TextCall::Write(text)) => {
+            (OpPhase::Newest(tag), TextCall::Read) if *tag == Tag::default() => {
+                NextPhase::Done(None)
+            }
+            (OpPhase::Newest(tag), TextCall::Read) => {
+                self.enter(OpPhase::Fetch(*tag, BTreeMap::new()))
+            }
+            (OpPhase::Newest(tag), TextCall::Write(text)) => {
                 let tag = Tag {
                     number: tag.number + 1,
                     writer,
                     round,
                 };
-                self.to(Step::Store(tag, text.clone()))
+                self.enter(OpPhase::Store(tag, text.clone()))
             }
-            (Step::Store(tag, text), _) => self.to(Step::Finish(*tag, text.clone())),
-            (Step::Finish(..), _) => Next::Over(None),
-            (Step::Fetch(_, pieces), _) if pieces.len() < code.data => return None,
-            (Step::Fetch(tag, pieces), _) => {
+            (OpPhase::Store(tag, text), _) => self.enter(OpPhase::Finish(*tag, text.clone())),
+            (OpPhase::Finish(..), _) => NextPhase::Done(None),
+            (OpPhase::Fetch(_, pieces), _) if pieces.len() < code.data => return None,
+            (OpPhase::Fetch(tag, pieces), _) => {
                 let text = code.join(pieces);
                 match (self.request, text) {
-                    (None, Some(text)) => self.to(Step::Store(*tag, text)),
-                    (_, text) => Next::Over(text),
+                    (None, Some(text)) => self.enter(OpPhase::Store(*tag, text)),
+                    (_, text) => NextPhase::Done(text),
                 }
             }
         })

@@ -11,8 +11,8 @@ use std::collections::BTreeMap;
 use tribunal_own::{Check, Cluster, Judgement, Model, NodeId, Property, Setup};
 
 use super::code::{Code, Piece};
-use super::shelf::Tag;
-use super::{Erasure, place};
+use super::pieces::Tag;
+use super::{Erasure, piece_index};
 
 /// The only text in a check.
 const KEY: u64 = 0;
@@ -38,7 +38,7 @@ pub(super) fn properties() -> Vec<Property<Erasure>> {
 }
 
 /// The pieces of the newest finished version, by their places; `None` if there is none.
-fn newest(setup: &Setup, cluster: &Cluster<Erasure>) -> Option<BTreeMap<usize, Piece>> {
+fn newest_pieces(setup: &Setup, cluster: &Cluster<Erasure>) -> Option<BTreeMap<usize, Piece>> {
     let shelf = |node| cluster.durable(node).shelves.get(&KEY);
     let finished = cluster
         .nodes()
@@ -46,16 +46,16 @@ fn newest(setup: &Setup, cluster: &Cluster<Erasure>) -> Option<BTreeMap<usize, P
     let newest = finished.max().filter(|newest| *newest != Tag::default())?;
     let piece = |node: NodeId| {
         let piece = shelf(node)?.kept.get(&newest)?;
-        let piece = piece.is_whole().then(|| piece.piece().clone())?;
-        Some((place(KEY, node, setup), piece))
+        let piece = piece.is_intact().then(|| piece.piece().clone())?;
+        Some((piece_index(KEY, node, setup), piece))
     };
     Some(cluster.nodes().filter_map(piece).collect())
 }
 
 fn enough_pieces(model: &Model<Erasure>, cluster: &Cluster<Erasure>) -> Judgement {
     let setup = model.setup(NodeId(1));
-    let needed = Code::of(&setup).data;
-    match newest(&setup, cluster).map(|pieces| pieces.len()) {
+    let needed = Code::from_setup(&setup).data;
+    match newest_pieces(&setup, cluster).map(|pieces| pieces.len()) {
         Some(left) if left < needed => {
             Err(format!("{left} pieces are left, and it takes {needed}"))
         }
@@ -88,18 +88,18 @@ fn same_keepers(
 
 fn one_text(model: &Model<Erasure>, cluster: &Cluster<Erasure>) -> Judgement {
     let setup = model.setup(NodeId(1));
-    let code = Code::of(&setup);
-    let pieces = newest(&setup, cluster).filter(|pieces| pieces.len() > code.data);
-    match pieces.is_none_or(|pieces| fit(code, pieces)) {
+    let code = Code::from_setup(&setup);
+    let pieces = newest_pieces(&setup, cluster).filter(|pieces| pieces.len() > code.data);
+    match pieces.is_none_or(|pieces| are_one_text(code, pieces)) {
         true => Ok(()),
         false => Err("another text comes out of other pieces".to_owned()),
     }
 }
 
 /// Whether the pieces are of one text. Millions of states have the same few, hence the cache.
-fn fit(code: Code, pieces: BTreeMap<usize, Piece>) -> bool {
-    type Known = BTreeMap<(Code, BTreeMap<usize, Piece>), bool>;
-    thread_local!(static KNOWN: RefCell<Known> = const { RefCell::new(BTreeMap::new()) });
+fn are_one_text(code: Code, pieces: BTreeMap<usize, Piece>) -> bool {
+    type VerdictCache = BTreeMap<(Code, BTreeMap<usize, Piece>), bool>;
+    thread_local!(static KNOWN: RefCell<VerdictCache> = const { RefCell::new(BTreeMap::new()) });
     KNOWN.with_borrow_mut(|known| {
         *known
             .entry((code, pieces))

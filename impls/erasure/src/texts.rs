@@ -21,11 +21,11 @@ impl Object for Text {
     type Call = TextCall;
     type Return = Option<String>;
 
-    fn perform(held: &mut Option<String>, call: &TextCall) -> Option<String> {
+    fn perform(current: &mut Option<String>, call: &TextCall) -> Option<String> {
         match call {
-            TextCall::Read => held.clone(),
+            TextCall::Read => current.clone(),
             TextCall::Write(text) => {
-                *held = Some(text.clone());
+                *current = Some(text.clone());
                 None
             }
         }
@@ -42,7 +42,7 @@ impl Object for Text {
 
     fn effect(call: &TextCall, returned: Option<&Option<String>>) -> Effect<Option<String>> {
         match (call, returned) {
-            (TextCall::Read, held) => Effect::Observe(held.cloned()),
+            (TextCall::Read, current) => Effect::Observe(current.cloned()),
             (TextCall::Write(text), None | Some(None)) => Effect::Replace(Some(text.clone())),
             (TextCall::Write(_), Some(Some(_))) => Effect::Other,
         }

@@ -2,7 +2,7 @@
 
 use tribunal_own::Bug;
 
-const ORDER: &str = "Linearizability";
+const LINEARIZABILITY: &str = "Linearizability";
 
 pub(super) const BUGS: &[Bug] = &[
     Bug::new(
@@ -13,31 +13,31 @@ pub(super) const BUGS: &[Bug] = &[
     Bug::new(
             "looks-at-its-own-names",
             "a read takes the file's chunks from the names that its node knows, which may be out of date",
-            ORDER,
+            LINEARIZABILITY,
         ).with_source("own: a name node that answers without asking the others"),
     Bug::new(
             "renames-in-two-steps",
             "a rename adds the new name first, and removes the old one in a second step",
-            ORDER,
+            LINEARIZABILITY,
         ).with_source("Apache Hadoop, S3A: in an object store, a rename is a copy and a delete"),
     Bug::new(
             "appends-to-what-it-knew",
             "an append replaces the file's list of chunks, based on the list that the node knew at the start",
-            ORDER,
+            LINEARIZABILITY,
         ).with_source("Ghemawat, Gobioff and Leung, \"The Google File System\", 2003, §3.3: atomic appends prevent this"),
     Bug::new(
             "chunks-named-again",
             "after a crash, a node reuses the names of old chunks for new ones",
-            ORDER,
+            LINEARIZABILITY,
         ).with_source("own: a counter for names that begins at 1 again after each start"),
     Bug::new(
             "answers-before-the-name",
             "an append is reported as successful once the chunk is written, before the file refers to it",
-            ORDER,
+            LINEARIZABILITY,
         ).with_source("own: the data is durable, but its name is not"),
     Bug::new(
             "moves-into-itself",
             "a folder can be moved into itself, where no path leads to it any more",
-            ORDER,
+            LINEARIZABILITY,
         ).with_source("POSIX, rename(): EINVAL if the new path is below the old one"),
 ];

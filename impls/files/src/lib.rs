@@ -6,28 +6,29 @@
 //! before its name.
 
 mod bugs;
-pub mod names;
+pub mod namespace;
 pub mod tree;
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use tribunal_own::objects::{At, Keyed};
-use tribunal_own::replicated::{self, COMPACT, Kept, LOG};
+use tribunal_own::objects::{Keyed, KeyedCall};
+use tribunal_own::replicated::{self, COMPACT, LOG, ReplicaDisk};
 use tribunal_own::{
-    Added, Answered, Bounds, Bug, Cluster, Disk, Has, Host, Limit, Node, NodeId, Outcome, Part,
-    Profile, Property, Protocol, Replicated, RequestId, Setting, Setup, beginning_with,
+    Bounds, Bug, Cluster, Disk, Embeds, Host, Limit, Node, NodeId, Outcome, Outcomes, Profile,
+    Property, Protocol, Registration, Replicated, RequestId, Setting, Setup, Subprotocol,
+    beginning_with,
 };
 
-use self::names::{Chunk, NameCall, Named, Names};
+use self::namespace::{Chunk, NameCall, NameReturn, Namespace};
 use self::tree::{DELETED, FOLDERS, REMOVED, Tree, TreeCall, TreeReturn};
 use tribunal_erasure::texts::TextCall;
-use tribunal_erasure::{self as erasure, Erasure, KEEPERS, PARITY, PATIENCE, may_be_away};
+use tribunal_erasure::{self as erasure, Erasure, KEEPERS, PARITY, PATIENCE, tolerated_failures};
 
 /// Each key has its own tree.
-type Trees = Keyed<Names>;
-type Store = Replicated<Trees>;
-type StoreCall = At<NameCall>;
+type Namespaces = Keyed<Namespace>;
+type NameStore = Replicated<Namespaces>;
+type StoreCall = KeyedCall<NameCall>;
 
 /// The messages between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -62,7 +63,7 @@ pub enum Saved {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Durable {
     starts: u64,
-    names: Kept<StoreCall>,
+    names: ReplicaDisk<StoreCall>,
     chunks: erasure::Durable,
 }
 
@@ -85,7 +86,7 @@ impl Disk for Durable {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum Job {
+enum FileTask {
     /// A chunk is being written; the call to the names follows.
     Writing(RequestId, StoreCall),
     /// The call to the names is open.
@@ -97,18 +98,18 @@ enum Job {
 /// One node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Files {
-    names: Part<Store>,
-    chunks: Part<Erasure>,
+    names: Subprotocol<NameStore>,
+    chunks: Subprotocol<Erasure>,
     starts: u64,
     written: u64,
-    jobs: BTreeMap<u64, Job>,
+    jobs: BTreeMap<u64, FileTask>,
     asked: u64,
     /// The open calls to the chunks: the job, and the place in the file.
     waits: BTreeMap<RequestId, (u64, usize)>,
 }
 
 impl Files {
-    fn begin(&mut self, job: Job) -> u64 {
+    fn add_task(&mut self, job: FileTask) -> u64 {
         self.asked += 1;
         self.jobs.insert(self.asked, job);
         self.asked
@@ -127,13 +128,13 @@ impl Files {
         }
     }
 
-    fn ask_names(&mut self, request: RequestId, call: StoreCall, host: &mut Host<'_, Self>) {
-        let job = self.begin(Job::Naming(request));
-        let answered = self.names.on_request(RequestId(job), call, host);
-        self.named(answered, host);
+    fn call_names(&mut self, request: RequestId, call: StoreCall, host: &mut Host<'_, Self>) {
+        let job = self.add_task(FileTask::Naming(request));
+        let outcomes = self.names.on_request(RequestId(job), call, host);
+        self.on_name_outcomes(outcomes, host);
     }
 
-    fn ask_chunk(
+    fn call_chunk(
         &mut self,
         (job, place): (u64, usize),
         chunk: Chunk,
@@ -143,26 +144,26 @@ impl Files {
         self.asked += 1;
         let id = RequestId(self.asked);
         self.waits.insert(id, (job, place));
-        let call = At {
+        let call = KeyedCall {
             key: chunk.key,
             call,
         };
-        let answered = self.chunks.on_request(id, call, host);
-        self.stored(answered, host);
+        let outcomes = self.chunks.on_request(id, call, host);
+        self.on_chunk_outcomes(outcomes, host);
     }
 
-    fn named(&mut self, answered: Answered<Named>, host: &mut Host<'_, Self>) {
-        for (RequestId(job), outcome) in answered {
-            let Some(Job::Naming(request)) = self.jobs.remove(&job) else {
+    fn on_name_outcomes(&mut self, outcomes: Outcomes<NameReturn>, host: &mut Host<'_, Self>) {
+        for (RequestId(job), outcome) in outcomes {
+            let Some(FileTask::Naming(request)) = self.jobs.remove(&job) else {
                 continue;
             };
             match outcome {
-                Outcome::Ok(Named::Told(told)) => host.answer(request, told),
-                Outcome::Ok(Named::Chunks(chunks)) => self.read(request, chunks, host),
-                Outcome::Ok(Named::Deleted(chunks)) => {
+                Outcome::Ok(NameReturn::Told(reply)) => host.answer(request, reply),
+                Outcome::Ok(NameReturn::Chunks(chunks)) => self.read_chunks(request, chunks, host),
+                Outcome::Ok(NameReturn::Deleted(chunks)) => {
                     host.answer(request, TreeReturn::Done);
                     for chunk in chunks {
-                        self.ask_chunk((0, 0), chunk, TextCall::Write(String::new()), host);
+                        self.call_chunk((0, 0), chunk, TextCall::Write(String::new()), host);
                     }
                 }
                 Outcome::Never(why) => host.refuse(request, &why),
@@ -172,33 +173,33 @@ impl Files {
         }
     }
 
-    fn read(&mut self, request: RequestId, chunks: Vec<Chunk>, host: &mut Host<'_, Self>) {
+    fn read_chunks(&mut self, request: RequestId, chunks: Vec<Chunk>, host: &mut Host<'_, Self>) {
         if chunks.is_empty() {
             return host.answer(request, TreeReturn::Text(String::new()));
         }
         let missing = chunks.iter().map(|chunk| (chunk.length, None));
-        let job = self.begin(Job::Reading(request, missing.collect()));
+        let job = self.add_task(FileTask::Reading(request, missing.collect()));
         for (place, chunk) in chunks.into_iter().enumerate() {
-            self.ask_chunk((job, place), chunk, TextCall::Read, host);
+            self.call_chunk((job, place), chunk, TextCall::Read, host);
         }
     }
 
-    fn stored(&mut self, answered: Answered<Option<String>>, host: &mut Host<'_, Self>) {
-        for (id, outcome) in answered {
+    fn on_chunk_outcomes(&mut self, outcomes: Outcomes<Option<String>>, host: &mut Host<'_, Self>) {
+        for (id, outcome) in outcomes {
             let Some((job, place)) = self.waits.remove(&id) else {
                 continue;
             };
             let Outcome::Ok(held) = outcome else { continue };
             match self.jobs.get_mut(&job) {
-                Some(Job::Writing(..)) => {
-                    if let Some(Job::Writing(request, call)) = self.jobs.remove(&job) {
+                Some(FileTask::Writing(..)) => {
+                    if let Some(FileTask::Writing(request, call)) = self.jobs.remove(&job) {
                         if host.is("answers-before-the-name") {
                             host.answer(request, TreeReturn::Behind(0));
                         }
-                        self.ask_names(request, call, host);
+                        self.call_names(request, call, host);
                     }
                 }
-                Some(Job::Reading(request, texts)) => {
+                Some(FileTask::Reading(request, texts)) => {
                     let (length, text) = &mut texts[place];
                     *text = held.filter(|held| held.len() as u64 == *length);
                     if text.is_none() {
@@ -233,13 +234,13 @@ impl Files {
             }
             _ => NameCall::Append(path, chunk),
         };
-        let call = At { key, call };
+        let call = KeyedCall { key, call };
         if host.is("names-before-chunks") {
-            self.ask_names(request, call, host);
-            return self.ask_chunk((0, 0), chunk, TextCall::Write(text), host);
+            self.call_names(request, call, host);
+            return self.call_chunk((0, 0), chunk, TextCall::Write(text), host);
         }
-        let job = self.begin(Job::Writing(request, call));
-        self.ask_chunk((job, 0), chunk, TextCall::Write(text), host);
+        let job = self.add_task(FileTask::Writing(request, call));
+        self.call_chunk((job, 0), chunk, TextCall::Write(text), host);
     }
 }
 
@@ -254,8 +255,8 @@ impl Protocol for Files {
 
     fn start(disk: &Durable, host: &mut Host<'_, Self>) -> Self {
         Files {
-            names: Part::start(&disk.names, host),
-            chunks: Part::start(&disk.chunks, host),
+            names: Subprotocol::start(&disk.names, host),
+            chunks: Subprotocol::start(&disk.chunks, host),
             starts: disk.starts,
             written: 0,
             jobs: BTreeMap::new(),
@@ -264,16 +265,21 @@ impl Protocol for Files {
         }
     }
 
-    fn on_request(&mut self, request: RequestId, asked: At<TreeCall>, host: &mut Host<'_, Self>) {
-        let key = asked.key;
-        let call = match asked.call {
+    fn on_request(
+        &mut self,
+        request: RequestId,
+        keyed: KeyedCall<TreeCall>,
+        host: &mut Host<'_, Self>,
+    ) {
+        let key = keyed.key;
+        let call = match keyed.call {
             TreeCall::Append { path, text } => {
                 return self.append(request, key, (path, text), host);
             }
             TreeCall::Read(path) if host.is("looks-at-its-own-names") => {
                 let tree = self.names.held().get(&key);
                 return match tree.and_then(|names| names.chunks(&path)).cloned() {
-                    Some(chunks) => self.read(request, chunks, host),
+                    Some(chunks) => self.read_chunks(request, chunks, host),
                     None => host.answer(request, TreeReturn::Missing),
                 };
             }
@@ -284,8 +290,10 @@ impl Protocol for Files {
                     return host.answer(request, TreeReturn::Missing);
                 };
                 let call = NameCall::Replace(to, chunks);
-                let answered = self.names.on_request(RequestId(0), At { key, call }, host);
-                self.named(answered, host);
+                let outcomes = self
+                    .names
+                    .on_request(RequestId(0), KeyedCall { key, call }, host);
+                self.on_name_outcomes(outcomes, host);
                 NameCall::Delete(from)
             }
             TreeCall::Create(path) => NameCall::Create(path),
@@ -295,18 +303,18 @@ impl Protocol for Files {
             TreeCall::Rename { from, to } => NameCall::Rename(from, to),
             TreeCall::Delete(path) => NameCall::Delete(path),
         };
-        self.ask_names(request, At { key, call }, host);
+        self.call_names(request, KeyedCall { key, call }, host);
     }
 
     fn on_message(&mut self, from: NodeId, message: Message, host: &mut Host<'_, Self>) {
         match message {
             Message::Names(message) => {
-                let answered = self.names.on_message(from, message, host);
-                self.named(answered, host);
+                let outcomes = self.names.on_message(from, message, host);
+                self.on_name_outcomes(outcomes, host);
             }
             Message::Chunks(message) => {
-                let answered = self.chunks.on_message(from, message, host);
-                self.stored(answered, host);
+                let outcomes = self.chunks.on_message(from, message, host);
+                self.on_chunk_outcomes(outcomes, host);
             }
         }
     }
@@ -314,12 +322,12 @@ impl Protocol for Files {
     fn on_timer(&mut self, timer: Timer, host: &mut Host<'_, Self>) {
         match timer {
             Timer::Names(timer) => {
-                let answered = self.names.on_timer(timer, host);
-                self.named(answered, host);
+                let outcomes = self.names.on_timer(timer, host);
+                self.on_name_outcomes(outcomes, host);
             }
             Timer::Chunks(timer) => {
-                let answered = self.chunks.on_timer(timer, host);
-                self.stored(answered, host);
+                let outcomes = self.chunks.on_timer(timer, host);
+                self.on_chunk_outcomes(outcomes, host);
             }
         }
     }
@@ -340,7 +348,7 @@ impl Protocol for Files {
                 let known = cluster.nodes().filter_map(|node| cluster.shown(node));
                 let mut chunks = known.flat_map(|node| {
                     let trees = node.names.held().values();
-                    trees.flat_map(Names::all_chunks)
+                    trees.flat_map(Namespace::all_chunks)
                 });
                 match chunks.find(|chunk| !is_there(chunk)) {
                     None => Ok(()),
@@ -388,7 +396,7 @@ impl Protocol for Files {
     }
 
     fn must_progress(cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
-        may_be_away(cluster.size()) >= cluster.size() - core.len()
+        tolerated_failures(cluster.size()) >= cluster.size() - core.len()
     }
 
     const HAS_LEADERS: bool = true;
@@ -402,7 +410,7 @@ impl Protocol for Files {
     }
 }
 
-impl Has<Node<Store>> for Files {
+impl Embeds<Node<NameStore>> for Files {
     fn message(message: replicated::Message<StoreCall>) -> Message {
         Message::Names(message)
     }
@@ -416,7 +424,7 @@ impl Has<Node<Store>> for Files {
     }
 }
 
-impl Has<Node<Erasure>> for Files {
+impl Embeds<Node<Erasure>> for Files {
     fn message(message: erasure::Message) -> Message {
         Message::Chunks(message)
     }
@@ -431,6 +439,9 @@ impl Has<Node<Erasure>> for Files {
 }
 
 /// The system for the command line, compiled here so that other crates need not.
-pub fn system() -> Added {
-    Added::new::<Files>()
+pub fn system() -> Registration {
+    Registration::new::<Files>()
 }
+
+#[doc(hidden)] // former names
+pub use self::namespace as names;

@@ -66,7 +66,7 @@ pub enum TreeReturn {
 
 /// A file with its text, or a folder.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Entry {
+pub enum TreeEntry {
     /// A file.
     File(String),
     /// A folder.
@@ -85,20 +85,20 @@ pub(super) fn names_in<'a>(folder: &str, paths: impl Iterator<Item = &'a String>
 }
 
 /// The new path of `path` after `from` was moved to `to`, if this affects it.
-fn moved(path: &str, from: &str, to: &str) -> Option<String> {
+fn moved_path(path: &str, from: &str, to: &str) -> Option<String> {
     let rest = path.strip_prefix(from)?;
     (rest.is_empty() || rest.starts_with('/')).then(|| format!("{to}{rest}"))
 }
 
 impl Object for Tree {
-    type State = BTreeMap<String, Entry>;
+    type State = BTreeMap<String, TreeEntry>;
     type Call = TreeCall;
     type Return = TreeReturn;
 
     fn perform(tree: &mut Self::State, call: &TreeCall) -> TreeReturn {
         let has_folder = |tree: &Self::State, path: &str| {
             let folder = folder_of(path);
-            folder.is_empty() || tree.get(folder) == Some(&Entry::Folder)
+            folder.is_empty() || tree.get(folder) == Some(&TreeEntry::Folder)
         };
         match call {
             // The root cannot be changed.
@@ -120,8 +120,8 @@ impl Object for Tree {
                     return TreeReturn::Taken;
                 }
                 let entry = match call {
-                    TreeCall::Create(_) => Entry::File(String::new()),
-                    _ => Entry::Folder,
+                    TreeCall::Create(_) => TreeEntry::File(String::new()),
+                    _ => TreeEntry::Folder,
                 };
                 tree.insert(path.clone(), entry);
                 TreeReturn::Done
@@ -131,22 +131,22 @@ impl Object for Tree {
                     return TreeReturn::Missing;
                 }
                 let file = tree.entry(path.clone());
-                match file.or_insert_with(|| Entry::File(String::new())) {
-                    Entry::File(has) => {
+                match file.or_insert_with(|| TreeEntry::File(String::new())) {
+                    TreeEntry::File(has) => {
                         let length = has.len() as u64;
                         has.push_str(text);
                         TreeReturn::Behind(length)
                     }
-                    Entry::Folder => TreeReturn::OtherKind,
+                    TreeEntry::Folder => TreeReturn::OtherKind,
                 }
             }
             TreeCall::Read(path) => match tree.get(path) {
-                Some(Entry::File(text)) => TreeReturn::Text(text.clone()),
-                Some(Entry::Folder) => TreeReturn::OtherKind,
+                Some(TreeEntry::File(text)) => TreeReturn::Text(text.clone()),
+                Some(TreeEntry::Folder) => TreeReturn::OtherKind,
                 None => TreeReturn::Missing,
             },
             TreeCall::List(path) => match tree.get(path) {
-                Some(Entry::File(_)) => TreeReturn::OtherKind,
+                Some(TreeEntry::File(_)) => TreeReturn::OtherKind,
                 None if !path.is_empty() => TreeReturn::Missing,
                 _ => TreeReturn::Names(names_in(path, tree.keys())),
             },
@@ -154,13 +154,13 @@ impl Object for Tree {
                 if !tree.contains_key(from) || !has_folder(tree, to) {
                     return TreeReturn::Missing;
                 }
-                if tree.contains_key(to) || moved(to, from, "").is_some() {
+                if tree.contains_key(to) || moved_path(to, from, "").is_some() {
                     return TreeReturn::Taken;
                 }
                 let old = std::mem::take(tree);
                 let paths = old.into_iter();
                 *tree = paths
-                    .map(|(path, entry)| (moved(&path, from, to).unwrap_or(path), entry))
+                    .map(|(path, entry)| (moved_path(&path, from, to).unwrap_or(path), entry))
                     .collect();
                 TreeReturn::Done
             }
@@ -208,3 +208,6 @@ impl Object for Tree {
         Some(TreeCall::Read("a".to_owned()))
     }
 }
+
+#[doc(hidden)] // former names
+pub use self::TreeEntry as Entry;

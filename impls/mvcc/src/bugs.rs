@@ -2,43 +2,43 @@
 
 use tribunal_own::Bug;
 
-const SNAPSHOTS: &str = "Snapshot Isolation";
+const ISOLATION: &str = "Snapshot Isolation";
 
 pub(super) const BUGS: &[Bug] = &[
     Bug::new(
             "no-first-committer",
             "a transaction commits although another one has written the same key since its snapshot",
-            SNAPSHOTS,
+            ISOLATION,
         ).with_source("Berenson et al. 1995, §4.2: this rule prevents lost updates"),
     Bug::new(
             "retries-without-reading",
             "a transaction with a conflict is executed again on the newest versions, but still returns its old reads",
-            SNAPSHOTS,
+            ISOLATION,
         ).with_source("Jepsen, TiDB 2.1.7: transactions with conflicts are retried automatically"),
     Bug::new(
             "snapshot-per-key",
             "a transaction reads its later keys from a newer snapshot, taken when it commits",
-            SNAPSHOTS,
+            ISOLATION,
         ).with_source("Berenson et al. 1995, §4.3: in Oracle's read consistency, each statement has its own snapshot"),
     Bug::new(
             "answers-before-the-log",
             "a client learns that its transaction has committed as soon as a single node has executed it",
-            SNAPSHOTS,
+            ISOLATION,
         ).with_source("own: asynchronous replication can lose a commit that only one node knows"),
     Bug::new(
             "looks-at-one-key",
             "only the last key that a transaction writes is checked for conflicts",
-            SNAPSHOTS,
+            ISOLATION,
         ).with_source("own: a check that was written for transactions with a single write"),
     Bug::new(
             "vacuums-what-is-read",
             "a transaction continues although the versions in its snapshot were vacuumed",
-            SNAPSHOTS,
+            ISOLATION,
         ).with_source("own: databases report `snapshot too old` to prevent this"),
     Bug::new(
             "commits-in-two-records",
             "the last write of a transaction has its own log record, so a snapshot or a crash can separate it from the rest",
-            SNAPSHOTS,
+            ISOLATION,
         ).with_source("ZOOKEEPER-3127: a snapshot contains only some parts of a transaction"),
     Bug::new(
             "reads-what-has-settled",

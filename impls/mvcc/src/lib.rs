@@ -12,14 +12,15 @@ mod properties;
 mod versions;
 
 use tribunal_own::objects::Transactions;
-use tribunal_own::objects::transactions::{Committed, NUMBERS, Operation, Seen, Transaction};
-use tribunal_own::replicated::{self, COMPACT, Kept, LOG};
+use tribunal_own::objects::transactions::{Committed, NUMBERS, OpResult, Operation, Transaction};
+use tribunal_own::replicated::{self, COMPACT, LOG, ReplicaDisk};
 use tribunal_own::{
-    Added, Answered, Bounds, Bug, Cluster, Goal, Has, Host, Limit, Node, NodeId, Outcome, Part,
-    Profile, Property, Protocol, Replicated, RequestId, Setting, beginning_with, settings,
+    Bounds, Bug, Cluster, Embeds, Goal, Host, Limit, Node, NodeId, Outcome, Outcomes, Profile,
+    Property, Protocol, Registration, Replicated, RequestId, Setting, Subprotocol, beginning_with,
+    settings,
 };
 
-pub use self::versions::{Call, Outcome as Ended, Versions};
+pub use self::versions::{StoreCommand, StoreResult as Ended, Versions};
 
 settings! {
     /// The number of recent commits whose versions are kept.
@@ -28,31 +29,31 @@ settings! {
 }
 
 /// The request number of a vacuum, which no client uses.
-const VACUUM: RequestId = RequestId(u64::MAX);
+const VACUUM_ID: RequestId = RequestId(u64::MAX);
 
-type Store = Replicated<Versions>;
+type MvccStore = Replicated<Versions>;
 
 /// One node: its copy of the store.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Mvcc {
-    store: Part<Store>,
+    store: Subprotocol<MvccStore>,
     told: u64,
     /// Whether a later client has read an older snapshot.
     went_back: bool,
     is_vacuuming: bool,
     /// Only in a wrong version: the rest of each transaction, and its results so far.
-    halves: Vec<(RequestId, Vec<Operation>, Vec<Seen>)>,
+    halves: Vec<(RequestId, Vec<Operation>, Vec<OpResult>)>,
 }
 
 impl Mvcc {
-    fn tell(&mut self, answered: Answered<Ended>, host: &mut Host<'_, Self>) {
-        for (request, outcome) in answered {
-            if request == VACUUM {
+    fn answer_clients(&mut self, outcomes: Outcomes<Ended>, host: &mut Host<'_, Self>) {
+        for (request, outcome) in outcomes {
+            if request == VACUUM_ID {
                 self.is_vacuuming = false;
                 continue;
             }
             match outcome {
-                Outcome::Ok(Ended::Committed(seen)) => self.committed(request, seen, host),
+                Outcome::Ok(Ended::Committed(seen)) => self.on_committed(request, seen, host),
                 Outcome::Ok(Ended::Aborted(why)) => host.abort(request, why),
                 Outcome::Ok(Ended::Vacuumed) | Outcome::Redirect(_) => {}
                 Outcome::Never(why) => host.refuse(request, &why),
@@ -62,7 +63,7 @@ impl Mvcc {
         self.vacuum_if_full(host);
     }
 
-    fn committed(&mut self, request: RequestId, seen: Vec<Seen>, host: &mut Host<'_, Self>) {
+    fn on_committed(&mut self, request: RequestId, seen: Vec<OpResult>, host: &mut Host<'_, Self>) {
         self.told = self.store.held().now();
         let half = self.halves.iter().position(|(half, ..)| *half == request);
         let Some(half) = half else {
@@ -74,27 +75,34 @@ impl Mvcc {
             return host.answer(request, Committed(before));
         }
         self.halves.push((request, Vec::new(), before));
-        self.ask(request, rest, host);
+        self.submit(request, rest, host);
     }
 
-    fn ask(&mut self, request: RequestId, operations: Vec<Operation>, host: &mut Host<'_, Self>) {
+    fn submit(
+        &mut self,
+        request: RequestId,
+        operations: Vec<Operation>,
+        host: &mut Host<'_, Self>,
+    ) {
         let begun = self.store.held().now();
-        let call = Call::Commit { begun, operations };
-        let answered = self.store.on_request(request, call, host);
-        self.tell(answered, host);
+        let call = StoreCommand::Commit { begun, operations };
+        let outcomes = self.store.on_request(request, call, host);
+        self.answer_clients(outcomes, host);
     }
 
     /// One node asks all to delete the versions that no new transaction can read.
     fn vacuum_if_full(&mut self, host: &mut Host<'_, Self>) {
-        let held = self.store.held();
+        let versions = self.store.held();
         let keep = u64::from(host.setting(KEEP.name));
-        let oldest = held.now().saturating_sub(keep);
+        let oldest = versions.now().saturating_sub(keep);
         // All nodes abort transactions that began before `oldest`.
-        let is_due = oldest >= held.vacuumed() + keep.max(1) && !self.is_vacuuming;
+        let is_due = oldest >= versions.vacuumed() + keep.max(1) && !self.is_vacuuming;
         if is_due && self.store.keeps_log(host.id()) {
             self.is_vacuuming = true;
-            let answered = self.store.on_request(VACUUM, Call::Vacuum { oldest }, host);
-            self.tell(answered, host);
+            let outcomes = self
+                .store
+                .on_request(VACUUM_ID, StoreCommand::Vacuum { oldest }, host);
+            self.answer_clients(outcomes, host);
         }
     }
 }
@@ -103,14 +111,14 @@ impl Protocol for Mvcc {
     const NAME: &'static str = "mvcc";
     const ABOUT: &'static str =
         "multi-version store with snapshot isolation, where the first committer wins";
-    type Message = replicated::Message<Call>;
+    type Message = replicated::Message<StoreCommand>;
     type Timer = replicated::Timer;
-    type Disk = Kept<Call>;
+    type Disk = ReplicaDisk<StoreCommand>;
     type Object = Transactions;
 
-    fn start(disk: &Kept<Call>, host: &mut Host<'_, Self>) -> Self {
+    fn start(disk: &ReplicaDisk<StoreCommand>, host: &mut Host<'_, Self>) -> Self {
         Mvcc {
-            store: Part::start(disk, host),
+            store: Subprotocol::start(disk, host),
             told: 0,
             went_back: false,
             is_vacuuming: false,
@@ -125,18 +133,18 @@ impl Protocol for Mvcc {
         host: &mut Host<'_, Self>,
     ) {
         if operations.iter().all(Operation::is_read) {
-            let held = self.store.held();
+            let versions = self.store.held();
             let behind = u64::from(host.is("reads-what-has-settled"));
-            let begun = held.now().saturating_sub(behind);
+            let begun = versions.now().saturating_sub(behind);
             self.went_back |= begun < self.told;
-            return match held.run(&operations, begun, None) {
+            return match versions.run(&operations, begun, None) {
                 Ok((seen, _)) => host.answer(request, Committed(seen)),
                 Err(why) => host.abort(request, why),
             };
         }
         if host.is("answers-before-the-log") {
-            let held = self.store.held();
-            if let Ok((seen, _)) = held.run(&operations, held.now(), None) {
+            let versions = self.store.held();
+            if let Ok((seen, _)) = versions.run(&operations, versions.now(), None) {
                 host.answer(request, Committed(seen));
             }
         }
@@ -144,7 +152,7 @@ impl Protocol for Mvcc {
             let rest = operations.split_off(operations.len() - 1);
             self.halves.push((request, rest, Vec::new()));
         }
-        self.ask(request, operations, host);
+        self.submit(request, operations, host);
     }
 
     fn on_message(&mut self, from: NodeId, message: Self::Message, host: &mut Host<'_, Self>) {
@@ -154,13 +162,13 @@ impl Protocol for Mvcc {
         {
             return;
         }
-        let answered = self.store.on_message(from, message, host);
-        self.tell(answered, host);
+        let outcomes = self.store.on_message(from, message, host);
+        self.answer_clients(outcomes, host);
     }
 
     fn on_timer(&mut self, timer: Self::Timer, host: &mut Host<'_, Self>) {
-        let answered = self.store.on_timer(timer, host);
-        self.tell(answered, host);
+        let outcomes = self.store.on_timer(timer, host);
+        self.answer_clients(outcomes, host);
     }
 
     fn properties() -> Vec<Property<Self>> {
@@ -224,8 +232,8 @@ impl Protocol for Mvcc {
     }
 }
 
-impl Has<Node<Store>> for Mvcc {
-    fn message(message: replicated::Message<Call>) -> Self::Message {
+impl Embeds<Node<MvccStore>> for Mvcc {
+    fn message(message: replicated::Message<StoreCommand>) -> Self::Message {
         message
     }
 
@@ -233,12 +241,15 @@ impl Has<Node<Store>> for Mvcc {
         timer
     }
 
-    fn saved(saved: replicated::Saved<Call>) -> replicated::Saved<Call> {
+    fn saved(saved: replicated::Saved<StoreCommand>) -> replicated::Saved<StoreCommand> {
         saved
     }
 }
 
 /// The system for the command line, compiled here so that other crates need not.
-pub fn system() -> Added {
-    Added::new::<Mvcc>()
+pub fn system() -> Registration {
+    Registration::new::<Mvcc>()
 }
+
+#[doc(hidden)] // former names
+pub use self::StoreCommand as Call;

@@ -29,9 +29,9 @@ pub(super) fn properties() -> Vec<Property<Mvcc>> {
                     let is_whole = cluster.running().count() == cluster.size();
                     is_whole
                         && writes.any(|write| write.attempts == 0)
-                        && are_alike(model, cluster) == Some(false)
+                        && are_in_sync(model, cluster) == Some(false)
                 },
-                to: |model, cluster| are_alike(model, cluster) == Some(true),
+                to: |model, cluster| are_in_sync(model, cluster) == Some(true),
                 goal: "where all nodes have the same copy",
                 grant: |bounds| bounds,
                 repairs: false,
@@ -43,7 +43,7 @@ pub(super) fn properties() -> Vec<Property<Mvcc>> {
 
 /// Whether all nodes have the same position in the log. `None` while a node waits for its disk, or
 /// if Raft keeps the log, because Raft has its own checks.
-fn are_alike(model: &Model<Mvcc>, cluster: &Cluster<Mvcc>) -> Option<bool> {
+fn are_in_sync(model: &Model<Mvcc>, cluster: &Cluster<Mvcc>) -> Option<bool> {
     let is_raft = model.bounds().setting(Mvcc::SETTINGS, LOG.name) > 0;
     if is_raft {
         return None;

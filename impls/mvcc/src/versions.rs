@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use tribunal_own::objects::transactions::{Key, Operation, Seen, Value, Writes, run};
+use tribunal_own::objects::transactions::{Key, OpResult, Operation, Value, Writes, run};
 use tribunal_own::{Object, Setup};
 
 /// The calls of nodes to the store, through the log.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Call {
+pub enum StoreCommand {
     /// Execute a transaction.
     Commit {
         /// The last commit in its snapshot.
@@ -25,9 +25,9 @@ pub enum Call {
 
 /// The result of a call.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Outcome {
+pub enum StoreResult {
     /// The transaction was committed, with these results.
-    Committed(Vec<Seen>),
+    Committed(Vec<OpResult>),
     /// The transaction was aborted, for this reason.
     Aborted(String),
     /// Old versions were deleted.
@@ -53,7 +53,7 @@ impl Versions {
         self.vacuumed
     }
 
-    fn at(&self, key: Key, commit: u64) -> Option<&Value> {
+    fn value_at(&self, key: Key, commit: u64) -> Option<&Value> {
         let versions = self.keys.get(&key)?.iter().rev();
         let mut seen = versions.skip_while(|(written, _)| *written > commit);
         seen.next().map(|(_, value)| value)
@@ -69,23 +69,23 @@ impl Versions {
         operations: &[Operation],
         begun: u64,
         bug: Option<&str>,
-    ) -> Result<(Vec<Seen>, Writes), String> {
+    ) -> Result<(Vec<OpResult>, Writes), String> {
         let first = operations.first().map(Operation::key);
         let sees = |key| match bug {
             Some("snapshot-per-key") if Some(key) != first => self.now,
             _ => begun,
         };
-        let ran = run(operations, |key| self.at(key, sees(key)));
+        let ran = run(operations, |key| self.value_at(key, sees(key)));
         ran.map_err(|reason| reason.to_string())
     }
 
-    fn commit(&mut self, begun: u64, operations: &[Operation], bug: Option<&str>) -> Outcome {
+    fn commit(&mut self, begun: u64, operations: &[Operation], bug: Option<&str>) -> StoreResult {
         if begun < self.vacuumed && bug != Some("vacuums-what-is-read") {
-            return Outcome::Aborted("it began too long ago".to_owned());
+            return StoreResult::Aborted("it began too long ago".to_owned());
         }
         let (seen, writes) = match self.run(operations, begun, bug) {
             Ok(ran) => ran,
-            Err(why) => return Outcome::Aborted(why),
+            Err(why) => return StoreResult::Aborted(why),
         };
         let unseen = match bug {
             Some("looks-at-one-key") => writes.len().saturating_sub(1),
@@ -101,16 +101,16 @@ impl Versions {
                 if let Ok((_, writes)) = self.run(operations, self.now, bug) {
                     self.write(writes);
                 }
-                return Outcome::Committed(seen);
+                return StoreResult::Committed(seen);
             }
             (Some(key), _) => {
-                return Outcome::Aborted(format!("another transaction wrote key {key} first"));
+                return StoreResult::Aborted(format!("another transaction wrote key {key} first"));
             }
         }
         if !writes.is_empty() {
             self.write(writes);
         }
-        Outcome::Committed(seen)
+        StoreResult::Committed(seen)
     }
 
     fn write(&mut self, writes: Writes) {
@@ -133,20 +133,20 @@ impl Versions {
 
 impl Object for Versions {
     type State = Versions;
-    type Call = Call;
-    type Return = Outcome;
+    type Call = StoreCommand;
+    type Return = StoreResult;
 
-    fn perform(state: &mut Versions, call: &Call) -> Outcome {
-        state.answer(call, None)
+    fn perform(state: &mut Versions, call: &StoreCommand) -> StoreResult {
+        state.execute(call, None)
     }
 
-    fn perform_at(state: &mut Versions, call: &Call, setup: &Setup) -> Outcome {
-        state.answer(call, setup.bug)
+    fn perform_at(state: &mut Versions, call: &StoreCommand, setup: &Setup) -> StoreResult {
+        state.execute(call, setup.bug)
     }
 
-    fn change(number: u64) -> Call {
+    fn change(number: u64) -> StoreCommand {
         let (key, value) = (1, number as i64);
-        Call::Commit {
+        StoreCommand::Commit {
             begun: 0,
             operations: vec![Operation::Append { key, value }],
         }
@@ -154,12 +154,12 @@ impl Object for Versions {
 }
 
 impl Versions {
-    fn answer(&mut self, call: &Call, bug: Option<&str>) -> Outcome {
+    fn execute(&mut self, call: &StoreCommand, bug: Option<&str>) -> StoreResult {
         match call {
-            Call::Commit { begun, operations } => self.commit(*begun, operations, bug),
-            Call::Vacuum { oldest } => {
+            StoreCommand::Commit { begun, operations } => self.commit(*begun, operations, bug),
+            StoreCommand::Vacuum { oldest } => {
                 self.vacuum(*oldest);
-                Outcome::Vacuumed
+                StoreResult::Vacuumed
             }
         }
     }

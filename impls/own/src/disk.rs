@@ -19,9 +19,9 @@ impl Disk for () {
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
-pub struct Last<T>(pub T);
+pub struct LastValue<T>(pub T);
 
-impl<T: Wire + Default> Disk for Last<T> {
+impl<T: Wire + Default> Disk for LastValue<T> {
     type Saved = T;
 
     fn save(&mut self, saved: &T) {
@@ -29,7 +29,7 @@ impl<T: Wire + Default> Disk for Last<T> {
     }
 }
 
-impl<T> Deref for Last<T> {
+impl<T> Deref for LastValue<T> {
     type Target = T;
     fn deref(&self) -> &T {
         &self.0

@@ -9,34 +9,35 @@ use tribunal_machine::machine::NodeId;
 use tribunal_search::bounds::{Bounds, Limit, Profile, SETTINGS_MAX, Setting, settings};
 use tribunal_search::object;
 use tribunal_search::system::{
-    self, Broken, Check, Draft, Draws, IS_ANSWERED, Judgement, ModelSystem, Planned, Recovery, Seen,
+    self, Check, ClientOp, Draft, IS_ANSWERED, Judgement, ModelSystem, NodeEvent, Recovery,
+    SeedParams, Violation,
 };
 
-use crate::judge::Judge;
 use crate::library::HEARTBEATS;
 use crate::machine::Node;
 use crate::object::Object;
+use crate::object_spec::ObjectSpec;
 use crate::protocol::{CallOf, Protocol, ReturnOf, Setup};
 use crate::replicated::COMPACT;
 
 settings! {
     /// The first of the object's changes that clients make.
-    FIRST = "first-change", 0 in 0..=255:
+    FIRST_CHANGE = "first-change", 0 in 0..=255:
         "the kind of operation with which clients begin, by number";
 }
 
 /// Returns bounds in which clients start at a later change of the object ([`Object::change`]), for
 /// searches with other kinds of operations.
 pub fn beginning_with<P: Protocol>(first: u8, bounds: Bounds) -> Bounds {
-    bounds.with_setting(Settings::<P>::ALL, FIRST.name, first)
+    bounds.with_setting(AllSettings::<P>::ALL, FIRST_CHANGE.name, first)
 }
 
 /// The settings of the protocol, then those that every protocol has.
-struct Settings<P>(PhantomData<P>);
+struct AllSettings<P>(PhantomData<P>);
 
-impl<P: Protocol> Settings<P> {
+impl<P: Protocol> AllSettings<P> {
     const ARRAY: [Setting; SETTINGS_MAX] = {
-        let mut all = [FIRST; SETTINGS_MAX];
+        let mut all = [FIRST_CHANGE; SETTINGS_MAX];
         let mut place = 0;
         while place < P::SETTINGS.len() {
             all[place] = P::SETTINGS[place];
@@ -55,7 +56,7 @@ impl<P: Protocol> Settings<P> {
 pub struct Model<P> {
     bounds: Bounds,
     bug: Option<&'static str>,
-    steps: Vec<(&'static str, Steps<P>)>,
+    steps: Vec<(&'static str, StepCheck<P>)>,
     protocol: PhantomData<fn() -> P>,
 }
 
@@ -72,12 +73,12 @@ pub struct Model<P> {
 /// | `size()`, `is_halted(node)`, `had_faults()` | the number of nodes; whether a node has stopped forever; whether there was a fault |
 pub type Cluster<P> = tribunal_search::Cluster<Model<P>>;
 /// Checks a cluster. An error describes the violation.
-pub type Judges<P> = fn(&Model<P>, &Cluster<P>) -> Judgement;
+pub type StateCheck<P> = fn(&Model<P>, &Cluster<P>) -> Judgement;
 /// A condition on a cluster.
-pub type Says<P> = fn(&Model<P>, &Cluster<P>) -> bool;
+pub type ClusterPredicate<P> = fn(&Model<P>, &Cluster<P>) -> bool;
 
 /// Checks one step of a node: its state before, unless it has just started, and its state now.
-pub type Steps<P> = fn(&Model<P>, Option<&P>, &P) -> Judgement;
+pub type StepCheck<P> = fn(&Model<P>, Option<&P>, &P) -> Judgement;
 
 /// A property that a protocol must have.
 #[derive(Debug)]
@@ -85,8 +86,8 @@ pub struct Property<P: Protocol> {
     name: &'static str,
     about: &'static str,
     check: Check<Model<P>>,
-    when: Option<Says<P>>,
-    steps: Option<Steps<P>>,
+    when: Option<ClusterPredicate<P>>,
+    steps: Option<StepCheck<P>>,
 }
 
 impl<P: Protocol> Property<P> {
@@ -109,8 +110,8 @@ impl<P: Protocol> Property<P> {
     /// `shown` is a node as others can see it: `None` while a change waits for the disk, because a
     /// crash could undo it. If the compiler does not know the protocol, as in a `let`, write
     /// `Property::<Self>::always`.
-    pub fn always(name: &'static str, about: &'static str, judge: Judges<P>) -> Self {
-        Self::new(name, about, Check::Cluster(judge))
+    pub fn always(name: &'static str, about: &'static str, check: StateCheck<P>) -> Self {
+        Self::new(name, about, Check::Cluster(check))
     }
 
     /// A property with another kind of check.
@@ -126,23 +127,23 @@ impl<P: Protocol> Property<P> {
 
     /// A property of every step of a node. The check gets the state before, unless the node has
     /// just started, and the state now.
-    pub fn of_steps(name: &'static str, about: &'static str, judge: Steps<P>) -> Self {
+    pub fn of_steps(name: &'static str, about: &'static str, check: StepCheck<P>) -> Self {
         Property {
-            steps: Some(judge),
+            steps: Some(check),
             ..Self::new(name, about, Check::Observed)
         }
     }
 
     /// Adds the condition under which the property applies: one about leaders is not tested while
     /// there is no leader. A check in which the condition never holds is not valid.
-    pub fn when(self, when: Says<P>) -> Self {
+    pub fn when(self, when: ClusterPredicate<P>) -> Self {
         Property {
             when: Some(when),
             ..self
         }
     }
 
-    fn into_known(self) -> system::Property<Model<P>> {
+    fn into_search(self) -> system::Property<Model<P>> {
         system::Property {
             name: self.name,
             about: self.about,
@@ -153,7 +154,7 @@ impl<P: Protocol> Property<P> {
     /// The goal that the property's condition holds at some point.
     fn goal(self) -> Option<Goal<P>> {
         Some(system::Goal {
-            name: put_to_the_test(self.name),
+            name: goal_name(self.name),
             about: "a state to which the property applies",
             needs: &[],
             reached: self.when?,
@@ -162,7 +163,7 @@ impl<P: Protocol> Property<P> {
 }
 
 /// The name of that goal. It is leaked, so each is made only once.
-fn put_to_the_test(property: &'static str) -> &'static str {
+fn goal_name(property: &'static str) -> &'static str {
     static NAMES: Mutex<BTreeMap<&str, &str>> = Mutex::new(BTreeMap::new());
     let mut names = NAMES.lock().unwrap_or_else(PoisonError::into_inner);
     names
@@ -197,13 +198,13 @@ impl<P: Protocol> Model<P> {
 
 /// Checks the answers to clients with the protocol's object.
 #[derive(Clone, Copy, Debug)]
-pub enum Judged {}
+pub enum AnswerCheck {}
 
-impl<P: Protocol> object::Object<Model<P>> for Judged {
-    type Specification = Judge<P::Object>;
+impl<P: Protocol> object::Object<Model<P>> for AnswerCheck {
+    type Specification = ObjectSpec<P::Object>;
 
-    fn specification() -> Judge<P::Object> {
-        Judge::NEW
+    fn specification() -> ObjectSpec<P::Object> {
+        ObjectSpec::NEW
     }
 
     fn call(_: &Model<P>, call: &CallOf<P>) -> Option<CallOf<P>> {
@@ -218,7 +219,7 @@ impl<P: Protocol> object::Object<Model<P>> for Judged {
 impl<P: Protocol> ModelSystem for Model<P> {
     type Machine = Node<P>;
     type Operation = CallOf<P>;
-    type Object = Judged;
+    type Object = AnswerCheck;
     type Ghost = ();
 
     const NAME: &'static str = P::NAME;
@@ -251,7 +252,7 @@ impl<P: Protocol> ModelSystem for Model<P> {
     }
 
     fn settings() -> &'static [Setting] {
-        Settings::<P>::ALL
+        AllSettings::<P>::ALL
     }
 
     fn bugs() -> &'static [Bug] {
@@ -275,27 +276,29 @@ impl<P: Protocol> ModelSystem for Model<P> {
     }
 
     /// Changes, then reads, each by a client of its own.
-    fn plan(&self) -> Vec<Planned<CallOf<P>>> {
+    fn plan(&self) -> Vec<ClientOp<CallOf<P>>> {
         let changes = self.bounds.get(Limit::Operations);
-        let first = self.bounds.setting(Settings::<P>::ALL, FIRST.name);
+        let first = self
+            .bounds
+            .setting(AllSettings::<P>::ALL, FIRST_CHANGE.name);
         let reads = (0..self.bounds.get(Limit::Reads)).filter_map(|_| P::Object::read());
         // Reads differ only in their clients. Other orders are symmetric, so each follows the last.
         let reads = (usize::from(changes)..).zip(reads).enumerate();
-        let mut plan: Vec<Planned<CallOf<P>>> = Vec::new();
+        let mut plan: Vec<ClientOp<CallOf<P>>> = Vec::new();
         for number in 0..changes {
             let operation = P::Object::change(u64::from(first) + u64::from(number));
             // Equal changes are symmetric too, so they are asked in a fixed order.
             let same = plan
                 .iter()
                 .rposition(|before| before.operation == operation);
-            plan.push(Planned {
+            plan.push(ClientOp {
                 client: number.into(),
                 operation,
                 read: false,
                 follows: same,
             });
         }
-        plan.extend(reads.map(|(before, (client, operation))| Planned {
+        plan.extend(reads.map(|(before, (client, operation))| ClientOp {
             client,
             operation,
             read: true,
@@ -321,20 +324,25 @@ impl<P: Protocol> ModelSystem for Model<P> {
         Limit::Timers
     }
 
-    fn observe(&self, _: &mut Draft<'_, ()>, seen: Seen<'_, Node<P>>, broken: &mut Vec<Broken>) {
-        let Seen::Shown { before, after, .. } = seen else {
+    fn observe(
+        &self,
+        _: &mut Draft<'_, ()>,
+        seen: NodeEvent<'_, Node<P>>,
+        broken: &mut Vec<Violation>,
+    ) {
+        let NodeEvent::Shown { before, after, .. } = seen else {
             return;
         };
-        for (name, judge) in &self.steps {
-            if let Err(why) = judge(self, before.map(|node| &node.0), &after.0) {
-                broken.push(Broken::new(name, why));
+        for (name, check) in &self.steps {
+            if let Err(why) = check(self, before.map(|node| &node.0), &after.0) {
+                broken.push(Violation::new(name, why));
             }
         }
     }
 
     fn properties(&self) -> Vec<system::Property<Self>> {
         let own = P::properties().into_iter();
-        let mut all: Vec<_> = own.map(Property::into_known).collect();
+        let mut all: Vec<_> = own.map(Property::into_search).collect();
         all.push(system::Property {
             name: "Fail Means Never",
             about: "an operation that was reported as failed never takes effect",
@@ -381,20 +389,20 @@ impl<P: Protocol> ModelSystem for Model<P> {
 
     /// Compacted logs reveal more mistakes, and a short run reaches only the first changes. Without
     /// heartbeats, paths are shorter.
-    fn draws() -> Draws {
-        type Drawn = &'static [(&'static str, &'static [u8])];
-        const CHANGES: (&str, &[u8]) = (FIRST.name, &[0, 0, 0, 3, 6, 9, 12]);
-        const LOGS: Drawn = &[CHANGES, (COMPACT.name, &[1, 2, 3, COMPACT.default])];
-        const LIBRARIES: Drawn = &[CHANGES, (HEARTBEATS.name, &[0, 0, 1, 0])];
+    fn draws() -> SeedParams {
+        type SettingValues = &'static [(&'static str, &'static [u8])];
+        const CHANGES: (&str, &[u8]) = (FIRST_CHANGE.name, &[0, 0, 0, 3, 6, 9, 12]);
+        const LOGS: SettingValues = &[CHANGES, (COMPACT.name, &[1, 2, 3, COMPACT.default])];
+        const LIBRARIES: SettingValues = &[CHANGES, (HEARTBEATS.name, &[0, 0, 1, 0])];
         let has = |name| P::SETTINGS.iter().any(|setting| setting.name == name);
         let settings = match () {
             () if has(COMPACT.name) => LOGS,
             () if has(HEARTBEATS.name) => LIBRARIES,
             () => &LOGS[..1],
         };
-        Draws {
+        SeedParams {
             settings,
-            ..Draws::USUAL
+            ..SeedParams::USUAL
         }
     }
 
@@ -408,10 +416,10 @@ impl<P: Protocol> ModelSystem for Model<P> {
     }
 
     fn describe_operation(&self, call: &CallOf<P>) -> String {
-        let said = P::Object::say(call);
-        match said.value {
-            tribunal_histories::Value::Null => said.f,
-            value => format!("{} {value}", said.f),
+        let encoded = P::Object::say(call);
+        match encoded.value {
+            tribunal_histories::Value::Null => encoded.f,
+            value => format!("{} {value}", encoded.f),
         }
     }
 }

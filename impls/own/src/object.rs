@@ -9,9 +9,9 @@ use tribunal_histories::Value;
 use tribunal_machine::machine::Wire;
 use tribunal_runtime::service::Body;
 
-use crate::judge::Judge;
+use crate::codec;
+use crate::object_spec::ObjectSpec;
 use crate::protocol::Setup;
-use crate::words;
 
 /// The service that clients use, such as a register or a queue.
 ///
@@ -105,9 +105,9 @@ pub trait Object: 'static {
     const HAS_KEYS: bool = false;
 
     /// Converts a call to the format of histories and clients. Override [`Object::said`], too.
-    fn say(call: &Self::Call) -> Said {
-        let (f, value) = words::of_call(call);
-        Said {
+    fn say(call: &Self::Call) -> EncodedCall {
+        let (f, value) = codec::encode_call(call);
+        EncodedCall {
             f,
             key: Value::Null,
             value,
@@ -119,8 +119,8 @@ pub trait Object: 'static {
     /// # Errors
     ///
     /// The expected input.
-    fn said(said: &Said) -> Result<Self::Call, String> {
-        words::call(&said.f, &said.value)
+    fn said(said: &EncodedCall) -> Result<Self::Call, String> {
+        codec::decode_call(&said.f, &said.value)
     }
 
     /// Whether clients use transactions, as with [`Transactions`](crate::objects::Transactions).
@@ -128,7 +128,7 @@ pub trait Object: 'static {
 
     /// The fields of an answer to a client.
     fn tell(returned: &Self::Return) -> Body {
-        Body::from_iter([("value".to_owned(), words::json(returned))])
+        Body::from_iter([("value".to_owned(), codec::to_json(returned))])
     }
 
     /// The specification for the histories of campaigns, with the name and text of the system.
@@ -136,15 +136,15 @@ pub trait Object: 'static {
     where
         Self: Sized,
     {
-        let names = words::names_of::<Self::Call>().into_iter();
+        let names = codec::call_names::<Self::Call>().into_iter();
         let names: Vec<&'static str> = names.map(|name| &*name.leak()).collect();
-        Spec::own::<Judge<Self>>(name, about, names.leak())
+        Spec::own::<ObjectSpec<Self>>(name, about, names.leak())
     }
 }
 
 /// A call in the format of histories.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Said {
+pub struct EncodedCall {
     /// The operation, such as `write`.
     pub f: String,
     /// The key; null if there are no keys.

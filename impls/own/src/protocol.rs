@@ -14,7 +14,7 @@ use tribunal_search::system::IS_ANSWERED;
 use crate::host::Host;
 use crate::model::{Cluster, Goal, Property, beginning_with};
 use crate::object::Object;
-use crate::objects::APART;
+use crate::objects::OTHER_KEY;
 
 /// The calls of a protocol's clients.
 pub type CallOf<P> = <<P as Protocol>::Object as Object>::Call;
@@ -40,7 +40,7 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
     type Message: Wire;
     /// The timers of a node; `()` for a single timer or none.
     type Timer: Plain + Copy;
-    /// The data that survives a crash: [`Last`](crate::Last), [`Log`](crate::Log), `()` or another.
+    /// The data that survives a crash: [`LastValue`](crate::Last), [`Log`](crate::Log), `()` or another.
     type Disk: Disk;
     /// The service that clients use: one of [`objects`](crate::objects), or your own.
     type Object: Object;
@@ -99,23 +99,23 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
             bounds.with(Limit::Reads, reads).with(Limit::Ticks, ticks)
         };
         // Every order of concurrent operations is checked, so only a few may overlap.
-        let little = |writes| bounds(writes, 1).with(Limit::InFlight, 2);
+        let narrow = |writes| bounds(writes, 1).with(Limit::InFlight, 2);
         // Sessions repeat no messages, but they break.
         let repeat = match Self::CHANNEL {
             Channel::Unordered => Limit::Duplicates,
             Channel::Fifo => Limit::Breaks,
         };
-        let keys = beginning_with::<Self>(APART, bounds(1, 1));
+        let keys = beginning_with::<Self>(OTHER_KEY, bounds(1, 1));
         let keys = Profile::new("keys", keys).finds("the data of two keys is mixed up");
         let all = [
             Profile::new(
                 "restarts",
-                little(1).with(Limit::Crashes, 1).with(repeat, 1),
+                narrow(1).with(Limit::Crashes, 1).with(repeat, 1),
             )
             .finds("a message from before a crash arrives again after it"),
             Profile::new("reads", bounds(1, 2).with(Limit::InFlight, 3))
                 .finds("the second of two reads returns older data, or the reply to the first"),
-            Profile::new("copies", little(2).with(repeat, 1))
+            Profile::new("copies", narrow(2).with(repeat, 1))
                 .finds("a late duplicate undoes a newer write"),
             Profile::new("halts", bounds(1, 1).with(Limit::Halts, 1))
                 .finds("nodes wait for a node that has stopped for good"),
@@ -237,16 +237,16 @@ impl Setup {
     ///
     /// If [`Protocol::SETTINGS`] has no such name.
     pub fn setting(&self, name: &str) -> u8 {
-        let value = self.known(name);
+        let value = self.find_setting(name);
         value.unwrap_or_else(|| panic!("there is no setting {name}"))
     }
 
     /// The value of a setting, or its default where the protocol does not offer the setting.
-    pub(crate) fn setting_or_usual(&self, setting: &Setting) -> u8 {
-        self.known(setting.name).unwrap_or(setting.default)
+    pub(crate) fn setting_or_default(&self, setting: &Setting) -> u8 {
+        self.find_setting(setting.name).unwrap_or(setting.default)
     }
 
-    fn known(&self, name: &str) -> Option<u8> {
+    fn find_setting(&self, name: &str) -> Option<u8> {
         let found = self.settings.iter().find(|(known, _)| *known == name);
         found.map(|(_, value)| *value)
     }

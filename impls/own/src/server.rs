@@ -7,17 +7,17 @@ use tribunal_runtime::client::{ObjectClient, TransactionsClient};
 use tribunal_runtime::service::{Body, Code, Refusal, Service};
 use tribunal_runtime::settings::Setting;
 use tribunal_runtime::systems::{
-    BuiltIn, Playable, Refused, client_ports, everybody, wrong_version,
+    BuiltIn, ConfigError, ServerMachine, all_nodes, client_ports, wrong_version,
 };
-use tribunal_runtime::trace::Role;
+use tribunal_runtime::trace::NodeConfig;
 
 use crate::host::ABORTED;
 use crate::machine::Node;
-use crate::object::{Object, Said};
+use crate::object::{EncodedCall, Object};
 use crate::protocol::{CallOf, Protocol, ReturnOf, Setup};
 
 /// The server of a protocol, which is leaked because it must be static.
-pub(crate) fn served<P: Protocol>() -> &'static BuiltIn {
+pub(crate) fn leak_server<P: Protocol>() -> &'static BuiltIn {
     let mut system = BuiltIn::new::<Node<P>>(P::NAME, P::ABOUT, P::BUGS);
     let settings = P::SETTINGS.iter().map(|setting| Setting {
         name: setting.name,
@@ -41,7 +41,7 @@ impl<P: Protocol> Service for Node<P> {
             let value: Result<Value, _> = serde_json::from_value(json);
             value.map_err(|_| Refusal::malformed("a value without floating-point numbers", name))
         };
-        let said = Said {
+        let encoded = EncodedCall {
             f: kind.to_owned(),
             key: field("key")?,
             // The value of a transaction has the name of the operation.
@@ -51,7 +51,7 @@ impl<P: Protocol> Service for Node<P> {
                 "value"
             })?,
         };
-        P::Object::said(&said).map_err(|expected| {
+        P::Object::said(&encoded).map_err(|expected| {
             let why = format!("expected init, status, or {expected}");
             Refusal::new(Code::NOT_SUPPORTED, why)
         })
@@ -70,8 +70,8 @@ impl<P: Protocol> Service for Node<P> {
     }
 }
 
-impl<P: Protocol> Playable for Node<P> {
-    fn config(role: &Role) -> Result<Setup, Refused> {
+impl<P: Protocol> ServerMachine for Node<P> {
+    fn config(role: &NodeConfig) -> Result<Setup, ConfigError> {
         let named = |name: &str| P::BUGS.iter().map(|bug| bug.name).find(|it| *it == name);
         let settings = P::SETTINGS.iter().map(|setting| {
             let Some(text) = role.settings.get(setting.name) else {
@@ -80,7 +80,7 @@ impl<P: Protocol> Playable for Node<P> {
             let within = setting.least..=setting.most;
             match text.parse() {
                 Ok(value) if within.contains(&value) => Ok((setting.name, value)),
-                _ => Err(Refused::Setting(format!(
+                _ => Err(ConfigError::Setting(format!(
                     "expected {} from {} to {}, found `{text}`",
                     setting.name, setting.least, setting.most
                 ))),
@@ -88,7 +88,7 @@ impl<P: Protocol> Playable for Node<P> {
         });
         Ok(Setup {
             id: role.node,
-            nodes: everybody(role).collect(),
+            nodes: all_nodes(role).collect(),
             bug: wrong_version(role, P::BUGS, named)?,
             settings: settings.collect::<Result<_, _>>()?,
             is_process: true,

@@ -4,7 +4,7 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-const MINE: &str = include_str!("../templates/mine.rs");
+const PROTOCOL: &str = include_str!("../templates/protocol.rs");
 const LIBRARY: &str = include_str!("../templates/library.rs");
 
 /// Writes a new crate into a new folder, and returns the names of its files. `library` is the
@@ -21,7 +21,7 @@ pub fn write(folder: &Path, name: &str, library: &Path) -> io::Result<Vec<String
 /// Like [`write`], with the fields that say where cargo finds the crate `tribunal`, such as `git`
 /// and `rev`.
 pub fn write_with(folder: &Path, name: &str, library: &[(&str, &str)]) -> io::Result<Vec<String>> {
-    write_of(folder, name, library, MINE)
+    write_crate(folder, name, library, PROTOCOL)
 }
 
 /// Like [`write_with`], with a consensus library instead of a protocol.
@@ -30,10 +30,10 @@ pub fn write_library(
     name: &str,
     library: &[(&str, &str)],
 ) -> io::Result<Vec<String>> {
-    write_of(folder, name, library, LIBRARY)
+    write_crate(folder, name, library, LIBRARY)
 }
 
-fn write_of(
+fn write_crate(
     folder: &Path,
     name: &str,
     library: &[(&str, &str)],

@@ -61,7 +61,7 @@ impl Paxos {
         decided: Slot,
         step: &mut Step<'_>,
     ) {
-        self.hear_leader(from, ballot, step);
+        self.on_leader_contact(from, ballot, step);
         self.accept(ballot, first, &commands, step);
         let before = self.decided;
         self.learn(ballot, decided, step);
@@ -83,7 +83,7 @@ impl Paxos {
         step.outputs.send_gated(from, accepted, gate);
     }
 
-    pub(super) fn hear_leader(&mut self, from: NodeId, ballot: Ballot, step: &mut Step<'_>) {
+    pub(super) fn on_leader_contact(&mut self, from: NodeId, ballot: Ballot, step: &mut Step<'_>) {
         let forgets = step.config.breaks(Wrong::AcceptDoesNotRaisePromise);
         if ballot > self.promised && !forgets {
             self.follow(ballot, step);

@@ -10,10 +10,10 @@ impl Paxos {
         match request {
             Request::Compact => self.on_compact(id, step),
             Request::Read { key } if step.config.breaks(Wrong::LocalReadAtFollower) => {
-                self.read_here(id, key, step);
+                self.read_locally(id, key, step);
             }
             _ if !self.leads() => step.answer(id, self.refusal(step.config)),
-            Request::Call(call) => self.take(Command::Call(call), id, step),
+            Request::Call(call) => self.enqueue(Command::Call(call), id, step),
             Request::Read { key } => self.on_read(id, key, step),
         }
     }
@@ -30,16 +30,16 @@ impl Paxos {
         let is_current =
             self.holds_lease(step.config, step.clock) && self.has_recovered(step.config);
         if is_current || step.config.breaks(Wrong::LocalReadAtLeader) {
-            return self.read_here(id, key, step);
+            return self.read_locally(id, key, step);
         }
         let read = Call::Execute {
             ticket: None,
             operation: Operation::Read { key },
         };
-        self.take(Command::Call(read), id, step);
+        self.enqueue(Command::Call(read), id, step);
     }
 
-    fn read_here(&self, id: RequestId, key: Key, step: &mut Step<'_>) {
+    fn read_locally(&self, id: RequestId, key: Key, step: &mut Step<'_>) {
         let value = self.store.read(key);
         step.answer(id, Outcome::Ok(Answer::Value(value)));
     }

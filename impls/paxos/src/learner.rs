@@ -52,13 +52,13 @@ impl Paxos {
         lease: Option<Lease>,
         step: &mut Step<'_>,
     ) {
-        self.hear_leader(from, ballot, step);
+        self.on_leader_contact(from, ballot, step);
         self.learn(ballot, decided, step);
         if self.decided < decided && !step.config.breaks(Wrong::LaggingNodeNeverAsks) {
             self.fetch_from(from, step);
         }
         if let Some(lease) = lease {
-            self.grant(lease, step);
+            self.grant_lease(lease, step);
         }
         step.outputs
             .send(from, Message::Following { ballot, lease });

@@ -51,14 +51,14 @@ pub struct Lease {
 }
 
 impl Lease {
-    pub(super) fn until(self) -> u64 {
+    pub(super) fn expiry(self) -> u64 {
         self.asked.saturating_add(self.length)
     }
 }
 
 /// The end of any lease that a restarted node may have granted before its crash: after the length
 /// of the longest one, whatever the setting. A node without promises has granted none.
-pub(super) fn granted_before(context: Context<'_, Paxos>, durable: &Durable) -> Clock {
+pub(super) fn expiry_after_restart(context: Context<'_, Paxos>, durable: &Durable) -> Clock {
     let config = context.config;
     let set = config.lease.unwrap_or(0);
     let longest = match config.breaks(Wrong::RestartTrustsNewLeaseLength) {
@@ -78,9 +78,9 @@ pub(super) fn granted_before(context: Context<'_, Paxos>, durable: &Durable) -> 
 ///
 /// For compatibility with earlier versions, 0 has no hash, and may be missing in a checkpoint.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub struct Longest(pub u64);
+pub struct MaxLease(pub u64);
 
-impl Hash for Longest {
+impl Hash for MaxLease {
     fn hash<H: Hasher>(&self, state: &mut H) {
         if self.0 > 0 {
             self.0.hash(state);
@@ -88,9 +88,9 @@ impl Hash for Longest {
     }
 }
 
-impl<'de> Deserialize<'de> for Longest {
+impl<'de> Deserialize<'de> for MaxLease {
     fn deserialize<D: Deserializer<'de>>(rest: D) -> Result<Self, D::Error> {
-        Ok(Longest(u64::deserialize(rest).unwrap_or(0)))
+        Ok(MaxLease(u64::deserialize(rest).unwrap_or(0)))
     }
 }
 
@@ -101,13 +101,13 @@ impl Paxos {
         step.clock < self.granted && node != self.promised.node
     }
 
-    pub(super) fn grant(&mut self, lease: Lease, step: &mut Step<'_>) {
+    pub(super) fn grant_lease(&mut self, lease: Lease, step: &mut Step<'_>) {
         if lease.length > self.lease_longest.0 {
-            self.lease_longest = Longest(lease.length);
+            self.lease_longest = MaxLease(lease.length);
             step.records.push(Record::Lease(lease.length));
         }
         let until = match step.config.breaks(Wrong::LeaseOnWallClock) {
-            true => lease.until(),
+            true => lease.expiry(),
             false => step.clock.0.saturating_add(lease.length),
         };
         self.granted = self.granted.max(Clock(until));
@@ -119,7 +119,7 @@ impl Paxos {
             length: step.config.lease?,
             asked: step.clock.0,
         };
-        self.grant(lease, step);
+        self.grant_lease(lease, step);
         Some(lease)
     }
 

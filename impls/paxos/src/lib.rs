@@ -36,12 +36,12 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use self::proposer::{Leadership, Preparing};
+use self::proposer::{Leadership, PrepareState};
 use self::snapshot::Arriving;
 
 pub use self::ballot::Ballot;
 pub use self::bugs::{BUGS, Wrong};
-pub use self::lease::{DRIFT, Lease, Longest, margin};
+pub use self::lease::{DRIFT, Lease, MaxLease, margin};
 pub use self::log::{Accepted, Command, Log, Slot};
 pub use self::message::Message;
 pub use self::server::SERVER;
@@ -177,7 +177,7 @@ pub struct Durable {
     /// The accepted values.
     pub log: Log,
     /// The length of the longest lease that the node may have granted; 0 for none.
-    pub lease: Longest,
+    pub lease: MaxLease,
 }
 
 /// One node.
@@ -193,19 +193,19 @@ pub struct Paxos {
     /// The snapshots that other nodes are fetching, unchanged since they began.
     lent: Map<NodeId, Arc<Snapshot>>,
     /// The persists that are not yet durable, oldest first.
-    outstanding: Vec<Outstanding>,
+    outstanding: Vec<PendingPersist>,
     /// All slots up to this one are decided, and applied to `store`.
     decided: Slot,
     store: Store,
     leader: Option<NodeId>,
     /// The end of the lease that it has granted, by its own clock.
     granted: Clock,
-    lease_longest: Longest,
+    lease_longest: MaxLease,
     role: Role,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-struct Outstanding {
+struct PendingPersist {
     promise: bool,
     slots: BTreeSet<Slot>,
 }
@@ -213,7 +213,7 @@ struct Outstanding {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Role {
     Follower,
-    Preparing(Preparing),
+    Preparing(PrepareState),
     Leader(Leadership),
 }
 
@@ -279,7 +279,7 @@ impl Paxos {
             step.outputs.cancel_timer(Timer::Heartbeat);
             step.outputs.cancel_timer(Timer::Quorum);
             let fails = step.config.breaks(Wrong::DoubtToldAsFailure);
-            for (id, is_proposed) in leadership.asked_by() {
+            for (id, is_proposed) in leadership.open_requests() {
                 step.answer(
                     id,
                     match is_proposed && !fails {
@@ -300,7 +300,7 @@ impl Paxos {
             step.records.insert(0, Record::Promise(self.promised));
         }
         if !step.records.is_empty() {
-            self.outstanding.push(Outstanding {
+            self.outstanding.push(PendingPersist {
                 promise: step.promises,
                 slots: step.slots,
             });
@@ -370,7 +370,7 @@ impl Machine for Paxos {
                 durable.snapshot = snapshot.clone();
                 durable.log.begin_behind(*base);
             }
-            Record::Lease(length) => durable.lease = Longest(*length),
+            Record::Lease(length) => durable.lease = MaxLease(*length),
         }
     }
 
@@ -398,7 +398,7 @@ impl Machine for Paxos {
             outstanding: Vec::new(),
             store,
             leader: None,
-            granted: lease::granted_before(context, durable),
+            granted: lease::expiry_after_restart(context, durable),
             lease_longest: lease,
             role: Role::Follower,
         }
@@ -483,7 +483,7 @@ impl Paxos {
         self.forget_outstanding(count);
         match self.role {
             Role::Preparing(_) => self.lead_if_promised(step),
-            Role::Leader(_) => self.advance(step),
+            Role::Leader(_) => self.apply_chosen(step),
             Role::Follower => {}
         }
     }
@@ -491,3 +491,6 @@ impl Paxos {
 
 #[cfg(test)]
 mod tests;
+
+#[doc(hidden)] // former names
+pub use self::MaxLease as Longest;

@@ -19,7 +19,7 @@ use tribunal_machine::quorum::Phase;
 use tribunal_machine::sorted::Map;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Preparing {
+pub(super) struct PrepareState {
     promised_by: BTreeSet<NodeId>,
     /// For each slot, the reported value with the highest ballot.
     reported: BTreeMap<Slot, Accepted>,
@@ -33,7 +33,7 @@ pub(super) struct Leadership {
     /// The last slot that may contain a decision of an earlier leader.
     recovered: Slot,
     /// The slots with a proposal that is not applied yet.
-    open: Map<Slot, Open>,
+    open: Map<Slot, OpenSlot>,
     waiting: VecDeque<(Command, RequestId)>,
     /// The nodes heard since the last [`Timer::Quorum`].
     heard: BTreeSet<NodeId>,
@@ -42,7 +42,7 @@ pub(super) struct Leadership {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-struct Open {
+struct OpenSlot {
     /// The other nodes that have accepted it.
     accepted_by: BTreeSet<NodeId>,
     asked_by: Option<RequestId>,
@@ -50,7 +50,7 @@ struct Open {
 
 impl Leadership {
     /// The requests without an answer, and whether each has been proposed.
-    pub(super) fn asked_by(self) -> impl Iterator<Item = (RequestId, bool)> {
+    pub(super) fn open_requests(self) -> impl Iterator<Item = (RequestId, bool)> {
         let open = self.open.into_values().filter_map(|open| open.asked_by);
         let waiting = self.waiting.into_iter().map(|(_, id)| (id, false));
         open.map(|id| (id, true)).chain(waiting)
@@ -84,7 +84,7 @@ impl Paxos {
         }
         let from = self.decided + 1;
         let own = self.log.from(from);
-        self.role = Role::Preparing(Preparing {
+        self.role = Role::Preparing(PrepareState {
             promised_by: BTreeSet::new(),
             reported: own.map(|(slot, value)| (slot, value.clone())).collect(),
             compacted: (self.log.base(), config.id),
@@ -149,10 +149,10 @@ impl Paxos {
             return self.fetch_from(holder, step);
         }
         let reported = preparing.reported.clone();
-        self.lead(&reported, step);
+        self.become_leader(&reported, step);
     }
 
-    fn lead(&mut self, reported: &BTreeMap<Slot, Accepted>, step: &mut Step<'_>) {
+    fn become_leader(&mut self, reported: &BTreeMap<Slot, Accepted>, step: &mut Step<'_>) {
         let first = self.decided + 1;
         let last = reported.last_key_value().map_or(0, |(slot, _)| *slot);
         let recovered = last.max(self.decided);
@@ -185,7 +185,7 @@ impl Paxos {
         }
     }
 
-    pub(super) fn take(&mut self, command: Command, id: RequestId, step: &mut Step<'_>) {
+    pub(super) fn enqueue(&mut self, command: Command, id: RequestId, step: &mut Step<'_>) {
         let Role::Leader(leadership) = &mut self.role else {
             return;
         };
@@ -223,9 +223,9 @@ impl Paxos {
         let first = leadership.next;
         let mut values = Vec::new();
         for (command, asked_by) in commands {
-            let open = Open {
+            let open = OpenSlot {
                 asked_by,
-                ..Open::default()
+                ..OpenSlot::default()
             };
             leadership.open.insert(leadership.next, open);
             leadership.next += 1;
@@ -236,7 +236,7 @@ impl Paxos {
         let accept = self.accept_message(first, values);
         step.send_peers(&accept, Gate::Now);
         if step.config.breaks(Wrong::LeaderCountsItselfBeforeSync) {
-            self.advance(step);
+            self.apply_chosen(step);
         }
     }
 
@@ -272,10 +272,10 @@ impl Paxos {
                 open.accepted_by.insert(from);
             }
         }
-        self.advance(step);
+        self.apply_chosen(step);
     }
 
-    pub(super) fn advance(&mut self, step: &mut Step<'_>) {
+    pub(super) fn apply_chosen(&mut self, step: &mut Step<'_>) {
         while self.is_chosen(self.decided + 1, step) {
             let answer = self.apply_next(step.config);
             let Role::Leader(leadership) = &mut self.role else {
@@ -342,7 +342,7 @@ impl Paxos {
         let Role::Leader(leadership) = &self.role else {
             return;
         };
-        let lacks = |(slot, open): (&Slot, &Open)| {
+        let lacks = |(slot, open): (&Slot, &OpenSlot)| {
             let lacks = !open.accepted_by.contains(&to);
             lacks.then_some(*slot)
         };
@@ -375,7 +375,7 @@ impl Paxos {
                 lease.asked = step.clock.0;
             }
             let known = leadership.leases.get_or_insert_with(from, || 0);
-            *known = lease.until().max(*known);
+            *known = lease.expiry().max(*known);
         }
     }
 

@@ -13,8 +13,8 @@ use tribunal_runtime::adapter::Capability;
 use tribunal_runtime::service::{Body, Refusal, Service};
 use tribunal_runtime::settings::Setting;
 use tribunal_runtime::systems::store;
-use tribunal_runtime::systems::{BuiltIn, Playable, Refused, everybody, wrong_version};
-use tribunal_runtime::trace::Role;
+use tribunal_runtime::systems::{BuiltIn, ConfigError, ServerMachine, all_nodes, wrong_version};
+use tribunal_runtime::trace::NodeConfig;
 
 const QUORUMS: &str = "quorums";
 const WINDOW: &str = "window";
@@ -32,15 +32,15 @@ impl Service for Paxos {
         if kind == "compact" {
             return Ok(Request::Compact);
         }
-        store::asked_apart(kind, body, |key| Request::Read { key }, Request::Call)
+        store::parse_request(kind, body, |key| Request::Read { key }, Request::Call)
     }
 
     fn reply(_kind: &str, response: Answer) -> Result<Body, Refusal> {
-        store::answered(response)
+        store::reply_body(response)
     }
 }
 
-impl Playable for Paxos {
+impl ServerMachine for Paxos {
     const CAPABILITIES: &'static [Capability] = &[Capability::Leader, Capability::Compaction];
     const SETTINGS: &'static [Setting] = &[
         Setting {
@@ -63,13 +63,13 @@ impl Playable for Paxos {
         },
     ];
 
-    fn config(role: &Role) -> Result<Config, Refused> {
+    fn config(role: &NodeConfig) -> Result<Config, ConfigError> {
         let settings = &role.settings;
-        let members: BTreeSet<NodeId> = everybody(role).collect();
+        let members: BTreeSet<NodeId> = all_nodes(role).collect();
         let rule = match settings.get(QUORUMS) {
             None => Rule::Majority,
-            Some(text) => rule(text, &members).ok_or_else(|| {
-                Refused::Setting(format!(
+            Some(text) => parse_quorums(text, &members).ok_or_else(|| {
+                ConfigError::Setting(format!(
                     "expected {QUORUMS}=majority, counts:Q1,Q2, grid:COLUMNS or \
                      weights:W1,…,WN:Q1,Q2 for {} nodes, not `{text}`",
                     members.len()
@@ -77,14 +77,14 @@ impl Playable for Paxos {
             })?,
         };
         let quorums = Quorums::new(members, rule);
-        let quorums = quorums.map_err(|why| Refused::Setting(format!("{QUORUMS}: {why}")))?;
+        let quorums = quorums.map_err(|why| ConfigError::Setting(format!("{QUORUMS}: {why}")))?;
         let mut config = Config::new(role.node, quorums);
         config.bug = wrong_version(role, BUGS, Wrong::named)?;
         config.window = settings.count(WINDOW)?.unwrap_or(config.window);
         config.lease = settings.count(LEASE)?;
         if let Some(lease) = config.lease.filter(|lease| *lease <= margin(*lease)) {
             let margin = margin(lease);
-            return Err(Refused::Setting(format!(
+            return Err(ConfigError::Setting(format!(
                 "expected {LEASE} to be more than {margin}, not {lease}: clocks can differ by that \
                  much during a lease, so a shorter one would never be valid"
             )));
@@ -104,7 +104,7 @@ impl Playable for Paxos {
     }
 }
 
-fn rule(text: &str, members: &BTreeSet<NodeId>) -> Option<Rule> {
+fn parse_quorums(text: &str, members: &BTreeSet<NodeId>) -> Option<Rule> {
     let pair = |text: &str| -> Option<(u64, u64)> {
         let (one, two) = text.split_once(',')?;
         Some((one.parse().ok()?, two.parse().ok()?))
@@ -143,16 +143,16 @@ fn rule(text: &str, members: &BTreeSet<NodeId>) -> Option<Rule> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tribunal_runtime::settings::Chosen;
+    use tribunal_runtime::settings::ChosenSettings;
 
-    fn config(nodes: u8, quorums: &str) -> Result<Config, Refused> {
+    fn config(nodes: u8, quorums: &str) -> Result<Config, ConfigError> {
         let chosen = (QUORUMS.to_owned(), quorums.to_owned());
-        Paxos::config(&Role {
+        Paxos::config(&NodeConfig {
             node: NodeId(1),
             peers: (2..=nodes).map(NodeId).collect(),
             bug: None,
             compaction: tribunal_runtime::Compaction::default(),
-            settings: Chosen::from_iter([chosen]),
+            settings: ChosenSettings::from_iter([chosen]),
         })
     }
 

@@ -43,11 +43,11 @@ impl Paxos {
         let forgets = step.config.breaks(Wrong::DedupTableNotInSnapshot);
         let snapshot = Snapshot::of(self.decided, &self.store, forgets);
         let base = self.decided.saturating_sub(keep).max(self.log.base());
-        self.adopt(snapshot, base, step);
+        self.set_snapshot(snapshot, base, step);
     }
 
     /// Changes the snapshot and the beginning of the log as a single fact.
-    fn adopt(&mut self, snapshot: Snapshot, base: Slot, step: &mut Step<'_>) {
+    fn set_snapshot(&mut self, snapshot: Snapshot, base: Slot, step: &mut Step<'_>) {
         self.log.begin_behind(base);
         self.snapshot = Arc::new(snapshot.clone());
         step.records.push(Record::Snapshot { snapshot, base });
@@ -111,6 +111,6 @@ impl Paxos {
         self.store = Store::from_parts(step.config.sessions_founding, &snapshot.parts);
         self.decided = snapshot.head;
         let base = snapshot.head;
-        self.adopt(snapshot, base, step);
+        self.set_snapshot(snapshot, base, step);
     }
 }

@@ -3,9 +3,9 @@ use std::collections::BTreeMap;
 use expect_test::{Expect, expect};
 
 use super::*;
+use tribunal_machine::golden_output;
 use tribunal_machine::machine::Output;
 use tribunal_machine::object::{Operation, Part};
-use tribunal_machine::trial;
 
 const A: NodeId = NodeId(1);
 const B: NodeId = NodeId(2);
@@ -108,7 +108,7 @@ fn elected() -> Vec<Input<Paxos>> {
     ]
 }
 
-/// See [`trial::shown`].
+/// See [`golden_output::format_outputs`].
 fn check_after(
     config: &Config,
     durable: &Durable,
@@ -124,7 +124,9 @@ fn check_after(
             node.decided(),
         )
     };
-    expected.assert_eq(&trial::shown(config, durable, before, inputs, state));
+    expected.assert_eq(&golden_output::format_outputs(
+        config, durable, before, inputs, state,
+    ));
 }
 
 fn check(config: &Config, durable: &Durable, inputs: Vec<Input<Paxos>>, expected: &Expect) {

@@ -159,11 +159,11 @@ pub const fn count(mut text: &str) -> usize {
 /// The `N` words of a text.
 pub const fn split<const N: usize>(mut text: &str) -> [&str; N] {
     let mut words = [""; N];
-    let mut place = 0;
+    let mut index = 0;
     while let Some((word, rest)) = first_word(text) {
         text = rest;
-        words[place] = word;
-        place += 1;
+        words[index] = word;
+        index += 1;
     }
     words
 }
@@ -196,11 +196,11 @@ pub const fn base(name: &'static str, other: &[&[Bug]]) -> Bug {
             ..Bug::new(name, "", "")
         };
     };
-    let mut place = 0;
-    while !is_same(bugs[place].name, name) {
-        place += 1;
+    let mut index = 0;
+    while !str_eq(bugs[index].name, name) {
+        index += 1;
     }
-    bugs[place]
+    bugs[index]
 }
 
 /// Derives the hosts of a row from its arguments, unless it names some.
@@ -216,13 +216,13 @@ pub const fn with_usual_hosts(bug: Bug) -> Bug {
 }
 
 /// Constants cannot compare texts with `==`.
-const fn is_same(one: &str, other: &str) -> bool {
+const fn str_eq(one: &str, other: &str) -> bool {
     let (one, other) = (one.as_bytes(), other.as_bytes());
-    let mut place = 0;
-    while place < one.len() && place < other.len() && one[place] == other[place] {
-        place += 1;
+    let mut index = 0;
+    while index < one.len() && index < other.len() && one[index] == other[index] {
+        index += 1;
     }
-    place == one.len() && place == other.len()
+    index == one.len() && index == other.len()
 }
 
 /// Panics unless the catalogue is sorted by name, describes each wrong version and how to find it,
@@ -235,8 +235,8 @@ pub fn check_catalogue<W: std::fmt::Debug>(bugs: &[Bug], named: fn(&str) -> Opti
             Some(rule) => assert_eq!(format!("{rule:?}").to_lowercase(), name.replace('-', "")),
             None => assert!(bug.hosts.is_empty(), "{name}"),
         }
-        let told = [bug.about, bug.source, bug.property];
-        assert!(!told.contains(&""), "{name}");
+        let texts = [bug.about, bug.source, bug.property];
+        assert!(!texts.contains(&""), "{name}");
         let known = |host: &&str| ["atomic", "staged", "run"].contains(host);
         assert!(bug.hosts.iter().all(known), "{name}");
         let why_not = bug.about.contains("; not shown: ");

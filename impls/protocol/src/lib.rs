@@ -7,20 +7,25 @@
 //! Machines use no clocks, sockets, files, threads, randomness or unordered maps. `clippy.toml` in
 //! the folder above enforces this, here and in every system.
 
+pub mod activity;
 pub mod bugs;
 pub mod examples;
 pub mod fingerprint;
+pub mod golden_output;
 pub mod machine;
 pub mod object;
 pub mod quorum;
-pub mod roll_call;
 pub mod snapshot;
 pub mod sorted;
-pub mod trial;
-pub mod turn;
+pub mod transition;
 
+pub use activity::ActivityTracker;
 pub use machine::{
     Channel, Clock, ClockUse, Context, Gate, Input, Machine, Members, NodeId, Outcome, Output,
     Outputs, RequestId, Span, Transactions, View,
 };
-pub use roll_call::RollCall;
+
+#[doc(hidden)] // former names
+pub use self::{
+    ActivityTracker as RollCall, activity as roll_call, golden_output as trial, transition as turn,
+};

@@ -304,17 +304,17 @@ impl Store {
 }
 
 fn digest_of_value(key: Key, value: Value) -> u64 {
-    mix(&[1, key, value as u64])
+    hash_words(&[1, key, value as u64])
 }
 
 fn digest_of_session(id: SessionId, session: &Session) -> u64 {
     let serial = session.latest.as_ref().map_or(0, |(serial, _)| *serial + 1);
-    mix(&[2, id.0, session.used, serial])
+    hash_words(&[2, id.0, session.used, serial])
 }
 
 /// FNV-1a over words, with a final avalanche so that sums of digests do not cancel. Replicas
 /// compare it, so it must be the same on all platforms and in all builds.
-fn mix(words: &[u64]) -> u64 {
+fn hash_words(words: &[u64]) -> u64 {
     let mut hash = 0xcbf2_9ce4_8422_2325_u64;
     for byte in words.iter().flat_map(|word| word.to_le_bytes()) {
         hash = (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);

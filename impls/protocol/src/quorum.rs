@@ -74,7 +74,7 @@ pub struct Quorums {
 #[non_exhaustive]
 pub enum QuorumError {
     /// No decision would be possible.
-    #[error("phase {} has no quorum: all {members} members together are too few", number(*.phase))]
+    #[error("phase {} has no quorum: all {members} members together are too few", phase_number(*.phase))]
     OutOfReach {
         /// The phase.
         phase: Phase,
@@ -82,7 +82,7 @@ pub enum QuorumError {
         members: usize,
     },
     /// A quorum could be empty.
-    #[error("a quorum of phase {} needs at least one member", number(*.0))]
+    #[error("a quorum of phase {} needs at least one member", phase_number(*.0))]
     Empty(Phase),
     /// A new leader could miss a decision, and contradict it.
     #[error("quorums of the two phases must overlap: {}", .0)]
@@ -97,7 +97,7 @@ pub enum QuorumError {
     },
 }
 
-fn number(phase: Phase) -> u8 {
+fn phase_number(phase: Phase) -> u8 {
     match phase {
         Phase::One => 1,
         Phase::Two => 2,
@@ -186,7 +186,7 @@ impl Quorums {
                 return Err(QuorumError::Empty(phase));
             }
         }
-        let apart = match &self.rule {
+        let disjoint = match &self.rule {
             // Two majorities always overlap, and so do a row and a column.
             Rule::Majority | Rule::Grid { .. } => None,
             Rule::Counts { one, two } if one.saturating_add(*two) > members => None,
@@ -204,7 +204,7 @@ impl Quorums {
                 })
             }
         };
-        apart.map_or(Ok(()), |why| Err(QuorumError::DoNotMeet(why)))
+        disjoint.map_or(Ok(()), |why| Err(QuorumError::DoNotMeet(why)))
     }
 }
 

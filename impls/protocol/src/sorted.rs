@@ -12,26 +12,26 @@ use std::ops::{Bound, Index, RangeBounds};
 pub struct Map<K, V>(Vec<(K, V)>);
 
 impl<K: Ord, V> Map<K, V> {
-    fn place(&self, key: &K) -> Result<usize, usize> {
+    fn search(&self, key: &K) -> Result<usize, usize> {
         self.0.binary_search_by(|(other, _)| other.cmp(key))
     }
 
     /// The value of a key.
     pub fn get(&self, key: &K) -> Option<&V> {
-        self.place(key).ok().map(|place| &self.0[place].1)
+        self.search(key).ok().map(|index| &self.0[index].1)
     }
 
     /// Whether a key has a value.
     pub fn contains_key(&self, key: &K) -> bool {
-        self.place(key).is_ok()
+        self.search(key).is_ok()
     }
 
     /// Sets the value of a key, and returns the old one.
     pub fn insert(&mut self, key: K, value: V) -> Option<V> {
-        match self.place(&key) {
-            Ok(place) => Some(std::mem::replace(&mut self.0[place].1, value)),
-            Err(place) => {
-                self.0.insert(place, (key, value));
+        match self.search(&key) {
+            Ok(index) => Some(std::mem::replace(&mut self.0[index].1, value)),
+            Err(index) => {
+                self.0.insert(index, (key, value));
                 None
             }
         }
@@ -39,22 +39,22 @@ impl<K: Ord, V> Map<K, V> {
 
     /// The value of a key, mutable.
     pub fn get_mut(&mut self, key: &K) -> Option<&mut V> {
-        self.place(key).ok().map(|place| &mut self.0[place].1)
+        self.search(key).ok().map(|index| &mut self.0[index].1)
     }
 
     /// The value of a key, mutable. If there is none, inserts the value of `first`.
     pub fn get_or_insert_with(&mut self, key: K, first: impl FnOnce() -> V) -> &mut V {
-        let place = self.place(&key).unwrap_or_else(|place| {
-            self.0.insert(place, (key, first()));
-            place
+        let index = self.search(&key).unwrap_or_else(|index| {
+            self.0.insert(index, (key, first()));
+            index
         });
-        &mut self.0[place].1
+        &mut self.0[index].1
     }
 
     /// Removes a key, and returns its value.
     pub fn remove(&mut self, key: &K) -> Option<V> {
-        let place = self.place(key).ok()?;
-        Some(self.0.remove(place).1)
+        let index = self.search(key).ok()?;
+        Some(self.0.remove(index).1)
     }
 
     /// The entries whose keys are in a range.
@@ -188,8 +188,8 @@ impl<T: Ord> Set<T> {
     pub fn insert(&mut self, element: T) -> bool {
         match self.0.binary_search(&element) {
             Ok(_) => false,
-            Err(place) => {
-                self.0.insert(place, element);
+            Err(index) => {
+                self.0.insert(index, element);
                 true
             }
         }
@@ -197,8 +197,8 @@ impl<T: Ord> Set<T> {
 
     /// Removes an element. Returns whether it was in the set.
     pub fn remove(&mut self, element: &T) -> bool {
-        let place = self.0.binary_search(element);
-        place.map(|place| self.0.remove(place)).is_ok()
+        let index = self.0.binary_search(element);
+        index.map(|index| self.0.remove(index)).is_ok()
     }
 
     /// Whether the set contains the element.
@@ -274,12 +274,12 @@ mod tests {
         let hasher = BuildHasherDefault::<DefaultHasher>::default();
         for word in 0..6_u32.pow(5) {
             let (mut short, mut tree) = (Map::default(), BTreeMap::new());
-            for place in 0..5 {
-                let letter = word / 6_u32.pow(place) % 6;
+            for index in 0..5 {
+                let letter = word / 6_u32.pow(index) % 6;
                 let key = letter % 3;
                 if letter < 3 {
-                    short.insert(key, place);
-                    tree.insert(key, place);
+                    short.insert(key, index);
+                    tree.insert(key, index);
                 } else {
                     assert_eq!(short.remove(&key), tree.remove(&key));
                 }

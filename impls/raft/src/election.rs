@@ -19,26 +19,26 @@ impl Raft {
         if !step.config.breaks(Wrong::LeaderNeverForgotten) {
             self.leader = None;
         }
-        if !self.may_stand(step.config) {
+        if !self.may_campaign(step.config) {
             return;
         }
         if !step.config.pre_vote || self.is_majority_with([], step.config) {
-            return self.stand(step);
+            return self.campaign(step);
         }
         self.role = Role::PreCandidate(BTreeSet::new());
         if step.config.breaks(Wrong::PrevoteClearsVote) {
             self.vote = None;
         }
-        let ask = Message::PreVote {
+        let request = Message::PreVote {
             asked: self.term + 1,
             last: self.log_end(step.config),
         };
-        self.ask_all(&ask, step);
+        self.ask_voters(&request, step);
     }
 
     /// Whether this node may become leader. A node whose removal is not committed yet may, because
     /// it can be needed to commit it (diss. §4.2.2).
-    pub(super) fn may_stand(&self, config: &Config) -> bool {
+    pub(super) fn may_campaign(&self, config: &Config) -> bool {
         self.is_voter(config)
             || self.committed_membership().voters.contains(&config.id)
             || config.breaks(Wrong::RemovedServerKeepsStanding)
@@ -55,21 +55,21 @@ impl Raft {
     }
 
     /// Raises the term and asks for votes, its own first (§5.2).
-    pub(super) fn stand(&mut self, step: &mut Step<'_>) {
+    pub(super) fn campaign(&mut self, step: &mut Step<'_>) {
         self.raise_term(self.term + 1, Some(step.config.id), step);
         self.role = Role::Candidate(BTreeSet::new());
-        let ask = Message::Vote {
+        let request = Message::Vote {
             term: self.term,
             last: self.log_end(step.config),
         };
         // Sent after the persist: a candidate that forgot its vote could vote again in this term.
-        self.ask_all(&ask, step);
+        self.ask_voters(&request, step);
     }
 
-    fn ask_all(&self, ask: &Message, step: &mut Step<'_>) {
+    fn ask_voters(&self, request: &Message, step: &mut Step<'_>) {
         let voters = &self.in_force(step.config).voters;
         for peer in voters.iter().filter(|peer| **peer != step.config.id) {
-            step.outputs.send(*peer, ask.clone());
+            step.outputs.send(*peer, request.clone());
         }
         step.outputs.set_timer(Timer::Election, Span::Election);
     }
@@ -119,7 +119,7 @@ impl Raft {
         grants.insert(from);
         let grants = grants.clone();
         if self.is_majority_with(grants, step.config) {
-            self.stand(step);
+            self.campaign(step);
         }
     }
 

@@ -36,13 +36,13 @@ pub use self::bugs::{BUGS, ELECTION_BUGS, Wrong};
 pub use self::log::{Command, Entry, Log, Position};
 use self::membership::Memberships;
 pub use self::membership::{Change, Membership};
-pub use self::message::{Appended, Message};
+pub use self::message::{AppendResult, Message};
 use self::reads::WaitingRead;
 pub use self::server::SERVER;
-use self::snapshot::{Arriving, Sending};
-pub use self::snapshot::{Chunk, Head, Receipt, Snapshot};
+use self::snapshot::{Arriving, SnapshotSend};
+pub use self::snapshot::{Chunk, ChunkAck, Head, Snapshot};
 use self::transfer::Transfer;
-use tribunal_machine::RollCall;
+use tribunal_machine::ActivityTracker;
 use tribunal_machine::machine::{
     Channel, ClockUse, Context, Gate, Input, Machine, NodeId, Outcome, Outputs, RequestId, Span,
     View,
@@ -186,7 +186,7 @@ pub struct Raft {
     /// The snapshot that a leader is sending.
     arriving: Option<Arriving>,
     /// The persists that are not yet durable, oldest first.
-    outstanding: Vec<Outstanding>,
+    outstanding: Vec<PendingPersist>,
     /// Only in a wrong version: the durable end before a truncation, until the log is longer; or 0.
     stale_durable: u64,
     /// All entries up to this index are committed, and applied to `store`.
@@ -197,7 +197,7 @@ pub struct Raft {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Outstanding {
+struct PendingPersist {
     vote: bool,
     /// The first index of the log that it changes.
     log_from: Option<u64>,
@@ -215,20 +215,20 @@ enum Role {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Leadership {
-    followers: Map<NodeId, Progress>,
+    followers: Map<NodeId, PeerProgress>,
     /// The request behind each entry, by index.
     pending: Map<u64, RequestId>,
     /// The latest round of checks whether it still leads.
     round: u64,
     reads: Vec<WaitingRead>,
     /// The followers heard since the last expiry of [`Timer::Quorum`].
-    roll: RollCall,
+    roll: ActivityTracker,
     transfer: Option<Transfer>,
 }
 
 /// A follower, as the leader sees it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Progress {
+struct PeerProgress {
     /// The next entry to send.
     next: u64,
     /// The highest index that is known to be replicated there.
@@ -238,7 +238,7 @@ struct Progress {
     /// The highest round that the follower has answered.
     round: u64,
     /// The snapshot that is being sent to it instead of deleted entries.
-    sending: Option<Sending>,
+    sending: Option<SnapshotSend>,
 }
 
 impl Raft {
@@ -351,7 +351,7 @@ impl Raft {
         let vote = step.vote_changed;
         step.split_persist();
         for (log_from, records) in step.persists {
-            self.outstanding.push(Outstanding { vote, log_from });
+            self.outstanding.push(PendingPersist { vote, log_from });
             outputs.persist(records);
         }
         outputs.append(step.outputs);
@@ -432,7 +432,7 @@ impl Machine for Raft {
 
     fn recover(context: Context<'_, Self>, durable: &Durable, outputs: &mut Outputs<Self>) -> Self {
         outputs.set_timer(Timer::Election, Span::Election);
-        let (memberships, store) = restored(context.config, durable);
+        let (memberships, store) = restore_state(context.config, durable);
         Raft {
             term: durable.term,
             vote: durable.vote,
@@ -488,7 +488,7 @@ impl Machine for Raft {
 }
 
 /// The state before the first entry of the log: that of the snapshot, or the initial one.
-fn restored(config: &Config, durable: &Durable) -> (Memberships, Store) {
+fn restore_state(config: &Config, durable: &Durable) -> (Memberships, Store) {
     let Durable { snapshot, log, .. } = durable;
     let founding = config.sessions_founding;
     let (mut memberships, store) = if snapshot.head.last.index == 0 {
@@ -505,7 +505,7 @@ fn restored(config: &Config, durable: &Durable) -> (Memberships, Store) {
     };
     if !config.breaks(Wrong::NewLeaderIgnoresUncommittedConfig) {
         for (index, entry) in log.indexed() {
-            memberships.note(index, &entry.command);
+            memberships.record(index, &entry.command);
         }
     }
     memberships.forget_below(snapshot.head.last.index);
@@ -566,3 +566,6 @@ impl Raft {
 
 #[cfg(test)]
 mod tests;
+
+#[doc(hidden)] // former names
+pub use self::{AppendResult as Appended, ChunkAck as Receipt};

@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Command, Config, Progress, Raft, Role, Step, Wrong};
+use super::{Command, Config, PeerProgress, Raft, Role, Step, Wrong};
 use tribunal_machine::machine::{Members, NodeId, Outcome, RequestId};
 use tribunal_machine::quorum::majority;
 use tribunal_machine::sorted::Map;
@@ -91,7 +91,7 @@ impl Memberships {
         Memberships([(index, membership)].into_iter().collect())
     }
 
-    pub(super) fn note(&mut self, index: u64, command: &Command) {
+    pub(super) fn record(&mut self, index: u64, command: &Command) {
         if let Command::Configure(membership) = command {
             self.0.insert(index, membership.clone());
         }
@@ -187,7 +187,7 @@ impl Raft {
         }
         let next = self.membership().after(change)?;
         if let Change::Promote(node) = change {
-            let caught_up = |progress: &Progress| progress.matched >= self.commit;
+            let caught_up = |progress: &PeerProgress| progress.matched >= self.commit;
             if !leadership.followers.get(&node).is_some_and(caught_up) {
                 return Err("the learner has not caught up yet");
             }
@@ -197,7 +197,7 @@ impl Raft {
 
     /// The leader's log has a new membership. New nodes receive the log, beginning at its end.
     /// Removed nodes receive it until the change is committed.
-    pub(super) fn follow_membership(&mut self, config: &Config) {
+    pub(super) fn add_followers(&mut self, config: &Config) {
         let last_index = self.log.last_index();
         let members: Vec<NodeId> = self.in_force(config).members().collect();
         let Role::Leader(leadership) = &mut self.role else {
@@ -205,13 +205,13 @@ impl Raft {
         };
         for member in members.into_iter().filter(|member| *member != config.id) {
             let followers = &mut leadership.followers;
-            followers.get_or_insert_with(member, || Progress::new(last_index));
+            followers.get_or_insert_with(member, || PeerProgress::new(last_index));
         }
     }
 
     /// Nodes that are in neither the committed membership nor a later one receive a last append.
     /// Otherwise, they would not learn of their removal, and would start elections.
-    pub(super) fn let_go(&mut self, step: &mut Step<'_>) {
+    pub(super) fn drop_removed(&mut self, step: &mut Step<'_>) {
         let members: BTreeSet<NodeId> = self.memberships.members().collect();
         let Role::Leader(leadership) = &mut self.role else {
             return;
@@ -234,7 +234,7 @@ impl Raft {
 
     /// A leader steps down once its removal is committed (diss. §4.2.2).
     pub(super) fn resign_if_removed(&mut self, step: &mut Step<'_>) {
-        if self.leads() && !self.may_stand(step.config) {
+        if self.leads() && !self.may_campaign(step.config) {
             self.follow(self.term, step);
         }
     }
@@ -284,8 +284,8 @@ mod tests {
     #[test]
     fn a_truncated_membership_is_in_force_no_longer() {
         let mut known = Memberships::new(0, membership(&[1, 2, 3], &[]));
-        known.note(2, &Command::Configure(membership(&[1, 2], &[])));
-        known.note(5, &Command::Configure(membership(&[1], &[])));
+        known.record(2, &Command::Configure(membership(&[1, 2], &[])));
+        known.record(5, &Command::Configure(membership(&[1], &[])));
         assert_eq!(known.up_to(4).0, 2);
         known.truncate_from(5);
         assert_eq!(known.latest().0, 2);

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Chunk, Entry, Position, Receipt};
+use super::{Chunk, ChunkAck, Entry, Position};
 
 /// The messages between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -57,7 +57,7 @@ pub enum Message {
         /// The round of the append.
         round: u64,
         /// The outcome.
-        result: Appended,
+        result: AppendResult,
     },
     /// Store this chunk of a snapshot, because the missing entries are deleted (§7).
     Install {
@@ -76,7 +76,7 @@ pub enum Message {
         /// The round of the message.
         round: u64,
         /// The parts that have arrived.
-        receipt: Receipt,
+        receipt: ChunkAck,
     },
     /// Start an election at once (diss. §3.10).
     TimeoutNow {
@@ -87,7 +87,7 @@ pub enum Message {
 
 /// The outcome of an append.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Appended {
+pub enum AppendResult {
     /// The follower's log matches the leader's up to this index, and is durable.
     Matched(u64),
     /// The follower's log has another entry, or none, at `previous`.

@@ -36,11 +36,11 @@ impl Raft {
         let round = leadership.round + u64::from(!joins);
         leadership.reads.push(WaitingRead { id, key, round });
         if !asking {
-            self.ask_round(step);
+            self.start_round(step);
         }
     }
 
-    fn ask_round(&mut self, step: &mut Step<'_>) {
+    fn start_round(&mut self, step: &mut Step<'_>) {
         if let Role::Leader(leadership) = &mut self.role {
             leadership.round += 1;
         }
@@ -78,7 +78,7 @@ impl Raft {
             step.answer(read.id, Outcome::Ok(Answer::Value(value)));
         }
         if more {
-            self.ask_round(step);
+            self.start_round(step);
         }
     }
 }

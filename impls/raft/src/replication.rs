@@ -6,16 +6,16 @@
 //! heartbeat reveals lost messages.
 
 use super::{
-    Appended, Command, Config, Entry, Leadership, Message, Position, Progress, Raft, Record, Role,
-    Step, Timer, Wrong,
+    AppendResult, Command, Config, Entry, Leadership, Message, PeerProgress, Position, Raft,
+    Record, Role, Step, Timer, Wrong,
 };
 use tribunal_machine::machine::{Gate, NodeId, Outcome, RequestId, Span};
 use tribunal_machine::quorum::majority_position;
 
-impl Progress {
+impl PeerProgress {
     /// The leader first assumes that all logs end where its own does (§5.3).
     pub(super) fn new(last_index: u64) -> Self {
-        Progress {
+        PeerProgress {
             next: last_index + 1,
             matched: 0,
             in_flight: false,
@@ -27,7 +27,7 @@ impl Progress {
 
 impl Leadership {
     pub(super) fn new(peers: impl Iterator<Item = NodeId>, last_index: u64) -> Self {
-        let progress = Progress::new(last_index);
+        let progress = PeerProgress::new(last_index);
         Leadership {
             followers: peers.map(|peer| (peer, progress.clone())).collect(),
             pending: Default::default(),
@@ -63,9 +63,9 @@ impl Raft {
         let index = self.log.last_index() + 1;
         leadership.pending.extend(asked_by.map(|id| (index, id)));
         self.log.extend(std::slice::from_ref(&entry));
-        self.memberships.note(index, &entry.command);
+        self.memberships.record(index, &entry.command);
         if matches!(entry.command, Command::Configure(_)) {
-            self.follow_membership(step.config);
+            self.add_followers(step.config);
         }
         step.persist_log(index, Record::Append(vec![entry]));
         for peer in self.followers() {
@@ -153,8 +153,8 @@ impl Raft {
         entries: &[Entry],
         commit: u64,
         step: &mut Step<'_>,
-    ) -> Option<Appended> {
-        let refusal = Appended::Rejected {
+    ) -> Option<AppendResult> {
+        let refusal = AppendResult::Rejected {
             previous: previous.index,
             next: previous.index,
         };
@@ -169,12 +169,12 @@ impl Raft {
         step.outputs.set_timer(Timer::Election, Span::Election);
         self.keep_vote(step);
         self.keep_base(previous, step);
-        let (previous, entries) = match self.beyond_base(previous, entries, step.config) {
+        let (previous, entries) = match self.after_base(previous, entries, step.config) {
             Some(rest) => rest,
-            None => return Some(Appended::Matched(previous.index + entries.len() as u64)),
+            None => return Some(AppendResult::Matched(previous.index + entries.len() as u64)),
         };
         if !self.previous_matches(previous, step.config) {
-            return Some(Appended::Rejected {
+            return Some(AppendResult::Rejected {
                 previous: previous.index,
                 next: self.conflict_hint(previous.index),
             });
@@ -182,7 +182,9 @@ impl Raft {
         self.store_entries(previous.index, entries, step);
         let matched = previous.index + entries.len() as u64;
         self.commit_up_to(commit.min(self.last_new(matched, step.config)), step);
-        Some(Appended::Matched(self.acknowledged(matched, step.config)))
+        Some(AppendResult::Matched(
+            self.acked_index(matched, step.config),
+        ))
     }
 
     /// A vote counts for the whole term, also after a leader is known (§5.2).
@@ -216,7 +218,7 @@ impl Raft {
     }
 
     /// What a follower reports to have: no more than was compared (§5.3).
-    fn acknowledged(&self, matched: u64, config: &Config) -> u64 {
+    fn acked_index(&self, matched: u64, config: &Config) -> u64 {
         match config.breaks(Wrong::AppendAckClaimsWholeLog) {
             true => self.log.last_index(),
             false => matched,
@@ -227,14 +229,14 @@ impl Raft {
         &mut self,
         to: NodeId,
         round: u64,
-        result: Appended,
+        result: AppendResult,
         step: &mut Step<'_>,
     ) {
         // The leader relies on acknowledged entries to be durable here.
         let early = match result {
             _ if step.config.breaks(Wrong::FollowerAcksBeforeSync) => true,
-            Appended::Matched(index) => (1..=self.stale_durable).contains(&index),
-            Appended::Rejected { .. } => false,
+            AppendResult::Matched(index) => (1..=self.stale_durable).contains(&index),
+            AppendResult::Rejected { .. } => false,
         };
         let gate = if early { Gate::Now } else { Gate::Durable };
         let reply = Message::AppendReply {
@@ -246,7 +248,7 @@ impl Raft {
     }
 
     /// The part of an append after the log's base. Earlier entries are committed, and so the same.
-    fn beyond_base<'e>(
+    fn after_base<'e>(
         &self,
         previous: Position,
         entries: &'e [Entry],
@@ -298,7 +300,7 @@ impl Raft {
         }
         if !new.is_empty() {
             for (index, entry) in (from..).zip(new) {
-                self.memberships.note(index, &entry.command);
+                self.memberships.record(index, &entry.command);
             }
             self.log.extend(new);
             let end = self.log.last_index();
@@ -334,10 +336,10 @@ impl Raft {
         from: NodeId,
         term: u64,
         round: u64,
-        result: Appended,
+        result: AppendResult,
         step: &mut Step<'_>,
     ) {
-        if !self.hear_reply(from, term, round, step) {
+        if !self.accept_reply(from, term, round, step) {
             return;
         }
         let Some(progress) = self.progress(from) else {
@@ -345,7 +347,7 @@ impl Raft {
         };
         match result {
             // Replies may overtake each other, so the index never goes back.
-            Appended::Matched(index) => {
+            AppendResult::Matched(index) => {
                 progress.matched = progress.matched.max(index);
                 if index >= progress.next {
                     progress.next = index + 1;
@@ -355,13 +357,13 @@ impl Raft {
                 sending.take_if(|sending| sending.ends_at() <= index);
             }
             // Replies to earlier attempts, and late replies, must not change `next`.
-            Appended::Rejected { previous, next }
+            AppendResult::Rejected { previous, next }
                 if previous + 1 == progress.next && previous > progress.matched =>
             {
                 progress.next = next.clamp(progress.matched + 1, previous);
                 progress.in_flight = false;
             }
-            Appended::Rejected { .. } => {}
+            AppendResult::Rejected { .. } => {}
         }
         self.advance_commit(step);
         self.send_missing(from, step);
@@ -370,7 +372,7 @@ impl Raft {
     }
 
     /// Returns whether the reply is for this leader's term.
-    pub(super) fn hear_reply(
+    pub(super) fn accept_reply(
         &mut self,
         from: NodeId,
         term: u64,
@@ -397,7 +399,7 @@ impl Raft {
         true
     }
 
-    pub(super) fn progress(&mut self, of: NodeId) -> Option<&mut Progress> {
+    pub(super) fn progress(&mut self, of: NodeId) -> Option<&mut PeerProgress> {
         match &mut self.role {
             Role::Leader(leadership) => leadership.followers.get_mut(&of),
             _ => None,
@@ -467,8 +469,8 @@ impl Raft {
         }
         if is_new_membership {
             self.memberships.forget_below(self.commit);
-            self.follow_membership(step.config);
-            self.let_go(step);
+            self.add_followers(step.config);
+            self.drop_removed(step);
         }
         let commit = self.commit;
         // An incomplete snapshot that ends earlier is useless now.

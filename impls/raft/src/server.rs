@@ -22,8 +22,8 @@ use tribunal_runtime::adapter::Capability;
 use tribunal_runtime::service::{Body, Refusal, Service};
 use tribunal_runtime::settings::Setting;
 use tribunal_runtime::systems::store;
-use tribunal_runtime::systems::{BuiltIn, Playable, Refused, everybody, wrong_version};
-use tribunal_runtime::trace::Role;
+use tribunal_runtime::systems::{BuiltIn, ConfigError, ServerMachine, all_nodes, wrong_version};
+use tribunal_runtime::trace::NodeConfig;
 
 const PRE_VOTE: &str = "pre-vote";
 const CHECK_QUORUM: &str = "check-quorum";
@@ -37,19 +37,19 @@ impl Service for Raft {
     fn request(kind: &str, body: &Body) -> Result<Request, Refusal> {
         match kind {
             "compact" => return Ok(Request::Compact),
-            "reconfigure" => return Ok(Request::Reconfigure(change(body)?)),
-            "transfer" => return Ok(Request::Transfer(node(body, "to")?)),
+            "reconfigure" => return Ok(Request::Reconfigure(parse_change(body)?)),
+            "transfer" => return Ok(Request::Transfer(parse_node(body, "to")?)),
             _ => {}
         }
-        store::asked_apart(kind, body, |key| Request::Read { key }, Request::Call)
+        store::parse_request(kind, body, |key| Request::Read { key }, Request::Call)
     }
 
     fn reply(_kind: &str, response: Answer) -> Result<Body, Refusal> {
-        store::answered(response)
+        store::reply_body(response)
     }
 }
 
-fn change(body: &Body) -> Result<Change, Refusal> {
+fn parse_change(body: &Body) -> Result<Change, Refusal> {
     let change = match body.get("change").and_then(Json::as_str) {
         Some("add-learner") => Change::AddLearner,
         Some("promote") => Change::Promote,
@@ -61,16 +61,16 @@ fn change(body: &Body) -> Result<Change, Refusal> {
             ));
         }
     };
-    Ok(change(node(body, "node")?))
+    Ok(change(parse_node(body, "node")?))
 }
 
-fn node(body: &Body, field: &str) -> Result<NodeId, Refusal> {
+fn parse_node(body: &Body, field: &str) -> Result<NodeId, Refusal> {
     let name = body.get(field).and_then(Json::as_str);
     name.and_then(NodeId::named)
         .ok_or_else(|| Refusal::malformed("the name of a node such as n1", field))
 }
 
-impl Playable for Raft {
+impl ServerMachine for Raft {
     const CAPABILITIES: &'static [Capability] = &[
         Capability::Leader,
         Capability::Compaction,
@@ -88,10 +88,10 @@ impl Playable for Raft {
         },
     ];
 
-    fn config(role: &Role) -> Result<Config, Refused> {
+    fn config(role: &NodeConfig) -> Result<Config, ConfigError> {
         let mut config = Config {
             bug: wrong_version(role, BUGS, Wrong::named)?,
-            ..Config::new(role.node, everybody(role))
+            ..Config::new(role.node, all_nodes(role))
         };
         let settings = &role.settings;
         config.pre_vote = settings.switch(PRE_VOTE)?.unwrap_or(config.pre_vote);

@@ -13,7 +13,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Appended, Membership, Memberships, Message, Position, Raft, Record, Role, Step, Timer, Wrong,
+    AppendResult, Membership, Memberships, Message, Position, Raft, Record, Role, Step, Timer,
+    Wrong,
 };
 use tribunal_machine::machine::{Gate, NodeId, Outcome, RequestId, Span};
 use tribunal_machine::object::{Answer, Part, Store};
@@ -37,19 +38,19 @@ pub struct Head {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Sending {
+pub(super) struct SnapshotSend {
     snapshot: Arc<Snapshot>,
     arrived: u64,
 }
 
-impl Sending {
+impl SnapshotSend {
     pub(super) fn ends_at(&self) -> u64 {
         self.snapshot.head.last.index
     }
 
     /// Returns whether the reply belongs to the chunk in flight: duplicates of earlier replies
     /// would cause all later chunks to be sent twice.
-    fn hear(&mut self, receipt: &Receipt) -> bool {
+    fn record_ack(&mut self, receipt: &ChunkAck) -> bool {
         let is_due = receipt.of == self.snapshot.head.last && receipt.offset == self.arrived;
         if is_due {
             self.arrived = receipt.arrived;
@@ -60,7 +61,7 @@ impl Sending {
 
 /// A follower's reply to a chunk while parts are missing.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Receipt {
+pub struct ChunkAck {
     /// The last entry of the snapshot.
     pub of: Position,
     /// The number of parts before the chunk.
@@ -112,7 +113,7 @@ impl Raft {
         let forgets = step.config.breaks(Wrong::DedupTableNotInSnapshot);
         let mut snapshot = Snapshot::of(head, &self.store, forgets);
         snapshot.parts.extend(other);
-        self.adopt(snapshot, base, step);
+        self.set_snapshot(snapshot, base, step);
     }
 
     /// The position of an entry, or of the base.
@@ -122,7 +123,7 @@ impl Raft {
     }
 
     /// Changes the snapshot and the beginning of the log as a single fact.
-    fn adopt(&mut self, snapshot: Snapshot, base: Position, step: &mut Step<'_>) {
+    fn set_snapshot(&mut self, snapshot: Snapshot, base: Position, step: &mut Step<'_>) {
         self.log.begin_behind(base);
         self.snapshot = snapshot.clone().into();
         step.records.push(Record::Snapshot { snapshot, base });
@@ -136,7 +137,7 @@ impl Raft {
         let Some(progress) = leadership.followers.get_mut(&to) else {
             return;
         };
-        let sending = progress.sending.get_or_insert_with(|| Sending {
+        let sending = progress.sending.get_or_insert_with(|| SnapshotSend {
             snapshot: self.snapshot.clone(),
             arrived: 0,
         });
@@ -160,7 +161,7 @@ impl Raft {
         step: &mut Step<'_>,
     ) {
         let (of, offset) = (chunk.head.last, chunk.offset);
-        let receipt = |arrived| Receipt {
+        let receipt = |arrived| ChunkAck {
             of,
             offset,
             arrived,
@@ -179,12 +180,12 @@ impl Raft {
         if last.index <= self.commit {
             // This node already has all of its entries.
             self.arriving = None;
-            return self.answer_append(from, round, Appended::Matched(last.index), step);
+            return self.answer_append(from, round, AppendResult::Matched(last.index), step);
         }
         let any = step.config.breaks(Wrong::ChunksOfTwoSnapshotsJoined);
         if let Some(snapshot) = Arriving::gather(&mut self.arriving, chunk, any) {
             self.install(snapshot, step);
-            return self.answer_append(from, round, Appended::Matched(last.index), step);
+            return self.answer_append(from, round, AppendResult::Matched(last.index), step);
         }
         let arrived = self.arriving.as_ref().map_or(0, Arriving::count);
         let reply = self.install_reply(round, receipt(arrived));
@@ -211,14 +212,14 @@ impl Raft {
         let keeps =
             !self.log.holds(last) && step.config.breaks(Wrong::SnapshotKeepsConflictingSuffix);
         let behind = keeps.then(|| self.log.slice(last.index + 1, usize::MAX).to_vec());
-        self.adopt(snapshot, last, step);
+        self.set_snapshot(snapshot, last, step);
         if let Some(behind) = behind.filter(|behind| !behind.is_empty()) {
             self.log.extend(&behind);
             step.records.push(Record::Append(behind));
         }
     }
 
-    fn install_reply(&self, round: u64, receipt: Receipt) -> Message {
+    fn install_reply(&self, round: u64, receipt: ChunkAck) -> Message {
         Message::InstallReply {
             term: self.term,
             round,
@@ -231,15 +232,15 @@ impl Raft {
         from: NodeId,
         term: u64,
         round: u64,
-        receipt: Receipt,
+        receipt: ChunkAck,
         step: &mut Step<'_>,
     ) {
-        if !self.hear_reply(from, term, round, step) {
+        if !self.accept_reply(from, term, round, step) {
             return;
         }
         if let Some(progress) = self.progress(from)
             && let Some(sending) = &mut progress.sending
-            && sending.hear(&receipt)
+            && sending.record_ack(&receipt)
         {
             progress.in_flight = false;
         }

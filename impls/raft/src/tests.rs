@@ -1,8 +1,8 @@
 use expect_test::{Expect, expect};
 
 use super::*;
+use tribunal_machine::golden_output;
 use tribunal_machine::object::Operation;
-use tribunal_machine::trial;
 
 const A: NodeId = NodeId(1);
 const B: NodeId = NodeId(2);
@@ -67,11 +67,11 @@ fn matched(term: u64, index: u64) -> Message {
     Message::AppendReply {
         term,
         round: 0,
-        result: Appended::Matched(index),
+        result: AppendResult::Matched(index),
     }
 }
 
-/// See [`trial::shown`].
+/// See [`golden_output::format_outputs`].
 fn check(config: &Config, durable: &Durable, inputs: Vec<Input<Raft>>, expected: &Expect) {
     let state = |node: &Raft| {
         (
@@ -81,7 +81,13 @@ fn check(config: &Config, durable: &Durable, inputs: Vec<Input<Raft>>, expected:
             node.commit(),
         )
     };
-    expected.assert_eq(&trial::shown(config, durable, Vec::new(), inputs, state));
+    expected.assert_eq(&golden_output::format_outputs(
+        config,
+        durable,
+        Vec::new(),
+        inputs,
+        state,
+    ));
 }
 
 fn durable(term: u64, vote: Option<NodeId>, terms: &[u64]) -> Durable {
@@ -329,7 +335,7 @@ fn a_read_waits_for_a_round_and_for_an_entry_of_the_leaders_own_term() {
             Message::AppendReply {
                 term: 1,
                 round,
-                result: Appended::Matched(0),
+                result: AppendResult::Matched(0),
             },
         )
     };

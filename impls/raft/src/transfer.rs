@@ -69,10 +69,10 @@ impl Raft {
 
     /// There is no pre-vote, because nodes that hear from the leader would refuse it.
     pub(super) fn on_timeout_now(&mut self, term: u64, step: &mut Step<'_>) {
-        let stands = term == self.term && !self.leads() && self.may_stand(step.config);
+        let stands = term == self.term && !self.leads() && self.may_campaign(step.config);
         if stands {
             self.leader = None;
-            self.stand(step);
+            self.campaign(step);
         }
     }
 }

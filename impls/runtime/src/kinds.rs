@@ -19,21 +19,21 @@ pub fn kinds<T: DeserializeOwned>() -> Vec<String> {
 pub fn variants<T: DeserializeOwned>() -> &'static [&'static str] {
     let mut variants: &'static [&'static str] = &[];
     // The listener always returns an error, but has noted the names.
-    let _ = T::deserialize(Listener(&mut variants));
+    let _ = T::deserialize(VariantCollector(&mut variants));
     variants
 }
 
 pub(super) fn kind_of(value: &dyn Debug) -> String {
-    let mut name = Name(String::new());
+    let mut name = FirstWord(String::new());
     // The formatter stops with an error after the name.
     let _ = write!(name, "{value:?}");
     kebab(&name.0)
 }
 
 /// Accepts only the first identifier of a text.
-struct Name(String);
+struct FirstWord(String);
 
-impl Write for Name {
+impl Write for FirstWord {
     fn write_str(&mut self, text: &str) -> fmt::Result {
         let end = text.find(|c: char| !c.is_alphanumeric() && c != '_');
         self.0 += &text[..end.unwrap_or(text.len())];
@@ -54,9 +54,9 @@ pub fn kebab(name: &str) -> String {
 }
 
 /// Notes the variants that a type passes to its deserializer.
-struct Listener<'a>(&'a mut &'static [&'static str]);
+struct VariantCollector<'a>(&'a mut &'static [&'static str]);
 
-impl<'de> Deserializer<'de> for Listener<'_> {
+impl<'de> Deserializer<'de> for VariantCollector<'_> {
     type Error = Error;
 
     fn deserialize_enum<V: Visitor<'de>>(

@@ -10,10 +10,10 @@
 //! | [`systems`] | the built-in systems |
 //! | [`trace`] | records of a node's steps, and their check against its machine |
 
-#[cfg_attr(not(unix), allow(dead_code))]
-mod bulk;
 pub mod client;
 mod compaction;
+#[cfg_attr(not(unix), allow(dead_code))]
+mod side_file;
 // Windows has no nodes, so parts of these modules are unused there.
 #[cfg_attr(not(unix), allow(dead_code))]
 pub mod kinds;
@@ -27,6 +27,6 @@ pub mod trace;
 #[cfg_attr(not(unix), allow(dead_code, unused_imports))]
 mod untyped;
 
-pub use bulk::{BULK, Bulk};
 pub use compaction::Compaction;
+pub use side_file::{BULK, Bulk};
 pub use tribunal_adapter as adapter;

@@ -16,9 +16,9 @@ pub struct Setting {
 /// The chosen settings, by name. A system has its own defaults for the others.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Chosen(BTreeMap<String, String>);
+pub struct ChosenSettings(BTreeMap<String, String>);
 
-impl Chosen {
+impl ChosenSettings {
     /// Whether no setting was chosen.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
@@ -65,13 +65,16 @@ impl Chosen {
     }
 }
 
-impl FromIterator<(String, String)> for Chosen {
+impl FromIterator<(String, String)> for ChosenSettings {
     fn from_iter<I: IntoIterator<Item = (String, String)>>(chosen: I) -> Self {
-        let mut all = Chosen::default();
+        let mut all = ChosenSettings::default();
         all.0.extend(chosen);
         all
     }
 }
+
+#[doc(hidden)] // former names
+pub use self::ChosenSettings as Chosen;
 
 #[cfg(test)]
 mod tests {
@@ -81,7 +84,7 @@ mod tests {
     fn a_value_is_what_it_must_be_or_refused_with_what_it_might_be() {
         let chosen = [("window", "8"), ("check-quorum", "yes"), ("lease", "-1")];
         let owned = chosen.map(|(name, value)| (name.to_owned(), value.to_owned()));
-        let settings = Chosen::from_iter(owned);
+        let settings = ChosenSettings::from_iter(owned);
         assert_eq!(settings.count("window"), Ok(Some(8)));
         assert_eq!(settings.count("absent"), Ok(None));
         assert!(settings.count("lease").unwrap_err().contains("lease=-1"));

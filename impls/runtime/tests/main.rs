@@ -1,5 +1,5 @@
 //! Nodes with machines that only tests have, and what earlier nodes left.
 
-mod kept;
+mod old_journals;
 mod panics;
 mod sessions;

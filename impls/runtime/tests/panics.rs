@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use tribunal_machine::{Channel, ClockUse, Context, Input, Machine, NodeId, Outputs, Span, View};
 use tribunal_runtime::Compaction;
 use tribunal_runtime::runtime::{
-    CHECKPOINT_BYTES, ClockOptions, EXIT_PANIC, Options, SlowDisk, Spans, serve,
+    CHECKPOINT_BYTES, ClockOptions, EXIT_PANIC, Options, SlowDisk, TimerConfig, serve,
 };
 use tribunal_runtime::service::{Body, Refusal, Service};
 
@@ -92,7 +92,7 @@ fn play(data: std::path::PathBuf) -> u8 {
         client_listen: "127.0.0.1:0".parse().unwrap(),
         peers: BTreeMap::new(),
         data,
-        spans: Spans::default(),
+        spans: TimerConfig::default(),
         seed: 1,
         checkpoint_bytes: CHECKPOINT_BYTES,
         disk: SlowDisk::default(),

@@ -16,7 +16,7 @@ use tribunal_machine::{Channel, ClockUse, Context, Input, Machine, NodeId, Outpu
 use tribunal_runtime::Compaction;
 use tribunal_runtime::client::Connection;
 use tribunal_runtime::runtime::{
-    CHECKPOINT_BYTES, ClockOptions, Options, Ready, SlowDisk, Spans, run,
+    CHECKPOINT_BYTES, ClockOptions, Options, ReadyNode, SlowDisk, TimerConfig, run,
 };
 use tribunal_runtime::service::{Body, Refusal, Service};
 
@@ -147,7 +147,7 @@ async fn start(node: u8, peer: SocketAddr, data: &std::path::Path) -> Node {
         client_listen: any_port,
         peers: BTreeMap::from([(NodeId(3 - node), peer)]),
         data: data.join(node.to_string()),
-        spans: Spans::default(),
+        spans: TimerConfig::default(),
         seed: 1,
         checkpoint_bytes: CHECKPOINT_BYTES,
         // Longer than a link needs to come back: what waits for the disk when a
@@ -170,10 +170,10 @@ async fn start(node: u8, peer: SocketAddr, data: &std::path::Path) -> Node {
         let stopped = async {
             let _ = stopped.await;
         };
-        let ready = |ready: &Ready| announce.send(ready.clone()).unwrap();
+        let ready = |ready: &ReadyNode| announce.send(ready.clone()).unwrap();
         run::<Counting>(options, (), ready, stopped).await.unwrap();
     });
-    let Ready { peers, clients, .. } = announced.await.unwrap();
+    let ReadyNode { peers, clients, .. } = announced.await.unwrap();
     Node {
         peers,
         clients,

@@ -3,8 +3,8 @@
 use serde_json::Value as Json;
 use tribunal_machine::Machine;
 use tribunal_runtime::service::{Body, Refusal, Service, one_field};
-use tribunal_runtime::systems::{BuiltIn, Playable, Refused, everybody, examples::gate};
-use tribunal_runtime::trace::Role;
+use tribunal_runtime::systems::{BuiltIn, ConfigError, ServerMachine, all_nodes, examples::gate};
+use tribunal_runtime::trace::NodeConfig;
 
 use crate::{BUGS, Config, SingleDecree};
 
@@ -12,11 +12,11 @@ use crate::{BUGS, Config, SingleDecree};
 pub static SERVER: BuiltIn =
     BuiltIn::new::<SingleDecree>(SingleDecree::NAME, SingleDecree::ABOUT, BUGS);
 
-impl Playable for SingleDecree {
-    fn config(role: &Role) -> Result<Config, Refused> {
+impl ServerMachine for SingleDecree {
+    fn config(role: &NodeConfig) -> Result<Config, ConfigError> {
         Ok(Config {
             id: role.node,
-            nodes: everybody(role).collect(),
+            nodes: all_nodes(role).collect(),
             promise: gate(role, BUGS)?,
         })
     }

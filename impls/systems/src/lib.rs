@@ -3,7 +3,10 @@
 mod list;
 
 pub use list::{System, all};
-pub use tribunal_balancer::{self as balancer, watch};
+pub use tribunal_balancer::{self as balancer, failure_detector};
 pub use tribunal_erasure as erasure;
 pub use tribunal_files as files;
 pub use tribunal_mvcc as mvcc;
+
+#[doc(hidden)] // former names
+pub use self::failure_detector as watch;

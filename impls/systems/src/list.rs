@@ -1,7 +1,7 @@
 use std::sync::OnceLock;
 
 use tribunal_detectors::model as detectors;
-use tribunal_own::Added;
+use tribunal_own::Registration;
 use tribunal_runtime::systems::BuiltIn;
 use tribunal_runtime::systems::examples::EXAMPLES;
 use tribunal_search::registry;
@@ -18,7 +18,7 @@ pub struct System {
     /// Whether the server is only for demonstration, so that campaigns do not include it.
     pub is_toy: bool,
     /// The protocol's own entry, if it is written with [`tribunal_own`].
-    pub own: Option<Added>,
+    pub own: Option<Registration>,
 }
 
 /// The shipped systems, in the order of lists.
@@ -26,27 +26,27 @@ pub fn all() -> &'static [System] {
     static ALL: OnceLock<Vec<System>> = OnceLock::new();
     ALL.get_or_init(|| {
         let mut all = vec![
-            machine(tribunal_raft::model::system, Some(&tribunal_raft::SERVER)),
-            machine(tribunal_paxos::model::system, Some(&tribunal_paxos::SERVER)),
-            machine(tribunal_zab::model::system, Some(&tribunal_zab::SERVER)),
-            machine(
+            entry(tribunal_raft::model::system, Some(&tribunal_raft::SERVER)),
+            entry(tribunal_paxos::model::system, Some(&tribunal_paxos::SERVER)),
+            entry(tribunal_zab::model::system, Some(&tribunal_zab::SERVER)),
+            entry(
                 tribunal_two_phase::model::system,
                 Some(&tribunal_two_phase::SERVER),
             ),
             System {
                 is_toy: true,
-                ..machine(
+                ..entry(
                     tribunal_single_decree::model::system,
                     Some(&tribunal_single_decree::SERVER),
                 )
             },
-            machine(detectors::heartbeat, Some(&tribunal_detectors::HEARTBEAT)),
-            machine(detectors::observer, Some(&tribunal_detectors::OBSERVER)),
-            machine(detectors::accrual, Some(&tribunal_detectors::ACCRUAL)),
-            machine(tribunal_raft::model::elections, None),
-            machine(tribunal_zab::model::elections, None),
-            machine(tribunal_tla::tcommit, None),
-            machine(tribunal_tla::two_phase, None),
+            entry(detectors::heartbeat, Some(&tribunal_detectors::HEARTBEAT)),
+            entry(detectors::observer, Some(&tribunal_detectors::OBSERVER)),
+            entry(detectors::accrual, Some(&tribunal_detectors::ACCRUAL)),
+            entry(tribunal_raft::model::elections, None),
+            entry(tribunal_zab::model::elections, None),
+            entry(tribunal_tla::tcommit, None),
+            entry(tribunal_tla::two_phase, None),
             tribunal_mvcc::system().into(),
             tribunal_erasure::system().into(),
             tribunal_balancer::system().into(),
@@ -63,7 +63,7 @@ pub fn all() -> &'static [System] {
     })
 }
 
-fn machine(model: fn() -> Box<dyn registry::System>, server: Option<&'static BuiltIn>) -> System {
+fn entry(model: fn() -> Box<dyn registry::System>, server: Option<&'static BuiltIn>) -> System {
     System {
         name: model().name(),
         model: Some(model),
@@ -73,8 +73,8 @@ fn machine(model: fn() -> Box<dyn registry::System>, server: Option<&'static Bui
     }
 }
 
-impl From<Added> for System {
-    fn from(own: Added) -> System {
+impl From<Registration> for System {
+    fn from(own: Registration) -> System {
         System {
             name: own.name,
             model: Some(own.model),

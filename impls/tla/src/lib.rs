@@ -9,7 +9,7 @@ use std::fmt::Debug;
 pub use tcommit::TCommit;
 pub use two_phase::TwoPhase;
 
-use tribunal_search::plain::erased;
+use tribunal_search::clusterless::erased;
 use tribunal_search::registry::System;
 use tribunal_search::system::Judgement;
 

@@ -4,8 +4,8 @@ use tribunal_machine::bugs::Bug;
 
 use super::{RmState, TC_CONSISTENT, TC_CONSISTENT_ABOUT, consistent};
 use tribunal_search::bounds::Bounds;
-use tribunal_search::plain::{PlainGoal, PlainModel, PlainProperty};
-use tribunal_search::tally::Kind;
+use tribunal_search::clusterless::{PlainGoal, PlainModel, PlainProperty};
+use tribunal_search::coverage::ActionKind;
 
 /// The model: one resource manager per node.
 #[derive(Clone, Debug)]
@@ -93,8 +93,8 @@ impl PlainModel for TCommit {
         (1..).zip(states).map(line).collect()
     }
 
-    fn kind(_: &Action) -> Kind {
-        Kind::Step
+    fn kind(_: &Action) -> ActionKind {
+        ActionKind::Step
     }
 
     fn properties() -> &'static [PlainProperty<Self>] {

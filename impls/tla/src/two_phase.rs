@@ -9,8 +9,8 @@ use tribunal_machine::bugs::Bug;
 use super::{RmState, TC_CONSISTENT, TC_CONSISTENT_ABOUT, consistent};
 use tribunal_search::bounds::{Bounds, Setting};
 use tribunal_search::check::NODES_MAX;
-use tribunal_search::plain::{PlainGoal, PlainModel, PlainProperty};
-use tribunal_search::tally::Kind;
+use tribunal_search::clusterless::{PlainGoal, PlainModel, PlainProperty};
+use tribunal_search::coverage::ActionKind;
 
 /// The model: one resource manager per node, and a transaction manager.
 #[derive(Clone, Debug)]
@@ -143,15 +143,15 @@ impl PlainModel for TwoPhase {
         match *action {
             Action::TMCommit => next.decided = Some(true),
             Action::TMAbort => next.decided = Some(false),
-            Action::TMRcvPrepared(number) => rms[place(number)].known_prepared = true,
+            Action::TMRcvPrepared(number) => rms[index_of(number)].known_prepared = true,
             Action::RMPrepare(number) => {
-                rms[place(number)].state = RmState::Prepared;
-                rms[place(number)].said_prepared = true;
+                rms[index_of(number)].state = RmState::Prepared;
+                rms[index_of(number)].said_prepared = true;
             }
             Action::RMChooseToAbort(number) | Action::RMRcvAbortMsg(number) => {
-                rms[place(number)].state = RmState::Aborted;
+                rms[index_of(number)].state = RmState::Aborted;
             }
-            Action::RMRcvCommitMsg(number) => rms[place(number)].state = RmState::Committed,
+            Action::RMRcvCommitMsg(number) => rms[index_of(number)].state = RmState::Committed,
         }
         if self.is_symmetric {
             next.resource_managers.sort_unstable();
@@ -178,12 +178,12 @@ impl PlainModel for TwoPhase {
         std::iter::once(manager).chain(all).collect()
     }
 
-    fn kind(action: &Action) -> Kind {
+    fn kind(action: &Action) -> ActionKind {
         match action {
             Action::TMRcvPrepared(_) | Action::RMRcvCommitMsg(_) | Action::RMRcvAbortMsg(_) => {
-                Kind::Deliver
+                ActionKind::Deliver
             }
-            _ => Kind::Step,
+            _ => ActionKind::Step,
         }
     }
 
@@ -211,7 +211,7 @@ impl PlainModel for TwoPhase {
     }
 }
 
-fn place(number: u8) -> usize {
+fn index_of(number: u8) -> usize {
     usize::from(number) - 1
 }
 

@@ -11,15 +11,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    Committed, Config, Execution, Message, Operation, Reason, Record, Seen, Step, Timer, TwoPhase,
-    TxnId, Vote, Wrong,
+    Committed, Config, Execution, Message, OpResult, Operation, Reason, Record, Step, Timer,
+    TwoPhase, TxnId, Vote, Wrong,
 };
 use tribunal_machine::machine::{NodeId, Outcome, RequestId, Span};
 use tribunal_machine::sorted::Map;
 
 /// The progress of a transaction that this node coordinates.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Coordinated {
+pub enum CoordinatorState {
     /// Some participants have not yet executed it.
     Executing {
         /// The client's request.
@@ -27,14 +27,14 @@ pub enum Coordinated {
         /// All its operations.
         operations: Vec<Operation>,
         /// The results of the participants that have executed it, with the ids of these executions.
-        executed: BTreeMap<NodeId, (Execution, Vec<Seen>)>,
+        executed: BTreeMap<NodeId, (Execution, Vec<OpResult>)>,
     },
     /// Some participants have not yet voted.
     Voting {
         /// The client's request.
         id: RequestId,
         /// The results of the operations.
-        seen: Vec<Seen>,
+        seen: Vec<OpResult>,
         /// The participants that write.
         writers: BTreeSet<NodeId>,
         /// The participants that have not voted.
@@ -68,10 +68,10 @@ impl TwoPhase {
             incarnation: self.incarnation,
         };
         step.outputs.set_timer(Timer::Votes(txn), Span::Election);
-        for (node, operations) in parts(&operations, step.config) {
+        for (node, operations) in split_by_owner(&operations, step.config) {
             step.send(node, Message::Execute { txn, operations });
         }
-        let executing = Coordinated::Executing {
+        let executing = CoordinatorState::Executing {
             id,
             operations,
             executed: BTreeMap::new(),
@@ -84,11 +84,11 @@ impl TwoPhase {
         from: NodeId,
         txn: TxnId,
         execution: Execution,
-        seen: Vec<Seen>,
+        seen: Vec<OpResult>,
         step: &mut Step<'_>,
     ) {
         match self.coordinated.get_mut(&txn) {
-            Some(Coordinated::Executing {
+            Some(CoordinatorState::Executing {
                 operations,
                 executed,
                 ..
@@ -99,13 +99,13 @@ impl TwoPhase {
                 }
             }
             Some(_) => {}
-            None => self.presume(from, txn, step),
+            None => self.presume_abort(from, txn, step),
         }
     }
 
     /// All participants have executed it, so it holds all its locks.
     fn ask_for_votes(&mut self, txn: TxnId, step: &mut Step<'_>) {
-        let Some(Coordinated::Executing {
+        let Some(CoordinatorState::Executing {
             id,
             operations,
             executed,
@@ -128,9 +128,9 @@ impl TwoPhase {
             };
             step.send(*node, prepare);
         }
-        let voting = Coordinated::Voting {
+        let voting = CoordinatorState::Voting {
             id,
-            seen: in_order(&operations, executed, step.config),
+            seen: ordered_results(&operations, executed, step.config),
             writers,
             awaited,
         };
@@ -145,7 +145,7 @@ impl TwoPhase {
         step: &mut Step<'_>,
     ) {
         // Later replies belong to an execution that does not count.
-        if let Some(Coordinated::Executing { .. }) = self.coordinated.get(&txn) {
+        if let Some(CoordinatorState::Executing { .. }) = self.coordinated.get(&txn) {
             self.abort(txn, reason, Some(from), step);
         }
     }
@@ -154,22 +154,22 @@ impl TwoPhase {
         let is_no = vote == Vote::No
             || vote == Vote::ReadOnly && step.config.breaks(Wrong::ReadOnlyVoteCountedAsNo);
         match self.coordinated.get_mut(&txn) {
-            Some(Coordinated::Voting { .. }) if is_no => {
+            Some(CoordinatorState::Voting { .. }) if is_no => {
                 self.abort(txn, Reason::Lost, Some(from), step);
             }
-            Some(Coordinated::Voting { awaited, .. }) => {
+            Some(CoordinatorState::Voting { awaited, .. }) => {
                 awaited.remove(&from);
                 if awaited.is_empty() {
                     self.commit(txn, step);
                 }
             }
-            None if vote == Vote::Yes => self.presume(from, txn, step),
+            None if vote == Vote::Yes => self.presume_abort(from, txn, step),
             _ => {}
         }
     }
 
     fn commit(&mut self, txn: TxnId, step: &mut Step<'_>) {
-        let Some(Coordinated::Voting {
+        let Some(CoordinatorState::Voting {
             id, seen, writers, ..
         }) = self.coordinated.remove(&txn)
         else {
@@ -203,7 +203,7 @@ impl TwoPhase {
         step: &mut Step<'_>,
     ) {
         let unacked = writers.clone();
-        let committed = Coordinated::Committed { writers, unacked };
+        let committed = CoordinatorState::Committed { writers, unacked };
         self.coordinated.insert(txn, committed);
         step.outputs.set_timer(Timer::Acks(txn), Span::Retry);
     }
@@ -212,10 +212,10 @@ impl TwoPhase {
     /// except one that has just reported that it does not.
     fn abort(&mut self, txn: TxnId, reason: Reason, refuses: Option<NodeId>, step: &mut Step<'_>) {
         let (id, mut concerned) = match self.coordinated.remove(&txn) {
-            Some(Coordinated::Executing { id, operations, .. }) => {
+            Some(CoordinatorState::Executing { id, operations, .. }) => {
                 (id, participants(&operations, step.config))
             }
-            Some(Coordinated::Voting {
+            Some(CoordinatorState::Voting {
                 id,
                 writers,
                 awaited,
@@ -232,7 +232,10 @@ impl TwoPhase {
     }
 
     pub(super) fn on_votes_timeout(&mut self, txn: TxnId, step: &mut Step<'_>) {
-        let is_voting = matches!(self.coordinated.get(&txn), Some(Coordinated::Voting { .. }));
+        let is_voting = matches!(
+            self.coordinated.get(&txn),
+            Some(CoordinatorState::Voting { .. })
+        );
         if is_voting && step.config.breaks(Wrong::CommitOnTimeout) {
             return self.commit(txn, step);
         }
@@ -240,7 +243,7 @@ impl TwoPhase {
     }
 
     pub(super) fn on_acks_timeout(&mut self, txn: TxnId, step: &mut Step<'_>) {
-        if let Some(Coordinated::Committed { unacked, .. }) = self.coordinated.get(&txn) {
+        if let Some(CoordinatorState::Committed { unacked, .. }) = self.coordinated.get(&txn) {
             for node in unacked.iter().filter(|node| **node != step.config.id) {
                 step.outputs
                     .send(*node, Message::Decided { txn, commit: true });
@@ -251,10 +254,10 @@ impl TwoPhase {
 
     pub(super) fn on_acked(&mut self, from: NodeId, txn: TxnId, step: &mut Step<'_>) {
         match self.coordinated.get_mut(&txn) {
-            Some(Coordinated::Committed { unacked, .. }) => {
+            Some(CoordinatorState::Committed { unacked, .. }) => {
                 unacked.remove(&from);
                 if unacked.is_empty() || step.config.breaks(Wrong::EndedBeforeAllAcks) {
-                    self.end(txn, step);
+                    self.end_txn(txn, step);
                 }
             }
             Some(_) => {}
@@ -264,8 +267,9 @@ impl TwoPhase {
     }
 
     /// No participant will ask about it again: all writers have the commit on disk.
-    fn end(&mut self, txn: TxnId, step: &mut Step<'_>) {
-        let Some(Coordinated::Committed { writers, .. }) = self.coordinated.remove(&txn) else {
+    fn end_txn(&mut self, txn: TxnId, step: &mut Step<'_>) {
+        let Some(CoordinatorState::Committed { writers, .. }) = self.coordinated.remove(&txn)
+        else {
             return;
         };
         step.outputs.cancel_timer(Timer::Acks(txn));
@@ -286,7 +290,7 @@ fn participants<'a>(
         .collect()
 }
 
-fn parts(operations: &[Operation], config: &Config) -> Map<NodeId, Vec<Operation>> {
+fn split_by_owner(operations: &[Operation], config: &Config) -> Map<NodeId, Vec<Operation>> {
     let mut parts = Map::<NodeId, Vec<Operation>>::default();
     for operation in operations {
         let owner = config.owner(operation.key());
@@ -297,11 +301,11 @@ fn parts(operations: &[Operation], config: &Config) -> Map<NodeId, Vec<Operation
     parts
 }
 
-fn in_order(
+fn ordered_results(
     operations: &[Operation],
-    executed: BTreeMap<NodeId, (Execution, Vec<Seen>)>,
+    executed: BTreeMap<NodeId, (Execution, Vec<OpResult>)>,
     config: &Config,
-) -> Vec<Seen> {
+) -> Vec<OpResult> {
     let parts = executed.into_iter();
     let mut parts: Map<NodeId, _> = parts
         .map(|(node, (_, seen))| (node, seen.into_iter()))

@@ -45,15 +45,15 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
-use self::locks::Table;
+use self::locks::LockTable;
 
 pub use self::bugs::{BUGS, Wrong};
-pub use self::coordinator::Coordinated;
+pub use self::coordinator::CoordinatorState;
 pub use self::locks::{Locks, Mode};
 pub use self::message::{Execution, Message, Reason, TxnId, Vote};
-pub use self::participant::Participation;
+pub use self::participant::ParticipantState;
 pub use self::server::SERVER;
-pub use self::store::{Key, Operation, Seen, Store, Value, Writes, run};
+pub use self::store::{Key, OpResult, Operation, Store, Value, Writes, run};
 use tribunal_machine::machine::{
     Channel, ClockUse, Context, Gate, Input, Machine, NodeId, Outcome, Outputs, RequestId, Span,
     Transactions, View,
@@ -116,7 +116,7 @@ pub struct Transaction(pub Vec<Operation>);
 
 /// The results of a committed transaction's operations, in order.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Committed(pub Vec<Seen>);
+pub struct Committed(pub Vec<OpResult>);
 
 /// The data that a participant must remember until the decision.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -190,10 +190,10 @@ pub struct TwoPhase {
     clock: u64,
     executions: u32,
     store: Store,
-    locks: Table,
-    participations: BTreeMap<TxnId, Participation>,
+    locks: LockTable,
+    participations: BTreeMap<TxnId, ParticipantState>,
     remembered: BTreeSet<TxnId>,
-    coordinated: BTreeMap<TxnId, Coordinated>,
+    coordinated: BTreeMap<TxnId, CoordinatorState>,
     /// The persists that are not yet durable, oldest first, with messages to itself for afterwards.
     outstanding: Vec<Vec<Message>>,
 }
@@ -215,7 +215,7 @@ impl TwoPhase {
     }
 
     /// The transactions in which it participates and whose decision it does not know.
-    pub fn participations(&self) -> &BTreeMap<TxnId, Participation> {
+    pub fn participations(&self) -> &BTreeMap<TxnId, ParticipantState> {
         &self.participations
     }
 
@@ -225,7 +225,7 @@ impl TwoPhase {
     }
 
     /// The transactions that it coordinates.
-    pub fn coordinated(&self) -> &BTreeMap<TxnId, Coordinated> {
+    pub fn coordinated(&self) -> &BTreeMap<TxnId, CoordinatorState> {
         &self.coordinated
     }
 
@@ -243,7 +243,7 @@ impl TwoPhase {
     /// all participants have acknowledged it.
     pub fn decision(&self, txn: TxnId) -> Option<bool> {
         let coordinated = self.coordinated.get(&txn);
-        let is_committed = matches!(coordinated, Some(Coordinated::Committed { .. }))
+        let is_committed = matches!(coordinated, Some(CoordinatorState::Committed { .. }))
             || self.remembered.contains(&txn);
         is_committed.then_some(true)
     }
@@ -296,7 +296,7 @@ impl<'a> Step<'a> {
     }
 
     /// Sends a message, even to the node itself, only once this step's records are durable.
-    fn send_behind_records(&mut self, to: NodeId, message: Message, gate: Gate) {
+    fn send_when_durable(&mut self, to: NodeId, message: Message, gate: Gate) {
         let is_behind = gate == Gate::Durable && !self.records.is_empty();
         if to == self.config.id && is_behind {
             self.to_itself_once_durable.push(message);
@@ -318,7 +318,7 @@ impl<'a> Step<'a> {
         }
     }
 
-    fn watch(&mut self, timer: Timer, span: Span) {
+    fn set_remote_timer(&mut self, timer: Timer, span: Span) {
         if timer.txn().coordinator != self.config.id {
             self.outputs.set_timer(timer, span);
         }
@@ -385,15 +385,15 @@ impl Machine for TwoPhase {
             clock: 0,
             executions: 0,
             store: durable.store.clone(),
-            locks: Table::default(),
+            locks: LockTable::default(),
             participations: BTreeMap::new(),
             remembered: durable.remembered.clone(),
             coordinated: BTreeMap::new(),
             outstanding: Vec::new(),
         };
-        node.begin_a_life(&mut step);
-        node.take_up_prepared(durable, &mut step);
-        node.take_up_commits(durable, &mut step);
+        node.next_incarnation(&mut step);
+        node.recover_prepared(durable, &mut step);
+        node.recover_commits(durable, &mut step);
         node.finish(step, outputs);
         node
     }
@@ -424,11 +424,11 @@ impl Machine for TwoPhase {
 
     /// Every node has different keys, so there are no replicas, and no single order of decisions.
     fn view(&self, _config: &Config) -> View {
-        let is_decided = |it: &&Coordinated| matches!(it, Coordinated::Committed { .. });
+        let is_decided = |it: &&CoordinatorState| matches!(it, CoordinatorState::Committed { .. });
         let undecided = self.coordinated.values().filter(|it| !is_decided(it));
         // It is never in doubt about its own transactions, because it decides.
         let in_doubt = self.participations.iter().filter_map(|(txn, part)| {
-            let is_prepared = matches!(part, Participation::Prepared(_));
+            let is_prepared = matches!(part, ParticipantState::Prepared(_));
             let is_own = self.coordinated.contains_key(txn);
             (is_prepared && !is_own).then(|| (txn.to_string(), txn.coordinator))
         });
@@ -443,7 +443,7 @@ impl Machine for TwoPhase {
 }
 
 impl TwoPhase {
-    fn begin_a_life(&mut self, step: &mut Step<'_>) {
+    fn next_incarnation(&mut self, step: &mut Step<'_>) {
         if !step.config.breaks(Wrong::TransactionNamesReused) {
             self.incarnation += 1;
             step.records.push(Record::Incarnation(self.incarnation));
@@ -451,7 +451,7 @@ impl TwoPhase {
     }
 
     /// Locks the keys of prepared transactions again, and asks for the decisions.
-    fn take_up_prepared(&mut self, durable: &Durable, step: &mut Step<'_>) {
+    fn recover_prepared(&mut self, durable: &Durable, step: &mut Step<'_>) {
         let drops = step.config.breaks(Wrong::PreparedDroppedOnRestart)
             || step.config.breaks(Wrong::CommitOfUnknownAnswersOk);
         for (txn, prepared) in &durable.prepared {
@@ -467,11 +467,11 @@ impl TwoPhase {
             }
         }
         for txn in &durable.remembered {
-            step.watch(Timer::Remembered(*txn), Span::Retry);
+            step.set_remote_timer(Timer::Remembered(*txn), Span::Retry);
         }
     }
 
-    fn take_up_commits(&mut self, durable: &Durable, step: &mut Step<'_>) {
+    fn recover_commits(&mut self, durable: &Durable, step: &mut Step<'_>) {
         for (txn, writers) in &durable.commits {
             let (txn, commit) = (*txn, true);
             for node in writers {
@@ -519,3 +519,8 @@ impl TwoPhase {
             .extend(self.outstanding.drain(..count).flatten());
     }
 }
+
+#[doc(hidden)] // former names
+pub use self::{
+    CoordinatorState as Coordinated, OpResult as Seen, ParticipantState as Participation,
+};

@@ -41,26 +41,26 @@ pub(super) fn needed(operations: &[Operation]) -> Locks {
 
 /// The order of [`TxnId`] is the transactions' age.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct Table {
+pub(super) struct LockTable {
     held: BTreeMap<TxnId, Locks>,
     waiting: BTreeMap<TxnId, Locks>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Settled {
+pub(super) struct LockGrants {
     pub(super) granted: Vec<TxnId>,
     pub(super) died: Vec<TxnId>,
 }
 
-impl Settled {
+impl LockGrants {
     pub(super) fn is_empty(&self) -> bool {
         self.granted.is_empty() && self.died.is_empty()
     }
 }
 
-impl Table {
-    /// A transaction requests locks. [`Table::settle`] returns the result.
-    pub(super) fn ask(&mut self, txn: TxnId, locks: Locks) {
+impl LockTable {
+    /// A transaction requests locks. [`LockTable::grant_or_die`] returns the result.
+    pub(super) fn request(&mut self, txn: TxnId, locks: Locks) {
         self.waiting.insert(txn, locks);
     }
 
@@ -69,36 +69,36 @@ impl Table {
         self.held.insert(txn, locks);
     }
 
-    pub(super) fn let_go(&mut self, txn: TxnId) {
+    pub(super) fn release(&mut self, txn: TxnId) {
         self.held.remove(&txn);
         self.waiting.remove(&txn);
     }
 
-    pub(super) fn let_go_shared(&mut self, txn: TxnId) {
+    pub(super) fn release_shared(&mut self, txn: TxnId) {
         if let Some(locks) = self.held.get_mut(&txn) {
             locks.retain(|_, mode| *mode == Mode::Exclusive);
         }
     }
 
     /// Grants all possible locks, oldest first. Returns the transactions that must die, if any may.
-    pub(super) fn settle(&mut self, waits_always: bool) -> Settled {
-        let mut settled = Settled::default();
+    pub(super) fn grant_or_die(&mut self, waits_always: bool) -> LockGrants {
+        let mut grants = LockGrants::default();
         for (txn, locks) in std::mem::take(&mut self.waiting) {
             // Older waiting transactions were put back before.
-            let in_the_way = self.in_the_way(&locks);
-            if in_the_way.is_empty() {
+            let blockers = self.blockers(&locks);
+            if blockers.is_empty() {
                 self.held.insert(txn, locks);
-                settled.granted.push(txn);
-            } else if waits_always || in_the_way.iter().all(|other| *other > txn) {
+                grants.granted.push(txn);
+            } else if waits_always || blockers.iter().all(|other| *other > txn) {
                 self.waiting.insert(txn, locks);
             } else {
-                settled.died.push(txn);
+                grants.died.push(txn);
             }
         }
-        settled
+        grants
     }
 
-    fn in_the_way(&self, locks: &Locks) -> Vec<TxnId> {
+    fn blockers(&self, locks: &Locks) -> Vec<TxnId> {
         let others = self.held.iter().chain(&self.waiting);
         let rivals = others.filter(|(_, theirs)| is_conflict(locks, theirs));
         rivals.map(|(other, _)| *other).collect()
@@ -152,20 +152,20 @@ mod tests {
     }
 
     /// Asks for locks; who is granted some then, and who dies.
-    fn ask(table: &mut Table, stamp: u64, locks: Locks) -> (Vec<u64>, Vec<u64>) {
-        table.ask(txn(stamp), locks);
+    fn ask(table: &mut LockTable, stamp: u64, locks: Locks) -> (Vec<u64>, Vec<u64>) {
+        table.request(txn(stamp), locks);
         settle(table)
     }
 
-    fn settle(table: &mut Table) -> (Vec<u64>, Vec<u64>) {
-        let settled = table.settle(false);
+    fn settle(table: &mut LockTable) -> (Vec<u64>, Vec<u64>) {
+        let grants = table.grant_or_die(false);
         let stamps = |txns: Vec<TxnId>| txns.into_iter().map(|txn| txn.stamp).collect();
-        (stamps(settled.granted), stamps(settled.died))
+        (stamps(grants.granted), stamps(grants.died))
     }
 
     #[test]
     fn an_exclusive_lock_is_alone_and_shared_ones_are_not() {
-        let mut table = Table::default();
+        let mut table = LockTable::default();
         assert_eq!(ask(&mut table, 5, locks(&[1, 2], &[])), (vec![5], vec![]));
         assert_eq!(ask(&mut table, 6, locks(&[1], &[3])), (vec![6], vec![]));
         assert_eq!(ask(&mut table, 7, locks(&[], &[2])), (vec![], vec![7]));
@@ -174,19 +174,19 @@ mod tests {
 
     #[test]
     fn the_older_waits_and_the_younger_dies() {
-        let mut table = Table::default();
+        let mut table = LockTable::default();
         assert_eq!(ask(&mut table, 5, locks(&[], &[1])), (vec![5], vec![]));
         assert_eq!(ask(&mut table, 4, locks(&[], &[1])), (vec![], vec![]));
         assert_eq!(table.waits_for().collect::<Vec<_>>(), [(txn(4), txn(5))]);
         // Whoever waits is in the way too.
         assert_eq!(ask(&mut table, 6, locks(&[1], &[])), (vec![], vec![6]));
-        table.let_go(txn(5));
+        table.release(txn(5));
         assert_eq!(settle(&mut table), (vec![4], vec![]));
     }
 
     #[test]
     fn one_that_waits_dies_if_an_older_one_comes_into_its_way() {
-        let mut table = Table::default();
+        let mut table = LockTable::default();
         assert_eq!(ask(&mut table, 9, locks(&[], &[1])), (vec![9], vec![]));
         assert_eq!(ask(&mut table, 5, locks(&[], &[1, 2])), (vec![], vec![]));
         assert_eq!(ask(&mut table, 4, locks(&[2], &[])), (vec![4], vec![5]));
@@ -194,20 +194,20 @@ mod tests {
 
     #[test]
     fn one_gets_all_or_none() {
-        let mut table = Table::default();
+        let mut table = LockTable::default();
         assert_eq!(ask(&mut table, 5, locks(&[], &[1])), (vec![5], vec![]));
         assert_eq!(ask(&mut table, 4, locks(&[], &[1, 2])), (vec![], vec![]));
         assert_eq!(table.by_key().keys().collect::<Vec<_>>(), [&1]);
-        table.let_go(txn(5));
+        table.release(txn(5));
         assert_eq!(settle(&mut table), (vec![4], vec![]));
         assert_eq!(table.by_key().keys().collect::<Vec<_>>(), [&1, &2]);
     }
 
     #[test]
     fn shared_locks_can_go_first() {
-        let mut table = Table::default();
+        let mut table = LockTable::default();
         assert_eq!(ask(&mut table, 5, locks(&[1], &[2])), (vec![5], vec![]));
-        table.let_go_shared(txn(5));
+        table.release_shared(txn(5));
         assert_eq!(ask(&mut table, 6, locks(&[], &[1])), (vec![6], vec![]));
         assert_eq!(ask(&mut table, 7, locks(&[2], &[])), (vec![], vec![7]));
     }

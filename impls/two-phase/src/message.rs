@@ -5,7 +5,7 @@ use std::fmt::{self, Debug, Display};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Operation, Seen};
+use super::{OpResult, Operation};
 use tribunal_machine::machine::NodeId;
 
 /// The unique id of a transaction. Ids are ordered by age: the stamp is from a logical clock
@@ -139,7 +139,7 @@ pub enum Message {
         /// The id of the execution.
         execution: Execution,
         /// The results of the operations.
-        seen: Vec<Seen>,
+        seen: Vec<OpResult>,
     },
     /// The operations were not executed, and hold no locks.
     Refused {

@@ -11,14 +11,14 @@ use std::collections::BTreeSet;
 
 use super::locks::{self, Mode};
 use super::{
-    Execution, Message, Operation, Prepared, Reason, Record, Seen, Step, Timer, TwoPhase, TxnId,
-    Vote, Writes, Wrong,
+    Execution, Message, OpResult, Operation, Prepared, Reason, Record, Step, Timer, TwoPhase,
+    TxnId, Vote, Writes, Wrong,
 };
 use tribunal_machine::machine::{NodeId, Span};
 
 /// The progress of a transaction in which this node participates.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Participation {
+pub enum ParticipantState {
     /// It waits for locks.
     Waiting {
         /// Its operations on this node.
@@ -29,7 +29,7 @@ pub enum Participation {
         /// The id of the execution.
         execution: Execution,
         /// Its results.
-        seen: Vec<Seen>,
+        seen: Vec<OpResult>,
         /// Its writes if it commits.
         writes: Writes,
     },
@@ -47,7 +47,7 @@ impl TwoPhase {
         self.clock = self.clock.max(txn.stamp);
         match self.participations.get(&txn) {
             None if !self.remembered.contains(&txn) => {}
-            Some(Participation::Executed {
+            Some(ParticipantState::Executed {
                 execution, seen, ..
             }) => {
                 let (execution, seen) = (*execution, seen.clone());
@@ -64,31 +64,33 @@ impl TwoPhase {
         if step.config.breaks(Wrong::AckBeforeParticipantsApplied) {
             locks.retain(|_, mode| *mode == Mode::Exclusive);
         }
-        self.locks.ask(txn, locks);
-        let waiting = Participation::Waiting { operations };
+        self.locks.request(txn, locks);
+        let waiting = ParticipantState::Waiting { operations };
         self.participations.insert(txn, waiting);
-        step.watch(Timer::Held(txn), Span::Election);
-        self.serve(step);
+        step.set_remote_timer(Timer::Held(txn), Span::Election);
+        self.run_waiting(step);
     }
 
     /// Executes all transactions that can have their locks now, and refuses those that must die.
-    pub(super) fn serve(&mut self, step: &mut Step<'_>) {
+    pub(super) fn run_waiting(&mut self, step: &mut Step<'_>) {
         loop {
-            let settled = self.locks.settle(step.config.breaks(Wrong::NoWaitDie));
-            if settled.is_empty() {
+            let grants = self
+                .locks
+                .grant_or_die(step.config.breaks(Wrong::NoWaitDie));
+            if grants.is_empty() {
                 return;
             }
-            for txn in settled.died {
+            for txn in grants.died {
                 self.refuse(txn, Reason::Younger, step);
             }
-            for txn in settled.granted {
+            for txn in grants.granted {
                 self.execute(txn, step);
             }
         }
     }
 
     fn execute(&mut self, txn: TxnId, step: &mut Step<'_>) {
-        let Some(Participation::Waiting { operations }) = self.participations.get(&txn) else {
+        let Some(ParticipantState::Waiting { operations }) = self.participations.get(&txn) else {
             return;
         };
         let (seen, writes) = match self.store.run(operations) {
@@ -101,7 +103,7 @@ impl TwoPhase {
             serial: self.executions,
         };
         if step.config.breaks(Wrong::ReadLocksLetGoAtExecution) {
-            self.locks.let_go_shared(txn);
+            self.locks.release_shared(txn);
         }
         let executed = Message::Executed {
             txn,
@@ -109,7 +111,7 @@ impl TwoPhase {
             seen: seen.clone(),
         };
         step.send(txn.coordinator, executed);
-        let executed = Participation::Executed {
+        let executed = ParticipantState::Executed {
             execution,
             seen,
             writes,
@@ -125,7 +127,7 @@ impl TwoPhase {
     fn drop_execution(&mut self, txn: TxnId, step: &mut Step<'_>) {
         self.participations.remove(&txn);
         if !step.config.breaks(Wrong::LocksOutliveAbort) {
-            self.locks.let_go(txn);
+            self.locks.release(txn);
         }
         step.outputs.cancel_timer(Timer::Held(txn));
     }
@@ -135,10 +137,10 @@ impl TwoPhase {
     pub(super) fn give_up(&mut self, txn: TxnId, step: &mut Step<'_>) {
         if !matches!(
             self.participations.get(&txn),
-            None | Some(Participation::Prepared(_))
+            None | Some(ParticipantState::Prepared(_))
         ) {
             self.drop_execution(txn, step);
-            self.serve(step);
+            self.run_waiting(step);
         }
     }
 
@@ -151,7 +153,7 @@ impl TwoPhase {
     ) {
         let trusts_any = step.config.breaks(Wrong::PrepareTrustsAnyExecution);
         let vote = match self.participations.get(&txn) {
-            Some(Participation::Executed {
+            Some(ParticipantState::Executed {
                 execution: held,
                 writes,
                 ..
@@ -174,7 +176,9 @@ impl TwoPhase {
                     Vote::Yes
                 }
             }
-            Some(Participation::Prepared(prepared)) if prepared.execution == execution => Vote::Yes,
+            Some(ParticipantState::Prepared(prepared)) if prepared.execution == execution => {
+                Vote::Yes
+            }
             _ => {
                 // Its locks, if any, belong to an execution that the coordinator has not counted.
                 self.give_up(txn, step);
@@ -182,23 +186,23 @@ impl TwoPhase {
             }
         };
         let gate = step.gate(&[Wrong::VoteYesBeforePreparedDurable]);
-        step.send_behind_records(txn.coordinator, Message::Voted { txn, vote }, gate);
+        step.send_when_durable(txn.coordinator, Message::Voted { txn, vote }, gate);
     }
 
     fn prepare(&mut self, txn: TxnId, prepared: Prepared, step: &mut Step<'_>) {
         step.outputs.cancel_timer(Timer::Held(txn));
-        step.watch(Timer::Doubt(txn), Span::Election);
+        step.set_remote_timer(Timer::Doubt(txn), Span::Election);
         step.records.push(Record::Prepared {
             txn,
             prepared: prepared.clone(),
         });
-        let prepared = Participation::Prepared(prepared);
+        let prepared = ParticipantState::Prepared(prepared);
         self.participations.insert(txn, prepared);
         if step.config.breaks(Wrong::LocksLetGoAtVote) {
-            self.locks.let_go(txn);
+            self.locks.release(txn);
         }
-        self.locks.let_go_shared(txn);
-        self.serve(step);
+        self.locks.release_shared(txn);
+        self.run_waiting(step);
     }
 
     /// Transactions stay prepared after a restart, and their writes stay locked.
@@ -209,12 +213,12 @@ impl TwoPhase {
         if !step.config.breaks(Wrong::LocksNotTakenAgain) {
             self.locks.hold(txn, locks);
         }
-        let prepared = Participation::Prepared(prepared);
+        let prepared = ParticipantState::Prepared(prepared);
         self.participations.insert(txn, prepared);
     }
 
     pub(super) fn on_decided(&mut self, txn: TxnId, commit: bool, step: &mut Step<'_>) {
-        let Some(Participation::Prepared(prepared)) = self.participations.get(&txn) else {
+        let Some(ParticipantState::Prepared(prepared)) = self.participations.get(&txn) else {
             // Locks that it still holds here no longer count.
             self.give_up(txn, step);
             let is_known = self.remembered.contains(&txn)
@@ -233,8 +237,8 @@ impl TwoPhase {
             self.remember(txn, step);
         }
         self.participations.remove(&txn);
-        self.locks.let_go(txn);
-        self.serve(step);
+        self.locks.release(txn);
+        self.run_waiting(step);
     }
 
     /// Other participants may ask about it until all know the decision.
@@ -243,12 +247,12 @@ impl TwoPhase {
             return step.records.push(Record::Forgotten { txn });
         }
         self.remembered.insert(txn);
-        step.watch(Timer::Remembered(txn), Span::Retry);
+        step.set_remote_timer(Timer::Remembered(txn), Span::Retry);
     }
 
     fn acknowledge(&self, txn: TxnId, step: &mut Step<'_>) {
         let gate = step.gate(&[Wrong::AckBeforeDecisionDurable]);
-        step.send_behind_records(txn.coordinator, Message::Acked { txn }, gate);
+        step.send_when_durable(txn.coordinator, Message::Acked { txn }, gate);
     }
 
     pub(super) fn on_settled(&mut self, txn: TxnId, step: &mut Step<'_>) {
@@ -262,7 +266,7 @@ impl TwoPhase {
     pub(super) fn on_remembered_timeout(&mut self, txn: TxnId, step: &mut Step<'_>) {
         if self.remembered.contains(&txn) {
             self.acknowledge(txn, step);
-            step.watch(Timer::Remembered(txn), Span::Retry);
+            step.set_remote_timer(Timer::Remembered(txn), Span::Retry);
         }
     }
 }

@@ -17,7 +17,7 @@
 //! is `abort`.
 
 use crate::{
-    BUGS, Committed, Config, Operation, Reason, Seen, Transaction, TwoPhase, Value, Wrong,
+    BUGS, Committed, Config, OpResult, Operation, Reason, Transaction, TwoPhase, Value, Wrong,
 };
 use serde_json::Value as Json;
 
@@ -25,8 +25,8 @@ use tribunal_machine::Machine;
 use tribunal_runtime::adapter::{Capability, Client, ClientOptions, NodePlan};
 use tribunal_runtime::client::{TXN, TransactionsClient};
 use tribunal_runtime::service::{Body, Code, Refusal, Service, one_field};
-use tribunal_runtime::systems::{BuiltIn, Playable, Refused, everybody, wrong_version};
-use tribunal_runtime::trace::Role;
+use tribunal_runtime::systems::{BuiltIn, ConfigError, ServerMachine, all_nodes, wrong_version};
+use tribunal_runtime::trace::NodeConfig;
 
 /// The server.
 pub static SERVER: BuiltIn = BuiltIn::new::<TwoPhase>(TwoPhase::NAME, TwoPhase::ABOUT, BUGS);
@@ -36,7 +36,7 @@ impl Service for TwoPhase {
         Refusal::unless(TXN, kind)?;
         let list = body.get(TXN).and_then(Json::as_array);
         let operations: Option<Vec<Operation>> =
-            list.and_then(|list| list.iter().map(operation).collect());
+            list.and_then(|list| list.iter().map(parse_operation).collect());
         let expected = "a list of [\"r\", key, null], [\"w\", key, value], \
                         [\"append\", key, value] and [\"add\", key, amount, least]";
         operations
@@ -47,7 +47,7 @@ impl Service for TwoPhase {
     fn reply(_kind: &str, Committed(seen): Committed) -> Result<Body, Refusal> {
         Ok(one_field(
             "seen",
-            seen.into_iter().map(json).collect::<Json>(),
+            seen.into_iter().map(to_json).collect::<Json>(),
         ))
     }
 
@@ -61,7 +61,7 @@ impl Service for TwoPhase {
     }
 }
 
-fn operation(json: &Json) -> Option<Operation> {
+fn parse_operation(json: &Json) -> Option<Operation> {
     let parts = json.as_array()?;
     let key = parts.get(1)?.as_u64()?;
     let number = |place: usize| parts.get(place)?.as_i64();
@@ -89,22 +89,22 @@ fn operation(json: &Json) -> Option<Operation> {
     })
 }
 
-fn json(seen: Seen) -> Json {
+fn to_json(seen: OpResult) -> Json {
     match seen {
-        Seen::Done | Seen::Value(None) => Json::Null,
-        Seen::Value(Some(Value::Number(number))) => number.into(),
-        Seen::Value(Some(Value::List(list))) => list.into(),
+        OpResult::Done | OpResult::Value(None) => Json::Null,
+        OpResult::Value(Some(Value::Number(number))) => number.into(),
+        OpResult::Value(Some(Value::List(list))) => list.into(),
     }
 }
 
-impl Playable for TwoPhase {
+impl ServerMachine for TwoPhase {
     const CAPABILITIES: &'static [Capability] = &[Capability::Transactions];
     const WORKLOAD: &'static str = "list-append";
 
-    fn config(role: &Role) -> Result<Config, Refused> {
+    fn config(role: &NodeConfig) -> Result<Config, ConfigError> {
         Ok(Config {
             bug: wrong_version(role, BUGS, Wrong::named)?,
-            ..Config::new(role.node, everybody(role))
+            ..Config::new(role.node, all_nodes(role))
         })
     }
 
@@ -174,10 +174,10 @@ mod tests {
     fn the_reply_has_an_entry_for_each_operation() {
         let list = Value::List(vec![1, 2]);
         let seen = vec![
-            Seen::Done,
-            Seen::Value(None),
-            Seen::Value(Some(list)),
-            Seen::Value(Some(Value::Number(3))),
+            OpResult::Done,
+            OpResult::Value(None),
+            OpResult::Value(Some(list)),
+            OpResult::Value(Some(Value::Number(3))),
         ];
         let body = TwoPhase::reply(TXN, Committed(seen)).unwrap();
         let text = Json::from(body).to_string();

@@ -72,7 +72,7 @@ impl Operation {
 
 /// The result of an operation in a committed transaction.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Seen {
+pub enum OpResult {
     /// The operation was not a read.
     Done,
     /// The value of the key.
@@ -104,7 +104,7 @@ impl Store {
     }
 
     /// See [`run`].
-    pub(super) fn run(&self, operations: &[Operation]) -> Result<(Vec<Seen>, Writes), Reason> {
+    pub(super) fn run(&self, operations: &[Operation]) -> Result<(Vec<OpResult>, Writes), Reason> {
         run(operations, |key| self.get(key))
     }
 }
@@ -117,16 +117,16 @@ impl Store {
 pub fn run<'a>(
     operations: &[Operation],
     holds: impl Fn(Key) -> Option<&'a Value>,
-) -> Result<(Vec<Seen>, Writes), Reason> {
+) -> Result<(Vec<OpResult>, Writes), Reason> {
     let mut writes = Writes::new();
     let mut seen = Vec::new();
     for operation in operations {
         let key = operation.key();
-        let held = writes.get(&key).or_else(|| holds(key));
-        match written(operation, held)? {
-            None => seen.push(Seen::Value(held.cloned())),
+        let current = writes.get(&key).or_else(|| holds(key));
+        match new_value(operation, current)? {
+            None => seen.push(OpResult::Value(current.cloned())),
             Some(value) => {
-                seen.push(Seen::Done);
+                seen.push(OpResult::Done);
                 writes.insert(key, value);
             }
         }
@@ -135,8 +135,8 @@ pub fn run<'a>(
 }
 
 /// The new value of an operation's key, given the old one; `None` for a read.
-fn written(operation: &Operation, held: Option<&Value>) -> Result<Option<Value>, Reason> {
-    Ok(Some(match (operation, held) {
+fn new_value(operation: &Operation, current: Option<&Value>) -> Result<Option<Value>, Reason> {
+    Ok(Some(match (operation, current) {
         (Operation::Read { .. }, _) => return Ok(None),
         (Operation::Write { .. }, Some(Value::List(_)))
         | (Operation::Append { .. }, Some(Value::Number(_)))
@@ -146,14 +146,14 @@ fn written(operation: &Operation, held: Option<&Value>) -> Result<Option<Value>,
         (Operation::Append { value, .. }, Some(Value::List(list))) => {
             Value::List(list.iter().chain([value]).copied().collect())
         }
-        (Operation::Add { amount, .. }, None) => Value::Number(sum(operation, 0, *amount)?),
+        (Operation::Add { amount, .. }, None) => Value::Number(checked_sum(operation, 0, *amount)?),
         (Operation::Add { amount, .. }, Some(Value::Number(number))) => {
-            Value::Number(sum(operation, *number, *amount)?)
+            Value::Number(checked_sum(operation, *number, *amount)?)
         }
     }))
 }
 
-fn sum(operation: &Operation, number: i64, amount: i64) -> Result<i64, Reason> {
+fn checked_sum(operation: &Operation, number: i64, amount: i64) -> Result<i64, Reason> {
     let sum = number.checked_add(amount).ok_or(Reason::Overflow)?;
     match operation {
         Operation::Add {
@@ -199,12 +199,12 @@ mod tests {
         ];
         let list = Value::List(vec![5, 6]);
         let seen = vec![
-            Seen::Value(None),
-            Seen::Done,
-            Seen::Value(Some(list.clone())),
-            Seen::Done,
-            Seen::Done,
-            Seen::Value(Some(Value::Number(-1))),
+            OpResult::Value(None),
+            OpResult::Done,
+            OpResult::Value(Some(list.clone())),
+            OpResult::Done,
+            OpResult::Done,
+            OpResult::Value(Some(Value::Number(-1))),
         ];
         let writes = Writes::from([(1, list), (2, Value::Number(-1))]);
         assert_eq!(store.run(&operations), Ok((seen, writes)));

@@ -14,7 +14,9 @@
 //! acknowledged it. Read-only participants forget a transaction when they vote, so they are not
 //! asked.
 
-use super::{Coordinated, Message, Participation, Prepared, Step, Timer, TwoPhase, TxnId, Wrong};
+use super::{
+    CoordinatorState, Message, ParticipantState, Prepared, Step, Timer, TwoPhase, TxnId, Wrong,
+};
 use tribunal_machine::machine::{NodeId, Span};
 
 impl TwoPhase {
@@ -22,7 +24,7 @@ impl TwoPhase {
         if step.config.breaks(Wrong::UncertainParticipantDecides) {
             return self.on_decided(txn, false, step);
         }
-        if let Some(Participation::Prepared(prepared)) = self.participations.get(&txn) {
+        if let Some(ParticipantState::Prepared(prepared)) = self.participations.get(&txn) {
             inquire(txn, prepared, step);
         }
     }
@@ -37,18 +39,18 @@ impl TwoPhase {
 
     fn answer_as_coordinator(&mut self, from: NodeId, txn: TxnId, step: &mut Step<'_>) {
         match self.coordinated.get(&txn) {
-            Some(Coordinated::Committed { .. }) => {
+            Some(CoordinatorState::Committed { .. }) => {
                 step.send(from, Message::Decided { txn, commit: true });
             }
             // The coordinator will decide, and send its decision.
             Some(_) if !step.config.breaks(Wrong::RecoveryAbortsUndecidedInFlight) => {}
             Some(_) => step.send(from, Message::Decided { txn, commit: false }),
-            None => self.presume(from, txn, step),
+            None => self.presume_abort(from, txn, step),
         }
     }
 
     fn answer_as_participant(&mut self, from: NodeId, txn: TxnId, step: &mut Step<'_>) {
-        if let Some(Participation::Prepared(_)) = self.participations.get(&txn) {
+        if let Some(ParticipantState::Prepared(_)) = self.participations.get(&txn) {
             return;
         }
         let commit = self.remembered.contains(&txn);
@@ -58,7 +60,7 @@ impl TwoPhase {
 
     /// A transaction that the coordinator does not know was aborted: it remembers a commit until
     /// the asking node has acknowledged it (MLO §3).
-    pub(super) fn presume(&self, from: NodeId, txn: TxnId, step: &mut Step<'_>) {
+    pub(super) fn presume_abort(&self, from: NodeId, txn: TxnId, step: &mut Step<'_>) {
         let commit = step.config.breaks(Wrong::PresumedCommit);
         step.send(from, Message::Decided { txn, commit });
     }
@@ -78,5 +80,5 @@ pub(super) fn inquire(txn: TxnId, prepared: &Prepared, step: &mut Step<'_>) {
     for node in asked {
         step.outputs.send(node, Message::Inquire { txn });
     }
-    step.watch(Timer::Doubt(txn), Span::Retry);
+    step.set_remote_timer(Timer::Doubt(txn), Span::Retry);
 }

@@ -16,8 +16,8 @@
 use tribunal_machine::NodeId;
 use tribunal_machine::object::Ticket;
 use tribunal_two_phase::{
-    Config, Coordinated, Durable, Mode, Operation, Participation, Transaction, TwoPhase, Value,
-    Wrong,
+    Config, CoordinatorState, Durable, Mode, Operation, ParticipantState, Transaction, TwoPhase,
+    Value, Wrong,
 };
 
 use crate::cluster::{Scripted, Words, number};
@@ -58,17 +58,17 @@ impl Scripted for TwoPhase {
         }
         for (txn, participation) in self.participations() {
             let stage = match participation {
-                Participation::Waiting { .. } => "waits",
-                Participation::Executed { .. } => "executed",
-                Participation::Prepared(_) => "prepared",
+                ParticipantState::Waiting { .. } => "waits",
+                ParticipantState::Executed { .. } => "executed",
+                ParticipantState::Prepared(_) => "prepared",
             };
             shown += &format!(", {txn} {stage}");
         }
         for (txn, coordinated) in self.coordinated() {
             let stage = match coordinated {
-                Coordinated::Executing { .. } => "executing",
-                Coordinated::Voting { .. } => "voting",
-                Coordinated::Committed { .. } => "committed",
+                CoordinatorState::Executing { .. } => "executing",
+                CoordinatorState::Voting { .. } => "voting",
+                CoordinatorState::Committed { .. } => "committed",
             };
             shown += &format!(", coordinates {txn} ({stage})");
         }

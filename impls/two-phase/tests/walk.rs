@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tribunal_machine::{NodeId, Outcome};
-use tribunal_two_phase::{BUGS, Committed, Mode, Record, Seen as Read, TwoPhase, TxnId, Value};
+use tribunal_two_phase::{BUGS, Committed, Mode, OpResult as Read, Record, TwoPhase, TxnId, Value};
 
 use super::Draw;
 use crate::cluster::{Cluster, Event};
@@ -44,7 +44,7 @@ impl Asked {
 
 /// What a walk has seen so far.
 #[derive(Default)]
-struct Seen {
+struct OpResult {
     now: usize,
     asked: BTreeMap<u64, Asked>,
     decisions: BTreeMap<TxnId, bool>,
@@ -54,7 +54,7 @@ struct Seen {
     committed: usize,
 }
 
-impl Seen {
+impl OpResult {
     /// Looks at every node, and at what happened; what is wrong, if anything.
     fn look(&mut self, cluster: &mut Cluster<TwoPhase>) -> Result<(), String> {
         self.now += 1;
@@ -232,7 +232,7 @@ fn is_at_rest(node: &TwoPhase, durable: &<TwoPhase as tribunal_machine::Machine>
 }
 
 /// A transaction of some reads and appends, or a transfer.
-fn request(at: &str, seen: &mut Seen, draw: &mut Draw) -> String {
+fn request(at: &str, seen: &mut OpResult, draw: &mut Draw) -> String {
     let id = seen.asked.len() as u64 + 1;
     let mut asked = Asked {
         reads: Vec::new(),
@@ -258,7 +258,7 @@ fn request(at: &str, seen: &mut Seen, draw: &mut Draw) -> String {
 }
 
 /// The next command: mostly deliveries and writes to disk.
-fn next(cluster: &Cluster<TwoPhase>, nodes: usize, seen: &mut Seen, draw: &mut Draw) -> String {
+fn next(cluster: &Cluster<TwoPhase>, nodes: usize, seen: &mut OpResult, draw: &mut Draw) -> String {
     let any = format!("n{}", draw.below(nodes) + 1);
     let at = NodeId::named(&any).expect("a node");
     let lanes = cluster.lanes();
@@ -290,7 +290,7 @@ fn next(cluster: &Cluster<TwoPhase>, nodes: usize, seen: &mut Seen, draw: &mut D
 /// Lets everything come to its end.
 fn come_to_rest(
     cluster: &mut Cluster<TwoPhase>,
-    seen: &mut Seen,
+    seen: &mut OpResult,
     commands: &mut Vec<String>,
 ) -> Result<(), String> {
     let mut run = |cluster: &mut Cluster<TwoPhase>, command: String| {
@@ -317,11 +317,11 @@ fn come_to_rest(
 }
 
 /// What is wrong at the end of a walk, and how far it came.
-fn walk(seed: u64, start: &str) -> (Result<Seen, String>, Vec<String>) {
+fn walk(seed: u64, start: &str) -> (Result<OpResult, String>, Vec<String>) {
     let mut draw = Draw(seed);
     let mut cluster = Cluster::<TwoPhase>::default();
     let mut commands = vec![start.to_owned()];
-    let mut seen = Seen::default();
+    let mut seen = OpResult::default();
     let nodes = start.split(' ').nth(1).and_then(|count| count.parse().ok());
     let nodes: usize = nodes.expect("cluster COUNT");
     for _ in 0..COMMANDS {

@@ -6,7 +6,8 @@
 //! arrive in order.
 
 use super::{
-    Config, Learner, Message, Phase, Record, Role, Stage, Step, Timer, Txn, Wrong, Zab, Zxid,
+    Config, FollowerPhase, LeaderPhase, Learner, Message, Record, Role, Step, Timer, Txn, Wrong,
+    Zab, Zxid,
 };
 use tribunal_machine::machine::{Gate, NodeId, Outcome, RequestId, Span};
 use tribunal_machine::object::Call;
@@ -54,7 +55,7 @@ impl Zab {
         }
         step.persist_history(behind, Record::Append(vec![txn]));
         if step.config.breaks(Wrong::LeaderCountsItselfBeforeSync) {
-            self.advance(step);
+            self.advance_commit(step);
         }
     }
 
@@ -86,9 +87,9 @@ impl Zab {
     fn has_taken_over(&self) -> Option<bool> {
         match &self.role {
             Role::Following(following) => match following.phase {
-                Phase::Broadcast => Some(true),
-                Phase::Synchronized => Some(false),
-                Phase::Discovery | Phase::Synchronization(_) => None,
+                FollowerPhase::Broadcast => Some(true),
+                FollowerPhase::Synchronized => Some(false),
+                FollowerPhase::Discovery | FollowerPhase::Synchronization(_) => None,
             },
             Role::Looking(_) | Role::Leading(_) => None,
         }
@@ -100,7 +101,7 @@ impl Zab {
         };
         if let Some(Learner::Active(acknowledged)) = leading.learners.get_mut(&from) {
             *acknowledged = zxid.max(*acknowledged);
-            self.advance(step);
+            self.advance_commit(step);
         }
     }
 
@@ -111,7 +112,7 @@ impl Zab {
         self.durable_last()
     }
 
-    pub(super) fn advance(&mut self, step: &mut Step<'_>) {
+    pub(super) fn advance_commit(&mut self, step: &mut Step<'_>) {
         let own = match step.outstanding.behind {
             Some(behind) if !step.config.breaks(Wrong::LeaderCountsItselfBeforeSync) => {
                 behind.min(self.own_acknowledged(step.config))
@@ -121,7 +122,7 @@ impl Zab {
         let Role::Leading(leading) = &self.role else {
             return;
         };
-        if leading.stage != Stage::Broadcast {
+        if leading.stage != LeaderPhase::Broadcast {
             return;
         }
         let reached = |voter: &NodeId| match leading.learners.get(voter) {
@@ -136,14 +137,14 @@ impl Zab {
         }
         let new = self.history.between(self.committed, zxid).to_vec();
         self.commit_up_to(zxid, step);
-        self.tell_committed(zxid, &new, step);
+        self.send_commits(zxid, &new, step);
         if self.next_zxid(step.config).is_none() && zxid == self.history.last() {
             // All transactions are committed, and the counter must not restart within an epoch.
-            self.look(step);
+            self.start_looking(step);
         }
     }
 
-    fn tell_committed(&self, zxid: Zxid, new: &[Txn], step: &mut Step<'_>) {
+    fn send_commits(&self, zxid: Zxid, new: &[Txn], step: &mut Step<'_>) {
         let Role::Leading(leading) = &self.role else {
             return;
         };
@@ -218,22 +219,22 @@ impl Zab {
         let heard = leading.roll.call();
         if !step.config.check_quorum {
             // This limit applies only until the leader is established.
-            return self.look(step);
+            return self.start_looking(step);
         }
         if !step.config.is_quorum_with(&heard) {
-            return self.look(step);
+            return self.start_looking(step);
         }
         step.outputs.set_timer(Timer::Quorum, Span::Election);
     }
 
     /// Steps down if too few sessions are left, but not while it waits for the first ones.
-    pub(super) fn look_if_deserted(&mut self, step: &mut Step<'_>) {
+    pub(super) fn check_quorum(&mut self, step: &mut Step<'_>) {
         let Role::Leading(leading) = &self.role else {
             return;
         };
         let is_deserted = !step.config.is_quorum_with(leading.learners.keys());
-        if is_deserted && leading.stage > Stage::Gathering {
-            self.look(step);
+        if is_deserted && leading.stage > LeaderPhase::Gathering {
+            self.start_looking(step);
         }
     }
 }

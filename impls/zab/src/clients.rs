@@ -31,7 +31,7 @@ impl Zab {
             let here = step.config.breaks(Wrong::LocalReadAtFollower)
                 || self.is_established() && step.config.breaks(Wrong::LocalReadAtLeader);
             if here {
-                return self.read_here(id, key, step);
+                return self.read_locally(id, key, step);
             }
         }
         if self.is_established() {

@@ -16,19 +16,19 @@
 //! gives up.
 
 use super::{
-    Config, Epoch, Following, Informed, Leading, Learner, Message, Phase, Promise, Record, Role,
-    Stage, Step, Timer, Wrong, Zab, Zxid,
+    Config, Epoch, FollowerInfo, FollowerPhase, FollowerState, LeaderPhase, LeaderState, Learner,
+    Message, Promise, Record, Role, Step, Timer, Wrong, Zab, Zxid,
 };
 use tribunal_machine::machine::{NodeId, Span};
 use tribunal_machine::quorum::majority;
 use tribunal_machine::sorted::Map;
 
-impl Leading {
-    fn new(followers: &Map<NodeId, Informed>) -> Self {
+impl LeaderState {
+    fn new(followers: &Map<NodeId, FollowerInfo>) -> Self {
         let followers = followers.iter();
-        let informed = followers.map(|(node, said)| (*node, Learner::Informed(*said)));
-        Leading {
-            stage: Stage::Gathering,
+        let informed = followers.map(|(node, info)| (*node, Learner::Informed(*info)));
+        LeaderState {
+            stage: LeaderPhase::Gathering,
             learners: informed.collect(),
             promised: Default::default(),
             pending: Default::default(),
@@ -43,7 +43,7 @@ impl Zab {
             Role::Looking(followers) => std::mem::take(followers),
             Role::Following(_) | Role::Leading(_) => Map::default(),
         };
-        self.role = Role::Leading(Leading::new(&followers));
+        self.role = Role::Leading(LeaderState::new(&followers));
         step.outputs.cancel_timer(Timer::Election);
         step.outputs.set_timer(Timer::Heartbeat, Span::Heartbeat);
         if !step.config.breaks(Wrong::LeaderNeverGivesUp) {
@@ -53,11 +53,11 @@ impl Zab {
     }
 
     pub(super) fn follow(&mut self, leader: NodeId, step: &mut Step<'_>) {
-        let phase = Phase::Discovery;
-        let following = Role::Following(Following { leader, phase });
+        let phase = FollowerPhase::Discovery;
+        let following = Role::Following(FollowerState { leader, phase });
         if let Role::Looking(followers) = std::mem::replace(&mut self.role, following) {
             for follower in followers.keys().copied() {
-                self.tell_where_it_stands(follower, step);
+                self.send_standing(follower, step);
             }
         }
         step.outputs.set_timer(Timer::Election, Span::Election);
@@ -68,7 +68,7 @@ impl Zab {
     pub(super) fn inform_leader(&mut self, leader: NodeId, step: &mut Step<'_>) {
         if let Role::Following(following) = &self.role
             && following.leader == leader
-            && following.phase == Phase::Discovery
+            && following.phase == FollowerPhase::Discovery
             && let Some(attempts) = self.links.get_mut(&leader)
         {
             *attempts += 1;
@@ -80,22 +80,27 @@ impl Zab {
         }
     }
 
-    pub(super) fn on_follower_info(&mut self, from: NodeId, said: Informed, step: &mut Step<'_>) {
+    pub(super) fn on_follower_info(
+        &mut self,
+        from: NodeId,
+        info: FollowerInfo,
+        step: &mut Step<'_>,
+    ) {
         let epoch = self.accepted.epoch;
         let Role::Leading(leading) = &mut self.role else {
             return;
         };
-        if leading.stage == Stage::Gathering {
-            leading.learners.insert(from, Learner::Informed(said));
+        if leading.stage == LeaderPhase::Gathering {
+            leading.learners.insert(from, Learner::Informed(info));
             return self.choose_epoch_if_informed(step);
         }
         // A node that has promised a later epoch to another leader can never follow in this one. A
         // new epoch must begin, or this node would be excluded forever.
-        if said.accepted > epoch {
-            return self.look(step);
+        if info.accepted > epoch {
+            return self.start_looking(step);
         }
-        leading.learners.insert(from, Learner::Informed(said));
-        let attempt = said.attempt;
+        leading.learners.insert(from, Learner::Informed(info));
+        let attempt = info.attempt;
         step.outputs
             .send(from, Message::NewEpoch { epoch, attempt });
     }
@@ -109,12 +114,12 @@ impl Zab {
             return;
         }
         let accepted = leading.learners.values().map(|learner| match learner {
-            Learner::Informed(said) => said.accepted,
+            Learner::Informed(info) => info.accepted,
             _ => 0,
         });
         let highest = accepted.max().unwrap_or(0).max(self.accepted.epoch);
         let epoch = highest + 1;
-        leading.stage = Stage::Discovery;
+        leading.stage = LeaderPhase::Discovery;
         self.accepted = Promise {
             epoch,
             to: step.config.id,
@@ -122,7 +127,7 @@ impl Zab {
         step.persist_epoch(Record::Promise(self.accepted));
         // Sent after the persist, because the leader also makes a promise.
         for (node, learner) in leading.learners.iter() {
-            if let Learner::Informed(Informed { attempt, .. }) = *learner {
+            if let Learner::Informed(FollowerInfo { attempt, .. }) = *learner {
                 step.outputs
                     .send(*node, Message::NewEpoch { epoch, attempt });
             }
@@ -139,7 +144,7 @@ impl Zab {
         let Role::Following(following) = &mut self.role else {
             return;
         };
-        if following.phase != Phase::Discovery {
+        if following.phase != FollowerPhase::Discovery {
             return;
         }
         // The reply to an earlier attempt would bring a history without later proposals.
@@ -147,9 +152,9 @@ impl Zab {
             return;
         }
         if epoch < self.accepted.epoch {
-            return self.look(step);
+            return self.start_looking(step);
         }
-        following.phase = Phase::Synchronization(Default::default());
+        following.phase = FollowerPhase::Synchronization(Default::default());
         if epoch > self.accepted.epoch {
             self.accepted = Promise { epoch, to: from };
             step.persist_epoch(Record::Promise(self.accepted));
@@ -178,11 +183,11 @@ impl Zab {
         let Some(learner @ Learner::Informed(_)) = leading.learners.get_mut(&from) else {
             return;
         };
-        if leading.stage == Stage::Gathering {
+        if leading.stage == LeaderPhase::Gathering {
             return;
         }
         *learner = Learner::Promised(last);
-        if leading.stage > Stage::Discovery {
+        if leading.stage > LeaderPhase::Discovery {
             return self.send_history(from, step);
         }
         let is_counted =
@@ -192,7 +197,7 @@ impl Zab {
         }
         // This node should not lead, or another may have a quorum of promises for this epoch.
         if (current, last) > own || !counts {
-            return self.look(step);
+            return self.start_looking(step);
         }
         leading.promised.insert(from);
         self.synchronize_if_promised(step);

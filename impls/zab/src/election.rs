@@ -106,29 +106,29 @@ impl fmt::Debug for Vote {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Election {
     round: u64,
-    state: State,
+    state: ElectionState,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum State {
-    Looking(Looking),
+enum ElectionState {
+    Looking(LookingState),
     Settled { vote: Vote, leads: bool },
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-struct Looking {
+struct LookingState {
     /// The vote for this node; `None` for observers.
     own: Option<Vote>,
     proposal: Option<Vote>,
     /// The latest vote of each voter in this round.
     votes: Map<NodeId, Vote>,
     /// Voters that have a leader, with their messages.
-    settled: Map<NodeId, Settled>,
+    settled: Map<NodeId, SettledPeer>,
     is_waiting: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Settled {
+struct SettledPeer {
     round: u64,
     vote: Vote,
     leads: bool,
@@ -158,7 +158,7 @@ impl Default for Election {
     fn default() -> Self {
         Election {
             round: 0,
-            state: State::Looking(Looking::default()),
+            state: ElectionState::Looking(LookingState::default()),
         }
     }
 }
@@ -172,17 +172,17 @@ impl Election {
     /// The current vote.
     pub fn vote(&self) -> Option<Vote> {
         match &self.state {
-            State::Looking(looking) => looking.proposal,
-            State::Settled { vote, .. } => Some(*vote),
+            ElectionState::Looking(looking) => looking.proposal,
+            ElectionState::Settled { vote, .. } => Some(*vote),
         }
     }
 
     /// The sender's state.
     pub fn standing(&self) -> Standing {
         match &self.state {
-            State::Looking(_) => Standing::Looking,
-            State::Settled { leads: true, .. } => Standing::Leading,
-            State::Settled { leads: false, .. } => Standing::Following,
+            ElectionState::Looking(_) => Standing::Looking,
+            ElectionState::Settled { leads: true, .. } => Standing::Leading,
+            ElectionState::Settled { leads: false, .. } => Standing::Following,
         }
     }
 
@@ -190,17 +190,17 @@ impl Election {
     pub fn begin(&mut self, own: Option<Vote>, of: &Electorate<'_>, effects: &mut Vec<Effect>) {
         // Observers do not count, so they join any round of the voters.
         self.round = if of.is_voter() { self.round + 1 } else { 0 };
-        self.state = State::Looking(Looking {
+        self.state = ElectionState::Looking(LookingState {
             own,
             proposal: own,
-            ..Looking::default()
+            ..LookingState::default()
         });
         self.ask_all(of, effects);
     }
 
     /// Asks all peers, in the same round if it has asked before.
     pub fn ask_all(&mut self, of: &Electorate<'_>, effects: &mut Vec<Effect>) {
-        self.tell_all(true, of, effects);
+        self.notify_all(true, of, effects);
     }
 
     /// A message of a peer arrives.
@@ -213,7 +213,7 @@ impl Election {
     ) {
         // Only voters count.
         let vote = heard.vote.filter(|_| of.voters.contains(&from));
-        let told_all = match (vote, heard.standing) {
+        let sent_all = match (vote, heard.standing) {
             (None, _) => false,
             (Some(vote), Standing::Looking) => self.on_vote(from, heard.round, vote, of, effects),
             (Some(vote), standing) => {
@@ -222,7 +222,7 @@ impl Election {
                 false
             }
         };
-        if heard.asks && !told_all {
+        if heard.asks && !sent_all {
             effects.push(Effect::Tell(from, self.notification(false)));
         }
         self.settle_if_agreed(false, of, effects);
@@ -235,14 +235,14 @@ impl Election {
 
     /// A peer becomes reachable.
     pub fn on_link_up(&mut self, peer: NodeId, effects: &mut Vec<Effect>) {
-        if matches!(self.state, State::Looking(_)) {
+        if matches!(self.state, ElectionState::Looking(_)) {
             effects.push(Effect::Tell(peer, self.notification(true)));
         }
     }
 
     /// A peer becomes unreachable, so this node cannot follow it any more.
     pub fn on_link_down(&mut self, peer: NodeId, of: &Electorate<'_>, effects: &mut Vec<Effect>) {
-        let State::Looking(looking) = &mut self.state else {
+        let ElectionState::Looking(looking) = &mut self.state else {
             return;
         };
         looking.votes.remove(&peer);
@@ -264,7 +264,7 @@ impl Election {
         of: &Electorate<'_>,
         effects: &mut Vec<Effect>,
     ) -> bool {
-        let State::Looking(looking) = &mut self.state else {
+        let ElectionState::Looking(looking) = &mut self.state else {
             return false;
         };
         let better = |of: &Electorate<'_>, than: Option<Vote>| {
@@ -289,17 +289,17 @@ impl Election {
         }
         let tells = changes && of.is_voter();
         if tells {
-            self.tell_all(false, of, effects);
+            self.notify_all(false, of, effects);
         }
         tells
     }
 
     fn on_settled_peer(&mut self, from: NodeId, round: u64, vote: Vote, leads: bool) {
-        if let State::Looking(looking) = &mut self.state {
+        if let ElectionState::Looking(looking) = &mut self.state {
             if round == self.round {
                 looking.votes.insert(from, vote);
             }
-            let settled = Settled { round, vote, leads };
+            let settled = SettledPeer { round, vote, leads };
             looking.settled.insert(from, settled);
         }
     }
@@ -311,11 +311,11 @@ impl Election {
         of: &Electorate<'_>,
         effects: &mut Vec<Effect>,
     ) {
-        let State::Looking(looking) = &mut self.state else {
+        let ElectionState::Looking(looking) = &mut self.state else {
             return;
         };
         if let Some(leader) = looking.leader_of_quorum(of) {
-            let Settled { round, vote, .. } = leader.clone();
+            let SettledPeer { round, vote, .. } = leader.clone();
             self.round = round;
             return self.settle(vote, of, effects);
         }
@@ -338,15 +338,15 @@ impl Election {
     }
 
     fn settle(&mut self, vote: Vote, of: &Electorate<'_>, effects: &mut Vec<Effect>) {
-        if let State::Looking(looking) = &mut self.state {
+        if let ElectionState::Looking(looking) = &mut self.state {
             stop_waiting(looking, effects);
         }
         let leads = vote.leader == of.id;
-        self.state = State::Settled { vote, leads };
+        self.state = ElectionState::Settled { vote, leads };
         effects.push(Effect::Settled(vote.leader));
     }
 
-    fn tell_all(&self, asks: bool, of: &Electorate<'_>, effects: &mut Vec<Effect>) {
+    fn notify_all(&self, asks: bool, of: &Electorate<'_>, effects: &mut Vec<Effect>) {
         let notification = self.notification(asks);
         let tell = |peer: &NodeId| Effect::Tell(*peer, notification.clone());
         effects.extend(of.linked.iter().map(tell));
@@ -363,11 +363,11 @@ impl Election {
     }
 }
 
-impl Looking {
+impl LookingState {
     /// The message of a leader that a quorum of voters follows, including itself.
-    fn leader_of_quorum(&self, of: &Electorate<'_>) -> Option<&Settled> {
+    fn leader_of_quorum(&self, of: &Electorate<'_>) -> Option<&SettledPeer> {
         let follow = |leader: &NodeId| {
-            let named = |settled: &&Settled| settled.vote.leader == *leader;
+            let named = |settled: &&SettledPeer| settled.vote.leader == *leader;
             self.settled.values().filter(named).count()
         };
         let mut leaders = self.settled.iter().filter(|(_, settled)| settled.leads);
@@ -376,7 +376,7 @@ impl Looking {
     }
 }
 
-fn stop_waiting(looking: &mut Looking, effects: &mut Vec<Effect>) {
+fn stop_waiting(looking: &mut LookingState, effects: &mut Vec<Effect>) {
     if std::mem::take(&mut looking.is_waiting) {
         effects.push(Effect::StopWaiting);
     }

@@ -66,10 +66,10 @@ pub use self::log::{History, Txn};
 pub use self::message::Message;
 pub use self::server::SERVER;
 pub use self::snapshot::{Chunk, Snapshot};
-use self::synchronization::Incoming;
+use self::synchronization::IncomingSync;
 pub use self::synchronization::Synchronized;
 pub use self::zxid::{Epoch, Zxid};
-use tribunal_machine::RollCall;
+use tribunal_machine::ActivityTracker;
 use tribunal_machine::machine::{
     Channel, ClockUse, Context, Gate, Input, Machine, NodeId, Outcome, Outputs, RequestId, Span,
     View,
@@ -229,7 +229,7 @@ pub struct Zab {
     history: History,
     snapshot: Arc<Snapshot>,
     /// The persists that are not yet durable, oldest first.
-    outstanding: Vec<Outstanding>,
+    outstanding: Vec<PendingPersist>,
     /// All transactions up to this one are committed, and applied to `store`.
     committed: Zxid,
     store: Store,
@@ -240,7 +240,7 @@ pub struct Zab {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-struct Outstanding {
+struct PendingPersist {
     epoch: bool,
     /// The last transaction before those that it changes.
     behind: Option<Zxid>,
@@ -249,23 +249,23 @@ struct Outstanding {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Role {
     /// The nodes that already follow this one, because they learned the election's result earlier.
-    Looking(Map<NodeId, Informed>),
-    Following(Following),
-    Leading(Leading),
+    Looking(Map<NodeId, FollowerInfo>),
+    Following(FollowerState),
+    Leading(LeaderState),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Following {
+struct FollowerState {
     leader: NodeId,
-    phase: Phase,
+    phase: FollowerPhase,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum Phase {
+enum FollowerPhase {
     /// Waits for NEWEPOCH.
     Discovery,
     /// Receives the leader's history, until NEWLEADER.
-    Synchronization(Incoming),
+    Synchronization(IncomingSync),
     /// Has taken over the history, and waits for UPTODATE.
     Synchronized,
     Broadcast,
@@ -273,19 +273,19 @@ enum Phase {
 
 /// The state of a leader. Its epoch is the one that it has promised to itself.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Leading {
-    stage: Stage,
+struct LeaderState {
+    stage: LeaderPhase,
     learners: Map<NodeId, Learner>,
     /// The voters that have promised its epoch. A promise outlives the session.
     promised: BTreeSet<NodeId>,
     /// The requests behind uncommitted transactions.
     pending: Map<Zxid, RequestId>,
     /// The followers heard since the last expiry of [`Timer::Quorum`].
-    roll: RollCall,
+    roll: ActivityTracker,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-enum Stage {
+enum LeaderPhase {
     /// Waits for a quorum of followers, to choose an epoch.
     Gathering,
     /// Waits for a quorum of promises.
@@ -297,7 +297,7 @@ enum Stage {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-struct Informed {
+struct FollowerInfo {
     /// The latest epoch that it has promised to any node.
     accepted: Epoch,
     attempt: u32,
@@ -306,7 +306,7 @@ struct Informed {
 /// The progress of a follower or an observer, as the leader sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Learner {
-    Informed(Informed),
+    Informed(FollowerInfo),
     /// It has promised the epoch. Its history ends here.
     Promised(Zxid),
     /// It was sent the history up to here, and receives all proposals.
@@ -366,7 +366,7 @@ impl Zab {
 
     /// Whether it is an established leader.
     pub fn is_established(&self) -> bool {
-        matches!(&self.role, Role::Leading(leading) if leading.stage == Stage::Broadcast)
+        matches!(&self.role, Role::Leading(leading) if leading.stage == LeaderPhase::Broadcast)
     }
 
     /// The role and the phase, in a word or two.
@@ -374,16 +374,16 @@ impl Zab {
         match &self.role {
             Role::Looking(_) => "looking",
             Role::Following(following) => match following.phase {
-                Phase::Discovery => "following, discovery",
-                Phase::Synchronization(_) => "following, synchronization",
-                Phase::Synchronized => "following, synchronized",
-                Phase::Broadcast => "following",
+                FollowerPhase::Discovery => "following, discovery",
+                FollowerPhase::Synchronization(_) => "following, synchronization",
+                FollowerPhase::Synchronized => "following, synchronized",
+                FollowerPhase::Broadcast => "following",
             },
             Role::Leading(leading) => match leading.stage {
-                Stage::Gathering => "leading, gathering",
-                Stage::Discovery => "leading, discovery",
-                Stage::Synchronization => "leading, synchronization",
-                Stage::Broadcast => "leading",
+                LeaderPhase::Gathering => "leading, gathering",
+                LeaderPhase::Discovery => "leading, discovery",
+                LeaderPhase::Synchronization => "leading, synchronization",
+                LeaderPhase::Broadcast => "leading",
             },
         }
     }
@@ -406,7 +406,7 @@ impl Zab {
         !self.outstanding.iter().any(|persist| persist.epoch)
     }
 
-    fn look(&mut self, step: &mut Step<'_>) {
+    fn start_looking(&mut self, step: &mut Step<'_>) {
         let looking = Role::Looking(Map::default());
         if let Role::Leading(leading) = std::mem::replace(&mut self.role, looking) {
             step.outputs.cancel_timer(Timer::Heartbeat);
@@ -422,7 +422,7 @@ impl Zab {
         }
         step.outputs.set_timer(Timer::Election, Span::Election);
         let own = self.own_vote(step.config);
-        self.elect(step, |election, electorate, effects| {
+        self.step_election(step, |election, electorate, effects| {
             election.begin(own, electorate, effects);
             election.settle_if_agreed(false, electorate, effects);
         });
@@ -438,7 +438,7 @@ impl Zab {
         config.is_voter(config.id).then_some(vote)
     }
 
-    fn elect(
+    fn step_election(
         &mut self,
         step: &mut Step<'_>,
         act: impl FnOnce(&mut Election, &Electorate<'_>, &mut Vec<Effect>),
@@ -456,7 +456,7 @@ impl Zab {
         for effect in effects {
             match effect {
                 // Sent after the persists: a vote describes a history that must survive a crash.
-                Effect::Tell(to, told) => step.outputs.send(to, Message::Election(told)),
+                Effect::Tell(to, notice) => step.outputs.send(to, Message::Election(notice)),
                 Effect::Wait => step.outputs.set_timer(Timer::Settle, Span::Heartbeat),
                 Effect::StopWaiting => step.outputs.cancel_timer(Timer::Settle),
                 Effect::Settled(leader) if leader == step.config.id => self.lead(step),
@@ -465,45 +465,45 @@ impl Zab {
         }
     }
 
-    fn on_notification(&mut self, from: NodeId, told: &Notification, step: &mut Step<'_>) {
+    fn on_notification(&mut self, from: NodeId, notice: &Notification, step: &mut Step<'_>) {
         // A node that looks for a leader does not follow one.
         if let Role::Looking(followers) = &mut self.role
-            && told.standing == Standing::Looking
+            && notice.standing == Standing::Looking
         {
             followers.remove(&from);
         }
-        self.elect(step, |election, electorate, effects| {
-            election.on_notification(from, told, electorate, effects);
+        self.step_election(step, |election, electorate, effects| {
+            election.on_notification(from, notice, electorate, effects);
         });
         let round = self.election.round();
-        let looks_again = told.standing == Standing::Looking && told.round > round;
+        let looks_again = notice.standing == Standing::Looking && notice.round > round;
         match &mut self.role {
             // Its messages of this round may date from before it led.
             Role::Following(following)
                 if following.leader == from
-                    && (looks_again || told.standing == Standing::Following) =>
+                    && (looks_again || notice.standing == Standing::Following) =>
             {
-                self.look(step);
+                self.start_looking(step);
             }
-            _ if told.standing != Standing::Looking => {}
+            _ if notice.standing != Standing::Looking => {}
             Role::Leading(leading) => {
                 if leading.learners.remove(&from).is_some() {
-                    self.look_if_deserted(step);
+                    self.check_quorum(step);
                 }
             }
             Role::Looking(_) | Role::Following(_) => {}
         }
     }
 
-    fn tell_where_it_stands(&self, to: NodeId, step: &mut Step<'_>) {
-        let told = self.election.notification(false);
-        step.outputs.send(to, Message::Election(told));
+    fn send_standing(&self, to: NodeId, step: &mut Step<'_>) {
+        let notice = self.election.notification(false);
+        step.outputs.send(to, Message::Election(notice));
     }
 
     fn on_link(&mut self, peer: NodeId, up: bool, step: &mut Step<'_>) {
         if up {
             self.links.insert(peer, 0);
-            self.elect(step, |election, _, effects| {
+            self.step_election(step, |election, _, effects| {
                 election.on_link_up(peer, effects);
             });
             return self.inform_leader(peer, step);
@@ -512,15 +512,15 @@ impl Zab {
         match &mut self.role {
             Role::Looking(followers) => {
                 followers.remove(&peer);
-                self.elect(step, |election, electorate, effects| {
+                self.step_election(step, |election, electorate, effects| {
                     election.on_link_down(peer, electorate, effects);
                 });
             }
-            Role::Following(following) if following.leader == peer => self.look(step),
+            Role::Following(following) if following.leader == peer => self.start_looking(step),
             Role::Following(_) => {}
             Role::Leading(leading) => {
                 leading.learners.remove(&peer);
-                self.look_if_deserted(step);
+                self.check_quorum(step);
             }
         }
     }
@@ -528,10 +528,10 @@ impl Zab {
     fn on_election_timeout(&mut self, step: &mut Step<'_>) {
         match self.role {
             Role::Leading(_) => {}
-            Role::Following(_) => self.look(step),
+            Role::Following(_) => self.start_looking(step),
             Role::Looking(_) => {
                 step.outputs.set_timer(Timer::Election, Span::Election);
-                self.elect(step, |election, electorate, effects| {
+                self.step_election(step, |election, electorate, effects| {
                     election.ask_all(electorate, effects);
                     election.settle_if_agreed(false, electorate, effects);
                 });
@@ -540,7 +540,7 @@ impl Zab {
     }
 
     fn on_settle_timeout(&mut self, step: &mut Step<'_>) {
-        self.elect(step, |election, electorate, effects| {
+        self.step_election(step, |election, electorate, effects| {
             election.on_patience(electorate, effects);
         });
     }
@@ -560,9 +560,9 @@ impl Zab {
 struct Step<'a> {
     config: &'a Config,
     records: Vec<Record>,
-    outstanding: Outstanding,
+    outstanding: PendingPersist,
     /// Only a wrong version has several.
-    persists: Vec<(Outstanding, Vec<Record>)>,
+    persists: Vec<(PendingPersist, Vec<Record>)>,
     outputs: Outputs<Zab>,
 }
 
@@ -571,7 +571,7 @@ impl<'a> Step<'a> {
         Step {
             config,
             records: Vec::new(),
-            outstanding: Outstanding::default(),
+            outstanding: PendingPersist::default(),
             persists: Vec::new(),
             outputs: Outputs::new(),
         }
@@ -649,7 +649,7 @@ impl Machine for Zab {
             history,
             outstanding: Vec::new(),
             committed: snapshot.head,
-            store: snapshot::restored(context.config, &snapshot),
+            store: snapshot::restore_store(context.config, &snapshot),
             snapshot: Arc::new(snapshot),
             links: Map::default(),
             election: Election::default(),
@@ -663,7 +663,7 @@ impl Machine for Zab {
         // There are no sessions yet. A single voter becomes leader when the timer expires.
         let mut step = Step::new(context.config);
         let own = node.own_vote(context.config);
-        node.elect(&mut step, |election, electorate, effects| {
+        node.step_election(&mut step, |election, electorate, effects| {
             election.begin(own, electorate, effects);
         });
         node
@@ -708,14 +708,14 @@ impl Machine for Zab {
 
 impl Zab {
     fn on_message(&mut self, from: NodeId, message: Message, step: &mut Step<'_>) {
-        if let Message::Election(told) = &message {
-            return self.on_notification(from, told, step);
+        if let Message::Election(notice) = &message {
+            return self.on_notification(from, notice, step);
         }
         let check_quorum = step.config.check_quorum;
         match &mut self.role {
             Role::Looking(followers) => {
                 if let Message::FollowerInfo { accepted, attempt } = message {
-                    followers.insert(from, Informed { accepted, attempt });
+                    followers.insert(from, FollowerInfo { accepted, attempt });
                 }
             }
             Role::Following(following) if following.leader == from => {
@@ -724,7 +724,7 @@ impl Zab {
             }
             // The follower should learn which node to follow instead.
             Role::Following(_) if matches!(message, Message::FollowerInfo { .. }) => {
-                self.tell_where_it_stands(from, step);
+                self.send_standing(from, step);
             }
             Role::Following(_) => {}
             Role::Leading(leading) => {
@@ -741,9 +741,9 @@ impl Zab {
             Message::NewEpoch { epoch, attempt } => {
                 self.on_new_epoch(from, epoch, attempt, step);
             }
-            Message::Trunc { to } => self.gather(|incoming| incoming.on_trunc(to)),
-            Message::Snap(chunk) => self.gather(|incoming| incoming.on_snap(chunk)),
-            Message::Diff(txns) => self.gather(|incoming| incoming.on_diff(txns)),
+            Message::Trunc { to } => self.buffer_sync(|incoming| incoming.on_trunc(to)),
+            Message::Snap(chunk) => self.buffer_sync(|incoming| incoming.on_snap(chunk)),
+            Message::Diff(txns) => self.buffer_sync(|incoming| incoming.on_diff(txns)),
             Message::NewLeader { epoch } => self.on_new_leader(from, epoch, step),
             Message::UpToDate { committed } => self.on_up_to_date(committed, step),
             Message::Propose(txn) => self.on_propose(from, txn, step),
@@ -764,7 +764,7 @@ impl Zab {
     fn on_learner_message(&mut self, from: NodeId, message: Message, step: &mut Step<'_>) {
         match message {
             Message::FollowerInfo { accepted, attempt } => {
-                self.on_follower_info(from, Informed { accepted, attempt }, step);
+                self.on_follower_info(from, FollowerInfo { accepted, attempt }, step);
             }
             Message::AckEpoch {
                 current,
@@ -796,10 +796,10 @@ impl Zab {
             return;
         };
         match leading.stage {
-            Stage::Gathering => {}
-            Stage::Discovery => self.synchronize_if_promised(step),
-            Stage::Synchronization => self.establish_if_acknowledged(step),
-            Stage::Broadcast => self.advance(step),
+            LeaderPhase::Gathering => {}
+            LeaderPhase::Discovery => self.synchronize_if_promised(step),
+            LeaderPhase::Synchronization => self.establish_if_acknowledged(step),
+            LeaderPhase::Broadcast => self.advance_commit(step),
         }
     }
 }

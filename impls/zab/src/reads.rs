@@ -16,10 +16,10 @@ impl Zab {
             let why = "the client has seen more than this node has";
             return step.answer(id, Outcome::Never(why.into()));
         }
-        self.read_here(id, key, step);
+        self.read_locally(id, key, step);
     }
 
-    pub(super) fn read_here(&self, id: RequestId, key: Key, step: &mut Step<'_>) {
+    pub(super) fn read_locally(&self, id: RequestId, key: Key, step: &mut Step<'_>) {
         let zxid = if step.config.breaks(Wrong::ReadReportsLoggedZxid) {
             self.history.last()
         } else {

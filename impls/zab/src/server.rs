@@ -21,8 +21,8 @@ use tribunal_runtime::adapter::Capability;
 use tribunal_runtime::service::{Body, Refusal, Service};
 use tribunal_runtime::settings::Setting;
 use tribunal_runtime::systems::store;
-use tribunal_runtime::systems::{BuiltIn, Playable, Refused, everybody, wrong_version};
-use tribunal_runtime::trace::Role;
+use tribunal_runtime::systems::{BuiltIn, ConfigError, ServerMachine, all_nodes, wrong_version};
+use tribunal_runtime::trace::NodeConfig;
 
 const LOCAL_READ: &str = "local_read";
 
@@ -42,9 +42,9 @@ impl Service for Zab {
             "compact" => Request::Compact,
             LOCAL_READ => Request::Read {
                 key: store::key(body)?,
-                seen: seen(body)?,
+                seen: parse_seen(body)?,
             },
-            _ => Request::Call(store::asked(kind, body)?),
+            _ => Request::Call(store::parse_call(kind, body)?),
         })
     }
 
@@ -53,14 +53,14 @@ impl Service for Zab {
         let mut body = match (kind, answer) {
             // A refusal could not contain the zxid at which the key had no value.
             (LOCAL_READ, Answer::Value(None)) => Body::new(),
-            (_, answer) => store::answered(answer)?,
+            (_, answer) => store::reply_body(answer)?,
         };
         body.insert("zxid".into(), zxid.number().into());
         Ok(body)
     }
 }
 
-fn seen(body: &Body) -> Result<Zxid, Refusal> {
+fn parse_seen(body: &Body) -> Result<Zxid, Refusal> {
     match body.get("seen").map(Json::as_u64) {
         None => Ok(Zxid::default()),
         Some(Some(number)) => Ok(Zxid::numbered(number)),
@@ -68,7 +68,7 @@ fn seen(body: &Body) -> Result<Zxid, Refusal> {
     }
 }
 
-impl Playable for Zab {
+impl ServerMachine for Zab {
     const CAPABILITIES: &'static [Capability] = &[
         Capability::Leader,
         Capability::Compaction,
@@ -95,9 +95,9 @@ impl Playable for Zab {
 
     const AS_MODEL: &'static [(&'static str, u8)] = &[(CHECK_QUORUM, 1)];
 
-    fn config(role: &Role) -> Result<Config, Refused> {
+    fn config(role: &NodeConfig) -> Result<Config, ConfigError> {
         let settings = &role.settings;
-        let nodes: BTreeSet<NodeId> = everybody(role).collect();
+        let nodes: BTreeSet<NodeId> = all_nodes(role).collect();
         let observers = settings.count(OBSERVERS)?;
         let observers = observers.map_or(0, |count| usize::try_from(count).unwrap_or(usize::MAX));
         let Some(voters) = nodes
@@ -105,7 +105,7 @@ impl Playable for Zab {
             .checked_sub(observers)
             .filter(|count| *count > 0)
         else {
-            return Err(Refused::Setting(format!(
+            return Err(ConfigError::Setting(format!(
                 "expected {OBSERVERS} to be less than the {} nodes, not {observers}",
                 nodes.len()
             )));
@@ -119,7 +119,7 @@ impl Playable for Zab {
         config.settles_late = settings.switch(SETTLE_LATE)?.unwrap_or(config.settles_late);
         if let Some(most) = settings.count(COUNTER_MAX)? {
             config.counter_max = u32::try_from(most).map_err(|_| {
-                Refused::Setting(format!(
+                ConfigError::Setting(format!(
                     "expected {COUNTER_MAX} to be at most {}, not {most}",
                     u32::MAX
                 ))
@@ -136,7 +136,7 @@ impl Playable for Zab {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tribunal_runtime::settings::Chosen;
+    use tribunal_runtime::settings::ChosenSettings;
 
     fn ask(text: &str) -> Result<Request, Refusal> {
         let body: Body = serde_json::from_str(text).unwrap();
@@ -177,12 +177,12 @@ mod tests {
     fn observers_are_the_last_and_some_node_votes() {
         let config = |observers: &str| {
             let chosen = (OBSERVERS.to_owned(), observers.to_owned());
-            Zab::config(&Role {
+            Zab::config(&NodeConfig {
                 node: NodeId(1),
                 peers: [NodeId(2), NodeId(3)].into(),
                 bug: None,
                 compaction: tribunal_runtime::Compaction::default(),
-                settings: Chosen::from_iter([chosen]),
+                settings: ChosenSettings::from_iter([chosen]),
             })
         };
         let one = config("1").unwrap();

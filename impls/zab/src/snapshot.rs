@@ -16,7 +16,7 @@ pub type Chunk = snapshot::Chunk<Zxid>;
 pub(super) type Arriving = snapshot::Arriving<Zxid>;
 
 /// The object of a snapshot, or the initial one if there is no snapshot yet.
-pub(super) fn restored(config: &Config, snapshot: &Snapshot) -> Store {
+pub(super) fn restore_store(config: &Config, snapshot: &Snapshot) -> Store {
     if snapshot.head == Zxid::default() {
         return Store::new(config.sessions_founding);
     }

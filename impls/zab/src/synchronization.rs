@@ -20,8 +20,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Chunk, Epoch, History, Learner, Message, Phase, Record, Role, Snapshot, Stage, Step, Timer,
-    Txn, Wrong, Zab, Zxid, snapshot,
+    Chunk, Epoch, FollowerPhase, History, LeaderPhase, Learner, Message, Record, Role, Snapshot,
+    Step, Timer, Txn, Wrong, Zab, Zxid, snapshot,
 };
 use tribunal_machine::machine::{Gate, NodeId};
 
@@ -39,7 +39,7 @@ pub struct Synchronized {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct Incoming {
+pub(super) struct IncomingSync {
     arriving: Option<snapshot::Arriving>,
     taken: Synchronized,
 }
@@ -56,7 +56,7 @@ impl Synchronized {
     }
 }
 
-impl Incoming {
+impl IncomingSync {
     pub(super) fn on_trunc(&mut self, to: Zxid) {
         self.taken.keep = Some(to);
     }
@@ -76,7 +76,7 @@ impl Zab {
         let Role::Leading(leading) = &mut self.role else {
             return;
         };
-        leading.stage = Stage::Synchronization;
+        leading.stage = LeaderPhase::Synchronization;
         let learners: Vec<NodeId> = leading.learners.keys().copied().collect();
         // The leader takes over its own history, which changes only the epoch.
         self.current = self.accepted.epoch;
@@ -94,7 +94,7 @@ impl Zab {
         let Role::Leading(leading) = &mut self.role else {
             return;
         };
-        let is_time = is_voter || leading.stage == Stage::Broadcast;
+        let is_time = is_voter || leading.stage == LeaderPhase::Broadcast;
         let Some(Learner::Promised(last)) = leading.learners.get(&to).copied() else {
             return;
         };
@@ -111,7 +111,7 @@ impl Zab {
         // A late follower need not wait for the leader's disk, because the leader counts itself
         // separately. In the first round, this would gain nothing.
         let gate = match leading.stage {
-            Stage::Broadcast => Gate::Now,
+            LeaderPhase::Broadcast => Gate::Now,
             _ => Gate::Durable,
         };
         let new_leader = Message::NewLeader {
@@ -146,9 +146,9 @@ impl Zab {
     }
 
     /// A part of the leader's history is dropped if the session breaks before NEWLEADER.
-    pub(super) fn gather(&mut self, add: impl FnOnce(&mut Incoming)) {
+    pub(super) fn buffer_sync(&mut self, add: impl FnOnce(&mut IncomingSync)) {
         if let Role::Following(following) = &mut self.role
-            && let Phase::Synchronization(incoming) = &mut following.phase
+            && let FollowerPhase::Synchronization(incoming) = &mut following.phase
         {
             add(incoming);
         }
@@ -158,7 +158,7 @@ impl Zab {
         let Role::Following(following) = &mut self.role else {
             return;
         };
-        let Phase::Synchronization(incoming) = &mut following.phase else {
+        let FollowerPhase::Synchronization(incoming) = &mut following.phase else {
             return;
         };
         if epoch != self.accepted.epoch {
@@ -166,7 +166,7 @@ impl Zab {
         }
         let mut taken = std::mem::take(&mut incoming.taken);
         taken.epoch = epoch;
-        following.phase = Phase::Synchronized;
+        following.phase = FollowerPhase::Synchronized;
         self.take_over(taken, step);
         // Sent after the persist, because the leader relies on the durable history.
         let gate = if step.config.breaks(Wrong::AckNewleaderBeforeSync) {
@@ -198,7 +198,7 @@ impl Zab {
         taken.apply(&mut self.history);
         if let Some(snapshot) = &taken.snapshot {
             self.committed = snapshot.head;
-            self.store = snapshot::restored(step.config, snapshot);
+            self.store = snapshot::restore_store(step.config, snapshot);
             self.snapshot = snapshot.clone().into();
         }
         step.outstanding.epoch = true;
@@ -217,9 +217,9 @@ impl Zab {
             return;
         }
         leading.learners.insert(from, Learner::Active(last));
-        if leading.stage == Stage::Broadcast {
+        if leading.stage == LeaderPhase::Broadcast {
             self.send_up_to_date(from, last, step);
-            return self.advance(step);
+            return self.advance_commit(step);
         }
         self.establish_if_acknowledged(step);
     }
@@ -234,7 +234,7 @@ impl Zab {
         let Role::Leading(leading) = &mut self.role else {
             return;
         };
-        if leading.stage != Stage::Synchronization {
+        if leading.stage != LeaderPhase::Synchronization {
             return;
         }
         let active = leading
@@ -244,7 +244,7 @@ impl Zab {
         if !own || !step.config.is_quorum_with(active) {
             return;
         }
-        leading.stage = Stage::Broadcast;
+        leading.stage = LeaderPhase::Broadcast;
         if !step.config.check_quorum {
             step.outputs.cancel_timer(Timer::Quorum);
         }
@@ -275,10 +275,10 @@ impl Zab {
         let Role::Following(following) = &mut self.role else {
             return;
         };
-        if following.phase != Phase::Synchronized {
+        if following.phase != FollowerPhase::Synchronized {
             return;
         }
-        following.phase = Phase::Broadcast;
+        following.phase = FollowerPhase::Broadcast;
         self.commit_up_to(committed, step);
         if step.config.breaks(Wrong::HoleInCommittedLog) {
             // This affects only the history in memory, which is sent to others.

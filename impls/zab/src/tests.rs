@@ -1,9 +1,9 @@
 use expect_test::{Expect, expect};
 
 use super::*;
+use tribunal_machine::golden_output;
 use tribunal_machine::machine::Output;
 use tribunal_machine::object::Operation;
-use tribunal_machine::trial;
 
 const A: NodeId = NodeId(1);
 const B: NodeId = NodeId(2);
@@ -149,7 +149,7 @@ fn up_to_date(epoch: Epoch) -> Vec<Input<Zab>> {
     inputs
 }
 
-/// See [`trial::shown`].
+/// See [`golden_output::format_outputs`].
 fn check(
     config: &Config,
     durable: &Durable,
@@ -166,7 +166,9 @@ fn check(
             node.committed(),
         )
     };
-    expected.assert_eq(&trial::shown(config, durable, before, inputs, state));
+    expected.assert_eq(&golden_output::format_outputs(
+        config, durable, before, inputs, state,
+    ));
 }
 
 #[test]

@@ -18,56 +18,63 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::frontier::Trails;
-use super::seen::Seen;
+use super::frontier::SavedStack;
+use super::visited::VisitedSet;
 use crate::check::CheckError;
+use crate::coverage::LocalCounts;
 use crate::shared::content_hash;
-use crate::tally::Counts;
 
 const FORMAT: &str = "tribunal search 1\n";
 
-const OTHER: &str = "its contents have changed";
+const CORRUPT: &str = "its contents have changed";
 
 #[derive(Clone, Debug)]
 pub(crate) struct Checkpoint {
     file: PathBuf,
     /// The options as names and values, the system first.
-    asked: Vec<(String, String)>,
+    options: Vec<(String, String)>,
 }
 
 /// A search without its states and fingerprints.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Kept<N> {
+pub(super) struct SavedSearch<N> {
     pub(super) time: Duration,
     pub(super) generated: u64,
     pub(super) unique: u64,
     /// The number of fingerprints that follow, if any state waits.
     pub(super) held: u64,
     pub(super) depth: u64,
-    pub(super) tally: (Counts, [u32; 2]),
+    pub(super) tally: (LocalCounts, [u32; 2]),
     pub(super) noticed: N,
-    pub(super) stacks: Vec<Trails>,
+    pub(super) stacks: Vec<SavedStack>,
 }
 
 impl Checkpoint {
-    pub(crate) fn new(file: PathBuf, mut asked: Vec<(String, String)>) -> Result<Self, CheckError> {
+    pub(crate) fn new(
+        file: PathBuf,
+        mut options: Vec<(String, String)>,
+    ) -> Result<Self, CheckError> {
         let Some(build) = &*BUILD else {
             let why = "cannot save the search: the program cannot read its own file";
             return Err(CheckError::Search(why.into()));
         };
-        asked.push(("program".into(), build.clone()));
-        Ok(Checkpoint { file, asked })
+        options.push(("program".into(), build.clone()));
+        Ok(Checkpoint { file, options })
     }
 
-    pub(super) fn write<N: Serialize>(&self, kept: &Kept<N>, seen: &Seen) -> io::Result<()> {
+    pub(super) fn write<N: Serialize>(
+        &self,
+        saved: &SavedSearch<N>,
+        seen: &VisitedSet,
+    ) -> io::Result<()> {
         let new = self.file.with_extension("new");
         let mut to = BufWriter::new(File::create(&new)?);
         to.write_all(FORMAT.as_bytes())?;
-        put(&mut to, &self.asked)?;
-        put(&mut to, kept)?;
-        if !kept.stacks.is_empty() {
+        write_value(&mut to, &self.options)?;
+        write_value(&mut to, saved)?;
+        if !saved.stacks.is_empty() {
             let mut sum = 0_u64;
-            seen.each(|print| {
+            seen.for_each(|print| {
                 sum = sum.wrapping_add(print);
                 to.write_all(&print.to_le_bytes())
             })?;
@@ -79,46 +86,46 @@ impl Checkpoint {
 
     pub(super) fn read<N: DeserializeOwned>(
         &self,
-        seen: &mut Seen,
-    ) -> Result<Option<Kept<N>>, CheckError> {
+        seen: &mut VisitedSet,
+    ) -> Result<Option<SavedSearch<N>>, CheckError> {
         let from = match File::open(&self.file) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-            from => from.map_err(|error| self.refused(error.to_string()))?,
+            from => from.map_err(|error| self.resume_error(error.to_string()))?,
         };
         let mut from = BufReader::new(from);
-        let damaged = |error: io::Error| self.refused(format!("it is damaged: {error}"));
+        let damaged = |error: io::Error| self.resume_error(format!("it is damaged: {error}"));
         let mut format = Vec::new();
         let line = from.by_ref().take(FORMAT.len() as u64);
         { line }.read_to_end(&mut format).map_err(damaged)?;
         if format != FORMAT.as_bytes() {
-            return Err(self.refused("it is no saved search of this version".into()));
+            return Err(self.resume_error("it is no saved search of this version".into()));
         }
-        let asked: Vec<(String, String)> = get(&mut from).map_err(damaged)?;
-        if let Some(difference) = difference(&asked, &self.asked) {
-            return Err(self.refused(format!("it contains a different search: {difference}")));
+        let options: Vec<(String, String)> = read_value(&mut from).map_err(damaged)?;
+        if let Some(difference) = changed_options(&options, &self.options) {
+            return Err(self.resume_error(format!("it contains a different search: {difference}")));
         }
-        let kept: Kept<N> = get(&mut from).map_err(damaged)?;
-        if !kept.stacks.is_empty() {
+        let saved: SavedSearch<N> = read_value(&mut from).map_err(damaged)?;
+        if !saved.stacks.is_empty() {
             let mut sum = 0_u64;
-            let filled = seen.fill(kept.held, || {
-                let print = number(&mut from)?;
+            let filled = seen.fill(saved.held, || {
+                let print = read_u64(&mut from)?;
                 sum = sum.wrapping_add(print);
                 Ok(print)
             });
             filled.map_err(damaged)?;
-            if number(&mut from).map_err(damaged)? != sum {
-                return Err(damaged(io::Error::other(OTHER)));
+            if read_u64(&mut from).map_err(damaged)? != sum {
+                return Err(damaged(io::Error::other(CORRUPT)));
             }
         }
-        Ok(Some(kept))
+        Ok(Some(saved))
     }
 
-    pub(super) fn refused(&self, why: String) -> CheckError {
+    pub(super) fn resume_error(&self, why: String) -> CheckError {
         let file = self.file.display().to_string();
         CheckError::Resume { file, why }
     }
 
-    pub(super) fn unkept(&self, error: &io::Error) -> String {
+    pub(super) fn save_error(&self, error: &io::Error) -> String {
         format!("cannot save the search in {}: {error}", self.file.display())
     }
 }
@@ -130,15 +137,15 @@ static BUILD: LazyLock<Option<String>> = LazyLock::new(|| {
     Some(format!("{} ({hash:016x})", env!("CARGO_PKG_VERSION")))
 });
 
-fn difference(kept: &[(String, String)], asked: &[(String, String)]) -> Option<String> {
-    let mut differences = asked.iter().filter_map(|(name, now)| {
-        let then = kept.iter().find(|(known, _)| known == name);
+fn changed_options(saved: &[(String, String)], options: &[(String, String)]) -> Option<String> {
+    let mut differences = options.iter().filter_map(|(name, now)| {
+        let then = saved.iter().find(|(known, _)| known == name);
         let then = then.map_or("unknown", |(_, then)| then);
         (then != now).then(|| format!("{name} was {then}, and is now {now}"))
     });
     // For another system, no other difference matters.
     let first = differences.next()?;
-    match kept.first() == asked.first() {
+    match saved.first() == options.first() {
         true => Some(
             [first]
                 .into_iter()
@@ -151,24 +158,24 @@ fn difference(kept: &[(String, String)], asked: &[(String, String)]) -> Option<S
 }
 
 /// Writes a value after its length and hash.
-fn put(to: &mut impl Write, value: &impl Serialize) -> io::Result<()> {
+fn write_value(to: &mut impl Write, value: &impl Serialize) -> io::Result<()> {
     let bytes = postcard::to_stdvec(value).map_err(io::Error::other)?;
     to.write_all(&(bytes.len() as u64).to_le_bytes())?;
     to.write_all(&content_hash(0, &*bytes).to_le_bytes())?;
     to.write_all(&bytes)
 }
 
-fn get<T: DeserializeOwned>(from: &mut impl Read) -> io::Result<T> {
-    let (length, hash) = (number(from)?, number(from)?);
+fn read_value<T: DeserializeOwned>(from: &mut impl Read) -> io::Result<T> {
+    let (length, hash) = (read_u64(from)?, read_u64(from)?);
     let mut bytes = Vec::new();
     from.take(length).read_to_end(&mut bytes)?;
     if content_hash(0, &*bytes) != hash {
-        return Err(io::Error::other(OTHER));
+        return Err(io::Error::other(CORRUPT));
     }
     postcard::from_bytes(&bytes).map_err(io::Error::other)
 }
 
-fn number(from: &mut impl Read) -> io::Result<u64> {
+fn read_u64(from: &mut impl Read) -> io::Result<u64> {
     let mut bytes = [0; 8];
     from.read_exact(&mut bytes)?;
     Ok(u64::from_le_bytes(bytes))

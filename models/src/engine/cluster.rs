@@ -1,277 +1,296 @@
 //! Connects the model of a cluster to the search loop.
 //!
 //! The effect of an action on the core of a state, and the judgement of the core, depend only on
-//! the core ([`crate::change`]). Each thread remembers both for recent cores.
+//! the core ([`crate::delta`]). Each thread remembers both for recent cores.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::Print;
-use super::fingerprint::Difference;
-use super::recent::Recent;
-use crate::action::{Action, Deed, Step};
-use crate::beyond;
-use crate::change::{Effect, Traffic};
+use super::StateHash;
+use super::fingerprint::HashDelta;
+use super::thread_cache::DirectCache;
+use crate::action::{Action, ModelStep, ReplayStep};
 use crate::cluster::AnyCluster;
-use crate::enabled::Standing;
+use crate::coverage::{LocalCounts, SearchStats};
+use crate::delta::{CoreDelta, NetworkDelta};
+use crate::enabled::LocalActions;
 use crate::model::AnyModel;
-use crate::panics::caught;
-use crate::recovery::{Answer, KeptWays};
-use crate::search::{Explored, Shown};
-use crate::shared::{content_hash, placed};
-use crate::tally::{Counts, Tally};
+use crate::panics::catch_panic;
+use crate::read_tracking;
+use crate::recovery::{PathVerdict, SavedRecovery};
+use crate::search::{SearchModel, StateVerdict};
+use crate::shared::{content_hash, mix_position};
 
-pub(crate) struct Recall {
-    effects: Recent<Measured>,
-    shown: Recent<Shown>,
-    standing: Recent<Standing>,
-    counts: Counts,
+pub(crate) struct ThreadCache {
+    effects: DirectCache<HashedDelta>,
+    verdicts: DirectCache<StateVerdict>,
+    actions: DirectCache<LocalActions>,
+    counts: LocalCounts,
 }
 
-struct Measured {
-    difference: Difference,
-    effect: Effect,
+struct HashedDelta {
+    difference: HashDelta,
+    effect: CoreDelta,
 }
 
 /// Observations to save with the search, besides the counters.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Noticed {
+pub(crate) struct SavedFacts {
     told: [bool; 2],
     heeded: BTreeMap<u64, (String, bool)>,
-    ways: Vec<KeptWays>,
+    ways: Vec<SavedRecovery>,
 }
 
-impl Default for Recall {
+impl Default for ThreadCache {
     fn default() -> Self {
-        Recall {
-            effects: Recent::new(1 << 17),
-            shown: Recent::new(1 << 15),
-            standing: Recent::new(1 << 15),
-            counts: Counts::default(),
+        ThreadCache {
+            effects: DirectCache::new(1 << 17),
+            verdicts: DirectCache::new(1 << 15),
+            actions: DirectCache::new(1 << 15),
+            counts: LocalCounts::default(),
         }
     }
 }
 
-impl Explored for AnyModel {
-    type Deed = (Deed, bool);
-    type Recall = Recall;
-    type Change = Traffic;
-    type Noticed = Noticed;
+impl SearchModel for AnyModel {
+    type Step = (ReplayStep, bool);
+    type Cache = ThreadCache;
+    type Change = NetworkDelta;
+    type Facts = SavedFacts;
 
-    fn tally(&self) -> &Arc<Tally> {
+    fn tally(&self) -> &Arc<SearchStats> {
         &self.tally
     }
 
-    fn deed(state: &AnyCluster, action: &Action) -> (Deed, bool) {
-        action.deed(state)
+    fn replay_step(state: &AnyCluster, action: &Action) -> (ReplayStep, bool) {
+        action.replay_step(state)
     }
 
-    fn fingerprint(&self, state: &AnyCluster) -> Print {
-        Print::of(state)
+    fn fingerprint(&self, state: &AnyCluster) -> StateHash {
+        StateHash::of(state)
     }
 
-    fn judge(&self, recall: &mut Recall, state: &AnyCluster, print: Print) -> Shown {
-        self.shown(recall, state, print.core)
+    fn judge(&self, cache: &mut ThreadCache, state: &AnyCluster, print: StateHash) -> StateVerdict {
+        self.cached_verdict(cache, state, print.core)
     }
 
-    fn count(&self, recall: &mut Recall, shown: Shown) {
-        recall.counts.judged(shown.goals);
-        self.note_asked(shown);
+    fn count(&self, cache: &mut ThreadCache, verdict: StateVerdict) {
+        cache.counts.count_state(verdict.goals);
+        self.count_queries(verdict);
     }
 
-    fn offers(
+    fn list_actions(
         &self,
-        recall: &mut Recall,
+        cache: &mut ThreadCache,
         state: &AnyCluster,
-        print: Print,
+        print: StateHash,
         actions: &mut Vec<Action>,
     ) {
-        if self.goes_on(state) {
-            self.offered(recall, state, print.core, actions);
+        if self.may_expand(state) {
+            self.cached_actions(cache, state, print.core, actions);
         }
     }
 
     fn changes(
         &self,
-        recall: &mut Recall,
+        cache: &mut ThreadCache,
         state: &AnyCluster,
-        print: Print,
+        print: StateHash,
         actions: &[Action],
-        mut each: impl FnMut(Print, Traffic),
+        mut each: impl FnMut(StateHash, NetworkDelta),
     ) {
-        self.expect(recall, print.core, actions);
+        self.prefetch_deltas(cache, print.core, actions);
         for action in actions {
-            recall.counts.actions[action.kind() as usize] += 1;
-            if let Some(limit) = action.step.spends() {
-                self.tally.spent(limit);
+            cache.counts.actions[action.kind() as usize] += 1;
+            if let Some(limit) = action.step.spent_limit() {
+                self.tally.mark_spent(limit);
             }
-            let measured = self.measured(&mut recall.effects, state, print.core, action);
-            let traffic = self.traffic(state, action, &measured.effect);
-            let print = print.after(state, action, &measured.difference, &traffic);
+            let hashed = self.cached_delta(&mut cache.effects, state, print.core, action);
+            let traffic = self.network_delta(state, action, &hashed.effect);
+            let print = print.after(state, action, &hashed.difference, &traffic);
             each(print, traffic);
         }
     }
 
     fn build(
         &self,
-        recall: &mut Recall,
+        cache: &mut ThreadCache,
         state: &AnyCluster,
-        print: Print,
+        print: StateHash,
         action: &Action,
-        traffic: Traffic,
+        traffic: NetworkDelta,
     ) -> AnyCluster {
-        let measured = self.measured(&mut recall.effects, state, print.core, action);
-        state.after(action, &measured.effect, traffic)
+        let hashed = self.cached_delta(&mut cache.effects, state, print.core, action);
+        state.apply_delta(action, &hashed.effect, traffic)
     }
 
-    fn settle(&self, recall: &mut Recall) {
-        self.tally.add(&std::mem::take(&mut recall.counts));
+    fn flush_counts(&self, cache: &mut ThreadCache) {
+        self.tally.add(&std::mem::take(&mut cache.counts));
     }
 
-    fn noticed(&self) -> Noticed {
-        Noticed {
-            told: self.subject.told(),
-            heeded: self.memory.iter().flat_map(|it| it.heeded()).collect(),
-            ways: self.ways.iter().flatten().map(|it| it.kept()).collect(),
+    fn saved_facts(&self) -> SavedFacts {
+        SavedFacts {
+            told: self.system.answer_flags(),
+            heeded: self
+                .cache
+                .iter()
+                .flat_map(|it| it.handled_kinds())
+                .collect(),
+            ways: self
+                .recoveries
+                .iter()
+                .flatten()
+                .map(|it| it.save())
+                .collect(),
         }
     }
 
-    fn resume(&self, noticed: Noticed) {
-        self.subject.was_told(noticed.told);
-        for (kind, (name, reacts)) in noticed.heeded {
-            let memory = self.memory.iter();
-            memory.for_each(|it| it.heed(kind, reacts, || name.clone()));
+    fn resume(&self, facts: SavedFacts) {
+        self.system.restore_flags(facts.told);
+        for (kind, (name, reacts)) in facts.heeded {
+            let memory = self.cache.iter();
+            memory.for_each(|it| it.record_kind(kind, reacts, || name.clone()));
         }
-        for (ways, kept) in self.ways.iter().flatten().zip(noticed.ways) {
-            ways.resume(kept);
+        for (ways, saved) in self.recoveries.iter().flatten().zip(facts.ways) {
+            ways.resume(saved);
         }
     }
 }
 
 impl AnyModel {
     /// Fetches the effects of actions from memory before they are needed.
-    pub(crate) fn expect(&self, recall: &Recall, core: u64, actions: &[Action]) {
-        let causes = actions.iter().filter_map(|action| self.cause(core, action));
-        causes.for_each(|cause| recall.effects.expect(cause));
+    pub(crate) fn prefetch_deltas(&self, cache: &ThreadCache, core: u64, actions: &[Action]) {
+        let causes = actions
+            .iter()
+            .filter_map(|action| self.delta_key(core, action));
+        causes.for_each(|cause| cache.effects.prefetch(cause));
     }
 
     /// The successor, for a search loop that is not ours.
-    pub(crate) fn next(
+    pub(crate) fn cached_successor(
         &self,
-        recall: &mut Recall,
+        cache: &mut ThreadCache,
         state: &AnyCluster,
         action: &Action,
     ) -> AnyCluster {
-        let measured = self.measured(&mut recall.effects, state, Print::core(state), action);
-        let traffic = self.traffic(state, action, &measured.effect);
-        state.after(action, &measured.effect, traffic)
+        let hashed = self.cached_delta(&mut cache.effects, state, StateHash::core(state), action);
+        let traffic = self.network_delta(state, action, &hashed.effect);
+        state.apply_delta(action, &hashed.effect, traffic)
     }
 
-    /// Like [`AnyModel::enabled`], but reuses the actions of the core where possible.
-    pub(crate) fn offered(
+    /// Like [`AnyModel::enabled_actions`], but reuses the actions of the core where possible.
+    pub(crate) fn cached_actions(
         &self,
-        recall: &mut Recall,
+        cache: &mut ThreadCache,
         state: &AnyCluster,
         core: u64,
         actions: &mut Vec<Action>,
     ) {
-        if !self.is_standing_apart(state) {
-            return self.enabled(state, actions);
+        if !self.can_cache_actions(state) {
+            return self.enabled_actions(state, actions);
         }
         let hash = content_hash(core, &state.budget);
-        recall.standing.expect(hash);
-        self.enabled_by(state, actions, |answers, compute| {
+        cache.actions.prefetch(hash);
+        self.enabled_cached(state, actions, |answers, compute| {
             // The answers leave the place as it is.
             let [one, other] = answers.map(u64::from);
-            recall.standing.get(hash ^ one << 63 ^ other << 62, compute)
+            cache.actions.get(hash ^ one << 63 ^ other << 62, compute)
         });
     }
 
     /// Judges a state, or reuses the judgement of its core where possible.
-    pub(crate) fn shown(&self, recall: &mut Recall, state: &AnyCluster, core: u64) -> Shown {
-        let mut is_lasting = true;
-        let shown = *recall.shown.get(core, || {
-            let (shown, lasts) = self.show(state);
-            is_lasting = lasts;
-            shown
+    pub(crate) fn cached_verdict(
+        &self,
+        cache: &mut ThreadCache,
+        state: &AnyCluster,
+        core: u64,
+    ) -> StateVerdict {
+        let mut can_cache = true;
+        let verdict = *cache.verdicts.get(core, || {
+            let (verdict, lasts) = self.evaluate(state);
+            can_cache = lasts;
+            verdict
         });
-        if !is_lasting {
-            recall.shown.forget(core);
+        if !can_cache {
+            cache.verdicts.remove(core);
         }
-        shown
+        verdict
     }
 
-    pub(crate) fn note_asked(&self, shown: Shown) {
-        if shown.asks > 0 {
-            let ways = self.ways.iter().flatten().enumerate();
-            let asked = ways.filter(|(place, _)| shown.asks >> place & 1 != 0);
-            asked.for_each(|(_, ways)| ways.note_asked());
+    pub(crate) fn count_queries(&self, verdict: StateVerdict) {
+        if verdict.queries > 0 {
+            let ways = self.recoveries.iter().flatten().enumerate();
+            let asked = ways.filter(|(index, _)| verdict.queries >> index & 1 != 0);
+            asked.for_each(|(_, ways)| ways.count_query());
         }
     }
 
     /// Judges a state, and returns whether the result holds for all states with its core.
-    pub(crate) fn show(&self, state: &AnyCluster) -> (Shown, bool) {
-        let (mut shown, is_beyond) = beyond::watched(|| {
+    pub(crate) fn evaluate(&self, state: &AnyCluster) -> (StateVerdict, bool) {
+        let (mut verdict, reads_more) = read_tracking::track_reads(|| {
             let goals = 0..self.goals.len();
-            let reached = goals.filter(|goal| self.subject.is_reached(*goal, state));
-            Shown {
-                is_right: self.judge_standing(state).is_none(),
+            let reached = goals.filter(|goal| self.system.is_reached(*goal, state));
+            StateVerdict {
+                is_valid: self.judge_invariants(state).is_none(),
                 goals: reached.fold(0, |bits, goal| bits | 1 << goal),
-                asks: 0,
+                queries: 0,
             }
         });
-        let mut is_lasting = !is_beyond;
-        for (place, ways) in self.ways.iter().flatten().enumerate() {
-            if !shown.is_right {
+        let mut can_cache = !reads_more;
+        for (index, ways) in self.recoveries.iter().flatten().enumerate() {
+            if !verdict.is_valid {
                 break;
             }
-            let answer = caught(|| ways.ask(state, || self.is_stopped()));
-            if !matches!(answer, Ok(Answer::Unasked)) {
-                shown.asks |= 1 << place;
+            let answer = catch_panic(|| ways.query(state, || self.is_stopped()));
+            if !matches!(answer, Ok(PathVerdict::Skipped)) {
+                verdict.queries |= 1 << index;
             }
-            is_lasting &= !matches!(answer, Ok(Answer::Open));
-            shown.is_right = matches!(answer, Ok(Answer::Unasked | Answer::Right | Answer::Open));
+            can_cache &= !matches!(answer, Ok(PathVerdict::Open));
+            verdict.is_valid = matches!(
+                answer,
+                Ok(PathVerdict::Skipped | PathVerdict::Holds | PathVerdict::Open)
+            );
             // Recovery starts with full budgets and an empty bag, but keeps the sessions.
-            is_lasting &= state.network.is_bag();
+            can_cache &= state.network.is_bag();
         }
-        (shown, is_lasting)
+        (verdict, can_cache)
     }
 
-    fn measured<'a>(
+    fn cached_delta<'a>(
         &self,
-        effects: &'a mut Recent<Measured>,
+        effects: &'a mut DirectCache<HashedDelta>,
         state: &AnyCluster,
         core: u64,
         action: &Action,
-    ) -> &'a Measured {
-        let cause = self.cause(core, action);
+    ) -> &'a HashedDelta {
+        let cause = self.delta_key(core, action);
         let hash = cause.unwrap_or_else(|| {
-            effects.forget(0);
+            effects.remove(0);
             0
         });
         effects.get(hash, || {
-            let effect = self.effect(state, action);
-            Measured {
-                difference: Difference::of(state, action, &effect),
+            let effect = self.core_delta(state, action);
+            HashedDelta {
+                difference: HashDelta::of(state, action, &effect),
                 effect,
             }
         })
     }
 
     /// Hashes what determines an effect: the core, the node's reaction, and other observed facts.
-    fn cause(&self, core: u64, action: &Action) -> Option<u64> {
-        self.memory.as_ref()?;
+    fn delta_key(&self, core: u64, action: &Action) -> Option<u64> {
+        self.cache.as_ref()?;
         let reaction = action.reaction.as_ref()?.number();
         let (kind, operation) = match action.step {
-            Step::Crash { .. } => (1, 0),
-            Step::Request { operation, .. } => (2, operation),
+            ModelStep::Crash { .. } => (1, 0),
+            ModelStep::Request { operation, .. } => (2, operation),
             _ => (0, 0),
         };
         let node = action.node()?.0;
-        let rest = [kind, operation, node, action.unheard.into()];
+        let rest = [kind, operation, node, action.answer_lost.into()];
         let cause = u64::from(reaction) << 32 | u64::from(u32::from_le_bytes(rest));
-        Some(placed(cause, core))
+        Some(mix_position(cause, core))
     }
 }

@@ -6,21 +6,21 @@
 
 use std::hash::Hash;
 
-use crate::action::{Action, Outcome};
+use crate::action::{Action, NodeOutcome};
 use crate::bounds::Limit;
-use crate::change::{Effect, Traffic};
 use crate::cluster::AnyCluster;
-use crate::network::{Lane, Network, slots};
-use crate::shared::{Shared, content_hash, placed};
+use crate::delta::{CoreDelta, NetworkDelta};
+use crate::network::{Lane, Network, set_bits};
+use crate::shared::{Shared, content_hash, mix_position};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Print {
-    /// The part of the core ([`crate::change`]).
+pub(crate) struct StateHash {
+    /// The part of the core ([`crate::delta`]).
     pub(crate) core: u64,
     pub(crate) all: u64,
 }
 
-pub(super) struct Difference {
+pub(super) struct HashDelta {
     core: u64,
     /// The sent messages, if the network changes in no other way.
     sent: u64,
@@ -35,101 +35,106 @@ const MESSAGE: u64 = 5 << 8;
 const LANE: u64 = 6 << 8;
 const BUDGET: u64 = 7 << 8;
 
-struct Salted(u64);
+struct SaltedHasher(u64);
 
-impl Print {
+impl StateHash {
     pub(crate) fn core(state: &AnyCluster) -> u64 {
-        let salted = Salted(state.salt);
+        let salted = SaltedHasher(state.salt);
         let nodes = state.nodes.iter().zip(state.nodes());
-        let nodes = nodes.map(|(node, id)| salted.part(id.0.into(), node));
+        let nodes = nodes.map(|(node, id)| salted.hash_part(id.0.into(), node));
         let broken = state.broken.iter();
         sum([
             sum(nodes),
-            salted.part(HISTORY, &state.history),
-            salted.part(GHOST, &state.ghost),
+            salted.hash_part(HISTORY, &state.history),
+            salted.hash_part(GHOST, &state.ghost),
             salted.faults(state.had_faults, state.halted),
-            sum(broken.map(|broken| salted.part(BROKEN, broken))),
+            sum(broken.map(|broken| salted.hash_part(BROKEN, broken))),
         ])
     }
 
     pub(super) fn of(state: &AnyCluster) -> Self {
-        let (core, salted) = (Print::core(state), Salted(state.salt));
+        let (core, salted) = (StateHash::core(state), SaltedHasher(state.salt));
         let limits = Limit::ALL.into_iter();
         let budgets = limits.map(|limit| salted.budget(limit, state.budget.left(limit)));
         let all = sum([core, salted.network(&state.network), sum(budgets)]);
-        Print { core, all }
+        StateHash { core, all }
     }
 
     pub(super) fn after(
         self,
         state: &AnyCluster,
         action: &Action,
-        difference: &Difference,
-        traffic: &Traffic,
+        difference: &HashDelta,
+        traffic: &NetworkDelta,
     ) -> Self {
-        let salted = Salted(state.salt);
+        let salted = SaltedHasher(state.salt);
         let mut rest = match traffic {
-            Traffic::Gone(0) => difference.sent,
-            Traffic::Gone(gone) => {
-                let gone = slots(*gone).map(|slot| state.network.at(slot));
-                let gone = gone.map(|envelope| salted.part(MESSAGE, envelope));
+            NetworkDelta::Removed(0) => difference.sent,
+            NetworkDelta::Removed(gone) => {
+                let gone = set_bits(*gone).map(|slot| state.network.at(slot));
+                let gone = gone.map(|envelope| salted.hash_part(MESSAGE, envelope));
                 difference.sent.wrapping_sub(sum(gone))
             }
-            Traffic::All(now) => salted.between_networks(&state.network, now),
+            NetworkDelta::Replaced(now) => salted.between_networks(&state.network, now),
         };
-        if let Some(limit) = action.step.spends() {
+        if let Some(limit) = action.step.spent_limit() {
             let left = state.budget.left(limit);
             let [before, after] = [left, left - 1].map(|left| salted.budget(limit, left));
-            rest = rest.wrapping_add(between(before, after));
+            rest = rest.wrapping_add(hash_diff(before, after));
         }
-        Print {
+        StateHash {
             core: self.core.wrapping_add(difference.core),
             all: sum([self.all, difference.core, rest]),
         }
     }
 }
 
-impl Difference {
-    pub(super) fn of(state: &AnyCluster, action: &Action, effect: &Effect) -> Self {
-        let salted = Salted(state.salt);
-        let node = action.outcome().map(|Outcome { id, node, .. }| {
+impl HashDelta {
+    pub(super) fn of(state: &AnyCluster, action: &Action, effect: &CoreDelta) -> Self {
+        let salted = SaltedHasher(state.salt);
+        let node = action.outcome().map(|NodeOutcome { id, node, .. }| {
             let place = id.0.into();
-            between(salted.part(place, state.node(id)), salted.part(place, node))
-        });
-        let history = effect.history.iter().map(|history| {
-            between(
-                salted.part(HISTORY, &state.history),
-                salted.part(HISTORY, history),
+            hash_diff(
+                salted.hash_part(place, state.node(id)),
+                salted.hash_part(place, node),
             )
         });
-        let ghost = effect
-            .ghost
-            .iter()
-            .map(|ghost| between(salted.part(GHOST, &state.ghost), salted.part(GHOST, ghost)));
-        let faults = between(
+        let history = effect.history.iter().map(|history| {
+            hash_diff(
+                salted.hash_part(HISTORY, &state.history),
+                salted.hash_part(HISTORY, history),
+            )
+        });
+        let ghost = effect.ghost.iter().map(|ghost| {
+            hash_diff(
+                salted.hash_part(GHOST, &state.ghost),
+                salted.hash_part(GHOST, ghost),
+            )
+        });
+        let faults = hash_diff(
             salted.faults(state.had_faults, state.halted),
             salted.faults(effect.had_faults, effect.halted),
         );
         // A state with a violation has no successors.
         let broken = effect.broken.iter();
-        let broken = broken.map(|broken| salted.part(BROKEN, broken));
+        let broken = broken.map(|broken| salted.hash_part(BROKEN, broken));
         let sent = effect.sent(action);
-        Difference {
+        HashDelta {
             core: sum([sum(node), sum(history), sum(ghost), faults, sum(broken)]),
-            sent: sum(sent.map(|envelope| salted.part(MESSAGE, envelope))),
+            sent: sum(sent.map(|envelope| salted.hash_part(MESSAGE, envelope))),
         }
     }
 }
 
-impl Salted {
-    fn part<T: Hash>(&self, place: u64, part: &Shared<T>) -> u64 {
+impl SaltedHasher {
+    fn hash_part<T: Hash>(&self, place: u64, part: &Shared<T>) -> u64 {
         let hash = part.content_hash();
         self.number(place, hash.unwrap_or_else(|| content_hash(self.0, &**part)))
     }
 
     fn network(&self, network: &Network) -> u64 {
         match network {
-            Network::Bag(bag) => sum(bag.iter().map(|envelope| self.part(MESSAGE, envelope))),
+            Network::Bag(bag) => sum(bag.iter().map(|envelope| self.hash_part(MESSAGE, envelope))),
             Network::Lanes { lanes, .. } => {
                 let lanes = (LANE..).zip(lanes);
                 sum(lanes.map(|(place, lane)| self.lane(place, lane)))
@@ -141,12 +146,12 @@ impl Salted {
         let (Network::Lanes { lanes: before, .. }, Network::Lanes { lanes: after, .. }) =
             (before, after)
         else {
-            return between(self.network(before), self.network(after));
+            return hash_diff(self.network(before), self.network(after));
         };
         let lanes = (LANE..).zip(before.iter().zip(after));
         let others = lanes.filter(|(_, (before, after))| before != after);
         sum(others.map(|(place, (before, after))| {
-            between(self.lane(place, before), self.lane(place, after))
+            hash_diff(self.lane(place, before), self.lane(place, after))
         }))
     }
 
@@ -163,11 +168,11 @@ impl Salted {
     }
 
     fn number(&self, place: u64, number: u64) -> u64 {
-        placed(self.0 << 16 ^ place, number)
+        mix_position(self.0 << 16 ^ place, number)
     }
 }
 
-fn between(before: u64, after: u64) -> u64 {
+fn hash_diff(before: u64, after: u64) -> u64 {
     after.wrapping_sub(before)
 }
 

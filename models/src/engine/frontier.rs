@@ -8,50 +8,50 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 
 use serde::{Deserialize, Serialize};
 
-use super::Print;
+use super::StateHash;
 
 /// The fingerprints on the path to a state, including its own.
-pub(super) type Trail = Vec<u64>;
+pub(super) type HashPath = Vec<u64>;
 
-pub(super) struct Stack<S> {
-    waiting: Vec<Waiting<S>>,
+pub(super) struct WorkStack<S> {
+    waiting: Vec<PendingState<S>>,
     /// The path to the last taken state. It contains the predecessors of all waiting ones.
-    trail: Trail,
+    trail: HashPath,
 }
 
 /// A stack without its states, which can be computed again.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Trails {
-    pub(super) trail: Trail,
+pub(super) struct SavedStack {
+    pub(super) trail: HashPath,
     /// The depth and the fingerprint of each state.
     pub(super) waiting: Vec<(usize, u64)>,
 }
 
-struct Waiting<S> {
+struct PendingState<S> {
     state: S,
-    print: Print,
+    print: StateHash,
     depth: usize,
 }
 
-impl<S> Stack<S> {
+impl<S> WorkStack<S> {
     pub(super) fn new() -> Self {
-        Stack {
+        WorkStack {
             waiting: Vec::new(),
-            trail: Trail::new(),
+            trail: HashPath::new(),
         }
     }
 
-    pub(super) fn push(&mut self, state: S, print: Print) {
+    pub(super) fn push(&mut self, state: S, print: StateHash) {
         let depth = self.trail.len() + 1;
-        self.waiting.push(Waiting {
+        self.waiting.push(PendingState {
             state,
             print,
             depth,
         });
     }
 
-    pub(super) fn take(&mut self) -> Option<(S, Print)> {
-        let Waiting {
+    pub(super) fn take(&mut self) -> Option<(S, StateHash)> {
+        let PendingState {
             state,
             print,
             depth,
@@ -61,12 +61,12 @@ impl<S> Stack<S> {
         Some((state, print))
     }
 
-    pub(super) fn put_back(&mut self, state: S, print: Print) {
+    pub(super) fn put_back(&mut self, state: S, print: StateHash) {
         self.trail.pop();
         self.push(state, print);
     }
 
-    pub(super) fn trail(&self) -> &Trail {
+    pub(super) fn trail(&self) -> &HashPath {
         &self.trail
     }
 
@@ -74,9 +74,9 @@ impl<S> Stack<S> {
         self.waiting.is_empty()
     }
 
-    pub(super) fn trails(&self) -> Trails {
+    pub(super) fn save(&self) -> SavedStack {
         let waiting = self.waiting.iter();
-        Trails {
+        SavedStack {
             trail: self.trail.clone(),
             waiting: waiting.map(|it| (it.depth, it.print.all)).collect(),
         }
@@ -84,15 +84,15 @@ impl<S> Stack<S> {
 
     /// Rebuilds the stack from its trails. `step` finds the state with a given fingerprint after
     /// another state, or the first state. Returns `None` if there is no such state.
-    pub(super) fn along(
-        trails: &Trails,
-        mut step: impl FnMut(Option<&(S, Print)>, u64) -> Option<(S, Print)>,
+    pub(super) fn restore(
+        saved: &SavedStack,
+        mut step: impl FnMut(Option<&(S, StateHash)>, u64) -> Option<(S, StateHash)>,
     ) -> Option<Self> {
-        let mut stack = Stack::new();
+        let mut stack = WorkStack::new();
         let mut last = None;
-        for (depth, print) in &trails.waiting {
+        for (depth, print) in &saved.waiting {
             while stack.trail.len() + 1 < *depth {
-                let next = *trails.trail.get(stack.trail.len())?;
+                let next = *saved.trail.get(stack.trail.len())?;
                 last = Some(step(last.as_ref(), next)?);
                 stack.trail.push(next);
             }
@@ -104,7 +104,7 @@ impl<S> Stack<S> {
 
     fn older_half(&mut self) -> Self {
         let half = self.waiting.len() / 2;
-        Stack {
+        WorkStack {
             waiting: self.waiting.drain(..half).collect(),
             trail: self.trail.clone(),
         }
@@ -112,62 +112,62 @@ impl<S> Stack<S> {
 }
 
 pub(super) struct Frontier<S> {
-    hub: Mutex<Hub<S>>,
+    pool: Mutex<WorkPool<S>>,
     changed: Condvar,
     /// The number of threads that wait for a stack, minus the available stacks.
     wanted: AtomicUsize,
 }
 
-struct Hub<S> {
-    stacks: Vec<Stack<S>>,
+struct WorkPool<S> {
+    stacks: Vec<WorkStack<S>>,
     idle: usize,
     threads: usize,
 }
 
 impl<S> Frontier<S> {
-    pub(super) fn new(threads: usize, stacks: Vec<Stack<S>>) -> Self {
-        let hub = Hub {
+    pub(super) fn new(threads: usize, stacks: Vec<WorkStack<S>>) -> Self {
+        let pool = WorkPool {
             stacks,
             idle: 0,
             threads,
         };
         Frontier {
-            hub: Mutex::new(hub),
+            pool: Mutex::new(pool),
             changed: Condvar::new(),
             wanted: AtomicUsize::new(0),
         }
     }
 
-    pub(super) fn put(&self, stack: Stack<S>) {
-        let mut hub = self.lock();
-        hub.stacks.push(stack);
-        self.note(&hub);
+    pub(super) fn put(&self, stack: WorkStack<S>) {
+        let mut pool = self.lock();
+        pool.stacks.push(stack);
+        self.update_wanted(&pool);
         self.changed.notify_one();
     }
 
-    pub(super) fn share(&self, stack: &mut Stack<S>) {
+    pub(super) fn share(&self, stack: &mut WorkStack<S>) {
         if self.wanted.load(Ordering::Relaxed) > 0 && stack.waiting.len() > 1 {
             self.put(stack.older_half());
         }
     }
 
     /// Waits for a stack. Returns `None` once all threads wait.
-    pub(super) fn take(&self) -> Option<Stack<S>> {
-        let mut hub = self.lock();
-        hub.idle += 1;
+    pub(super) fn take(&self) -> Option<WorkStack<S>> {
+        let mut pool = self.lock();
+        pool.idle += 1;
         loop {
-            if let Some(stack) = hub.stacks.pop() {
-                hub.idle -= 1;
-                self.note(&hub);
+            if let Some(stack) = pool.stacks.pop() {
+                pool.idle -= 1;
+                self.update_wanted(&pool);
                 return Some(stack);
             }
-            if hub.idle >= hub.threads {
+            if pool.idle >= pool.threads {
                 self.changed.notify_all();
                 return None;
             }
-            self.note(&hub);
-            let woken = self.changed.wait(hub);
-            hub = woken.unwrap_or_else(PoisonError::into_inner);
+            self.update_wanted(&pool);
+            let woken = self.changed.wait(pool);
+            pool = woken.unwrap_or_else(PoisonError::into_inner);
         }
     }
 
@@ -176,19 +176,19 @@ impl<S> Frontier<S> {
         self.changed.notify_all();
     }
 
-    pub(super) fn into_stacks(self) -> Vec<Stack<S>> {
-        let hub = self.hub.into_inner();
-        hub.unwrap_or_else(PoisonError::into_inner).stacks
+    pub(super) fn into_stacks(self) -> Vec<WorkStack<S>> {
+        let pool = self.pool.into_inner();
+        pool.unwrap_or_else(PoisonError::into_inner).stacks
     }
 
-    fn note(&self, hub: &Hub<S>) {
-        let wanted = hub.idle.saturating_sub(hub.stacks.len());
+    fn update_wanted(&self, pool: &WorkPool<S>) {
+        let wanted = pool.idle.saturating_sub(pool.stacks.len());
         self.wanted.store(wanted, Ordering::Relaxed);
     }
 
     /// A panic cannot leave the data half written, so poisoning is ignored.
-    fn lock(&self) -> MutexGuard<'_, Hub<S>> {
-        self.hub.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, WorkPool<S>> {
+        self.pool.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -196,13 +196,13 @@ impl<S> Frontier<S> {
 mod tests {
     use super::*;
 
-    fn print(all: u64) -> Print {
-        Print { core: 0, all }
+    fn print(all: u64) -> StateHash {
+        StateHash { core: 0, all }
     }
 
     #[test]
     fn a_state_knows_what_led_to_it_also_on_another_stack() {
-        let mut stack = Stack::new();
+        let mut stack = WorkStack::new();
         stack.push("root", print(1));
         stack.take();
         stack.push("left", print(2));
@@ -219,7 +219,7 @@ mod tests {
 
     #[test]
     fn threads_end_when_all_of_them_wait() {
-        let mut stack = Stack::new();
+        let mut stack = WorkStack::new();
         stack.push((), print(1));
         let frontier = Frontier::new(3, vec![stack]);
         let taken = std::thread::scope(|scope| {

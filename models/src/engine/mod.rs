@@ -26,9 +26,9 @@ mod cluster;
 mod fingerprint;
 mod frontier;
 mod pages;
-mod recent;
-mod seen;
 mod spill;
+mod thread_cache;
+mod visited;
 mod worker;
 
 use std::panic::resume_unwind;
@@ -38,25 +38,25 @@ use std::thread::{self, Builder, JoinHandle};
 use std::time::{Duration, Instant};
 
 pub(crate) use self::checkpoint::Checkpoint;
-use self::checkpoint::Kept;
-pub(crate) use self::cluster::Recall;
-pub(crate) use self::fingerprint::Print;
-use self::frontier::{Frontier, Stack, Trail};
-pub(crate) use self::recent::Recent;
-use self::seen::Seen;
-pub(crate) use self::spill::Spill;
+use self::checkpoint::SavedSearch;
+pub(crate) use self::cluster::ThreadCache;
+pub(crate) use self::fingerprint::StateHash;
+use self::frontier::{Frontier, HashPath, WorkStack};
+pub(crate) use self::spill::SpillConfig;
+pub(crate) use self::thread_cache::DirectCache;
+use self::visited::VisitedSet;
 use crate::check::CheckError;
-use crate::search::{Counts, Explored, Plan, Underway};
-use crate::store::lock;
+use crate::intern_table::lock;
+use crate::search::{RunningSearch, SearchConfig, SearchModel, StateCounts};
 use tribunal_histories::named_enum;
 
-const KEPT_EVERY: Duration = match cfg!(test) {
+const SAVE_INTERVAL: Duration = match cfg!(test) {
     true => Duration::from_millis(1),
     false => Duration::from_secs(180),
 };
 
 /// The least time between two saves, as a multiple of the time that one takes.
-const KEPT_SELDOM: u32 = 20;
+const SAVE_FACTOR: u32 = 20;
 
 named_enum! {
     /// The engine that explores a model.
@@ -70,138 +70,138 @@ named_enum! {
     }
 }
 
-pub(crate) struct Compact<M: Explored> {
-    common: Arc<Common<M>>,
-    conductor: Option<JoinHandle<()>>,
+pub(crate) struct CompactSearch<M: SearchModel> {
+    shared: Arc<SearchShared<M>>,
+    main_thread: Option<JoinHandle<()>>,
 }
 
-type Printed<M> = (<M as stateright::Model>::State, Print);
+type HashedState<M> = (<M as stateright::Model>::State, StateHash);
 
-struct Common<M: Explored> {
+struct SearchShared<M: SearchModel> {
     model: M,
-    seen: Seen,
+    seen: VisitedSet,
     generated: AtomicU64,
     depth: AtomicU64,
     /// The path to the first violation.
-    found: OnceLock<Trail>,
+    violation: OnceLock<HashPath>,
     checkpoint: Option<Checkpoint>,
     begin: Instant,
     time_before: Duration,
-    unkept: Mutex<Option<String>>,
+    save_error: Mutex<Option<String>>,
 }
 
-impl<M: Explored> Compact<M> {
-    pub(crate) fn spawn(model: M, plan: &Plan) -> Result<Self, CheckError> {
+impl<M: SearchModel> CompactSearch<M> {
+    pub(crate) fn spawn(model: M, plan: &SearchConfig) -> Result<Self, CheckError> {
         let threads = plan.threads;
-        let mut common = Common {
-            seen: Seen::new(threads, plan.spill.clone()),
+        let mut shared = SearchShared {
+            seen: VisitedSet::new(threads, plan.spill.clone()),
             generated: AtomicU64::new(0),
             depth: AtomicU64::new(0),
-            found: OnceLock::new(),
+            violation: OnceLock::new(),
             checkpoint: plan.checkpoint.clone(),
             begin: Instant::now(),
             time_before: Duration::ZERO,
-            unkept: Mutex::new(None),
+            save_error: Mutex::new(None),
             model,
         };
-        let stacks = match common.resume()? {
+        let stacks = match shared.resume()? {
             Some(stacks) => stacks,
-            None => vec![common.begin()],
+            None => vec![shared.first_stack()],
         };
-        let common = Arc::new(common);
-        let conductor = {
-            let common = Arc::clone(&common);
+        let shared = Arc::new(shared);
+        let main_thread = {
+            let shared = Arc::clone(&shared);
             let thread = Builder::new().name("compact".into());
-            thread.spawn(move || common.conduct(threads, stacks))
+            thread.spawn(move || shared.run_workers(threads, stacks))
         };
-        Ok(Compact {
-            conductor: Some(conductor.expect("the system has room for a thread")),
-            common,
+        Ok(CompactSearch {
+            main_thread: Some(main_thread.expect("the system has room for a thread")),
+            shared,
         })
     }
 }
 
-impl<M: Explored> Underway<M> for Compact<M> {
+impl<M: SearchModel> RunningSearch<M> for CompactSearch<M> {
     fn threads(&mut self) -> Vec<JoinHandle<()>> {
-        self.conductor.take().into_iter().collect()
+        self.main_thread.take().into_iter().collect()
     }
 
-    fn counts(&self) -> Counts {
-        Counts {
-            generated: self.common.generated.load(Ordering::Relaxed),
-            unique: self.common.seen.len(),
-            depth: self.common.depth.load(Ordering::Relaxed),
+    fn counts(&self) -> StateCounts {
+        StateCounts {
+            generated: self.shared.generated.load(Ordering::Relaxed),
+            unique: self.shared.seen.len(),
+            depth: self.shared.depth.load(Ordering::Relaxed),
         }
     }
 
-    fn path(&self) -> Option<Vec<M::Deed>> {
-        Some(self.common.retrace(self.common.found.get()?))
+    fn path(&self) -> Option<Vec<M::Step>> {
+        Some(self.shared.rebuild_path(self.shared.violation.get()?))
     }
 
-    fn relieve(&self) {
-        self.common.seen.relieve();
+    fn check_memory(&self) {
+        self.shared.seen.check_memory();
     }
 
     fn time_before(&self) -> Duration {
-        self.common.time_before
+        self.shared.time_before
     }
 
-    fn unkept(&self) -> Option<String> {
-        if self.common.found.get().is_some() {
+    fn save_error(&self) -> Option<String> {
+        if self.shared.violation.get().is_some() {
             return None;
         }
-        let unkept = lock(&self.common.unkept);
-        unkept.as_ref().or(self.common.seen.trouble()).cloned()
+        let unkept = lock(&self.shared.save_error);
+        unkept.as_ref().or(self.shared.seen.error()).cloned()
     }
 }
 
-impl<M: Explored> Common<M> {
-    fn begin(&self) -> Stack<M::State> {
-        let (first, print) = self.first();
+impl<M: SearchModel> SearchShared<M> {
+    fn first_stack(&self) -> WorkStack<M::State> {
+        let (first, print) = self.first_state();
         self.seen.open().insert(print.all);
         self.generated.store(1, Ordering::Relaxed);
-        let mut stack = Stack::new();
+        let mut stack = WorkStack::new();
         stack.push(first, print);
         stack
     }
 
-    fn resume(&mut self) -> Result<Option<Vec<Stack<M::State>>>, CheckError> {
+    fn resume(&mut self) -> Result<Option<Vec<WorkStack<M::State>>>, CheckError> {
         let Some(checkpoint) = &self.checkpoint else {
             return Ok(None);
         };
-        let Some(kept) = checkpoint.read::<M::Noticed>(&mut self.seen)? else {
+        let Some(saved) = checkpoint.read::<M::Facts>(&mut self.seen)? else {
             return Ok(None);
         };
-        let mut recall = M::Recall::default();
-        let stacks = kept.stacks.iter().map(|trails| {
-            Stack::along(trails, |from, wanted| match from {
-                None => Some(self.first()).filter(|(_, print)| print.all == wanted),
-                Some(from) => Some(self.step(&mut recall, from, wanted)?.1),
+        let mut cache = M::Cache::default();
+        let stacks = saved.stacks.iter().map(|trails| {
+            WorkStack::restore(trails, |from, wanted| match from {
+                None => Some(self.first_state()).filter(|(_, print)| print.all == wanted),
+                Some(from) => Some(self.find_successor(&mut cache, from, wanted)?.1),
             })
         });
         let Some(stacks) = stacks.collect() else {
             let why = "the model does not do again what it did";
-            return Err(checkpoint.refused(why.into()));
+            return Err(checkpoint.resume_error(why.into()));
         };
-        self.time_before = kept.time;
-        *self.generated.get_mut() = kept.generated;
-        *self.depth.get_mut() = kept.depth;
-        self.seen.count_as(kept.unique);
-        self.model.tally().resume(&kept.tally);
-        self.model.resume(kept.noticed);
+        self.time_before = saved.time;
+        *self.generated.get_mut() = saved.generated;
+        *self.depth.get_mut() = saved.depth;
+        self.seen.set_len(saved.unique);
+        self.model.tally().resume(&saved.tally);
+        self.model.resume(saved.noticed);
         Ok(Some(stacks))
     }
 
     /// Runs the threads until no state waits or the search is over, and saves it from time to time.
-    fn conduct(&self, threads: usize, mut stacks: Vec<Stack<M::State>>) {
-        let mut pause = KEPT_EVERY;
+    fn run_workers(&self, threads: usize, mut stacks: Vec<WorkStack<M::State>>) {
+        let mut pause = SAVE_INTERVAL;
         while !stacks.is_empty() {
             let until = self.checkpoint.as_ref().map(|_| Instant::now() + pause);
             let frontier = Frontier::new(threads, stacks);
             thread::scope(|scope| {
                 let threads = (0..threads).map(|number| {
                     let thread = Builder::new().name(format!("compact-{number}"));
-                    let spawned = thread.spawn_scoped(scope, || self.work(&frontier, until));
+                    let spawned = thread.spawn_scoped(scope, || self.run_worker(&frontier, until));
                     spawned.expect("the system has room for a thread")
                 });
                 for thread in threads.collect::<Vec<_>>() {
@@ -209,36 +209,36 @@ impl<M: Explored> Common<M> {
                 }
             });
             stacks = frontier.into_stacks();
-            if self.found.get().is_some() || self.seen.trouble().is_some() {
+            if self.violation.get().is_some() || self.seen.error().is_some() {
                 return;
             }
             let begin = Instant::now();
-            self.keep(&stacks);
-            pause = KEPT_EVERY.max(begin.elapsed() * KEPT_SELDOM);
+            self.save_checkpoint(&stacks);
+            pause = SAVE_INTERVAL.max(begin.elapsed() * SAVE_FACTOR);
             if self.is_stopped() {
                 return;
             }
         }
     }
 
-    fn keep(&self, stacks: &[Stack<M::State>]) {
+    fn save_checkpoint(&self, stacks: &[WorkStack<M::State>]) {
         let Some(checkpoint) = &self.checkpoint else {
             return;
         };
-        let kept = Kept {
+        let saved = SavedSearch {
             time: self.time_before + self.begin.elapsed(),
             generated: self.generated.load(Ordering::Relaxed),
             unique: self.seen.len(),
-            held: self.seen.held(),
+            held: self.seen.stored_count(),
             depth: self.depth.load(Ordering::Relaxed),
-            tally: self.model.tally().kept(),
-            noticed: self.model.noticed(),
-            stacks: stacks.iter().map(Stack::trails).collect(),
+            tally: self.model.tally().save(),
+            noticed: self.model.saved_facts(),
+            stacks: stacks.iter().map(WorkStack::save).collect(),
         };
-        let failed = checkpoint.write(&kept, &self.seen).err();
+        let failed = checkpoint.write(&saved, &self.seen).err();
         // After the search, its verdict matters more than its file.
         let failed = failed.filter(|_| !stacks.is_empty());
-        *lock(&self.unkept) = failed.map(|error| checkpoint.unkept(&error));
+        *lock(&self.save_error) = failed.map(|error| checkpoint.save_error(&error));
     }
 
     fn is_stopped(&self) -> bool {
@@ -246,38 +246,38 @@ impl<M: Explored> Common<M> {
     }
 
     /// The actions that lead from one fingerprint to the next.
-    fn retrace(&self, trail: &Trail) -> Vec<M::Deed> {
-        let mut recall = M::Recall::default();
-        let mut last = self.first();
-        let deeds = trail[1..].iter().map(|wanted| {
-            let step = self.step(&mut recall, &last, *wanted);
+    fn rebuild_path(&self, trail: &HashPath) -> Vec<M::Step> {
+        let mut cache = M::Cache::default();
+        let mut last = self.first_state();
+        let path = trail[1..].iter().map(|wanted| {
+            let step = self.find_successor(&mut cache, &last, *wanted);
             let (deed, next) = step.expect("an action that leads to the next state");
             last = next;
             deed
         });
-        deeds.collect()
+        path.collect()
     }
 
-    fn step(
+    fn find_successor(
         &self,
-        recall: &mut M::Recall,
-        (state, print): &Printed<M>,
+        cache: &mut M::Cache,
+        (state, print): &HashedState<M>,
         wanted: u64,
-    ) -> Option<(M::Deed, Printed<M>)> {
+    ) -> Option<(M::Step, HashedState<M>)> {
         let mut actions = Vec::new();
         self.model.actions(state, &mut actions);
         let mut changes = Vec::new();
         self.model
-            .changes(recall, state, *print, &actions, |print, change| {
+            .changes(cache, state, *print, &actions, |print, change| {
                 changes.push((print, change));
             });
         let mut steps = actions.iter().zip(changes);
         let (action, (next, change)) = steps.find(|(_, (print, _))| print.all == wanted)?;
-        let built = self.model.build(recall, state, *print, action, change);
-        Some((M::deed(state, action), (built, next)))
+        let built = self.model.build(cache, state, *print, action, change);
+        Some((M::replay_step(state, action), (built, next)))
     }
 
-    fn first(&self) -> Printed<M> {
+    fn first_state(&self) -> HashedState<M> {
         let mut states = self.model.init_states();
         let first = states.pop().expect("a model has a first state");
         let print = self.model.fingerprint(&first);

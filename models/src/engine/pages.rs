@@ -3,7 +3,7 @@
 //! Successive look-ups in a hash table are never close to each other. With small pages, the
 //! processor waits twice: for the page's address, and for the value.
 
-pub(super) fn filled<T>(count: usize, value: impl Fn() -> T) -> Box<[T]> {
+pub(super) fn alloc_table<T>(count: usize, value: impl Fn() -> T) -> Box<[T]> {
     let mut values = Vec::with_capacity(count);
     #[cfg(target_os = "linux")]
     prefer_large_pages(values.spare_capacity_mut());
@@ -31,7 +31,7 @@ mod tests {
     #[test]
     fn all_values_are_there_however_many_pages_they_take() {
         for count in [0, 1, 1 << 20] {
-            let values = filled(count, || 7_u64);
+            let values = alloc_table(count, || 7_u64);
             assert_eq!(values.len(), count);
             assert!(values.iter().all(|value| *value == 7));
         }

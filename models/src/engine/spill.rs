@@ -9,35 +9,35 @@ use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Seek, Write};
 use std::path::PathBuf;
 
-use crate::watch::resident;
+use crate::limits::resident;
 
 /// The least number of fingerprints that one look-up reads.
 const BUCKET: u64 = 64;
 
 /// Filter bits per fingerprint: one in a hundred absent fingerprints passes.
-const FILTER: u64 = 12;
+const FILTER_BITS: u64 = 12;
 
 #[derive(Clone, Debug)]
-pub(crate) struct Spill {
+pub(crate) struct SpillConfig {
     pub(crate) folder: PathBuf,
     /// The memory limit of the process, in bytes.
     pub(crate) memory: u64,
 }
 
-impl Spill {
+impl SpillConfig {
     /// Tests whether files can be created, long before the first is needed.
     pub(crate) fn probe(&self) -> io::Result<()> {
         tempfile::tempfile_in(&self.folder).map(drop)
     }
 }
 
-pub(super) struct Spilled {
-    plan: Spill,
+pub(super) struct SpillFiles {
+    config: SpillConfig,
     /// The longest first.
-    runs: Vec<Run>,
+    runs: Vec<SortedRun>,
 }
 
-struct Run {
+struct SortedRun {
     file: File,
     length: u64,
     /// For each value of the highest bits, the number of smaller fingerprints.
@@ -47,20 +47,20 @@ struct Run {
     filter: Vec<u64>,
 }
 
-impl Spilled {
-    pub(super) fn new(plan: Spill) -> Self {
+impl SpillFiles {
+    pub(super) fn new(config: SpillConfig) -> Self {
         let runs = Vec::new();
-        Spilled { plan, runs }
+        SpillFiles { config, runs }
     }
 
     /// Whether `more` bytes are too much. A tenth of the limit stays free for everything else.
-    pub(super) fn is_too_much(&self, more: usize) -> bool {
-        resident().unwrap_or_default() + more as u64 > self.plan.memory / 10 * 9
+    pub(super) fn exceeds_limit(&self, more: usize) -> bool {
+        resident().unwrap_or_default() + more as u64 > self.config.memory / 10 * 9
     }
 
-    pub(super) fn has(&self, print: u64) -> io::Result<bool> {
+    pub(super) fn contains(&self, hash: u64) -> io::Result<bool> {
         for run in &self.runs {
-            if run.has(print)? {
+            if run.contains(hash)? {
                 return Ok(true);
             }
         }
@@ -68,12 +68,16 @@ impl Spilled {
     }
 
     /// Writes at most `most` sorted fingerprints to a file.
-    pub(super) fn take(&mut self, most: u64, prints: impl Iterator<Item = u64>) -> io::Result<()> {
-        let mut draft = Draft::new(&self.plan, most)?;
-        for print in prints {
-            draft.push(print)?;
+    pub(super) fn write_run(
+        &mut self,
+        most: u64,
+        hashes: impl Iterator<Item = u64>,
+    ) -> io::Result<()> {
+        let mut writer = RunWriter::new(&self.config, most)?;
+        for hash in hashes {
+            writer.push(hash)?;
         }
-        self.runs.push(draft.end()?);
+        self.runs.push(writer.finish()?);
         Ok(())
     }
 
@@ -83,15 +87,15 @@ impl Spilled {
         mut next: impl FnMut() -> io::Result<u64>,
     ) -> io::Result<()> {
         // As many as fill an eighth of the memory.
-        let part = (self.plan.memory / 64).max(1 << 16);
+        let part = (self.config.memory / 64).max(1 << 16);
         let mut left = count;
         while left > 0 {
             let some = left.min(part);
-            let prints = (0..some).map(|_| next());
-            let mut prints = prints.collect::<io::Result<Vec<u64>>>()?;
-            prints.sort_unstable();
-            prints.dedup();
-            self.take(some, prints.into_iter())?;
+            let hashes = (0..some).map(|_| next());
+            let mut hashes = hashes.collect::<io::Result<Vec<u64>>>()?;
+            hashes.sort_unstable();
+            hashes.dedup();
+            self.write_run(some, hashes.into_iter())?;
             self.merge()?;
             left -= some;
         }
@@ -103,75 +107,75 @@ impl Spilled {
         while let [.., one, other] = &*self.runs
             && one.length < 2 * other.length
         {
-            let merged = self.merged(one, other)?;
+            let merged = self.merge_pair(one, other)?;
             self.runs.truncate(self.runs.len() - 2);
             self.runs.push(merged);
         }
         Ok(())
     }
 
-    fn merged(&self, one: &Run, other: &Run) -> io::Result<Run> {
-        let mut draft = Draft::new(&self.plan, one.length + other.length)?;
-        let (mut ones, mut others) = (one.prints()?, other.prints()?);
+    fn merge_pair(&self, one: &SortedRun, other: &SortedRun) -> io::Result<SortedRun> {
+        let mut writer = RunWriter::new(&self.config, one.length + other.length)?;
+        let (mut ones, mut others) = (one.reader()?, other.reader()?);
         let (mut one, mut other) = (ones.next()?, others.next()?);
-        while let Some(print) = one.into_iter().chain(other).min() {
-            draft.push(print)?;
-            if one == Some(print) {
+        while let Some(hash) = one.into_iter().chain(other).min() {
+            writer.push(hash)?;
+            if one == Some(hash) {
                 one = ones.next()?;
             }
-            if other == Some(print) {
+            if other == Some(hash) {
                 other = others.next()?;
             }
         }
-        draft.end()
+        writer.finish()
     }
 
-    pub(super) fn held(&self) -> u64 {
+    pub(super) fn stored_count(&self) -> u64 {
         self.runs.iter().map(|run| run.length).sum()
     }
 
-    pub(super) fn each(&self, mut take: impl FnMut(u64) -> io::Result<()>) -> io::Result<()> {
+    pub(super) fn for_each(&self, mut take: impl FnMut(u64) -> io::Result<()>) -> io::Result<()> {
         for run in &self.runs {
-            let mut prints = run.prints()?;
-            while let Some(print) = prints.next()? {
-                take(print)?;
+            let mut hashes = run.reader()?;
+            while let Some(hash) = hashes.next()? {
+                take(hash)?;
             }
         }
         Ok(())
     }
 }
 
-impl Run {
-    fn has(&self, print: u64) -> io::Result<bool> {
-        let (word, bits) = filtered(print, self.filter.len());
+impl SortedRun {
+    fn contains(&self, hash: u64) -> io::Result<bool> {
+        let (word, bits) = filter_bits(hash, self.filter.len());
         if self.filter[word] & bits != bits {
             return Ok(false);
         }
-        let bucket = (print >> self.shift) as usize;
+        let bucket = (hash >> self.shift) as usize;
         let (from, to) = (self.starts[bucket], self.starts[bucket + 1]);
         let mut bytes = vec![0; (to - from) as usize * 8];
         read_at(&self.file, &mut bytes, from * 8)?;
         Ok(bytes
             .chunks_exact(8)
-            .any(|other| other == print.to_le_bytes()))
+            .any(|other| other == hash.to_le_bytes()))
     }
 
-    fn prints(&self) -> io::Result<Prints<'_>> {
+    fn reader(&self) -> io::Result<RunReader<'_>> {
         let mut file = &self.file;
         file.rewind()?;
-        Ok(Prints {
+        Ok(RunReader {
             from: BufReader::with_capacity(1 << 16, file),
             left: self.length,
         })
     }
 }
 
-struct Prints<'a> {
+struct RunReader<'a> {
     from: BufReader<&'a File>,
     left: u64,
 }
 
-impl Prints<'_> {
+impl RunReader<'_> {
     fn next(&mut self) -> io::Result<Option<u64>> {
         let Some(left) = self.left.checked_sub(1) else {
             return Ok(None);
@@ -183,39 +187,39 @@ impl Prints<'_> {
     }
 }
 
-struct Draft {
+struct RunWriter {
     to: BufWriter<File>,
-    run: Run,
+    run: SortedRun,
 }
 
-impl Draft {
-    fn new(plan: &Spill, most: u64) -> io::Result<Self> {
-        let file = tempfile::tempfile_in(&plan.folder)?;
+impl RunWriter {
+    fn new(config: &SpillConfig, most: u64) -> io::Result<Self> {
+        let file = tempfile::tempfile_in(&config.folder)?;
         let bits = (most / BUCKET).max(2).ilog2();
-        Ok(Draft {
+        Ok(RunWriter {
             to: BufWriter::with_capacity(1 << 16, file.try_clone()?),
-            run: Run {
+            run: SortedRun {
                 file,
                 length: 0,
                 starts: Vec::with_capacity((1 << bits) + 1),
                 shift: u64::BITS - bits,
-                filter: vec![0; (most * FILTER / 64 + 1) as usize],
+                filter: vec![0; (most * FILTER_BITS / 64 + 1) as usize],
             },
         })
     }
 
     /// Adds a fingerprint that is greater than all before.
-    fn push(&mut self, print: u64) -> io::Result<()> {
+    fn push(&mut self, hash: u64) -> io::Result<()> {
         let run = &mut self.run;
-        let bucket = (print >> run.shift) as usize;
+        let bucket = (hash >> run.shift) as usize;
         run.starts.resize(bucket + 1, run.length);
-        let (word, bits) = filtered(print, run.filter.len());
+        let (word, bits) = filter_bits(hash, run.filter.len());
         run.filter[word] |= bits;
         run.length += 1;
-        self.to.write_all(&print.to_le_bytes())
+        self.to.write_all(&hash.to_le_bytes())
     }
 
-    fn end(mut self) -> io::Result<Run> {
+    fn finish(mut self) -> io::Result<SortedRun> {
         self.to.flush()?;
         let mut run = self.run;
         let buckets = 1 << (u64::BITS - run.shift);
@@ -225,9 +229,9 @@ impl Draft {
 }
 
 /// The filter word of a fingerprint, by its highest bits, and the bits in it, by the lowest.
-fn filtered(print: u64, words: usize) -> (usize, u64) {
-    let word = (u128::from(print) * words as u128) >> u64::BITS;
-    let bits = [0, 6, 12, 18].map(|shift| 1 << (print >> shift & 63));
+fn filter_bits(hash: u64, words: usize) -> (usize, u64) {
+    let word = (u128::from(hash) * words as u128) >> u64::BITS;
+    let bits = [0, 6, 12, 18].map(|shift| 1 << (hash >> shift & 63));
     (
         word as usize,
         bits.into_iter().fold(0, |all, bit| all | bit),

@@ -3,10 +3,10 @@
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-use super::frontier::{Frontier, Stack};
-use super::seen::Open;
-use super::{Common, Print};
-use crate::search::Explored;
+use super::frontier::{Frontier, WorkStack};
+use super::visited::VisitedGuard;
+use super::{SearchShared, StateHash};
+use crate::search::SearchModel;
 
 /// The states that a thread expands before it releases the table and shares work.
 const BATCH: usize = 256;
@@ -14,19 +14,19 @@ const BATCH: usize = 256;
 /// The most successors of a batch, except for its last state: the table must have room for them.
 const GENERATED_MAX: u64 = 1 << 12;
 
-impl<M: Explored> Common<M> {
+impl<M: SearchModel> SearchShared<M> {
     /// Expands states until none are left or `until`. The rest goes back to the frontier.
-    pub(super) fn work(&self, frontier: &Frontier<M::State>, until: Option<Instant>) {
-        let _leaving = Leaving(frontier);
-        let mut desk = Desk {
-            recall: M::Recall::default(),
+    pub(super) fn run_worker(&self, frontier: &Frontier<M::State>, until: Option<Instant>) {
+        let _leaving = LeaveGuard(frontier);
+        let mut own = WorkerState {
+            cache: M::Cache::default(),
             actions: Vec::new(),
             changes: Vec::new(),
-            latest: Latest::new(),
+            latest: RecentHashes::new(),
         };
         let may_go_on = || until.is_none_or(|until| Instant::now() < until);
         while let Some(mut stack) = frontier.take() {
-            while self.expand_some(&mut desk, &mut stack) && may_go_on() {
+            while self.expand_batch(&mut own, &mut stack) && may_go_on() {
                 frontier.share(&mut stack);
             }
             if !stack.is_empty() {
@@ -36,42 +36,42 @@ impl<M: Explored> Common<M> {
         }
     }
 
-    fn expand_some(&self, desk: &mut Desk<M>, stack: &mut Stack<M::State>) -> bool {
+    fn expand_batch(&self, own: &mut WorkerState<M>, stack: &mut WorkStack<M::State>) -> bool {
         let seen = self.seen.open();
         let mut generated = 0;
         let mut depth = 0;
-        let mut goes_on = self.seen.trouble().is_none();
+        let mut goes_on = self.seen.error().is_none();
         for _ in 0..BATCH {
-            goes_on &= self.found.get().is_none() && !self.is_stopped();
+            goes_on &= self.violation.get().is_none() && !self.is_stopped();
             let Some((state, print)) = goes_on.then(|| stack.take()).flatten() else {
                 goes_on = false;
                 break;
             };
             depth = depth.max(stack.trail().len());
-            let shown = self.model.judge(&mut desk.recall, &state, print);
-            if !shown.is_right {
-                self.model.count(&mut desk.recall, shown);
-                self.found.get_or_init(|| stack.trail().clone());
+            let verdict = self.model.judge(&mut own.cache, &state, print);
+            if !verdict.is_valid {
+                self.model.count(&mut own.cache, verdict);
+                self.violation.get_or_init(|| stack.trail().clone());
                 continue;
             }
             self.model
-                .offers(&mut desk.recall, &state, print, &mut desk.actions);
+                .list_actions(&mut own.cache, &state, print, &mut own.actions);
             // A model that was asked to stop may have left out actions.
             if self.is_stopped() {
-                desk.actions.clear();
+                own.actions.clear();
                 stack.put_back(state, print);
                 goes_on = false;
                 break;
             }
-            self.model.count(&mut desk.recall, shown);
-            generated += self.expand(desk, &seen, stack, &state, print);
+            self.model.count(&mut own.cache, verdict);
+            generated += self.expand(own, &seen, stack, &state, print);
             if generated > GENERATED_MAX {
                 break;
             }
         }
         self.generated.fetch_add(generated, Ordering::Relaxed);
         self.depth.fetch_max(depth as u64, Ordering::Relaxed);
-        self.model.settle(&mut desk.recall);
+        self.model.flush_counts(&mut own.cache);
         drop(seen);
         self.seen.grow();
         goes_on
@@ -80,31 +80,31 @@ impl<M: Explored> Common<M> {
     /// Builds the new successors and returns the number of all successors.
     fn expand(
         &self,
-        desk: &mut Desk<M>,
-        seen: &Open<'_>,
-        stack: &mut Stack<M::State>,
+        own: &mut WorkerState<M>,
+        seen: &VisitedGuard<'_>,
+        stack: &mut WorkStack<M::State>,
         state: &M::State,
-        print: Print,
+        print: StateHash,
     ) -> u64 {
-        let Desk {
-            recall,
+        let WorkerState {
+            cache,
             actions,
             changes,
             latest,
-        } = desk;
+        } = own;
         self.model
-            .changes(recall, state, print, actions, |print, change| {
-                let is_known = latest.meets(print.all);
+            .changes(cache, state, print, actions, |print, change| {
+                let is_known = latest.test_and_set(print.all);
                 // Prefetch all of them before the first is needed, since memory is slow.
                 if !is_known {
-                    seen.expect(print.all);
+                    seen.prefetch(print.all);
                 }
                 changes.push((print, change, is_known));
             });
         let generated = actions.len();
         for (action, (next, change, is_known)) in actions.drain(..).zip(changes.drain(..)) {
             if !is_known && seen.insert(next.all) {
-                let built = self.model.build(recall, state, print, &action, change);
+                let built = self.model.build(cache, state, print, &action, change);
                 debug_assert_eq!(next, self.model.fingerprint(&built), "{state:?} {action:?}");
                 stack.push(built, next);
             }
@@ -113,34 +113,34 @@ impl<M: Explored> Common<M> {
     }
 }
 
-struct Desk<M: Explored> {
-    recall: M::Recall,
+struct WorkerState<M: SearchModel> {
+    cache: M::Cache,
     /// The actions of one state and their effects, and whether the successor is known. Empty
     /// between states.
     actions: Vec<M::Action>,
-    changes: Vec<(Print, M::Change, bool)>,
-    latest: Latest,
+    changes: Vec<(StateHash, M::Change, bool)>,
+    latest: RecentHashes,
 }
 
 /// The latest fingerprints. A depth-first search soon meets most states again, and this table is so
 /// small that it answers faster than the table of all fingerprints.
-struct Latest(Box<[u64]>);
+struct RecentHashes(Box<[u64]>);
 
-impl Latest {
+impl RecentHashes {
     fn new() -> Self {
         // No place begins with a fingerprint that belongs there.
-        Latest((1..=1 << 13).collect())
+        RecentHashes((1..=1 << 13).collect())
     }
 
-    fn meets(&mut self, print: u64) -> bool {
+    fn test_and_set(&mut self, print: u64) -> bool {
         let place = print as usize & (self.0.len() - 1);
         std::mem::replace(&mut self.0[place], print) == print
     }
 }
 
-struct Leaving<'a, S>(&'a Frontier<S>);
+struct LeaveGuard<'a, S>(&'a Frontier<S>);
 
-impl<S> Drop for Leaving<'_, S> {
+impl<S> Drop for LeaveGuard<'_, S> {
     fn drop(&mut self) {
         self.0.leave();
     }

@@ -2,26 +2,26 @@
 
 use tribunal_machine::NodeId;
 
-use crate::action::{Deed, Step};
+use crate::action::{ModelStep, ReplayStep};
 use crate::bounds::Limit;
 use crate::clients::Stage;
 
-use super::agenda::Event;
-use super::run::{Load, Run};
+use super::event_queue::SimEvent;
+use super::phase::{ClientLoad, SimPhase};
 
-impl Run {
-    pub(super) fn ask(&mut self) {
+impl SimPhase {
+    pub(super) fn send_request(&mut self) {
         let think = self.conditions.think;
-        let next = self.now + self.dice.between(think / 2, think * 3 / 2) + 1;
-        self.agenda.plan(next, Event::Ask);
-        let wish = match &self.load {
-            Load::Drawn { reserved } => self.draw(*reserved),
-            Load::One { reserved, .. } => self.any_one(*reserved),
+        let next = self.now + self.rng.between(think / 2, think * 3 / 2) + 1;
+        self.events.push(next, SimEvent::Request);
+        let picked = match &self.load {
+            ClientLoad::Drawn { reserved } => self.draw_operation(*reserved),
+            ClientLoad::One { reserved, .. } => self.next_operation(*reserved),
         };
-        let Some((index, again)) = wish else { return };
-        let Some(node) = self.addressee() else { return };
-        if self.take(Deed::Step(Step::request(index, node, again)))
-            && let Load::One { asked, at, .. } = &mut self.load
+        let Some((index, again)) = picked else { return };
+        let Some(node) = self.pick_node() else { return };
+        if self.take(ReplayStep::Step(ModelStep::request(index, node, again)))
+            && let ClientLoad::One { asked, at, .. } = &mut self.load
         {
             asked.insert(index);
             *at = self.now;
@@ -30,60 +30,64 @@ impl Run {
 
     pub(super) fn administer(&mut self) {
         let every = self.conditions.administered;
-        let next = self.now + self.dice.between(every / 2, every * 3 / 2) + 1;
-        self.agenda.plan(next, Event::Administer);
+        let next = self.now + self.rng.between(every / 2, every * 3 / 2) + 1;
+        self.events.push(next, SimEvent::Administer);
         let model = &self.world.model;
         let may = |limit: &Limit| model.settings.bounds.get(*limit) > 0;
         let mut limits: Vec<Limit> = model.administration.iter().map(|each| each.limit).collect();
         limits.dedup();
         limits.retain(may);
         // Choose the kind first, so that kinds with many variants are not more frequent.
-        let Some(limit) = self.dice.pick(&limits).copied() else {
+        let Some(limit) = self.rng.pick(&limits).copied() else {
             return;
         };
         let all = self.world.model.administration.iter().enumerate();
         let places = all.filter(|(_, each)| each.limit == limit);
         let places: Vec<u8> = places.map(|(place, _)| place as u8).collect();
-        let place = self.dice.one(&places);
-        if let Some(node) = self.addressee() {
-            self.take(Deed::Step(Step::Administer { node, place, limit }));
+        let place = self.rng.one_of(&places);
+        if let Some(node) = self.pick_node() {
+            self.take(ReplayStep::Step(ModelStep::Administer {
+                node,
+                place,
+                limit,
+            }));
         }
     }
 
     pub(super) fn is_done(&self) -> bool {
-        let operations = self.world.state.asked();
+        let operations = self.world.state.op_progress();
         let answered = |index: &usize| matches!(operations[*index].stage, Stage::Ok(_));
         match &self.load {
-            Load::Drawn { .. } => false,
-            Load::One { asked, .. } => asked.iter().any(answered),
+            ClientLoad::Drawn { .. } => false,
+            ClientLoad::One { asked, .. } => asked.iter().any(answered),
         }
     }
 
     /// Draws an operation that is not reserved for later, for the first time or again.
-    fn draw(&mut self, reserved: usize) -> Option<(usize, bool)> {
-        let kept = self.kept(reserved);
-        let mine = (0..self.world.state.asked().len()).filter(|index| !kept.contains(index));
+    fn draw_operation(&mut self, reserved: usize) -> Option<(usize, bool)> {
+        let kept = self.reserved_writes(reserved);
+        let mine = (0..self.world.state.op_progress().len()).filter(|index| !kept.contains(index));
         let mine: Vec<usize> = mine.collect();
-        let stage = |index: &usize| &self.world.state.asked()[*index].stage;
+        let stage = |index: &usize| &self.world.state.op_progress()[*index].stage;
         let is_open = |index: &&usize| matches!(stage(index), Stage::Open { .. });
         let open = mine.iter().filter(is_open).count();
-        let again = self.world.asks_again() && self.dice.chance(self.conditions.again);
+        let again = self.world.has_retries() && self.rng.chance(self.conditions.again);
         let may = |index: &usize| self.world.may_ask(*index, again);
         let may: Vec<usize> = mine.into_iter().filter(may).collect();
         if !again && open >= self.conditions.open {
             return None;
         }
         // Mostly in order, so that a cas meets the value that it expects.
-        let in_order = !again && self.dice.chance(700);
+        let in_order = !again && self.rng.chance(700);
         let index = match in_order {
             true => may.first().copied(),
-            false => self.dice.pick(&may).copied(),
+            false => self.rng.pick(&may).copied(),
         };
         index.map(|index| (index, again))
     }
 
     /// The last `reserved` writes of the plan.
-    fn kept(&self, reserved: usize) -> Vec<usize> {
+    fn reserved_writes(&self, reserved: usize) -> Vec<usize> {
         let plan = self.world.model.plan.iter().enumerate().rev();
         let changing = plan.filter(|(_, planned)| !planned.read);
         let mut kept: Vec<usize> = changing.take(reserved).map(|(index, _)| index).collect();
@@ -92,18 +96,21 @@ impl Run {
     }
 
     /// The first operation that a client may request, reserved ones first, after some patience.
-    fn any_one(&self, reserved: usize) -> Option<(usize, bool)> {
-        let Load::One { asked, at, .. } = &self.load else {
+    fn next_operation(&self, reserved: usize) -> Option<(usize, bool)> {
+        let ClientLoad::One { asked, at, .. } = &self.load else {
             return None;
         };
-        let operations = self.world.state.asked();
+        let operations = self.world.state.op_progress();
         let stage = |index: &usize| &operations[*index].stage;
-        let is_patient = self.now - at < PATIENCE * self.conditions.election;
+        let is_in_time = self.now - at < CLIENT_TIMEOUT * self.conditions.election;
         let waits = |index: &usize| matches!(stage(index), Stage::Open { pending: 1.., .. });
-        if is_patient && asked.iter().any(waits) {
+        if is_in_time && asked.iter().any(waits) {
             return None;
         }
-        let mut wanted = self.kept(reserved).into_iter().chain(0..operations.len());
+        let mut wanted = self
+            .reserved_writes(reserved)
+            .into_iter()
+            .chain(0..operations.len());
         wanted.find_map(|index| match stage(&index) {
             Stage::Ok(_) => None,
             Stage::Failed if self.world.may_renew(index) => Some((index, false)),
@@ -114,17 +121,17 @@ impl Run {
         })
     }
 
-    fn addressee(&mut self) -> Option<NodeId> {
-        let informed = self.dice.chance(self.conditions.informed);
+    fn pick_node(&mut self) -> Option<NodeId> {
+        let informed = self.rng.chance(self.conditions.to_leader);
         let leader = match informed {
             true => self.leaders().first().copied(),
             false => None,
         };
         let nodes: Vec<NodeId> = self.world.state.nodes().collect();
-        let node = leader.or_else(|| self.dice.pick(&nodes).copied())?;
-        (!self.trouble.is_still(node)).then_some(node)
+        let node = leader.or_else(|| self.rng.pick(&nodes).copied())?;
+        (!self.faults.is_out(node)).then_some(node)
     }
 }
 
 /// How long a client waits for an answer, in election timeouts.
-const PATIENCE: u64 = 8;
+const CLIENT_TIMEOUT: u64 = 8;

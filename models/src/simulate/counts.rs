@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use crate::action::Action;
-use crate::tally::Kind;
+use crate::coverage::ActionKind;
 
 use super::swarm::Fault;
-use super::world::World;
+use super::world::SimCluster;
 
 /// Counters of one or several runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -15,12 +15,12 @@ pub struct Counts {
     pub steps: u64,
     /// The elapsed virtual time, in microseconds.
     pub virtual_micros: u64,
-    /// Actions by kind, in the order of [`Kind::ALL`].
-    pub actions: [u64; Kind::ALL.len()],
-    /// Faults in the order of [`Fault::ALL`]: how many struck, and how many of those had an effect.
+    /// Actions by kind, in the order of [`ActionKind::ALL_TOUCHED`].
+    pub actions: [u64; ActionKind::ALL.len()],
+    /// Faults in the order of [`Fault::ALL_TOUCHED`]: how many struck, and how many of those had an effect.
     pub faults: [(u64, u64); Fault::ALL.len()],
     /// Goals by name. Bounds and settings determine which goals a run can reach.
-    pub goals: BTreeMap<&'static str, Reached>,
+    pub goals: BTreeMap<&'static str, GoalCount>,
     /// Operations that completed, stayed open, and failed.
     pub operations: [u64; 3],
     /// Runs in which a healed core had to make progress, and did.
@@ -31,7 +31,7 @@ pub struct Counts {
 
 /// A goal and the runs that reached it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Reached {
+pub struct GoalCount {
     /// A description of the goal.
     pub about: &'static str,
     /// The number of runs that reached it.
@@ -39,30 +39,30 @@ pub struct Reached {
 }
 
 impl Counts {
-    pub(super) fn took(&mut self, action: &Action, world: &World) {
+    pub(super) fn count_action(&mut self, action: &Action, world: &SimCluster) {
         self.steps += 1;
         self.actions[action.kind() as usize] += 1;
         for (place, goal) in world.model.goals.iter().enumerate() {
-            let reached = self.goals.entry(goal.name).or_insert(Reached {
+            let reached = self.goals.entry(goal.name).or_insert(GoalCount {
                 about: goal.about,
                 runs: 0,
             });
-            if reached.runs == 0 && world.model.subject.is_reached(place, &world.state) {
+            if reached.runs == 0 && world.model.system.is_reached(place, &world.state) {
                 reached.runs = 1;
             }
         }
     }
 
-    pub(super) fn began(&mut self, fault: Fault) {
+    pub(super) fn count_fault(&mut self, fault: Fault) {
         self.faults[fault as usize].0 += 1;
     }
 
-    pub(super) fn took_effect(&mut self, fault: Fault) {
+    pub(super) fn count_effect(&mut self, fault: Fault) {
         self.faults[fault as usize].1 += 1;
     }
 
     /// Adds the counters of the second phase of the same run.
-    pub(super) fn join(&mut self, later: &Counts) {
+    pub(super) fn add_phase(&mut self, later: &Counts) {
         self.add(later);
         for reached in self.goals.values_mut() {
             reached.runs = reached.runs.min(1);
@@ -86,7 +86,7 @@ impl Counts {
             let mine = self
                 .goals
                 .entry(name)
-                .or_insert(Reached { runs: 0, ..*other });
+                .or_insert(GoalCount { runs: 0, ..*other });
             mine.runs += other.runs;
         }
         for (mine, theirs) in self.faults.iter_mut().zip(&other.faults) {

@@ -6,44 +6,44 @@
 //! cover all pairs.
 
 use crate::bounds::Limit;
-use crate::subject::Outline;
+use crate::dyn_system::SystemSpec;
 
 use super::swarm::Fault;
-use super::world::WHOLLY;
+use super::world::ON_OFF_LIMITS;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Feature {
-    Strikes(Fault),
+pub(super) enum SwarmFeature {
+    Fault(Fault),
     /// The limit does not apply.
     Has(Limit),
     Reads,
     Losses,
     Copies,
     /// Timers expire early.
-    Haste,
+    EarlyTimers,
 }
 
-pub(super) fn of(outline: &Outline, faults: &[Fault]) -> Vec<Feature> {
-    let strikes = faults.iter().copied().map(Feature::Strikes);
-    let limits = WHOLLY.into_iter().map(Feature::Has);
+pub(super) fn all_features(outline: &SystemSpec, faults: &[Fault]) -> Vec<SwarmFeature> {
+    let strikes = faults.iter().copied().map(SwarmFeature::Fault);
+    let limits = ON_OFF_LIMITS.into_iter().map(SwarmFeature::Has);
     let others = [
-        Feature::Reads,
-        Feature::Losses,
-        Feature::Copies,
-        Feature::Haste,
+        SwarmFeature::Reads,
+        SwarmFeature::Losses,
+        SwarmFeature::Copies,
+        SwarmFeature::EarlyTimers,
     ];
-    let needs = |feature: &Feature| match feature {
-        Feature::Has(limit) => Some(*limit),
+    let needs = |feature: &SwarmFeature| match feature {
+        SwarmFeature::Has(limit) => Some(*limit),
         // Sessions neither lose nor repeat messages.
-        Feature::Losses | Feature::Copies => Some(Limit::Duplicates),
-        Feature::Strikes(_) | Feature::Reads | Feature::Haste => None,
+        SwarmFeature::Losses | SwarmFeature::Copies => Some(Limit::Duplicates),
+        SwarmFeature::Fault(_) | SwarmFeature::Reads | SwarmFeature::EarlyTimers => None,
     };
     let all = strikes.chain(limits).chain(others);
     all.filter(|feature| needs(feature).is_none_or(|limit| outline.lacks(limit).is_none()))
         .collect()
 }
 
-pub(super) fn pair(features: &[Feature], seed: u64) -> Vec<Feature> {
+pub(super) fn pair_for_seed(features: &[SwarmFeature], seed: u64) -> Vec<SwarmFeature> {
     let count = features.len();
     let pairs = (0..count).flat_map(|one| (one + 1..count).map(move |other| [one, other]));
     let turn = seed % (count * (count - 1) / 2).max(1) as u64;

@@ -17,20 +17,20 @@
 //!
 //! With the same program, the same seed gives the same run, on any number of threads.
 
-mod agenda;
 #[doc(hidden)]
 pub mod audit;
 mod clients;
 mod counts;
-mod dice;
+mod event_queue;
+mod faults;
 mod features;
+mod phase;
 mod report;
-mod run;
+mod rng;
 mod seed;
 mod seeds;
 mod shorten;
 mod swarm;
-mod trouble;
 mod world;
 
 use std::fmt;
@@ -38,16 +38,16 @@ use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
 pub use self::counts::Counts;
-pub use self::report::{Failing, Report};
+pub use self::report::{FailingSeed, Report};
 pub use self::seed::PROGRESS;
-use self::seed::Setup;
+use self::seed::SimSetup;
 pub(crate) use self::seed::does_without;
-use self::shorten::Finding;
+use self::shorten::SeedFinding;
 pub use self::swarm::Fault;
 use crate::check::CheckError;
-use crate::flaws;
-use crate::panics::caught;
-use crate::subject::Outline;
+use crate::dyn_system::SystemSpec;
+use crate::nondeterminism;
+use crate::panics::catch_panic;
 use crate::system::ModelSystem;
 
 /// Options of a simulation.
@@ -122,19 +122,19 @@ pub fn simulate<S: ModelSystem>(
     options: &SimulateOptions,
     progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
 ) -> Result<Report, CheckError> {
-    simulate_any(&Outline::of::<S>(), None, &[], options, progress)
+    simulate_any(&SystemSpec::of::<S>(), None, &[], options, progress)
 }
 
 pub(crate) fn simulate_any(
-    outline: &Outline,
+    outline: &SystemSpec,
     faults: Option<&[Fault]>,
     fixed: &[(&'static str, u8)],
     options: &SimulateOptions,
     progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
 ) -> Result<Report, CheckError> {
-    let setup = Setup::new(outline, faults, fixed, options.bug.as_deref())?;
-    swarm::check(outline, fixed).map_err(CheckError::Bounds)?;
-    let had = seed::faults(outline);
+    let setup = SimSetup::new(outline, faults, fixed, options.bug.as_deref())?;
+    swarm::check_settings(outline, fixed).map_err(CheckError::Bounds)?;
+    let had = seed::system_faults(outline);
     let mut chosen = faults.unwrap_or_default().iter();
     if let Some(fault) = chosen.find(|it| !had.contains(it)) {
         let had: Vec<_> = had.iter().map(|fault| fault.name()).collect();
@@ -148,60 +148,60 @@ pub(crate) fn simulate_any(
         .and_then(|timeout| begin.checked_add(timeout));
     let threads = options.threads.max(1);
     let run = || seeds::run_all(setup, options.seeds, threads, deadline, progress);
-    let ran = flaws::watched(outline.name, run)?.map_err(CheckError::Search)?;
+    let totals = nondeterminism::fail_on_flaw(outline.name, run)?.map_err(CheckError::Search)?;
     let time = begin.elapsed();
-    let finding = match ran.failing {
+    let finding = match totals.failing {
         Some(seed) => {
-            let found = caught(|| shortest(setup, seed, options, progress));
+            let found = catch_panic(|| shortest_finding(setup, seed, options, progress));
             Some(found.map_err(CheckError::Search)??)
         }
         None => None,
     };
-    Ok(Report::new(setup, options, ran, time, finding))
+    Ok(Report::new(setup, options, totals, time, finding))
 }
 
 /// Every event of one seed, one per line.
 pub fn trace<S: ModelSystem>(bug: Option<&str>, seed: u64) -> Result<Vec<String>, CheckError> {
-    trace_any(&Outline::of::<S>(), None, &[], bug, seed)
+    trace_any(&SystemSpec::of::<S>(), None, &[], bug, seed)
 }
 
 pub(crate) fn trace_any(
-    outline: &Outline,
+    outline: &SystemSpec,
     faults: Option<&[Fault]>,
     fixed: &[(&'static str, u8)],
     bug: Option<&str>,
     seed: u64,
 ) -> Result<Vec<String>, CheckError> {
-    let setup = Setup {
-        tell: true,
-        ..Setup::new(outline, faults, fixed, bug)?
+    let setup = SimSetup {
+        trace: true,
+        ..SimSetup::new(outline, faults, fixed, bug)?
     };
     let outcome = seed::run(setup, seed, &|| false);
     Ok(outcome.map(|outcome| outcome.lines).unwrap_or_default())
 }
 
 /// A path of more steps is hard to read, and another seed often has a shorter one.
-const READABLE: usize = 60;
+const READABLE_STEPS: usize = 60;
 
 /// The most failing seeds whose paths are compared, and the most seeds that are run to find them.
 /// A time limit would not give the same path everywhere.
-const COMPARED: usize = 5;
-const TRIED: u64 = 100;
+const COMPARED_MAX: usize = 5;
+const TRIED_MAX: u64 = 100;
 
 /// The path of the first failing seed. If it is long, the next failing ones are tried too.
-fn shortest(
-    setup: Setup<'_>,
+fn shortest_finding(
+    setup: SimSetup<'_>,
     first: u64,
     options: &SimulateOptions,
     progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
-) -> Result<Finding, CheckError> {
-    let mut best = finding(setup, first, progress)?;
+) -> Result<SeedFinding, CheckError> {
+    let mut best = shorten_seed(setup, first, progress)?;
     let ran = first - options.seeds.first + 1;
-    let last = first.saturating_add(TRIED.min(4 * ran));
+    let last = first.saturating_add(TRIED_MAX.min(4 * ran));
     let last = options.seeds.last.min(last);
     let mut seed = first;
-    for _ in 1..COMPARED {
-        if best.path.len() <= READABLE || seed >= last {
+    for _ in 1..COMPARED_MAX {
+        if best.path.len() <= READABLE_STEPS || seed >= last {
             break;
         }
         let others = Seeds {
@@ -214,7 +214,7 @@ fn shortest(
         let Some(next) = ran.map_err(CheckError::Search)?.failing else {
             break;
         };
-        let other = finding(setup, next, progress)?;
+        let other = shorten_seed(setup, next, progress)?;
         let is_same = other.broken.property == best.broken.property;
         if is_same && other.path.len() < best.path.len() {
             best = other;
@@ -225,14 +225,17 @@ fn shortest(
     Ok(best)
 }
 
-fn finding(
-    setup: Setup<'_>,
+fn shorten_seed(
+    setup: SimSetup<'_>,
     seed: u64,
     progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
-) -> Result<Finding, CheckError> {
+) -> Result<SeedFinding, CheckError> {
     let lost = || CheckError::Search(format!("the violation of seed {seed} is not repeatable"));
     let outcome = seed::run(setup, seed, &|| false).ok_or_else(lost)?;
     let progress = std::cell::RefCell::new(progress);
     let stopped = || progress.borrow_mut()(SHORTENING).is_break();
-    shorten::finding(outcome, seed, setup, &stopped).ok_or_else(lost)
+    shorten::shorten_outcome(outcome, seed, setup, &stopped).ok_or_else(lost)
 }
+
+#[doc(hidden)] // former names
+pub use self::FailingSeed as Failing;

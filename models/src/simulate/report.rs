@@ -3,16 +3,16 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crate::dyn_system::CheckKind;
 use crate::judge;
+use crate::limits::Stop;
 use crate::report::{PropertyReport, Verdict};
-use crate::subject::CheckKind;
-use crate::watch::Stop;
 
 use super::counts::Counts;
-use super::seed::{PROGRESS, Setup};
-use super::seeds::Ran;
-use super::shorten::Finding;
-use super::swarm::settings;
+use super::seed::{PROGRESS, SimSetup};
+use super::seeds::SeedTotals;
+use super::shorten::SeedFinding;
+use super::swarm::setting_values;
 use super::{Seeds, SimulateOptions};
 
 /// The result of a simulation for the seeds that it ran.
@@ -38,14 +38,14 @@ pub struct Report {
     /// the same digest for the same seeds.
     pub digest: u64,
     /// A failing seed with a short path, usually the first that fails.
-    pub failing: Option<Failing>,
+    pub failing: Option<FailingSeed>,
     /// All properties, and all goals with the number of seeds that reached them.
     pub properties: Vec<PropertyReport>,
 }
 
 /// A failing seed.
 #[derive(Clone, Debug)]
-pub struct Failing {
+pub struct FailingSeed {
     /// The seed.
     pub seed: u64,
     /// The first failing seed, whose path may be longer.
@@ -56,8 +56,8 @@ pub struct Failing {
     pub drawn: usize,
 }
 
-const GENERAL: [(&str, &str); 3] = [
-    judge::GENERAL[0],
+const BUILT_IN: [(&str, &str); 3] = [
+    judge::BUILT_IN[0],
     judge::ABOUT_DEAD_MESSAGES,
     (
         PROGRESS,
@@ -67,39 +67,39 @@ const GENERAL: [(&str, &str); 3] = [
 
 impl Report {
     pub(super) fn new(
-        setup: Setup<'_>,
+        setup: SimSetup<'_>,
         options: &SimulateOptions,
-        ran: Ran,
+        totals: SeedTotals,
         time: Duration,
-        finding: Option<Finding>,
+        finding: Option<SeedFinding>,
     ) -> Self {
-        let Setup { outline, bug, .. } = setup;
+        let SimSetup { outline, bug, .. } = setup;
         let shown = finding.as_ref();
-        let verdict = verdict(options, &ran, shown.is_some());
-        let subject = (outline.within)(&(outline.default_bounds)(), bug);
-        let own = subject.properties().into_iter();
+        let verdict = verdict(options, &totals, shown.is_some());
+        let system = (outline.build)(&(outline.default_bounds)(), bug);
+        let own = system.properties().into_iter();
         let always = own
-            .filter(|property| !property.is_weakness)
+            .filter(|property| !property.is_optional)
             .filter(|property| !matches!(property.check, CheckKind::Recoverable(_)))
             .map(|property| (property.name, property.about))
-            .chain(GENERAL)
+            .chain(BUILT_IN)
             // Without a run that had to make progress, the property was not tested.
             .filter(|(name, _)| {
                 let is_broken = shown.is_some_and(|shown| shown.broken.property == *name);
-                *name != PROGRESS || ran.counts.healed > 0 || is_broken
+                *name != PROGRESS || totals.counts.healed > 0 || is_broken
             })
             .map(|(name, about)| {
                 let mut report = PropertyReport::always(name, about, verdict == Verdict::Valid);
                 if let Some(shown) = shown.filter(|shown| shown.broken.property == name) {
-                    report.violate(shown.broken.why.clone(), shown.path.clone(), false);
+                    report.set_violation(shown.broken.why.clone(), shown.path.clone(), false);
                     report.script = Some(shown.script.clone());
                 }
                 report
             });
         // In the order of the system, followed by goals of only some runs.
-        let names: Vec<_> = subject.goals().iter().map(|goal| goal.name).collect();
+        let names: Vec<_> = system.goals().iter().map(|goal| goal.name).collect();
         let place = |name| names.iter().position(|other| *other == name);
-        let mut goals: Vec<_> = ran.counts.goals.iter().collect();
+        let mut goals: Vec<_> = totals.counts.goals.iter().collect();
         goals.sort_by_key(|(name, _)| place(**name).unwrap_or(names.len()));
         // A missed goal is no violation: another seed might reach it.
         let goals = goals
@@ -108,17 +108,17 @@ impl Report {
         Report {
             system: outline.name,
             bug,
-            settings: settings(outline, setup.fixed)
+            settings: setting_values(outline, setup.fixed)
                 .into_iter()
                 .map(|(name, values)| (name, BTreeSet::from_iter(values).into_iter().collect()))
                 .collect(),
             seeds: options.seeds,
-            seeds_run: ran.seeds,
+            seeds_run: totals.seeds,
             properties: always.chain(goals).collect(),
             verdict,
             time,
-            digest: ran.digest,
-            counts: ran.counts,
+            digest: totals.digest,
+            counts: totals.counts,
             failing: finding.map(|finding| finding.failing),
         }
     }
@@ -134,16 +134,16 @@ impl Report {
     }
 }
 
-fn verdict(options: &SimulateOptions, ran: &Ran, found: bool) -> Verdict {
-    let covered = format!("{} of {} seeds ran", ran.seeds, options.seeds.count());
-    match ran.ended {
+fn verdict(options: &SimulateOptions, totals: &SeedTotals, found: bool) -> Verdict {
+    let covered = format!("{} of {} seeds ran", totals.seeds, options.seeds.count());
+    match totals.ended {
         _ if found => Verdict::Invalid,
         Some(Stop::Time) => {
             let limit = options.timeout.unwrap_or_default();
             Verdict::Unknown(format!("stopped by the time limit of {limit:?}; {covered}"))
         }
         Some(_) => Verdict::Unknown(format!("interrupted; {covered}")),
-        None if ran.counts.operations[0] == 0 => {
+        None if totals.counts.operations[0] == 0 => {
             Verdict::Unknown("no operation was answered in any seed".to_owned())
         }
         None => Verdict::Valid,

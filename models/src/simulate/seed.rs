@@ -11,81 +11,90 @@ use tribunal_machine::machine::{Channel, NodeId};
 use tribunal_machine::quorum::majority;
 
 use crate::check::{CheckError, NODES_MAX, known_bug};
+use crate::coverage::ActionKind;
+use crate::dyn_system::SystemSpec;
 use crate::shared::content_hash;
-use crate::subject::Outline;
-use crate::system::Broken;
-use crate::tally::Kind;
+use crate::system::Violation;
 
 use super::counts::Counts;
-use super::dice::{Dice, Stream};
-use super::run::{Load, Run};
-use super::swarm::{Conditions, Fault};
-use super::world::{Choice, World};
+use super::phase::{ClientLoad, SimPhase};
+use super::rng::{RngStream, SimRng};
+use super::swarm::{Fault, SwarmConfig};
+use super::world::{SimChoice, SimCluster};
 
 /// A healed core of the nodes completes an operation.
 pub const PROGRESS: &str = "A Healed Core Makes Progress";
 
-pub(super) struct Outcome {
+pub(super) struct SeedOutcome {
     pub(super) counts: Counts,
     pub(super) digest: u64,
-    pub(super) broken: Option<Broken>,
+    pub(super) broken: Option<Violation>,
     /// The choices before the violation, or before the liveness phase if that failed.
-    pub(super) taken: Vec<Choice>,
-    pub(super) conditions: Conditions,
+    pub(super) taken: Vec<SimChoice>,
+    pub(super) conditions: SwarmConfig,
     pub(super) core: Vec<NodeId>,
     pub(super) lines: Vec<String>,
 }
 
 #[derive(Clone, Copy)]
-pub(super) struct Setup<'a> {
-    pub(super) outline: &'a Outline,
+pub(super) struct SimSetup<'a> {
+    pub(super) outline: &'a SystemSpec,
     pub(super) fixed: &'a [(&'static str, u8)],
     pub(super) bug: Option<&'static str>,
     /// The faults that may strike, unless all that the system has.
     pub(super) faults: Option<&'a [Fault]>,
-    pub(super) tell: bool,
+    pub(super) trace: bool,
 }
 
-impl<'a> Setup<'a> {
+impl<'a> SimSetup<'a> {
     pub(super) fn new(
-        outline: &'a Outline,
+        outline: &'a SystemSpec,
         faults: Option<&'a [Fault]>,
         fixed: &'a [(&'static str, u8)],
         bug: Option<&str>,
     ) -> Result<Self, CheckError> {
-        Ok(Setup {
+        Ok(SimSetup {
             outline,
             fixed,
             bug: known_bug(bug, outline.name, (outline.bugs)())?,
             faults,
-            tell: false,
+            trace: false,
         })
     }
 }
 
-pub(super) fn run(setup: Setup<'_>, seed: u64, stopped: &dyn Fn() -> bool) -> Option<Outcome> {
-    let mut dice = Dice::new(seed, Stream::Conditions);
-    let mut conditions = Conditions::draw(setup, seed, &mut dice, &struck(setup));
-    let world = World::new(setup.outline, &conditions.bounds, setup.bug);
+pub(super) fn run(
+    setup: SimSetup<'_>,
+    seed: u64,
+    stopped: &dyn Fn() -> bool,
+) -> Option<SeedOutcome> {
+    let mut rng = SimRng::new(seed, RngStream::Conditions);
+    let mut conditions = SwarmConfig::draw(setup, seed, &mut rng, &enabled_faults(setup));
+    let world = SimCluster::new(setup.outline, &conditions.bounds, setup.bug);
     if world.is_lossless() {
         conditions.lost = 0;
     }
     let reserved = conditions.reserved;
-    let dice = Dice::new(seed, Stream::Safety);
-    let mut safety = Run::new(world, conditions.clone(), dice, Load::Drawn { reserved });
-    safety.lines = setup.tell.then(Vec::new);
-    if !safety.go_on(stopped) {
+    let rng = SimRng::new(seed, RngStream::Safety);
+    let mut safety = SimPhase::new(
+        world,
+        conditions.clone(),
+        rng,
+        ClientLoad::Drawn { reserved },
+    );
+    safety.lines = setup.trace.then(Vec::new);
+    if !safety.run_to_end(stopped) {
         return None;
     }
     // Formatting takes longer than a step, so test it once per seed.
     let world = &mut safety.world;
-    world.broken = world.broken.take().or_else(|| world.untold());
+    world.broken = world.broken.take().or_else(|| world.format_panic());
     let mut core = Vec::new();
     if safety.world.broken.is_none() {
-        core = draw_core(&safety.world, &mut Dice::new(seed, Stream::Core));
+        core = draw_core(&safety.world, &mut SimRng::new(seed, RngStream::Core));
         safety.heal(&core);
     }
-    let mut outcome = Outcome {
+    let mut outcome = SeedOutcome {
         counts: safety.counts,
         digest: safety.digest,
         broken: safety.world.broken.take(),
@@ -98,20 +107,20 @@ pub(super) fn run(setup: Setup<'_>, seed: u64, stopped: &dyn Fn() -> bool) -> Op
     if outcome.broken.is_some() || outcome.core.is_empty() {
         return Some(outcome);
     }
-    let liveness = Liveness {
+    let liveness = LivenessPhase {
         seed,
         conditions: &outcome.conditions,
         core: &outcome.core,
-        tell: setup.tell,
+        trace: setup.trace,
     };
     let mut later = liveness.run(safety.world, stopped)?;
     let settled = later.world.operations();
-    outcome.counts.join(&later.counts);
+    outcome.counts.add_phase(&later.counts);
     outcome.counts.operations = settled;
     outcome.digest = content_hash(outcome.digest, &later.digest);
     outcome.lines.extend(later.lines.take().unwrap_or_default());
     if later.is_stalled() {
-        outcome.broken = Some(stalled(&outcome.conditions, &outcome.core, &later));
+        outcome.broken = Some(stall_violation(&outcome.conditions, &outcome.core, &later));
     } else if later.world.broken.is_some() {
         outcome.broken = later.world.broken;
         outcome.taken.extend(later.taken);
@@ -119,14 +128,14 @@ pub(super) fn run(setup: Setup<'_>, seed: u64, stopped: &dyn Fn() -> bool) -> Op
     Some(outcome)
 }
 
-fn struck(setup: Setup<'_>) -> Vec<Fault> {
-    let mut all = faults(setup.outline);
+fn enabled_faults(setup: SimSetup<'_>) -> Vec<Fault> {
+    let mut all = system_faults(setup.outline);
     all.retain(|fault| setup.faults.is_none_or(|chosen| chosen.contains(fault)));
     all
 }
 
 /// The faults that the system has.
-pub(crate) fn faults(outline: &Outline) -> Vec<Fault> {
+pub(crate) fn system_faults(outline: &SystemSpec) -> Vec<Fault> {
     let may = |fault: &Fault| match fault {
         Fault::Break => outline.channel == Channel::Fifo,
         Fault::Halt => (outline.draws)().halts,
@@ -138,23 +147,23 @@ pub(crate) fn faults(outline: &Outline) -> Vec<Fault> {
 
 /// Draws at least a majority that must make progress together. If it need not, the core is all
 /// nodes, or none if even they need not.
-fn draw_core(world: &World, dice: &mut Dice) -> Vec<NodeId> {
+fn draw_core(world: &SimCluster, rng: &mut SimRng) -> Vec<NodeId> {
     let all: Vec<NodeId> = world.state.nodes().collect();
     let least = majority(all.len()) as u64;
-    let size = dice.between(least, all.len() as u64) as usize;
-    let drawn = dice.some(all.clone(), size);
-    let subject = &world.model.subject;
+    let size = rng.between(least, all.len() as u64) as usize;
+    let drawn = rng.sample(all.clone(), size);
+    let system = &world.model.system;
     let candidates = [drawn, all];
     let mut owing = candidates
         .into_iter()
-        .filter(|core| subject.must_progress(&world.state, core));
+        .filter(|core| system.must_progress(&world.state, core));
     owing.next().unwrap_or_default()
 }
 
 /// Whether a new cluster must make progress without the nodes in `gone`. False if it is too large
 /// for a model.
 pub(crate) fn does_without(
-    outline: &Outline,
+    outline: &SystemSpec,
     nodes: u8,
     gone: &[NodeId],
     settings: &[(&str, u8)],
@@ -165,37 +174,37 @@ pub(crate) fn does_without(
     }
     bounds.nodes = nodes;
     (1..=NODES_MAX).contains(&nodes) && {
-        let world = World::new(outline, &bounds, None);
+        let world = SimCluster::new(outline, &bounds, None);
         let left = world.state.nodes().filter(|node| !gone.contains(node));
         let left: Vec<NodeId> = left.collect();
-        world.model.subject.must_progress(&world.state, &left)
+        world.model.system.must_progress(&world.state, &left)
     }
 }
 
 /// The liveness phase. It depends only on its first state, so shortening can repeat it.
-pub(super) struct Liveness<'a> {
+pub(super) struct LivenessPhase<'a> {
     pub(super) seed: u64,
-    pub(super) conditions: &'a Conditions,
+    pub(super) conditions: &'a SwarmConfig,
     pub(super) core: &'a [NodeId],
-    pub(super) tell: bool,
+    pub(super) trace: bool,
 }
 
-impl Liveness<'_> {
-    pub(super) fn run(&self, world: World, stopped: &dyn Fn() -> bool) -> Option<Run> {
-        let dice = Dice::new(self.seed, Stream::Liveness);
-        let load = Load::One {
+impl LivenessPhase<'_> {
+    pub(super) fn run(&self, world: SimCluster, stopped: &dyn Fn() -> bool) -> Option<SimPhase> {
+        let rng = SimRng::new(self.seed, RngStream::Liveness);
+        let load = ClientLoad::One {
             reserved: self.conditions.reserved,
             asked: BTreeSet::new(),
             at: 0,
         };
-        let mut run = Run::new(world, self.conditions.calm(), dice, load);
+        let mut run = SimPhase::new(world, self.conditions.fault_free(), rng, load);
         for node in run.world.state.nodes() {
             if !self.core.contains(&node) {
-                run.trouble.remove(node);
+                run.faults.remove(node);
             }
         }
-        run.lines = self.tell.then(Vec::new);
-        if !run.go_on(stopped) {
+        run.lines = self.trace.then(Vec::new);
+        if !run.run_to_end(stopped) {
             return None;
         }
         if run.world.broken.is_none() && run.is_done() {
@@ -206,7 +215,7 @@ impl Liveness<'_> {
     }
 }
 
-impl Run {
+impl SimPhase {
     /// Whether a liveness phase ended with neither progress nor a violation.
     pub(super) fn is_stalled(&self) -> bool {
         self.world.broken.is_none() && !self.is_done()
@@ -214,25 +223,29 @@ impl Run {
 }
 
 /// The violation that nothing completed, with a hint: did nodes try in vain, or not try at all?
-pub(super) fn stalled(conditions: &Conditions, core: &[NodeId], lived: &Run) -> Broken {
-    let state = &lived.world.state;
+pub(super) fn stall_violation(
+    conditions: &SwarmConfig,
+    core: &[NodeId],
+    phase: &SimPhase,
+) -> Violation {
+    let state = &phase.world.state;
     let names: Vec<String> = core.iter().map(NodeId::to_string).collect();
-    let bound = std::time::Duration::from_micros(conditions.calm().lasts);
+    let bound = std::time::Duration::from_micros(conditions.fault_free().duration);
     let is_silent = core.iter().all(|node| state.node(*node).timers.is_empty())
         && state.network.messages().next().is_none();
     let silent = match is_silent {
         true => "; no timer is set and no message is in flight, so nothing more will happen",
         false => "",
     };
-    let count = |kind: Kind| lived.counts.actions[kind as usize];
+    let count = |kind: ActionKind| phase.counts.actions[kind as usize];
     let why = format!(
         "{} are up and connected and the others are down, but no operation is answered within \
          {bound:?} of virtual time, while {} timers expire, {} messages arrive and {} persists \
          complete{silent}",
         names.join(", "),
-        count(Kind::Expire),
-        count(Kind::Deliver) + count(Kind::Duplicate),
-        count(Kind::Persist),
+        count(ActionKind::Expire),
+        count(ActionKind::Deliver) + count(ActionKind::Duplicate),
+        count(ActionKind::Persist),
     );
-    Broken::new(PROGRESS, why)
+    Violation::new(PROGRESS, why)
 }

@@ -9,16 +9,16 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
 
-use crate::panics::caught;
+use crate::limits::Stop;
+use crate::panics::catch_panic;
 use crate::shared::content_hash;
-use crate::watch::Stop;
 
 use super::counts::Counts;
-use super::seed::{Setup, run};
+use super::seed::{SimSetup, run};
 use super::{Progress, Seeds};
 
 #[derive(Default)]
-pub(super) struct Ran {
+pub(super) struct SeedTotals {
     /// The number of seeds without gaps, including the failing one.
     pub(super) seeds: u64,
     pub(super) counts: Counts,
@@ -27,14 +27,14 @@ pub(super) struct Ran {
     pub(super) ended: Option<Stop>,
 }
 
-struct Handed {
+struct SeedResult {
     seed: u64,
     counts: Counts,
     digest: u64,
     failed: bool,
 }
 
-struct Work {
+struct SeedQueue {
     seeds: Seeds,
     next: AtomicU64,
     /// The lowest seed known to fail. Later ones need not run.
@@ -42,46 +42,48 @@ struct Work {
     stop: AtomicBool,
 }
 
-const PAUSE: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub(super) fn run_all(
-    setup: Setup<'_>,
+    setup: SimSetup<'_>,
     seeds: Seeds,
     threads: usize,
     deadline: Option<Instant>,
     progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
-) -> Result<Ran, String> {
-    let work = Work {
+) -> Result<SeedTotals, String> {
+    let queue = SeedQueue {
         seeds,
         next: AtomicU64::new(0),
         failing: AtomicU64::new(u64::MAX),
         stop: AtomicBool::new(false),
     };
     std::thread::scope(|scope| {
-        let (hand_in, handed) = channel();
+        let (sender, results) = channel();
         let workers: Vec<_> = (0..threads)
             .map(|_| {
-                let hand_in = hand_in.clone();
-                let work = &work;
-                scope.spawn(move || caught(|| work.run(setup, &hand_in)))
+                let sender = sender.clone();
+                let queue = &queue;
+                scope.spawn(move || catch_panic(|| queue.run(setup, &sender)))
             })
             .collect();
-        drop(hand_in);
-        let mut ledger = Ledger::new();
-        let ended = ledger.collect(&work, &handed, deadline, progress);
+        drop(sender);
+        let mut collector = SeedCollector::new();
+        let ended = collector.collect(&queue, &results, deadline, progress);
         for worker in workers {
             worker
                 .join()
                 .unwrap_or_else(|_| Err("a thread panicked".into()))?;
         }
         // Results that arrived after the last look.
-        handed.try_iter().for_each(|each| ledger.enter(&work, each));
-        Ok(ledger.close(&work, ended))
+        results
+            .try_iter()
+            .for_each(|each| collector.add_result(&queue, each));
+        Ok(collector.finish(&queue, ended))
     })
 }
 
-impl Work {
-    fn run(&self, setup: Setup<'_>, hand_in: &Sender<Handed>) {
+impl SeedQueue {
+    fn run(&self, setup: SimSetup<'_>, sender: &Sender<SeedResult>) {
         loop {
             let place = self.next.fetch_add(1, Ordering::Relaxed);
             let Some(seed) = self.seeds.at(place) else {
@@ -101,58 +103,58 @@ impl Work {
             if failed {
                 self.failing.fetch_min(seed, Ordering::Relaxed);
             }
-            let handed = Handed {
+            let result = SeedResult {
                 seed,
                 counts: outcome.counts,
                 digest: outcome.digest,
                 failed,
             };
-            if hand_in.send(handed).is_err() {
+            if sender.send(result).is_err() {
                 return;
             }
         }
     }
 }
 
-struct Ledger {
+struct SeedCollector {
     began: Instant,
-    waiting: BTreeMap<u64, Handed>,
-    ran: Ran,
+    waiting: BTreeMap<u64, SeedResult>,
+    totals: SeedTotals,
 }
 
-impl Ledger {
+impl SeedCollector {
     fn new() -> Self {
-        Ledger {
+        SeedCollector {
             began: Instant::now(),
             waiting: BTreeMap::new(),
-            ran: Ran::default(),
+            totals: SeedTotals::default(),
         }
     }
 
     fn collect(
         &mut self,
-        work: &Work,
-        handed: &Receiver<Handed>,
+        queue: &SeedQueue,
+        results: &Receiver<SeedResult>,
         deadline: Option<Instant>,
         progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
     ) -> Option<Stop> {
         let mut ended = None;
-        let mut look = Instant::now();
+        let mut polled = Instant::now();
         loop {
-            match handed.recv_timeout(PAUSE) {
-                Ok(each) => self.enter(work, each),
+            match results.recv_timeout(POLL_INTERVAL) {
+                Ok(each) => self.add_result(queue, each),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return ended,
             }
-            if look.elapsed() < PAUSE {
+            if polled.elapsed() < POLL_INTERVAL {
                 continue;
             }
-            look = Instant::now();
+            polled = Instant::now();
             let asked = progress(self.progress()).is_break().then_some(Stop::Asked);
-            let late = deadline.is_some_and(|deadline| look >= deadline);
+            let late = deadline.is_some_and(|deadline| polled >= deadline);
             ended = ended.or(asked).or(late.then_some(Stop::Time));
             if ended.is_some() {
-                work.stop.store(true, Ordering::Relaxed);
+                queue.stop.store(true, Ordering::Relaxed);
             }
         }
     }
@@ -160,39 +162,39 @@ impl Ledger {
     fn progress(&self) -> Progress {
         let seconds = self.began.elapsed().as_secs_f64().max(1e-6);
         Progress {
-            seeds: self.ran.seeds,
-            steps: self.ran.counts.steps,
-            seeds_per_second: self.ran.seeds as f64 / seconds,
-            steps_per_second: self.ran.counts.steps as f64 / seconds,
+            seeds: self.totals.seeds,
+            steps: self.totals.counts.steps,
+            seeds_per_second: self.totals.seeds as f64 / seconds,
+            steps_per_second: self.totals.counts.steps as f64 / seconds,
             shortening: false,
         }
     }
 
-    fn enter(&mut self, work: &Work, each: Handed) {
+    fn add_result(&mut self, queue: &SeedQueue, each: SeedResult) {
         self.waiting.insert(each.seed, each);
-        while self.ran.failing.is_none() {
-            let next = work.seeds.at(self.ran.seeds);
+        while self.totals.failing.is_none() {
+            let next = queue.seeds.at(self.totals.seeds);
             let Some(each) = next.and_then(|seed| self.waiting.remove(&seed)) else {
                 return;
             };
-            self.ran.seeds += 1;
-            self.ran.counts.add(&each.counts);
-            self.ran.digest = content_hash(self.ran.digest, &each.digest);
+            self.totals.seeds += 1;
+            self.totals.counts.add(&each.counts);
+            self.totals.digest = content_hash(self.totals.digest, &each.digest);
             if each.failed {
-                self.ran.failing = Some(each.seed);
+                self.totals.failing = Some(each.seed);
             }
         }
     }
 
     /// A failing seed is reported even if an earlier one was not finished.
-    fn close(mut self, work: &Work, ended: Option<Stop>) -> Ran {
-        let lowest = work.failing.load(Ordering::Relaxed);
-        if self.ran.failing.is_none() && lowest < u64::MAX {
-            self.ran.failing = Some(lowest);
+    fn finish(mut self, queue: &SeedQueue, ended: Option<Stop>) -> SeedTotals {
+        let lowest = queue.failing.load(Ordering::Relaxed);
+        if self.totals.failing.is_none() && lowest < u64::MAX {
+            self.totals.failing = Some(lowest);
         }
-        if self.ran.failing.is_none() && self.ran.seeds < work.seeds.count() {
-            self.ran.ended = ended;
+        if self.totals.failing.is_none() && self.totals.seeds < queue.seeds.count() {
+            self.totals.ended = ended;
         }
-        self.ran
+        self.totals
     }
 }

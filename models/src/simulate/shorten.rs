@@ -7,21 +7,21 @@
 use std::cell::Cell;
 use std::mem::discriminant;
 
-use crate::action::Deed;
+use crate::action::ReplayStep;
 use crate::judge::NO_PANIC;
-use crate::path::{Walk, without_needless};
+use crate::path::{StatePath, minimize};
 use crate::report::PathStep;
 use crate::script::Script;
 use crate::shared::content_hash;
-use crate::system::Broken;
+use crate::system::Violation;
 
-use super::report::Failing;
-use super::seed::{Liveness, Outcome, PROGRESS, Setup, stalled};
-use super::world::{Choice, Mark, World};
+use super::report::FailingSeed;
+use super::seed::{LivenessPhase, PROGRESS, SeedOutcome, SimSetup, stall_violation};
+use super::world::{SimChoice, SimCluster, SimSnapshot};
 
-pub(super) struct Finding {
-    pub(super) failing: Failing,
-    pub(super) broken: Broken,
+pub(super) struct SeedFinding {
+    pub(super) failing: FailingSeed,
+    pub(super) broken: Violation,
     pub(super) path: Vec<PathStep>,
     pub(super) script: Script,
 }
@@ -30,63 +30,67 @@ pub(super) struct Finding {
 const ACTIONS_MAX: u64 = 1_500_000;
 
 /// Shortens and describes the path of a failing seed. `None` would be an internal error.
-pub(super) fn finding(
-    outcome: Outcome,
+pub(super) fn shorten_outcome(
+    outcome: SeedOutcome,
     seed: u64,
-    setup: Setup<'_>,
+    setup: SimSetup<'_>,
     stopped: &dyn Fn() -> bool,
-) -> Option<Finding> {
+) -> Option<SeedFinding> {
     let property = outcome.broken.as_ref()?.property;
-    let failing = Failing {
+    let failing = FailingSeed {
         seed,
         first: seed,
         conditions: outcome.conditions.named((setup.outline.settings)()),
         drawn: outcome.taken.len(),
     };
-    let liveness = Liveness {
+    let liveness = LivenessPhase {
         seed,
         conditions: &outcome.conditions,
         core: &outcome.core,
-        tell: false,
+        trace: false,
     };
-    let world = || World::new(setup.outline, &outcome.conditions.bounds, setup.bug);
-    let mut trial = Trial::new(&world, liveness, property);
+    let world = || SimCluster::new(setup.outline, &outcome.conditions.bounds, setup.bug);
+    let mut shrinker = PathShrinker::new(&world, liveness, property);
     // The better way depends on the path.
-    let ways = [true, false].map(|groups_first| {
-        trial.cost = 0;
+    let paths = [true, false].map(|groups_first| {
+        shrinker.cost = 0;
         let spent = Cell::new(false);
-        let mut kept = |rest: &[Choice]| {
-            spent.set(trial.cost > ACTIONS_MAX || stopped());
-            if spent.get() { None } else { trial.kept(rest) }
+        let mut attempt = |rest: &[SimChoice]| {
+            spent.set(shrinker.cost > ACTIONS_MAX || stopped());
+            if spent.get() {
+                None
+            } else {
+                shrinker.try_candidate(rest)
+            }
         };
-        shortened(outcome.taken.clone(), groups_first, &spent, &mut kept)
+        shrink_choices(outcome.taken.clone(), groups_first, &spent, &mut attempt)
     });
-    let best = ways.into_iter().min_by_key(Vec::len)?;
-    trial.show(&best, failing)
+    let best = paths.into_iter().min_by_key(Vec::len)?;
+    shrinker.to_finding(&best, failing)
 }
 
 /// Returns the part of a candidate that was used, if it still breaks the property.
-type Kept<'a, T> = dyn FnMut(&[T]) -> Option<Vec<T>> + 'a;
+type TryCandidate<'a, T> = dyn FnMut(&[T]) -> Option<Vec<T>> + 'a;
 
 /// Removes neighbours, groups and pairs of choices as long as that helps.
-fn shortened(
-    list: Vec<Choice>,
+fn shrink_choices(
+    list: Vec<SimChoice>,
     groups_first: bool,
     spent: &Cell<bool>,
-    kept: &mut Kept<'_, Choice>,
-) -> Vec<Choice> {
+    attempt: &mut TryCandidate<'_, SimChoice>,
+) -> Vec<SimChoice> {
     let mut best = match groups_first {
-        true => without_any_group(list, kept),
+        true => without_any_group(list, attempt),
         false => list,
     };
     loop {
         let before = best.len();
-        best = without_needless(best, &mut *kept);
+        best = minimize(best, &mut *attempt);
         if best.len() == before {
-            best = without_any_group(best, kept);
+            best = without_any_group(best, attempt);
         }
         if best.len() == before {
-            best = without_pairs(best, spent, kept);
+            best = without_pairs(best, spent, attempt);
         }
         if best.len() == before {
             return best;
@@ -94,23 +98,26 @@ fn shortened(
     }
 }
 
-fn without_any_group(list: Vec<Choice>, kept: &mut Kept<'_, Choice>) -> Vec<Choice> {
+fn without_any_group(
+    list: Vec<SimChoice>,
+    attempt: &mut TryCandidate<'_, SimChoice>,
+) -> Vec<SimChoice> {
     (0..GROUPS).fold(list, |best, group| {
-        without_groups(best, |choice| groups(choice)[group], kept)
+        without_groups(best, |choice| group_keys(choice)[group], attempt)
     })
 }
 
 const GROUPS: usize = 4;
 
 /// The groups of a choice: its kind, its node, both, and messages of one kind on one link.
-fn groups((deed, _): &Choice) -> [u64; GROUPS] {
-    let (kind, node, way) = match deed {
-        Deed::Deliver(envelope, copy) => {
-            let way = content_hash(0, &(envelope.from, envelope.to, envelope.kind));
-            (content_hash(0, &(0, *copy)), Some(envelope.to), way)
+fn group_keys((deed, _): &SimChoice) -> [u64; GROUPS] {
+    let (kind, node, link) = match deed {
+        ReplayStep::Deliver(envelope, copy) => {
+            let link = content_hash(0, &(envelope.from, envelope.to, envelope.kind));
+            (content_hash(0, &(0, *copy)), Some(envelope.to), link)
         }
-        Deed::Lose(envelope) => (content_hash(0, &1), Some(envelope.to), 1),
-        Deed::Step(step) => {
+        ReplayStep::Lose(envelope) => (content_hash(0, &1), Some(envelope.to), 1),
+        ReplayStep::Step(step) => {
             let kind = content_hash(0, &(2, discriminant(step)));
             (kind, step.node(), kind)
         }
@@ -119,14 +126,14 @@ fn groups((deed, _): &Choice) -> [u64; GROUPS] {
         kind,
         content_hash(0, &node),
         content_hash(0, &(kind, node)),
-        way,
+        link,
     ]
 }
 
 fn without_groups<T: Clone>(
     list: Vec<T>,
     group: impl Fn(&T) -> u64,
-    kept: &mut Kept<'_, T>,
+    attempt: &mut TryCandidate<'_, T>,
 ) -> Vec<T> {
     let mut groups: Vec<u64> = list.iter().map(&group).collect();
     groups.sort_unstable();
@@ -137,13 +144,17 @@ fn without_groups<T: Clone>(
         if rest.len() == best.len() {
             return best;
         }
-        kept(&rest).unwrap_or(best)
+        attempt(&rest).unwrap_or(best)
     })
 }
 
 /// Removes two choices at a time, such as a request and its answer. There are so many pairs that
 /// collecting them would take minutes once the budget is `spent`.
-fn without_pairs<T: Clone>(list: Vec<T>, spent: &Cell<bool>, kept: &mut Kept<'_, T>) -> Vec<T> {
+fn without_pairs<T: Clone>(
+    list: Vec<T>,
+    spent: &Cell<bool>,
+    kept: &mut TryCandidate<'_, T>,
+) -> Vec<T> {
     let mut best = list;
     let mut first = 0;
     while first < best.len() && !spent.get() {
@@ -163,23 +174,27 @@ fn without_pairs<T: Clone>(list: Vec<T>, spent: &Cell<bool>, kept: &mut Kept<'_,
 }
 
 /// Tries candidates. The common beginning of two successive ones is only run once.
-struct Trial<'a> {
-    fresh: &'a dyn Fn() -> World,
-    liveness: Liveness<'a>,
+struct PathShrinker<'a> {
+    fresh: &'a dyn Fn() -> SimCluster,
+    liveness: LivenessPhase<'a>,
     property: &'static str,
-    world: World,
+    world: SimCluster,
     /// The world before each choice of the last candidate, and after all of them.
-    marks: Vec<Mark>,
+    snapshots: Vec<SimSnapshot>,
     /// Each choice of the last candidate, and the one taken instead.
-    tried: Vec<(Choice, Option<Choice>)>,
+    tried: Vec<(SimChoice, Option<SimChoice>)>,
     cost: u64,
 }
 
-impl<'a> Trial<'a> {
-    fn new(fresh: &'a dyn Fn() -> World, liveness: Liveness<'a>, property: &'static str) -> Self {
+impl<'a> PathShrinker<'a> {
+    fn new(
+        fresh: &'a dyn Fn() -> SimCluster,
+        liveness: LivenessPhase<'a>,
+        property: &'static str,
+    ) -> Self {
         let world = fresh();
-        Trial {
-            marks: vec![world.mark()],
+        PathShrinker {
+            snapshots: vec![world.snapshot()],
             world,
             fresh,
             liveness,
@@ -189,76 +204,81 @@ impl<'a> Trial<'a> {
         }
     }
 
-    fn kept(&mut self, choices: &[Choice]) -> Option<Vec<Choice>> {
-        self.follow(choices);
+    fn try_candidate(&mut self, choices: &[SimChoice]) -> Option<Vec<SimChoice>> {
+        self.replay(choices);
         let broken = self.world.broken.as_ref().map(|broken| broken.property);
         let still = match broken {
             None if self.property == PROGRESS => self.stalls(),
-            None if self.property == NO_PANIC => self.world.untold().is_some(),
+            None if self.property == NO_PANIC => self.world.format_panic().is_some(),
             broken => broken == Some(self.property),
         };
         let taken = self.tried.iter().filter_map(|(_, taken)| taken.clone());
         still.then(|| taken.collect())
     }
 
-    fn follow(&mut self, choices: &[Choice]) {
+    fn replay(&mut self, choices: &[SimChoice]) {
         let pairs = self.tried.iter().zip(choices);
         let common = pairs.take_while(|((tried, _), choice)| tried == *choice);
         let common = common.count();
         self.tried.truncate(common);
-        self.marks.truncate(common + 1);
-        self.world.rewind(&self.marks[common]);
+        self.snapshots.truncate(common + 1);
+        self.world.restore(&self.snapshots[common]);
         for choice in &choices[common..] {
             if self.world.broken.is_some() {
                 return;
             }
-            let taken = self.world.take_near(choice);
+            let taken = self.world.take_similar(choice);
             self.cost += 1;
             self.tried.push((choice.clone(), taken));
-            self.marks.push(self.world.mark());
+            self.snapshots.push(self.world.snapshot());
         }
     }
 
     fn stalls(&mut self) -> bool {
         let mut world = (self.fresh)();
-        world.rewind(&self.world.mark());
-        let lived = self.liveness.run(world, &|| false);
-        self.cost += lived.as_ref().map_or(0, |run| run.counts.steps);
-        lived.is_some_and(|lived| lived.is_stalled())
+        world.restore(&self.world.snapshot());
+        let phase = self.liveness.run(world, &|| false);
+        self.cost += phase.as_ref().map_or(0, |run| run.counts.steps);
+        phase.is_some_and(|phase| phase.is_stalled())
     }
 
-    fn show(&self, choices: &[Choice], failing: Failing) -> Option<Finding> {
+    fn to_finding(&self, choices: &[SimChoice], failing: FailingSeed) -> Option<SeedFinding> {
         let mut world = (self.fresh)();
-        let walk = world.walk(choices)?;
-        let mut path = world.model.tell(&walk, 1, false);
+        let walk = world.replay(choices)?;
+        let mut path = world.model.describe_path(&walk, 1, false);
         let script = world.model.script(&walk);
-        let shown = |broken, path| Finding {
+        let finding = |broken, path| SeedFinding {
             failing,
             broken,
             path,
             script,
         };
-        let untold = || world.untold().filter(|_| self.property == NO_PANIC);
-        if let Some(broken) = walk.broken.clone().or_else(untold) {
-            return (broken.property == self.property).then(|| shown(broken, path));
+        let panic = || world.format_panic().filter(|_| self.property == NO_PANIC);
+        if let Some(broken) = walk.broken.clone().or_else(panic) {
+            return (broken.property == self.property).then(|| finding(broken, path));
         }
-        let lived = self.liveness.run(world, &|| false)?;
-        if !lived.is_stalled() || self.property != PROGRESS {
+        let phase = self.liveness.run(world, &|| false)?;
+        if !phase.is_stalled() || self.property != PROGRESS {
             return None;
         }
-        let broken = stalled(self.liveness.conditions, self.liveness.core, &lived);
-        path.push(last(&lived.world, &walk, path.len() + 1, &broken));
-        Some(shown(broken, path))
+        let broken = stall_violation(self.liveness.conditions, self.liveness.core, &phase);
+        path.push(liveness_step(&phase.world, &walk, path.len() + 1, &broken));
+        Some(finding(broken, path))
     }
 }
 
 /// The whole liveness phase as one step, with the final state of each node.
-fn last(world: &World, walk: &Walk, number: usize, broken: &Broken) -> PathStep {
+fn liveness_step(
+    world: &SimCluster,
+    walk: &StatePath,
+    number: usize,
+    broken: &Violation,
+) -> PathStep {
     let nodes = world.state.nodes();
-    let now = |node| format!("{node}: {}", world.model.tell_node(&world.state, node));
+    let now = |node| format!("{node}: {}", world.model.describe_node(&world.state, node));
     let same = |node| {
-        let then = world.model.tell_node(&walk.end, node);
-        then == world.model.tell_node(&world.state, node)
+        let then = world.model.describe_node(&walk.end, node);
+        then == world.model.describe_node(&world.state, node)
     };
     PathStep {
         number,

@@ -6,13 +6,13 @@
 //! leaves out most kinds of trouble and overdoes others.
 
 use crate::bounds::{Bounds, Limit, Setting};
-use crate::subject::Outline;
+use crate::dyn_system::SystemSpec;
 use tribunal_histories::named_enum;
 
-use super::dice::Dice;
-use super::features::{self, Feature};
-use super::seed::Setup;
-use super::world::WHOLLY;
+use super::features::{self, SwarmFeature};
+use super::rng::SimRng;
+use super::seed::SimSetup;
+use super::world::ON_OFF_LIMITS;
 
 pub(super) type Micros = u64;
 
@@ -20,7 +20,7 @@ const MS: Micros = 1_000;
 
 /// Conditions of a run. Probabilities are in thousandths, and periods are approximate.
 #[derive(Clone, Debug)]
-pub(super) struct Conditions {
+pub(super) struct SwarmConfig {
     /// For retries and administration, it only matters whether the limit is 0.
     pub(super) bounds: Bounds,
     /// The number of last writes of the plan that are kept for the liveness phase.
@@ -29,7 +29,7 @@ pub(super) struct Conditions {
     pub(super) election: Micros,
     /// Heartbeat timers take exactly this long.
     pub(super) heartbeat: Micros,
-    pub(super) hasty: u64,
+    pub(super) early: u64,
     pub(super) delay: Micros,
     /// How often a message is very slow, lost or duplicated.
     pub(super) slow: u64,
@@ -50,11 +50,11 @@ pub(super) struct Conditions {
     /// How often a request is sent again, if clients retry.
     pub(super) again: u64,
     /// How often an answer is lost, if clients retry.
-    pub(super) unheard: u64,
+    pub(super) answer_loss: u64,
     /// The time between two administrative requests; 0 for never.
     pub(super) administered: Micros,
-    pub(super) informed: u64,
-    pub(super) lasts: Micros,
+    pub(super) to_leader: u64,
+    pub(super) duration: Micros,
     pub(super) steps: u64,
 }
 
@@ -80,48 +80,48 @@ named_enum! {
 /// Writes kept for the liveness phase: leaders that are about to step down may lose some.
 const RESERVED: u8 = 4;
 
-impl Conditions {
-    pub(super) fn draw(setup: Setup<'_>, seed: u64, dice: &mut Dice, faults: &[Fault]) -> Self {
-        let pair = features::pair(&features::of(setup.outline, faults), seed);
+impl SwarmConfig {
+    pub(super) fn draw(setup: SimSetup<'_>, seed: u64, rng: &mut SimRng, faults: &[Fault]) -> Self {
+        let pair = features::pair_for_seed(&features::all_features(setup.outline, faults), seed);
         let has = |feature| pair.contains(&feature);
-        let election = dice.one(&[20, 50, 150, 150, 300]) * MS;
-        let delay = dice.one(&[MS, 5 * MS, election / 20, election / 4, election]);
-        let kinds = dice.between(0, faults.len() as u64) as usize;
-        let drawn = dice.some(faults.to_vec(), kinds.max(1));
-        let strikes = |fault: &Fault| drawn.contains(fault) || has(Feature::Strikes(*fault));
-        Conditions {
+        let election = rng.one_of(&[20, 50, 150, 150, 300]) * MS;
+        let delay = rng.one_of(&[MS, 5 * MS, election / 20, election / 4, election]);
+        let kinds = rng.between(0, faults.len() as u64) as usize;
+        let drawn = rng.sample(faults.to_vec(), kinds.max(1));
+        let strikes = |fault: &Fault| drawn.contains(fault) || has(SwarmFeature::Fault(*fault));
+        SwarmConfig {
             faults: faults.iter().copied().filter(strikes).collect(),
-            bounds: bounds(setup, dice, &pair),
+            bounds: draw_bounds(setup, rng, &pair),
             reserved: RESERVED.into(),
             election,
-            heartbeat: election / dice.one(&[2, 4, 6]),
-            hasty: dice.some_or_none(&[20, 150, 400], 500, has(Feature::Haste)),
+            heartbeat: election / rng.one_of(&[2, 4, 6]),
+            early: rng.one_or_zero(&[20, 150, 400], 500, has(SwarmFeature::EarlyTimers)),
             delay,
-            slow: dice.one(&[0, 0, 20, 100, 250]),
-            lost: dice.some_or_none(&[10, 100, 300], 600, has(Feature::Losses)),
-            copied: dice.some_or_none(&[20, 150], 500, has(Feature::Copies)),
-            tick: election * dice.one(&[1, 4, 16]) / 4,
-            disk: dice.one(&[1, MS, 10 * MS, delay, election / 2, 2 * election]),
-            fault_every: election * dice.one(&[1, 4, 8, 16, 40]) / 4,
-            fault_lasts: election * dice.one(&[1, 10, 30, 80]) / 10,
-            amid_writes: dice.one(&[0, 0, 5, 40]),
-            amid_sends: dice.one(&[0, 0, 10, 60]),
-            at_leader: dice.one(&[0, 300, 700]),
-            think: dice.one(&[delay, election / 10, election / 2, 2 * election]),
-            open: dice.between(1, 10) as usize,
-            again: dice.one(&[50, 200, 500]),
-            unheard: dice.one(&[0, 100, 400]),
-            administered: election * dice.one(&[1, 2, 4, 16]) / 2,
-            informed: dice.one(&[300, 700, 950]),
-            lasts: election * dice.one(&[10, 20, 40, 100]),
-            steps: dice.one(&[200, 500, 1000, 3000]),
+            slow: rng.one_of(&[0, 0, 20, 100, 250]),
+            lost: rng.one_or_zero(&[10, 100, 300], 600, has(SwarmFeature::Losses)),
+            copied: rng.one_or_zero(&[20, 150], 500, has(SwarmFeature::Copies)),
+            tick: election * rng.one_of(&[1, 4, 16]) / 4,
+            disk: rng.one_of(&[1, MS, 10 * MS, delay, election / 2, 2 * election]),
+            fault_every: election * rng.one_of(&[1, 4, 8, 16, 40]) / 4,
+            fault_lasts: election * rng.one_of(&[1, 10, 30, 80]) / 10,
+            amid_writes: rng.one_of(&[0, 0, 5, 40]),
+            amid_sends: rng.one_of(&[0, 0, 10, 60]),
+            at_leader: rng.one_of(&[0, 300, 700]),
+            think: rng.one_of(&[delay, election / 10, election / 2, 2 * election]),
+            open: rng.between(1, 10) as usize,
+            again: rng.one_of(&[50, 200, 500]),
+            answer_loss: rng.one_of(&[0, 100, 400]),
+            administered: election * rng.one_of(&[1, 2, 4, 16]) / 2,
+            to_leader: rng.one_of(&[300, 700, 950]),
+            duration: election * rng.one_of(&[10, 20, 40, 100]),
+            steps: rng.one_of(&[200, 500, 1000, 3000]),
         }
     }
 
-    pub(super) fn calm(&self) -> Self {
+    pub(super) fn fault_free(&self) -> Self {
         let quick = (self.election / 50).max(2);
-        Conditions {
-            hasty: 0,
+        SwarmConfig {
+            early: 0,
             delay: self.delay.min(quick),
             slow: 0,
             lost: 0,
@@ -133,8 +133,8 @@ impl Conditions {
             administered: 0,
             heartbeat: self.election / 4,
             think: self.election / 4,
-            unheard: 0,
-            lasts: self.election * CALM_ELECTIONS,
+            answer_loss: 0,
+            duration: self.election * CALM_ELECTIONS,
             steps: u64::MAX,
             ..self.clone()
         }
@@ -144,7 +144,7 @@ impl Conditions {
         let time = |micros: Micros| format!("{:?}", std::time::Duration::from_micros(micros));
         let permille = |part: u64| format!("{} %", part as f64 / 10.0);
         let faults: Vec<&str> = self.faults.iter().map(|fault| fault.name()).collect();
-        let whole = WHOLLY
+        let whole = ON_OFF_LIMITS
             .into_iter()
             .filter(|limit| self.bounds.get(*limit) > 0);
         let whole: Vec<&str> = whole.map(Limit::name).collect();
@@ -158,7 +158,7 @@ impl Conditions {
         all.extend([
             ("of any number", whole.join(", ")),
             ("election timers from", time(self.election)),
-            ("timers that expire early", permille(self.hasty)),
+            ("timers that expire early", permille(self.early)),
             ("message delay up to", time(self.delay)),
             (
                 "messages slow, lost, twice",
@@ -177,41 +177,41 @@ impl Conditions {
 const CALM_ELECTIONS: u64 = 100;
 
 /// How often to draw again if settings conflict with the fixed ones.
-const TRIES: usize = 100;
+const DRAWS_MAX: usize = 100;
 
-fn bounds(setup: Setup<'_>, dice: &mut Dice, pair: &[Feature]) -> Bounds {
-    let Setup { outline, fixed, .. } = setup;
+fn draw_bounds(setup: SimSetup<'_>, rng: &mut SimRng, pair: &[SwarmFeature]) -> Bounds {
+    let SimSetup { outline, fixed, .. } = setup;
     let draws = (outline.draws)();
-    let values = settings(outline, fixed);
+    let values = setting_values(outline, fixed);
     let fits = |bounds: &Bounds| (outline.refuses)(bounds).is_none();
-    let mut drawn = (0..TRIES).map(|_| {
-        let nodes = Bounds::of(dice.one(draws.nodes));
+    let mut drawn = (0..DRAWS_MAX).map(|_| {
+        let nodes = Bounds::of(rng.one_of(draws.nodes));
         let values = values.iter();
         with_settings(
             outline,
             nodes,
-            values.map(|(name, values)| (*name, dice.one(values))),
+            values.map(|(name, values)| (*name, rng.one_of(values))),
         )
     });
     let drawn = drawn.find(fits);
-    let bounds = drawn.or_else(|| plain(outline, fixed).find(fits));
+    let bounds = drawn.or_else(|| fixed_bounds(outline, fixed).find(fits));
     let bounds = bounds.expect("some cluster has the settings that are fixed");
-    let operations = dice.between(1, u64::from(draws.operations_max - RESERVED)) as u8 + RESERVED;
-    let reads = dice.between(
-        pair.contains(&Feature::Reads).into(),
+    let operations = rng.between(1, u64::from(draws.operations_max - RESERVED)) as u8 + RESERVED;
+    let reads = rng.between(
+        pair.contains(&SwarmFeature::Reads).into(),
         u64::from(draws.reads_max),
     ) as u8;
     let bounds = bounds
         .with(Limit::Operations, operations)
         .with(Limit::Reads, reads);
-    WHOLLY.into_iter().fold(bounds, |bounds, limit| {
-        let is_there = dice.chance(400) || pair.contains(&Feature::Has(limit));
+    ON_OFF_LIMITS.into_iter().fold(bounds, |bounds, limit| {
+        let is_there = rng.chance(400) || pair.contains(&SwarmFeature::Has(limit));
         bounds.with(limit, is_there.into())
     })
 }
 
-pub(super) fn settings(
-    outline: &Outline,
+pub(super) fn setting_values(
+    outline: &SystemSpec,
     fixed: &[(&'static str, u8)],
 ) -> Vec<(&'static str, Vec<u8>)> {
     let draws = (outline.draws)().settings;
@@ -229,7 +229,7 @@ pub(super) fn settings(
 }
 
 fn with_settings(
-    outline: &Outline,
+    outline: &SystemSpec,
     bounds: Bounds,
     values: impl Iterator<Item = (&'static str, u8)>,
 ) -> Bounds {
@@ -239,16 +239,19 @@ fn with_settings(
     })
 }
 
-fn plain<'a>(
-    outline: &'a Outline,
+fn fixed_bounds<'a>(
+    outline: &'a SystemSpec,
     fixed: &'a [(&'static str, u8)],
 ) -> impl Iterator<Item = Bounds> + 'a {
     let sizes = (outline.draws)().nodes.iter();
     sizes.map(|nodes| with_settings(outline, Bounds::of(*nodes), fixed.iter().copied()))
 }
 
-pub(super) fn check(outline: &Outline, fixed: &[(&'static str, u8)]) -> Result<(), String> {
-    let refusals = plain(outline, fixed).map(|bounds| (outline.refuses)(&bounds));
+pub(super) fn check_settings(
+    outline: &SystemSpec,
+    fixed: &[(&'static str, u8)],
+) -> Result<(), String> {
+    let refusals = fixed_bounds(outline, fixed).map(|bounds| (outline.refuses)(&bounds));
     // Any refusal will do, since all sizes are refused.
     let refused = refusals.collect::<Option<Vec<_>>>();
     refused.and_then(|mut all| all.pop()).map_or(Ok(()), Err)

@@ -9,42 +9,42 @@ use std::collections::BTreeMap;
 use tribunal_machine::Span;
 use tribunal_machine::machine::NodeId;
 
-use crate::action::{Action, Deed, Step};
+use crate::action::{Action, ModelStep, ReplayStep};
 use crate::bounds::{Bounds, Granularity, Limit, Reductions};
 use crate::clients::Stage;
-use crate::cluster::{ALL, AnyCluster};
+use crate::cluster::{ALL_TOUCHED, AnyCluster};
+use crate::dyn_system::{AnyOutput, SystemSpec, TimerChange};
 use crate::judge::NO_PANIC;
 use crate::labels::{AnyEnvelope, TimerName};
 use crate::model::{AnyModel, Settings};
-use crate::path::Walk;
+use crate::path::StatePath;
 use crate::prefix::unlimited;
 use crate::react::ATTEMPTS_MAX;
 use crate::shared::Shared;
-use crate::subject::{Left, Outline, TimerChange};
-use crate::system::Broken;
+use crate::system::Violation;
 
-pub(super) struct World {
+pub(super) struct SimCluster {
     pub(super) model: AnyModel,
     pub(super) state: AnyCluster,
-    pub(super) broken: Option<Broken>,
+    pub(super) broken: Option<Violation>,
     pub(super) spans: BTreeMap<(NodeId, TimerName), Span>,
 }
 
-pub(super) struct Possible {
+pub(super) struct ReadyAction {
     pub(super) action: Action,
     pub(super) timers: Vec<TimerChange>,
 }
 
-pub(super) struct Mark {
+pub(super) struct SimSnapshot {
     state: AnyCluster,
-    broken: Option<Broken>,
+    broken: Option<Violation>,
     spans: BTreeMap<(NodeId, TimerName), Span>,
 }
 
-pub(super) type Message = Shared<AnyEnvelope>;
+pub(super) type SharedEnvelope = Shared<AnyEnvelope>;
 
 /// A deed, and whether its answers are lost.
-pub(super) type Choice = (Deed, bool);
+pub(super) type SimChoice = (ReplayStep, bool);
 
 /// Dead messages are delivered too, to verify that they have no effect.
 const REDUCTIONS: Reductions = Reductions {
@@ -52,38 +52,40 @@ const REDUCTIONS: Reductions = Reductions {
     ..Reductions::NONE
 };
 
-fn generous(drawn: Bounds) -> Bounds {
-    let left_out = WHOLLY.into_iter().filter(|limit| drawn.get(*limit) == 0);
+fn relaxed_bounds(drawn: Bounds) -> Bounds {
+    let left_out = ON_OFF_LIMITS
+        .into_iter()
+        .filter(|limit| drawn.get(*limit) == 0);
     left_out.fold(unlimited(drawn), |bounds, limit| bounds.with(limit, 0))
 }
 
 /// Limits that a run has either without a bound or not at all.
-pub(super) const WHOLLY: [Limit; 4] = [
+pub(super) const ON_OFF_LIMITS: [Limit; 4] = [
     Limit::Retries,
     Limit::Compactions,
     Limit::Changes,
     Limit::Transfers,
 ];
 
-impl World {
-    pub(super) fn new(outline: &Outline, drawn: &Bounds, bug: Option<&'static str>) -> Self {
+impl SimCluster {
+    pub(super) fn new(outline: &SystemSpec, drawn: &Bounds, bug: Option<&'static str>) -> Self {
         let settings = Settings {
-            bounds: generous(*drawn),
+            bounds: relaxed_bounds(*drawn),
             granularity: Granularity::Staged,
             reductions: REDUCTIONS,
         };
-        let subject = (outline.within)(drawn, bug);
-        let model = AnyModel::new(subject, outline, settings, 0);
+        let system = (outline.build)(drawn, bug);
+        let model = AnyModel::new(system, outline, settings, 0);
         let state = model.start.clone();
-        let mut world = World {
+        let mut world = SimCluster {
             broken: model.judge(&state),
             spans: BTreeMap::new(),
             model,
             state,
         };
         for node in world.state.nodes() {
-            let set = world.model.subject.start(node, &settings).timers;
-            world.note_timers(node, &set);
+            let set = world.model.system.start(node, &settings).timers;
+            world.record_timers(node, &set);
         }
         world
     }
@@ -98,117 +100,124 @@ impl World {
     }
 
     pub(super) fn leads(&self, node: NodeId) -> bool {
-        self.model.subject.leads(node, self.state.node(node))
+        self.model.system.leads(node, self.state.node(node))
     }
 
     /// The action that a choice means in this state, if it is possible.
-    pub(super) fn possible(&self, choice: &Choice) -> Option<Possible> {
-        let (deed, unheard) = choice;
+    pub(super) fn prepare(&self, choice: &SimChoice) -> Option<ReadyAction> {
+        let (deed, is_lost) = choice;
         let step = match *deed {
-            Deed::Deliver(ref envelope, copy) => {
+            ReplayStep::Deliver(ref envelope, copy) => {
                 let (slot, to) = (self.slot(envelope)?, envelope.to);
-                Step::Deliver { slot, to, copy }
+                ModelStep::Deliver { slot, to, copy }
             }
-            Deed::Lose(ref envelope) => Step::Lose {
+            ReplayStep::Lose(ref envelope) => ModelStep::Lose {
                 slot: self.slot(envelope)?,
             },
-            Deed::Step(step) => step,
+            ReplayStep::Step(step) => step,
         };
         if !self.is_enabled(step) {
             return None;
         }
-        let react = |(id, cause)| self.model.react_afresh(id, self.state.node(id), cause);
-        let (reaction, timers) = step.cause(&self.state).map(react).unzip();
+        let react = |(id, cause)| self.model.react_uncached(id, self.state.node(id), cause);
+        let (reaction, timers) = step.node_input(&self.state).map(react).unzip();
         let mut action = Action::with(step, reaction.map(Into::into));
-        action.unheard = *unheard && self.may_go_unheard(&action);
+        action.answer_lost = *is_lost && self.may_lose_answer(&action);
         let is_futile = match step {
             // These only matter if they have an effect.
-            Step::Deliver { copy: true, .. }
-            | Step::Crash { damaged: true, .. }
-            | Step::Administer { .. } => action.is_idle(),
+            ModelStep::Deliver { copy: true, .. }
+            | ModelStep::Crash { damaged: true, .. }
+            | ModelStep::Administer { .. } => action.is_no_op(),
             // An immediately refused request does not count as made: the client asks another node.
             _ => action.is_futile_request(&self.state),
         };
         let timers = timers.unwrap_or_default();
-        (!is_futile).then_some(Possible { action, timers })
+        (!is_futile).then_some(ReadyAction { action, timers })
     }
 
-    pub(super) fn may_go_unheard(&self, action: &Action) -> bool {
-        self.asks_again() && self.model.is_worth_losing(&self.state, action)
+    pub(super) fn may_lose_answer(&self, action: &Action) -> bool {
+        self.has_retries() && self.model.is_worth_losing(&self.state, action)
     }
 
-    pub(super) fn asks_again(&self) -> bool {
+    pub(super) fn has_retries(&self) -> bool {
         self.model.settings.bounds.get(Limit::Retries) > 0
     }
 
     /// Whether the operation can be requested. A retry is possible even after an answer.
     pub(super) fn may_ask(&self, index: usize, again: bool) -> bool {
-        let is_retry = self.state.asked()[index].stage != Stage::Planned;
+        let is_retry = self.state.op_progress()[index].stage != Stage::Planned;
         again == is_retry
-            && (!again || self.asks_again())
+            && (!again || self.has_retries())
             && self.model.may_request(&self.state, index)
     }
 
     /// Whether the client may retry a refused operation, even if it may not retry an open one.
     pub(super) fn may_renew(&self, index: usize) -> bool {
-        let progress = &self.state.asked()[index];
+        let progress = &self.state.op_progress()[index];
         matches!(progress.stage, Stage::Failed)
             && self.model.plan[index].may_renew
             && progress.attempts < ATTEMPTS_MAX
     }
 
-    fn slot(&self, envelope: &Message) -> Option<u16> {
+    fn slot(&self, envelope: &SharedEnvelope) -> Option<u16> {
         let mut deliverable = self.state.network.deliverable();
         let found = deliverable.find(|(_, other)| *other == envelope);
         found.map(|(slot, _)| slot)
     }
 
-    fn is_enabled(&self, step: Step) -> bool {
-        let World { model, state, .. } = self;
+    fn is_enabled(&self, step: ModelStep) -> bool {
+        let SimCluster { model, state, .. } = self;
         match step {
             _ if step.node().is_some_and(|node| state.is_halted(node)) => false,
-            Step::Deliver { copy: true, .. } | Step::Lose { .. } => state.network.is_bag(),
-            Step::Expire { node, timer, .. } => {
+            ModelStep::Deliver { copy: true, .. } | ModelStep::Lose { .. } => {
+                state.network.is_bag()
+            }
+            ModelStep::Expire { node, timer, .. } => {
                 state.node(node).place_of(timer).is_some() && model.may_expire(state, node, timer)
             }
-            Step::Persist { node, count } => (1..=state.node(node).outstanding).contains(&count),
-            Step::Crash { node, kept, .. } if kept > state.node(node).outstanding => false,
-            Step::Crash { damaged, .. } => !damaged || model.may_damage(state),
-            Step::Request {
+            ModelStep::Persist { node, count } => {
+                (1..=state.node(node).outstanding).contains(&count)
+            }
+            ModelStep::Crash { node, kept, .. } if kept > state.node(node).outstanding => false,
+            ModelStep::Crash { damaged, .. } => !damaged || model.may_damage(state),
+            ModelStep::Request {
                 operation, again, ..
             } => {
                 self.may_ask(operation.into(), again) || !again && self.may_renew(operation.into())
             }
-            Step::Tell { node, peer, up } => {
-                state.network.tellable().any(|end| end == (node, peer, up))
-                    && model.may_tell(state, node, peer, up)
+            ModelStep::Tell { node, peer, up } => {
+                state
+                    .network
+                    .link_events()
+                    .any(|end| end == (node, peer, up))
+                    && model.may_notify(state, node, peer, up)
             }
-            Step::Break { a, b } => {
+            ModelStep::Break { a, b } => {
                 let both_run = !state.is_halted(a) && !state.is_halted(b);
                 both_run && state.network.breakable().any(|pair| pair == (a, b))
             }
-            Step::Administer { limit, .. } => model.settings.bounds.get(limit) > 0,
-            Step::Tick { node } => model.may_tick(state, node),
-            Step::Deliver { .. } | Step::Halt { .. } => true,
-            Step::Stuck => false,
+            ModelStep::Administer { limit, .. } => model.settings.bounds.get(limit) > 0,
+            ModelStep::Tick { node } => model.may_tick(state, node),
+            ModelStep::Deliver { .. } | ModelStep::Halt { .. } => true,
+            ModelStep::Stuck => false,
         }
     }
 
-    pub(super) fn take(&mut self, possible: &Possible) -> AnyCluster {
-        self.state.refill(&self.model.settings.bounds);
-        let next = self.model.perform(&self.state, &possible.action);
-        if let Some(node) = possible.action.node() {
-            if matches!(possible.action.step, Step::Crash { .. }) {
+    pub(super) fn take(&mut self, ready: &ReadyAction) -> AnyCluster {
+        self.state.reset_budget(&self.model.settings.bounds);
+        let next = self.model.successor(&self.state, &ready.action);
+        if let Some(node) = ready.action.node() {
+            if matches!(ready.action.step, ModelStep::Crash { .. }) {
                 self.spans.retain(|(other, _), _| *other != node);
             }
-            self.note_timers(node, &possible.timers);
+            self.record_timers(node, &ready.timers);
         }
         let before = std::mem::replace(&mut self.state, next);
         self.broken = self.model.judge(&self.state);
         before
     }
 
-    fn note_timers(&mut self, node: NodeId, timers: &[TimerChange]) {
+    fn record_timers(&mut self, node: NodeId, timers: &[TimerChange]) {
         for (timer, span) in timers {
             match span {
                 Some(span) => self.spans.insert((node, *timer), *span),
@@ -218,50 +227,52 @@ impl World {
     }
 
     /// Takes a choice or, if it is impossible, a similar one. Returns the choice taken.
-    pub(super) fn take_near(&mut self, choice: &Choice) -> Option<Choice> {
-        let exact = self.possible(choice).map(|it| (choice.0.clone(), it));
-        let (deed, possible) = exact.or_else(|| self.nearest(choice))?;
-        self.take(&possible);
-        Some((deed, possible.action.unheard))
+    pub(super) fn take_similar(&mut self, choice: &SimChoice) -> Option<SimChoice> {
+        let exact = self.prepare(choice).map(|it| (choice.0.clone(), it));
+        let (deed, ready) = exact.or_else(|| self.similar_choice(choice))?;
+        self.take(&ready);
+        Some((deed, ready.action.answer_lost))
     }
 
-    pub(super) fn mark(&self) -> Mark {
-        Mark {
+    pub(super) fn snapshot(&self) -> SimSnapshot {
+        SimSnapshot {
             state: self.state.clone(),
             broken: self.broken.clone(),
             spans: self.spans.clone(),
         }
     }
 
-    pub(super) fn rewind(&mut self, mark: &Mark) {
-        self.state = mark.state.clone();
-        self.broken = mark.broken.clone();
-        self.spans = mark.spans.clone();
+    pub(super) fn restore(&mut self, snapshot: &SimSnapshot) {
+        self.state = snapshot.state.clone();
+        self.broken = snapshot.broken.clone();
+        self.spans = snapshot.spans.clone();
     }
 
     /// Finds a similar choice. After other choices were removed, messages have other content, fewer
     /// persists are outstanding, and a retry may be a first request.
-    fn nearest(&self, choice: &Choice) -> Option<(Deed, Possible)> {
+    fn similar_choice(&self, choice: &SimChoice) -> Option<(ReplayStep, ReadyAction)> {
         let outstanding = |node| self.state.node(node).outstanding;
         let deed = match choice.0 {
-            Deed::Deliver(ref envelope, copy) => Deed::Deliver(self.alike(envelope)?, copy),
-            Deed::Lose(_) => return None,
-            Deed::Step(mut step) => {
+            ReplayStep::Deliver(ref envelope, copy) => {
+                ReplayStep::Deliver(self.similar_message(envelope)?, copy)
+            }
+            ReplayStep::Lose(_) => return None,
+            ReplayStep::Step(mut step) => {
                 match &mut step {
-                    Step::Persist { node, count } => *count = outstanding(*node),
-                    Step::Crash { node, kept, .. } => *kept = outstanding(*node),
-                    Step::Request { again, .. } => *again = !*again,
+                    ModelStep::Persist { node, count } => *count = outstanding(*node),
+                    ModelStep::Crash { node, kept, .. } => *kept = outstanding(*node),
+                    ModelStep::Request { again, .. } => *again = !*again,
                     _ => return None,
                 }
-                Deed::Step(step)
+                ReplayStep::Step(step)
             }
         };
         let choice = (deed, choice.1);
-        let possible = self.possible(&choice)?;
-        Some((choice.0, possible))
+        let ready = self.prepare(&choice)?;
+        Some((choice.0, ready))
     }
 
-    fn alike(&self, envelope: &Message) -> Option<Message> {
+    fn similar_message(&self, envelope: &SharedEnvelope) -> Option<SharedEnvelope> {
         let alike = self.state.network.deliverable().filter(|(_, other)| {
             let same_way = (other.from, other.to) == (envelope.from, envelope.to);
             same_way && other.kind == envelope.kind
@@ -272,31 +283,31 @@ impl World {
     }
 
     /// Takes all choices, if possible, records every state and judges the last one completely.
-    pub(super) fn walk(&mut self, choices: &[Choice]) -> Option<Walk> {
+    pub(super) fn replay(&mut self, choices: &[SimChoice]) -> Option<StatePath> {
         let mut steps = Vec::new();
         for choice in choices {
-            let possible = self.possible(choice).filter(|_| self.broken.is_none())?;
-            let before = self.take(&possible);
-            steps.push((before, possible.action));
+            let ready = self.prepare(choice).filter(|_| self.broken.is_none())?;
+            let before = self.take(&ready);
+            steps.push((before, ready.action));
         }
         let mut end = self.state.clone();
-        end.touched = ALL;
-        Some(Walk {
+        end.touched = ALL_TOUCHED;
+        Some(StatePath {
             steps,
             broken: self.model.judge(&end),
             end,
         })
     }
 
-    pub(super) fn untold(&self) -> Option<Broken> {
-        let said = self.model.subject.panics_when_told(&self.state)?;
-        let why = format!("the state cannot be formatted: {said}");
-        Some(Broken::new(NO_PANIC, why))
+    pub(super) fn format_panic(&self) -> Option<Violation> {
+        let panic = self.model.system.format_panic(&self.state)?;
+        let why = format!("the state cannot be formatted: {panic}");
+        Some(Violation::new(NO_PANIC, why))
     }
 
     pub(super) fn operations(&self) -> [u64; 3] {
         let mut counts = [0; 3];
-        for progress in self.state.asked() {
+        for progress in self.state.op_progress() {
             match progress.stage {
                 Stage::Planned => {}
                 Stage::Ok(_) => counts[0] += 1,
@@ -308,8 +319,8 @@ impl World {
     }
 }
 
-impl Possible {
-    pub(super) fn sent(&self) -> impl Iterator<Item = &Message> {
-        self.action.outputs().iter().filter_map(Left::envelope)
+impl ReadyAction {
+    pub(super) fn sent(&self) -> impl Iterator<Item = &SharedEnvelope> {
+        self.action.outputs().iter().filter_map(AnyOutput::envelope)
     }
 }

@@ -2,20 +2,20 @@
 
 use tribunal_machine::NodeId;
 
-use super::Typed;
+use super::TypedSystem;
 use crate::cluster::{AnyCluster, Cluster};
-use crate::subject::{AnyGoal, AnyProperty, CheckKind, HistoryCheck, Judges, WayRules};
+use crate::dyn_system::{AnyGoal, AnyProperty, CheckKind, DynJudge, HistoryCheck, RecoveryRules};
 use crate::system::{Check, Judgement, ModelSystem};
 
-impl<S: ModelSystem> Judges for Typed<S> {
+impl<S: ModelSystem> DynJudge for TypedSystem<S> {
     fn properties(&self) -> Vec<AnyProperty> {
         let properties = self.properties.iter().enumerate();
-        let properties = properties.map(|(place, property)| AnyProperty {
-            place,
+        let properties = properties.map(|(index, property)| AnyProperty {
+            place: index,
             name: property.name,
             about: property.about,
-            check: kind(&property.check),
-            is_weakness: place >= self.sound(),
+            check: check_kind(&property.check),
+            is_optional: index >= self.required_count(),
         });
         properties.collect()
     }
@@ -29,13 +29,13 @@ impl<S: ModelSystem> Judges for Typed<S> {
         goals.collect()
     }
 
-    fn is_reached(&self, place: usize, state: &AnyCluster) -> bool {
-        (self.goals[place].reached)(&self.system, Cluster::of(state))
+    fn is_reached(&self, index: usize, state: &AnyCluster) -> bool {
+        (self.goals[index].reached)(&self.system, Cluster::from_ref(state))
     }
 
-    fn judge(&self, place: usize, state: &AnyCluster, nodes: &[NodeId]) -> Judgement {
-        let (system, cluster) = (&self.system, Cluster::of(state));
-        match (&self.properties[place].check, nodes) {
+    fn judge(&self, index: usize, state: &AnyCluster, nodes: &[NodeId]) -> Judgement {
+        let (system, cluster) = (&self.system, Cluster::from_ref(state));
+        match (&self.properties[index].check, nodes) {
             (Check::Cluster(check), []) => check(system, cluster),
             (Check::Node(check), [node]) => check(system, cluster, *node),
             (Check::Pair(check), [a, b]) => check(system, cluster, *a, *b),
@@ -43,47 +43,47 @@ impl<S: ModelSystem> Judges for Typed<S> {
         }
     }
 
-    fn is_from(&self, place: usize, state: &AnyCluster) -> bool {
-        match &self.properties[place].check {
-            Check::Recoverable(ways) => (ways.from)(&self.system, Cluster::of(state)),
+    fn is_from(&self, index: usize, state: &AnyCluster) -> bool {
+        match &self.properties[index].check {
+            Check::Recoverable(recovery) => (recovery.from)(&self.system, Cluster::from_ref(state)),
             _ => false,
         }
     }
 
-    fn is_to(&self, place: usize, state: &AnyCluster) -> bool {
-        match &self.properties[place].check {
-            Check::Recoverable(ways) => (ways.to)(&self.system, Cluster::of(state)),
+    fn is_to(&self, index: usize, state: &AnyCluster) -> bool {
+        match &self.properties[index].check {
+            Check::Recoverable(recovery) => (recovery.to)(&self.system, Cluster::from_ref(state)),
             _ => false,
         }
     }
 
     fn may_end(&self, state: &AnyCluster) -> bool {
-        self.system.may_end(Cluster::of(state))
+        self.system.may_end(Cluster::from_ref(state))
     }
 
     fn is_beyond(&self, start: &AnyCluster, state: &AnyCluster) -> bool {
         self.system
-            .is_beyond(Cluster::of(start), Cluster::of(state))
+            .is_beyond(Cluster::from_ref(start), Cluster::from_ref(state))
     }
 
     fn must_progress(&self, state: &AnyCluster, core: &[NodeId]) -> bool {
-        self.system.must_progress(Cluster::of(state), core)
+        self.system.must_progress(Cluster::from_ref(state), core)
     }
 }
 
-fn kind<S: ModelSystem>(check: &Check<S>) -> CheckKind {
+fn check_kind<S: ModelSystem>(check: &Check<S>) -> CheckKind {
     match check {
-        Check::Observed => CheckKind::Noted,
-        Check::Linearizable | Check::Serializable => CheckKind::Heard(HistoryCheck::Order),
-        Check::FailMeansNever => CheckKind::Heard(HistoryCheck::Failures),
+        Check::Observed => CheckKind::Observed,
+        Check::Linearizable | Check::Serializable => CheckKind::History(HistoryCheck::Order),
+        Check::FailMeansNever => CheckKind::History(HistoryCheck::Failures),
         Check::Cluster(_) => CheckKind::Cluster,
         Check::Node(_) => CheckKind::Node,
         Check::Pair(_) => CheckKind::Pair,
-        Check::Recoverable(ways) => CheckKind::Recoverable(WayRules {
-            goal: ways.goal,
-            grant: ways.grant,
-            repairs: ways.repairs,
-            exists: ways.exists,
+        Check::Recoverable(recovery) => CheckKind::Recoverable(RecoveryRules {
+            goal: recovery.goal,
+            grant: recovery.grant,
+            repairs: recovery.repairs,
+            exists: recovery.exists,
         }),
     }
 }

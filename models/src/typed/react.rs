@@ -3,26 +3,26 @@
 use tribunal_machine::fingerprint::{answer_to, hash_of, message_to};
 use tribunal_machine::machine::{Clock, Input, Machine, NodeId, RequestId};
 
-use super::Typed;
+use super::TypedSystem;
 use crate::cluster::{AnyCluster, Cluster};
-use crate::flaws;
+use crate::dyn_system::{AnyAdminOp, AnyClientOp, AnyInput, AnyOutput, DynHandler, RawReaction};
 use crate::labels::{AnyAnswer, AnyEnvelope, AnyNode, TimerName};
 use crate::model::Settings;
 use crate::network::Envelope;
 use crate::node::{Departure, Host, Node, Reaction, Stimulus};
-use crate::opaque::Opaque;
-use crate::panics::caught;
+use crate::nondeterminism;
+use crate::opaque::AnyValue;
+use crate::panics::catch_panic;
 use crate::react::ATTEMPTS_MAX;
-use crate::script::{Event, Turn};
-use crate::subject::{AnyPlanned, Cause, Duty, Left, Made, Reacts};
+use crate::script::{Event, Transition};
 use crate::system::{ModelSystem, Synchrony};
 
 /// The first request id of an operator. Those of clients are lower.
-const OPERATORS: u64 = 1 << 32;
+const ADMIN_IDS: u64 = 1 << 32;
 
-impl<S: ModelSystem> Reacts for Typed<S> {
-    fn plan(&self) -> Vec<AnyPlanned> {
-        let plan = self.plan.iter().map(|planned| AnyPlanned {
+impl<S: ModelSystem> DynHandler for TypedSystem<S> {
+    fn plan(&self) -> Vec<AnyClientOp> {
+        let plan = self.plan.iter().map(|planned| AnyClientOp {
             client: planned.client,
             read: planned.read,
             follows: planned.follows,
@@ -32,12 +32,12 @@ impl<S: ModelSystem> Reacts for Typed<S> {
         plan.collect()
     }
 
-    fn administration(&self) -> Vec<Duty> {
-        let duties = self.administration.iter().map(|asked| Duty {
+    fn administration(&self) -> Vec<AnyAdminOp> {
+        let requests = self.administration.iter().map(|asked| AnyAdminOp {
             limit: asked.limit,
             about: asked.about.clone(),
         });
-        duties.collect()
+        requests.collect()
     }
 
     fn synchrony(&self) -> Option<Synchrony> {
@@ -56,43 +56,55 @@ impl<S: ModelSystem> Reacts for Typed<S> {
         self.system.clock_at_start(id)
     }
 
-    fn start(&self, id: NodeId, settings: &Settings) -> Made {
+    fn start(&self, id: NodeId, settings: &Settings) -> RawReaction {
         let clock = self.system.clock_at_start(id);
-        self.made(id, None, Node::start(clock, self.host(id, settings)))
+        self.erase_reaction(id, None, Node::start(clock, self.host(id, settings)))
     }
 
-    fn react(&self, id: NodeId, node: &AnyNode, cause: Cause<'_>, settings: &Settings) -> Made {
+    fn react(
+        &self,
+        id: NodeId,
+        node: &AnyNode,
+        cause: AnyInput<'_>,
+        settings: &Settings,
+    ) -> RawReaction {
         let node = node.typed();
         let stimulus = self.stimulus(node, cause);
         let host = self.host(id, settings);
         let reaction = node.react(&stimulus, host);
-        flaws::repeat(S::NAME, (id, node), &stimulus, host, &reaction);
-        self.made(id, Some(node), reaction)
+        nondeterminism::check_reaction(S::NAME, (id, node), &stimulus, host, &reaction);
+        self.erase_reaction(id, Some(node), reaction)
     }
 
-    fn starts(&self, settings: &Settings, has_sessions: bool) -> Vec<Turn> {
+    fn starts(&self, settings: &Settings, has_sessions: bool) -> Vec<Transition> {
         let ids = (1..=self.configs.len() as u8).map(NodeId);
         let mut turns = Vec::new();
         for id in ids.clone() {
             let host = self.host(id, settings);
             let mut reaction = Node::start(self.system.clock_at_start(id), host);
-            turns.push(turn(id, Event::Start, &reaction));
+            turns.push(to_transition(id, Event::Start, &reaction));
             for peer in ids.clone().filter(|peer| has_sessions && *peer != id) {
                 let up = Stimulus::Input(Input::Link { peer, up: true });
                 reaction = reaction.node.react(&up, host);
-                turns.push(turn(id, event(&up, id), &reaction));
+                turns.push(to_transition(id, to_event(&up, id), &reaction));
             }
         }
         turns
     }
 
-    fn turn(&self, id: NodeId, node: &AnyNode, cause: Cause<'_>, settings: &Settings) -> Turn {
+    fn transition(
+        &self,
+        id: NodeId,
+        node: &AnyNode,
+        cause: AnyInput<'_>,
+        settings: &Settings,
+    ) -> Transition {
         let node = node.typed();
         let stimulus = self.stimulus(node, cause);
-        let event = event(&stimulus, id);
-        match caught(|| node.react(&stimulus, self.host(id, settings))) {
-            Ok(reaction) => turn(id, event, &reaction),
-            Err(_) => Turn {
+        let event = to_event(&stimulus, id);
+        match catch_panic(|| node.react(&stimulus, self.host(id, settings))) {
+            Ok(reaction) => to_transition(id, event, &reaction),
+            Err(_) => Transition {
                 node: id,
                 event,
                 clock: node.clock().0,
@@ -123,11 +135,11 @@ impl<S: ModelSystem> Reacts for Typed<S> {
     fn is_due(&self, state: &AnyCluster, node: NodeId, name: TimerName) -> bool {
         let timers = state.node(node).typed::<S::Machine>().timers();
         let timer = timers.iter().find(|timer| TimerName::of(*timer) == name);
-        timer.is_some_and(|timer| self.system.is_due(Cluster::of(state), node, *timer))
+        timer.is_some_and(|timer| self.system.is_due(Cluster::from_ref(state), node, *timer))
     }
 }
 
-impl<S: ModelSystem> Typed<S> {
+impl<S: ModelSystem> TypedSystem<S> {
     fn host(&self, id: NodeId, settings: &Settings) -> Host<'_, S::Machine> {
         Host {
             config: self.config(id),
@@ -136,26 +148,26 @@ impl<S: ModelSystem> Typed<S> {
         }
     }
 
-    fn stimulus(&self, node: &Node<S::Machine>, cause: Cause<'_>) -> Stimulus<S::Machine> {
+    fn stimulus(&self, node: &Node<S::Machine>, cause: AnyInput<'_>) -> Stimulus<S::Machine> {
         let input = match cause {
-            Cause::Persist(count) => return Stimulus::Complete(usize::from(count)),
-            Cause::Crash(kept) => return Stimulus::Crash(usize::from(kept)),
-            Cause::Damage(kept) => return Stimulus::Damage(usize::from(kept)),
-            Cause::Tick => return Stimulus::Tick,
-            Cause::Message(envelope) => Input::Message {
+            AnyInput::Persist(count) => return Stimulus::Complete(usize::from(count)),
+            AnyInput::Crash(kept) => return Stimulus::Crash(usize::from(kept)),
+            AnyInput::Damage(kept) => return Stimulus::Damage(usize::from(kept)),
+            AnyInput::Tick => return Stimulus::Tick,
+            AnyInput::Message(envelope) => Input::Message {
                 from: envelope.from,
                 message: envelope.typed::<S::Machine>().message.clone(),
             },
-            Cause::Expire(place) => {
+            AnyInput::Expire(place) => {
                 let timer = node.timers().get(usize::from(place));
                 Input::Timer(*timer.expect("a timer that is set"))
             }
-            Cause::Tell(peer, up) => Input::Link { peer, up },
-            Cause::Administer(place) => Input::Request {
-                id: RequestId(OPERATORS + u64::from(place)),
+            AnyInput::Link(peer, up) => Input::Link { peer, up },
+            AnyInput::Administer(place) => Input::Request {
+                id: RequestId(ADMIN_IDS + u64::from(place)),
                 request: self.administration[usize::from(place)].request.clone(),
             },
-            Cause::Request(operation, attempt) => {
+            AnyInput::Request(operation, attempt) => {
                 let index = usize::from(operation);
                 let name = u64::from(operation) * u64::from(ATTEMPTS_MAX) + u64::from(attempt);
                 Input::Request {
@@ -167,12 +179,12 @@ impl<S: ModelSystem> Typed<S> {
         Stimulus::Input(input)
     }
 
-    fn made(
+    fn erase_reaction(
         &self,
         id: NodeId,
         before: Option<&Node<S::Machine>>,
         reaction: Reaction<S::Machine>,
-    ) -> Made {
+    ) -> RawReaction {
         let Reaction {
             node,
             passed,
@@ -184,12 +196,12 @@ impl<S: ModelSystem> Typed<S> {
         let is_other = before.is_none_or(|before| *before != node);
         let states = passed
             .iter()
-            .map(|it| Left::Passed(Opaque::new((**it).clone())));
+            .map(|it| AnyOutput::Durable(AnyValue::new((**it).clone())));
         let left = left.into_iter();
-        let left = left.filter_map(|departure| self.leaving(id, clock, departure));
+        let left = left.filter_map(|departure| self.erase_output(id, clock, departure));
         let timers = timers.into_iter();
-        Made {
-            left: states.chain(left).collect(),
+        RawReaction {
+            outputs: states.chain(left).collect(),
             wrote: wrote || !passed.is_empty(),
             timers: timers
                 .map(|(timer, span)| (TimerName::of(&timer), span))
@@ -198,12 +210,12 @@ impl<S: ModelSystem> Typed<S> {
         }
     }
 
-    fn leaving(
+    fn erase_output(
         &self,
         from: NodeId,
         clock: Clock,
         departure: Departure<S::Machine>,
-    ) -> Option<Left> {
+    ) -> Option<AnyOutput> {
         match departure {
             Departure::Send { to, message } => {
                 let sent = self.system.synchrony().map_or(Clock(0), |_| clock);
@@ -213,24 +225,24 @@ impl<S: ModelSystem> Typed<S> {
                     message,
                     sent,
                 };
-                Some(Left::Send(AnyEnvelope::of(envelope).into()))
+                Some(AnyOutput::Send(AnyEnvelope::of(envelope).into()))
             }
-            Departure::Answer { id, .. } if id.0 >= OPERATORS => None,
+            Departure::Answer { id, .. } if id.0 >= ADMIN_IDS => None,
             Departure::Answer { id, outcome } => {
                 let operation = (id.0 / u64::from(ATTEMPTS_MAX)) as usize;
-                Some(Left::Answer(AnyAnswer::of::<S>(operation, outcome)))
+                Some(AnyOutput::Answer(AnyAnswer::of::<S>(operation, outcome)))
             }
         }
     }
 }
 
-fn turn<M: Machine>(id: NodeId, event: Event, reaction: &Reaction<M>) -> Turn {
+fn to_transition<M: Machine>(id: NodeId, event: Event, reaction: &Reaction<M>) -> Transition {
     let left = reaction.left.iter().map(|departure| match departure {
         Departure::Send { to, message } => message_to(*to, message),
         Departure::Answer { id, outcome } => answer_to(id.0, outcome),
     });
     let node = &reaction.node;
-    Turn {
+    Transition {
         node: id,
         event,
         clock: node.clock().0,
@@ -241,7 +253,7 @@ fn turn<M: Machine>(id: NodeId, event: Event, reaction: &Reaction<M>) -> Turn {
     }
 }
 
-fn event<M: Machine>(stimulus: &Stimulus<M>, to: NodeId) -> Event {
+fn to_event<M: Machine>(stimulus: &Stimulus<M>, to: NodeId) -> Event {
     let crash = |kept: &usize, damaged| Event::Crash {
         kept: *kept,
         damaged,

@@ -1,12 +1,12 @@
 //! Nodes see a wrong time of day.
 
 use super::*;
-use crate::words::ClockChange;
+use crate::vocabulary::ClockChange;
 
-pub(super) static CLOCK: Fault = Fault {
+pub(super) static CLOCK: FaultDef = FaultDef {
     info: FaultInfo {
         fault: FaultKind::Clock,
-        strikes: Struck::Clocks,
+        strikes: FaultScope::Clocks,
         options: &["clock"],
         takes_nodes_away: false,
         about: concat!(
@@ -20,7 +20,7 @@ pub(super) static CLOCK: Fault = Fault {
         evidence: "which processes read a wrong time, and how often; for built-in systems also the \
             time that the node reports",
         heal: "processes read the true time again, verified when one of them next does",
-        ..PLAIN.info
+        ..BASE.info
     },
     check: |line, _| match line.clock {
         Some(_) => Ok(()),
@@ -38,21 +38,21 @@ pub(super) static CLOCK: Fault = Fault {
     },
     #[cfg(unix)]
     strike: |it, nodes| Box::pin(course::strike(it, nodes)),
-    ..PLAIN
+    ..BASE
 };
 
 /// Draws a change. Small and large ones are equally likely, up to an hour.
-fn draw(dice: &mut Dice) -> ClockChange {
+fn draw(rng: &mut FaultRng) -> ClockChange {
     const DOUBLED: u64 = 14;
-    let kind = dice.weighted([3, 1, 1].into_iter());
-    let least = 200 << dice.below(DOUBLED + 1);
-    let ms = dice.between(least, 2 * least);
-    let is_ahead = dice.below(2) == 0;
+    let kind = rng.weighted([3, 1, 1].into_iter());
+    let least = 200 << rng.below(DOUBLED + 1);
+    let ms = rng.between(least, 2 * least);
+    let is_ahead = rng.below(2) == 0;
     match (kind, is_ahead) {
         (0, true) => ClockChange::Jump(ms as i64),
         (0, false) => ClockChange::Jump(-(ms as i64)),
-        (1, true) => ClockChange::Drift(dice.between(50, 900) as i32),
-        (1, false) => ClockChange::Drift(-(dice.between(50, 99) as i32)),
+        (1, true) => ClockChange::Drift(rng.between(50, 900) as i32),
+        (1, false) => ClockChange::Drift(-(rng.between(50, 99) as i32)),
         _ => ClockChange::Strobe(ms as u32),
     }
 }
@@ -76,74 +76,76 @@ fn within_limit(change: ClockChange, most: Duration, lasts: Duration) -> ClockCh
 #[cfg(unix)]
 mod course {
     use super::*;
-    use crate::clock::{Clock, Seen};
+    use crate::clock::{ClockReads, FakeClock};
     use std::sync::Arc;
     use std::time::{SystemTime, UNIX_EPOCH};
 
-    const LOOK: Duration = Duration::from_millis(10);
+    const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
     /// How long to wait after the heal until a node reads its clock, which some rarely do.
-    const LOOKS_AGAIN: Duration = Duration::from_millis(500);
+    const HEAL_TIMEOUT: Duration = Duration::from_millis(500);
 
-    struct Moved {
+    struct SkewedClock {
         node: Node,
-        clock: Arc<Clock>,
-        before: Seen,
+        clock: Arc<FakeClock>,
+        before: ClockReads,
     }
 
-    impl Moved {
-        fn seen(&self) -> Seen {
+    impl SkewedClock {
+        fn reads(&self) -> ClockReads {
             let seen = self.clock.seen().unwrap_or_default();
             seen.since(&self.before)
         }
     }
 
-    pub(super) async fn strike(it: &mut Strike<'_>, nodes: &[Node]) -> Healed {
+    pub(super) async fn strike(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult {
         let (shared, change) = (it.shared, it.plan.clock);
-        let clocks = take_clocks(it, nodes);
+        let clocks = claim_clocks(it, nodes);
         if clocks.is_empty() {
             return Err("no target's clock could be changed".into());
         }
         let nodes: Vec<Node> = clocks.iter().map(|moved| moved.node).collect();
         it.begin(&nodes);
         for moved in &clocks {
-            set(it, moved, change);
+            set_clock(it, moved, change);
         }
-        let is_told = |moved: &Moved| moved.seen().moved > 0;
-        while !clocks.iter().all(is_told) && Instant::now() < it.heal_at && !shared.stopping() {
+        let saw_skew = |moved: &SkewedClock| moved.reads().moved > 0;
+        while !clocks.iter().all(saw_skew) && Instant::now() < it.heal_at && !shared.is_stopping() {
             for moved in &clocks {
                 // The request makes the node read its clock.
-                let _ = within(LOOK, it.cluster().time_of_day(moved.node)).await;
+                let _ = within(POLL_INTERVAL, it.cluster().time_of_day(moved.node)).await;
             }
-            shared.until(it.heal_at.min(Instant::now() + LOOK)).await;
+            shared
+                .until(it.heal_at.min(Instant::now() + POLL_INTERVAL))
+                .await;
         }
-        it.took_effect(clocks.iter().any(is_told));
+        it.took_effect(clocks.iter().any(saw_skew));
         shared.until(it.heal_at).await;
-        tell_clocks(it, &clocks).await;
+        report_offsets(it, &clocks).await;
         it.begin_heal();
         let mut healed = true;
         for moved in &clocks {
-            healed &= set(it, moved, None);
+            healed &= set_clock(it, moved, None);
         }
-        tell_processes(it, &clocks);
+        report_reads(it, &clocks);
         for moved in &clocks {
-            healed &= is_right(it, moved).await;
+            healed &= verify_heal(it, moved).await;
         }
-        shared.lock().moved.retain(|node| !nodes.contains(node));
+        shared.lock().skewed.retain(|node| !nodes.contains(node));
         Ok(healed)
     }
 
     /// Claims the clocks of `nodes` that have one and that no other fault has claimed.
-    fn take_clocks(it: &mut Strike<'_>, nodes: &[Node]) -> Vec<Moved> {
+    fn claim_clocks(it: &mut Injection<'_>, nodes: &[Node]) -> Vec<SkewedClock> {
         let mut taken = Vec::new();
         for node in nodes.iter().copied() {
             let name = node_name(node);
             match it.processes().clock(node) {
                 None => it.because(format!("{name} has no clock of its own")),
-                Some(_) if !it.shared.lock().moved.insert(node) => {
+                Some(_) if !it.shared.lock().skewed.insert(node) => {
                     it.because(format!("another fault is changing the clock of {name}"));
                 }
-                Some(clock) => taken.push(Moved {
+                Some(clock) => taken.push(SkewedClock {
                     before: clock.seen().unwrap_or_default(),
                     node,
                     clock,
@@ -153,19 +155,19 @@ mod course {
         taken
     }
 
-    fn set(it: &mut Strike<'_>, moved: &Moved, change: Option<ClockChange>) -> bool {
+    fn set_clock(it: &mut Injection<'_>, moved: &SkewedClock, change: Option<ClockChange>) -> bool {
         let set = moved.clock.set(change);
         if let Err(error) = &set {
             let name = node_name(moved.node);
-            it.is_unsure(format!("the clock of {name} could not be set: {error}"));
+            it.mark_unsure(format!("the clock of {name} could not be set: {error}"));
         }
         set.is_ok()
     }
 
-    async fn tell_clocks(it: &mut Strike<'_>, clocks: &[Moved]) {
-        for Moved { node, .. } in clocks {
-            let asked = it.cluster().time_of_day(*node);
-            if let Some(Some(shown)) = within(it.shared.limits.leader, asked).await {
+    async fn report_offsets(it: &mut Injection<'_>, clocks: &[SkewedClock]) {
+        for SkewedClock { node, .. } in clocks {
+            let time = it.cluster().time_of_day(*node);
+            if let Some(Some(shown)) = within(it.shared.limits.leader, time).await {
                 let now = SystemTime::now().duration_since(UNIX_EPOCH);
                 let now = now.unwrap_or_default().as_millis() as i64;
                 let ahead = shown.as_millis() as i64 - now;
@@ -176,10 +178,10 @@ mod course {
         }
     }
 
-    fn tell_processes(it: &mut Strike<'_>, clocks: &[Moved]) {
-        let mut told = Vec::new();
+    fn report_reads(it: &mut Injection<'_>, clocks: &[SkewedClock]) {
+        let mut readers = Vec::new();
         for moved in clocks {
-            let (name, Seen { moved, by, .. }) = (node_name(moved.node), moved.seen());
+            let (name, ClockReads { moved, by, .. }) = (node_name(moved.node), moved.reads());
             let processes = match by.len() {
                 0 => {
                     it.because(format!("no process of {name} read the time"));
@@ -193,28 +195,28 @@ mod course {
             ));
             let by = by.into_iter();
             let by = by.map(|(process, count)| (process.to_string(), Value::Int(count as i64)));
-            told.push((name, Value::Map(by.collect())));
+            readers.push((name, Value::Map(by.collect())));
         }
-        it.fact("told", Value::Map(told.into_iter().collect()));
+        it.fact("told", Value::Map(readers.into_iter().collect()));
     }
 
     /// Waits until a node has read the time again, and only the correct one.
-    async fn is_right(it: &mut Strike<'_>, moved: &Moved) -> bool {
-        let deadline = Instant::now() + LOOKS_AGAIN;
-        let mut before = moved.seen();
+    async fn verify_heal(it: &mut Injection<'_>, moved: &SkewedClock) -> bool {
+        let deadline = Instant::now() + HEAL_TIMEOUT;
+        let mut before = moved.reads();
         while Instant::now() < deadline {
             // This makes the node read its clock, if it can tell the time.
-            let _ = within(LOOKS_AGAIN, it.cluster().time_of_day(moved.node)).await;
-            let now = moved.seen();
+            let _ = within(HEAL_TIMEOUT, it.cluster().time_of_day(moved.node)).await;
+            let now = moved.reads();
             if now.moved > before.moved {
                 // A process may have started this read before the heal.
                 before = now;
             } else if now.told > before.told {
                 return true;
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
-        let is_right = moved.seen().moved == before.moved;
+        let is_right = moved.reads().moved == before.moved;
         if !is_right {
             let name = node_name(moved.node);
             it.because(format!("{name} still reads a wrong time"));
@@ -226,7 +228,7 @@ mod course {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::dice::stream;
+    use crate::rng::stream;
 
     #[test]
     fn a_change_is_weaker_where_clocks_may_be_off_less() {
@@ -245,9 +247,9 @@ mod tests {
 
     #[test]
     fn a_drawn_change_is_read_as_it_is_written() {
-        let mut dice = Dice(stream(1, "test"));
+        let mut rng = FaultRng(stream(1, "test"));
         for _ in 0..200 {
-            let text = draw(&mut dice).to_string();
+            let text = draw(&mut rng).to_string();
             let read = text.parse::<ClockChange>().map(|change| change.to_string());
             assert_eq!(read, Ok(text));
         }

@@ -2,10 +2,10 @@
 
 use super::*;
 
-pub(super) static COMPACT: Fault = Fault {
+pub(super) static COMPACT: FaultDef = FaultDef {
     info: FaultInfo {
         fault: FaultKind::Compact,
-        strikes: Struck::Cluster,
+        strikes: FaultScope::Cluster,
         needs: Some(Capability::Compaction),
         takes_nodes_away: false,
         about: concat!(
@@ -19,37 +19,37 @@ pub(super) static COMPACT: Fault = Fault {
         evidence: "each target confirms the request, and its status shows that the log begins at a \
             later position than before",
         heal: "not needed: the nodes do not need the dropped entries",
-        ..PLAIN.info
+        ..BASE.info
     },
     #[cfg(unix)]
     strike: |it, nodes| Box::pin(course::strike(it, nodes)),
-    ..PLAIN
+    ..BASE
 };
 
 #[cfg(unix)]
 mod course {
     use super::*;
     use crate::cluster::Administration;
-    use crate::strike::Patience;
+    use crate::inject::RetryUntil;
 
-    pub(super) async fn strike(it: &mut Strike<'_>, nodes: &[Node]) -> Healed {
+    pub(super) async fn strike(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult {
         let cluster = it.administration()?;
-        let (shared, patience) = (it.shared, it.term.patience());
-        let up = shared.eventually(patience, || async {
-            let is_up = nodes.iter().any(|node| shared.is_fit(*node));
+        let (shared, deadline) = (it.shared, it.timing.deadline());
+        let up = shared.retry(deadline, || async {
+            let is_up = nodes.iter().any(|node| shared.is_healthy(*node));
             is_up.then_some(()).ok_or("no target is up".to_owned())
         });
         up.await?;
         it.begin(nodes);
-        let tries = |patience: Patience| {
+        let tries = |deadline: RetryUntil| {
             let attempt = move |node: &Node| compact(shared, cluster, *node);
             let nodes = nodes.iter();
-            nodes.map(move |node| shared.eventually(patience, move || attempt(node)))
+            nodes.map(move |node| shared.retry(deadline, move || attempt(node)))
         };
-        let mut results = join_all(tries(Patience::Install(it.term.end))).await;
-        if results.iter().all(Result::is_err) && Instant::now() < it.term.last_call {
+        let mut results = join_all(tries(RetryUntil::Install(it.timing.end))).await;
+        if results.iter().all(Result::is_err) && Instant::now() < it.timing.last_call {
             // After the planned time, one success is enough.
-            let (place, result) = first(tries(patience)).await;
+            let (place, result) = first(tries(deadline)).await;
             results[place] = result;
         }
         let is_done = results.iter().any(Result::is_ok);
@@ -63,7 +63,7 @@ mod course {
                     it.fact(&format!("{name}_before"), before as i64);
                     it.fact(&format!("{name}_after"), after as i64);
                 }
-                Err(why) => it.is_unsure(format!("{name}: {why}")),
+                Err(why) => it.mark_unsure(format!("{name}: {why}")),
             }
         }
         it.took_effect(is_done);
@@ -72,18 +72,18 @@ mod course {
 
     /// The position up to which a node's log was compacted before, and is now.
     async fn compact(
-        shared: &Shared,
+        shared: &NemesisCore,
         cluster: &dyn Administration,
         node: Node,
     ) -> Result<(u64, u64), String> {
-        let begins_behind = || async {
-            let standings = shared.standings(cluster).await?;
-            let standing = standings.get(&node).ok_or("it reports no status")?;
-            Ok::<u64, String>(standing.compacted)
+        let position = || async {
+            let statuses = shared.statuses(cluster).await?;
+            let status = statuses.get(&node).ok_or("it reports no status")?;
+            Ok::<u64, String>(status.compacted)
         };
-        let before = begins_behind().await?;
-        shared.answer(cluster.compact(node)).await?;
-        let after = begins_behind().await?;
+        let before = position().await?;
+        shared.await_reply(cluster.compact(node)).await?;
+        let after = position().await?;
         match after > before {
             true => Ok((before, after)),
             false => Err(format!("its log is still compacted up to {after}")),

@@ -7,14 +7,14 @@
 //! ```
 
 use super::*;
-use crate::words::{CrashAfter, CrashChoice, CrashPlace};
+use crate::vocabulary::{CrashAfter, CrashChoice, CrashPlace};
 
-pub(super) static CRASH_AT: Fault = Fault {
+pub(super) static CRASH_AT: FaultDef = FaultDef {
     info: FaultInfo {
         fault: FaultKind::CrashAt,
-        strikes: Struck::Processes,
+        strikes: FaultScope::Processes,
         options: &["crash"],
-        ends: Ends::Always,
+        ends: ExitEffect::Always,
         about: concat!(
             "a node ends itself between two outputs and restarts later with the same data; ",
             any_target!(),
@@ -29,7 +29,7 @@ pub(super) static CRASH_AT: Fault = Fault {
             kinds of its messages and records.",
         evidence: "the wait status of the process: an exit code that only this crash has",
         heal: "as for kill; a request that a node has not carried out in time is withdrawn",
-        ..PLAIN.info
+        ..BASE.info
     },
     check: |line, _| match &line.crash {
         Some(place) if place.ordinal > 0 => Ok(()),
@@ -44,20 +44,20 @@ pub(super) static CRASH_AT: Fault = Fault {
     draw: |line, dice, options| line.crash = Some(draw(dice, options)),
     #[cfg(unix)]
     strike: |it, nodes| Box::pin(course::strike(it, nodes)),
-    ..PLAIN
+    ..BASE
 };
 
 /// Draws the place of a crash. Early ones are more likely to be reached in time.
-fn draw(dice: &mut Dice, options: &ScheduleOptions) -> CrashPlace {
+fn draw(rng: &mut FaultRng, options: &ScheduleOptions) -> CrashPlace {
     const ORDINALS_LOG: u64 = 6;
     let all = CrashChoice::any();
     let choices = match options.crash_after.is_empty() {
         true => &all,
         false => &options.crash_after,
     };
-    let choice = dice.below(choices.len() as u64) as usize;
-    let most = (1 << dice.below(ORDINALS_LOG)).min(options.crash_within.unwrap_or(u64::MAX));
-    let drawn = dice.between(1, most);
+    let choice = rng.below(choices.len() as u64) as usize;
+    let most = (1 << rng.below(ORDINALS_LOG)).min(options.crash_within.unwrap_or(u64::MAX));
+    let drawn = rng.between(1, most);
     let CrashChoice { output, ordinal } = choices[choice].clone();
     CrashPlace {
         after: output,
@@ -71,25 +71,25 @@ mod course {
     use super::*;
     use crate::process::{Exit, ProcessState};
 
-    pub(super) async fn strike(it: &mut Strike<'_>, nodes: &[Node]) -> Healed {
+    pub(super) async fn strike(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult {
         let (Some(code), Some(place)) = (it.cluster().crash_code(), it.plan.crash.clone()) else {
             return Err("nodes of this system cannot be asked to crash".into());
         };
         let nodes = it.claim(nodes)?;
         it.shared.lock().killed.extend(&nodes);
-        let asked = ask(it, &nodes, &place, code).await;
-        let came = tokio::select! {
-            ended = first_to_end(it, &asked) => Some(ended),
+        let armed = arm_nodes(it, &nodes, &place, code).await;
+        let crashed = tokio::select! {
+            ended = first_to_end(it, &armed) => Some(ended),
             _ = it.shared.until(it.heal_at) => None,
         };
-        let came = match came {
-            None => forget(it, &asked, &place).await,
-            came => came,
+        let crashed = match crashed {
+            None => disarm_nodes(it, &armed, &place).await,
+            crashed => crashed,
         };
-        let hit = match came {
+        let hit = match crashed {
             Some(end) => {
                 let kill_at = it.heal_at.min(Instant::now() + place.lag);
-                kill_others(it, &asked, end, code, kill_at).await
+                kill_others(it, &armed, end, code, kill_at).await
             }
             None => false,
         };
@@ -98,23 +98,28 @@ mod course {
     }
 
     /// Asks nodes to crash. Returns those that may do so, even if they died before they answered.
-    async fn ask(it: &mut Strike<'_>, nodes: &[Node], place: &CrashPlace, code: i32) -> Vec<Node> {
-        let mut asked = Vec::new();
+    async fn arm_nodes(
+        it: &mut Injection<'_>,
+        nodes: &[Node],
+        place: &CrashPlace,
+        code: i32,
+    ) -> Vec<Node> {
+        let mut armed = Vec::new();
         for node in nodes {
             match it.processes().expect_exit(*node, Some(code)) {
-                Ok(()) => asked.push(*node),
-                Err(error) => it.is_unsure(not_reached(*node, error.to_string())),
+                Ok(()) => armed.push(*node),
+                Err(error) => it.mark_unsure(not_reached(*node, error.to_string())),
             }
         }
-        let told = join_all(asked.iter().map(|node| tell(it, *node, Some(place)))).await;
-        for (node, told) in asked.iter().zip(told) {
-            if let Err(why) = told {
+        let sent = join_all(armed.iter().map(|node| set_crash(it, *node, Some(place)))).await;
+        for (node, sent) in armed.iter().zip(sent) {
+            if let Err(why) = sent {
                 it.because(not_reached(*node, why));
             }
         }
-        let names: Vec<String> = asked.iter().copied().map(node_name).collect();
+        let names: Vec<String> = armed.iter().copied().map(node_name).collect();
         it.say(format!("{} asked to crash after {place}", names.join(", ")));
-        asked
+        armed
     }
 
     fn not_reached(node: Node, why: String) -> String {
@@ -122,12 +127,16 @@ mod course {
         format!("the request may not have reached {name}: {why}")
     }
 
-    async fn tell(it: &Strike<'_>, node: Node, place: Option<&CrashPlace>) -> Result<(), String> {
-        let told = within(it.shared.limits.leader, it.cluster().crash_at(node, place)).await;
-        told.unwrap_or_else(|| Err("no answer in time".to_owned()))
+    async fn set_crash(
+        it: &Injection<'_>,
+        node: Node,
+        place: Option<&CrashPlace>,
+    ) -> Result<(), String> {
+        let sent = within(it.shared.limits.leader, it.cluster().crash_at(node, place)).await;
+        sent.unwrap_or_else(|| Err("no answer in time".to_owned()))
     }
 
-    async fn first_to_end(it: &Strike<'_>, nodes: &[Node]) -> (Node, Exit) {
+    async fn first_to_end(it: &Injection<'_>, nodes: &[Node]) -> (Node, Exit) {
         let processes = it.processes();
         let (place, exit) = first(nodes.iter().map(|node| processes.ended(*node))).await;
         (nodes[place], exit)
@@ -135,15 +144,15 @@ mod course {
 
     /// Kills the other targets after a lag. Returns whether the first one ended as requested.
     async fn kill_others(
-        it: &mut Strike<'_>,
-        asked: &[Node],
+        it: &mut Injection<'_>,
+        armed: &[Node],
         (node, exit): (Node, Exit),
         code: i32,
         kill_at: Instant,
     ) -> bool {
         it.shared.until(kill_at).await;
         let mut alive = Vec::new();
-        for other in asked.iter().copied().filter(|other| *other != node) {
+        for other in armed.iter().copied().filter(|other| *other != node) {
             // Others may have reached their own place in the meantime.
             match it.processes().state(other) {
                 ProcessState::Exited { exit, .. } => it.say(format!("{} {exit}", node_name(other))),
@@ -164,19 +173,19 @@ mod course {
     }
 
     /// Withdraws the request after its time. A node may have crashed just before it heard.
-    async fn forget(
-        it: &mut Strike<'_>,
+    async fn disarm_nodes(
+        it: &mut Injection<'_>,
         nodes: &[Node],
         place: &CrashPlace,
     ) -> Option<(Node, Exit)> {
         let processes = it.processes();
-        let told = join_all(nodes.iter().map(|node| tell(it, *node, None))).await;
-        let mut deaf = Vec::new();
-        for (node, told) in nodes.iter().copied().zip(told) {
+        let sent = join_all(nodes.iter().map(|node| set_crash(it, *node, None))).await;
+        let mut silent = Vec::new();
+        for (node, sent) in nodes.iter().copied().zip(sent) {
             if let ProcessState::Exited { exit, .. } = processes.state(node) {
                 return Some((node, exit));
             }
-            match told {
+            match sent {
                 Ok(()) => {
                     // It was alive a moment ago, so from now on an exit is unexpected.
                     let _ = processes.expect_exit(node, None);
@@ -186,14 +195,14 @@ mod course {
                     it.because(format!(
                         "{name} was killed, because it might still have crashed: {why}"
                     ));
-                    deaf.push(node);
+                    silent.push(node);
                 }
             }
         }
         // These nodes may still be waiting for their place. They would crash later, outside any fault,
         // and stay down.
-        if !deaf.is_empty() {
-            it.kill(&deaf).await;
+        if !silent.is_empty() {
+            it.kill(&silent).await;
         }
         it.because(format!("no target reached {place} in time"));
         None

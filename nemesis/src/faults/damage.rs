@@ -10,15 +10,15 @@
 //! meantime.
 
 use super::*;
-use crate::words::Damage;
+use crate::vocabulary::Damage;
 
-pub(super) static DAMAGE: Fault = Fault {
+pub(super) static DAMAGE: FaultDef = FaultDef {
     info: FaultInfo {
         fault: FaultKind::Damage,
-        strikes: Struck::Processes,
+        strikes: FaultScope::Processes,
         targets: &[Target::One],
         options: &["damage"],
-        ends: Ends::Always,
+        ends: ExitEffect::Always,
         about: "damages a file of a node while the node is down: flips bits, cuts off the end, or \
             deletes the file; target one, the same throughout a run; for systems that name files \
             they can do without",
@@ -27,9 +27,9 @@ pub(super) static DAMAGE: Fault = Fault {
         evidence: "the wait status of the process, and the damage to the file",
         heal: "as for kill. If the node exits soon after its restart, it has refused the damaged \
             file: it gets the original file back, and the report says so",
-        ..PLAIN.info
+        ..BASE.info
     },
-    is_alone: true,
+    is_exclusive: true,
     check: |line, _| {
         line.damage.get_or_insert(Damage::Flip);
         Ok(())
@@ -37,7 +37,7 @@ pub(super) static DAMAGE: Fault = Fault {
     draw: |line, dice, _| line.damage = Some(dice.one_of(Damage::ALL)),
     #[cfg(unix)]
     strike: |it, nodes| Box::pin(course::strike(it, nodes[0])),
-    ..PLAIN
+    ..BASE
 };
 
 /// The name of the fact that a node refused its damaged file and got the original back.
@@ -46,25 +46,25 @@ pub const PUT_BACK: &str = "put_back";
 #[cfg(unix)]
 mod course {
     use super::*;
-    use crate::cluster::Damageable;
-    use crate::means::files::{self, Damaged};
+    use crate::cluster::DamageTargets;
+    use crate::inject::RestartInfo;
+    use crate::mechanisms::corrupt_file::{self, DamagedFile};
     use crate::process::ProcessState;
-    use crate::strike::Restarted;
 
     /// How long a started node may take to notice a damaged file.
-    const LOOKS_FOR: Duration = Duration::from_millis(500);
+    const WATCH_TIME: Duration = Duration::from_millis(500);
 
-    pub(super) async fn strike(it: &mut Strike<'_>, wanted: Node) -> Healed {
-        let found = with_data(it, wanted);
+    pub(super) async fn strike(it: &mut Injection<'_>, wanted: Node) -> HealResult {
+        let found = pick_node(it, wanted);
         let (node, data) = found.ok_or("the system names no files that it can do without")?;
-        let (shared, cluster, patience) = (it.shared, it.cluster(), it.term.patience());
-        shared.eventually(patience, || cluster.may_damage()).await?;
+        let (shared, cluster, deadline) = (it.shared, it.cluster(), it.timing.deadline());
+        shared.retry(deadline, || cluster.may_damage()).await?;
         let nodes = it.claim(&[node])?;
         it.kill(&nodes).await;
         let is_down = matches!(it.processes().state(node), ProcessState::Exited { .. });
         let (how, seed) = (it.plan.damage.unwrap_or(Damage::Flip), it.seed());
         let damaged = tokio::task::spawn_blocking(move || match is_down {
-            true => files::damage(&data, how, seed),
+            true => corrupt_file::damage(&data, how, seed),
             false => Err("the node is not down".to_owned()),
         });
         let damaged = damaged.await.unwrap_or_else(|error| Err(error.to_string()));
@@ -84,50 +84,50 @@ mod course {
         };
         it.took_effect(damaged.is_some());
         // Watching the node is part of the fault's time.
-        it.heal_at = it.heal_at.checked_sub(LOOKS_FOR).unwrap_or(it.heal_at);
-        it.lasts().await;
+        it.heal_at = it.heal_at.checked_sub(WATCH_TIME).unwrap_or(it.heal_at);
+        it.await_heal().await;
         Ok(match damaged {
             None => it.restart(&nodes).await,
             Some(damaged) => {
-                let started = start_over_damage(it, node, &damaged).await;
-                it.tell_restarted(vec![(node, started)])
+                let started = restart_damaged(it, node, &damaged).await;
+                it.report_restarts(vec![(node, started)])
             }
         })
     }
 
     /// The wanted node or the next one with files. Later faults use the same replacement.
-    fn with_data(it: &Strike<'_>, wanted: Node) -> Option<(Node, Damageable)> {
+    fn pick_node(it: &Injection<'_>, wanted: Node) -> Option<(Node, DamageTargets)> {
         let cluster = it.cluster();
-        let stands_for = it.shared.lock().stands_for.get(&wanted).copied();
+        let substitute = it.shared.lock().substitutes.get(&wanted).copied();
         let (before, from): (Vec<Node>, Vec<Node>) =
             cluster.nodes().into_iter().partition(|node| *node < wanted);
-        let order = stands_for.into_iter().chain(from).chain(before);
+        let order = substitute.into_iter().chain(from).chain(before);
         let all = order.filter_map(|node| Some((node, cluster.damageable(node)?)));
-        let all: Vec<(Node, Damageable)> = all.collect();
+        let all: Vec<(Node, DamageTargets)> = all.collect();
         let has_some =
-            |(_, data): &&(Node, Damageable)| data.found().is_ok_and(|files| !files.is_empty());
+            |(_, data): &&(Node, DamageTargets)| data.found().is_ok_and(|files| !files.is_empty());
         let found = all.iter().find(has_some).or(all.first()).cloned();
         if let Some((node, _)) = &found {
-            it.shared.lock().stands_for.insert(wanted, *node);
+            it.shared.lock().substitutes.insert(wanted, *node);
         }
         found
     }
 
     /// Starts a node with its damaged file, and again with the repaired file if it ends.
-    async fn start_over_damage(
-        it: &mut Strike<'_>,
+    async fn restart_damaged(
+        it: &mut Injection<'_>,
         node: Node,
-        damaged: &Damaged,
-    ) -> Result<Restarted, String> {
-        let why = match start_in_doubt(it.shared, node).await {
+        damaged: &DamagedFile,
+    ) -> Result<RestartInfo, String> {
+        let why = match try_restart(it.shared, node).await {
             Ok(restarted) => return Ok(restarted),
             Err(why) => why,
         };
         if !matches!(it.processes().state(node), ProcessState::Exited { .. }) {
             return Err(why);
         }
-        let mended = damaged.mend();
-        mended.map_err(|error| format!("it refused its damaged file ({why}), and {error}"))?;
+        let repaired = damaged.repair();
+        repaired.map_err(|error| format!("it refused its damaged file ({why}), and {error}"))?;
         let name = node_name(node);
         it.say(format!(
             "{name} refused the damaged file ({why}), and got the original back"
@@ -137,19 +137,19 @@ mod course {
     }
 
     /// Starts a node that may refuse its data, and watches it for a while.
-    async fn start_in_doubt(shared: &Shared, node: Node) -> Result<Restarted, String> {
+    async fn try_restart(shared: &NemesisCore, node: Node) -> Result<RestartInfo, String> {
         let processes = shared.cluster.processes();
         let begin = Instant::now();
-        let pid = shared.bounded(processes.restart_in_doubt(node)).await?;
-        shared.ready(node).await?;
+        let pid = shared.timed(processes.restart_in_doubt(node)).await?;
+        shared.await_ready(node).await?;
         let ready_after = begin.elapsed();
-        if let Some(exit) = within(LOOKS_FOR, processes.ended(node)).await {
+        if let Some(exit) = within(WATCH_TIME, processes.ended(node)).await {
             return Err(format!("{exit} soon after its restart"));
         }
         // From now on, an exit is unexpected again.
         let goes_on = processes.expect_exit(node, None);
         goes_on.map_err(|_| "ended soon after its restart".to_owned())?;
         shared.lock().killed.remove(&node);
-        Ok(Restarted { pid, ready_after })
+        Ok(RestartInfo { pid, ready_after })
     }
 }

@@ -2,16 +2,16 @@
 
 use super::*;
 #[cfg(unix)]
-use crate::disk::Calls;
+use crate::disk::CallFilter;
 
-use crate::words::{DiskCall, DiskError};
+use crate::vocabulary::{DiskCall, DiskError};
 
-pub(super) static DISK_ERROR: Fault = Fault {
+pub(super) static DISK_ERROR: FaultDef = FaultDef {
     info: FaultInfo {
         fault: FaultKind::DiskError,
-        strikes: Struck::Disks,
+        strikes: FaultScope::Disks,
         options: &["error", "call"],
-        ends: Ends::Maybe,
+        ends: ExitEffect::Maybe,
         about: concat!(
             "one or all syncs or writes fail, as on a broken (EIO) or full (ENOSPC) disk; ",
             any_target!(),
@@ -22,7 +22,7 @@ pub(super) static DISK_ERROR: Fault = Fault {
             nothing. A node may exit because of that.",
         evidence: "the number of failed syncs or writes",
         heal: "the calls work again; a node that has exited is restarted, as after a kill",
-        ..PLAIN.info
+        ..BASE.info
     },
     check: |line, _| {
         line.error.get_or_insert(DiskError::Eio);
@@ -36,13 +36,13 @@ pub(super) static DISK_ERROR: Fault = Fault {
     calls: |line| Some(line.calls_of(line.call)),
     #[cfg(unix)]
     strike: |it, nodes| Box::pin(course::strike(it, nodes)),
-    ..PLAIN
+    ..BASE
 };
 
-pub(super) static SLOW_DISK: Fault = Fault {
+pub(super) static SLOW_DISK: FaultDef = FaultDef {
     info: FaultInfo {
         fault: FaultKind::SlowDisk,
-        strikes: Struck::Disks,
+        strikes: FaultScope::Disks,
         options: &["strength"],
         strengths: Some((Strength::Late(20), Strength::Late(500))),
         takes_nodes_away: false,
@@ -51,20 +51,20 @@ pub(super) static SLOW_DISK: Fault = Fault {
             --strength)",
         evidence: "the number of late syncs",
         heal: "syncs begin at once again",
-        ..PLAIN.info
+        ..BASE.info
     },
     #[cfg(unix)]
     calls: |line| Some(line.calls_of(None)),
     #[cfg(unix)]
     strike: |it, nodes| Box::pin(course::strike(it, nodes)),
-    ..PLAIN
+    ..BASE
 };
 
-pub(super) static FULL_DISK: Fault = Fault {
+pub(super) static FULL_DISK: FaultDef = FaultDef {
     info: FaultInfo {
         fault: FaultKind::FullDisk,
-        strikes: Struck::Disks,
-        ends: Ends::Maybe,
+        strikes: FaultScope::Disks,
+        ends: ExitEffect::Maybe,
         about: concat!(
             "the disks of nodes are full, so their files cannot grow; ",
             any_target!(),
@@ -74,49 +74,49 @@ pub(super) static FULL_DISK: Fault = Fault {
             ENOSPC, and writes nothing. A node may exit because of that.",
         evidence: "the number of failed writes",
         heal: "writes work again; a node that has exited is restarted, as after a kill",
-        ..PLAIN.info
+        ..BASE.info
     },
     #[cfg(unix)]
     calls: |line| {
-        Some(Calls {
+        Some(CallFilter {
             only_longer: true,
             ..line.calls_of(Some(DiskCall::Write))
         })
     },
     #[cfg(unix)]
     strike: |it, nodes| Box::pin(course::strike(it, nodes)),
-    ..PLAIN
+    ..BASE
 };
 
 #[cfg(unix)]
 mod course {
     use super::*;
-    use crate::disk::Rule;
-    use crate::schedule::counted;
+    use crate::disk::DiskRule;
+    use crate::schedule::plural;
     use nix::errno::Errno;
 
-    const LOOK: Duration = Duration::from_millis(10);
+    const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-    pub(super) async fn strike(it: &mut Strike<'_>, nodes: &[Node]) -> Healed {
+    pub(super) async fn strike(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult {
         let (nodes, disks) = it.claim_disks(nodes)?;
-        let fails = it.report.fault.info().ends == Ends::Maybe;
+        let fails = it.report.fault.info().ends == ExitEffect::Maybe;
         if fails {
             it.may_end(&nodes);
         }
-        let (rule, calls) = (rule(&it.plan), it.calls());
+        let (rule, calls) = (disk_rule(&it.plan), it.calls());
         for (_, disk) in &disks {
             disk.set(rule, calls.clone());
         }
-        let is_treated = || disks.iter().any(|(_, disk)| disk.treated() > 0);
-        it.look_until(LOOK, is_treated).await;
-        it.took_effect(is_treated());
-        it.lasts().await;
+        let is_hit = || disks.iter().any(|(_, disk)| disk.treated() > 0);
+        it.poll_until(POLL_INTERVAL, is_hit).await;
+        it.took_effect(is_hit());
+        it.await_heal().await;
         let (call, mut counts) = (calls.call, Vec::new());
         for (node, disk) in &disks {
             let (name, count) = (node_name(*node), disk.treated());
             disk.heal();
             let what = if fails { "failed" } else { "delayed" };
-            it.say(format!("{} of {name} {what}", counted(count, call.name())));
+            it.say(format!("{} of {name} {what}", plural(count, call.name())));
             counts.push((name, Value::Int(count as i64)));
         }
         it.fact(
@@ -126,9 +126,9 @@ mod course {
         Ok(!fails || it.restart_ended(&nodes).await)
     }
 
-    fn rule(line: &ScheduledFault) -> Rule {
+    fn disk_rule(line: &ScheduledFault) -> DiskRule {
         if let Some(Strength::Late(ms)) = line.strength {
-            return Rule::Late(Duration::from_millis(ms.into()));
+            return DiskRule::Late(Duration::from_millis(ms.into()));
         }
         let (error, once) = match line.error {
             Some(DiskError::Eio) => (Errno::EIO, false),
@@ -138,6 +138,6 @@ mod course {
             Some(DiskError::Enospc) | None => (Errno::ENOSPC, false),
         };
         let error = error as i32;
-        Rule::Fail { error, once }
+        DiskRule::Fail { error, once }
     }
 }

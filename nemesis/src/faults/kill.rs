@@ -3,11 +3,11 @@
 use super::*;
 use crate::schedule::Targets;
 
-pub(super) static KILL: Fault = Fault {
+pub(super) static KILL: FaultDef = FaultDef {
     info: FaultInfo {
         fault: FaultKind::Kill,
-        strikes: Struck::Processes,
-        ends: Ends::Always,
+        strikes: FaultScope::Processes,
+        ends: ExitEffect::Always,
         nodes_were: "killed",
         options: &["quiet", "main-process"],
         about: concat!(
@@ -23,17 +23,17 @@ pub(super) static KILL: Fault = Fault {
         evidence: "the wait status of each process: killed by signal 9",
         heal: "a restart with the same command line and data folder, verified by the node's own \
             readiness check; a node that exits again is not healed",
-        ..PLAIN.info
+        ..BASE.info
     },
     draw,
     #[cfg(unix)]
     strike: |it, nodes| Box::pin(it.end_and_restart(nodes, |it, nodes| Box::pin(it.kill(nodes)))),
-    ..PLAIN
+    ..BASE
 };
 
 /// Some nodes are back before another one can take their place, and some leave processes behind.
-fn draw(line: &mut ScheduledFault, dice: &mut Dice, options: &ScheduleOptions) {
-    let [is_quiet, is_main_process, is_brief] = [2, 4, 4].map(|in_all| dice.below(in_all) == 0);
+fn draw(line: &mut ScheduledFault, rng: &mut FaultRng, options: &ScheduleOptions) {
+    let [is_quiet, is_main_process, is_brief] = [2, 4, 4].map(|in_all| rng.below(in_all) == 0);
     let is_rolling = line.targets == Targets::Rolling;
     line.quiet = is_quiet || is_rolling;
     line.main_process = is_main_process;

@@ -2,10 +2,10 @@
 
 use super::*;
 
-pub(super) static MEMBERSHIP: Fault = Fault {
+pub(super) static MEMBERSHIP: FaultDef = FaultDef {
     info: FaultInfo {
         fault: FaultKind::Membership,
-        strikes: Struck::Cluster,
+        strikes: FaultScope::Cluster,
         targets: &[Target::One, Target::Leader],
         needs: Some(Capability::Membership),
         nodes_min: 2,
@@ -19,30 +19,30 @@ pub(super) static MEMBERSHIP: Fault = Fault {
         heal: "the leader is asked to add the target as a learner, and as a voter when it has \
             caught up; verified by the leader's status, at a committed position with no other \
             change in progress",
-        ..PLAIN.info
+        ..BASE.info
     },
     #[cfg(unix)]
     strike: |it, nodes| Box::pin(course::strike(it, nodes[0])),
-    ..PLAIN
+    ..BASE
 };
 
 #[cfg(unix)]
 mod course {
     use super::*;
     use crate::cluster::{Administration, Leader, Members};
-    use crate::strike::Patience;
+    use crate::inject::RetryUntil;
 
-    pub(super) async fn strike(it: &mut Strike<'_>, node: Node) -> Healed {
+    pub(super) async fn strike(it: &mut Injection<'_>, node: Node) -> HealResult {
         let cluster = it.administration()?;
-        let (shared, patience, name) = (it.shared, it.term.patience(), node_name(node));
-        let may = shared.eventually(patience, || may_remove(shared, cluster, node));
+        let (shared, deadline, name) = (it.shared, it.timing.deadline(), node_name(node));
+        let may = shared.retry(deadline, || may_remove(shared, cluster, node));
         may.await?;
         it.begin(&[node]);
-        shared.lock().expelled.insert(node);
-        let gone = shared.eventually(patience, || remove(shared, cluster, node));
+        shared.lock().removed.insert(node);
+        let gone = shared.retry(deadline, || remove(shared, cluster, node));
         let mut gone = gone.await;
         let seen_in_time = gone.is_ok();
-        if !seen_in_time && let Some(seen) = seen_gone(shared, cluster, node).await {
+        if !seen_in_time && let Some(seen) = confirm_removal(shared, cluster, node).await {
             gone = Ok(seen);
         }
         match &gone {
@@ -56,11 +56,11 @@ mod course {
                 it.fact("voters_left", left as i64);
                 it.fact("said_by", &*leader);
             }
-            Err(why) => it.is_unsure(why),
+            Err(why) => it.mark_unsure(why),
         }
         it.took_effect(gone.is_ok());
         if seen_in_time {
-            shared.until(it.term.heal_at()).await;
+            shared.until(it.timing.heal_at()).await;
         }
         it.begin_heal();
         let began = Instant::now();
@@ -77,7 +77,7 @@ mod course {
     }
 
     async fn may_remove(
-        shared: &Shared,
+        shared: &NemesisCore,
         cluster: &dyn Administration,
         node: Node,
     ) -> Result<(), String> {
@@ -87,7 +87,10 @@ mod course {
             return Err(format!("{name} is not a voter"));
         }
         let stay = members.voters.iter().filter(|voter| **voter != node);
-        let fit = stay.clone().filter(|voter| shared.is_fit(**voter)).count();
+        let fit = stay
+            .clone()
+            .filter(|voter| shared.is_healthy(**voter))
+            .count();
         let stay = stay.count();
         match stay >= 2 && 2 * fit > stay {
             true => Ok(()),
@@ -98,28 +101,28 @@ mod course {
     }
 
     async fn remove(
-        shared: &Shared,
+        shared: &NemesisCore,
         cluster: &dyn Administration,
         node: Node,
     ) -> Result<(Leader, Members), String> {
         let (leader, members) = shared.members(cluster).await?;
         if is_member(&members, node) {
-            shared.answer(cluster.remove(leader.node, node)).await?;
+            shared
+                .await_reply(cluster.remove(leader.node, node))
+                .await?;
             return Err("it is still a member".to_owned());
         }
         Ok((leader, members))
     }
 
     /// Whether a removal took effect while no leader could confirm it.
-    async fn seen_gone(
-        shared: &Shared,
+    async fn confirm_removal(
+        shared: &NemesisCore,
         cluster: &dyn Administration,
         node: Node,
     ) -> Option<(Leader, Members)> {
-        let patience = Patience::Heal(Instant::now() + shared.limits.rejoin);
-        let members = shared
-            .eventually(patience, || shared.members(cluster))
-            .await;
+        let deadline = RetryUntil::Heal(Instant::now() + shared.limits.rejoin);
+        let members = shared.retry(deadline, || shared.members(cluster)).await;
         members
             .ok()
             .filter(|(_, members)| !is_member(members, node))

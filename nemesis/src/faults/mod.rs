@@ -1,22 +1,22 @@
 //! All faults, one file for each: what it is called, which options it has and how they are drawn,
 //! how it is installed, observed and healed.
 //!
-//! They do not know each other. What several of them do is in [`strike`](crate::strike).
+//! They do not know each other. What several of them do is in [`inject`](crate::strike).
 
 use std::time::Duration;
 
 use tribunal_adapter::Capability;
 
-use crate::dice::Dice;
-use crate::fault::{Ends, Fault, FaultInfo, PLAIN, Struck};
+use crate::fault::{BASE, ExitEffect, FaultDef, FaultInfo, FaultScope};
+use crate::rng::FaultRng;
 use crate::schedule::{ScheduleOptions, ScheduledFault};
-use crate::words::{FaultKind, Strength, Target};
+use crate::vocabulary::{FaultKind, Strength, Target};
 #[cfg(unix)]
 use {
-    crate::nemesis::Shared,
+    crate::inject::{HealResult, Injection, first, join_all, within},
+    crate::nemesis::NemesisCore,
     crate::report::Outcome,
-    crate::strike::{Healed, Strike, first, join_all, within},
-    crate::words::{Node, node_name},
+    crate::vocabulary::{Node, node_name},
     std::time::Instant,
     tribunal_histories::Value,
 };
@@ -32,12 +32,12 @@ macro_rules! any_target {
 mod clock;
 mod compact;
 mod crash_at;
+mod custom;
 mod damage;
 mod disk;
-mod few_files;
+mod fd_exhaustion;
 mod kill;
 mod membership;
-mod own;
 mod packets;
 mod partition;
 mod pause;
@@ -47,14 +47,14 @@ mod starve;
 mod terminate;
 mod transfer;
 
+pub(crate) use custom::CUSTOM;
 #[cfg(unix)]
 pub use damage::PUT_BACK;
-pub(crate) use own::OWN;
 #[cfg(unix)]
-pub(crate) use partition::Claims;
+pub(crate) use partition::CutClaims;
 
 /// Every built-in fault, in the order of [`FaultKind::ALL`].
-pub(crate) static FAULTS: &[&Fault] = &[
+pub(crate) static FAULTS: &[&FaultDef] = &[
     &kill::KILL,
     &pause::PAUSE,
     &partition::PARTITION,
@@ -76,6 +76,6 @@ pub(crate) static FAULTS: &[&Fault] = &[
     &disk::SLOW_DISK,
     &restart_storm::RESTART_STORM,
     &starve::STARVE,
-    &few_files::FEW_FILES,
+    &fd_exhaustion::FEW_FILES,
     &disk::FULL_DISK,
 ];

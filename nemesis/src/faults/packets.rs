@@ -9,7 +9,7 @@ macro_rules! on_packets {
     };
 }
 
-pub(super) static DELAY: Fault = of(
+pub(super) static DELAY: FaultDef = packet_fault(
     FaultKind::Delay,
     (Strength::Late(20), Strength::Late(200)),
     on_packets!("delays packets between the targets and all other nodes"),
@@ -17,28 +17,28 @@ pub(super) static DELAY: Fault = of(
         packets stay in order",
 );
 
-pub(super) static LOSS: Fault = of(
+pub(super) static LOSS: FaultDef = packet_fault(
     FaultKind::Loss,
     percent(5, 40),
     on_packets!("drops packets between the targets and all other nodes"),
     "5 to 40% of the packets (or the share in --strength) are dropped; TCP sends them again",
 );
 
-pub(super) static DUPLICATE: Fault = of(
+pub(super) static DUPLICATE: FaultDef = packet_fault(
     FaultKind::Duplicate,
     percent(20, 80),
     on_packets!("duplicates packets between the targets and all other nodes"),
     "20 to 80% of the packets (or the share in --strength) are delivered twice",
 );
 
-pub(super) static REORDER: Fault = of(
+pub(super) static REORDER: FaultDef = packet_fault(
     FaultKind::Reorder,
     percent(20, 80),
     on_packets!("reorders packets between the targets and all other nodes"),
     "20 to 80% of the packets (or the share in --strength) wait for 5 ms, while later ones pass",
 );
 
-pub(super) static RATE: Fault = of(
+pub(super) static RATE: FaultDef = packet_fault(
     FaultKind::Rate,
     (Strength::Speed(50), Strength::Speed(500)),
     on_packets!("limits the bandwidth between the targets and all other nodes"),
@@ -46,7 +46,7 @@ pub(super) static RATE: Fault = of(
         more than 200 ms is dropped",
 );
 
-pub(super) static CORRUPT: Fault = of(
+pub(super) static CORRUPT: FaultDef = packet_fault(
     FaultKind::Corrupt,
     percent(5, 30),
     on_packets!("corrupts packets between the targets and all other nodes"),
@@ -54,16 +54,16 @@ pub(super) static CORRUPT: Fault = of(
         receiver's kernel drops them because of the checksum, and TCP sends them again",
 );
 
-const fn of(
+const fn packet_fault(
     fault: FaultKind,
     strengths: (Strength, Strength),
     about: &'static str,
     install: &'static str,
-) -> Fault {
-    Fault {
+) -> FaultDef {
+    FaultDef {
         info: FaultInfo {
             fault,
-            strikes: Struck::Packets,
+            strikes: FaultScope::Packets,
             options: &["strength"],
             strengths: Some(strengths),
             nodes_min: 2,
@@ -72,11 +72,11 @@ const fn of(
             install,
             evidence: "the number of affected packets",
             heal: "packets pass unchanged again, verified by a probe through each link",
-            ..PLAIN.info
+            ..BASE.info
         },
         #[cfg(unix)]
         strike: |it, nodes| Box::pin(course::strike(it, nodes)),
-        ..PLAIN
+        ..BASE
     }
 }
 
@@ -89,9 +89,9 @@ mod course {
     use super::*;
     use crate::links::{Link, Probe};
 
-    const LOOK: Duration = Duration::from_millis(10);
+    const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-    pub(super) async fn strike(it: &mut Strike<'_>, nodes: &[Node]) -> Healed {
+    pub(super) async fn strike(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult {
         let (how, strength) = (it.report.fault, it.report.strength);
         let links = links_of(nodes, &it.cluster().nodes());
         if links.is_empty() {
@@ -103,23 +103,23 @@ mod course {
         let before = sum();
         for link in &links {
             if let Err(error) = network.treat(*link, how, strength) {
-                it.is_unsure(error.to_string());
+                it.mark_unsure(error.to_string());
             }
         }
-        it.look_until(LOOK, || sum() > before).await;
+        it.poll_until(POLL_INTERVAL, || sum() > before).await;
         it.took_effect(sum() > before);
-        it.lasts().await;
+        it.await_heal().await;
         for link in &links {
             // A link that refused the fault also refuses its heal.
             let _ = network.treat(*link, how, None);
         }
-        let treated = sum() - before;
+        let affected = sum() - before;
         it.say(format!(
-            "{treated} packets affected on {} links",
+            "{affected} packets affected on {} links",
             links.len()
         ));
-        it.fact("packets", treated as i64);
-        if treated == 0 {
+        it.fact("packets", affected as i64);
+        if affected == 0 {
             it.because("no packet passed that the fault could affect");
         }
         // If the link is cut now, another fault did that and will heal it.
@@ -133,8 +133,8 @@ mod course {
 
     /// The links between `nodes` and all others in both directions, or all links if `nodes` are all.
     fn links_of(nodes: &[Node], all: &[Node]) -> Vec<Link> {
-        let is_meant = |link: &Link| nodes.contains(&link.from) || nodes.contains(&link.to);
-        Link::among(all).filter(is_meant).collect()
+        let is_hit = |link: &Link| nodes.contains(&link.from) || nodes.contains(&link.to);
+        Link::among(all).filter(is_hit).collect()
     }
 
     #[cfg(test)]

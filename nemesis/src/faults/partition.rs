@@ -1,19 +1,19 @@
 //! The links between two groups of nodes are cut.
 
 use super::*;
-use crate::schedule::{Targets, counted};
-use crate::words::{Cut, Shape};
+use crate::schedule::{Targets, plural};
+use crate::vocabulary::{Cut, Shape};
 
 #[cfg(unix)]
 mod heal;
 
 #[cfg(unix)]
-pub(crate) use heal::Claims;
+pub(crate) use heal::CutClaims;
 
-pub(super) static PARTITION: Fault = Fault {
+pub(super) static PARTITION: FaultDef = FaultDef {
     info: FaultInfo {
         fault: FaultKind::Partition,
-        strikes: Struck::Links,
+        strikes: FaultScope::Links,
         targets: &[],
         nodes_min: 2,
         options: &["shape", "cut"],
@@ -31,7 +31,7 @@ pub(super) static PARTITION: Fault = Fault {
         heal: "every link that no other fault cuts carries data again. A probe passes each link, \
             and all held bytes are delivered, unless their connection is gone or the receiving \
             node does not read",
-        ..PLAIN.info
+        ..BASE.info
     },
     check: |line, nodes| {
         let Some(shape) = line.shape else {
@@ -48,14 +48,14 @@ pub(super) static PARTITION: Fault = Fault {
     strike: |it, nodes| Box::pin(course::strike(it, nodes)),
     #[cfg(unix)]
     heal_again: Some(|it, _| Box::pin(course::all_links_carry(it))),
-    ..PLAIN
+    ..BASE
 };
 
 fn check_side(shape: Shape, targets: &Targets, nodes: usize) -> Result<(), String> {
     let Some(sizes) = shape.side_sizes(nodes) else {
         return Err(format!(
             "expected a shape that fits {}, found {shape}",
-            counted(nodes as u64, "node")
+            plural(nodes as u64, "node")
         ));
     };
     let (fits, expected) = match (shape, shape.role(), targets) {
@@ -86,19 +86,19 @@ fn check_side(shape: Shape, targets: &Targets, nodes: usize) -> Result<(), Strin
 
 #[cfg(unix)]
 mod course {
-    use super::heal::Claim;
+    use super::heal::CutClaim;
     use super::*;
     use crate::links::{Counters, Link};
 
     /// Cuts the links between `side` and all other nodes. If `side` is a bridge, cuts those between the
     /// halves that it connects.
-    pub(super) async fn strike(it: &mut Strike<'_>, side: &[Node]) -> Healed {
+    pub(super) async fn strike(it: &mut Injection<'_>, side: &[Node]) -> HealResult {
         let (shared, network) = (it.shared, it.cluster().network());
         let nodes = it.cluster().nodes();
         let how = it.report.cut.unwrap_or(Cut::Hold);
         let links = match it.report.shape {
             Some(Shape::Bridge) => beside_bridge(side, &nodes, how),
-            _ => across(side, &nodes, how),
+            _ => links_across(side, &nodes, how),
         };
         if links.is_empty() {
             return Err("there is no node on the other side".into());
@@ -106,18 +106,18 @@ mod course {
         it.begin(side);
         let count = || links.iter().map(|link| network.counters(*link));
         let before: Vec<Counters> = count().collect();
-        let claim = Claim::new(shared, it.report.id, &links);
+        let claim = CutClaim::new(shared, it.report.id, &links);
         let mut cut = Vec::new();
         for link in &links {
             match network.cut(*link, how) {
                 Ok(()) => cut.push(*link),
-                Err(error) => it.is_unsure(error.to_string()),
+                Err(error) => it.mark_unsure(error.to_string()),
             }
         }
         let probes = shared.probe(&links).await;
         let stopped: Vec<bool> = probes.iter().map(|probe| probe.stopped()).collect();
         it.took_effect(stopped.contains(&true));
-        it.lasts().await;
+        it.await_heal().await;
         let kept: Vec<Counters> = before.iter().zip(count()).map(difference).collect();
         judge_effect(it, how, &stopped, &kept);
         for link in cut {
@@ -131,7 +131,7 @@ mod course {
 
     /// A link counts as cut if its probe or other traffic was stopped. All links must be cut, and some
     /// traffic must have been stopped: nodes may reach each other in other ways.
-    fn judge_effect(it: &mut Strike<'_>, how: Cut, stopped: &[bool], kept: &[Counters]) {
+    fn judge_effect(it: &mut Injection<'_>, how: Cut, stopped: &[bool], kept: &[Counters]) {
         let shown = |(stopped, kept): (&bool, &Counters)| {
             *stopped || kept.streams_held + kept.connections_reset > 0
         };
@@ -144,11 +144,11 @@ mod course {
         it.report.evidence.says = match how {
             Cut::Reset => format!(
                 "{probes} of {links} probes reset, {} reset",
-                counted(resets, "connection")
+                plural(resets, "connection")
             ),
             _ => format!(
                 "{probes} of {links} probes held, {bytes} bytes held in {}",
-                counted(streams, "stream")
+                plural(streams, "stream")
             ),
         };
         for (name, value) in [
@@ -174,7 +174,7 @@ mod course {
         it.report.times.effective_ns = it.report.effective.then(|| seen.unwrap_or_else(now));
     }
 
-    pub(super) async fn all_links_carry(it: &mut Strike<'_>) -> bool {
+    pub(super) async fn all_links_carry(it: &mut Injection<'_>) -> bool {
         let links: Vec<Link> = Link::among(&it.cluster().nodes()).collect();
         let probes = it.shared.probe(&links).await;
         let carry = probes.iter().all(|probe| probe.carried());
@@ -185,7 +185,7 @@ mod course {
     }
 
     /// The links between `side` and the other nodes, in the directions of the cut.
-    fn across(side: &[Node], nodes: &[Node], how: Cut) -> Vec<Link> {
+    fn links_across(side: &[Node], nodes: &[Node], how: Cut) -> Vec<Link> {
         let (out, back) = how.ways();
         let others = nodes.iter().filter(|node| !side.contains(node));
         let pairs = others.flat_map(|other| side.iter().map(move |own| (*own, *other)));
@@ -202,7 +202,7 @@ mod course {
     fn beside_bridge(bridge: &[Node], nodes: &[Node], how: Cut) -> Vec<Link> {
         let is_bridge = |node: &Node| bridge.contains(node);
         let others: Vec<Node> = nodes.iter().copied().filter(|n| !is_bridge(n)).collect();
-        across(&others[..others.len() / 2], &others, how)
+        links_across(&others[..others.len() / 2], &others, how)
     }
 
     fn difference((before, after): (&Counters, Counters)) -> Counters {
@@ -236,7 +236,7 @@ mod course {
             let side = [1];
             for (how, from) in [(Cut::Mute, 1), (Cut::Out, 1), (Cut::Deaf, 2), (Cut::In, 2)] {
                 let link = Link { from, to: 3 - from };
-                assert_eq!(across(&side, &[1, 2], how), [link], "{how}");
+                assert_eq!(links_across(&side, &[1, 2], how), [link], "{how}");
                 // The bridge is on neither side.
                 assert_eq!(beside_bridge(&[3], &[1, 2, 3], how), [link], "{how}");
             }

@@ -2,10 +2,10 @@
 
 use super::*;
 
-pub(super) static PAUSE: Fault = Fault {
+pub(super) static PAUSE: FaultDef = FaultDef {
     info: FaultInfo {
         fault: FaultKind::Pause,
-        strikes: Struck::Processes,
+        strikes: FaultScope::Processes,
         nodes_were: "paused",
         about: concat!(
             "stops nodes with SIGSTOP and continues them later; ",
@@ -16,18 +16,18 @@ pub(super) static PAUSE: Fault = Fault {
         evidence: "the kernel reports the process as stopped, and every thread is in state T",
         heal: "SIGCONT, verified by the kernel's report that the process runs again, and by no \
             thread being in state T",
-        ..PLAIN.info
+        ..BASE.info
     },
     #[cfg(unix)]
     strike: |it, nodes| Box::pin(strike(it, nodes)),
-    ..PLAIN
+    ..BASE
 };
 
 #[cfg(unix)]
-async fn strike(it: &mut Strike<'_>, nodes: &[Node]) -> Healed {
+async fn strike(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult {
     let nodes = it.claim(nodes)?;
     let hit = it.pause(&nodes).await;
     it.took_effect(!hit.is_empty());
-    it.lasts().await;
+    it.await_heal().await;
     Ok(it.resume(&nodes).await)
 }

@@ -7,12 +7,12 @@
 
 use super::*;
 
-pub(super) static POWER_LOSS: Fault = Fault {
+pub(super) static POWER_LOSS: FaultDef = FaultDef {
     info: FaultInfo {
         fault: FaultKind::PowerLoss,
-        strikes: Struck::Disks,
+        strikes: FaultScope::Disks,
         options: &["sync"],
-        ends: Ends::Always,
+        ends: ExitEffect::Always,
         nodes_were: "without power",
         about: concat!(
             "nodes die at a sync, and lose all data written since the previous one; ",
@@ -25,7 +25,7 @@ pub(super) static POWER_LOSS: Fault = Fault {
             it remains.",
         evidence: "the wait status of each process, and how much each file lost",
         heal: "as for kill",
-        ..PLAIN.info
+        ..BASE.info
     },
     check: |line, _| {
         if line.sync == Some(0) {
@@ -50,22 +50,22 @@ pub(super) static POWER_LOSS: Fault = Fault {
     },
     #[cfg(unix)]
     strike: |it, nodes| Box::pin(course::strike(it, nodes)),
-    ..PLAIN
+    ..BASE
 };
 
 #[cfg(unix)]
 mod course {
     use super::*;
-    use crate::dice::stream;
-    use crate::disk::{Disk, Lost, Rule};
+    use crate::disk::{DiskRule, FaultyDisk, LostData};
     use crate::process::ProcessState;
-    use crate::words::DiskCall;
+    use crate::rng::stream;
+    use crate::vocabulary::DiskCall;
     use std::sync::Arc;
 
     /// The files whose loss the report names.
-    const TOLD: usize = 3;
+    const SHOWN_MAX: usize = 3;
 
-    pub(super) async fn strike(it: &mut Strike<'_>, nodes: &[Node]) -> Healed {
+    pub(super) async fn strike(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult {
         let unseen = |node: &Node| Some((*node, it.processes().disk(*node)?.unseen()?));
         if let Some((node, why)) = nodes.iter().find_map(unseen) {
             let name = node_name(node);
@@ -75,9 +75,10 @@ mod course {
         let before = it.plan.sync.unwrap_or(1).saturating_sub(1);
         let calls = it.calls();
         let call = calls.call;
-        let watched: Vec<Arc<Disk>> = disks.iter().map(|(_, disk)| Arc::clone(disk)).collect();
+        let watched: Vec<Arc<FaultyDisk>> =
+            disks.iter().map(|(_, disk)| Arc::clone(disk)).collect();
         let watch = move || {
-            let never = |disk: &Arc<Disk>| disk.set(Rule::Never(before), calls.clone());
+            let never = |disk: &Arc<FaultyDisk>| disk.set(DiskRule::Never(before), calls.clone());
             watched.iter().for_each(never);
         };
         let _ = tokio::task::spawn_blocking(watch).await;
@@ -96,7 +97,7 @@ mod course {
         });
         let mut lost = 0;
         for (node, disk) in disks {
-            lost += take_unsynced(it, node, disk).await;
+            lost += drop_unsynced(it, node, disk).await;
         }
         if lost == 0 {
             it.because("nothing had been written since the last sync");
@@ -106,7 +107,7 @@ mod course {
     }
 
     /// Takes back what a dead node had not synced. Returns the number of files that it changed.
-    async fn take_unsynced(it: &mut Strike<'_>, node: Node, disk: Arc<Disk>) -> usize {
+    async fn drop_unsynced(it: &mut Injection<'_>, node: Node, disk: Arc<FaultyDisk>) -> usize {
         let name = node_name(node);
         if !matches!(it.processes().state(node), ProcessState::Exited { .. }) {
             disk.heal();
@@ -119,11 +120,11 @@ mod course {
             it.because(format!("the syncs of {name} are not known: {why}"));
             return 0;
         }
-        let mut dice = Dice(stream(it.seed() ^ u64::from(node), "power-loss"));
-        let lost = tokio::task::spawn_blocking(move || disk.lose(&mut dice)).await;
+        let mut rng = FaultRng(stream(it.seed() ^ u64::from(node), "power-loss"));
+        let lost = tokio::task::spawn_blocking(move || disk.drop_unsynced(&mut rng)).await;
         match lost.map_err(std::io::Error::from).flatten() {
             Ok(lost) => {
-                tell_lost(it, &name, &lost);
+                report_lost(it, &name, &lost);
                 lost.len()
             }
             Err(error) => {
@@ -133,16 +134,16 @@ mod course {
         }
     }
 
-    fn tell_lost(it: &mut Strike<'_>, name: &str, lost: &[Lost]) {
+    fn report_lost(it: &mut Injection<'_>, name: &str, lost: &[LostData]) {
         let shown =
-            |it: &Lost| format!("{} lost {} of {} bytes", it.file.display(), it.bytes, it.of);
+            |it: &LostData| format!("{} lost {} of {} bytes", it.file.display(), it.bytes, it.of);
         let all: Vec<String> = lost.iter().map(shown).collect();
-        let more = match all.len().saturating_sub(TOLD) {
+        let more = match all.len().saturating_sub(SHOWN_MAX) {
             0 => String::new(),
             more => format!(", and {more} more"),
         };
         if !all.is_empty() {
-            let some = all[..all.len().min(TOLD)].join(", ");
+            let some = all[..all.len().min(SHOWN_MAX)].join(", ");
             it.say(format!("{name}: {some}{more}"));
         }
         let all = all.iter().map(|it| Value::from(&**it)).collect();

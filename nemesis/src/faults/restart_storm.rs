@@ -2,11 +2,11 @@
 
 use super::*;
 
-pub(super) static RESTART_STORM: Fault = Fault {
+pub(super) static RESTART_STORM: FaultDef = FaultDef {
     info: FaultInfo {
         fault: FaultKind::RestartStorm,
-        strikes: Struck::Processes,
-        ends: Ends::Always,
+        strikes: FaultScope::Processes,
+        ends: ExitEffect::Always,
         about: concat!(
             "kills and restarts nodes again and again, sometimes before they are ready; ",
             any_target!()
@@ -15,41 +15,39 @@ pub(super) static RESTART_STORM: Fault = Fault {
             at most half a second this repeats, until the fault's time is over",
         evidence: "the wait status of each process, and the number of kills",
         heal: "as for kill",
-        ..PLAIN.info
+        ..BASE.info
     },
     #[cfg(unix)]
     strike: |it, nodes| Box::pin(course::strike(it, nodes)),
-    ..PLAIN
+    ..BASE
 };
 
 #[cfg(unix)]
 mod course {
     use super::*;
-    use crate::dice::stream;
+    use crate::rng::stream;
 
     /// The longest time that a node runs between two kills.
     const RUNS_MS_MAX: u64 = 500;
 
-    pub(super) async fn strike(it: &mut Strike<'_>, nodes: &[Node]) -> Healed {
+    pub(super) async fn strike(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult {
         let nodes = it.claim(nodes)?;
         let hit = it.kill(&nodes).await;
         it.took_effect(!hit.is_empty());
         let (shared, processes) = (it.shared, it.processes());
-        let mut dice = Dice(stream(it.plan.at.as_nanos() as u64, "restart-storm"));
+        let mut rng = FaultRng(stream(it.plan.at.as_nanos() as u64, "restart-storm"));
         let mut kills = 1;
         loop {
             let restarts = nodes
                 .iter()
-                .map(|node| shared.bounded(processes.restart(*node)));
+                .map(|node| shared.timed(processes.restart(*node)));
             join_all(restarts).await;
-            let runs = Duration::from_millis(dice.between(0, RUNS_MS_MAX));
+            let runs = Duration::from_millis(rng.between(0, RUNS_MS_MAX));
             let next = Instant::now() + runs;
             if next >= it.heal_at || !shared.until(next).await {
                 break;
             }
-            let again = nodes
-                .iter()
-                .map(|node| shared.bounded(processes.kill(*node)));
+            let again = nodes.iter().map(|node| shared.timed(processes.kill(*node)));
             kills += i64::from(join_all(again).await.iter().any(Result::is_ok));
         }
         it.say(format!("{kills} kills in all"));

@@ -2,10 +2,10 @@
 
 use super::*;
 
-pub(super) static STARVE: Fault = Fault {
+pub(super) static STARVE: FaultDef = FaultDef {
     info: FaultInfo {
         fault: FaultKind::Starve,
-        strikes: Struck::Means,
+        strikes: FaultScope::Means,
         options: &["strength"],
         strengths: Some((Strength::Percent(5), Strength::Percent(30))),
         about: concat!("nodes get little processor time; ", any_target!()),
@@ -14,11 +14,11 @@ pub(super) static STARVE: Fault = Fault {
         evidence: "the kernel reports the node as stopped; the share of the time in which it could \
             run, and the processor time that it used",
         heal: "as for pause",
-        ..PLAIN.info
+        ..BASE.info
     },
     #[cfg(unix)]
     strike: |it, nodes| Box::pin(course::strike(it, nodes)),
-    ..PLAIN
+    ..BASE
 };
 
 #[cfg(unix)]
@@ -26,9 +26,9 @@ mod course {
     use super::*;
 
     /// A node runs and stops once per period.
-    const TURN: Duration = Duration::from_millis(100);
+    const PERIOD: Duration = Duration::from_millis(100);
 
-    pub(super) async fn strike(it: &mut Strike<'_>, nodes: &[Node]) -> Healed {
+    pub(super) async fn strike(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult {
         let nodes = it.claim(nodes)?;
         let share = it.report.strength.map_or(0, Strength::number).min(100);
         let processes = it.processes();
@@ -39,7 +39,7 @@ mod course {
         it.took_effect(!hit.is_empty());
         let turns = nodes.iter().map(|node| async {
             match hit.contains(node) {
-                true => take_turns(it, *node, TURN * share / 100).await,
+                true => throttle(it, *node, PERIOD * share / 100).await,
                 false => Duration::ZERO,
             }
         });
@@ -60,10 +60,10 @@ mod course {
     }
 
     /// Lets a stopped node run briefly in each period. Returns its total running time.
-    async fn take_turns(it: &Strike<'_>, node: Node, runs: Duration) -> Duration {
+    async fn throttle(it: &Injection<'_>, node: Node, runs: Duration) -> Duration {
         let mut ran = Duration::ZERO;
         loop {
-            let next = Instant::now() + (TURN - runs);
+            let next = Instant::now() + (PERIOD - runs);
             if next >= it.heal_at || !it.shared.until(next).await {
                 break;
             }
@@ -74,7 +74,7 @@ mod course {
         }
         it.shared.until(it.heal_at).await;
         // If the node has died, its resume will report that.
-        let _ = it.shared.bounded(it.processes().pause(node)).await;
+        let _ = it.shared.timed(it.processes().pause(node)).await;
         ran
     }
 }

@@ -3,11 +3,11 @@
 
 use super::*;
 
-pub(super) static TERMINATE: Fault = Fault {
+pub(super) static TERMINATE: FaultDef = FaultDef {
     info: FaultInfo {
         fault: FaultKind::Terminate,
-        strikes: Struck::Processes,
-        ends: Ends::Always,
+        strikes: FaultScope::Processes,
+        ends: ExitEffect::Always,
         nodes_were: "shut down",
         about: concat!(
             "asks nodes to shut down, and restarts them later with the same data; ",
@@ -19,13 +19,13 @@ pub(super) static TERMINATE: Fault = Fault {
             system's description has another. A node that still runs after 5 s gets SIGKILL",
         evidence: "the wait status of each process, and how long the shutdown took",
         heal: "as for kill",
-        ..PLAIN.info
+        ..BASE.info
     },
     #[cfg(unix)]
     strike: |it, nodes| {
         Box::pin(it.end_and_restart(nodes, |it, nodes| Box::pin(course::terminate(it, nodes))))
     },
-    ..PLAIN
+    ..BASE
 };
 
 #[cfg(unix)]
@@ -35,7 +35,7 @@ mod course {
 
     const GRACE: Duration = Duration::from_secs(5);
 
-    pub(super) async fn terminate(it: &mut Strike<'_>, nodes: &[Node]) -> Vec<Node> {
+    pub(super) async fn terminate(it: &mut Injection<'_>, nodes: &[Node]) -> Vec<Node> {
         let processes = it.processes();
         let began = Instant::now();
         let terminate = |node| processes.terminate(node, GRACE);

@@ -2,10 +2,10 @@
 
 use super::*;
 
-pub(super) static TRANSFER: Fault = Fault {
+pub(super) static TRANSFER: FaultDef = FaultDef {
     info: FaultInfo {
         fault: FaultKind::Transfer,
-        strikes: Struck::Cluster,
+        strikes: FaultScope::Cluster,
         targets: &[Target::One],
         needs: Some(Capability::Transfer),
         nodes_min: 2,
@@ -15,11 +15,11 @@ pub(super) static TRANSFER: Fault = Fault {
             next node), repeatedly, until that takes effect or the next such fault is due",
         evidence: "the status of the new leader: it leads in a higher epoch than the old one",
         heal: "not needed: the fault is over as soon as it takes effect",
-        ..PLAIN.info
+        ..BASE.info
     },
     #[cfg(unix)]
     strike: |it, nodes| Box::pin(course::strike(it, nodes[0])),
-    ..PLAIN
+    ..BASE
 };
 
 #[cfg(unix)]
@@ -27,14 +27,14 @@ mod course {
     use super::*;
     use crate::cluster::{Administration, Leader};
 
-    pub(super) async fn strike(it: &mut Strike<'_>, wanted: Node) -> Healed {
+    pub(super) async fn strike(it: &mut Injection<'_>, wanted: Node) -> HealResult {
         let cluster = it.administration()?;
-        let (shared, patience) = (it.shared, it.term.patience());
-        let chosen = shared.eventually(patience, || successor(shared, cluster, wanted));
+        let (shared, deadline) = (it.shared, it.timing.deadline());
+        let chosen = shared.retry(deadline, || successor(shared, cluster, wanted));
         let (from, to) = chosen.await?;
         it.begin(&[to]);
         let began = Instant::now();
-        let led = shared.eventually(patience, || hand_over(shared, cluster, from.epoch, to));
+        let led = shared.retry(deadline, || hand_over(shared, cluster, from.epoch, to));
         let led = led.await;
         match &led {
             Ok(epoch) => {
@@ -48,7 +48,7 @@ mod course {
                 it.fact("epoch", *epoch as i64);
                 it.fact("took_ms", ms as i64);
             }
-            Err(why) => it.is_unsure(why),
+            Err(why) => it.mark_unsure(why),
         }
         it.took_effect(led.is_ok());
         Ok(true)
@@ -56,16 +56,16 @@ mod course {
 
     /// The leader and its successor: the wanted node, or the next one that can lead.
     async fn successor(
-        shared: &Shared,
+        shared: &NemesisCore,
         cluster: &dyn Administration,
         wanted: Node,
     ) -> Result<(Leader, Node), String> {
-        let (leader, standing) = shared.leading(cluster).await?;
+        let (leader, status) = shared.leader_status(cluster).await?;
         let nodes = shared.cluster.nodes();
         let (before, from): (Vec<Node>, Vec<Node>) =
             nodes.into_iter().partition(|node| *node < wanted);
         let can_lead = |node: &Node| {
-            let members = standing.members.as_ref();
+            let members = status.members.as_ref();
             let is_voter = members.is_none_or(|members| members.voters.contains(node));
             *node != leader.node && is_voter && shared.is_up(*node)
         };
@@ -75,19 +75,19 @@ mod course {
 
     /// Asks the leader to step down, unless that already happened. Returns the new epoch.
     async fn hand_over(
-        shared: &Shared,
+        shared: &NemesisCore,
         cluster: &dyn Administration,
         epoch_before: u64,
         to: Node,
     ) -> Result<u64, String> {
         let leads = |leader: &Leader| leader.node == to && leader.epoch > epoch_before;
-        let (leader, _) = shared.leading(cluster).await?;
+        let (leader, _) = shared.leader_status(cluster).await?;
         if leads(&leader) {
             return Ok(leader.epoch);
         }
-        let answer = shared.answer(cluster.transfer(leader.node, to)).await;
+        let answer = shared.await_reply(cluster.transfer(leader.node, to)).await;
         // A leader that stepped down cannot confirm the transfer.
-        let (leader, _) = shared.leading(cluster).await?;
+        let (leader, _) = shared.leader_status(cluster).await?;
         match leads(&leader) {
             true => Ok(leader.epoch),
             false => Err(answer

@@ -4,9 +4,9 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | `strike` | the common course of a fault |
+//! | `inject` | the common course of a fault |
 //! | `faults` | one file for each fault |
-//! | `last` | the fault that stays when all others are healed |
+//! | `final_fault` | the fault that stays when all others are healed |
 //! | `roles` | finds the node with a role |
 //! | `trigger` | waits for the event of a fault |
 //!
@@ -20,30 +20,30 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
 
-use crate::cluster::{Cluster, Pending};
-use crate::disk::Held;
+use crate::cluster::{BoxFuture, Cluster};
+use crate::disk::HeldCall;
 pub use crate::faults::PUT_BACK;
+use crate::inject::{FaultTiming, HealResult, Injection, join_all};
 use crate::links::{Link, Probe};
 use crate::process::ProcessState;
 use crate::report::{FaultReport, Healing, Notice, Outcome};
-use crate::schedule::{self, Room, Schedule, ScheduledFault, Targets};
-use crate::strike::{Healed, Strike, Term, join_all};
-use crate::words::{Edge, FaultKind, Node, node_name};
+use crate::schedule::{self, FaultWindow, Schedule, ScheduledFault, Targets};
+use crate::vocabulary::{Edge, FaultKind, Node, node_name};
 
-mod last;
+mod final_fault;
 mod roles;
 mod trigger;
 
 /// The latest times to install a fault.
 #[derive(Clone, Copy)]
-struct LastCalls {
+struct StartDeadlines {
     usual: Instant,
     /// The same if no other fault of its kind has taken effect.
     if_only: Instant,
 }
 
 /// The time between two looks whether a node is free for another fault.
-const ASK_CLAIMS: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Time limits. After them, the report shows that something did not happen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,41 +84,41 @@ impl Default for Limits {
 /// Installs and heals the faults of a schedule. Clones share the same nemesis.
 #[derive(Clone)]
 pub struct Nemesis {
-    shared: Arc<Shared>,
+    shared: Arc<NemesisCore>,
 }
 
 /// What the faults of a run share.
-pub(crate) struct Shared {
+pub(crate) struct NemesisCore {
     pub cluster: Arc<dyn Cluster>,
     origin: Instant,
     pub limits: Limits,
     sink: Box<dyn Fn(Notice) + Send + Sync>,
-    state: Mutex<State>,
+    state: Mutex<NemesisState>,
     stop: watch::Sender<bool>,
     /// The faults that cut each link.
-    pub cuts: watch::Sender<crate::faults::Claims>,
+    pub cuts: watch::Sender<crate::faults::CutClaims>,
     /// The task of each fault holds a receiver until it ends, even if it panics.
     running: watch::Sender<()>,
 }
 
 #[derive(Default)]
-pub(crate) struct State {
+pub(crate) struct NemesisState {
     pub seed: u64,
     reports: BTreeMap<u64, FaultReport>,
     pub open: BTreeSet<u64>,
     /// Faults that are healed except for nodes that had to answer again.
     pub answering: BTreeSet<u64>,
-    asked: BTreeMap<u64, FaultKind>,
+    requested: BTreeMap<u64, FaultKind>,
     /// The fault on processes that has claimed each node.
     pub claims: BTreeMap<Node, (u64, FaultKind)>,
-    held: BTreeMap<u64, Held>,
+    held: BTreeMap<u64, HeldCall>,
     /// Nodes whose clocks a fault has changed.
-    pub moved: BTreeSet<Node>,
+    pub skewed: BTreeSet<Node>,
     /// For a node without files, the node whose files are damaged instead.
-    pub stands_for: BTreeMap<Node, Node>,
+    pub substitutes: BTreeMap<Node, Node>,
     pub killed: BTreeSet<Node>,
     /// Nodes that the cluster was ever asked to remove. A request may take effect late.
-    pub expelled: BTreeSet<Node>,
+    pub removed: BTreeSet<Node>,
 }
 
 impl Nemesis {
@@ -139,7 +139,7 @@ impl Nemesis {
         sink: impl Fn(Notice) + Send + Sync + 'static,
         limits: Limits,
     ) -> Self {
-        let shared = Shared {
+        let shared = NemesisCore {
             cluster,
             origin,
             limits,
@@ -159,38 +159,48 @@ impl Nemesis {
     ///
     /// The faults continue if the returned future is dropped. Only [`Nemesis::heal_all`] ends them
     /// early.
-    pub fn run<'a>(&'a self, schedule: &'a Schedule) -> Pending<'a, ()> {
+    pub fn run<'a>(&'a self, schedule: &'a Schedule) -> BoxFuture<'a, ()> {
         let end = schedule.end();
-        self.run_within(schedule, Room { quiet: end, end })
+        self.run_within(schedule, FaultWindow { quiet: end, end })
     }
 
     /// Like [`Nemesis::run`], but a fault that has to wait for a leader can start late.
-    pub fn run_within<'a>(&'a self, schedule: &'a Schedule, room: Room) -> Pending<'a, ()> {
-        Box::pin(self.carry_out_all(schedule, room))
+    pub fn run_within<'a>(
+        &'a self,
+        schedule: &'a Schedule,
+        window: FaultWindow,
+    ) -> BoxFuture<'a, ()> {
+        Box::pin(self.inject_all(schedule, window))
     }
 
-    async fn carry_out_all(&self, schedule: &Schedule, room: Room) {
+    async fn inject_all(&self, schedule: &Schedule, window: FaultWindow) {
         let begin = Instant::now();
         self.shared.lock().seed = schedule.seed;
         for (id, fault) in schedule.faults.iter().enumerate() {
-            let last_calls = LastCalls {
-                usual: begin + schedule.last_call(fault, room),
-                if_only: begin + room.end.saturating_sub(fault.lasts / 2),
+            let deadlines = StartDeadlines {
+                usual: begin + schedule.last_call(fault, window),
+                if_only: begin + window.end.saturating_sub(fault.lasts / 2),
             };
-            self.spawn_fault(id as u64, fault.clone(), begin, last_calls);
+            self.spawn_fault(id as u64, fault.clone(), begin, deadlines);
         }
         self.shared.running.closed().await;
     }
 
-    fn spawn_fault(&self, id: u64, fault: ScheduledFault, begin: Instant, last_calls: LastCalls) {
+    fn spawn_fault(
+        &self,
+        id: u64,
+        fault: ScheduledFault,
+        begin: Instant,
+        deadlines: StartDeadlines,
+    ) {
         let (shared, running) = (Arc::clone(&self.shared), self.shared.running.subscribe());
-        let task: Pending<'static, ()> = Box::pin(async move {
+        let task: BoxFuture<'static, ()> = Box::pin(async move {
             let is_due = shared.until(begin + fault.at).await;
             // Schedules that were not read from a file were not checked.
-            let checked = schedule::check(fault.clone(), shared.cluster.nodes().len());
-            let mut it = Strike::new(&shared, id, checked.clone().unwrap_or(fault));
+            let checked = schedule::check_fault(fault.clone(), shared.cluster.nodes().len());
+            let mut it = Injection::new(&shared, id, checked.clone().unwrap_or(fault));
             let healed = match checked {
-                Ok(fault) if is_due => shared.carry_out(&mut it, &fault, begin, last_calls).await,
+                Ok(fault) if is_due => shared.inject(&mut it, &fault, begin, deadlines).await,
                 Ok(_) => Err("the load ended before the fault was due".to_owned()),
                 Err(why) => Err(why),
             };
@@ -199,7 +209,7 @@ impl Nemesis {
                 Err(why) => it.skip(why),
             }
             join_all(it.reads).await;
-            shared.lock().asked.remove(&id);
+            shared.lock().requested.remove(&id);
             drop(running);
         });
         tokio::spawn(task);
@@ -208,7 +218,7 @@ impl Nemesis {
     /// Heals every fault now and skips all later ones. Verifies that every link is open, no node is
     /// stopped, every killed node is ready, and every removed node is a member again. Returns
     /// within a time limit, whatever the nodes do.
-    pub fn heal_all(&self) -> Pending<'_, Healing> {
+    pub fn heal_all(&self) -> BoxFuture<'_, Healing> {
         Box::pin(self.end_all())
     }
 
@@ -237,7 +247,7 @@ impl Nemesis {
             let mut reports = state.reports.values();
             reports.any(|report| report.fault == kind && report.effective)
         };
-        state.asked.values().any(|kind| !took_effect(*kind))
+        state.requested.values().any(|kind| !took_effect(*kind))
     }
 
     /// The reports of all faults so far, in the order of the schedule.
@@ -257,20 +267,20 @@ impl Nemesis {
     }
 }
 
-impl Shared {
+impl NemesisCore {
     /// Waits for the event and the targets of a fault that is due, and injects it.
-    async fn carry_out(
+    async fn inject(
         &self,
-        it: &mut Strike<'_>,
+        it: &mut Injection<'_>,
         fault: &ScheduledFault,
         begin: Instant,
-        last_calls: LastCalls,
-    ) -> Healed {
-        let (id, mut due, mut last_call) = (it.report.id, begin + fault.at, last_calls.usual);
+        deadlines: StartDeadlines,
+    ) -> HealResult {
+        let (id, mut due, mut last_call) = (it.report.id, begin + fault.at, deadlines.usual);
         if let Some(event) = fault.after {
             let of = fault.file.iter().map(|file| format!(" of {file}"));
             let after: String = [event.to_string()].into_iter().chain(of).collect();
-            if !self.happens(event, id, fault, last_call).await? {
+            if !self.await_event(event, id, fault, last_call).await? {
                 return Err(format!("waited in vain until {after}"));
             }
             due = Instant::now();
@@ -280,7 +290,7 @@ impl Shared {
             Targets::Nodes(nodes) => nodes.clone(),
             Targets::All | Targets::Rolling => self.cluster.nodes(),
             Targets::Role(role) => {
-                let node = self.find(*role, id, last_call).await?;
+                let node = self.await_role(*role, id, last_call).await?;
                 it.fact("role", role.name());
                 vec![node]
             }
@@ -290,20 +300,20 @@ impl Shared {
                 |report: &FaultReport| report.fault == fault.fault && report.effective;
             if !self.lock().reports.values().any(took_effect) {
                 // The load lasts longer for it.
-                self.lock().asked.insert(id, fault.fault);
-                last_call = last_call.max(last_calls.if_only);
+                self.lock().requested.insert(id, fault.fault);
+                last_call = last_call.max(deadlines.if_only);
                 self.are_free_by(&nodes, last_call).await;
             }
         }
-        it.term = Term {
+        it.timing = FaultTiming {
             end: due + fault.lasts,
             last_call,
             in_place_for: fault.lasts / 2,
         };
         if fault.fault.is_asked_for() {
-            self.lock().asked.insert(id, fault.fault);
+            self.lock().requested.insert(id, fault.fault);
         }
-        (fault.fault.fault().strike)(it, &nodes).await
+        (fault.fault.def().strike)(it, &nodes).await
     }
 
     /// Waits while another fault has these nodes: one that takes long to start delays its heal.
@@ -315,7 +325,7 @@ impl Shared {
         };
         while !are_free() {
             let is_over = Instant::now() >= last_call;
-            if is_over || !self.until(Instant::now() + ASK_CLAIMS).await {
+            if is_over || !self.until(Instant::now() + POLL_INTERVAL).await {
                 return false;
             }
         }
@@ -323,7 +333,7 @@ impl Shared {
     }
 
     /// Keeps the present state of a report, and lets nodes go that waited for the fault.
-    pub(crate) fn note(&self, report: &FaultReport) {
+    pub(crate) fn save_report(&self, report: &FaultReport) {
         let mut state = self.lock();
         state.reports.insert(report.id, report.clone());
         // Dropping it may wait for a task that is reading files.
@@ -364,16 +374,16 @@ impl Shared {
         for report in self.unhealed() {
             let mut hit = self.cluster.nodes();
             hit.retain(|node| report.targets.contains(&node_name(*node)));
-            let mut it = Strike::again(self, report);
-            let healed = match it.report.fault.fault().heal_again {
+            let mut it = Injection::from_report(self, report);
+            let healed = match it.report.fault.def().heal_again {
                 Some(heal) => heal(&mut it, &hit).await,
                 None => !hit.iter().any(|node| trouble.contains_key(node)),
             };
             if healed {
                 it.because("healed only at the end, with everything else");
-                it.note_healed(true);
+                it.set_healed(true);
                 self.announce(&it.report, Edge::End);
-            } else if it.report.fault.fault().heal_again.is_some() {
+            } else if it.report.fault.def().heal_again.is_some() {
                 let FaultReport { id, fault, .. } = it.report;
                 let reason = it.report.reason.unwrap_or_default();
                 left.push(format!("fault {id} ({fault}): {reason}"));
@@ -415,7 +425,7 @@ impl Shared {
         join_all(links.iter().map(|link| network.probe(*link, limit))).await
     }
 
-    pub(crate) fn stopping(&self) -> bool {
+    pub(crate) fn is_stopping(&self) -> bool {
         *self.stop.borrow()
     }
 
@@ -433,7 +443,7 @@ impl Shared {
         self.origin.elapsed().as_nanos() as u64
     }
 
-    pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, NemesisState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -3,27 +3,27 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use super::Shared;
+use super::NemesisCore;
 use crate::cluster::Transactions;
-use crate::strike::within;
-use crate::words::{Node, Role};
+use crate::inject::within;
+use crate::vocabulary::{Node, Role};
 
 /// The time between two requests. An election takes a while.
-const ASK_LEADER: Duration = Duration::from_millis(20);
+const LEADER_POLL: Duration = Duration::from_millis(20);
 
 /// The same for roles that last only as long as a transaction.
-const ASK_TRANSACTIONS: Duration = Duration::from_millis(2);
+const TXN_POLL: Duration = Duration::from_millis(2);
 
 /// How long to wait before asking again. Some nodes are asked by starting a program for each: that
 /// must not keep the machine busy.
-pub(super) fn pause(usual: Duration, took: Duration) -> Duration {
+pub(super) fn poll_pause(least: Duration, took: Duration) -> Duration {
     const LONGEST: Duration = Duration::from_millis(200);
-    usual.max((4 * took).min(LONGEST))
+    least.max((4 * took).min(LONGEST))
 }
 
-impl Shared {
+impl NemesisCore {
     /// Looks for a free node with this role until the last call. Faults take turns on equal ones.
-    pub(super) async fn find(
+    pub(super) async fn await_role(
         &self,
         role: Role,
         fault: u64,
@@ -31,24 +31,29 @@ impl Shared {
     ) -> Result<Node, String> {
         let is_taken = |node: &Node| self.lock().claims.contains_key(node);
         loop {
-            let asked = Instant::now();
-            let may_wait = asked < last_call && !self.stopping();
-            match within(self.limits.leader, self.holder(role, fault)).await {
+            let began = Instant::now();
+            let may_wait = began < last_call && !self.is_stopping();
+            match within(self.limits.leader, self.role_holder(role, fault)).await {
                 Some(Some(node)) if !may_wait || !is_taken(&node) => return Ok(node),
                 _ if may_wait => {
-                    let usual = match role {
-                        Role::Leader => ASK_LEADER,
-                        Role::Coordinator | Role::Prepared => ASK_TRANSACTIONS,
+                    let least = match role {
+                        Role::Leader => LEADER_POLL,
+                        Role::Coordinator | Role::Prepared => TXN_POLL,
                     };
-                    tokio::time::sleep(pause(usual, asked.elapsed())).await;
+                    tokio::time::sleep(poll_pause(least, began.elapsed())).await;
                 }
-                Some(_) => return Err(format!("no node reports that it {}", role.does())),
-                None => return Err(format!("no node reported in time that it {}", role.does())),
+                Some(_) => return Err(format!("no node reports that it {}", role.predicate())),
+                None => {
+                    return Err(format!(
+                        "no node reported in time that it {}",
+                        role.predicate()
+                    ));
+                }
             }
         }
     }
 
-    pub(super) async fn holder(&self, role: Role, fault: u64) -> Option<Node> {
+    pub(super) async fn role_holder(&self, role: Role, fault: u64) -> Option<Node> {
         let count = match role {
             Role::Leader => return self.cluster.leader().await.map(|leader| leader.node),
             Role::Coordinator => |transactions: &Transactions| transactions.undecided,

@@ -3,51 +3,50 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::Shared;
-use super::roles::pause;
+use super::NemesisCore;
+use super::roles::poll_pause;
 use crate::cluster::Leader;
-use crate::disk::{Calls, Disk, Held};
-use crate::schedule::{Event, Leads, ScheduledFault, Targets};
-use crate::strike::{first, within};
+use crate::disk::{CallFilter, FaultyDisk, HeldCall};
+use crate::inject::{first, within};
+use crate::schedule::{AwaitedLeader, ScheduledFault, Targets, TriggerEvent};
 
 /// The time between two checks of fast counters. It misses at most a few operations.
-const LOOK: Duration = Duration::from_millis(2);
+const COUNTER_POLL: Duration = Duration::from_millis(2);
 
-const ASK: Duration = Duration::from_millis(20);
+const LEADER_POLL: Duration = Duration::from_millis(20);
 
-impl Shared {
+impl NemesisCore {
     /// Waits for an event until the last call, and returns whether it happened.
-    pub(super) async fn happens(
+    pub(super) async fn await_event(
         &self,
-        event: Event,
+        event: TriggerEvent,
         id: u64,
         fault: &ScheduledFault,
         last_call: Instant,
     ) -> Result<bool, String> {
         let Some((call, count)) = event.at_call() else {
-            return Ok(self.is_seen(event, id, last_call).await);
+            return Ok(self.poll_event(event, id, last_call).await);
         };
         let (calls, targets) = (fault.calls_of(Some(call)), &fault.targets);
-        self.comes_to_call(calls, count, id, targets, last_call)
-            .await
+        self.await_call(calls, count, id, targets, last_call).await
     }
 
-    async fn is_seen(&self, event: Event, id: u64, last_call: Instant) -> bool {
+    async fn poll_event(&self, event: TriggerEvent, id: u64, last_call: Instant) -> bool {
         let mut before = None;
         loop {
-            let asked = Instant::now();
+            let began = Instant::now();
             let (happened, again) = match event {
-                Event::Ok(count) => (self.cluster.served() >= count, LOOK),
-                Event::Leader(who) => {
+                TriggerEvent::Ok(count) => (self.cluster.served() >= count, COUNTER_POLL),
+                TriggerEvent::Leader(who) => {
                     let leader = within(self.limits.leader, self.cluster.leader()).await;
-                    let again = pause(ASK, asked.elapsed());
-                    (leads(who, &mut before, leader.flatten()), again)
+                    let again = poll_pause(LEADER_POLL, began.elapsed());
+                    (is_awaited(who, &mut before, leader.flatten()), again)
                 }
-                Event::Role(role) => {
-                    let holder = within(self.limits.leader, self.holder(role, id)).await;
-                    (holder.flatten().is_some(), LOOK)
+                TriggerEvent::Role(role) => {
+                    let holder = within(self.limits.leader, self.role_holder(role, id)).await;
+                    (holder.flatten().is_some(), COUNTER_POLL)
                 }
-                Event::Sync(_) | Event::Write(_) => (false, LOOK),
+                TriggerEvent::Sync(_) | TriggerEvent::Write(_) => (false, COUNTER_POLL),
             };
             if happened || Instant::now() >= last_call {
                 return happened;
@@ -59,9 +58,9 @@ impl Shared {
     }
 
     /// Waits until a node is about to make a call, which the fault then holds back.
-    async fn comes_to_call(
+    async fn await_call(
         &self,
-        calls: Calls,
+        calls: CallFilter,
         count: u64,
         id: u64,
         targets: &Targets,
@@ -73,18 +72,18 @@ impl Shared {
         };
         let processes = self.cluster.processes();
         let disks = nodes.iter().filter_map(|it| processes.disk(*it));
-        let disks: Vec<Arc<Disk>> = disks.collect();
+        let disks: Vec<Arc<FaultyDisk>> = disks.collect();
         let hold = move || {
-            let hold = |disk: &Arc<Disk>| disk.hold(calls.clone(), count);
+            let hold = |disk: &Arc<FaultyDisk>| disk.hold(calls.clone(), count);
             disks.iter().map(hold).collect()
         };
         let held = tokio::task::spawn_blocking(hold).await;
-        let mut held: Vec<Held> = held.map_err(|error| error.to_string())?;
+        let mut held: Vec<HeldCall> = held.map_err(|error| error.to_string())?;
         if held.is_empty() {
             return Err("the harness cannot intercept the syncs of nodes".to_owned());
         }
         let (place, ()) = tokio::select! {
-            reached = first(held.iter().map(Held::reached)) => reached,
+            reached = first(held.iter().map(HeldCall::reached)) => reached,
             _ = self.until(last_call) => return Ok(false),
         };
         self.lock().held.insert(id, held.swap_remove(place));
@@ -93,13 +92,13 @@ impl Shared {
 }
 
 /// Whether the awaited leader leads. `before` is the first leader that was seen.
-fn leads(who: Leads, before: &mut Option<Leader>, now: Option<Leader>) -> bool {
+fn is_awaited(who: AwaitedLeader, before: &mut Option<Leader>, now: Option<Leader>) -> bool {
     let Some(now) = now else {
         return false;
     };
     match who {
-        Leads::Node(node) => now.node == node,
-        Leads::New => *before.get_or_insert(now) != now,
+        AwaitedLeader::Node(node) => now.node == node,
+        AwaitedLeader::New => *before.get_or_insert(now) != now,
     }
 }
 
@@ -116,10 +115,12 @@ mod tests {
             (vec![None, leader(1, 0), leader(2, 0)], true),
         ] {
             let mut before = None;
-            let found = seen.iter().any(|now| leads(Leads::New, &mut before, *now));
+            let found = seen
+                .iter()
+                .any(|now| is_awaited(AwaitedLeader::New, &mut before, *now));
             assert_eq!(found, new, "{seen:?}");
         }
-        assert!(leads(Leads::Node(2), &mut None, leader(2, 1)));
-        assert!(!leads(Leads::Node(2), &mut None, leader(1, 1)));
+        assert!(is_awaited(AwaitedLeader::Node(2), &mut None, leader(2, 1)));
+        assert!(!is_awaited(AwaitedLeader::Node(2), &mut None, leader(1, 1)));
     }
 }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::{ScheduledFault, Targets};
-use crate::words::{FaultKind, Node, Shape, Target};
+use crate::vocabulary::{FaultKind, Node, Shape, Target};
 
 /// The maximum number of nodes that can be away at the same time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -40,7 +40,7 @@ impl Budget {
         }
     }
 
-    pub(super) fn is_endless(&self) -> bool {
+    pub(super) fn is_unlimited(&self) -> bool {
         self.all.is_none() && self.with.is_empty() && self.clocks.is_none()
     }
 
@@ -49,8 +49,8 @@ impl Budget {
         let all: Vec<&ScheduledFault> = faults.iter().collect();
         let exceeds = |place: &usize| {
             let fault = all[*place];
-            let mut moments = together(fault, &all, Duration::ZERO).into_iter();
-            !moments.all(|now| self.bears(fault, &now, nodes))
+            let mut moments = overlaps(fault, &all, Duration::ZERO).into_iter();
+            !moments.all(|now| self.admits(fault, &now, nodes))
         };
         (0..all.len()).filter(exceeds).collect()
     }
@@ -63,12 +63,12 @@ impl Budget {
         nodes: usize,
         guard: Duration,
     ) -> bool {
-        let mut moments = together(fault, beside, guard).into_iter();
-        moments.all(|now| now.iter().all(|one| self.bears(one, &now, nodes)))
+        let mut moments = overlaps(fault, beside, guard).into_iter();
+        moments.all(|now| now.iter().all(|one| self.admits(one, &now, nodes)))
     }
 
     /// Whether a fault fits while all these are installed.
-    fn bears(&self, fault: &ScheduledFault, now: &[&ScheduledFault], nodes: usize) -> bool {
+    fn admits(&self, fault: &ScheduledFault, now: &[&ScheduledFault], nodes: usize) -> bool {
         let counts = |other: &&&ScheduledFault| {
             std::ptr::eq(**other, fault) || other.fault.info().takes_nodes_away
         };
@@ -97,7 +97,7 @@ impl Budget {
 }
 
 /// The overlapping faults at the start of each one: that is when most nodes are away.
-fn together<'a>(
+fn overlaps<'a>(
     fault: &'a ScheduledFault,
     beside: &[&'a ScheduledFault],
     guard: Duration,

@@ -24,13 +24,13 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use self::coverage::Coverage;
+use self::coverage::NodeCoverage;
 use super::budget::cut_off;
-use super::options::{DrawError, LASTS_MS_MIN, Pace, ScheduleOptions};
+use super::options::{DrawError, FaultPace, LASTS_MS_MIN, ScheduleOptions};
 use super::{Schedule, ScheduledFault, Targets};
-use crate::dice::{Dice, stream};
-use crate::fault::Struck;
-use crate::words::{Cut, FaultKind, Node, Role, Shape, Strength, Target};
+use crate::fault::FaultScope;
+use crate::rng::{FaultRng, stream};
+use crate::vocabulary::{Cut, FaultKind, Node, Role, Shape, Strength, Target};
 
 /// The shortest fault on packets if time is scarce.
 const PACKETS_MS_MIN: u64 = 700;
@@ -69,12 +69,12 @@ fn draw_with(seed: u64, options: &ScheduleOptions, may_roll: bool) -> Result<Sch
             slots.extend(kind.timeline(index));
         }
     }
-    slots.extend(turn.map_or_else(Vec::new, |turn| turns(seed, &kinds, turn)));
+    slots.extend(turn.map_or_else(Vec::new, |turn| turn_slots(seed, &kinds, turn)));
     for slot in slots.iter_mut().filter(|slot| slot.sure) {
         kinds[slot.kind].lengthen(slot);
     }
     slots.sort_by_key(|slot| (!slot.sure, if slot.sure { 0 } else { slot.at }, slot.kind));
-    let mut placed = Placed {
+    let mut placed = PlacedFaults {
         faults: Vec::new(),
         guard: kinds.first().map_or(0, |kind| kind.pace.guard),
         longest: slots
@@ -124,7 +124,7 @@ fn make_first_kills_quiet(faults: &mut [ScheduledFault], nodes: usize) {
 }
 
 #[derive(Clone, Copy)]
-struct Slot {
+struct TimeSlot {
     kind: usize,
     at: u64,
     lasts: u64,
@@ -132,11 +132,11 @@ struct Slot {
 }
 
 /// The times of faults that take turns of `turn` milliseconds. In the first round they are sure.
-fn turns(seed: u64, kinds: &[KindDraw], turn: u64) -> Vec<Slot> {
-    let mut dice = Dice(stream(seed, "nemesis/turns"));
+fn turn_slots(seed: u64, kinds: &[KindDraw], turn: u64) -> Vec<TimeSlot> {
+    let mut rng = FaultRng(stream(seed, "nemesis/turns"));
     let in_turns = (0..kinds.len()).filter(|kind| !kinds[*kind].fault.is_asked_for());
     let in_turns: Vec<usize> = in_turns.collect();
-    let Pace { start, end, .. } = kinds[in_turns[0]].pace;
+    let FaultPace { start, end, .. } = kinds[in_turns[0]].pace;
     let (mut left, mut rounds) = (Vec::new(), 0);
     let mut slots = Vec::new();
     for number in 0..(end - start) / turn {
@@ -145,17 +145,17 @@ fn turns(seed: u64, kinds: &[KindDraw], turn: u64) -> Vec<Slot> {
             left.extend(in_turns.iter().copied().filter(has_turn));
             rounds += 1;
         }
-        let kind = left.remove(dice.below(left.len() as u64) as usize);
+        let kind = left.remove(rng.below(left.len() as u64) as usize);
         let round = rounds - 1;
         let (least, most) = match round % 2 {
             0 => (turn / 6, turn / 2),
             _ => (turn / 2, turn * 4 / 3),
         };
-        let at = start + number * turn + dice.between(0, turn / 6);
-        slots.push(Slot {
+        let at = start + number * turn + rng.between(0, turn / 6);
+        slots.push(TimeSlot {
             kind,
             at,
-            lasts: dice.between(least, most).min(end - at),
+            lasts: rng.between(least, most).min(end - at),
             sure: round == 0,
         });
     }
@@ -164,16 +164,21 @@ fn turns(seed: u64, kinds: &[KindDraw], turn: u64) -> Vec<Slot> {
 
 /// Whom a fault hits: some nodes, or those on one side of a partition.
 #[derive(Clone, Copy)]
-enum Hit {
+enum TargetChoice {
     Nodes(Target),
     Side(Shape),
 }
 
-impl Hit {
+impl TargetChoice {
     /// Everything that was asked for, or that the system supports.
-    fn allowed(fault: FaultKind, options: &ScheduleOptions) -> Vec<Hit> {
-        let shapes = || options.allowed_shapes().into_iter().map(Hit::Side);
-        let targets = || options.allowed_targets(fault).into_iter().map(Hit::Nodes);
+    fn allowed(fault: FaultKind, options: &ScheduleOptions) -> Vec<TargetChoice> {
+        let shapes = || options.allowed_shapes().into_iter().map(TargetChoice::Side);
+        let targets = || {
+            options
+                .allowed_targets(fault)
+                .into_iter()
+                .map(TargetChoice::Nodes)
+        };
         match fault.has("shape") {
             true => shapes().collect(),
             false => targets().collect(),
@@ -182,55 +187,56 @@ impl Hit {
 
     fn name(self) -> &'static str {
         match self {
-            Hit::Nodes(target) => target.name(),
-            Hit::Side(shape) => shape.name(),
+            TargetChoice::Nodes(target) => target.name(),
+            TargetChoice::Side(shape) => shape.name(),
         }
     }
 
     fn role(self) -> Option<Role> {
         match self {
-            Hit::Nodes(target) => target.role(),
-            Hit::Side(shape) => shape.role(),
+            TargetChoice::Nodes(target) => target.role(),
+            TargetChoice::Side(shape) => shape.role(),
         }
     }
 
     fn sizes(self, nodes: usize) -> Option<RangeInclusive<usize>> {
         match self {
-            Hit::Nodes(target) => target.sizes(nodes),
-            Hit::Side(shape) => shape.side_sizes(nodes),
+            TargetChoice::Nodes(target) => target.sizes(nodes),
+            TargetChoice::Side(shape) => shape.side_sizes(nodes),
         }
     }
 
     /// The maximum number of nodes that it may name.
-    fn most(self, fault: FaultKind, options: &ScheduleOptions) -> usize {
+    fn most_nodes(self, fault: FaultKind, options: &ScheduleOptions) -> usize {
         let sizes = self.sizes(options.nodes);
         let most = sizes.map_or(0, |sizes| *sizes.end());
         most.min(options.budget.of(fault))
     }
 
     /// The minimum number of nodes that the others must do without.
-    fn least(self, fault: FaultKind, options: &ScheduleOptions) -> usize {
+    fn least_nodes(self, fault: FaultKind, options: &ScheduleOptions) -> usize {
         match self {
-            Hit::Nodes(target) => options.budget.least(fault, target, options.nodes),
-            Hit::Side(shape) => cut_off(shape, options.nodes),
+            TargetChoice::Nodes(target) => options.budget.least(fault, target, options.nodes),
+            TargetChoice::Side(shape) => cut_off(shape, options.nodes),
         }
     }
 
     /// Whether it names the nodes that the others must do without. The bridge keeps its links.
     fn is_by_name(self) -> bool {
-        self.role().is_none() && !matches!(self, Hit::Side(Shape::Bridge))
+        self.role().is_none() && !matches!(self, TargetChoice::Side(Shape::Bridge))
     }
 
     fn is_rolling(self) -> bool {
-        matches!(self, Hit::Nodes(Target::Rolling))
+        matches!(self, TargetChoice::Nodes(Target::Rolling))
     }
 
     /// Prefers roles, on which most guarantees depend. Rarely hits all, which stops all service.
     fn weight(self) -> u64 {
         match self {
             _ if self.role().is_some() => 4,
-            Hit::Nodes(Target::One | Target::Minority) | Hit::Side(Shape::MajorityMinority) => 3,
-            Hit::Nodes(Target::All | Target::Rolling) => 1,
+            TargetChoice::Nodes(Target::One | Target::Minority)
+            | TargetChoice::Side(Shape::MajorityMinority) => 3,
+            TargetChoice::Nodes(Target::All | Target::Rolling) => 1,
             _ => 2,
         }
     }
@@ -239,11 +245,11 @@ impl Hit {
 struct KindDraw<'a> {
     options: &'a ScheduleOptions,
     fault: FaultKind,
-    dice: Dice,
-    menu: Vec<Hit>,
+    rng: FaultRng,
+    choices: Vec<TargetChoice>,
     only: Option<Node>,
-    coverage: Coverage,
-    pace: Pace,
+    coverage: NodeCoverage,
+    pace: FaultPace,
 }
 
 impl<'a> KindDraw<'a> {
@@ -254,20 +260,20 @@ impl<'a> KindDraw<'a> {
         may_roll: bool,
     ) -> Result<Self, DrawError> {
         let (nodes, most) = (options.nodes, options.budget.of(fault));
-        let mut menu = Hit::allowed(fault, options);
-        let names: Vec<&str> = menu.iter().map(|hit| hit.name()).collect();
+        let mut choices = TargetChoice::allowed(fault, options);
+        let names: Vec<&str> = choices.iter().map(|hit| hit.name()).collect();
         let allowed = names.join(", ");
         let is_enough = nodes >= usize::from(fault.info().nodes_min);
-        menu.retain(|hit| is_enough && hit.sizes(nodes).is_some());
-        if menu.is_empty() {
+        choices.retain(|hit| is_enough && hit.sizes(nodes).is_some());
+        if choices.is_empty() {
             return Err(DrawError::NoTarget {
                 fault,
                 nodes,
                 allowed,
             });
         }
-        menu.retain(|hit| hit.least(fault, options) <= most);
-        if menu.is_empty() {
+        choices.retain(|hit| hit.least_nodes(fault, options) <= most);
+        if choices.is_empty() {
             return Err(DrawError::Budget {
                 fault,
                 most,
@@ -276,71 +282,71 @@ impl<'a> KindDraw<'a> {
         }
         // Whoever sets a length wants nodes to be away for that long.
         let may_roll = may_roll && !options.has_length(fault);
-        if !may_roll && menu.iter().any(|hit| !hit.is_rolling()) {
-            menu.retain(|hit| !hit.is_rolling());
+        if !may_roll && choices.iter().any(|hit| !hit.is_rolling()) {
+            choices.retain(|hit| !hit.is_rolling());
         }
-        let mut dice = Dice(stream(seed, &format!("nemesis/{fault}")));
-        let is_alone = fault.fault().is_alone;
-        let by_name = menu.iter().filter(|hit| hit.is_by_name());
-        let sizes = by_name.map(|hit| hit.most(fault, options));
+        let mut rng = FaultRng(stream(seed, &format!("nemesis/{fault}")));
+        let is_alone = fault.def().is_exclusive;
+        let by_name = choices.iter().filter(|hit| hit.is_by_name());
+        let sizes = by_name.map(|hit| hit.most_nodes(fault, options));
         let spares = sizes.filter(|size| 2 * size <= nodes.max(2));
         // With more kinds, there is no room for every node, and roles would never be drawn.
         let must_complete = match fault.info().strikes {
             // Moving faults of a given length would make more of them overlap.
             _ if is_alone || options.has_length(fault) => false,
-            Struck::Cluster => false,
-            Struck::Links => true,
+            FaultScope::Cluster => false,
+            FaultScope::Links => true,
             _ => options.faults.iter().filter(|it| it.claims_nodes()).count() <= KINDS_FOR_ALL,
         };
-        let coverage = Coverage::new(nodes, spares.max().unwrap_or(0), must_complete);
+        let coverage = NodeCoverage::new(nodes, spares.max().unwrap_or(0), must_complete);
         Ok(KindDraw {
             fault,
-            only: is_alone.then(|| dice.between(1, nodes as u64) as Node),
-            dice,
-            menu,
+            only: is_alone.then(|| rng.between(1, nodes as u64) as Node),
+            rng,
+            choices,
             coverage,
-            pace: Pace::of(fault, options)?,
+            pace: FaultPace::new(fault, options)?,
             options,
         })
     }
 
-    fn timeline(&mut self, kind: usize) -> Vec<Slot> {
+    fn timeline(&mut self, kind: usize) -> Vec<TimeSlot> {
         let pace = self.pace;
         let gap = pace.interval - pace.lasts;
-        let slot = |at, lasts| Slot {
+        let slot = |at, lasts| TimeSlot {
             kind,
             at,
             lasts,
             sure: false,
         };
         let mut slots = Vec::new();
-        let mut at = pace.start + self.dice.between(0, gap);
+        let mut at = pace.start + self.rng.between(0, gap);
         loop {
-            let lasts = pace.draw_lasts(&mut self.dice);
+            let lasts = pace.draw_lasts(&mut self.rng);
             if at + lasts > pace.end {
                 break;
             }
             slots.push(slot(at, lasts));
-            at += lasts + self.dice.between(gap.div_ceil(2), gap * 3 / 2);
+            at += lasts + self.rng.between(gap.div_ceil(2), gap * 3 / 2);
         }
         if slots.is_empty() {
-            let lasts = pace.draw_lasts(&mut self.dice);
-            let at = self.dice.between(pace.start, pace.end - lasts);
+            let lasts = pace.draw_lasts(&mut self.rng);
+            let at = self.rng.between(pace.start, pace.end - lasts);
             slots.push(slot(at, lasts));
         }
-        let sure = self.dice.below(slots.len() as u64) as usize;
+        let sure = self.rng.below(slots.len() as u64) as usize;
         slots[sure].sure = true;
         slots
     }
 
-    fn rolling(&self) -> Option<Hit> {
-        let mut menu = self.menu.iter().copied();
+    fn rolling(&self) -> Option<TargetChoice> {
+        let mut menu = self.choices.iter().copied();
         menu.find(|hit| hit.is_rolling())
     }
 
     /// Makes a slot long enough for all nodes, one after the other.
-    fn lengthen(&self, slot: &mut Slot) {
-        let Pace { start, end, .. } = self.pace;
+    fn lengthen(&self, slot: &mut TimeSlot) {
+        let FaultPace { start, end, .. } = self.pace;
         let all = self.options.nodes as u64 * ROLLING_MS;
         if self.rolling().is_some() && !self.options.has_length(self.fault) {
             slot.lasts = slot.lasts.max(all.min((end - start) / 3));
@@ -349,7 +355,7 @@ impl<'a> KindDraw<'a> {
     }
 
     /// Finds targets for a slot. A sure one is moved and shortened to fit; others are left out.
-    fn place(&mut self, slot: Slot, placed: &mut Placed) -> Result<(), DrawError> {
+    fn place(&mut self, slot: TimeSlot, placed: &mut PlacedFaults) -> Result<(), DrawError> {
         let rolling = self.rolling().filter(|_| slot.sure);
         let tries = rolling.into_iter().map(Some).chain([None; TRIES]);
         let is_placed = tries.into_iter().any(|hit| self.try_at(slot, hit, placed));
@@ -363,7 +369,7 @@ impl<'a> KindDraw<'a> {
     }
 
     /// Moves a fault, and shortens it, until it fits.
-    fn find_room(&mut self, slot: Slot, placed: &mut Placed) -> bool {
+    fn find_room(&mut self, slot: TimeSlot, placed: &mut PlacedFaults) -> bool {
         let pace = self.pace;
         // Too few packets pass in the shortest time.
         let shorter = match self.fault.is_on_packets() {
@@ -380,11 +386,16 @@ impl<'a> KindDraw<'a> {
             .into_iter()
             .any(|lasts| {
                 let mut places = (from..=pace.end - lasts).step_by(step as usize);
-                places.any(|at| self.try_at(Slot { at, lasts, ..slot }, None, placed))
+                places.any(|at| self.try_at(TimeSlot { at, lasts, ..slot }, None, placed))
             })
     }
 
-    fn try_at(&mut self, slot: Slot, hit: Option<Hit>, placed: &mut Placed) -> bool {
+    fn try_at(
+        &mut self,
+        slot: TimeSlot,
+        hit: Option<TargetChoice>,
+        placed: &mut PlacedFaults,
+    ) -> bool {
         let hit = hit.unwrap_or_else(|| self.draw_hit(slot.sure));
         let cut = self.draw_cut();
         let Some(targets) = self.draw_targets(hit, slot, placed) else {
@@ -394,17 +405,17 @@ impl<'a> KindDraw<'a> {
         let (at, lasts) = (Duration::from_millis(at), Duration::from_millis(lasts));
         let mut fault = ScheduledFault::new(self.fault, at, lasts, targets);
         fault.cut = cut;
-        if let Hit::Side(shape) = hit {
+        if let TargetChoice::Side(shape) = hit {
             fault.shape = Some(shape);
         }
         fault.strength = self.draw_strength();
-        (self.fault.fault().draw)(&mut fault, &mut self.dice, self.options);
+        (self.fault.def().draw)(&mut fault, &mut self.rng, self.options);
         let fits = !self.fault.claims_nodes() || placed.fits(slot, &fault);
-        let fits = fits && placed.shows(slot, self.fault);
-        let fits = fits && placed.bears(&fault, slot, self.options);
+        let fits = fits && placed.is_visible(slot, self.fault);
+        let fits = fits && placed.fits_budget(&fault, slot, self.options);
         if fits {
             if hit.is_by_name() {
-                self.coverage.note(&fault.targets);
+                self.coverage.record_hit(&fault.targets);
             }
             placed.add(fault, slot.sure);
         }
@@ -414,44 +425,49 @@ impl<'a> KindDraw<'a> {
     fn draw_strength(&mut self) -> Option<Strength> {
         let (least, most) = self.fault.strengths()?;
         let drawn = self
-            .dice
+            .rng
             .between(least.number().into(), most.number().into());
-        let asked = self.options.strengths.get(&self.fault).copied();
-        Some(asked.unwrap_or(least.with(drawn as u32)))
+        let given = self.options.strengths.get(&self.fault).copied();
+        Some(given.unwrap_or(least.with(drawn as u32)))
     }
 
     /// A sure fault avoids roles if it can name its nodes, and so does one that must hit some.
-    fn draw_hit(&mut self, sure: bool) -> Hit {
-        let by_name = self.menu.iter().filter(|hit| hit.is_by_name());
-        let most = |hit: &Hit| hit.most(self.fault, self.options);
+    fn draw_hit(&mut self, sure: bool) -> TargetChoice {
+        let by_name = self.choices.iter().filter(|hit| hit.is_by_name());
+        let most = |hit: &TargetChoice| hit.most_nodes(self.fault, self.options);
         let largest = by_name.map(most).max().unwrap_or(0);
         let least = self.coverage.least().min(largest);
-        let is_enough = |hit: &Hit| match least {
+        let is_enough = |hit: &TargetChoice| match least {
             0 => hit.role().is_none(),
             _ => hit.is_by_name() && most(hit) >= least,
         };
-        let is_choosy = (sure || least > 0) && self.menu.iter().any(is_enough);
-        let weigh = |hit: &Hit| match is_choosy && !is_enough(hit) {
+        let is_choosy = (sure || least > 0) && self.choices.iter().any(is_enough);
+        let weigh = |hit: &TargetChoice| match is_choosy && !is_enough(hit) {
             true => 0,
             false => hit.weight(),
         };
-        let weights: Vec<u64> = self.menu.iter().map(weigh).collect();
-        self.menu[self.dice.weighted(weights.into_iter())]
+        let weights: Vec<u64> = self.choices.iter().map(weigh).collect();
+        self.choices[self.rng.weighted(weights.into_iter())]
     }
 
     fn draw_cut(&mut self) -> Option<Cut> {
         let cuts = match &*self.options.cuts {
             [] => Cut::USUAL,
-            asked => asked,
+            given => given,
         };
         // Half of the cuts should lose nothing.
         let weigh = |cut: &Cut| if *cut == Cut::Hold { 2 } else { 1 };
         let has_one = self.fault.has("cut");
-        has_one.then(|| cuts[self.dice.weighted(cuts.iter().map(weigh))])
+        has_one.then(|| cuts[self.rng.weighted(cuts.iter().map(weigh))])
     }
 
     /// Draws nodes among those that are free, if there are enough.
-    fn draw_targets(&mut self, hit: Hit, slot: Slot, placed: &Placed) -> Option<Targets> {
+    fn draw_targets(
+        &mut self,
+        hit: TargetChoice,
+        slot: TimeSlot,
+        placed: &PlacedFaults,
+    ) -> Option<Targets> {
         let nodes = self.options.nodes;
         let sizes = hit.sizes(nodes)?;
         if let Some(role) = hit.role() {
@@ -459,12 +475,12 @@ impl<'a> KindDraw<'a> {
         }
         let mut free: Vec<Node> = (1..=nodes as Node).collect();
         if self.fault.claims_nodes() {
-            placed.free(slot, &mut free);
+            placed.keep_free(slot, &mut free);
         }
         free.retain(|node| self.only.is_none_or(|only| only == *node));
         let all = match hit {
-            Hit::Nodes(Target::All) => Some(Targets::All),
-            Hit::Nodes(Target::Rolling) => Some(Targets::Rolling),
+            TargetChoice::Nodes(Target::All) => Some(Targets::All),
+            TargetChoice::Nodes(Target::Rolling) => Some(Targets::Rolling),
             _ => None,
         };
         if all.is_some() {
@@ -481,30 +497,34 @@ impl<'a> KindDraw<'a> {
             return None;
         }
         let least = least.max(*sizes.start()) as u64;
-        let size = self.dice.between(least, largest as u64) as usize;
+        let size = self.rng.between(least, largest as u64) as usize;
         let again = size.saturating_sub(missed.len());
-        let mut nodes = self.dice.subset(missed, size);
-        nodes.extend(self.dice.subset(others, again));
+        let mut nodes = self.rng.subset(missed, size);
+        nodes.extend(self.rng.subset(others, again));
         nodes.sort_unstable();
         Some(Targets::Nodes(nodes))
     }
 }
 
 /// The faults with a place, by start time, and whether each is sure.
-struct Placed {
+struct PlacedFaults {
     faults: Vec<(ScheduledFault, bool)>,
     guard: u64,
     longest: u64,
 }
 
-impl Placed {
+impl PlacedFaults {
     fn add(&mut self, fault: ScheduledFault, sure: bool) {
         let place = self.faults.partition_point(|(it, _)| it.at <= fault.at);
         self.faults.insert(place, (fault, sure));
     }
 
     /// The faults that a slot would overlap, with this guard between them.
-    fn overlapping(&self, slot: Slot, guard: u64) -> impl Iterator<Item = &(ScheduledFault, bool)> {
+    fn overlapping(
+        &self,
+        slot: TimeSlot,
+        guard: u64,
+    ) -> impl Iterator<Item = &(ScheduledFault, bool)> {
         let (from, to) = (slot.at, slot.at + slot.lasts + guard);
         let earliest = Duration::from_millis(from.saturating_sub(self.longest + guard));
         let first = self.faults.partition_point(|(it, _)| it.at < earliest);
@@ -514,12 +534,12 @@ impl Placed {
             .filter(move |(it, _)| from < it.end().as_millis() as u64 + guard)
     }
 
-    fn beside(&self, slot: Slot) -> impl Iterator<Item = &(ScheduledFault, bool)> {
+    fn beside(&self, slot: TimeSlot) -> impl Iterator<Item = &(ScheduledFault, bool)> {
         let overlapping = self.overlapping(slot, self.guard);
         overlapping.filter(|(fault, _)| fault.fault.claims_nodes())
     }
 
-    fn free(&self, slot: Slot, nodes: &mut Vec<Node>) {
+    fn keep_free(&self, slot: TimeSlot, nodes: &mut Vec<Node>) {
         for (fault, _) in self.beside(slot) {
             match &fault.targets {
                 Targets::Nodes(taken) => nodes.retain(|node| !taken.contains(node)),
@@ -530,7 +550,7 @@ impl Placed {
     }
 
     /// Whether no overlapping fault on links would hide this one, or the reverse.
-    fn shows(&self, slot: Slot, kind: FaultKind) -> bool {
+    fn is_visible(&self, slot: TimeSlot, kind: FaultKind) -> bool {
         let hides = |fault: &ScheduledFault| {
             // Several cuts do not hide each other.
             let are_cuts = [fault.fault, kind].iter().all(|kind| kind.has("cut"));
@@ -539,9 +559,14 @@ impl Placed {
         !kind.is_on_links() || !self.overlapping(slot, 0).any(|(fault, _)| hides(fault))
     }
 
-    fn bears(&self, fault: &ScheduledFault, slot: Slot, options: &ScheduleOptions) -> bool {
+    fn fits_budget(
+        &self,
+        fault: &ScheduledFault,
+        slot: TimeSlot,
+        options: &ScheduleOptions,
+    ) -> bool {
         let budget = &options.budget;
-        budget.is_endless() || {
+        budget.is_unlimited() || {
             let beside = self.overlapping(slot, self.guard).map(|(other, _)| other);
             let guard = Duration::from_millis(self.guard);
             budget.allows(fault, &beside.collect::<Vec<_>>(), options.nodes, guard)
@@ -549,11 +574,11 @@ impl Placed {
     }
 
     /// Whether no other fault can interfere with a sure one, and damage is alone.
-    fn fits(&self, slot: Slot, fault: &ScheduledFault) -> bool {
+    fn fits(&self, slot: TimeSlot, fault: &ScheduledFault) -> bool {
         let by_role = |fault: &ScheduledFault| matches!(fault.targets, Targets::Role(_));
         self.beside(slot).all(|(other, sure)| {
             let by_role = by_role(fault) || by_role(other);
-            let is_alone = [fault, other].iter().any(|it| it.fault.fault().is_alone);
+            let is_alone = [fault, other].iter().any(|it| it.fault.def().is_exclusive);
             !is_alone && !(by_role && (*sure || slot.sure))
         })
     }

@@ -15,11 +15,11 @@ use crate::fault::{DiskCall, Node, Role, node_name, parse_node};
 /// An event of a run. Written as `{"ok": 500}`, `{"leader": "new"}` and the like.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Event {
+pub enum TriggerEvent {
     /// This number of client operations have taken effect.
     Ok(u64),
     /// A node reports that it leads.
-    Leader(Leads),
+    Leader(AwaitedLeader),
     /// A node reports that it has this role.
     Role(Role),
     /// A target of the fault is about to begin its n-th sync since the wait began. If the fault
@@ -29,12 +29,12 @@ pub enum Event {
     Write(u64),
 }
 
-impl Event {
+impl TriggerEvent {
     /// The kind and number of the call on files, if the event is one.
     pub fn at_call(self) -> Option<(DiskCall, u64)> {
         match self {
-            Event::Sync(count) => Some((DiskCall::Sync, count)),
-            Event::Write(count) => Some((DiskCall::Write, count)),
+            TriggerEvent::Sync(count) => Some((DiskCall::Sync, count)),
+            TriggerEvent::Write(count) => Some((DiskCall::Write, count)),
             _ => None,
         }
     }
@@ -42,52 +42,54 @@ impl Event {
     /// The role that the system must support for it, if any.
     pub fn role(self) -> Option<Role> {
         match self {
-            Event::Leader(_) => Some(Role::Leader),
-            Event::Role(role) => Some(role),
-            Event::Ok(_) | Event::Sync(_) | Event::Write(_) => None,
+            TriggerEvent::Leader(_) => Some(Role::Leader),
+            TriggerEvent::Role(role) => Some(role),
+            TriggerEvent::Ok(_) | TriggerEvent::Sync(_) | TriggerEvent::Write(_) => None,
         }
     }
 }
 
 /// The leader that a fault waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Leads {
+pub enum AwaitedLeader {
     /// The next leader. Written as `new`.
     New,
     /// This node. Written as its name.
     Node(Node),
 }
 
-as_typed!(Leads);
+as_typed!(AwaitedLeader);
 
-impl fmt::Display for Event {
+impl fmt::Display for TriggerEvent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Event::Ok(count) => write!(f, "{count} operations took effect"),
-            Event::Leader(Leads::New) => f.write_str("there is a new leader"),
-            Event::Leader(Leads::Node(node)) => write!(f, "{} leads", node_name(*node)),
-            Event::Role(role) => write!(f, "a node {}", role.does()),
-            Event::Sync(count) => write!(f, "a node reaches sync {count}"),
-            Event::Write(count) => write!(f, "a node reaches write {count}"),
+            TriggerEvent::Ok(count) => write!(f, "{count} operations took effect"),
+            TriggerEvent::Leader(AwaitedLeader::New) => f.write_str("there is a new leader"),
+            TriggerEvent::Leader(AwaitedLeader::Node(node)) => {
+                write!(f, "{} leads", node_name(*node))
+            }
+            TriggerEvent::Role(role) => write!(f, "a node {}", role.predicate()),
+            TriggerEvent::Sync(count) => write!(f, "a node reaches sync {count}"),
+            TriggerEvent::Write(count) => write!(f, "a node reaches write {count}"),
         }
     }
 }
 
-impl fmt::Display for Leads {
+impl fmt::Display for AwaitedLeader {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Leads::New => f.write_str("new"),
-            Leads::Node(node) => f.write_str(&node_name(*node)),
+            AwaitedLeader::New => f.write_str("new"),
+            AwaitedLeader::Node(node) => f.write_str(&node_name(*node)),
         }
     }
 }
 
-impl FromStr for Leads {
+impl FromStr for AwaitedLeader {
     type Err = String;
-    fn from_str(word: &str) -> Result<Leads, String> {
+    fn from_str(word: &str) -> Result<AwaitedLeader, String> {
         match (word, parse_node(word)) {
-            ("new", _) => Ok(Leads::New),
-            (_, Some(node)) => Ok(Leads::Node(node)),
+            ("new", _) => Ok(AwaitedLeader::New),
+            (_, Some(node)) => Ok(AwaitedLeader::Node(node)),
             _ => Err(format!(
                 "expected \"new\" or a node such as \"n1\", found {word:?}"
             )),
@@ -99,11 +101,11 @@ pub(super) fn no_time() -> Duration {
     Duration::MAX
 }
 
-pub(super) fn complete(fault: &mut ScheduledFault, nodes: usize) -> Result<(), String> {
-    if let Some(Event::Leader(Leads::Node(node))) = fault.after {
+pub(super) fn check_trigger(fault: &mut ScheduledFault, nodes: usize) -> Result<(), String> {
+    if let Some(TriggerEvent::Leader(AwaitedLeader::Node(node))) = fault.after {
         check_node(node, nodes)?;
     }
-    if let Some((call, 0)) = fault.after.and_then(Event::at_call) {
+    if let Some((call, 0)) = fault.after.and_then(TriggerEvent::at_call) {
         return Err(format!("expected a {call} of 1 or more, found 0"));
     }
     if fault.at == no_time() {
@@ -133,22 +135,30 @@ mod tests {
 
     #[test]
     fn an_event_stands_beside_the_time_or_in_its_place() {
-        let leader = |leads| Event::Leader(leads);
+        let leader = |leads| TriggerEvent::Leader(leads);
         for (when, at, after) in [
-            (r#""after":{"ok":500},"#, 0, Event::Ok(500)),
+            (r#""after":{"ok":500},"#, 0, TriggerEvent::Ok(500)),
             (
                 r#""at":"3s","after":{"leader":"new"},"#,
                 3,
-                leader(Leads::New),
+                leader(AwaitedLeader::New),
             ),
-            (r#""after":{"leader":"n2"},"#, 0, leader(Leads::Node(2))),
+            (
+                r#""after":{"leader":"n2"},"#,
+                0,
+                leader(AwaitedLeader::Node(2)),
+            ),
             (
                 r#""after":{"role":"prepared"},"#,
                 0,
-                Event::Role(Role::Prepared),
+                TriggerEvent::Role(Role::Prepared),
             ),
-            (r#""at":"1s","after":{"sync":3},"#, 1, Event::Sync(3)),
-            (r#""after":{"write":9},"file":"wal/*","#, 0, Event::Write(9)),
+            (r#""at":"1s","after":{"sync":3},"#, 1, TriggerEvent::Sync(3)),
+            (
+                r#""after":{"write":9},"file":"wal/*","#,
+                0,
+                TriggerEvent::Write(9),
+            ),
         ] {
             let schedule = read(when).unwrap();
             let fault = &schedule.faults[0];

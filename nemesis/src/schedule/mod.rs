@@ -27,7 +27,7 @@
 //!
 //! Next to `faults`, `"last": {"fault":"kill","targets":["n2"]}` is a [`LastFault`].
 //!
-//! With `"after": {"ok": 500}`, a fault waits for an [`Event`] from its time on; `at` is then
+//! With `"after": {"ok": 500}`, a fault waits for an [`TriggerEvent`] from its time on; `at` is then
 //! optional.
 //!
 //! The targets of a partition are the nodes on one side, or the node that keeps its links in a
@@ -47,25 +47,25 @@ use crate::fault::{
 };
 
 #[cfg(unix)]
-use crate::disk::Calls;
+use crate::disk::CallFilter;
 
 mod budget;
 mod draw;
 mod event;
-mod last;
+mod final_fault;
 mod options;
 mod read;
 
-pub use crate::dice::stream;
+pub use crate::rng::stream;
 pub use budget::Budget;
 pub use draw::draw;
-pub use event::{Event, Leads};
-pub use last::LastFault;
-pub(crate) use options::counted;
+pub use event::{AwaitedLeader, TriggerEvent};
+pub use final_fault::LastFault;
+pub(crate) use options::plural;
 pub use options::{DrawError, LASTS_MS_MIN, ScheduleOptions};
 pub use read::ScheduleError;
 #[cfg(unix)]
-pub(crate) use read::check;
+pub(crate) use read::check_fault;
 pub(crate) use tribunal_adapter::span;
 pub use tribunal_adapter::span::{Seconds, parse_span};
 
@@ -82,7 +82,7 @@ pub struct Schedule {
 
 /// The latest times for late faults, counted like the times of the schedule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Room {
+pub struct FaultWindow {
     /// For faults on nodes and links, before the quiet time at the end.
     pub quiet: Duration,
     /// For requests to the cluster, which disturb little.
@@ -98,7 +98,7 @@ pub struct ScheduledFault {
     pub at: Duration,
     /// The event that it waits for from then on.
     #[serde(skip_serializing_if = "Option::is_none", default)]
-    pub after: Option<Event>,
+    pub after: Option<TriggerEvent>,
     /// How long it lasts.
     #[serde(rename = "for", with = "span")]
     pub lasts: Duration,
@@ -195,13 +195,17 @@ impl Schedule {
     /// How long a fault may wait for a role or for its request to take effect. It then lasts half
     /// of its time. It ends when the next fault needs its targets, or when there is no more room.
     #[cfg(unix)]
-    pub(crate) fn last_call(&self, fault: &ScheduledFault, room: Room) -> Duration {
+    pub(crate) fn last_call(&self, fault: &ScheduledFault, window: FaultWindow) -> Duration {
         if fault.after.is_some() {
             // An event can come at any time, whatever else is due.
-            return room.quiet.max(fault.end()) - fault.lasts;
+            return window.quiet.max(fault.end()) - fault.lasts;
         }
         let is_asked_for = fault.fault.is_asked_for();
-        let end = if is_asked_for { room.end } else { room.quiet };
+        let end = if is_asked_for {
+            window.end
+        } else {
+            window.quiet
+        };
         let in_the_way = |other: &&ScheduledFault| match is_asked_for {
             true => other.fault == fault.fault,
             false => !other.fault.is_asked_for(),
@@ -221,7 +225,7 @@ impl Schedule {
     #[cfg(unix)]
     pub fn asks(&self) -> Option<DiskCall> {
         let of_fault = |fault: &ScheduledFault| {
-            let own = (fault.fault.fault().calls)(fault).map(|calls| calls.call);
+            let own = (fault.fault.def().calls)(fault).map(|calls| calls.call);
             fault.waits_for_call().into_iter().chain(own)
         };
         self.faults.iter().flat_map(of_fault).max()
@@ -282,12 +286,12 @@ impl ScheduledFault {
 
     /// Calls of this kind on the files that it names; syncs if not given.
     #[cfg(unix)]
-    pub(crate) fn calls_of(&self, call: Option<DiskCall>) -> Calls {
-        Calls {
+    pub(crate) fn calls_of(&self, call: Option<DiskCall>) -> CallFilter {
+        CallFilter {
             call: call.unwrap_or_default(),
             // Schedules with an invalid pattern are refused.
             file: self.file.as_ref().and_then(|file| file.parse().ok()),
-            ..Calls::default()
+            ..CallFilter::default()
         }
     }
 
@@ -363,6 +367,9 @@ impl<'de> Deserialize<'de> for Targets {
     }
 }
 
+#[doc(hidden)] // former names
+pub use self::{AwaitedLeader as Leads, FaultWindow as Room, TriggerEvent as Event};
+
 #[cfg(all(test, unix))]
 mod tests {
     use std::path::Path;
@@ -381,7 +388,7 @@ mod tests {
         let schedule = Schedule::parse(Path::new("s.json"), text, 3).unwrap();
         let last_calls = |quiet: u64, end: u64| {
             let (quiet, end) = (Duration::from_secs(quiet), Duration::from_secs(end));
-            let of = |fault| schedule.last_call(fault, Room { quiet, end });
+            let of = |fault| schedule.last_call(fault, FaultWindow { quiet, end });
             let all: Vec<f64> = schedule
                 .faults
                 .iter()

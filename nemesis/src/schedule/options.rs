@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::Seconds;
 use super::budget::Budget;
-use crate::dice::Dice;
 use crate::fault::{ClockChange, CrashChoice, Cut, FaultKind, Role, Shape, Strength, Target};
+use crate::rng::FaultRng;
 
 /// The minimum length of a fault. A shorter one might end before it has an effect.
 pub const LASTS_MS_MIN: u64 = 200;
@@ -62,7 +62,7 @@ pub struct ScheduleOptions {
     pub recovery: Duration,
 }
 
-pub(crate) fn counted(count: u64, noun: &str) -> String {
+pub(crate) fn plural(count: u64, noun: &str) -> String {
     match count {
         1 => format!("1 {noun}"),
         _ => format!("{count} {noun}s"),
@@ -74,7 +74,7 @@ pub(crate) fn counted(count: u64, noun: &str) -> String {
 #[non_exhaustive]
 pub enum DrawError {
     /// The cluster is too small for every allowed target or shape.
-    #[error("expected a target of {fault} that fits {}, found {allowed}", counted(*nodes as u64, "node"))]
+    #[error("expected a target of {fault} that fits {}, found {allowed}", plural(*nodes as u64, "node"))]
     NoTarget {
         /// The kind of fault.
         fault: FaultKind,
@@ -84,7 +84,7 @@ pub enum DrawError {
         allowed: String,
     },
     /// Every allowed target or shape hits too many nodes.
-    #[error("expected a {fault} of at most {}, found {allowed}", counted(*most as u64, "node"))]
+    #[error("expected a {fault} of at most {}, found {allowed}", plural(*most as u64, "node"))]
     Budget {
         /// The kind of fault.
         fault: FaultKind,
@@ -132,8 +132,8 @@ impl ScheduleOptions {
     }
 
     fn quiet_ms(&self) -> u64 {
-        let usual = (self.duration.as_millis() as u64 / 7).min(CALM_MS_MAX.1);
-        self.quiet.map_or(usual, |quiet| quiet.as_millis() as u64)
+        let default = (self.duration.as_millis() as u64 / 7).min(CALM_MS_MAX.1);
+        self.quiet.map_or(default, |quiet| quiet.as_millis() as u64)
     }
 
     /// The cluster first elects a leader and serves a little.
@@ -191,10 +191,10 @@ impl ScheduleOptions {
     }
 
     pub(super) fn allowed_targets(&self, fault: FaultKind) -> Vec<Target> {
-        let asked = self.targets.get(&fault).filter(|asked| !asked.is_empty());
+        let given = self.targets.get(&fault).filter(|given| !given.is_empty());
         let there_is = |target: &Target| Role::is_had(target.role(), &self.roles);
         let all = fault.targets().iter().copied().filter(there_is);
-        asked.cloned().unwrap_or_else(|| all.collect())
+        given.cloned().unwrap_or_else(|| all.collect())
     }
 
     pub(super) fn allowed_shapes(&self) -> Vec<Shape> {
@@ -207,7 +207,7 @@ impl ScheduleOptions {
 }
 
 #[derive(Clone, Copy)]
-pub(super) struct Pace {
+pub(super) struct FaultPace {
     pub start: u64,
     pub end: u64,
     pub interval: u64,
@@ -215,10 +215,10 @@ pub(super) struct Pace {
     pub guard: u64,
 }
 
-impl Pace {
-    pub fn of(kind: FaultKind, options: &ScheduleOptions) -> Result<Self, DrawError> {
+impl FaultPace {
+    pub fn new(kind: FaultKind, options: &ScheduleOptions) -> Result<Self, DrawError> {
         let own = options.paces.get(&kind).copied().unwrap_or_default();
-        let asked = (own.0.or(options.interval), own.1.or(options.lasts));
+        let given = (own.0.or(options.interval), own.1.or(options.lasts));
         let ms = |span: Duration| span.as_millis() as u64;
         let duration = ms(options.duration);
         let start = options.start_ms();
@@ -231,21 +231,21 @@ impl Pace {
                 found: options.duration,
             });
         }
-        let usual = (duration / 5).clamp(1_000, 10_000);
-        let (interval, lasts) = match (asked.0.map(ms), asked.1.map(ms)) {
+        let default = (duration / 5).clamp(1_000, 10_000);
+        let (interval, lasts) = match (given.0.map(ms), given.1.map(ms)) {
             (Some(interval), lasts) => (interval, lasts.unwrap_or(interval / 2)),
-            (None, Some(lasts)) => (usual.max(2 * lasts), lasts),
-            (None, None) => (usual, (usual / 2).min((end - start) / 2)),
+            (None, Some(lasts)) => (default.max(2 * lasts), lasts),
+            (None, None) => (default, (default / 2).min((end - start) / 2)),
         };
         // They must not overlap, since they would hide each other.
         let on_links = options.faults.iter().filter(|kind| kind.is_on_links());
         let lasts = match on_links.count() as u64 {
-            several @ 3.. if kind.is_on_packets() && asked.1.is_none() => {
+            several @ 3.. if kind.is_on_packets() && given.1.is_none() => {
                 lasts.min((end - start) / (2 * several))
             }
             _ => lasts,
         };
-        let pace = Pace {
+        let pace = FaultPace {
             start,
             end,
             interval,
@@ -254,7 +254,7 @@ impl Pace {
                 .turn_ms()
                 .map_or((duration / 20).min(500), |turn| turn / 3),
         };
-        pace.check(asked.1.is_some())?;
+        pace.check(given.1.is_some())?;
         Ok(pace)
     }
 
@@ -279,8 +279,8 @@ impl Pace {
     }
 
     /// Draws the length of a fault: between half of the mean and one and a half times the mean.
-    pub fn draw_lasts(&self, dice: &mut Dice) -> u64 {
-        let drawn = dice.between(self.lasts / 2, self.lasts * 3 / 2);
+    pub fn draw_lasts(&self, rng: &mut FaultRng) -> u64 {
+        let drawn = rng.between(self.lasts / 2, self.lasts * 3 / 2);
         drawn.clamp(LASTS_MS_MIN, self.end - self.start)
     }
 }

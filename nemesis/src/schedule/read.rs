@@ -11,7 +11,7 @@ use serde_json::value::RawValue;
 use tribunal_adapter::toml_fields::line_and_column;
 
 use super::{LastFault, Schedule, ScheduledFault, Targets};
-use crate::words::{FaultKind, Node, Target, node_name};
+use crate::vocabulary::{FaultKind, Node, Target, node_name};
 
 /// An error from reading a schedule.
 #[derive(Debug, thiserror::Error)]
@@ -42,7 +42,7 @@ pub enum ScheduleError {
 /// Each fault is parsed by itself.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct File<'a> {
+struct ScheduleFile<'a> {
     #[serde(default)]
     seed: u64,
     #[serde(borrow)]
@@ -73,7 +73,7 @@ impl Schedule {
             let expected = "expected {\"faults\": […]}, found only the list".to_owned();
             return Err(malformed((1, 1), expected));
         }
-        let file: File = serde_json::from_str(text)
+        let file: ScheduleFile = serde_json::from_str(text)
             .map_err(|e| malformed((e.line(), e.column()), explain("a schedule", &e)))?;
         // Counting lines is slow, so only errors do it.
         let start = |part: &RawValue| {
@@ -81,12 +81,15 @@ impl Schedule {
             line_and_column(text, place)
         };
         let unread = |part, error: serde_json::Error| {
-            malformed(within(start(part), &error), explain("a fault", &error))
+            malformed(
+                error_position(start(part), &error),
+                explain("a fault", &error),
+            )
         };
         let mut faults = Vec::new();
         for part in file.faults {
             let fault = serde_json::from_str(part.get()).map_err(|error| unread(part, error))?;
-            let checked = check(fault, nodes);
+            let checked = check_fault(fault, nodes);
             faults.push(checked.map_err(|expected| malformed(start(part), expected))?);
         }
         faults.sort_by_key(|fault| fault.at);
@@ -106,7 +109,7 @@ impl Schedule {
     }
 }
 
-fn within((line, column): (usize, usize), error: &serde_json::Error) -> (usize, usize) {
+fn error_position((line, column): (usize, usize), error: &serde_json::Error) -> (usize, usize) {
     match error.line() {
         0 | 1 => (line, column + error.column().saturating_sub(1)),
         later => (line + later - 1, error.column()),
@@ -125,14 +128,17 @@ fn explain(what: &str, error: &serde_json::Error) -> String {
 }
 
 /// Refuses a fault that is impossible with `nodes` nodes, and fills in defaults.
-pub(crate) fn check(mut fault: ScheduledFault, nodes: usize) -> Result<ScheduledFault, String> {
+pub(crate) fn check_fault(
+    mut fault: ScheduledFault,
+    nodes: usize,
+) -> Result<ScheduledFault, String> {
     if let Targets::Nodes(list) = &fault.targets {
         if list.is_empty() {
             return Err("expected at least one target, found []".to_owned());
         }
         list.iter().try_for_each(|node| check_node(*node, nodes))?;
     }
-    super::event::complete(&mut fault, nodes)?;
+    super::event::check_trigger(&mut fault, nodes)?;
     let kind = fault.fault;
     if let Some(option) = fault.options().iter().find(|option| !kind.has(option)) {
         let others = FaultKind::ALL.iter().filter(|other| other.has(option));
@@ -173,7 +179,7 @@ pub(crate) fn check(mut fault: ScheduledFault, nodes: usize) -> Result<Scheduled
     if !kind.has("shape") {
         check_targets(kind, &fault.targets)?;
     }
-    (kind.fault().check)(&mut fault, nodes)?;
+    (kind.def().check)(&mut fault, nodes)?;
     Ok(fault)
 }
 
@@ -215,7 +221,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::words::{Cut, Role};
+    use crate::vocabulary::{Cut, Role};
 
     fn error(text: &str) -> String {
         Schedule::parse(Path::new("s.json"), text, 5)

@@ -5,16 +5,16 @@ use std::sync::Arc;
 use rustc_hash::FxHashMap;
 use tribunal_histories::{FailedCas, Header, Nil, Value};
 
-use super::kv::{self, Exchange};
+use super::decoder::{DecodeError, OpClass, OpDecoder, RawAnswer};
+use super::kv::{self, KvExchange};
 use super::object::Object;
-use super::reading::{Answer, Class, Reading, Unexpected};
-use crate::specification::reading::{done, done_or_refused, old_and_new};
-use crate::specification::{Asked, KvCall, RegisterCall, RegisterReturn};
-use crate::symbols::{Symbol, Symbols};
+use crate::interner::{Interner, Symbol};
+use crate::specification::parse::{done_or_refused, expect_done, old_and_new};
+use crate::specification::{KvCall, RawCall, RegisterCall, RegisterReturn};
 
 /// Converts operations to calls on symbols.
 pub(crate) struct RegisterParser {
-    symbols: Symbols,
+    symbols: Interner,
     pub(crate) initial: Symbol,
     nil: Nil,
     failed_cas: FailedCas,
@@ -22,7 +22,7 @@ pub(crate) struct RegisterParser {
 
 impl RegisterParser {
     pub(crate) fn new(header: &Header, nil: Nil) -> Self {
-        let mut symbols = Symbols::default();
+        let mut symbols = Interner::default();
         RegisterParser {
             initial: symbols.name(&header.initial),
             symbols,
@@ -31,23 +31,23 @@ impl RegisterParser {
         }
     }
 
-    fn call(&mut self, asked: Asked<'_>) -> Result<KvCall, String> {
+    fn parse_call(&mut self, asked: RawCall<'_>) -> Result<KvCall, String> {
         let argument = asked.argument;
         Ok(KvCall::Register(match asked.f {
             "read" => RegisterCall::Read,
-            "write" => RegisterCall::Write(self.name(argument)),
-            "delete" => RegisterCall::Write(self.name(&Value::Null)),
-            "append" => return Ok(KvCall::Append(self.name(argument))),
+            "write" => RegisterCall::Write(self.intern(argument)),
+            "delete" => RegisterCall::Write(self.intern(&Value::Null)),
+            "append" => return Ok(KvCall::Append(self.intern(argument))),
             _ => {
                 let (from, to) = old_and_new(argument)?;
-                let (from, to) = (self.name(from), self.name(to));
+                let (from, to) = (self.intern(from), self.intern(to));
                 RegisterCall::Cas { from, to }
             }
         }))
     }
 
     /// Nil means the initial value, unless the history defines it as no information.
-    fn name(&mut self, value: &Value) -> Symbol {
+    fn intern(&mut self, value: &Value) -> Symbol {
         match (value, self.nil) {
             (Value::Null, Nil::Initial) => self.initial,
             _ => self.symbols.name(value),
@@ -57,54 +57,54 @@ impl RegisterParser {
     /// The call of an operation, and its answer if it has one; `None` for a read without information.
     pub(crate) fn parse(
         &mut self,
-        asked: Asked<'_>,
-        answer: Answer<'_>,
-    ) -> Result<Option<Exchange>, Unexpected> {
+        asked: RawCall<'_>,
+        answer: RawAnswer<'_>,
+    ) -> Result<Option<KvExchange>, DecodeError> {
         use RegisterReturn::{Done, Mismatch};
-        let call = self.call(asked).map_err(Unexpected::asked)?;
+        let call = self.parse_call(asked).map_err(DecodeError::in_call)?;
         let is_read = call == KvCall::Register(RegisterCall::Read);
         let is_cas = matches!(call, KvCall::Register(RegisterCall::Cas { .. }));
         let returned = match answer {
-            Answer::Ok(Value::Null) if is_read && self.nil == Nil::Unknown => return Ok(None),
-            Answer::Ok(value) if is_read => RegisterReturn::Value(self.name(value)),
-            Answer::Ok(value) if is_cas => {
-                match done_or_refused(value, asked.argument).map_err(Unexpected::answered)? {
+            RawAnswer::Ok(Value::Null) if is_read && self.nil == Nil::Unknown => return Ok(None),
+            RawAnswer::Ok(value) if is_read => RegisterReturn::Value(self.intern(value)),
+            RawAnswer::Ok(value) if is_cas => {
+                match done_or_refused(value, asked.argument).map_err(DecodeError::in_answer)? {
                     true => Done,
                     false => Mismatch,
                 }
             }
-            Answer::Ok(value) => {
-                done(value, asked.argument).map_err(Unexpected::answered)?;
+            RawAnswer::Ok(value) => {
+                expect_done(value, asked.argument).map_err(DecodeError::in_answer)?;
                 Done
             }
-            Answer::Failed if is_cas && self.failed_cas == FailedCas::Observed => Mismatch,
-            Answer::Failed | Answer::Unknown => return Ok(Some((call, None))),
+            RawAnswer::Failed if is_cas && self.failed_cas == FailedCas::Observed => Mismatch,
+            RawAnswer::Failed | RawAnswer::Unknown => return Ok(Some((call, None))),
         };
         Ok(Some((call, Some(returned))))
     }
 }
 
-pub(super) struct KvReading {
+pub(super) struct KvDecoder {
     parser: RegisterParser,
     /// Each class, with the number of the same call with an unknown answer.
-    classes: Vec<(Exchange, u32)>,
-    numbers: FxHashMap<Exchange, u32>,
+    classes: Vec<(KvExchange, u32)>,
+    numbers: FxHashMap<KvExchange, u32>,
 }
 
-impl KvReading {
+impl KvDecoder {
     pub(super) fn new(header: &Header, nil: Nil) -> Self {
-        KvReading {
+        KvDecoder {
             parser: RegisterParser::new(header, nil),
             classes: Vec::new(),
             numbers: FxHashMap::default(),
         }
     }
 
-    fn number(&mut self, exchange @ (call, returned): Exchange) -> u32 {
+    fn intern(&mut self, exchange @ (call, returned): KvExchange) -> u32 {
         if let Some(&class) = self.numbers.get(&exchange) {
             return class;
         }
-        let unknown = returned.map(|_| self.number((call, None)));
+        let unknown = returned.map(|_| self.intern((call, None)));
         let number = self.classes.len() as u32;
         self.classes.push((exchange, unknown.unwrap_or(number)));
         self.numbers.insert(exchange, number);
@@ -112,17 +112,21 @@ impl KvReading {
     }
 }
 
-impl Reading for KvReading {
-    fn class(&mut self, asked: Asked<'_>, answer: Answer<'_>) -> Result<Class, Unexpected> {
+impl OpDecoder for KvDecoder {
+    fn classify(
+        &mut self,
+        asked: RawCall<'_>,
+        answer: RawAnswer<'_>,
+    ) -> Result<OpClass, DecodeError> {
         Ok(match self.parser.parse(asked, answer)? {
-            Some(exchange @ (_, Some(_))) => Class::Said(self.number(exchange)),
-            Some(exchange) => Class::Unsaid(self.number(exchange)),
-            None => Class::Nothing,
+            Some(exchange @ (_, Some(_))) => OpClass::Answered(self.intern(exchange)),
+            Some(exchange) => OpClass::Unanswered(self.intern(exchange)),
+            None => OpClass::Nothing,
         })
     }
 
     fn finish(self: Box<Self>) -> Arc<Object> {
-        Arc::new(kv::object(
+        Arc::new(kv::build_object(
             self.parser.initial,
             self.parser.symbols,
             &self.classes,

@@ -2,20 +2,20 @@
 
 use std::sync::Arc;
 
-use super::search::{Progress, Search};
-use super::timeline::{Leeway, Timeline};
-use crate::linearizability::calls::object::{Object, State};
-use crate::linearizability::guard::Guard;
+use super::search::{OrderSearch, SearchStatus};
+use super::timeline::{SearchRules, Timeline};
+use crate::linearizability::calls::object::{Object, StateId};
+use crate::linearizability::limiter::Limiter;
 
 pub(crate) trait DepthFirst: Send {
     /// Tries at most `moves` more, while `guard` allows it, and subtracts them.
-    fn run(&mut self, moves: &mut u64, guard: &mut Guard<'_>) -> Progress;
+    fn run(&mut self, moves: &mut u64, limiter: &mut Limiter<'_>) -> SearchStatus;
     /// The size in bytes, without the history.
     fn bytes(&self) -> usize;
     /// The call whose completion no order has explained so far.
     fn furthest(&self) -> Option<u32>;
     /// The possible states at that completion.
-    fn states(&self) -> Vec<State>;
+    fn states(&self) -> Vec<StateId>;
     /// The complete order, or the furthest ones that leave different states, longest first.
     fn orders(&mut self) -> Vec<Vec<u32>>;
 }
@@ -27,38 +27,40 @@ pub(crate) fn depth_first(
     timeline: &Arc<Timeline>,
     watch: Option<u32>,
 ) -> Box<dyn DepthFirst> {
-    with_leeway(object, timeline, whole(object, false), watch)
+    with_rules(object, timeline, from_initial(object, false), watch)
 }
 
 /// A search that refutes a history with many unknown outcomes much earlier, but whose orders prove
 /// nothing. `None` if the effects of such calls are unknown, because the search would never end.
-pub(crate) fn relaxed(
+pub(crate) fn relaxed_search(
     object: &Arc<Object>,
     timeline: &Arc<Timeline>,
 ) -> Option<Box<dyn DepthFirst>> {
     let unknown = &timeline.unknown;
     let qualifies = !unknown.calls.is_empty() && unknown.others.is_empty();
-    qualifies.then(|| with_leeway(object, timeline, whole(object, true), None))
+    qualifies.then(|| with_rules(object, timeline, from_initial(object, true), None))
 }
 
-fn whole(object: &Object, unlimited: bool) -> Leeway {
-    Leeway {
+fn from_initial(object: &Object, unlimited: bool) -> SearchRules {
+    SearchRules {
         starts: vec![object.initial],
-        excused: Vec::new(),
+        optional: Vec::new(),
         unlimited,
     }
 }
 
-pub(crate) fn with_leeway(
+pub(crate) fn with_rules(
     object: &Arc<Object>,
     timeline: &Arc<Timeline>,
-    leeway: Leeway,
+    rules: SearchRules,
     watch: Option<u32>,
 ) -> Box<dyn DepthFirst> {
     let watch = watch.map(|call| timeline.ends[call as usize].moment);
     let (object, timeline) = (Arc::clone(object), Arc::clone(timeline));
     match timeline.slots {
-        0..=64 => Box::new(Search::<u64>::new(object, timeline, leeway, watch)),
-        _ => Box::new(Search::<Box<[u64]>>::new(object, timeline, leeway, watch)),
+        0..=64 => Box::new(OrderSearch::<u64>::new(object, timeline, rules, watch)),
+        _ => Box::new(OrderSearch::<Box<[u64]>>::new(
+            object, timeline, rules, watch,
+        )),
     }
 }

@@ -3,7 +3,7 @@
 use std::str::FromStr;
 
 use crate::named_enum::named_enum;
-use crate::verdict::named;
+use crate::verdict::parse_name;
 
 named_enum! {
     /// An algorithm that finds an order, or proves that there is none. See also [`crate::monitors`].
@@ -18,7 +18,7 @@ named_enum! {
 }
 
 /// Earlier names, which now mean [`Engine::DepthFirst`].
-const EARLIER: [&str; 4] = ["frontier", "beam", "relaxation", "windows"];
+const OLD_NAMES: [&str; 4] = ["frontier", "beam", "relaxation", "windows"];
 
 /// Earlier engines, for programs that still use their names.
 #[expect(non_upper_case_globals, reason = "they were variants")]
@@ -42,9 +42,9 @@ impl FromStr for Engine {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        match EARLIER.contains(&text) {
+        match OLD_NAMES.contains(&text) {
             true => Ok(Engine::DepthFirst),
-            false => named(&Engine::ALL, text),
+            false => parse_name(&Engine::ALL, text),
         }
     }
 }
@@ -58,7 +58,7 @@ mod tests {
         for engine in Engine::ALL {
             assert_eq!(engine.name().parse(), Ok(engine));
         }
-        for name in EARLIER {
+        for name in OLD_NAMES {
             assert_eq!(name.parse(), Ok(Engine::DepthFirst));
         }
         assert!("fastest".parse::<Engine>().is_err());

@@ -1,18 +1,18 @@
 //! The possible decisions and their consequences. [`super::search`] contains the rules, and
 //! explains why they miss no order.
 
-use super::order::Trace;
-use super::search::{Configuration, Goals, Move, Search};
-use super::slots::Slots;
-use super::timeline::{End, Moment};
-use crate::linearizability::calls::object::State;
+use super::order::OrderTrace;
+use super::search::{GoalStates, Move, OrderSearch, SearchState};
+use super::slots::SlotSet;
+use super::timeline::{CallEnd, Moment};
+use crate::linearizability::calls::object::StateId;
 use crate::specification::Effect;
 
 /// With more goals than this, every call counts as useful.
 const GOALS_MAX: usize = 64;
 
-impl Goals {
-    fn add(&mut self, state: State) {
+impl GoalStates {
+    fn add(&mut self, state: StateId) {
         if !self.states.contains(&state) {
             self.any |= self.states.len() == GOALS_MAX;
             self.states.push(state);
@@ -21,32 +21,32 @@ impl Goals {
 
     /// Whether it may be useful to reach `state`. If a call waits for any state except the current
     /// one, even this state is useful, because another call may lead away from it.
-    fn include(&self, state: State) -> bool {
+    fn contains(&self, state: StateId) -> bool {
         self.any || self.other || self.states.contains(&state)
     }
 }
 
-impl<B: Slots> Search<B> {
+impl<B: SlotSet> OrderSearch<B> {
     /// Performs `next`, and everything after it that needs no decision.
-    pub(super) fn carry_out(
+    pub(super) fn apply_move(
         &mut self,
-        configuration: &mut Configuration<B>,
+        configuration: &mut SearchState<B>,
         next: Move,
-        trace: &mut Trace,
+        trace: &mut OrderTrace,
     ) {
         match next {
             Move::Place(call) => self.place(configuration, call, trace),
             Move::Use(kind) => {
                 let used = self.used_sets.count(configuration.used, kind) as usize;
                 let call = self.timeline.unknown.calls[kind as usize][used];
-                if !self.leeway.unlimited {
+                if !self.rules.unlimited {
                     configuration.used = self.used_sets.add(configuration.used, kind);
                 }
                 self.replace_state(configuration, call, trace);
                 configuration.unseen = true;
             }
             Move::Pass => {
-                if let Some((_, End { slot, .. })) = self.completing() {
+                if let Some((_, CallEnd { slot, .. })) = self.completing() {
                     configuration.optional.remove(slot);
                     self.cursor.forward(&self.timeline);
                 }
@@ -56,13 +56,13 @@ impl<B: Slots> Search<B> {
     }
 
     /// Places possible reads, and passes explained completions, until a decision is needed.
-    pub(super) fn settle(&mut self, configuration: &mut Configuration<B>, trace: &mut Trace) {
+    pub(super) fn settle(&mut self, configuration: &mut SearchState<B>, trace: &mut OrderTrace) {
         self.place_reads(configuration, trace);
         while let Some(&moment) = self.timeline.moments.get(self.cursor.at as usize) {
             match moment {
                 Moment::Begin(call) => {
                     self.cursor.forward(&self.timeline);
-                    if self.is_excused(call) {
+                    if self.is_optional(call) {
                         configuration.optional.insert(self.end(call).slot);
                     }
                     self.place_if_read(configuration, call, trace);
@@ -72,7 +72,7 @@ impl<B: Slots> Search<B> {
                     if !self.is_accounted_for(configuration, call) {
                         break;
                     }
-                    let End { slot, .. } = self.end(call);
+                    let CallEnd { slot, .. } = self.end(call);
                     configuration.placed.remove(slot);
                     configuration.optional.remove(slot);
                     self.cursor.forward(&self.timeline);
@@ -83,7 +83,7 @@ impl<B: Slots> Search<B> {
     }
 
     /// Lists the possible decisions, best last.
-    pub(super) fn list_moves(&mut self, configuration: &Configuration<B>) {
+    pub(super) fn list_moves(&mut self, configuration: &SearchState<B>) {
         let Some((completing, _)) = self.completing() else {
             return;
         };
@@ -93,27 +93,27 @@ impl<B: Slots> Search<B> {
         self.list_completing(configuration, completing);
     }
 
-    fn completing(&self) -> Option<(u32, End)> {
+    fn completing(&self) -> Option<(u32, CallEnd)> {
         match self.timeline.moments.get(self.cursor.at as usize) {
             Some(&Moment::End(call)) => Some((call, self.end(call))),
             _ => None,
         }
     }
 
-    fn effect(&self, call: u32) -> Effect<State> {
+    fn effect(&self, call: u32) -> Effect<StateId> {
         self.object.effect(self.timeline.class(call))
     }
 
-    fn step(&self, call: u32, state: State) -> Option<State> {
+    fn step(&self, call: u32, state: StateId) -> Option<StateId> {
         self.object.step(self.timeline.class(call), state)
     }
 
-    fn end(&self, call: u32) -> End {
+    fn end(&self, call: u32) -> CallEnd {
         self.timeline.ends[call as usize]
     }
 
-    fn is_excused(&self, call: u32) -> bool {
-        self.leeway.excused.get(call as usize) == Some(&true)
+    fn is_optional(&self, call: u32) -> bool {
+        self.rules.optional.get(call as usize) == Some(&true)
     }
 
     /// Whether a call replaces any state, so that another write can come directly after it.
@@ -121,8 +121,8 @@ impl<B: Slots> Search<B> {
         matches!(self.effect(call), Effect::Replace(_))
     }
 
-    fn place(&mut self, configuration: &mut Configuration<B>, call: u32, trace: &mut Trace) {
-        let End { moment, slot } = self.end(call);
+    fn place(&mut self, configuration: &mut SearchState<B>, call: u32, trace: &mut OrderTrace) {
+        let CallEnd { moment, slot } = self.end(call);
         let owed = !configuration.optional.contains(slot);
         configuration.placed.insert(slot);
         configuration.optional.remove(slot);
@@ -134,9 +134,9 @@ impl<B: Slots> Search<B> {
 
     fn replace_state(
         &mut self,
-        configuration: &mut Configuration<B>,
+        configuration: &mut SearchState<B>,
         call: u32,
-        trace: &mut Trace,
+        trace: &mut OrderTrace,
     ) {
         if self.is_write(call) {
             self.make_writes_optional(configuration, trace);
@@ -144,15 +144,15 @@ impl<B: Slots> Search<B> {
         if let Some(state) = self.step(call, configuration.state) {
             configuration.state = state;
         }
-        trace.placed(call);
+        trace.place(call);
     }
 
-    fn make_writes_optional(&self, configuration: &mut Configuration<B>, trace: &mut Trace) {
+    fn make_writes_optional(&self, configuration: &mut SearchState<B>, trace: &mut OrderTrace) {
         let optional = &mut configuration.optional;
         self.cursor
             .open
             .each_without(&configuration.placed, |slot| {
-                let call = self.cursor.holder(slot);
+                let call = self.cursor.call_in(slot);
                 if self.is_write(call) && !optional.contains(slot) {
                     optional.insert(slot);
                     trace.became_optional(call);
@@ -160,25 +160,25 @@ impl<B: Slots> Search<B> {
             });
     }
 
-    fn place_reads(&self, configuration: &mut Configuration<B>, trace: &mut Trace) {
+    fn place_reads(&self, configuration: &mut SearchState<B>, trace: &mut OrderTrace) {
         let before = configuration.placed.clone();
         self.cursor.open.each_without(&before, |slot| {
-            self.place_if_read(configuration, self.cursor.holder(slot), trace);
+            self.place_if_read(configuration, self.cursor.call_in(slot), trace);
         });
     }
 
-    fn place_if_read(&self, configuration: &mut Configuration<B>, call: u32, trace: &mut Trace) {
-        let End { slot, .. } = self.end(call);
+    fn place_if_read(&self, configuration: &mut SearchState<B>, call: u32, trace: &mut OrderTrace) {
+        let CallEnd { slot, .. } = self.end(call);
         if self.effect(call).is_read_only() && self.step(call, configuration.state).is_some() {
             configuration.placed.insert(slot);
             configuration.unseen = false;
-            trace.placed(call);
+            trace.place(call);
         }
     }
 
     /// Whether the completion of `call`, which is at the cursor, needs no decision.
-    fn is_accounted_for(&self, configuration: &Configuration<B>, call: u32) -> bool {
-        let End { moment, slot } = self.end(call);
+    fn is_accounted_for(&self, configuration: &SearchState<B>, call: u32) -> bool {
+        let CallEnd { moment, slot } = self.end(call);
         if configuration.placed.contains(slot) {
             return true;
         }
@@ -192,29 +192,29 @@ impl<B: Slots> Search<B> {
         // avoided one; and now only if it makes a difference, or after open calls that see an
         // earlier value.
         let of_use_now = !configuration.unseen && self.makes_a_difference(configuration, to);
-        let is_told = self.timeline.may_be_seen(to, moment)
-            || self.may_have_to_be_left(configuration, moment);
-        !is_told || !of_use_now && !self.something_waits(configuration)
+        let matters =
+            self.timeline.may_be_seen(to, moment) || self.is_avoided_later(configuration, moment);
+        !matters || !of_use_now && !self.has_waiting_call(configuration)
     }
 
     /// Whether a write of `to` changes the state, or hides another write that still needs a place.
-    fn makes_a_difference(&self, configuration: &Configuration<B>, to: State) -> bool {
+    fn makes_a_difference(&self, configuration: &SearchState<B>, to: StateId) -> bool {
         let mut owed = false;
         self.cursor
             .open
             .each_without(&configuration.placed, |slot| {
-                let is_write = self.is_write(self.cursor.holder(slot));
+                let is_write = self.is_write(self.cursor.call_in(slot));
                 owed |= is_write && !configuration.optional.contains(slot);
             });
         owed || to != configuration.state
     }
 
     /// Whether a call after `moment` avoids the current state, or one to which an open call leads.
-    fn may_have_to_be_left(&self, configuration: &Configuration<B>, moment: u32) -> bool {
-        let is_avoided = |state: State| self.timeline.avoided_until(state) > moment;
+    fn is_avoided_later(&self, configuration: &SearchState<B>, moment: u32) -> bool {
+        let is_avoided = |state: StateId| self.timeline.avoided_until(state) > moment;
         let mut leads_there = is_avoided(configuration.state);
         let each = |slot| {
-            let effect = self.effect(self.cursor.holder(slot));
+            let effect = self.effect(self.cursor.call_in(slot));
             let about = [effect.needs(), effect.leaves()];
             leads_there |= about.into_iter().flatten().any(is_avoided);
         };
@@ -222,17 +222,17 @@ impl<B: Slots> Search<B> {
         leads_there
     }
 
-    fn something_waits(&self, configuration: &Configuration<B>) -> bool {
+    fn has_waiting_call(&self, configuration: &SearchState<B>) -> bool {
         let mut waits = false;
         self.cursor
             .open
             .each_without(&configuration.placed, |slot| {
-                waits |= !self.is_write(self.cursor.holder(slot));
+                waits |= !self.is_write(self.cursor.call_in(slot));
             });
         waits
     }
 
-    fn find_goals(&mut self, configuration: &Configuration<B>) {
+    fn find_goals(&mut self, configuration: &SearchState<B>) {
         let mut goals = std::mem::take(&mut self.goals);
         goals.states.clear();
         goals.other = false;
@@ -240,7 +240,7 @@ impl<B: Slots> Search<B> {
         self.cursor
             .open
             .each_without(&configuration.placed, |slot| {
-                match self.effect(self.cursor.holder(slot)) {
+                match self.effect(self.cursor.call_in(slot)) {
                     Effect::Observe(Some(from)) | Effect::Change { from, .. } => {
                         goals.add(from);
                     }
@@ -250,19 +250,21 @@ impl<B: Slots> Search<B> {
                 }
             });
         let others = &self.timeline.unknown.others;
-        goals.any |= others.iter().any(|&kind| self.is_left(configuration, kind));
+        goals.any |= others
+            .iter()
+            .any(|&kind| self.is_available(configuration, kind));
         self.find_goals_through_unknown(configuration, &mut goals);
         self.goals = goals;
     }
 
     /// If calls with unknown outcome lead from a state to a goal, the state is also a goal.
-    fn find_goals_through_unknown(&self, configuration: &Configuration<B>, goals: &mut Goals) {
+    fn find_goals_through_unknown(&self, configuration: &SearchState<B>, goals: &mut GoalStates) {
         let unknown = &self.timeline.unknown;
         let mut place = 0;
         while let Some(&goal) = goals.states.get(place).filter(|_| !goals.any) {
-            for &kind in unknown.leaving(goal) {
+            for &kind in unknown.writers_of(goal) {
                 if let Effect::Change { from, .. } = unknown.effect(kind)
-                    && self.is_left(configuration, kind)
+                    && self.is_available(configuration, kind)
                 {
                     goals.add(from);
                 }
@@ -272,17 +274,17 @@ impl<B: Slots> Search<B> {
     }
 
     /// Whether a call of this kind has begun and was not used.
-    fn is_left(&self, configuration: &Configuration<B>, kind: u32) -> bool {
+    fn is_available(&self, configuration: &SearchState<B>, kind: u32) -> bool {
         let begun = self.cursor.begun(kind);
         begun > 0 && begun > self.used_sets.count(configuration.used, kind)
     }
 
-    fn list_unknown(&mut self, configuration: &Configuration<B>) {
+    fn list_unknown(&mut self, configuration: &SearchState<B>) {
         let mut moves = std::mem::take(&mut self.moves);
         let unknown = &self.timeline.unknown;
-        let is_left = |kind: u32| self.is_left(configuration, kind);
+        let is_left = |kind: u32| self.is_available(configuration, kind);
         let mut consider = |kind: u32| {
-            if self.is_of_use(configuration, unknown.calls[kind as usize][0]) && is_left(kind) {
+            if self.is_useful(configuration, unknown.calls[kind as usize][0]) && is_left(kind) {
                 moves.push(Move::Use(kind));
             }
         };
@@ -294,7 +296,7 @@ impl<B: Slots> Search<B> {
             kinds.for_each(&mut consider);
         } else {
             let goals = self.goals.states.iter();
-            let leaving = goals.flat_map(|&goal| unknown.leaving(goal));
+            let leaving = goals.flat_map(|&goal| unknown.writers_of(goal));
             let kinds = leaving.chain(&unknown.others);
             kinds.copied().for_each(&mut consider);
         }
@@ -302,44 +304,44 @@ impl<B: Slots> Search<B> {
     }
 
     /// Whether a later call could see the effect of this optional one.
-    fn is_of_use(&self, configuration: &Configuration<B>, call: u32) -> bool {
+    fn is_useful(&self, configuration: &SearchState<B>, call: u32) -> bool {
         let state = configuration.state;
         match self.effect(call) {
             Effect::Observe(_) | Effect::Avoid(_) => false,
             Effect::Replace(to) => {
                 !configuration.unseen
-                    && self.goals.include(to)
+                    && self.goals.contains(to)
                     && self.makes_a_difference(configuration, to)
             }
-            Effect::Change { from, to } => from == state && to != from && self.goals.include(to),
+            Effect::Change { from, to } => from == state && to != from && self.goals.contains(to),
             Effect::Total | Effect::Other => {
                 let next = self.step(call, state);
-                next.is_some_and(|next| !self.is_alike(state, next, configuration.at))
+                next.is_some_and(|next| !self.is_equivalent(state, next, configuration.at))
             }
         }
     }
 
     /// Whether no call from the moment `at` on can distinguish two states or their successors.
-    fn is_alike(&self, one: State, other: State, at: u32) -> bool {
+    fn is_equivalent(&self, one: StateId, other: StateId, at: u32) -> bool {
         one == other || !self.is_seen(one, at) && !self.is_seen(other, at)
     }
 
     /// Whether a call from the moment `at` on can see a state or its successors.
-    pub(super) fn is_seen(&self, state: State, at: u32) -> bool {
+    pub(super) fn is_seen(&self, state: StateId, at: u32) -> bool {
         self.timeline.seen_until(state) >= at
     }
 
-    fn list_open(&mut self, configuration: &Configuration<B>, completing: u32) {
+    fn list_open(&mut self, configuration: &SearchState<B>, completing: u32) {
         let mut candidates = std::mem::take(&mut self.candidates);
         candidates.clear();
         self.cursor
             .open
             .each_without(&configuration.placed, |slot| {
-                let call = self.cursor.holder(slot);
+                let call = self.cursor.call_in(slot);
                 let possible = match self.effect(call) {
                     Effect::Observe(_) | Effect::Avoid(_) => false,
-                    Effect::Replace(_) => self.is_of_use(configuration, call),
-                    _ if self.is_excused(call) => self.is_of_use(configuration, call),
+                    Effect::Replace(_) => self.is_useful(configuration, call),
+                    _ if self.is_optional(call) => self.is_useful(configuration, call),
                     _ => self.step(call, configuration.state).is_some(),
                 };
                 if possible && call != completing && !self.is_equal(call, completing) {
@@ -366,11 +368,11 @@ impl<B: Slots> Search<B> {
     /// Whether two calls that complete are interchangeable.
     fn is_equal(&self, one: u32, other: u32) -> bool {
         self.timeline.class(one) == self.timeline.class(other)
-            && self.is_excused(one) == self.is_excused(other)
+            && self.is_optional(one) == self.is_optional(other)
     }
 
-    fn list_completing(&mut self, configuration: &Configuration<B>, call: u32) {
-        let End { slot, .. } = self.end(call);
+    fn list_completing(&mut self, configuration: &SearchState<B>, call: u32) {
+        let CallEnd { slot, .. } = self.end(call);
         let optional = configuration.optional.contains(slot);
         let possible = match self.effect(call) {
             Effect::Observe(_) | Effect::Avoid(_) => false,
@@ -379,7 +381,8 @@ impl<B: Slots> Search<B> {
             }
             Effect::Change { .. } | Effect::Total | Effect::Other => {
                 let next = self.step(call, configuration.state);
-                let is_alike = |next| self.is_alike(configuration.state, next, configuration.at);
+                let is_alike =
+                    |next| self.is_equivalent(configuration.state, next, configuration.at);
                 next.is_some_and(|next| !optional || !is_alike(next))
             }
         };
@@ -397,7 +400,7 @@ impl<B: Slots> Search<B> {
 
     /// Whether the next call that needs a state needs the one that `call` writes, and not the
     /// current one. This only determines which decision is tried first.
-    fn is_wanted_next(&self, configuration: &Configuration<B>, call: u32) -> bool {
+    fn is_wanted_next(&self, configuration: &SearchState<B>, call: u32) -> bool {
         let Effect::Replace(to) = self.effect(call) else {
             return false;
         };

@@ -4,23 +4,23 @@ const NONE: u32 = u32::MAX;
 
 /// The default records nothing, as while a search runs.
 #[derive(Default)]
-pub(crate) struct Trace {
+pub(crate) struct OrderTrace {
     /// [`NONE`] if the optional call at this position was placed later.
     calls: Vec<u32>,
     /// The position of each call that may still be placed later.
     optional: Vec<u32>,
 }
 
-impl Trace {
-    pub(crate) fn of(calls: usize) -> Self {
-        Trace {
+impl OrderTrace {
+    pub(crate) fn new(calls: usize) -> Self {
+        OrderTrace {
             calls: Vec::with_capacity(calls),
             optional: vec![NONE; calls],
         }
     }
 
     #[inline]
-    pub(crate) fn placed(&mut self, call: u32) {
+    pub(crate) fn place(&mut self, call: u32) {
         let Some(optional) = self.optional.get_mut(call as usize) else {
             return;
         };
@@ -42,7 +42,7 @@ impl Trace {
         }
     }
 
-    pub(crate) fn calls(mut self) -> Vec<u32> {
+    pub(crate) fn into_calls(mut self) -> Vec<u32> {
         self.calls.retain(|&call| call != NONE);
         self.calls
     }

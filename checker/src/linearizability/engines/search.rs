@@ -38,67 +38,67 @@ use std::sync::Arc;
 
 use rustc_hash::FxHashSet;
 
-use super::crashed::{Used, UsedSets};
 use super::depth_first::DepthFirst;
-use super::order::Trace;
-use super::slots::Slots;
-use super::timeline::{Cursor, Leeway, Moment, Timeline};
-use crate::bytes;
-use crate::in_order::by_number;
-use crate::linearizability::calls::object::{ELSEWHERE, Object, State};
-use crate::linearizability::guard::Guard;
+use super::order::OrderTrace;
+use super::pending_set::{UsedSet, UsedSets};
+use super::slots::SlotSet;
+use super::timeline::{Moment, SearchRules, TimeCursor, Timeline};
+use crate::heap_size;
+use crate::linearizability::calls::object::{Object, StateId, UNNAMED};
+use crate::linearizability::limiter::Limiter;
+use crate::sort::sort_by_u64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Progress {
+pub(crate) enum SearchStatus {
     Explained,
     Refuted,
     Paused,
 }
 
-impl Progress {
+impl SearchStatus {
     /// `None` if the search has not ended.
     pub(crate) fn is_refuted(self) -> Option<bool> {
-        (self != Progress::Paused).then_some(self == Progress::Refuted)
+        (self != SearchStatus::Paused).then_some(self == SearchStatus::Refuted)
     }
 }
 
-pub(crate) struct Search<B> {
+pub(crate) struct OrderSearch<B> {
     pub(super) object: Arc<Object>,
     pub(super) timeline: Arc<Timeline>,
-    pub(super) cursor: Cursor<B>,
+    pub(super) cursor: TimeCursor<B>,
     pub(super) used_sets: UsedSets,
     /// The visited configurations. Their successors have been tried, or will be.
-    seen: FxHashSet<Configuration<B>>,
+    seen: FxHashSet<SearchState<B>>,
     /// The configurations with untried moves.
-    frames: Vec<Frame<B>>,
+    frames: Vec<SearchFrame<B>>,
     /// The moves to the current configuration.
     path: Vec<Move>,
     /// The untried moves. Those of each frame begin at its `moves_from`.
     pub(super) moves: Vec<Move>,
-    pub(super) goals: Goals,
+    pub(super) goals: GoalStates,
     pub(super) candidates: Vec<u32>,
-    progress: Progress,
-    pub(super) leeway: Leeway,
+    progress: SearchStatus,
+    pub(super) rules: SearchRules,
     /// The first completion without any earlier call that leaves the state that it needs.
-    wall: Option<u32>,
+    dead_end: Option<u32>,
     /// The completion whose furthest orders are kept.
     watch: Option<u32>,
-    furthest: Furthest,
+    furthest: DeepestPoint,
 }
 
 /// The table at the beginning of the file explains the fields.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Configuration<B> {
+pub(super) struct SearchState<B> {
     pub(super) placed: B,
     pub(super) optional: B,
     pub(super) at: u32,
-    pub(super) used: Used,
-    pub(super) state: State,
+    pub(super) used: UsedSet,
+    pub(super) state: StateId,
     pub(super) unseen: bool,
 }
 
-struct Frame<B> {
-    configuration: Configuration<B>,
+struct SearchFrame<B> {
+    configuration: SearchState<B>,
     depth: u32,
     moves_from: u32,
 }
@@ -114,84 +114,84 @@ pub(crate) enum Move {
 }
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Furthest {
+pub(crate) struct DeepestPoint {
     /// The completion that no order has explained so far.
     pub(crate) moment: u32,
     /// The possible states there, and for the watched completion the longest order to each.
-    pub(crate) states: Vec<(State, Vec<Move>)>,
+    pub(crate) states: Vec<(StateId, Vec<Move>)>,
 }
 
 /// Of the configurations without a choice, one in this many is remembered.
-const REMEMBERED: u32 = 4;
+const CACHE_EVERY: u32 = 4;
 
 /// The number of states that are kept to explain a refutation.
 const STATES_SHOWN: usize = 8;
 
 /// The states that open calls wait for, which make a write useful.
 #[derive(Default)]
-pub(super) struct Goals {
-    pub(super) states: Vec<State>,
+pub(super) struct GoalStates {
+    pub(super) states: Vec<StateId>,
     /// An open call waits for any state except the current one.
     pub(super) other: bool,
     /// An open call may wait for any state.
     pub(super) any: bool,
 }
 
-impl<B: Slots> Search<B> {
+impl<B: SlotSet> OrderSearch<B> {
     /// Prepares a search, which keeps the longest orders up to the completion `watch`.
     pub(crate) fn new(
         object: Arc<Object>,
         timeline: Arc<Timeline>,
-        leeway: Leeway,
+        rules: SearchRules,
         watch: Option<u32>,
     ) -> Self {
-        let mut search = Search {
-            cursor: Cursor::new(&timeline),
+        let mut search = OrderSearch {
+            cursor: TimeCursor::new(&timeline),
             used_sets: UsedSets::new(timeline.unknown.calls.len()),
             seen: FxHashSet::default(),
             frames: Vec::new(),
             path: Vec::new(),
             moves: Vec::new(),
-            goals: Goals::default(),
+            goals: GoalStates::default(),
             candidates: Vec::new(),
-            progress: Progress::Paused,
-            wall: timeline.wall(&object, &leeway),
-            leeway,
+            progress: SearchStatus::Paused,
+            dead_end: timeline.find_dead_end(&object, &rules),
+            rules,
             watch,
-            furthest: Furthest::default(),
+            furthest: DeepestPoint::default(),
             object,
             timeline,
         };
-        for place in 0..search.leeway.starts.len() {
+        for place in 0..search.rules.starts.len() {
             search.cursor.go_to(&search.timeline, 0);
-            let mut configuration = search.start(search.leeway.starts[place]);
-            search.settle(&mut configuration, &mut Trace::default());
+            let mut configuration = search.start(search.rules.starts[place]);
+            search.settle(&mut configuration, &mut OrderTrace::default());
             search.enter(configuration);
-            if search.progress == Progress::Explained {
+            if search.progress == SearchStatus::Explained {
                 break;
             }
         }
         search
     }
 
-    fn retrace(&mut self, moves: &[Move]) -> Vec<u32> {
-        let mut order = Trace::of(self.timeline.calls.len());
+    fn replay_moves(&mut self, moves: &[Move]) -> Vec<u32> {
+        let mut order = OrderTrace::new(self.timeline.calls.len());
         let trace = &mut order;
         self.cursor.go_to(&self.timeline, 0);
         let mut configuration = self.start(self.object.initial);
         self.settle(&mut configuration, trace);
         for &next in moves {
-            self.carry_out(&mut configuration, next, trace);
+            self.apply_move(&mut configuration, next, trace);
         }
-        order.calls()
+        order.into_calls()
     }
 
-    fn start(&self, state: State) -> Configuration<B> {
-        Configuration {
+    fn start(&self, state: StateId) -> SearchState<B> {
+        SearchState {
             placed: B::empty(self.timeline.slots),
             optional: B::empty(self.timeline.slots),
             at: 0,
-            used: Used::NONE,
+            used: UsedSet::NONE,
             state,
             unseen: false,
         }
@@ -199,7 +199,7 @@ impl<B: Slots> Search<B> {
 
     fn try_next(&mut self) {
         let (Some(frame), Some(next)) = (self.frames.last(), self.moves.pop()) else {
-            self.progress = Progress::Refuted;
+            self.progress = SearchStatus::Refuted;
             return;
         };
         self.path.truncate(frame.depth as usize);
@@ -208,8 +208,8 @@ impl<B: Slots> Search<B> {
             self.frames.pop();
         }
         self.cursor.go_to(&self.timeline, configuration.at);
-        self.carry_out(&mut configuration, next, &mut Trace::default());
-        if self.is_at_end() || !self.seen.contains(&self.as_seen(&configuration)) {
+        self.apply_move(&mut configuration, next, &mut OrderTrace::default());
+        if self.is_at_end() || !self.seen.contains(&self.normalize(&configuration)) {
             self.path.push(next);
             self.enter(configuration);
         }
@@ -219,26 +219,26 @@ impl<B: Slots> Search<B> {
         self.cursor.at as usize == self.timeline.moments.len()
     }
 
-    fn enter(&mut self, configuration: Configuration<B>) {
-        self.note_furthest(&configuration);
+    fn enter(&mut self, configuration: SearchState<B>) {
+        self.update_furthest(&configuration);
         if self.is_at_end() {
-            self.progress = Progress::Explained;
+            self.progress = SearchStatus::Explained;
             self.seen = FxHashSet::default();
             return;
         }
-        if Some(configuration.at) == self.wall {
-            self.progress = Progress::Refuted;
+        if Some(configuration.at) == self.dead_end {
+            self.progress = SearchStatus::Refuted;
             return;
         }
         let moves_from = self.moves.len();
         self.list_moves(&configuration);
         let choices = self.moves.len() - moves_from;
         // Without a choice, the next one is near, unless calls can be used repeatedly.
-        if choices > 1 || self.leeway.unlimited || configuration.at.is_multiple_of(REMEMBERED) {
-            self.seen.insert(self.as_seen(&configuration));
+        if choices > 1 || self.rules.unlimited || configuration.at.is_multiple_of(CACHE_EVERY) {
+            self.seen.insert(self.normalize(&configuration));
         }
         if choices > 0 {
-            self.frames.push(Frame {
+            self.frames.push(SearchFrame {
                 configuration,
                 depth: self.path.len() as u32,
                 moves_from: moves_from as u32,
@@ -247,17 +247,17 @@ impl<B: Slots> Search<B> {
     }
 
     /// Replaces a state that no call can see.
-    fn as_seen(&self, configuration: &Configuration<B>) -> Configuration<B> {
+    fn normalize(&self, configuration: &SearchState<B>) -> SearchState<B> {
         let mut seen = configuration.clone();
         if !self.is_seen(seen.state, seen.at) {
-            seen.state = ELSEWHERE;
+            seen.state = UNNAMED;
         }
         seen
     }
 
-    fn note_furthest(&mut self, configuration: &Configuration<B>) {
-        let Configuration { at, state, .. } = *configuration;
-        let Furthest { moment, states } = &mut self.furthest;
+    fn update_furthest(&mut self, configuration: &SearchState<B>) {
+        let SearchState { at, state, .. } = *configuration;
+        let DeepestPoint { moment, states } = &mut self.furthest;
         if at > *moment {
             *moment = at;
             states.clear();
@@ -280,20 +280,21 @@ impl<B: Slots> Search<B> {
     }
 }
 
-impl<B: Slots> DepthFirst for Search<B> {
+impl<B: SlotSet> DepthFirst for OrderSearch<B> {
     fn bytes(&self) -> usize {
         // Each configuration has two sets of slots.
-        let beside = 2 * self.cursor.open.heap();
-        bytes::table::<Configuration<B>>(self.seen.capacity(), self.seen.len())
+        let beside = 2 * self.cursor.open.heap_bytes();
+        heap_size::table::<SearchState<B>>(self.seen.capacity(), self.seen.len())
             + (self.seen.len() + self.frames.len()) * beside
-            + bytes::list(&self.frames)
-            + bytes::list(&self.path)
-            + bytes::list(&self.moves)
+            + heap_size::list(&self.frames)
+            + heap_size::list(&self.path)
+            + heap_size::list(&self.moves)
             + self.used_sets.bytes()
     }
 
-    fn run(&mut self, moves: &mut u64, guard: &mut Guard<'_>) -> Progress {
-        while *moves > 0 && self.progress == Progress::Paused && guard.allows(|| self.bytes()) {
+    fn run(&mut self, moves: &mut u64, limiter: &mut Limiter<'_>) -> SearchStatus {
+        while *moves > 0 && self.progress == SearchStatus::Paused && limiter.allows(|| self.bytes())
+        {
             self.try_next();
             *moves -= 1;
         }
@@ -302,14 +303,14 @@ impl<B: Slots> DepthFirst for Search<B> {
 
     fn orders(&mut self) -> Vec<Vec<u32>> {
         let paths = match self.progress {
-            Progress::Explained => vec![self.path.clone()],
-            Progress::Refuted | Progress::Paused => {
+            SearchStatus::Explained => vec![self.path.clone()],
+            SearchStatus::Refuted | SearchStatus::Paused => {
                 let states = self.furthest.states.iter();
                 states.map(|(_, moves)| moves.clone()).collect()
             }
         };
-        let mut orders: Vec<Vec<u32>> = paths.iter().map(|path| self.retrace(path)).collect();
-        by_number(&mut orders, |order| (usize::MAX - order.len()) as u64);
+        let mut orders: Vec<Vec<u32>> = paths.iter().map(|path| self.replay_moves(path)).collect();
+        sort_by_u64(&mut orders, |order| (usize::MAX - order.len()) as u64);
         orders
     }
 
@@ -320,7 +321,7 @@ impl<B: Slots> DepthFirst for Search<B> {
         }
     }
 
-    fn states(&self) -> Vec<State> {
+    fn states(&self) -> Vec<StateId> {
         self.furthest
             .states
             .iter()

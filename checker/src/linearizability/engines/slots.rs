@@ -7,13 +7,13 @@
 use std::fmt::Debug;
 use std::hash::Hash;
 
-use crate::bytes;
+use crate::heap_size;
 
-pub(crate) trait Slots: Clone + Eq + Hash + Debug + Send {
+pub(crate) trait SlotSet: Clone + Eq + Hash + Debug + Send {
     fn empty(slots: usize) -> Self;
     fn words(&self) -> &[u64];
     fn words_mut(&mut self) -> &mut [u64];
-    fn heap(&self) -> usize {
+    fn heap_bytes(&self) -> usize {
         0
     }
 
@@ -41,7 +41,7 @@ pub(crate) trait Slots: Clone + Eq + Hash + Debug + Send {
     }
 }
 
-impl Slots for u64 {
+impl SlotSet for u64 {
     fn empty(slots: usize) -> Self {
         assert!(slots <= 64, "{slots} slots do not fit a word");
         0
@@ -56,9 +56,9 @@ impl Slots for u64 {
     }
 }
 
-impl Slots for Box<[u64]> {
-    fn heap(&self) -> usize {
-        bytes::allocated(size_of_val::<[u64]>(self))
+impl SlotSet for Box<[u64]> {
+    fn heap_bytes(&self) -> usize {
+        heap_size::allocated(size_of_val::<[u64]>(self))
     }
 
     fn empty(slots: usize) -> Self {
@@ -80,8 +80,8 @@ mod tests {
 
     #[test]
     fn slots_beyond_a_word_are_told_apart() {
-        let mut all: Box<[u64]> = Slots::empty(200);
-        let mut some: Box<[u64]> = Slots::empty(200);
+        let mut all: Box<[u64]> = SlotSet::empty(200);
+        let mut some: Box<[u64]> = SlotSet::empty(200);
         for slot in [0, 63, 64, 199] {
             all.insert(slot);
         }

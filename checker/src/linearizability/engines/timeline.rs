@@ -3,12 +3,12 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use super::slots::Slots;
-use super::unknown::Unknown;
-use crate::in_order::by_number;
-use crate::linearizability::calls::object::{Call, ELSEWHERE, NEVER, Object, Prefixes, State};
-use crate::linearizability::guard::Guard;
-use crate::specification::{Effect, Sees};
+use super::pending_ops::PendingOps;
+use super::slots::SlotSet;
+use crate::linearizability::calls::object::{Call, NEVER, Object, PrefixStates, StateId, UNNAMED};
+use crate::linearizability::limiter::Limiter;
+use crate::sort::sort_by_u64;
+use crate::specification::{Effect, Visibility};
 
 /// The limits are checked once for this many calls.
 const CALLS_IN_SLICE: usize = 1 << 12;
@@ -16,28 +16,28 @@ const CALLS_IN_SLICE: usize = 1 << 12;
 #[derive(Debug)]
 pub(crate) struct Timeline {
     pub(crate) calls: Vec<Call>,
-    /// The end of each call; [`End::NONE`] for a call with unknown outcome.
-    pub(crate) ends: Vec<End>,
+    /// The end of each call; [`CallEnd::NONE`] for a call with unknown outcome.
+    pub(crate) ends: Vec<CallEnd>,
     pub(crate) moments: Vec<Moment>,
     /// The number of slots that the calls share.
     pub(crate) slots: usize,
-    pub(crate) unknown: Unknown,
+    pub(crate) unknown: PendingOps,
     /// The last moment at which a call can see each state, for calls that see a single state.
     seen_until: Vec<u32>,
     /// The last moment at which a call avoids each state or its successors.
     avoided_until: Vec<u32>,
     /// The last moment at which any state can matter.
     any_seen_until: u32,
-    prefixes: Prefixes,
+    prefixes: PrefixStates,
 }
 
 /// Relaxed rules for an order.
 #[derive(Clone, Debug)]
-pub(crate) struct Leeway {
+pub(crate) struct SearchRules {
     /// The possible initial states.
-    pub(crate) starts: Vec<State>,
+    pub(crate) starts: Vec<StateId>,
     /// Whether each call need not take effect, and at the latest before its completion if it does.
-    pub(crate) excused: Vec<bool>,
+    pub(crate) optional: Vec<bool>,
     /// Whether calls with unknown outcome can be used any number of times once they have begun.
     /// This allows more orders, so only a refutation is conclusive. But nothing is counted, so
     /// there are far fewer configurations to refute.
@@ -45,13 +45,13 @@ pub(crate) struct Leeway {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct End {
+pub(crate) struct CallEnd {
     pub(crate) moment: u32,
     pub(crate) slot: u32,
 }
 
-impl End {
-    pub(crate) const NONE: End = End {
+impl CallEnd {
+    pub(crate) const NONE: CallEnd = CallEnd {
         moment: u32::MAX,
         slot: u32::MAX,
     };
@@ -71,55 +71,55 @@ impl Timeline {
     pub(crate) fn new(
         object: &Object,
         calls: Vec<Call>,
-        guard: &mut Guard<'_>,
+        limiter: &mut Limiter<'_>,
     ) -> Result<Self, Vec<Call>> {
         let mut timeline = Timeline {
-            ends: vec![End::NONE; calls.len()],
+            ends: vec![CallEnd::NONE; calls.len()],
             calls,
             moments: Vec::new(),
             slots: 0,
-            unknown: Unknown::default(),
+            unknown: PendingOps::default(),
             seen_until: Vec::new(),
             avoided_until: Vec::new(),
             any_seen_until: 0,
-            prefixes: Prefixes::default(),
+            prefixes: PrefixStates::default(),
         };
-        if !timeline.arrange(object, guard) {
+        if !timeline.build_moments(object, limiter) {
             return Err(timeline.calls);
         }
-        timeline.note_what_is_seen(object);
-        timeline.unknown = Unknown::new(object, &timeline);
+        timeline.index_visibility(object);
+        timeline.unknown = PendingOps::new(object, &timeline);
         Ok(timeline)
     }
 
     /// Prepares calls of one object, within no limits.
     #[cfg(test)]
     pub(crate) fn unlimited(object: &Object, calls: Vec<Call>) -> Self {
-        let timeline = Timeline::new(object, calls, &mut Guard::none());
+        let timeline = Timeline::new(object, calls, &mut Limiter::none());
         timeline.expect("nothing ends it")
     }
 
     /// The usual minimum size in bytes of a timeline, without `calls`.
     pub(crate) fn bytes_of(calls: &[Call]) -> usize {
-        calls.len() * (size_of::<End>() + 2 * size_of::<Moment>())
+        calls.len() * (size_of::<CallEnd>() + 2 * size_of::<Moment>())
     }
 
     pub(crate) fn bytes(&self) -> usize {
         self.calls.capacity() * size_of::<Call>()
-            + self.ends.capacity() * size_of::<End>()
+            + self.ends.capacity() * size_of::<CallEnd>()
             + self.moments.capacity() * size_of::<Moment>()
             + (self.seen_until.capacity() + self.avoided_until.capacity()) * size_of::<u32>()
             + self.unknown.bytes()
     }
 
     /// Whether a call after `moment` may see `state`.
-    pub(crate) fn may_be_seen(&self, state: State, moment: u32) -> bool {
+    pub(crate) fn may_be_seen(&self, state: StateId, moment: u32) -> bool {
         self.seen_until(state) > moment
     }
 
     /// The last moment at which a call may see `state`; 0 for none.
     #[inline]
-    pub(crate) fn seen_until(&self, state: State) -> u32 {
+    pub(crate) fn seen_until(&self, state: StateId) -> u32 {
         self.last_moment(&self.seen_until, state)
             .max(self.any_seen_until)
     }
@@ -127,12 +127,12 @@ impl Timeline {
     /// The last moment at which a call may be possible in every state except `state`, which makes
     /// it useful to leave this one; 0 for none.
     #[inline]
-    pub(crate) fn avoided_until(&self, state: State) -> u32 {
+    pub(crate) fn avoided_until(&self, state: StateId) -> u32 {
         self.last_moment(&self.avoided_until, state)
     }
 
     #[inline]
-    fn last_moment(&self, lasts: &[u32], state: State) -> u32 {
+    fn last_moment(&self, lasts: &[u32], state: StateId) -> u32 {
         let text = || lasts.get(self.prefixes.0[self.prefixes.position(state)?].1 as usize);
         lasts
             .get(state as usize)
@@ -146,17 +146,17 @@ impl Timeline {
     }
 
     /// Lists the moments in order, and assigns the slots. Returns false if `guard` stops.
-    fn arrange(&mut self, object: &Object, guard: &mut Guard<'_>) -> bool {
+    fn build_moments(&mut self, object: &Object, limiter: &mut Limiter<'_>) -> bool {
         let mut order: Vec<u32> = Vec::new();
         if !self.calls.is_sorted_by_key(|call| call.invoked) {
             order.extend(0..self.calls.len() as u32);
-            by_number(&mut order, |&call| self.calls[call as usize].invoked.into());
+            sort_by_u64(&mut order, |&call| self.calls[call as usize].invoked.into());
         }
         self.moments.reserve_exact(2 * self.calls.len());
         let mut free = Vec::new();
         let mut open = BinaryHeap::new();
         for place in 0..self.calls.len() {
-            if place % CALLS_IN_SLICE == 0 && !guard.holds(0) {
+            if place % CALLS_IN_SLICE == 0 && !limiter.reserve(0) {
                 return false;
             }
             let call = order.get(place).map_or(place as u32, |&call| call);
@@ -203,19 +203,19 @@ impl Timeline {
     /// The first completion that no order can explain, because no earlier call leaves the state
     /// that it needs. This finds most wrong reads. Without it, a search would try every order of
     /// the earlier calls to explain them.
-    pub(super) fn wall(&self, object: &Object, leeway: &Leeway) -> Option<u32> {
+    pub(super) fn find_dead_end(&self, object: &Object, rules: &SearchRules) -> Option<u32> {
         // 1 for each state that a call leaves. No call needs one without a name.
         let mut left: Vec<u32> = Vec::new();
-        let starts = leeway.starts.iter().copied();
-        for start in starts.filter(|&it| it != ELSEWHERE) {
-            prolong(&mut left, start, 1);
+        let starts = rules.starts.iter().copied();
+        for start in starts.filter(|&it| it != UNNAMED) {
+            extend_until(&mut left, start, 1);
         }
         for (place, &moment) in (0..).zip(&self.moments) {
             match moment {
                 Moment::Begin(call) | Moment::BeginUnknown(call) => {
                     let effect = object.effect(self.class(call));
                     match effect.leaves() {
-                        Some(to) => prolong(&mut left, to, 1),
+                        Some(to) => extend_until(&mut left, to, 1),
                         None if effect.is_read_only() => {}
                         // Only a search can find the results of such a call.
                         None => return None,
@@ -223,9 +223,9 @@ impl Timeline {
                 }
                 Moment::End(call) => {
                     let needed = object.effect(self.class(call)).needs();
-                    let is_missing = |state: State| left.get(state as usize) != Some(&1);
+                    let is_missing = |state: StateId| left.get(state as usize) != Some(&1);
                     if needed.is_some_and(is_missing)
-                        && leeway.excused.get(call as usize) != Some(&true)
+                        && rules.optional.get(call as usize) != Some(&true)
                     {
                         return Some(place);
                     }
@@ -235,7 +235,7 @@ impl Timeline {
         None
     }
 
-    fn note_what_is_seen(&mut self, object: &Object) {
+    fn index_visibility(&mut self, object: &Object) {
         // Until this moment, calls that are always possible may replace a state with a successor.
         let mut extended_until = 0;
         for (number, call) in self.calls.iter().enumerate() {
@@ -246,15 +246,15 @@ impl Timeline {
                 false => self.ends[number].moment,
             };
             if let Effect::Avoid(state) = effect {
-                prolong(&mut self.avoided_until, state, until);
+                extend_until(&mut self.avoided_until, state, until);
             }
             match effect.sees() {
-                Sees::One(state) => prolong(&mut self.seen_until, state, until),
-                Sees::Any if effect == Effect::Total => {
+                Visibility::One(state) => extend_until(&mut self.seen_until, state, until),
+                Visibility::Any if effect == Effect::Total => {
                     extended_until = extended_until.max(until);
                 }
-                Sees::Any => self.any_seen_until = self.any_seen_until.max(until),
-                Sees::None => {}
+                Visibility::Any => self.any_seen_until = self.any_seen_until.max(until),
+                Visibility::None => {}
             }
         }
         if extended_until == 0 {
@@ -262,8 +262,8 @@ impl Timeline {
         }
         // A state also matters if it leads to one that a call sees or avoids. If the successors are
         // unknown, every state matters.
-        object.steps.spread(&mut self.avoided_until);
-        match object.steps.spread(&mut self.seen_until) {
+        object.steps.propagate(&mut self.avoided_until);
+        match object.steps.propagate(&mut self.seen_until) {
             Some(prefixes) => self.prefixes = prefixes,
             None => self.any_seen_until = self.any_seen_until.max(extended_until),
         }
@@ -271,7 +271,7 @@ impl Timeline {
 }
 
 /// Extends the time at which `state` matters.
-fn prolong(lasts: &mut Vec<u32>, state: State, until: u32) {
+fn extend_until(lasts: &mut Vec<u32>, state: StateId, until: u32) {
     let state = state as usize;
     if lasts.len() <= state {
         lasts.resize(state + 1, 0);
@@ -281,7 +281,7 @@ fn prolong(lasts: &mut Vec<u32>, state: State, until: u32) {
 
 /// A position in a timeline, with the open calls.
 #[derive(Debug)]
-pub(crate) struct Cursor<B> {
+pub(crate) struct TimeCursor<B> {
     pub(crate) at: u32,
     pub(crate) open: B,
     /// The call in each open slot.
@@ -290,9 +290,9 @@ pub(crate) struct Cursor<B> {
     begun: Vec<u32>,
 }
 
-impl<B: Slots> Cursor<B> {
+impl<B: SlotSet> TimeCursor<B> {
     pub(crate) fn new(timeline: &Timeline) -> Self {
-        Cursor {
+        TimeCursor {
             at: 0,
             open: B::empty(timeline.slots),
             holders: vec![0; timeline.slots],
@@ -300,7 +300,7 @@ impl<B: Slots> Cursor<B> {
         }
     }
 
-    pub(crate) fn holder(&self, slot: u32) -> u32 {
+    pub(crate) fn call_in(&self, slot: u32) -> u32 {
         self.holders[slot as usize]
     }
 
@@ -310,7 +310,7 @@ impl<B: Slots> Cursor<B> {
 
     pub(crate) fn forward(&mut self, timeline: &Timeline) {
         match timeline.moments[self.at as usize] {
-            Moment::Begin(call) => self.hold(timeline, call),
+            Moment::Begin(call) => self.occupy(timeline, call),
             Moment::BeginUnknown(call) => {
                 self.begun[timeline.unknown.kind(timeline.class(call)) as usize] += 1;
             }
@@ -330,12 +330,12 @@ impl<B: Slots> Cursor<B> {
                 Moment::BeginUnknown(call) => {
                     self.begun[timeline.unknown.kind(timeline.class(call)) as usize] -= 1;
                 }
-                Moment::End(call) => self.hold(timeline, call),
+                Moment::End(call) => self.occupy(timeline, call),
             }
         }
     }
 
-    fn hold(&mut self, timeline: &Timeline, call: u32) {
+    fn occupy(&mut self, timeline: &Timeline, call: u32) {
         let slot = timeline.ends[call as usize].slot;
         self.open.insert(slot);
         self.holders[slot as usize] = call;

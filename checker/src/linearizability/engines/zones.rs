@@ -16,39 +16,40 @@
 //! order within a chain is fixed: no cluster may end before an earlier one of the chain begins.
 //!
 //! Calls that avoid a value, like a failed cas, are left out at first: if the others have no order,
-//! the history has none. Otherwise, [`super::avoiding`] inserts them into the order.
+//! the history has none. Otherwise, [`super::failed_cas`] inserts them into the order.
 //!
 //! Only a refutation depends on this file. An order is replayed.
 
 use std::iter::successors;
 
-use super::avoiding::Avoiding;
-use crate::bytes;
-use crate::linearizability::calls::object::{Call, NEVER, Object, State};
-use crate::linearizability::guard::Guard;
+use super::failed_cas::CasInserter;
+use crate::heap_size;
+use crate::linearizability::calls::object::{Call, NEVER, Object, StateId};
+use crate::linearizability::limiter::Limiter;
 use crate::specification::Effect;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Zones {
+pub(crate) enum ZoneResult {
     /// There is no order. This is the last call to complete of those that prove it.
     Refuted(Option<u32>),
     Order(Vec<u32>),
 }
 
 /// A position in time. The initial value was written before the first.
-type Place = i64;
+type ZoneTime = i64;
 
-const BEGINNING: Place = -1;
-const NO_END: Place = i64::MAX;
+const BEGINNING: ZoneTime = -1;
+const NO_END: ZoneTime = i64::MAX;
 
 /// The size in bytes of a cluster in the lists of zones and moments.
-const ZONE: usize = size_of::<(Place, Place, u32)>() + size_of::<(Place, bool, u32)>();
+const ZONE_BYTES: usize =
+    size_of::<(ZoneTime, ZoneTime, u32)>() + size_of::<(ZoneTime, bool, u32)>();
 
 const NONE: u32 = u32::MAX;
 
 /// A write or a cas, with its reads.
 #[derive(Clone, Copy)]
-struct Cluster {
+struct ValueCluster {
     /// `NONE` for the initial value.
     write: u32,
     /// The cluster that a cas replaces; `NONE` for a write.
@@ -56,69 +57,73 @@ struct Cluster {
     /// The cluster of the cas that replaces this one.
     child: u32,
     /// The invocation of the write.
-    begun: Place,
+    begun: ZoneTime,
     /// The first completion.
-    finish: Place,
+    finish: ZoneTime,
     /// The last invocation.
-    start: Place,
-    /// The reads in order, linked by `Clusters::next`.
+    start: ZoneTime,
+    /// The reads in order, linked by `ClusterSet::next`.
     first: u32,
     last: u32,
     /// Whether it must be in the order: the write completed, or was read.
     needed: bool,
 }
 
-struct Clusters {
-    list: Vec<Cluster>,
+struct ClusterSet {
+    list: Vec<ValueCluster>,
     /// The cluster of each state.
     places: Vec<u32>,
     /// The next read of the same cluster, by call.
     next: Vec<u32>,
     /// The clusters of cas, with the expected value of each.
-    cas: Vec<(u32, State)>,
+    cas: Vec<(u32, StateId)>,
     /// Whether there are calls that avoid a value.
     avoids: bool,
 }
 
 /// A chain of clusters, with their common zone.
-struct Chain {
-    finish: Place,
-    start: Place,
+struct CasChain {
+    finish: ZoneTime,
+    start: ZoneTime,
     length: usize,
 }
 
 /// Decides by zones if there are only reads, writes and cas, in the order of invocation, with
 /// distinct values other than the initial one, and if `guard` allows it.
-pub(crate) fn decide(object: &Object, calls: &[Call], guard: &mut Guard<'_>) -> Option<Zones> {
+pub(crate) fn decide(
+    object: &Object,
+    calls: &[Call],
+    limiter: &mut Limiter<'_>,
+) -> Option<ZoneResult> {
     // The reads of a value keep the order of the calls.
     if !calls.is_sorted_by_key(|call| call.invoked) {
         return None;
     }
-    let mut clusters = Clusters::of_writes(object, calls, guard)?;
+    let mut clusters = ClusterSet::of_writes(object, calls, limiter)?;
     // There are also zones, moments and finally an order.
     let order = calls.len() * size_of::<u32>();
-    if !guard.holds(clusters.bytes() + clusters.list.len() * ZONE + order) {
+    if !limiter.reserve(clusters.bytes() + clusters.list.len() * ZONE_BYTES + order) {
         return None;
     }
-    let mut goes_on = || guard.allows(|| 0);
-    if let Err(read) = clusters.add_reads(object, calls, &mut goes_on)? {
-        return Some(Zones::Refuted(Some(read)));
+    let mut may_run = || limiter.allows(|| 0);
+    if let Err(read) = clusters.add_reads(object, calls, &mut may_run)? {
+        return Some(ZoneResult::Refuted(Some(read)));
     }
-    if !clusters.link() {
-        return Some(Zones::Refuted(None));
+    if !clusters.link_cas() {
+        return Some(ZoneResult::Refuted(None));
     }
-    let mut forward: Vec<(Place, Place, u32)> = Vec::new();
-    let mut backward: Vec<(Place, Place, u32)> = Vec::new();
+    let mut forward: Vec<(ZoneTime, ZoneTime, u32)> = Vec::new();
+    let mut backward: Vec<(ZoneTime, ZoneTime, u32)> = Vec::new();
     let mut chained = 0;
     for (number, cluster) in (0..).zip(&clusters.list) {
         if !cluster.needed || cluster.parent != NONE {
             continue;
         }
-        if !goes_on() {
+        if !may_run() {
             return None;
         }
         let Some(chain) = clusters.chain(number) else {
-            return Some(Zones::Refuted(None));
+            return Some(ZoneResult::Refuted(None));
         };
         chained += chain.length;
         match chain.finish < chain.start {
@@ -128,16 +133,16 @@ pub(crate) fn decide(object: &Object, calls: &[Call], guard: &mut Guard<'_>) -> 
     }
     // The remaining clusters form a cycle.
     if chained < clusters.list.iter().filter(|it| it.needed).count() {
-        return Some(Zones::Refuted(None));
+        return Some(ZoneResult::Refuted(None));
     }
     forward.sort_unstable();
     if let Some(pair) = forward.windows(2).find(|pair| pair[1].0 < pair[0].1) {
         return Some(clusters.refuted_by(calls, [pair[0].2, pair[1].2]));
     }
     // The moment of each cluster. At the same moment, a zone that begins comes after one that ends.
-    let mut moments: Vec<(Place, bool, u32)> = Vec::with_capacity(clusters.list.len());
+    let mut moments: Vec<(ZoneTime, bool, u32)> = Vec::with_capacity(clusters.list.len());
     for (from, until, number) in backward {
-        if !goes_on() {
+        if !may_run() {
             return None;
         }
         let before = forward.partition_point(|zone| zone.0 < from);
@@ -156,19 +161,19 @@ pub(crate) fn decide(object: &Object, calls: &[Call], guard: &mut Guard<'_>) -> 
     moments.sort_unstable();
     let order = clusters.order(&moments);
     if !clusters.avoids {
-        return Some(Zones::Order(order));
+        return Some(ZoneResult::Order(order));
     }
-    let avoiding = Avoiding::new(object, calls, order, clusters.spare(object, calls))?;
-    Some(match avoiding.decide(guard)? {
-        Ok(order) => Zones::Order(order),
-        Err(call) => Zones::Refuted(Some(call)),
+    let avoiding = CasInserter::new(object, calls, order, clusters.spare_writes(object, calls))?;
+    Some(match avoiding.decide(limiter)? {
+        Ok(order) => ZoneResult::Order(order),
+        Err(call) => ZoneResult::Refuted(Some(call)),
     })
 }
 
-impl Clusters {
+impl ClusterSet {
     /// The writes that need not have taken effect, by invocation.
-    fn spare(&self, object: &Object, calls: &[Call]) -> Vec<u32> {
-        let spare = |it: &&Cluster| !it.needed && it.write != NONE;
+    fn spare_writes(&self, object: &Object, calls: &[Call]) -> Vec<u32> {
+        let spare = |it: &&ValueCluster| !it.needed && it.write != NONE;
         let writes = self.list.iter().filter(spare).map(|it| it.write);
         let is_write = |&call: &u32| {
             matches!(
@@ -180,11 +185,11 @@ impl Clusters {
     }
 
     /// The clusters with only their writes; `None` for repeated values or other operations.
-    fn of_writes(object: &Object, calls: &[Call], guard: &mut Guard<'_>) -> Option<Self> {
-        if !guard.holds(calls.len() * size_of::<u32>()) {
+    fn of_writes(object: &Object, calls: &[Call], limiter: &mut Limiter<'_>) -> Option<Self> {
+        if !limiter.reserve(calls.len() * size_of::<u32>()) {
             return None;
         }
-        let mut clusters = Clusters {
+        let mut clusters = ClusterSet {
             list: Vec::new(),
             places: Vec::new(),
             next: vec![NONE; calls.len()],
@@ -193,7 +198,7 @@ impl Clusters {
         };
         clusters.add(object.initial, NONE, BEGINNING, BEGINNING, false);
         for (number, call) in (0..).zip(calls) {
-            if !guard.allows(|| clusters.bytes()) {
+            if !limiter.allows(|| clusters.bytes()) {
                 return None;
             }
             match object.effect(call.class) {
@@ -218,19 +223,26 @@ impl Clusters {
     }
 
     /// Returns whether the value is new.
-    fn add_write(&mut self, value: State, number: u32, call: &Call) -> bool {
-        let begun = Place::from(call.invoked);
+    fn add_write(&mut self, value: StateId, number: u32, call: &Call) -> bool {
+        let begun = ZoneTime::from(call.invoked);
         let (finish, needed) = match call.completed {
             NEVER => (NO_END, false),
-            completed => (Place::from(completed), true),
+            completed => (ZoneTime::from(completed), true),
         };
         self.add(value, number, begun, finish, needed)
     }
 
     /// Returns whether the value is new.
-    fn add(&mut self, value: State, write: u32, begun: Place, finish: Place, needed: bool) -> bool {
+    fn add(
+        &mut self,
+        value: StateId,
+        write: u32,
+        begun: ZoneTime,
+        finish: ZoneTime,
+        needed: bool,
+    ) -> bool {
         let number = self.list.len() as u32;
-        self.list.push(Cluster {
+        self.list.push(ValueCluster {
             write,
             parent: NONE,
             child: NONE,
@@ -249,7 +261,7 @@ impl Clusters {
     }
 
     fn bytes(&self) -> usize {
-        bytes::list(&self.list) + bytes::list(&self.places) + bytes::list(&self.cas)
+        heap_size::list(&self.list) + heap_size::list(&self.places) + heap_size::list(&self.cas)
     }
 
     /// Adds the reads to their clusters; `None` if `goes_on` stops.
@@ -261,17 +273,17 @@ impl Clusters {
         &mut self,
         object: &Object,
         calls: &[Call],
-        goes_on: &mut impl FnMut() -> bool,
+        may_run: &mut impl FnMut() -> bool,
     ) -> Option<Result<(), u32>> {
         for (number, call) in (0..).zip(calls) {
-            if !goes_on() {
+            if !may_run() {
                 return None;
             }
             let Effect::Observe(Some(value)) = object.effect(call.class) else {
                 continue;
             };
             let place = self.places.get(value as usize).copied().unwrap_or(NONE);
-            let completed = Place::from(call.completed);
+            let completed = ZoneTime::from(call.completed);
             let Some(cluster) = self.list.get_mut(place as usize) else {
                 return Some(Err(number));
             };
@@ -291,7 +303,7 @@ impl Clusters {
     }
 
     /// Links the clusters of cas to those that they replace, if each of these exists only once.
-    fn link(&mut self) -> bool {
+    fn link_cas(&mut self) -> bool {
         let cas = std::mem::take(&mut self.cas);
         for &(number, from) in &cas {
             let parent = self.places.get(from as usize).copied().unwrap_or(NONE);
@@ -313,7 +325,7 @@ impl Clusters {
             }
         }
         for &(number, _) in &cas {
-            let Cluster { needed, parent, .. } = self.list[number as usize];
+            let ValueCluster { needed, parent, .. } = self.list[number as usize];
             if !needed {
                 continue;
             }
@@ -329,8 +341,8 @@ impl Clusters {
     }
 
     /// The chain that begins with a cluster, unless a cluster ends before an earlier one begins.
-    fn chain(&self, first: u32) -> Option<Chain> {
-        let mut chain = Chain {
+    fn chain(&self, first: u32) -> Option<CasChain> {
+        let mut chain = CasChain {
             finish: NO_END,
             start: BEGINNING,
             length: 0,
@@ -350,19 +362,19 @@ impl Clusters {
 
     /// The refutation by two chains whose zones exclude each other. It is visible once the calls
     /// that bound these zones have completed.
-    fn refuted_by(&self, calls: &[Call], chains: [u32; 2]) -> Zones {
+    fn refuted_by(&self, calls: &[Call], chains: [u32; 2]) -> ZoneResult {
         let mut last = 0;
         let mut shows = 0;
         for number in chains {
             // It is unknown when an incomplete chain became impossible.
             let Some(chain) = self.chain(number).filter(|chain| chain.length == 1) else {
-                return Zones::Refuted(None);
+                return ZoneResult::Refuted(None);
             };
             let bounds = |it: &&Call| {
-                let (begun, ended) = (Place::from(it.invoked), Place::from(it.completed));
+                let (begun, ended) = (ZoneTime::from(it.invoked), ZoneTime::from(it.completed));
                 !it.is_unknown() && (chain.start == begun || chain.finish == ended)
             };
-            for call in self.of_chain(number) {
+            for call in self.chain_calls(number) {
                 if let Some(it) = calls.get(call as usize).filter(bounds)
                     && it.completed >= last
                 {
@@ -370,10 +382,10 @@ impl Clusters {
                 }
             }
         }
-        Zones::Refuted(Some(shows))
+        ZoneResult::Refuted(Some(shows))
     }
 
-    fn of_chain(&self, first: u32) -> impl Iterator<Item = u32> {
+    fn chain_calls(&self, first: u32) -> impl Iterator<Item = u32> {
         let cluster = move |number: u32| self.list.get(number as usize);
         let clusters = successors(cluster(first), move |it| cluster(it.child));
         clusters.flat_map(move |it| {
@@ -384,10 +396,10 @@ impl Clusters {
         })
     }
 
-    fn order(&self, moments: &[(Place, bool, u32)]) -> Vec<u32> {
+    fn order(&self, moments: &[(ZoneTime, bool, u32)]) -> Vec<u32> {
         let mut order = Vec::with_capacity(self.next.len());
         for &(_, _, first) in moments {
-            order.extend(self.of_chain(first));
+            order.extend(self.chain_calls(first));
         }
         order
     }

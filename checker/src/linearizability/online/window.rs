@@ -15,16 +15,16 @@
 use rustc_hash::FxHashMap;
 use tribunal_histories::{Event, Header, Kind, Value};
 
-use crate::bytes;
+use crate::heap_size;
 use crate::linearizability::Limits;
-use crate::linearizability::calls::dialect::{KeyHistory, KeyReader};
-use crate::linearizability::calls::object::{Call, NEVER, Object, State};
-use crate::linearizability::engines::search::Progress;
-use crate::linearizability::judge::Judge;
-use crate::linearizability::meter::Meter;
-use crate::linearizability::why::first_refuted::is_refuted;
+use crate::linearizability::budget::Budget;
+use crate::linearizability::calls::encode::{KeyHistory, KeyReader};
+use crate::linearizability::calls::object::{Call, NEVER, Object, StateId};
+use crate::linearizability::counterexample::first_refuted::is_refuted;
+use crate::linearizability::engine_choice::KeyChecker;
+use crate::linearizability::engines::search::SearchStatus;
 use crate::spec::Spec;
-use crate::specification::{Asked, Effect};
+use crate::specification::{Effect, RawCall};
 
 /// A key is given up if its window has more operations, or its search needs more moves or bytes.
 const OPERATIONS_MAX: usize = 1 << 18;
@@ -42,17 +42,17 @@ const CALLS_KEPT: usize = 8;
 const WRITES_TRIED: usize = 256;
 
 #[derive(Default)]
-pub(super) struct Window {
+pub(super) struct KeyWindow {
     /// The state before the operations, if it is not that of the header.
     initial: Option<Value>,
     /// By invocation.
-    operations: Vec<Operation>,
+    operations: Vec<WindowOp>,
     /// The number of events on the key, which is the position of the next one.
     events: u32,
     judged_events: u32,
 }
 
-struct Operation {
+struct WindowOp {
     process: u64,
     f: &'static str,
     argument: Value,
@@ -63,14 +63,14 @@ struct Operation {
     completion: Option<(Kind, Value, u64)>,
 }
 
-pub(super) enum Outcome {
+pub(super) enum WindowResult {
     Explained,
     /// With the index of the event that excluded the last order.
     Refuted(u64),
     GivenUp,
 }
 
-impl Window {
+impl KeyWindow {
     pub(super) fn len(&self) -> usize {
         self.operations.len()
     }
@@ -84,13 +84,13 @@ impl Window {
         let arguments = self.operations.iter().map(|it| &it.argument);
         let values = arguments.chain(answers.map(|(_, value, _)| value));
         let to_judge = if self.is_judged() { 0 } else { self.len() };
-        self.operations.capacity() * size_of::<Operation>()
-            + values.map(bytes::value).sum::<usize>()
+        self.operations.capacity() * size_of::<WindowOp>()
+            + values.map(heap_size::value).sum::<usize>()
             + to_judge * BYTES_TO_JUDGE
     }
 
     pub(super) fn invoke(&mut self, process: u64, f: &'static str, argument: &Value) {
-        self.operations.push(Operation {
+        self.operations.push(WindowOp {
             process,
             f,
             argument: argument.clone(),
@@ -115,44 +115,44 @@ impl Window {
     /// # Errors
     ///
     /// The expected input, if an operation does not belong to such a history.
-    pub(super) fn judge(&mut self, spec: Spec, header: &Header) -> Result<Outcome, String> {
+    pub(super) fn check(&mut self, spec: Spec, header: &Header) -> Result<WindowResult, String> {
         if self.len() > OPERATIONS_MAX || self.events > NEVER / 2 {
-            return Ok(Outcome::GivenUp);
+            return Ok(WindowResult::GivenUp);
         }
-        let parts = self.parts(spec, header)?;
+        let parts = self.encode(spec, header)?;
         let limits = Limits {
             memory: Some(MEMORY_MAX),
             ..Limits::default()
         };
-        let meter = Meter::new(&limits);
+        let budget = Budget::new(&limits);
         let moves = MOVES_MAX + MOVES_PER_OPERATION * self.len() as u64;
         let (mut order, mut is_explained) = (Vec::new(), true);
         for part in &parts {
-            let mut judge = Judge::new(&part.object, part.all_calls().collect(), None);
-            match judge.decide_within(moves, &meter) {
-                Progress::Refuted => return Ok(self.first_violation(&parts, moves, &meter)),
-                Progress::Explained if let Some(found) = judge.order() => order = found,
-                Progress::Explained | Progress::Paused => is_explained = false,
+            let mut judge = KeyChecker::new(&part.object, part.all_calls().collect(), None);
+            match judge.decide_within(moves, &budget) {
+                SearchStatus::Refuted => return Ok(self.first_violation(&parts, moves, &budget)),
+                SearchStatus::Explained if let Some(found) = judge.order() => order = found,
+                SearchStatus::Explained | SearchStatus::Paused => is_explained = false,
             }
         }
         if !is_explained {
-            return Ok(Outcome::GivenUp);
+            return Ok(WindowResult::GivenUp);
         }
         self.judged_events = self.events;
         if let [whole @ KeyHistory { part: None, .. }] = &parts[..] {
             self.forget_settled(whole, &order);
         }
-        Ok(Outcome::Explained)
+        Ok(WindowResult::Explained)
     }
 
-    fn parts(&self, spec: Spec, header: &Header) -> Result<Vec<KeyHistory>, String> {
+    fn encode(&self, spec: Spec, header: &Header) -> Result<Vec<KeyHistory>, String> {
         let header = Header {
             initial: self.initial.as_ref().unwrap_or(&header.initial).clone(),
             ..header.clone()
         };
         let mut reader = KeyReader::new(spec, None, &header, header.nil)?;
         for (number, it) in (0..).zip(&self.operations) {
-            let asked = Asked {
+            let asked = RawCall {
                 process: it.process,
                 f: it.f,
                 argument: &it.argument,
@@ -164,21 +164,28 @@ impl Window {
             let pushed = reader.push(number, asked, completion, it.invoked, it.completed);
             pushed.map_err(|unexpected| unexpected.expected)?;
         }
-        Ok(reader.parts())
+        Ok(reader.into_parts())
     }
 
     /// The first new completion after which a part has no order. One has none after the last.
-    fn first_violation(&self, parts: &[KeyHistory], moves: u64, meter: &Meter<'_>) -> Outcome {
-        let end = |it: &Operation| Some((it.completed, it.completion.as_ref()?.2));
+    fn first_violation(
+        &self,
+        parts: &[KeyHistory],
+        moves: u64,
+        budget: &Budget<'_>,
+    ) -> WindowResult {
+        let end = |it: &WindowOp| Some((it.completed, it.completion.as_ref()?.2));
         let mut ends: Vec<(u32, u64)> = self.operations.iter().filter_map(end).collect();
         ends.retain(|&(position, _)| position >= self.judged_events);
         ends.sort_unstable();
         let first = ends.partition_point(|&(position, _)| {
             let mut parts = parts.iter();
-            parts.all(|part| is_refuted(part, position, moves, meter) != Some(true))
+            parts.all(|part| is_refuted(part, position, moves, budget) != Some(true))
         });
         let first = ends.get(first).or(ends.last());
-        first.map_or(Outcome::GivenUp, |&(_, event)| Outcome::Refuted(event))
+        first.map_or(WindowResult::GivenUp, |&(_, event)| {
+            WindowResult::Refuted(event)
+        })
     }
 
     /// Forgets operations as the module describes. `order` is an order of the calls of `key`.
@@ -226,7 +233,7 @@ fn settled_prefix(key: &KeyHistory, calls: &[Call], order: &[u32]) -> Option<(us
             length = Some(place + 1);
         }
     }
-    let state = key.object.left_by(calls, order.get(..length?)?)?;
+    let state = key.object.state_after(calls, order.get(..length?)?)?;
     match key.object.steps.show(state) {
         Value::List(elements) if !is_commutative && !elements.is_empty() => None,
         // A number beyond 64 bits is not an initial value.
@@ -255,7 +262,7 @@ fn hidden_calls(object: &Object, calls: &[Call], open: u32) -> Vec<bool> {
         return vec![false; calls.len()];
     };
     // For each state, the number of calls that may leave it, and whether a hidden call needs it.
-    let mut states: FxHashMap<Option<State>, (u32, bool)> = FxHashMap::default();
+    let mut states: FxHashMap<Option<StateId>, (u32, bool)> = FxHashMap::default();
     for call in calls {
         if !effect(call).is_read_only() {
             states.entry(effect(call).leaves()).or_default().0 += 1;

@@ -2,49 +2,56 @@
 
 use rustc_hash::FxHashMap;
 
-use super::{BYTES, Blame, Contents, Empty, Fault, Held, Look, Role};
-use crate::in_order::by_number;
-use crate::linearizability::guard::Guard;
-use crate::monitors::{Interval, NEVER, NONE, go_on};
+use super::{
+    Blame, ContainerLog, ContainerOp, EmptyRead, Lifespan, MonitorError, OP_BYTES, PeekOp,
+};
+use crate::linearizability::limiter::Limiter;
+use crate::monitors::{Interval, NEVER, NONE, check_limit};
+use crate::sort::sort_by_u64;
 
-impl Contents {
+impl ContainerLog {
     /// Fails if a value was put in twice, some operations have no valid order, or `guard` stops it.
-    pub(super) fn new(intervals: &[Interval<Role>], guard: &mut Guard<'_>) -> Result<Self, Fault> {
-        let mut gathered = Gathered::default();
+    pub(super) fn new(
+        intervals: &[Interval<ContainerOp>],
+        limiter: &mut Limiter<'_>,
+    ) -> Result<Self, MonitorError> {
+        let mut gathered = ValueIndex::default();
         for (operation, interval) in (0..).zip(intervals) {
-            go_on(guard, BYTES * operation as usize)?;
-            if let Role::Put(value) = interval.operation {
+            check_limit(limiter, OP_BYTES * operation as usize)?;
+            if let ContainerOp::Put(value) = interval.operation {
                 gathered.put(value, operation, interval)?;
             }
         }
-        let mut contents = Contents {
-            held: Vec::new(),
-            looks: Vec::new(),
+        let mut contents = ContainerLog {
+            values: Vec::new(),
+            peeks: Vec::new(),
             empties: Vec::new(),
-            lost: Vec::new(),
+            pending: Vec::new(),
         };
         for (operation, interval) in (0..).zip(intervals) {
-            go_on(guard, BYTES * intervals.len())?;
+            check_limit(limiter, OP_BYTES * intervals.len())?;
             match (interval.operation, interval.completed) {
-                (Role::Put(_), _) | (Role::Look(_), None) => {}
-                (Role::Take(_), None) => contents.lost.push((interval.from(), operation)),
-                (Role::Take(None) | Role::Look(None), Some(_)) => contents.empties.push(Empty {
-                    from: interval.from(),
-                    until: interval.until(),
-                    operation,
-                }),
-                (Role::Take(Some(value)), Some(_)) => {
-                    let held = gathered.seen(value, operation, intervals)?;
+                (ContainerOp::Put(_), _) | (ContainerOp::Peek(_), None) => {}
+                (ContainerOp::Take(_), None) => contents.pending.push((interval.from(), operation)),
+                (ContainerOp::Take(None) | ContainerOp::Peek(None), Some(_)) => {
+                    contents.empties.push(EmptyRead {
+                        from: interval.from(),
+                        until: interval.until(),
+                        operation,
+                    })
+                }
+                (ContainerOp::Take(Some(value)), Some(_)) => {
+                    let held = gathered.find_value(value, operation, intervals)?;
                     if held.take != NONE {
-                        return Err(Fault::Refuted(vec![held.put, held.take, operation]));
+                        return Err(MonitorError::Refuted(vec![held.put, held.take, operation]));
                     }
-                    held.saw(operation, interval);
+                    held.record_read(operation, interval);
                     (held.take, held.take_until) = (operation, interval.until());
                 }
-                (Role::Look(Some(value)), Some(_)) => {
-                    let held = gathered.seen(value, operation, intervals)?;
-                    held.saw(operation, interval);
-                    contents.looks.push(Look {
+                (ContainerOp::Peek(Some(value)), Some(_)) => {
+                    let held = gathered.find_value(value, operation, intervals)?;
+                    held.record_read(operation, interval);
+                    contents.peeks.push(PeekOp {
                         value,
                         from: interval.from(),
                         operation,
@@ -52,18 +59,18 @@ impl Contents {
                 }
             }
         }
-        by_number(&mut contents.looks, |look| {
+        sort_by_u64(&mut contents.peeks, |look| {
             u64::from(look.value) << 32 | look.from
         });
-        contents.lost.sort_unstable();
-        contents.held = gathered.held;
+        contents.pending.sort_unstable();
+        contents.values = gathered.held;
         contents.narrow()?;
         Ok(contents)
     }
 
     /// Narrows the time in which an operation can have taken effect, by others on the same value.
     fn narrow(&mut self) -> Result<(), Blame> {
-        for held in &mut self.held {
+        for held in &mut self.values {
             if held.seen < held.put_from {
                 return Err(vec![held.put, held.seen_by]);
             }
@@ -75,13 +82,13 @@ impl Contents {
                 held.last = NEVER;
             }
         }
-        by_number(&mut self.held, |held| held.last);
+        sort_by_u64(&mut self.values, |held| held.last);
         Ok(())
     }
 }
 
-impl Held {
-    fn saw(&mut self, operation: u32, interval: &Interval<Role>) {
+impl Lifespan {
+    fn record_read(&mut self, operation: u32, interval: &Interval<ContainerOp>) {
         if interval.until() < self.seen {
             (self.seen, self.seen_by) = (interval.until(), operation);
         }
@@ -92,17 +99,22 @@ impl Held {
 }
 
 #[derive(Default)]
-struct Gathered {
-    held: Vec<Held>,
+struct ValueIndex {
+    held: Vec<Lifespan>,
     places: FxHashMap<u32, u32>,
     /// Puts with an unknown outcome whose value was never seen. They are ignored.
     unseen: FxHashMap<u32, u32>,
 }
 
-impl Gathered {
-    fn put(&mut self, value: u32, put: u32, interval: &Interval<Role>) -> Result<(), Fault> {
+impl ValueIndex {
+    fn put(
+        &mut self,
+        value: u32,
+        put: u32,
+        interval: &Interval<ContainerOp>,
+    ) -> Result<(), MonitorError> {
         if self.places.contains_key(&value) || self.unseen.contains_key(&value) {
-            return Err(Fault::NotDistinct);
+            return Err(MonitorError::NotDistinct);
         }
         match interval.completed {
             Some(_) => {
@@ -115,10 +127,10 @@ impl Gathered {
         Ok(())
     }
 
-    fn add(&mut self, value: u32, put: u32, interval: &Interval<Role>) -> usize {
+    fn add(&mut self, value: u32, put: u32, interval: &Interval<ContainerOp>) -> usize {
         let place = self.held.len();
         self.places.insert(value, place as u32);
-        self.held.push(Held {
+        self.held.push(Lifespan {
             value,
             put,
             put_from: interval.from(),
@@ -134,17 +146,17 @@ impl Gathered {
     }
 
     /// The value that an operation saw.
-    fn seen(
+    fn find_value(
         &mut self,
         value: u32,
         by: u32,
-        intervals: &[Interval<Role>],
-    ) -> Result<&mut Held, Fault> {
+        intervals: &[Interval<ContainerOp>],
+    ) -> Result<&mut Lifespan, MonitorError> {
         let place = match self.places.get(&value) {
             Some(&place) => place as usize,
             None => match self.unseen.remove(&value) {
                 Some(put) => self.add(value, put, &intervals[put as usize]),
-                None => return Err(Fault::Refuted(vec![by])),
+                None => return Err(MonitorError::Refuted(vec![by])),
             },
         };
         Ok(&mut self.held[place])

@@ -10,9 +10,9 @@ use std::collections::BTreeSet;
 use rustc_hash::FxHashMap;
 
 use super::Operation;
-use crate::linearizability::guard::Guard;
-use crate::monitors::container::Role;
-use crate::monitors::{Decided, Interval, NONE, Place};
+use crate::linearizability::limiter::Limiter;
+use crate::monitors::container::ContainerOp;
+use crate::monitors::{Decision, Interval, NONE, Time};
 
 /// At most so many assignments of so many polls are tried at a time, and at most so many times.
 const CHOICES_MAX: u32 = 1000;
@@ -20,22 +20,22 @@ const POLLS_MAX: usize = 16;
 const ROUNDS_MAX: usize = 100;
 
 /// Approximate memory for the operations on each value, in bytes.
-const BYTES: usize = 200;
+const OP_BYTES: usize = 200;
 
 /// How many polls of the same value are searched for one to exchange inserts with.
-const NEAR: usize = 64;
+const SWAP_WINDOW: usize = 64;
 
 /// The operations on a queue, and the insert assigned to each poll.
-pub(super) struct Copies<'a> {
+pub(super) struct PollMatching<'a> {
     intervals: &'a [Interval<Operation>],
     /// The inserts and the polls of each value.
     values: FxHashMap<u32, (Vec<u32>, Vec<u32>)>,
     took: Vec<u32>,
 }
 
-impl<'a> Copies<'a> {
+impl<'a> PollMatching<'a> {
     /// Whether some value is inserted several times.
-    pub(super) fn are_in(intervals: &[Interval<Operation>]) -> bool {
+    pub(super) fn has_duplicates(intervals: &[Interval<Operation>]) -> bool {
         let value = |interval: &Interval<Operation>| match interval.operation {
             Operation::Insert(value) => Some(value),
             Operation::Poll(_) => None,
@@ -46,8 +46,11 @@ impl<'a> Copies<'a> {
     }
 
     /// Assigns inserts to polls. `None` if `guard` refuses the memory.
-    pub(super) fn of(intervals: &'a [Interval<Operation>], guard: &mut Guard<'_>) -> Option<Self> {
-        if !guard.holds(BYTES * intervals.len()) {
+    pub(super) fn new(
+        intervals: &'a [Interval<Operation>],
+        limiter: &mut Limiter<'_>,
+    ) -> Option<Self> {
+        if !limiter.reserve(OP_BYTES * intervals.len()) {
             return None;
         }
         let mut values: FxHashMap<u32, (Vec<u32>, Vec<u32>)> = FxHashMap::default();
@@ -62,7 +65,7 @@ impl<'a> Copies<'a> {
                 Operation::Poll(_) => {}
             }
         }
-        let mut copies = Copies {
+        let mut copies = PollMatching {
             took: vec![NONE; intervals.len()],
             intervals,
             values,
@@ -79,16 +82,16 @@ impl<'a> Copies<'a> {
             .map(|end| move |it: u32| end(&intervals[it as usize]));
         for (puts, takes) in self.values.values_mut() {
             takes.sort_unstable_by_key(|&take| from(take));
-            let mut left: BTreeSet<(Place, u32)> = puts.iter().map(|&it| (until(it), it)).collect();
+            let mut left: BTreeSet<(Time, u32)> = puts.iter().map(|&it| (until(it), it)).collect();
             for (place, &take) in takes.iter().enumerate() {
-                let first = |left: &BTreeSet<(Place, u32)>, take| {
+                let first = |left: &BTreeSet<(Time, u32)>, take| {
                     let mut left = left.iter();
                     left.find(|(_, put)| from(*put) <= until(take)).copied()
                 };
                 let mut found = first(&left, take);
                 // An earlier poll may be able to give up its insert for another one.
                 if found.is_none() {
-                    let before = takes[..place].iter().rev().take(NEAR);
+                    let before = takes[..place].iter().rev().take(SWAP_WINDOW);
                     let other = before.copied().find_map(|other| {
                         let put = took[other as usize];
                         let is_here = put != NONE && from(put) <= until(take);
@@ -126,19 +129,19 @@ impl<'a> Copies<'a> {
     pub(super) fn decide(
         mut self,
         rank: &dyn Fn(u32) -> u32,
-        guard: &mut Guard<'_>,
-    ) -> Option<Decided> {
+        limiter: &mut Limiter<'_>,
+    ) -> Option<Decision> {
         let all: Vec<u32> = (0..self.intervals.len() as u32).collect();
         let mut blamed = BTreeSet::new();
         for _ in 0..ROUNDS_MAX {
-            let blame = match self.run(&all, rank, guard)? {
-                Decided::Refuted { blame } => blame,
-                order @ Decided::Order(_) => return Some(order),
+            let blame = match self.decide_subset(&all, rank, limiter)? {
+                Decision::Refuted { blame } => blame,
+                order @ Decision::Order(_) => return Some(order),
             };
             let about = |it: &u32| self.value(*it);
             let mut blamed_values = blame.iter().filter_map(about);
             if !blamed_values.any(|it| self.is_repeated(it)) {
-                return Some(Decided::Refuted { blame });
+                return Some(Decision::Refuted { blame });
             }
             blamed.extend(blame);
             let values: BTreeSet<u32> = blamed.iter().filter_map(about).collect();
@@ -154,9 +157,9 @@ impl<'a> Copies<'a> {
                 return None;
             }
             let mut choices = CHOICES_MAX;
-            if !self.choose(&few, &polls, 0, rank, &mut choices, guard)? {
+            if !self.try_assignments(&few, &polls, 0, rank, &mut choices, limiter)? {
                 few.retain(|&it| self.intervals[it as usize].completed.is_some());
-                return Some(Decided::refuted(few));
+                return Some(Decision::refuted(few));
             }
         }
         None
@@ -164,18 +167,21 @@ impl<'a> Copies<'a> {
 
     /// Tries all assignments of the polls from `place` on. Returns whether some of the operations are
     /// valid with one of them, and keeps it.
-    fn choose(
+    fn try_assignments(
         &mut self,
         few: &[u32],
         polls: &[u32],
         place: usize,
         rank: &dyn Fn(u32) -> u32,
         choices: &mut u32,
-        guard: &mut Guard<'_>,
+        limiter: &mut Limiter<'_>,
     ) -> Option<bool> {
         let Some(&poll) = polls.get(place) else {
             *choices = choices.checked_sub(1)?;
-            return Some(matches!(self.run(few, rank, guard)?, Decided::Order(_)));
+            return Some(matches!(
+                self.decide_subset(few, rank, limiter)?,
+                Decision::Order(_)
+            ));
         };
         let puts = self.value(poll).map(|it| self.values[&it].0.clone());
         for put in puts.unwrap_or_default() {
@@ -184,7 +190,7 @@ impl<'a> Copies<'a> {
             let began = self.intervals[put as usize].from();
             if is_free && began <= self.intervals[poll as usize].until() {
                 self.took[poll as usize] = put;
-                if self.choose(few, polls, place + 1, rank, choices, guard)? {
+                if self.try_assignments(few, polls, place + 1, rank, choices, limiter)? {
                     return Some(true);
                 }
             }
@@ -193,22 +199,24 @@ impl<'a> Copies<'a> {
     }
 
     /// Decides some of the operations with the current assignment.
-    fn run(
+    fn decide_subset(
         &self,
         some: &[u32],
         rank: &dyn Fn(u32) -> u32,
-        guard: &mut Guard<'_>,
-    ) -> Option<Decided> {
+        limiter: &mut Limiter<'_>,
+    ) -> Option<Decision> {
         let role = |&number: &u32| {
             let interval = &self.intervals[number as usize];
             interval.with(match interval.operation {
-                Operation::Insert(_) => Role::Put(number),
-                Operation::Poll(value) => Role::Take(value.map(|_| self.took[number as usize])),
+                Operation::Insert(_) => ContainerOp::Put(number),
+                Operation::Poll(value) => {
+                    ContainerOp::Take(value.map(|_| self.took[number as usize]))
+                }
             })
         };
-        let roles: Vec<Interval<Role>> = some.iter().map(role).collect();
+        let roles: Vec<Interval<ContainerOp>> = some.iter().map(role).collect();
         let rank = |put| self.value(put).map_or(NONE, rank);
-        let decided = super::of_roles(&roles, &rank, guard)?;
-        Some(decided.renamed(|it| Some(some[it as usize])))
+        let decided = super::decide_distinct(&roles, &rank, limiter)?;
+        Some(decided.renumber(|it| Some(some[it as usize])))
     }
 }

@@ -23,20 +23,20 @@ use std::ops::Range;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use crate::bytes;
-use crate::linearizability::engines::crashed::{Used, UsedSets};
+use crate::heap_size;
+use crate::linearizability::engines::pending_set::{UsedSet, UsedSets};
 
 /// A transfer or a read.
 #[derive(Clone, Debug)]
-pub(super) struct Operation {
+pub(super) struct TimedOp {
     pub(super) invoked: u64,
     /// Nothing if its outcome is not known.
     pub(super) completed: Option<u64>,
-    pub(super) does: Does,
+    pub(super) kind: BankKind,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Does {
+pub(super) enum BankKind {
     Transfer(Transfer),
     /// What it found in every account.
     Read(Vec<i64>),
@@ -51,7 +51,7 @@ pub(super) struct Transfer {
 }
 
 impl Transfer {
-    pub(super) fn carry_out(&self, balances: &mut [i64], times: i64) {
+    pub(super) fn apply(&self, balances: &mut [i64], times: i64) {
         // Amounts may be as large as numbers get.
         let amount = times.wrapping_mul(self.amount);
         for (account, by) in [(self.from, amount.wrapping_neg()), (self.to, amount)] {
@@ -67,7 +67,7 @@ impl Transfer {
 
 /// Which orders are tried.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Tries {
+enum Strategy {
     /// Those that may overdraw accounts.
     Overdrafts,
     /// Those that overdraw none, as long as that leads on; where it does not, all of them among
@@ -79,10 +79,10 @@ enum Tries {
 
 /// How a search ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Found {
+pub(super) enum BankResult {
     Order,
     /// There is none.
-    None(Doubt),
+    None(StuckAt),
     /// None was found before the search was told to end. What it had not explained by
     /// then may have an explanation.
     Ended,
@@ -90,7 +90,7 @@ pub(super) enum Found {
 
 /// How far orders come.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Doubt {
+pub(super) struct StuckAt {
     /// The read that none accounts for, or the transfer that would overdraw an account.
     pub(super) read: usize,
     /// A transfer that it lacks, which had completed when it began, if that is all.
@@ -101,45 +101,47 @@ pub(super) struct Doubt {
 /// long as `goes_on` says so; it is told how many bytes are held.
 pub(super) fn find(
     initial: &[i64],
-    operations: &[Operation],
+    operations: &[TimedOp],
     may_overdraw: bool,
-    goes_on: &mut dyn FnMut(usize) -> bool,
-) -> Found {
-    let bank = Bank::of(operations);
-    let mut search = |tries| {
-        let mut search = Search::new(&bank, initial, 0, tries);
-        let mut progress = search.run(goes_on);
-        if matches!(progress, Progress::Paused) && search.is_cut {
-            search = Search::new(&bank, initial, EFFORTS.len() - 1, tries);
-            progress = search.run(goes_on);
+    may_run: &mut dyn FnMut(usize) -> bool,
+) -> BankResult {
+    let bank = BankTimeline::new(operations);
+    let mut search = |strategy| {
+        let mut search = BankSearch::new(&bank, initial, 0, strategy);
+        let mut progress = search.run(may_run);
+        if matches!(progress, BankStatus::Paused) && search.is_cut {
+            search = BankSearch::new(&bank, initial, EFFORTS.len() - 1, strategy);
+            progress = search.run(may_run);
         }
         match progress {
-            Progress::Explained => Found::Order,
-            Progress::Refuted => Found::None(search.doubt(goes_on)),
-            Progress::Paused | Progress::Ended => Found::Ended,
+            BankStatus::Explained => BankResult::Order,
+            BankStatus::Refuted => BankResult::None(search.stuck_at(may_run)),
+            BankStatus::Paused | BankStatus::Ended => BankResult::Ended,
         }
     };
     if may_overdraw {
-        return search(Tries::Overdrafts);
+        return search(Strategy::Overdrafts);
     }
-    for tries in [
-        Tries::Likely(1 << 7),
-        Tries::Overdrafts,
-        Tries::Likely(1 << 11),
+    for strategy in [
+        Strategy::Likely(1 << 7),
+        Strategy::Overdrafts,
+        Strategy::Likely(1 << 11),
     ] {
-        match (search(tries), tries) {
-            (Found::Order, Tries::Likely(_)) => return Found::Order,
-            (found @ (Found::None(_) | Found::Ended), Tries::Overdrafts) => return found,
+        match (search(strategy), strategy) {
+            (BankResult::Order, Strategy::Likely(_)) => return BankResult::Order,
+            (found @ (BankResult::None(_) | BankResult::Ended), Strategy::Overdrafts) => {
+                return found;
+            }
             _ => {}
         }
     }
-    search(Tries::All)
+    search(Strategy::All)
 }
 
 /// What is tried of the transfers of unknown outcome that may take effect between two
 /// reads.
 #[derive(Clone, Copy)]
-struct Effort {
+struct EffortLevel {
     /// So many at a time.
     unknown: usize,
     /// So many ways to take some.
@@ -150,28 +152,28 @@ struct Effort {
 
 /// Mostly few take effect at a time, and after a time without answers many do. More is
 /// tried where that leads nowhere; the last is everything.
-const EFFORTS: [Effort; 5] = [
-    Effort {
+const EFFORTS: [EffortLevel; 5] = [
+    EffortLevel {
         unknown: 1,
         ways: usize::MAX,
         steps: u32::MAX,
     },
-    Effort {
+    EffortLevel {
         unknown: 3,
         ways: 16,
         steps: 1 << 14,
     },
-    Effort {
+    EffortLevel {
         unknown: 6,
         ways: 64,
         steps: 1 << 18,
     },
-    Effort {
+    EffortLevel {
         unknown: usize::MAX,
         ways: 64,
         steps: 1 << 18,
     },
-    Effort {
+    EffortLevel {
         unknown: usize::MAX,
         ways: usize::MAX,
         steps: u32::MAX,
@@ -182,15 +184,15 @@ const EFFORTS: [Effort; 5] = [
 const REGION: u32 = 256;
 
 /// After so many steps that lead no further more is tried.
-const PATIENCE: u32 = 1 << 17;
+const IDLE_MAX: u32 = 1 << 17;
 
 /// After so many such steps, all transfers are tried at any time among the last events: at first
 /// so many of them, then four times as many.
-const LIKELY: u32 = 1 << 12;
-const NEAR: u32 = 32;
+const LIKELY_IDLE_MAX: u32 = 1 << 12;
+const NEAR_EVENTS: u32 = 32;
 
 /// How a search stands.
-enum Progress {
+enum BankStatus {
     Explained,
     Refuted,
     /// More is to be tried.
@@ -200,9 +202,9 @@ enum Progress {
 }
 
 /// What happens, and which transfers are equal.
-struct Bank<'a> {
-    operations: &'a [Operation],
-    events: Vec<Event>,
+struct BankTimeline<'a> {
+    operations: &'a [TimedOp],
+    events: Vec<BankEvent>,
     /// The different transfers.
     kinds: Vec<Transfer>,
     /// By operation, which of them it is; nothing of a read.
@@ -212,15 +214,15 @@ struct Bank<'a> {
 }
 
 #[derive(Clone, Copy)]
-struct Event {
+struct BankEvent {
     at: u64,
     operation: u32,
     ends: bool,
 }
 
-impl<'a> Bank<'a> {
-    fn of(operations: &'a [Operation]) -> Self {
-        let mut bank = Bank {
+impl<'a> BankTimeline<'a> {
+    fn new(operations: &'a [TimedOp]) -> Self {
+        let mut bank = BankTimeline {
             operations,
             events: Vec::with_capacity(2 * operations.len()),
             kinds: Vec::new(),
@@ -229,16 +231,16 @@ impl<'a> Bank<'a> {
         };
         let mut numbers: FxHashMap<Transfer, usize> = FxHashMap::default();
         for (number, operation) in (0..).zip(operations) {
-            let kind = match operation.does {
-                Does::Read(_) => usize::MAX,
-                Does::Transfer(transfer) => *numbers.entry(transfer).or_insert_with(|| {
+            let kind = match operation.kind {
+                BankKind::Read(_) => usize::MAX,
+                BankKind::Transfer(transfer) => *numbers.entry(transfer).or_insert_with(|| {
                     bank.kinds.push(transfer);
                     bank.unknown.push(Vec::new());
                     bank.kinds.len() - 1
                 }),
             };
             bank.kind_of.push(kind);
-            let event = |at, ends| Event {
+            let event = |at, ends| BankEvent {
                 at,
                 operation: number,
                 ends,
@@ -256,47 +258,47 @@ impl<'a> Bank<'a> {
         bank
     }
 
-    fn found(&self, operation: u32) -> Option<&[i64]> {
-        match &self.operations[operation as usize].does {
-            Does::Read(found) => Some(found),
-            Does::Transfer(_) => None,
+    fn balances_read(&self, operation: u32) -> Option<&[i64]> {
+        match &self.operations[operation as usize].kind {
+            BankKind::Read(found) => Some(found),
+            BankKind::Transfer(_) => None,
         }
     }
 }
 
 /// What an order so far has come to. What the accounts hold follows from it.
 #[derive(Clone, PartialEq, Eq, Hash)]
-struct Configuration {
+struct BankState {
     /// The next event that is not accounted for.
     at: u32,
     /// The operations that are open there and have no place yet.
     waiting: Vec<u32>,
     /// The transfers of unknown outcome that took effect.
-    used: Used,
+    used: UsedSet,
 }
 
-impl Configuration {
-    const START: Configuration = Configuration {
+impl BankState {
+    const START: BankState = BankState {
         at: 0,
         waiting: Vec::new(),
-        used: Used::NONE,
+        used: UsedSet::NONE,
     };
 }
 
-struct Frame {
-    configuration: Configuration,
+struct BankFrame {
+    configuration: BankState,
     balances: Vec<i64>,
     /// What is left to try, the best at the end.
-    choices: Vec<Choice>,
+    choices: Vec<BankMove>,
     /// How many bytes it held beside itself when they were counted.
-    beside: usize,
+    heap: usize,
     /// What is listed next.
-    next: Next,
+    next: NextChoices,
 }
 
 /// The choices of a frame, one list after the other.
 #[derive(Clone, Copy)]
-enum Next {
+enum NextChoices {
     /// What can be decided without transfers of unknown outcome.
     Known,
     /// What can with some.
@@ -307,29 +309,32 @@ enum Next {
 }
 
 /// Transfers, by kind, and the read that finds what they leave.
-struct Choice {
+struct BankMove {
     transfers: Vec<usize>,
     read: Option<u32>,
 }
 
-impl Frame {
+impl BankFrame {
     /// How many bytes it holds beside itself.
-    fn count(&self) -> usize {
-        let choices = self.choices.iter().map(|choice| list_of(&choice.transfers));
-        let own = list_of(&self.configuration.waiting) + list_of(&self.balances);
-        own + list_of(&self.choices) + choices.sum::<usize>()
+    fn heap_bytes(&self) -> usize {
+        let choices = self
+            .choices
+            .iter()
+            .map(|choice| list_bytes(&choice.transfers));
+        let own = list_bytes(&self.configuration.waiting) + list_bytes(&self.balances);
+        own + list_bytes(&self.choices) + choices.sum::<usize>()
     }
 }
 
 /// The bytes of a list that grows no more.
-fn list_of<T>(list: &Vec<T>) -> usize {
-    bytes::allocated(list.capacity() * size_of::<T>())
+fn list_bytes<T>(list: &Vec<T>) -> usize {
+    heap_size::allocated(list.capacity() * size_of::<T>())
 }
 
-struct Search<'a> {
-    bank: &'a Bank<'a>,
+struct BankSearch<'a> {
+    bank: &'a BankTimeline<'a>,
     initial: &'a [i64],
-    tries: Tries,
+    strategy: Strategy,
     /// By region, which effort is made.
     efforts: Vec<usize>,
     /// Steps since an order came further than all before.
@@ -337,24 +342,29 @@ struct Search<'a> {
     /// Whether more could have been tried.
     is_cut: bool,
     used_sets: UsedSets,
-    seen: FxHashSet<Configuration>,
-    frames: Vec<Frame>,
+    seen: FxHashSet<BankState>,
+    frames: Vec<BankFrame>,
     /// How many bytes what was seen holds beside itself.
-    seen_beside: usize,
+    seen_heap: usize,
     /// How many bytes the frames hold beside themselves.
-    frames_beside: usize,
+    frames_heap: usize,
     /// Where no order goes on, and what the accounts hold there.
-    furthest: (Configuration, Vec<i64>),
+    furthest: (BankState, Vec<i64>),
     /// Transfers, by kind, that found no money there: they may have come before others.
     late: Vec<usize>,
     /// The events among which all transfers are tried.
     near: Range<u32>,
 }
 
-impl<'a> Search<'a> {
-    fn new(bank: &'a Bank<'a>, initial: &'a [i64], effort: usize, tries: Tries) -> Self {
-        let start = Configuration::START;
-        let mut search = Search {
+impl<'a> BankSearch<'a> {
+    fn new(
+        bank: &'a BankTimeline<'a>,
+        initial: &'a [i64],
+        effort: usize,
+        strategy: Strategy,
+    ) -> Self {
+        let start = BankState::START;
+        let mut search = BankSearch {
             bank,
             efforts: vec![effort; bank.events.len() / REGION as usize + 1],
             idle: 0,
@@ -362,10 +372,10 @@ impl<'a> Search<'a> {
             used_sets: UsedSets::new(bank.kinds.len()),
             seen: FxHashSet::default(),
             frames: Vec::new(),
-            seen_beside: 0,
-            frames_beside: 0,
+            seen_heap: 0,
+            frames_heap: 0,
             initial,
-            tries,
+            strategy,
             furthest: (start, initial.to_vec()),
             late: Vec::new(),
             near: 0..0,
@@ -375,41 +385,41 @@ impl<'a> Search<'a> {
     }
 
     fn begin(&mut self) {
-        self.enter(Configuration::START, self.initial.to_vec());
+        self.enter(BankState::START, self.initial.to_vec());
     }
 
     /// Goes on until it is known whether there is an order, or it is told to end.
-    fn run(&mut self, goes_on: &mut dyn FnMut(usize) -> bool) -> Progress {
+    fn run(&mut self, may_run: &mut dyn FnMut(usize) -> bool) -> BankStatus {
         let mut steps = 0_u32;
         loop {
             steps = steps.wrapping_add(1);
-            if steps.is_multiple_of(16) && !goes_on(self.bytes()) {
-                return Progress::Ended;
+            if steps.is_multiple_of(16) && !may_run(self.bytes()) {
+                return BankStatus::Ended;
             }
             self.idle += 1;
-            let is_over = match self.tries {
-                Tries::Likely(most) => self.is_unlikely(most) && !self.look_closer(most),
+            let is_over = match self.strategy {
+                Strategy::Likely(most) => self.is_unlikely(most) && !self.widen_window(most),
                 _ => false,
             };
             if is_over || self.is_stuck() && !self.try_harder() {
-                return Progress::Paused;
+                return BankStatus::Paused;
             }
             let Some(frame) = self.frames.last_mut() else {
-                return Progress::Refuted;
+                return BankStatus::Refuted;
             };
             if frame.configuration.at as usize == self.bank.events.len() {
-                return Progress::Explained;
+                return BankStatus::Explained;
             }
             let Some(choice) = frame.choices.pop() else {
-                match self.list_choices(goes_on) {
+                match self.list_choices(may_run) {
                     Some(true) => {}
-                    Some(false) => self.leave(),
-                    None => return Progress::Ended,
+                    Some(false) => self.pop_frame(),
+                    None => return BankStatus::Ended,
                 }
                 continue;
             };
             let (configuration, balances) = (frame.configuration.clone(), frame.balances.clone());
-            self.follow(configuration, balances, &choice);
+            self.apply_move(configuration, balances, &choice);
         }
     }
 
@@ -419,7 +429,7 @@ impl<'a> Search<'a> {
         let furthest = self.furthest.0.at;
         let here = self.frames.last().map(|frame| frame.configuration.at);
         let is_far_behind = here.is_none_or(|here| here + REGION < furthest);
-        self.is_cut && !is_all && (self.idle > PATIENCE || is_far_behind)
+        self.is_cut && !is_all && (self.idle > IDLE_MAX || is_far_behind)
     }
 
     /// Tries more around the place that no order goes past, if there is more.
@@ -431,48 +441,48 @@ impl<'a> Search<'a> {
             return false;
         }
         efforts.iter_mut().for_each(|effort| *effort += 1);
-        self.go_back(first * REGION);
+        self.backtrack(first * REGION);
         true
     }
 
     /// Whether the search has made no progress for too long.
     fn is_unlikely(&self, most: u32) -> bool {
-        let patience = if self.near.contains(&self.furthest.0.at) {
+        let extra = if self.near.contains(&self.furthest.0.at) {
             64 * most
         } else {
             0
         };
-        self.frames.is_empty() || self.idle > LIKELY + patience
+        self.frames.is_empty() || self.idle > LIKELY_IDLE_MAX + extra
     }
 
     /// Tries all transfers at any time among the events before the place that no order goes past,
     /// unless these are more than `most`.
-    fn look_closer(&mut self, most: u32) -> bool {
+    fn widen_window(&mut self, most: u32) -> bool {
         let at = self.furthest.0.at;
         let events = match self.near.end == at + 1 {
             true if self.near.start == 0 => return false,
             true => 4 * self.near.len() as u32,
-            false => NEAR,
+            false => NEAR_EVENTS,
         };
         self.near = at.saturating_sub(events)..at + 1;
-        self.go_back(self.near.start);
+        self.backtrack(self.near.start);
         events <= most
     }
 
     /// Begins again with the last frame that is not behind an event.
-    fn go_back(&mut self, event: u32) {
+    fn backtrack(&mut self, event: u32) {
         while self.frames.len() > 1
             && let Some(frame) = self.frames.last()
             && frame.configuration.at > event
         {
-            self.leave();
+            self.pop_frame();
         }
         self.seen.clear();
-        self.seen_beside = 0;
+        self.seen_heap = 0;
         self.idle = 0;
         match self.frames.last_mut() {
             Some(frame) => {
-                frame.next = Next::Known;
+                frame.next = NextChoices::Known;
                 frame.choices.clear();
             }
             None => self.begin(),
@@ -480,27 +490,27 @@ impl<'a> Search<'a> {
     }
 
     fn bytes(&self) -> usize {
-        bytes::table::<Configuration>(self.seen.capacity(), self.seen.len())
-            + self.seen_beside
-            + bytes::list(&self.frames)
-            + self.frames_beside
+        heap_size::table::<BankState>(self.seen.capacity(), self.seen.len())
+            + self.seen_heap
+            + heap_size::list(&self.frames)
+            + self.frames_heap
             + self.used_sets.bytes()
     }
 
     /// Gives up the last frame.
-    fn leave(&mut self) {
+    fn pop_frame(&mut self) {
         let left = self.frames.pop();
-        self.frames_beside -= left.map_or(0, |frame| frame.beside);
+        self.frames_heap -= left.map_or(0, |frame| frame.heap);
     }
 
-    fn follow(
+    fn apply_move(
         &mut self,
-        mut configuration: Configuration,
+        mut configuration: BankState,
         mut balances: Vec<i64>,
-        choice: &Choice,
+        choice: &BankMove,
     ) {
         for &kind in &choice.transfers {
-            self.bank.kinds[kind].carry_out(&mut balances, 1);
+            self.bank.kinds[kind].apply(&mut balances, 1);
             let completes = |&place: &usize| {
                 let operation = configuration.waiting[place];
                 self.bank.operations[operation as usize].completed
@@ -519,9 +529,9 @@ impl<'a> Search<'a> {
     }
 
     /// Does all that needs no decision, and begins to look from there if nobody has.
-    fn enter(&mut self, mut configuration: Configuration, balances: Vec<i64>) {
+    fn enter(&mut self, mut configuration: BankState, balances: Vec<i64>) {
         let bank = self.bank;
-        let finds = |operation: u32| bank.found(operation) == Some(&balances);
+        let finds = |operation: u32| bank.balances_read(operation) == Some(&balances);
         configuration.waiting.retain(|&operation| !finds(operation));
         while let Some(event) = bank.events.get(configuration.at as usize) {
             let is_waiting = event.ends && configuration.waiting.contains(&event.operation);
@@ -539,54 +549,54 @@ impl<'a> Search<'a> {
             self.late.clear();
         }
         if self.seen.insert(configuration.clone()) {
-            self.seen_beside += bytes::allocated(size_of_val(&configuration.waiting[..]));
-            let mut frame = Frame {
+            self.seen_heap += heap_size::allocated(size_of_val(&configuration.waiting[..]));
+            let mut frame = BankFrame {
                 configuration,
                 balances,
                 choices: Vec::new(),
-                beside: 0,
-                next: Next::Known,
+                heap: 0,
+                next: NextChoices::Known,
             };
-            frame.beside = frame.count();
-            self.frames_beside += frame.beside;
+            frame.heap = frame.heap_bytes();
+            self.frames_heap += frame.heap;
             self.frames.push(frame);
         }
     }
 
     /// Lists the next choices; whether there are more to list. Nothing if it was told to end.
-    fn list_choices(&mut self, goes_on: &mut dyn FnMut(usize) -> bool) -> Option<bool> {
+    fn list_choices(&mut self, may_run: &mut dyn FnMut(usize) -> bool) -> Option<bool> {
         let mut bytes = self.bytes();
         let Some(frame) = self.frames.last_mut() else {
             return Some(false);
         };
         let with_unknown = match frame.next {
-            Next::Known => false,
-            Next::Unknown => true,
-            Next::Single => {
-                frame.next = Next::Nothing;
-                self.list_single(&mut |more| goes_on(bytes + more));
+            NextChoices::Known => false,
+            NextChoices::Unknown => true,
+            NextChoices::Single => {
+                frame.next = NextChoices::Nothing;
+                self.list_single(&mut |more| may_run(bytes + more));
                 return Some(true);
             }
-            Next::Nothing => return Some(false),
+            NextChoices::Nothing => return Some(false),
         };
-        frame.next = match (with_unknown, self.tries) {
-            (false, _) => Next::Unknown,
-            (true, Tries::Overdrafts) => Next::Nothing,
-            (true, _) => Next::Single,
+        frame.next = match (with_unknown, self.strategy) {
+            (false, _) => NextChoices::Unknown,
+            (true, Strategy::Overdrafts) => NextChoices::Nothing,
+            (true, _) => NextChoices::Single,
         };
         let configuration = &frame.configuration;
         let effort = EFFORTS[self.efforts[(configuration.at / REGION) as usize]];
         let ends = self.bank.events[configuration.at as usize].operation;
         // A read that does not see a transfer which ends now comes before it.
-        let is_transfer = self.bank.found(ends).is_none();
+        let is_transfer = self.bank.balances_read(ends).is_none();
         let but = is_transfer.then_some(ends);
         let used = &self.used_sets;
-        let supply = Supply::of(self.bank, configuration, used, but, with_unknown);
+        let supply = OpenTransfers::new(self.bank, configuration, used, but, with_unknown);
         if with_unknown && supply.unknown() == 0 {
             return Some(true);
         }
         let mut choices = Vec::new();
-        let is_read = |read: &u32| self.bank.found(*read).is_some();
+        let is_read = |read: &u32| self.bank.balances_read(*read).is_some();
         let completes = |read: &u32| self.bank.operations[*read as usize].completed;
         let reads = configuration.waiting.iter().copied().filter(is_read);
         let mut reads: Vec<u32> = reads.collect();
@@ -596,13 +606,13 @@ impl<'a> Search<'a> {
             reads = Vec::from_iter(reads.into_iter().min_by_key(completes));
         }
         for read in reads {
-            let Some(found) = self.bank.found(read) else {
+            let Some(found) = self.bank.balances_read(read) else {
                 continue;
             };
             let effort = with_unknown.then_some(effort);
-            let mut ways = Ways::new(self.bank, &supply, effort);
+            let mut ways = SubsetSearch::new(self.bank, &supply, effort);
             ways.find(difference(found, &frame.balances), &mut |more| {
-                goes_on(bytes + more)
+                may_run(bytes + more)
             });
             if ways.is_ended {
                 return None;
@@ -610,7 +620,7 @@ impl<'a> Search<'a> {
             self.is_cut |= ways.is_cut;
             self.idle += ways.steps >> 6;
             bytes += ways.bytes();
-            choices.extend(ways.found.into_iter().map(|transfers| Choice {
+            choices.extend(ways.found.into_iter().map(|transfers| BankMove {
                 transfers,
                 read: Some(read),
             }));
@@ -621,16 +631,16 @@ impl<'a> Search<'a> {
             Reverse((choice.transfers.len(), !is_due))
         });
         if is_transfer && !with_unknown {
-            let alone = Choice {
+            let alone = BankMove {
                 transfers: vec![self.bank.kind_of[ends as usize]],
                 read: None,
             };
             choices.insert(0, alone);
         }
-        if self.tries != Tries::Overdrafts {
+        if self.strategy != Strategy::Overdrafts {
             let (kinds, held) = (&self.bank.kinds, &frame.balances);
             choices.retain_mut(|it| {
-                let is_covered = puts_in_order(kinds, held, &mut it.transfers, &mut 0);
+                let is_covered = order_covered(kinds, held, &mut it.transfers, &mut 0);
                 for kind in it.transfers.iter().filter(|_| !is_covered) {
                     if !kinds[*kind].is_covered(held) && !self.late.contains(kind) {
                         self.late.push(*kind);
@@ -640,15 +650,15 @@ impl<'a> Search<'a> {
             });
         }
         frame.choices = choices;
-        self.frames_beside -= frame.beside;
-        frame.beside = frame.count();
-        self.frames_beside += frame.beside;
+        self.frames_heap -= frame.heap;
+        frame.heap = frame.heap_bytes();
+        self.frames_heap += frame.heap;
         Some(true)
     }
 
     /// Lists transfers that are made only for the sake of others: those that pay for the one that ends
     /// now, and those that lack money later; or all.
-    fn list_single(&mut self, goes_on: &mut dyn FnMut(usize) -> bool) {
+    fn list_single(&mut self, may_run: &mut dyn FnMut(usize) -> bool) {
         let Some(frame) = self.frames.last_mut() else {
             return;
         };
@@ -657,17 +667,18 @@ impl<'a> Search<'a> {
         let due = kinds.get(self.bank.kind_of[ends as usize]);
         let due = due.filter(|due| !due.is_covered(&frame.balances));
         let is_near = self.near.contains(&frame.configuration.at);
-        let supply = Supply::of(self.bank, &frame.configuration, &self.used_sets, None, true);
+        let supply =
+            OpenTransfers::new(self.bank, &frame.configuration, &self.used_sets, None, true);
         let helps = |&&(kind, open, _): &&(usize, usize, usize)| {
             let pays = due.is_some_and(|due| due.from == kinds[kind].to);
-            let is_tried = self.tries == Tries::All || is_near && open > 0;
+            let is_tried = self.strategy == Strategy::All || is_near && open > 0;
             let may_help = pays || is_tried || self.late.contains(&kind);
             may_help && kinds[kind].is_covered(&frame.balances)
         };
         let mut single: Vec<_> = supply.kinds.iter().filter(helps).collect();
         // The last choice is tried first: a transfer that is known to have taken effect.
         single.sort_by_key(|(_, open, _)| *open > 0);
-        let choice = |&(kind, ..): &(usize, usize, usize)| Choice {
+        let choice = |&(kind, ..): &(usize, usize, usize)| BankMove {
             transfers: vec![kind],
             read: None,
         };
@@ -680,15 +691,15 @@ impl<'a> Search<'a> {
                 continue;
             }
             let (configuration, but) = (&frame.configuration, Some(operation));
-            let supply = Supply::of(self.bank, configuration, &self.used_sets, but, false);
+            let supply = OpenTransfers::new(self.bank, configuration, &self.used_sets, but, false);
             let mut wanted = vec![0; frame.balances.len()];
-            kinds[kind].carry_out(&mut wanted, -1);
-            let mut ways = Ways::new(self.bank, &supply, None);
-            ways.find(wanted, goes_on);
+            kinds[kind].apply(&mut wanted, -1);
+            let mut ways = SubsetSearch::new(self.bank, &supply, None);
+            ways.find(wanted, may_run);
             for mut transfers in ways.found {
                 transfers.push(kind);
-                if puts_in_order(kinds, &frame.balances, &mut transfers, &mut 0) {
-                    frame.choices.push(Choice {
+                if order_covered(kinds, &frame.balances, &mut transfers, &mut 0) {
+                    frame.choices.push(BankMove {
                         transfers,
                         read: None,
                     });
@@ -698,12 +709,12 @@ impl<'a> Search<'a> {
     }
 
     /// Where no order goes on.
-    fn doubt(&self, goes_on: &mut dyn FnMut(usize) -> bool) -> Doubt {
+    fn stuck_at(&self, may_run: &mut dyn FnMut(usize) -> bool) -> StuckAt {
         let (configuration, balances) = &self.furthest;
         let read = self.bank.events[configuration.at as usize].operation;
-        let may_miss = self.tries == Tries::Overdrafts;
-        let missing = may_miss.then(|| self.missing(read, configuration, balances, goes_on));
-        Doubt {
+        let may_miss = self.strategy == Strategy::Overdrafts;
+        let missing = may_miss.then(|| self.find_missing(read, configuration, balances, may_run));
+        StuckAt {
             read: read as usize,
             missing: missing.flatten(),
         }
@@ -711,34 +722,34 @@ impl<'a> Search<'a> {
 
     /// The last transfer without which a read were right, if it had completed when
     /// that began.
-    fn missing(
+    fn find_missing(
         &self,
         read: u32,
-        configuration: &Configuration,
+        configuration: &BankState,
         balances: &[i64],
-        goes_on: &mut dyn FnMut(usize) -> bool,
+        may_run: &mut dyn FnMut(usize) -> bool,
     ) -> Option<usize> {
-        let found = self.bank.found(read)?;
+        let found = self.bank.balances_read(read)?;
         let began = self.bank.operations[read as usize].invoked;
         let had_completed = |place: &usize| {
             let completed = self.bank.operations[*place].completed;
             self.bank.kind_of[*place] != usize::MAX && completed.is_some_and(|at| at < began)
         };
-        let supply = Supply::of(self.bank, configuration, &self.used_sets, None, false);
+        let supply = OpenTransfers::new(self.bank, configuration, &self.used_sets, None, false);
         let bytes = self.bytes();
         let mut earlier = (0..read as usize).rev().filter(had_completed);
         earlier.find(|&place| {
             let mut wanted = difference(found, balances);
-            self.bank.kinds[self.bank.kind_of[place]].carry_out(&mut wanted, 1);
-            let mut ways = Ways::new(self.bank, &supply, None);
-            ways.find(wanted, &mut |more| goes_on(bytes + more));
+            self.bank.kinds[self.bank.kind_of[place]].apply(&mut wanted, 1);
+            let mut ways = SubsetSearch::new(self.bank, &supply, None);
+            ways.find(wanted, &mut |more| may_run(bytes + more));
             !ways.found.is_empty()
         })
     }
 }
 
 /// Puts transfers into an order that overdraws no account, if one is found soon.
-fn puts_in_order(
+fn order_covered(
     kinds: &[Transfer],
     balances: &[i64],
     transfers: &mut [usize],
@@ -750,9 +761,9 @@ fn puts_in_order(
         *steps += 1;
         if transfer.is_covered(balances) && *steps < STEPS_MAX {
             let mut left = balances.to_vec();
-            transfer.carry_out(&mut left, 1);
+            transfer.apply(&mut left, 1);
             transfers.swap(0, place);
-            if puts_in_order(kinds, &left, &mut transfers[1..], steps) {
+            if order_covered(kinds, &left, &mut transfers[1..], steps) {
                 return true;
             }
             transfers.swap(0, place);
@@ -762,20 +773,20 @@ fn puts_in_order(
 }
 
 /// The transfers that may be next.
-struct Supply {
+struct OpenTransfers {
     /// By kind, how many are open, and how many more may have taken effect.
     kinds: Vec<(usize, usize, usize)>,
 }
 
-impl Supply {
+impl OpenTransfers {
     /// Those that wait in a configuration, but not the one that is `ending`.
-    fn of(
-        bank: &Bank<'_>,
-        configuration: &Configuration,
+    fn new(
+        bank: &BankTimeline<'_>,
+        configuration: &BankState,
         used: &UsedSets,
         ending: Option<u32>,
         with_unknown: bool,
-    ) -> Supply {
+    ) -> OpenTransfers {
         let at = bank.events[configuration.at as usize].at;
         let mut kinds: Vec<(usize, usize, usize)> = Vec::new();
         // Of those that are equal it would be the first to be taken.
@@ -805,7 +816,7 @@ impl Supply {
             let Transfer { from, to, .. } = bank.kinds[kind];
             (from.min(to), from.max(to), kind)
         });
-        Supply { kinds }
+        OpenTransfers { kinds }
     }
 
     fn unknown(&self) -> usize {
@@ -821,11 +832,11 @@ fn difference(found: &[i64], held: &[i64]) -> Vec<i64> {
 
 /// The transfers that make up for a difference. Whether each is among them is decided
 /// one after the other, as long as the rest can still make up for every account.
-struct Ways<'a> {
-    bank: &'a Bank<'a>,
-    supply: &'a Supply,
+struct SubsetSearch<'a> {
+    bank: &'a BankTimeline<'a>,
+    supply: &'a OpenTransfers,
     /// Of those of unknown outcome there are some; without it none.
-    effort: Option<Effort>,
+    effort: Option<EffortLevel>,
     /// By account, what is still to be made up for.
     wanted: Vec<i64>,
     /// How many accounts that is not nothing of.
@@ -837,7 +848,7 @@ struct Ways<'a> {
     unknown: usize,
     found: Vec<Vec<usize>>,
     /// How many bytes these hold beside themselves.
-    beside: usize,
+    heap: usize,
     steps: u32,
     /// Whether there may be more.
     is_cut: bool,
@@ -845,9 +856,13 @@ struct Ways<'a> {
     is_ended: bool,
 }
 
-impl<'a> Ways<'a> {
-    fn new(bank: &'a Bank<'a>, supply: &'a Supply, effort: Option<Effort>) -> Self {
-        Ways {
+impl<'a> SubsetSearch<'a> {
+    fn new(
+        bank: &'a BankTimeline<'a>,
+        supply: &'a OpenTransfers,
+        effort: Option<EffortLevel>,
+    ) -> Self {
+        SubsetSearch {
             bank,
             supply,
             effort,
@@ -857,14 +872,14 @@ impl<'a> Ways<'a> {
             taken: Vec::new(),
             unknown: 0,
             found: Vec::new(),
-            beside: 0,
+            heap: 0,
             steps: 0,
             is_cut: false,
             is_ended: false,
         }
     }
 
-    fn find(&mut self, wanted: Vec<i64>, goes_on: &mut dyn FnMut(usize) -> bool) {
+    fn find(&mut self, wanted: Vec<i64>, may_run: &mut dyn FnMut(usize) -> bool) {
         self.bounds = vec![(0, 0); wanted.len()];
         for &(kind, open, more) in &self.supply.kinds {
             let Transfer { from, to, amount } = self.bank.kinds[kind];
@@ -875,18 +890,18 @@ impl<'a> Ways<'a> {
         self.wrong = wanted.iter().filter(|&&wanted| wanted != 0).count();
         self.wanted = wanted;
         if (0..self.wanted.len() as u32).all(|account| self.is_within(account)) {
-            self.look(0, goes_on);
+            self.search_from(0, may_run);
         }
     }
 
     fn bytes(&self) -> usize {
-        bytes::list(&self.found) + self.beside
+        heap_size::list(&self.found) + self.heap
     }
 
     /// Decides about the kind at this place, and all after it.
-    fn look(&mut self, place: usize, goes_on: &mut dyn FnMut(usize) -> bool) {
+    fn search_from(&mut self, place: usize, may_run: &mut dyn FnMut(usize) -> bool) {
         self.steps += 1;
-        self.is_ended |= self.steps.is_multiple_of(1 << 12) && !goes_on(self.bytes());
+        self.is_ended |= self.steps.is_multiple_of(1 << 12) && !may_run(self.bytes());
         let is_enough = self
             .effort
             .is_some_and(|effort| self.steps > effort.steps || self.found.len() >= effort.ways);
@@ -897,7 +912,7 @@ impl<'a> Ways<'a> {
         // What makes up for itself is left for later.
         if self.wrong == 0 {
             if (self.unknown > 0) == self.effort.is_some() {
-                self.beside += bytes::allocated(size_of_val(&self.taken[..]));
+                self.heap += heap_size::allocated(size_of_val(&self.taken[..]));
                 self.found.push(self.taken.clone());
             }
             return;
@@ -912,8 +927,8 @@ impl<'a> Ways<'a> {
         let (taken, unknown) = (self.taken.len(), self.unknown);
         for count in 0..=open + more {
             if count > 0 {
-                self.want(from, amount);
-                self.want(to, -amount);
+                self.add_wanted(from, amount);
+                self.add_wanted(to, -amount);
                 self.taken.push(kind);
             }
             self.unknown = unknown + count.saturating_sub(open);
@@ -921,18 +936,18 @@ impl<'a> Ways<'a> {
             if effort.is_some_and(|effort| self.unknown > effort.unknown) {
                 self.is_cut = true;
             } else if self.is_within(from) && self.is_within(to) {
-                self.look(place + 1, goes_on);
+                self.search_from(place + 1, may_run);
             }
         }
-        self.want(from, -all);
-        self.want(to, all);
+        self.add_wanted(from, -all);
+        self.add_wanted(to, all);
         self.taken.truncate(taken);
         self.unknown = unknown;
         self.bounds[from as usize].0 -= all;
         self.bounds[to as usize].1 += all;
     }
 
-    fn want(&mut self, account: u32, more: i64) {
+    fn add_wanted(&mut self, account: u32, more: i64) {
         let wanted = &mut self.wanted[account as usize];
         self.wrong -= usize::from(*wanted != 0);
         *wanted += more;

@@ -2,7 +2,7 @@
 
 use rustc_hash::FxHashSet;
 
-use super::order::{Does, Found, Operation, Transfer, find};
+use super::order::{BankKind, BankResult, TimedOp, Transfer, find};
 
 /// Numbers that look random, always the same.
 struct Random(u64);
@@ -32,11 +32,11 @@ struct Shape {
 }
 
 /// A history of clients that each do one thing at a time.
-fn history(shape: &Shape, random: &mut Random) -> Vec<Operation> {
+fn history(shape: &Shape, random: &mut Random) -> Vec<TimedOp> {
     let accounts = shape.accounts as usize;
     let mut balances = vec![shape.balance; accounts];
     let mut before = balances.clone();
-    let mut done: Vec<Operation> = Vec::new();
+    let mut done: Vec<TimedOp> = Vec::new();
     let mut open: Vec<Option<(usize, bool)>> = vec![None; shape.clients as usize];
     let mut now = 0;
     while done.len() < shape.operations || open.iter().any(Option::is_some) {
@@ -49,14 +49,14 @@ fn history(shape: &Shape, random: &mut Random) -> Vec<Operation> {
                 let to = (from + 1 + random.below(shape.accounts - 1) as u32) % accounts as u32;
                 let amount = 1 + random.below(3) as i64;
                 let does = match random.below(2) {
-                    0 if !is_out => Does::Read(Vec::new()),
-                    _ => Does::Transfer(Transfer { from, to, amount }),
+                    0 if !is_out => BankKind::Read(Vec::new()),
+                    _ => BankKind::Transfer(Transfer { from, to, amount }),
                 };
                 open[client] = Some((done.len(), false));
-                done.push(Operation {
+                done.push(TimedOp {
                     invoked: now,
                     completed: None,
-                    does,
+                    kind: does,
                 });
             }
             continue;
@@ -65,15 +65,15 @@ fn history(shape: &Shape, random: &mut Random) -> Vec<Operation> {
         let is_info = is_out || is_unlucky;
         let is_wrong = shape.wrong_one_in > 0 && random.below(shape.wrong_one_in) == 0;
         let operation = &mut done[place];
-        if is_out && matches!(operation.does, Does::Read(_)) {
+        if is_out && matches!(operation.kind, BankKind::Read(_)) {
             continue;
         }
-        match &mut operation.does {
+        match &mut operation.kind {
             _ if took_effect => {
                 operation.completed = Some(now);
                 open[client] = None;
             }
-            Does::Read(found) => {
+            BankKind::Read(found) => {
                 *found = if is_wrong {
                     before.clone()
                 } else {
@@ -82,9 +82,9 @@ fn history(shape: &Shape, random: &mut Random) -> Vec<Operation> {
                 before.clone_from(&balances);
                 open[client] = Some((place, true));
             }
-            Does::Transfer(transfer) => {
+            BankKind::Transfer(transfer) => {
                 if balances[transfer.from as usize] < transfer.amount {
-                    operation.does = Does::Read(balances.clone());
+                    operation.kind = BankKind::Read(balances.clone());
                     open[client] = Some((place, true));
                     continue;
                 }
@@ -106,7 +106,7 @@ fn history(shape: &Shape, random: &mut Random) -> Vec<Operation> {
 
 /// Whether there is an order, by trying all.
 fn brute_force(
-    operations: &[Operation],
+    operations: &[TimedOp],
     placed: u32,
     balances: &[i64],
     may_overdraw: bool,
@@ -119,9 +119,9 @@ fn brute_force(
         && left().any(|place| {
             let operation = &operations[place];
             let mut after = balances.to_vec();
-            let is_possible = match &operation.does {
-                Does::Read(found) => found == balances,
-                Does::Transfer(transfer) => {
+            let is_possible = match &operation.kind {
+                BankKind::Read(found) => found == balances,
+                BankKind::Transfer(transfer) => {
                     after[transfer.from as usize] -= transfer.amount;
                     after[transfer.to as usize] += transfer.amount;
                     may_overdraw || after[transfer.from as usize] >= 0
@@ -154,7 +154,7 @@ fn verdicts_agree_with_brute_force(part: u32) {
         let expected = brute_force(&operations, 0, &initial, may_overdraw, seen);
         let found = find(&initial, &operations, may_overdraw, &mut |_| true);
         assert_eq!(
-            found == Found::Order,
+            found == BankResult::Order,
             expected,
             "{found:?}: {operations:#?}"
         );
@@ -172,10 +172,10 @@ swept! {
 }
 
 /// A history that loses an acknowledged transfer in its middle.
-fn losing(mut operations: Vec<Operation>) -> Vec<Operation> {
+fn losing(mut operations: Vec<TimedOp>) -> Vec<TimedOp> {
     let middle = operations.len() / 2;
-    let is_lost = |operation: &Operation| {
-        operation.completed.is_some() && matches!(operation.does, Does::Transfer(_))
+    let is_lost = |operation: &TimedOp| {
+        operation.completed.is_some() && matches!(operation.kind, BankKind::Transfer(_))
     };
     let lost = middle
         + operations[middle..]
@@ -183,11 +183,11 @@ fn losing(mut operations: Vec<Operation>) -> Vec<Operation> {
             .position(is_lost)
             .expect("a transfer");
     let ended = operations[lost].completed;
-    let Does::Transfer(transfer) = operations[lost].does else {
+    let BankKind::Transfer(transfer) = operations[lost].kind else {
         return operations;
     };
     for operation in &mut operations[lost..] {
-        if let Does::Read(found) = &mut operation.does
+        if let BankKind::Read(found) = &mut operation.kind
             && Some(operation.invoked) > ended
         {
             found[transfer.from as usize] += transfer.amount;
@@ -214,11 +214,11 @@ fn long_histories_of_many_clients_are_decided() {
     for info_one_in in [0, 100] {
         for may_overdraw in [false, true] {
             let found = find(&[10; 8], &made(info_one_in), may_overdraw, &mut |_| true);
-            assert_eq!(found, Found::Order, "one in {info_one_in}");
+            assert_eq!(found, BankResult::Order, "one in {info_one_in}");
         }
     }
     match find(&[10; 8], &losing(made(0)), true, &mut |_| true) {
-        Found::None(doubt) => assert!(doubt.missing.is_some()),
+        BankResult::None(doubt) => assert!(doubt.missing.is_some()),
         other => panic!("{other:?}"),
     }
 }
@@ -226,24 +226,25 @@ fn long_histories_of_many_clients_are_decided() {
 #[test]
 fn what_is_left_to_try_is_told_as_held() {
     // A read that thousands of choices among the open transfers account for.
-    let operation = |invoked, completed, does| Operation {
+    let operation = |invoked, completed, does| TimedOp {
         invoked,
         completed: Some(completed),
-        does,
+        kind: does,
     };
     let transfer = |amount| Transfer {
         from: 0,
         to: 1,
         amount,
     };
-    let transfers = (1..=20).map(|at| operation(at, 100 + at, Does::Transfer(transfer(at as i64))));
-    let read = operation(30, 31, Does::Read(vec![940, 60]));
-    let operations: Vec<Operation> = transfers.chain([read]).collect();
+    let transfers =
+        (1..=20).map(|at| operation(at, 100 + at, BankKind::Transfer(transfer(at as i64))));
+    let read = operation(30, 31, BankKind::Read(vec![940, 60]));
+    let operations: Vec<TimedOp> = transfers.chain([read]).collect();
     let mut most = 0;
     let found = find(&[1000, 0], &operations, true, &mut |bytes| {
         most = most.max(bytes);
         true
     });
-    assert_eq!(found, Found::Order);
+    assert_eq!(found, BankResult::Order);
     assert!(most > 200_000, "{most}");
 }

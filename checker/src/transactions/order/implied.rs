@@ -13,10 +13,10 @@ use std::ops::Range;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::super::cycles::ranks;
-use super::super::graph::{Edge, Graph, NOWHERE, ON, SO};
+use super::super::cycles::topo_ranks;
+use super::super::graph::{Edge, NOWHERE, ON, SO, TxnGraph};
 use super::super::level::Guarantee;
-use super::{ALL, Puzzle, Written};
+use super::{ALL, PolyWrite, Polygraph};
 use crate::digraph::Digraph;
 
 /// No vertex, edge or write.
@@ -29,78 +29,82 @@ const CHAINS_MAX: usize = 64;
 const VERTICES_AT_ONCE: usize = 1 << 12;
 
 /// Edges that follow from a puzzle's reads.
-pub(super) struct Implied {
+pub(super) struct ImpliedEdges {
     links: Digraph<()>,
     /// So many of them were given.
     given: usize,
     /// Of the others, why they follow.
-    reasons: Vec<Reason>,
+    reasons: Vec<EdgeCause>,
 }
 
 /// Why an edge follows.
 #[derive(Clone, Copy)]
-struct Reason {
+struct EdgeCause {
     /// The way that there is between these.
-    way: (u32, u32),
+    path: (u32, u32),
     /// Who read what is at one of its ends, if that matters.
     reader: u32,
     /// So many edges were known when it was found.
     known: usize,
 }
 
-impl Implied {
+impl ImpliedEdges {
     /// All that follows, as far as there is time; the vertices of a cycle that it makes.
-    pub(super) fn of(
-        puzzle: &Puzzle,
-        goes_on: &mut dyn FnMut(usize) -> bool,
+    pub(super) fn infer(
+        poly: &Polygraph,
+        may_run: &mut dyn FnMut(usize) -> bool,
     ) -> (Self, Option<Vec<u32>>) {
-        let mut links = Digraph::new(puzzle.graph.vertices() as usize);
-        for edge in &puzzle.graph.edges {
+        let mut links = Digraph::new(poly.graph.vertices() as usize);
+        for edge in &poly.graph.edges {
             links.add(edge.from, edge.to, ());
         }
-        let mut implied = Implied {
+        let mut implied = ImpliedEdges {
             given: links.edges.len(),
             links,
             reasons: Vec::new(),
         };
-        let mut met = FxHashSet::default();
+        let mut seen_edges = FxHashSet::default();
         let mut graph = None;
         loop {
             let known = implied.links.edges.len();
-            let chains = Chains::of(graph.as_ref().unwrap_or(&puzzle.graph));
-            if let Err(cycle) = implied.follow(puzzle, &chains, &mut met, goes_on) {
+            let chains = ChainCover::new(graph.as_ref().unwrap_or(&poly.graph));
+            if let Err(cycle) = implied.propagate(poly, &chains, &mut seen_edges, may_run) {
                 return (implied, Some(cycle));
             }
             // What is known by now makes longer chains.
-            if chains.are_all || implied.links.edges.len() == known || !goes_on(implied.bytes()) {
+            if chains.are_all || implied.links.edges.len() == known || !may_run(implied.bytes()) {
                 return (implied, None);
             }
-            graph = Some(implied.graph(puzzle));
+            graph = Some(implied.graph(poly));
         }
     }
 
     /// Adds all that follows as far as these chains tell.
-    fn follow(
+    fn propagate(
         &mut self,
-        puzzle: &Puzzle,
-        chains: &Chains,
-        met: &mut FxHashSet<(u32, u32)>,
-        goes_on: &mut dyn FnMut(usize) -> bool,
+        poly: &Polygraph,
+        chains: &ChainCover,
+        seen_edges: &mut FxHashSet<(u32, u32)>,
+        may_run: &mut dyn FnMut(usize) -> bool,
     ) -> Result<(), Vec<u32>> {
-        let keys = Keys::of(puzzle, chains);
-        let mut clocks = Clocks::new(chains, puzzle.graph.vertices());
+        let keys = KeyIndex::new(poly, chains);
+        let mut clocks = ChainClocks::new(chains, poly.graph.vertices());
         loop {
             clocks.update(&self.links)?;
             let known = self.links.edges.len();
             let changed = std::mem::take(&mut clocks.changed);
             for some in changed.chunks(VERTICES_AT_ONCE) {
-                keys.follow(&mut clocks, some, &mut |edge: (u32, u32), way, reader| {
-                    if met.insert(edge) {
+                keys.infer_edges(&mut clocks, some, &mut |edge: (u32, u32), way, reader| {
+                    if seen_edges.insert(edge) {
                         self.links.add(edge.0, edge.1, ());
-                        self.reasons.push(Reason { way, reader, known });
+                        self.reasons.push(EdgeCause {
+                            path: way,
+                            reader,
+                            known,
+                        });
                     }
                 });
-                if !goes_on(clocks.bytes() + self.bytes()) {
+                if !may_run(clocks.bytes() + self.bytes()) {
                     return Ok(());
                 }
             }
@@ -111,37 +115,37 @@ impl Implied {
     }
 
     fn bytes(&self) -> usize {
-        (size_of::<Reason>() + 7 * size_of::<u32>()) * self.links.edges.len()
+        (size_of::<EdgeCause>() + 7 * size_of::<u32>()) * self.links.edges.len()
     }
 
     /// The puzzle's graph with all that follows.
-    pub(super) fn graph(&self, puzzle: &Puzzle) -> Graph {
-        let mut edges = puzzle.graph.edges.clone();
+    pub(super) fn graph(&self, poly: &Polygraph) -> TxnGraph {
+        let mut edges = poly.graph.edges.clone();
         let implied = self.links.edges[self.given..].iter();
         edges.extend(implied.map(|it| Edge::new(ON, (it.from, NOWHERE), (it.to, NOWHERE))));
-        Graph::new(puzzle.graph.transactions, puzzle.graph.vertices(), edges)
+        TxnGraph::new(poly.graph.transactions, poly.graph.vertices(), edges)
     }
 
     /// These vertices, and all that the edges between them are due to.
-    pub(super) fn grounds(&self, vertices: Vec<u32>) -> Vec<u32> {
+    pub(super) fn with_causes(&self, vertices: Vec<u32>) -> Vec<u32> {
         let mut known: FxHashSet<u32> = FxHashSet::default();
-        let mut told: FxHashSet<u32> = FxHashSet::default();
+        let mut handled: FxHashSet<u32> = FxHashSet::default();
         let mut new = vertices;
         while !new.is_empty() {
             known.extend(&new);
             let mut more = Vec::new();
             for &vertex in &known {
-                for (number, to) in self.links.leaving(vertex) {
+                for (number, to) in self.links.edges_from(vertex) {
                     let Some(place) = (number as usize).checked_sub(self.given) else {
                         continue;
                     };
-                    if !known.contains(&to) || !told.insert(number) {
+                    if !known.contains(&to) || !handled.insert(number) {
                         continue;
                     }
                     let reason = self.reasons[place];
-                    let (first, last) = reason.way;
-                    let path = self.links.path(first, last, reason.known as u32);
-                    more.extend(sources(&self.links, path.unwrap_or_default()));
+                    let (first, last) = reason.path;
+                    let path = self.links.shortest_path(first, last, reason.known as u32);
+                    more.extend(edge_sources(&self.links, path.unwrap_or_default()));
                     more.extend([last, reason.reader]);
                 }
             }
@@ -155,7 +159,7 @@ impl Implied {
 }
 
 /// The vertices at which these edges begin.
-fn sources(links: &Digraph<()>, edges: Vec<u32>) -> Vec<u32> {
+fn edge_sources(links: &Digraph<()>, edges: Vec<u32>) -> Vec<u32> {
     edges
         .iter()
         .map(|&at| links.edges[at as usize].from)
@@ -163,18 +167,18 @@ fn sources(links: &Digraph<()>, edges: Vec<u32>) -> Vec<u32> {
 }
 
 /// Chains of transactions, each of which stands before the next.
-struct Chains {
+struct ChainCover {
     count: u32,
     /// By vertex of a transaction, its chain and its place there, if that is kept.
-    of: Vec<(u32, u32)>,
+    places: Vec<(u32, u32)>,
     are_all: bool,
 }
 
-impl Chains {
+impl ChainCover {
     /// Each vertex comes behind one that leads to it: its transaction's beginning, else its
     /// client's last one, else any that is the end of a chain.
-    fn of(graph: &Graph) -> Self {
-        let ranks = ranks(graph, ALL);
+    fn new(graph: &TxnGraph) -> Self {
+        let ranks = topo_ranks(graph, ALL);
         let mut order: Vec<u32> = (0..graph.transactions).collect();
         order.sort_unstable_by_key(|&vertex| ranks[vertex as usize]);
         let mut before: Vec<Vec<(u8, u32)>> = vec![Vec::new(); order.len()];
@@ -210,18 +214,18 @@ impl Chains {
             is_last[vertex as usize] = true;
         }
         if lengths.len() <= CHAINS_MAX {
-            return Chains {
+            return ChainCover {
                 count: lengths.len() as u32,
-                of,
+                places: of,
                 are_all: true,
             };
         }
-        Chains::longest(graph, &ranks)
+        ChainCover::longest(graph, &ranks)
     }
 
     /// The longest chains, one after the other; what stands in one of them counts no more for
     /// the next.
-    fn longest(graph: &Graph, ranks: &[u32]) -> Self {
+    fn longest(graph: &TxnGraph, ranks: &[u32]) -> Self {
         let mut order: Vec<u32> = (0..graph.vertices()).collect();
         order.sort_unstable_by_key(|&vertex| ranks[vertex as usize]);
         let mut of = vec![(NONE, NONE); graph.transactions as usize];
@@ -232,7 +236,7 @@ impl Chains {
             for &vertex in &order {
                 best[vertex as usize].0 += u32::from(counts(vertex));
                 let length = best[vertex as usize].0;
-                for at in graph.from(vertex) {
+                for at in graph.edges_from(vertex) {
                     let next = &mut best[graph.edges[at as usize].to as usize];
                     if length > next.0 {
                         *next = (length, vertex);
@@ -249,37 +253,37 @@ impl Chains {
                 next = Some(before).filter(|&before| before != NONE);
             }
         }
-        Chains {
+        ChainCover {
             count: CHAINS_MAX as u32,
             are_all: of.iter().all(|it| it.0 != NONE),
-            of,
+            places: of,
         }
     }
 }
 
 /// By vertex, how many of each chain stand before it, itself among them.
-struct Clocks<'a> {
-    chains: &'a Chains,
+struct ChainClocks<'a> {
+    chains: &'a ChainCover,
     counts: Vec<u32>,
     /// The same when it was last told what follows.
-    told: Vec<u32>,
+    handled: Vec<u32>,
     /// So many edges are in them.
     known: usize,
     /// Vertices that somebody new stands before.
     changed: Vec<u32>,
 }
 
-impl<'a> Clocks<'a> {
-    fn new(chains: &'a Chains, vertices: u32) -> Self {
+impl<'a> ChainClocks<'a> {
+    fn new(chains: &'a ChainCover, vertices: u32) -> Self {
         let width = chains.count as usize;
         let mut counts = vec![0; vertices as usize * width];
-        let kept = chains.of.iter().enumerate().filter(|it| it.1.0 != NONE);
+        let kept = chains.places.iter().enumerate().filter(|it| it.1.0 != NONE);
         for (vertex, &(chain, place)) in kept {
             counts[vertex * width + chain as usize] = place + 1;
         }
-        Clocks {
+        ChainClocks {
             chains,
-            told: vec![0; counts.len()],
+            handled: vec![0; counts.len()],
             counts,
             known: 0,
             changed: Vec::new(),
@@ -301,14 +305,17 @@ impl<'a> Clocks<'a> {
         let mut is_changed = vec![is_first; links.vertices()];
         let mut mine = Vec::new();
         self.changed.clear();
-        for vertex in links.order().map_err(|cycle| sources(links, cycle))? {
+        for vertex in links
+            .toposort()
+            .map_err(|cycle| edge_sources(links, cycle))?
+        {
             let is_new = is_changed[vertex as usize];
-            if is_new && (vertex as usize) < self.chains.of.len() {
+            if is_new && (vertex as usize) < self.chains.places.len() {
                 self.changed.push(vertex);
             }
             mine.clear();
             mine.extend_from_slice(&self.counts[self.row(vertex)]);
-            for (number, to) in links.leaving(vertex) {
+            for (number, to) in links.edges_from(vertex) {
                 // The last ones come first.
                 if !is_new && (number as usize) < self.known {
                     break;
@@ -329,20 +336,20 @@ impl<'a> Clocks<'a> {
     /// How many of a chain stand before a transaction's vertex, itself not among them.
     fn before(&self, vertex: u32, chain: u32) -> u32 {
         let count = self.counts[self.row(vertex).start + chain as usize];
-        count - u32::from(self.chains.of[vertex as usize].0 == chain)
+        count - u32::from(self.chains.places[vertex as usize].0 == chain)
     }
 
     /// Whether a transaction's vertex is known to stand before another, or is it.
-    fn leads(&self, from: u32, to: u32) -> bool {
-        let (chain, place) = self.chains.of[from as usize];
+    fn reaches(&self, from: u32, to: u32) -> bool {
+        let (chain, place) = self.chains.places[from as usize];
         chain != NONE && self.counts[self.row(to).start + chain as usize] > place
     }
 }
 
 /// Who wrote and read which key.
-struct Keys {
+struct KeyIndex {
     /// The writers of each key, chain by chain.
-    writers: Vec<Writer>,
+    writers: Vec<KeyWriter>,
     /// By writer, its place in its chain.
     places: Vec<u32>,
     /// By writer, where the transaction began, if that is in the same chain.
@@ -362,28 +369,28 @@ struct Keys {
 
 /// Who wrote a key.
 #[derive(Clone, Copy)]
-struct Writer {
+struct KeyWriter {
     txn: u32,
     since: u32,
     /// The number of its key among those that are written.
     key: u32,
 }
 
-impl Keys {
-    fn of(puzzle: &Puzzle, chains: &Chains) -> Self {
-        let place = |txn: u32| chains.of[txn as usize];
-        let mut writes: Vec<&Written> = puzzle.writes.iter().collect();
+impl KeyIndex {
+    fn new(poly: &Polygraph, chains: &ChainCover) -> Self {
+        let place = |txn: u32| chains.places[txn as usize];
+        let mut writes: Vec<&PolyWrite> = poly.writes.iter().collect();
         writes.sort_unstable_by_key(|write| (write.key, place(write.txn)));
-        let mut keys = Keys {
+        let mut keys = KeyIndex {
             writers: Vec::with_capacity(writes.len()),
             places: Vec::with_capacity(writes.len()),
             begun: Vec::with_capacity(writes.len()),
             groups: Vec::new(),
             keys: Vec::new(),
             readers: vec![Vec::new(); writes.len()],
-            reads: vec![Vec::new(); chains.of.len()],
-            writes: vec![Vec::new(); chains.of.len()],
-            may_overlap: puzzle.level.guarantee != Guarantee::SnapshotIsolation,
+            reads: vec![Vec::new(); chains.places.len()],
+            writes: vec![Vec::new(); chains.places.len()],
+            may_overlap: poly.level.guarantee != Guarantee::SnapshotIsolation,
         };
         let mut numbers = FxHashMap::default();
         let mut last = (NONE, NONE);
@@ -396,12 +403,12 @@ impl Keys {
                 keys.groups.push((number, chain));
             }
             last = (write.key, chain);
-            keys.writers.push(Writer {
+            keys.writers.push(KeyWriter {
                 txn: write.txn,
                 since: write.since,
                 key: keys.keys.len() as u32 - 1,
             });
-            let since = Some(chains.of[write.since as usize]).filter(|it| it.0 == chain);
+            let since = Some(chains.places[write.since as usize]).filter(|it| it.0 == chain);
             keys.begun.push(since.map_or(place, |since| since.1));
             keys.places.push(place);
             keys.writes[write.txn as usize].push(number);
@@ -409,7 +416,7 @@ impl Keys {
         }
         keys.keys.push(keys.groups.len() as u32);
         keys.groups.push((numbers.len() as u32, NONE));
-        for read in &puzzle.reads {
+        for read in &poly.reads {
             if let ([writer], false) = (&read.writers[..], read.may_be_first)
                 && let Some(&number) = numbers.get(&(read.key, *writer))
             {
@@ -422,42 +429,42 @@ impl Keys {
 
     /// Tells all edges that follow from what is new and are not there: each with the way and
     /// the reader that it is due to.
-    fn follow(
+    fn infer_edges(
         &self,
-        clocks: &mut Clocks<'_>,
+        clocks: &mut ChainClocks<'_>,
         changed: &[u32],
-        tell: &mut impl FnMut((u32, u32), (u32, u32), u32),
+        emit: &mut impl FnMut((u32, u32), (u32, u32), u32),
     ) {
         for &vertex in changed {
             for &number in &self.reads[vertex as usize] {
-                self.overwritten(clocks, vertex, number, tell);
+                self.infer_ww(clocks, vertex, number, emit);
             }
             for &number in &self.writes[vertex as usize] {
-                self.missed(clocks, number, tell);
+                self.infer_rw(clocks, number, emit);
                 if !self.may_overlap {
-                    self.parted(clocks, number, tell);
+                    self.infer_disjoint(clocks, number, emit);
                 }
             }
             let row = clocks.row(vertex);
-            clocks.told[row.clone()].copy_from_slice(&clocks.counts[row]);
+            clocks.handled[row.clone()].copy_from_slice(&clocks.counts[row]);
         }
     }
 
     /// The writers of a key in a chain, for each chain in which somebody new stands before
     /// `vertex`; with how many of the chain did before, and do now, itself not among them.
-    fn news<'a>(
+    fn new_writers<'a>(
         &'a self,
-        clocks: &'a Clocks<'_>,
+        clocks: &'a ChainClocks<'_>,
         vertex: u32,
         key: u32,
     ) -> impl Iterator<Item = (Range<u32>, u32, u32)> {
         let groups = self.keys[key as usize] as usize..=self.keys[key as usize + 1] as usize;
-        let told = clocks.row(vertex).start;
+        let handled = clocks.row(vertex).start;
         let kept = self.groups[groups].windows(2).filter(|it| it[0].1 != NONE);
         kept.filter_map(move |group| {
             let (begin, chain) = group[0];
             let now = clocks.before(vertex, chain);
-            let before = clocks.told[told + chain as usize];
+            let before = clocks.handled[handled + chain as usize];
             (now > before).then_some((begin..group[1].0, before, now))
         })
     }
@@ -469,56 +476,56 @@ impl Keys {
         places: &[u32],
         (group, before, now): (Range<u32>, u32, u32),
         except: u32,
-    ) -> Option<Writer> {
-        let mut earlier = group.start..until(places, &group, now);
+    ) -> Option<KeyWriter> {
+        let mut earlier = group.start..group_end(places, &group, now);
         let last = earlier.rfind(|&it| it != except)? as usize;
         (places[last] >= before).then(|| self.writers[last])
     }
 
     /// Whoever wrote a key before it was read, but not what was read, wrote before that.
-    fn overwritten(
+    fn infer_ww(
         &self,
-        clocks: &Clocks<'_>,
+        clocks: &ChainClocks<'_>,
         reader: u32,
         number: u32,
-        tell: &mut impl FnMut((u32, u32), (u32, u32), u32),
+        emit: &mut impl FnMut((u32, u32), (u32, u32), u32),
     ) {
         let seen = self.writers[number as usize];
-        let news = self.news(clocks, reader, seen.key);
+        let news = self.new_writers(clocks, reader, seen.key);
         for last in news.filter_map(|news| self.newest(&self.places, news, number)) {
-            if !clocks.leads(last.txn, seen.since) {
-                tell((last.txn, seen.since), (last.txn, reader), reader);
+            if !clocks.reaches(last.txn, seen.since) {
+                emit((last.txn, seen.since), (last.txn, reader), reader);
             }
         }
     }
 
     /// Whoever read what was written before this write, but not this, read before it.
-    fn missed(
+    fn infer_rw(
         &self,
-        clocks: &Clocks<'_>,
+        clocks: &ChainClocks<'_>,
         number: u32,
-        tell: &mut impl FnMut((u32, u32), (u32, u32), u32),
+        emit: &mut impl FnMut((u32, u32), (u32, u32), u32),
     ) {
         let write = self.writers[number as usize];
         // Those before its own chain's last write of the key have been told of that.
-        let chain_of = |txn: u32| clocks.chains.of[txn as usize].0;
+        let chain_of = |txn: u32| clocks.chains.places[txn as usize].0;
         let previous = number.checked_sub(1).map(|it| self.writers[it as usize]);
         let chain = Some(chain_of(write.txn)).filter(|chain| *chain != NONE);
         let previous = previous.filter(|it| it.key == write.key && Some(chain_of(it.txn)) == chain);
         let previous = previous.map(|it| it.txn);
-        for (group, before, now) in self.news(clocks, write.txn, write.key) {
+        for (group, before, now) in self.new_writers(clocks, write.txn, write.key) {
             let chain = chain_of(self.writers[group.start as usize].txn);
-            let told = previous.map_or(0, |it| clocks.before(it, chain));
-            for number in
-                until(&self.places, &group, before.max(told))..until(&self.places, &group, now)
+            let handled = previous.map_or(0, |it| clocks.before(it, chain));
+            for number in group_end(&self.places, &group, before.max(handled))
+                ..group_end(&self.places, &group, now)
             {
                 let seen = self.writers[number as usize];
                 for &reader in &self.readers[number as usize] {
                     // Whoever is in no chain has its turn once chains are longer.
                     let is_other =
                         reader != write.since && reader != write.txn && chain_of(reader) != NONE;
-                    if is_other && !clocks.leads(reader, write.txn) {
-                        tell((reader, write.txn), (seen.txn, write.txn), reader);
+                    if is_other && !clocks.reaches(reader, write.txn) {
+                        emit((reader, write.txn), (seen.txn, write.txn), reader);
                     }
                 }
             }
@@ -526,24 +533,24 @@ impl Keys {
     }
 
     /// Whoever wrote the same key, and began before this one ended, ended before it began.
-    fn parted(
+    fn infer_disjoint(
         &self,
-        clocks: &Clocks<'_>,
+        clocks: &ChainClocks<'_>,
         number: u32,
-        tell: &mut impl FnMut((u32, u32), (u32, u32), u32),
+        emit: &mut impl FnMut((u32, u32), (u32, u32), u32),
     ) {
         let write = self.writers[number as usize];
-        let news = self.news(clocks, write.txn, write.key);
+        let news = self.new_writers(clocks, write.txn, write.key);
         for last in news.filter_map(|news| self.newest(&self.begun, news, number)) {
-            if !clocks.leads(last.txn, write.since) {
-                tell((last.txn, write.since), (last.since, write.txn), NONE);
+            if !clocks.reaches(last.txn, write.since) {
+                emit((last.txn, write.since), (last.since, write.txn), NONE);
             }
         }
     }
 }
 
 /// Where those of a group end that have an earlier place in its chain.
-fn until(places: &[u32], group: &Range<u32>, place: u32) -> u32 {
+fn group_end(places: &[u32], group: &Range<u32>, place: u32) -> u32 {
     let places = &places[group.start as usize..group.end as usize];
     group.start + places.partition_point(|&it| it < place) as u32
 }

@@ -14,7 +14,7 @@ use std::collections::BinaryHeap;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::topology::{FIXED, Topology, Way};
+use super::incremental_toposort::{FIXED, HalfEdge, TopoOrder};
 
 /// A variable that holds, twice its number, or does not, and one more.
 pub(super) type Literal = u32;
@@ -30,9 +30,9 @@ const NONE: u32 = u32::MAX;
 const CONFLICTS_MIN: u64 = 64;
 
 /// What is to be decided, and how that stands.
-pub(super) struct Solver {
-    pub(super) topology: Topology,
-    variables: Vec<Variable>,
+pub(super) struct SatSolver {
+    pub(super) topology: TopoOrder,
+    variables: Vec<SatVariable>,
     /// The variable of each pair, the smaller vertex first.
     pairs: FxHashMap<(u32, u32), u32>,
     clauses: Vec<Clause>,
@@ -43,7 +43,7 @@ pub(super) struct Solver {
     /// Where the decisions are in it, and how many edges there were.
     decisions: Vec<(usize, usize)>,
     /// What follows from the trail before is known.
-    followed: usize,
+    propagated: usize,
     /// What is undecided, by how often it was in a conflict.
     open: BinaryHeap<(u64, Reverse<u32>)>,
     conflicts: u64,
@@ -53,7 +53,7 @@ pub(super) struct Solver {
     broken: Option<u32>,
 }
 
-struct Variable {
+struct SatVariable {
     /// What stands in front of what if it holds; the other way round if not.
     pair: Option<(u32, u32)>,
     holds: Option<bool>,
@@ -66,11 +66,11 @@ struct Variable {
 struct Clause {
     literals: Vec<Literal>,
     /// Why it is true.
-    ground: Ground,
+    origin: ClauseOrigin,
 }
 
 /// Why a clause is true.
-enum Ground {
+enum ClauseOrigin {
     /// It was given, and is about these vertices.
     Given(Vec<u32>),
     /// Else there is a cycle through these.
@@ -81,7 +81,7 @@ enum Ground {
 
 /// How a search ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Outcome {
+pub(super) enum SatResult {
     /// Everything is decided.
     Solved,
     /// Not all clauses can hold.
@@ -90,9 +90,9 @@ pub(super) enum Outcome {
     Ended,
 }
 
-impl Solver {
-    pub(super) fn new(topology: Topology) -> Self {
-        Solver {
+impl SatSolver {
+    pub(super) fn new(topology: TopoOrder) -> Self {
+        SatSolver {
             topology,
             variables: Vec::new(),
             pairs: FxHashMap::default(),
@@ -100,7 +100,7 @@ impl Solver {
             watches: Vec::new(),
             trail: Vec::new(),
             decisions: Vec::new(),
-            followed: 0,
+            propagated: 0,
             open: BinaryHeap::new(),
             conflicts: 0,
             length: 0,
@@ -114,7 +114,7 @@ impl Solver {
         let variable = match self.pairs.get(&pair) {
             Some(&variable) => variable,
             None => {
-                let variable = self.variable(Some(pair));
+                let variable = self.new_variable(Some(pair));
                 self.pairs.insert(pair, variable);
                 variable
             }
@@ -123,8 +123,8 @@ impl Solver {
     }
 
     /// A choice that is about no vertices.
-    pub(super) fn choice(&mut self) -> Literal {
-        2 * self.variable(None)
+    pub(super) fn new_choice(&mut self) -> Literal {
+        2 * self.new_variable(None)
     }
 
     /// Whether a literal is known to hold.
@@ -135,7 +135,7 @@ impl Solver {
     /// Adds that one of these holds, for a reason that is `about` some vertices. It
     /// begins anew.
     pub(super) fn add(&mut self, mut literals: Vec<Literal>, about: Vec<u32>) {
-        self.return_to(0);
+        self.backtrack(0);
         literals.sort_unstable();
         literals.dedup();
         if literals.windows(2).any(|pair| pair[0] == not(pair[1])) {
@@ -143,14 +143,14 @@ impl Solver {
         }
         // What does not hold for certain is watched last.
         literals.sort_by_key(|&literal| self.value(literal) == Some(false));
-        let number = self.keep(literals, Ground::Given(about));
-        self.begin(number);
+        let number = self.store_clause(literals, ClauseOrigin::Given(about));
+        self.watch_clause(number);
     }
 
     /// Decides everything, as long as `goes_on` says so; it is told how many bytes
     /// are held.
-    pub(super) fn solve(&mut self, goes_on: &mut dyn FnMut(usize) -> bool) -> Outcome {
-        let mut patience = CONFLICTS_MIN;
+    pub(super) fn solve(&mut self, may_run: &mut dyn FnMut(usize) -> bool) -> SatResult {
+        let mut restart_at = CONFLICTS_MIN;
         let mut looked_at = 0;
         let mut steps = 0_u32;
         while self.broken.is_none() {
@@ -158,32 +158,32 @@ impl Solver {
             let much = self.topology.looked_at - looked_at > 1 << 16;
             if steps.is_multiple_of(1 << 10) || much {
                 looked_at = self.topology.looked_at;
-                if !goes_on(self.bytes()) {
-                    return Outcome::Ended;
+                if !may_run(self.bytes()) {
+                    return SatResult::Ended;
                 }
             }
-            if let Some(conflict) = self.follow() {
+            if let Some(conflict) = self.propagate() {
                 self.learn(conflict);
-                if self.conflicts > patience {
-                    patience = self.conflicts + patience / 2;
-                    self.return_to(0);
+                if self.conflicts > restart_at {
+                    restart_at = self.conflicts + restart_at / 2;
+                    self.backtrack(0);
                 }
             } else if !self.decide() {
-                return Outcome::Solved;
+                return SatResult::Solved;
             }
         }
-        Outcome::Refuted
+        SatResult::Refuted
     }
 
     /// The vertices that show why not all clauses can hold.
     pub(super) fn blamed(&self) -> Vec<u32> {
         let mut clauses: Vec<u32> = self.broken.into_iter().collect();
-        let mut met: FxHashSet<u32> = clauses.iter().copied().collect();
+        let mut seen: FxHashSet<u32> = clauses.iter().copied().collect();
         let mut blamed: FxHashSet<u32> = FxHashSet::default();
         while let Some(number) = clauses.pop() {
             let clause = &self.clauses[number as usize];
             let mut add = |number: u32| {
-                if number != NONE && met.insert(number) {
+                if number != NONE && seen.insert(number) {
                     clauses.push(number);
                 }
             };
@@ -195,9 +195,9 @@ impl Solver {
             for literal in &clause.literals {
                 add(certain(literal / 2));
             }
-            match &clause.ground {
-                Ground::Given(about) | Ground::Cycle(about) => blamed.extend(about),
-                Ground::Learned(from, facts) => {
+            match &clause.origin {
+                ClauseOrigin::Given(about) | ClauseOrigin::Cycle(about) => blamed.extend(about),
+                ClauseOrigin::Learned(from, facts) => {
                     from.iter().for_each(|&number| add(number));
                     facts.iter().for_each(|&variable| add(certain(variable)));
                 }
@@ -211,7 +211,7 @@ impl Solver {
     /// How many bytes it holds, about.
     pub(super) fn bytes(&self) -> usize {
         let clause = size_of::<Clause>() + 4 * size_of::<u32>();
-        let variable = size_of::<Variable>() + 8 * size_of::<Vec<u32>>();
+        let variable = size_of::<SatVariable>() + 8 * size_of::<Vec<u32>>();
         self.topology.bytes()
             + self.clauses.len() * clause
             + self.variables.len() * variable
@@ -219,9 +219,9 @@ impl Solver {
             + self.open.len() * size_of::<(u64, u32)>()
     }
 
-    fn variable(&mut self, pair: Option<(u32, u32)>) -> u32 {
+    fn new_variable(&mut self, pair: Option<(u32, u32)>) -> u32 {
         let number = self.variables.len() as u32;
-        self.variables.push(Variable {
+        self.variables.push(SatVariable {
             pair,
             holds: None,
             level: 0,
@@ -247,15 +247,15 @@ impl Solver {
         })
     }
 
-    fn keep(&mut self, literals: Vec<Literal>, ground: Ground) -> u32 {
+    fn store_clause(&mut self, literals: Vec<Literal>, origin: ClauseOrigin) -> u32 {
         self.length += literals.len();
-        self.clauses.push(Clause { literals, ground });
+        self.clauses.push(Clause { literals, origin });
         self.clauses.len() as u32 - 1
     }
 
     /// Watches a clause of which no more than the first literal is undecided or
     /// holds, if not two do, and draws the conclusion.
-    fn begin(&mut self, number: u32) {
+    fn watch_clause(&mut self, number: u32) {
         let literals = &self.clauses[number as usize].literals;
         let (first, second) = (literals.first().copied(), literals.get(1).copied());
         for literal in [first, second].into_iter().flatten() {
@@ -301,15 +301,15 @@ impl Solver {
 
     /// Draws all conclusions from what was decided; a clause that cannot hold, if
     /// there is one.
-    fn follow(&mut self) -> Option<u32> {
-        while let Some(&literal) = self.trail.get(self.followed) {
+    fn propagate(&mut self) -> Option<u32> {
+        while let Some(&literal) = self.trail.get(self.propagated) {
             if let Some((from, to)) = self.edge(literal)
                 && let Err(way) = self.topology.add(from, to, literal)
             {
-                return Some(self.cycle(literal, from, to, &way));
+                return Some(self.cycle_clause(literal, from, to, &way));
             }
-            self.followed += 1;
-            if let Some(conflict) = self.follow_clauses(not(literal)) {
+            self.propagated += 1;
+            if let Some(conflict) = self.visit_watches(not(literal)) {
                 return Some(conflict);
             }
         }
@@ -317,17 +317,17 @@ impl Solver {
     }
 
     /// That not all edges of a cycle can be there.
-    fn cycle(&mut self, closing: Literal, from: u32, to: u32, way: &[Way]) -> u32 {
+    fn cycle_clause(&mut self, closing: Literal, from: u32, to: u32, way: &[HalfEdge]) -> u32 {
         let mut literals = vec![not(closing)];
         let due = way.iter().filter(|way| way.due_to != FIXED);
         literals.extend(due.map(|way| not(way.due_to)));
         let vertices = way.iter().map(|way| way.vertex);
         let vertices = vertices.chain([from, to]).collect();
-        self.keep(literals, Ground::Cycle(vertices))
+        self.store_clause(literals, ClauseOrigin::Cycle(vertices))
     }
 
     /// Looks at the clauses that wait for a literal which does not hold.
-    fn follow_clauses(&mut self, gone: Literal) -> Option<u32> {
+    fn visit_watches(&mut self, gone: Literal) -> Option<u32> {
         let mut waiting = std::mem::take(&mut self.watches[gone as usize]);
         let mut conflict = None;
         let mut place = 0;
@@ -373,8 +373,8 @@ impl Solver {
             return;
         }
         // It can be older than the last decision.
-        self.return_to(level);
-        let mut met: FxHashSet<u32> = FxHashSet::default();
+        self.backtrack(level);
+        let mut seen: FxHashSet<u32> = FxHashSet::default();
         let (mut from, mut facts) = (Vec::new(), Vec::new());
         let mut learned = vec![0];
         let mut left = 0;
@@ -385,7 +385,7 @@ impl Solver {
             for at in 0..self.clauses[clause as usize].literals.len() {
                 let literal = self.clauses[clause as usize].literals[at];
                 let number = literal / 2;
-                if !met.insert(number) {
+                if !seen.insert(number) {
                     continue;
                 }
                 let variable = &mut self.variables[number as usize];
@@ -400,7 +400,7 @@ impl Solver {
             let literal = loop {
                 place -= 1;
                 let literal = self.trail[place];
-                if met.contains(&(literal / 2)) {
+                if seen.contains(&(literal / 2)) {
                     break literal;
                 }
             };
@@ -418,13 +418,13 @@ impl Solver {
         if let Some(place) = second {
             learned.swap(1, place);
         }
-        self.return_to(back);
-        let number = self.keep(learned, Ground::Learned(from, facts));
-        self.begin(number);
+        self.backtrack(back);
+        let number = self.store_clause(learned, ClauseOrigin::Learned(from, facts));
+        self.watch_clause(number);
     }
 
     /// Takes back all decisions but the first, so many.
-    fn return_to(&mut self, level: u32) {
+    fn backtrack(&mut self, level: u32) {
         let Some(&(length, edges)) = self.decisions.get(level as usize) else {
             return;
         };
@@ -433,8 +433,8 @@ impl Solver {
             variable.holds = None;
             self.open.push((variable.weight, Reverse(literal / 2)));
         }
-        self.topology.keep(edges);
+        self.topology.truncate(edges);
         self.decisions.truncate(level as usize);
-        self.followed = self.followed.min(length);
+        self.propagated = self.propagated.min(length);
     }
 }

@@ -5,12 +5,12 @@
 //! appended later, or never.
 
 use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
-use tribunal_histories::transactions::Fate;
+use tribunal_histories::transactions::TxnOutcome;
 
-use super::{ByValue, FIRST, Read, UNREAD, Versions, written};
+use super::{ByValue, INITIAL, KeyRead, UNREAD, VersionIndex, show_write};
 use crate::transactions::anomaly::Anomaly;
 
-impl Versions<'_> {
+impl VersionIndex<'_> {
     pub(super) fn order_list(&mut self, key: u32) -> Result<(), u32> {
         let range = self.writes_of(key);
         let by_value = &mut ByValue::with_capacity_and_hasher(range.len(), FxBuildHasher);
@@ -32,23 +32,23 @@ impl Versions<'_> {
         for (place, &number) in (0..).zip(&order) {
             self.writes[number as usize].position = place;
         }
-        let all_seen = self.seen(&longest);
+        let all_seen = self.list_seen(&longest);
         for at in reads.clone() {
             let read = self.reads[at];
-            let seen = self.seen(&read);
+            let seen = self.list_seen(&read);
             // Most are the beginning of the same list in memory.
             if seen.as_ptr() != all_seen.as_ptr() && !all_seen.starts_with(seen) {
                 self.order_shown(&read, by_value);
-                self.differ(&read, &longest);
+                self.report_fork(&read, &longest);
             }
         }
         if !self.is_broken {
             for at in reads {
                 let mut read = self.reads[at];
                 let ends_with = (read.length as usize).checked_sub(1);
-                read.version = ends_with.map_or(FIRST, |at| order[at]);
+                read.version = ends_with.map_or(INITIAL, |at| order[at]);
                 let mine = read.updates.then(|| self.own_write_seen(&read)).flatten();
-                read.is_sound = self.is_seen_rightly(&read, mine);
+                read.is_sound = self.check_read(&read, mine);
                 self.reads[at] = read;
             }
         }
@@ -58,32 +58,32 @@ impl Versions<'_> {
     }
 
     /// A write of the reader's own that it saw before it was made.
-    fn own_write_seen(&self, read: &Read) -> Option<u32> {
+    fn own_write_seen(&self, read: &KeyRead) -> Option<u32> {
         let range = self.writes_of(read.key);
         let writes = &self.writes[range.clone()];
         let first = writes.partition_point(|write| write.txn < read.txn);
         let mine = writes[first..].iter().take_while(|it| it.txn == read.txn);
         let mut mine = (range.start + first..).zip(mine);
         let is_seen =
-            |write: &super::Write| write.position != UNREAD && write.position < read.length;
+            |write: &super::KeyWrite| write.position != UNREAD && write.position < read.length;
         let (number, _) = mine.find(|(_, write)| is_seen(write))?;
         Some(number as u32)
     }
 
     /// The writes that a read shows, and what is wrong with them.
-    fn order_shown(&mut self, read: &Read, by_value: &ByValue) -> Vec<u32> {
+    fn order_shown(&mut self, read: &KeyRead, by_value: &ByValue) -> Vec<u32> {
         let (all, key) = (self.all, read.key);
-        let seen = self.seen(read);
+        let seen = self.list_seen(read);
         let mut order = Vec::with_capacity(seen.len());
-        let mut met: FxHashSet<u32> = FxHashSet::default();
+        let mut listed: FxHashSet<u32> = FxHashSet::default();
         let mut counts: FxHashMap<u32, u32> = FxHashMap::default();
         for &value in seen {
             let Some(&number) = by_value.get(&value) else {
                 self.is_broken = true;
-                self.garbage(key, read.txn, value);
+                self.report_garbage(key, read.txn, value);
                 continue;
             };
-            if !met.insert(number) {
+            if !listed.insert(number) {
                 self.is_broken = true;
                 let named = &[read.txn];
                 self.findings.add(Anomaly::DuplicateElements, named, &|| {
@@ -93,9 +93,9 @@ impl Versions<'_> {
                 continue;
             }
             order.push(number);
-            let write = self.see(number);
-            if self.is(Fate::Aborted, write.txn) {
-                self.aborted(key, read.txn, number);
+            let write = self.mark_read(number);
+            if self.has_fate(TxnOutcome::Aborted, write.txn) {
+                self.report_aborted(key, read.txn, number);
             }
             // Most transactions append once to a key.
             if write.ordinal == 0 && write.is_final {
@@ -117,10 +117,10 @@ impl Versions<'_> {
         order
     }
 
-    fn differ(&mut self, one: &Read, other: &Read) {
+    fn report_fork(&mut self, one: &KeyRead, other: &KeyRead) {
         self.is_broken = true;
         let all = self.all;
-        let (first, second) = (self.seen(one), self.seen(other));
+        let (first, second) = (self.list_seen(one), self.list_seen(other));
         let pairs = first.iter().zip(second);
         let at = pairs.take_while(|(one, other)| one == other).count();
         let named = &[one.txn, other.txn];
@@ -137,7 +137,8 @@ impl Versions<'_> {
 
     /// Somebody who committed appended to what somebody left who failed.
     fn find_dirty_update(&mut self, order: &[u32]) {
-        let is_aborted = |number: &&u32| self.is(Fate::Aborted, self.writes[**number as usize].txn);
+        let is_aborted =
+            |number: &&u32| self.has_fate(TxnOutcome::Aborted, self.writes[**number as usize].txn);
         let Some(place) = order.iter().position(|number| is_aborted(&number)) else {
             return;
         };
@@ -148,7 +149,7 @@ impl Versions<'_> {
         let named = &[after.txn, before.txn];
         self.findings.add(Anomaly::DirtyUpdate, named, &|| {
             let name = all.name(all.micros[before.place as usize].key);
-            let [before, after] = [before, after].map(|write| written(all, write.place));
+            let [before, after] = [before, after].map(|write| show_write(all, write.place));
             format!("T1 appended {after} to key {name} after {before}, which is from T2, and T2 was aborted")
         });
     }

@@ -4,12 +4,12 @@
 //! wrote the other, and of the initial one that it came before all.
 
 use rustc_hash::FxBuildHasher;
-use tribunal_histories::transactions::Fate;
+use tribunal_histories::transactions::TxnOutcome;
 use tribunal_histories::transactions::atoms::Atom;
 
-use super::{Ambiguous, ByValue, FIRST, Read, UNREAD, Versions, Write};
+use super::{AmbiguousRead, ByValue, INITIAL, KeyRead, KeyWrite, UNREAD, VersionIndex};
 
-impl Versions<'_> {
+impl VersionIndex<'_> {
     /// The version that each read of a register saw.
     pub(super) fn find_versions(&mut self, key: u32) {
         let range = self.writes_of(key);
@@ -27,24 +27,24 @@ impl Versions<'_> {
                 Err(ambiguous) => {
                     self.reads[at].is_sound = false;
                     for &number in &ambiguous.writes {
-                        self.see(number);
+                        self.mark_read(number);
                     }
                     self.keys[key as usize].ambiguous.push(ambiguous);
                     continue;
                 }
             }
-            if read.version == FIRST {
+            if read.version == INITIAL {
                 if value != self.all.initial {
                     read.is_sound = false;
-                    self.garbage(key, read.txn, value);
+                    self.report_garbage(key, read.txn, value);
                 }
             } else {
-                let write = self.see(read.version);
-                if self.is(Fate::Aborted, write.txn) {
-                    self.aborted(key, read.txn, read.version);
+                let write = self.mark_read(read.version);
+                if self.has_fate(TxnOutcome::Aborted, write.txn) {
+                    self.report_aborted(key, read.txn, read.version);
                 }
                 let mine = Some(read.version).filter(|_| write.txn == read.txn);
-                read.is_sound = self.is_seen_rightly(&read, mine);
+                read.is_sound = self.check_read(&read, mine);
             }
             self.reads[at] = read;
         }
@@ -52,25 +52,30 @@ impl Versions<'_> {
 
     /// The version of a register that a read of `value` saw, or those that it can have
     /// seen. If it can have seen none, one that was written all the same.
-    fn versions_of(&self, read: &Read, value: Atom, by_value: &ByValue) -> Result<u32, Ambiguous> {
+    fn versions_of(
+        &self,
+        read: &KeyRead,
+        value: Atom,
+        by_value: &ByValue,
+    ) -> Result<u32, AmbiguousRead> {
         let last = by_value.get(&value).copied();
         let write = |number: u32| self.writes[number as usize];
         let same = |number: u32| Some(write(number).position).filter(|&it| it != UNREAD);
         let is_initial = value == self.all.initial;
         let Some(number) = last.filter(|&last| is_initial || same(last).is_some()) else {
-            return Ok(last.unwrap_or(FIRST));
+            return Ok(last.unwrap_or(INITIAL));
         };
         let all = std::iter::successors(Some(number), |&number| same(number));
         let can_be_seen = |&number: &u32| {
-            let Write { is_final, txn, .. } = write(number);
-            is_final && txn != read.txn && !self.is(Fate::Aborted, txn)
+            let KeyWrite { is_final, txn, .. } = write(number);
+            is_final && txn != read.txn && !self.has_fate(TxnOutcome::Aborted, txn)
         };
         let writes: Vec<u32> = all.filter(can_be_seen).collect();
         match writes.as_slice() {
-            [] if is_initial => Ok(FIRST),
+            [] if is_initial => Ok(INITIAL),
             [] => Ok(number),
             [only] if !is_initial => Ok(*only),
-            _ => Err(Ambiguous {
+            _ => Err(AmbiguousRead {
                 txn: read.txn,
                 place: read.place,
                 writes,

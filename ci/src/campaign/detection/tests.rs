@@ -22,12 +22,12 @@ fn fault(id: u64, kind: &str, targets: &[&str], (from, to): (u64, u64)) -> Fault
 }
 
 /// Three nodes that answer every 100 ms up to `until`: whom each suspects.
-fn answers(until: u64, suspects: impl Fn(u8, u64) -> Vec<u8>) -> Answers {
+fn answers(until: u64, suspects: impl Fn(u8, u64) -> Vec<u8>) -> SuspectLists {
     let said = |node| {
         let times = (0..=until).step_by(100);
-        let said = times.map(|at| Said {
-            asked: at * MS,
-            told: at * MS + MS,
+        let said = times.map(|at| SuspectList {
+            sent_ns: at * MS,
+            done_ns: at * MS + MS,
             suspects: suspects(node, at).into_iter().collect(),
         });
         (node, said.collect())
@@ -35,12 +35,12 @@ fn answers(until: u64, suspects: impl Fn(u8, u64) -> Vec<u8>) -> Answers {
     (1..=3).map(said).collect()
 }
 
-fn judged(faults: &[FaultReport], healed: u64, answers: &Answers) -> Check {
-    let detects = Detects {
+fn judged(faults: &[FaultReport], healed: u64, answers: &SuspectLists) -> Check {
+    let detects = DetectionBound {
         within: WITHIN,
         pairwise: true,
     };
-    let facts = Facts {
+    let facts = DetectionRun {
         nodes: 3,
         faults,
         detects: Some(detects),
@@ -55,7 +55,7 @@ fn property(check: &Check) -> &str {
 }
 
 /// n3 is killed from 1 s to 4 s; those who notice do so after so long.
-fn killed(after: [Option<u64>; 2]) -> (Vec<FaultReport>, Answers) {
+fn killed(after: [Option<u64>; 2]) -> (Vec<FaultReport>, SuspectLists) {
     let answers = answers(8_000, |node, at| {
         let noticed = after.get(usize::from(node) - 1).copied().flatten();
         let suspects = noticed.is_some_and(|after| (1_000 + after..=4_200).contains(&at));
@@ -116,10 +116,10 @@ fn nothing_is_missed_where_another_fault_may_be_the_reason() {
 fn nothing_is_missed_by_a_node_that_was_not_seen_to_run() {
     let (faults, mut answers) = killed([Some(200), None]);
     let said = answers.get_mut(&2).expect("answers");
-    said.retain(|said| !(1_500 * MS..2_200 * MS).contains(&said.asked));
+    said.retain(|said| !(1_500 * MS..2_200 * MS).contains(&said.sent_ns));
     assert_eq!(judged(&faults, 4_500, &answers).verdict, Conclusion::Valid);
     let said = answers.get_mut(&1).expect("answers");
-    said.retain(|said| !(1_500 * MS..2_200 * MS).contains(&said.asked));
+    said.retain(|said| !(1_500 * MS..2_200 * MS).contains(&said.sent_ns));
     let check = judged(&faults, 4_500, &answers);
     assert_eq!(check.verdict, Conclusion::Unknown);
 }

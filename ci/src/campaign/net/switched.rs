@@ -7,19 +7,19 @@ use anyhow::Context;
 use tribunal_nemesis::Node;
 use tribunal_nemesis::switch::Switch;
 
-use super::{Laid, plans};
+use super::{RunNetwork, plan_nodes};
 use crate::campaign::Campaign;
-use crate::campaign::folder::Folder;
+use crate::campaign::folder::RunFolder;
 
 /// The ports for peers and for clients if nodes have their own addresses.
 const PORTS: (u16, u16) = (7000, 8000);
 
-pub fn lay(
+pub fn set_up(
     nodes: &[Node],
     ports: &[u16],
     campaign: &Campaign,
-    folder: &Folder,
-) -> anyhow::Result<Laid> {
+    folder: &RunFolder,
+) -> anyhow::Result<RunNetwork> {
     // Nothing that a client of one run has sent may reach a node of the next one.
     static NEXT: AtomicU16 = AtomicU16::new(0);
     let network = NEXT.fetch_add(1, Ordering::Relaxed);
@@ -32,8 +32,8 @@ pub fn lay(
     let own = |node| (at(node, peers_port), at(node, clients_port));
     let namespaces = nodes.iter();
     let namespaces = namespaces.filter_map(|node| Some((*node, switch.namespace(*node)?)));
-    Ok(Laid {
-        plans: plans(campaign, folder, own, |_, to| at(to, peers_port)),
+    Ok(RunNetwork {
+        plans: plan_nodes(campaign, folder, own, |_, to| at(to, peers_port)),
         namespaces: namespaces.collect(),
         links: Box::new(switch),
         leases: Box::new(()),

@@ -8,19 +8,19 @@ use serde::{Serialize, Serializer};
 use tribunal_nemesis::schedule::{LastFault, Schedule, ScheduledFault, Targets};
 
 use crate::campaign::Campaign;
-use crate::campaign::asked::FaultOptions;
+use crate::campaign::fault_flags::FaultOptions;
 use crate::campaign::folder::SCHEDULE;
-use crate::campaign::values::List;
+use crate::campaign::types::List;
 use crate::exit::usage;
-use crate::units::{Time, counted};
+use crate::units::{Time, plural};
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Plan {
+pub struct ShrinkPlan {
     /// The length of the load.
-    #[serde(rename = "seconds", serialize_with = "seconds")]
+    #[serde(rename = "seconds", serialize_with = "as_seconds")]
     pub time: Duration,
     /// Sorted by start.
-    #[serde(serialize_with = "count")]
+    #[serde(serialize_with = "as_count")]
     pub faults: Vec<ScheduledFault>,
     /// The nodes that stay broken at the end, if the failure needs that.
     #[serde(skip)]
@@ -33,39 +33,39 @@ pub struct Plan {
 }
 
 /// A number that should be as small as possible.
-pub struct Number {
+pub struct Dimension {
     pub name: &'static str,
-    pub get: fn(&Plan) -> u32,
-    pub set: fn(&mut Plan, u32),
+    pub get: fn(&ShrinkPlan) -> u32,
+    pub set: fn(&mut ShrinkPlan, u32),
 }
 
 /// The number of nodes comes first: smaller clusters start faster, which speeds up all later runs.
-pub const NUMBERS: [Number; 4] = [
-    Number {
+pub const DIMENSIONS: [Dimension; 4] = [
+    Dimension {
         name: "fewer nodes",
         get: |plan| plan.nodes.into(),
-        set: |plan, nodes| plan.leave_nodes(nodes as u8),
+        set: |plan, nodes| plan.set_nodes(nodes as u8),
     },
-    Number {
+    Dimension {
         name: "fewer operations",
         get: |plan| plan.rate.ceil() as u32,
         set: |plan, rate| plan.rate = rate.into(),
     },
-    Number {
+    Dimension {
         name: "fewer clients",
         get: |plan| plan.clients.into(),
         set: |plan, clients| plan.clients = clients as u16,
     },
-    Number {
+    Dimension {
         name: "fewer keys",
         get: |plan| plan.keys.into(),
         set: |plan, keys| plan.keys = keys as u16,
     },
 ];
 
-impl Plan {
-    pub fn of(campaign: &Campaign, schedule: Schedule) -> Plan {
-        Plan {
+impl ShrinkPlan {
+    pub fn new(campaign: &Campaign, schedule: Schedule) -> ShrinkPlan {
+        ShrinkPlan {
             time: campaign.time.0,
             faults: schedule.faults,
             last: schedule.last,
@@ -77,7 +77,7 @@ impl Plan {
     }
 
     /// Applies this plan to a campaign. Fails if the result cannot be run.
-    pub fn of_campaign(&self, whole: &Campaign) -> anyhow::Result<(Campaign, Schedule)> {
+    pub fn apply_to(&self, whole: &Campaign) -> anyhow::Result<(Campaign, Schedule)> {
         let schedule = Schedule {
             seed: whole.seed,
             faults: self.faults.clone(),
@@ -106,7 +106,7 @@ impl Plan {
     }
 
     /// Keeps only this part of the load.
-    pub fn within(&self, from: Duration, to: Duration) -> Plan {
+    pub fn within(&self, from: Duration, to: Duration) -> ShrinkPlan {
         let faults = self.faults.iter().filter_map(|fault| {
             let end = match fault.after {
                 None => fault.end(),
@@ -121,7 +121,7 @@ impl Plan {
                 ..fault.clone()
             })
         });
-        Plan {
+        ShrinkPlan {
             time: to - from,
             faults: faults.collect(),
             ..self.clone()
@@ -129,7 +129,7 @@ impl Plan {
     }
 
     /// Removes `count` faults, beginning with number `first`.
-    pub fn without(&self, first: usize, count: usize) -> Plan {
+    pub fn without(&self, first: usize, count: usize) -> ShrinkPlan {
         let mut plan = self.clone();
         let end = (first + count).min(plan.faults.len());
         plan.faults.drain(first..end);
@@ -137,7 +137,7 @@ impl Plan {
     }
 
     /// Shortens every time without faults to at most this length.
-    pub fn with_gaps(&self, most: Duration) -> Plan {
+    pub fn with_gaps(&self, most: Duration) -> ShrinkPlan {
         let mut plan = self.clone();
         // The total time removed so far, and the original end of the last fault.
         let (mut saved, mut open_until) = (Duration::ZERO, Duration::ZERO);
@@ -153,12 +153,12 @@ impl Plan {
     }
 
     /// Removes nodes. Faults on them hit others instead.
-    fn leave_nodes(&mut self, count: u8) {
+    fn set_nodes(&mut self, count: u8) {
         self.nodes = count;
         for fault in &mut self.faults {
             let sizes = fault.shape.map(|shape| shape.side_sizes(count.into()));
             if let Targets::Nodes(nodes) = &mut fault.targets {
-                replace_gone(nodes, count);
+                remap_nodes(nodes, count);
                 // If a side is impossible with so few nodes, validation refuses the plan.
                 if let Some(Some(sizes)) = sizes {
                     nodes.truncate(*sizes.end());
@@ -167,7 +167,7 @@ impl Plan {
         }
         let last = self.last.as_mut().map(|last| &mut last.targets);
         if let Some(Targets::Nodes(nodes)) = last {
-            replace_gone(nodes, count);
+            remap_nodes(nodes, count);
             // Only a minority may stay broken. With two nodes, one is left here, and validation
             // refuses it.
             nodes.truncate(usize::from(count.saturating_sub(1) / 2).max(1));
@@ -176,7 +176,7 @@ impl Plan {
 }
 
 /// Maps removed nodes to remaining ones.
-fn replace_gone(nodes: &mut Vec<u8>, count: u8) {
+fn remap_nodes(nodes: &mut Vec<u8>, count: u8) {
     for node in nodes.iter_mut() {
         *node = (*node - 1) % count + 1;
     }
@@ -184,21 +184,21 @@ fn replace_gone(nodes: &mut Vec<u8>, count: u8) {
     nodes.dedup();
 }
 
-fn seconds<S: Serializer>(time: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
+fn as_seconds<S: Serializer>(time: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_f64(time.as_secs_f64())
 }
 
 /// Serializes only the number of faults.
-fn count<S: Serializer>(faults: &[ScheduledFault], serializer: S) -> Result<S::Ok, S::Error> {
+fn as_count<S: Serializer>(faults: &[ScheduledFault], serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_u64(faults.len() as u64)
 }
 
-impl fmt::Display for Plan {
+impl fmt::Display for ShrinkPlan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let faults = counted(self.faults.len() as u64, "fault");
-        let (seconds, nodes) = (self.time.as_secs_f64(), counted(self.nodes, "node"));
-        let (clients, keys) = (counted(self.clients, "client"), counted(self.keys, "key"));
-        let rate = counted(self.rate.ceil() as u64, "operation");
+        let faults = plural(self.faults.len() as u64, "fault");
+        let (seconds, nodes) = (self.time.as_secs_f64(), plural(self.nodes, "node"));
+        let (clients, keys) = (plural(self.clients, "client"), plural(self.keys, "key"));
+        let rate = plural(self.rate.ceil() as u64, "operation");
         write!(
             f,
             "{faults}, {seconds:.1} s, {nodes}, {clients}, {keys}, {rate}/s"
@@ -218,9 +218,9 @@ mod tests {
         {"at":"16s","for":"2s","fault":"pause","targets":"leader"}
     ], "last": {"fault":"kill","targets":["n4","n5"]}}"#;
 
-    fn plan() -> Plan {
+    fn plan() -> ShrinkPlan {
         let schedule = Schedule::parse(Path::new("s.json"), SCHEDULE, 5).unwrap();
-        Plan {
+        ShrinkPlan {
             time: Duration::from_secs(20),
             faults: schedule.faults,
             last: schedule.last,
@@ -232,7 +232,7 @@ mod tests {
     }
 
     /// The time of the load, then from when to when there are faults.
-    fn times(plan: &Plan) -> (f64, Vec<(f64, f64)>) {
+    fn times(plan: &ShrinkPlan) -> (f64, Vec<(f64, f64)>) {
         let seconds = |fault: &ScheduledFault| (fault.at.as_secs_f64(), fault.end().as_secs_f64());
         (
             plan.time.as_secs_f64(),
@@ -259,7 +259,7 @@ mod tests {
     #[test]
     fn fewer_nodes_are_hit_in_place_of_those_that_are_gone() {
         let mut few = plan();
-        few.leave_nodes(3);
+        few.set_nodes(3);
         let targets: Vec<String> = few.faults.iter().map(|it| it.targets.to_string()).collect();
         assert_eq!(targets, ["n2", "n1", "leader"]);
         // Fewer than half stay broken in the end.

@@ -1,4 +1,4 @@
-//! Finds the smallest plan that still fails. It runs plans through [`Trials`], so that tests can
+//! Finds the smallest plan that still fails. It runs plans through [`PlanRunner`], so that tests can
 //! replace the cluster.
 //!
 //! Faults are removed in ever smaller groups, as in delta debugging (Zeller and Hildebrandt,
@@ -13,7 +13,7 @@ use std::time::Duration;
 use serde::Serialize;
 use tribunal_nemesis::schedule::Targets;
 
-use super::plan::{NUMBERS, Number, Plan};
+use super::plan::{DIMENSIONS, Dimension, ShrinkPlan};
 
 /// The shortest load: clients need time to interact.
 const TIME_MIN: Duration = Duration::from_secs(1);
@@ -31,106 +31,110 @@ const GAPS: [Duration; 3] = [
 ];
 
 /// Reject a plan that seems to fail this many times less often than those before.
-const MORE_SELDOM: f64 = 4.0;
+const RARITY_FACTOR: f64 = 4.0;
 
 /// The likelihood ratio at which a plan counts as failing as often as before: two failures suffice.
-const AS_OFTEN: f64 = 8.0;
+const ACCEPT_RATIO: f64 = 8.0;
 
 /// The likelihood ratio for rejecting it.
-const NOT_AS_OFTEN: f64 = 6.0;
+const REJECT_RATIO: f64 = 6.0;
 
-pub trait Trials {
+pub trait PlanRunner {
     /// Runs a plan once, if there is time left for `spare` more runs.
-    fn run(&mut self, plan: &Plan, spare: u32) -> Outcome;
+    fn run(&mut self, plan: &ShrinkPlan, spare: u32) -> PlanOutcome;
     /// Reports the next step of the search.
-    fn step(&mut self, name: &'static str);
+    fn begin_step(&mut self, name: &'static str);
     /// Reports whether the search keeps this plan.
-    fn decided(&mut self, plan: &Plan, tally: Tally, kept: bool);
+    fn on_decision(&mut self, plan: &ShrinkPlan, tally: FailRate, kept: bool);
 }
 
 #[derive(Clone, Copy, Debug)]
-pub enum Outcome {
+pub enum PlanOutcome {
     /// The same failure as the original, this long after the load began.
     Fails(Duration),
     Passes,
     /// The plan cannot be run.
     Refused,
-    Over,
+    TimeUp,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Tally {
+pub struct FailRate {
     pub fails: u32,
     pub runs: u32,
 }
 
 #[derive(Debug)]
-pub struct Found {
-    pub plan: Plan,
+pub struct SmallestPlan {
+    pub plan: ShrinkPlan,
     /// Its number among the kept plans, from 0.
     pub number: usize,
     /// How often it failed in the final runs.
-    pub tally: Tally,
+    pub tally: FailRate,
 }
 
 /// The time is up.
-struct Over;
+struct TimeUp;
 
 /// Finds a smaller plan that still fails, with at most `tries` runs each. If the first one never
 /// fails, the error has the number of its runs.
-pub fn smallest(trials: &mut impl Trials, plan: Plan, tries: u32) -> Result<Found, Tally> {
-    let mut tally = Tally::default();
+pub fn find_smallest(
+    runner: &mut impl PlanRunner,
+    plan: ShrinkPlan,
+    tries: u32,
+) -> Result<SmallestPlan, FailRate> {
+    let mut tally = FailRate::default();
     let after = loop {
-        match trials.run(&plan, 0) {
-            Outcome::Fails(after) => {
+        match runner.run(&plan, 0) {
+            PlanOutcome::Fails(after) => {
                 tally.add(true);
                 break after;
             }
-            Outcome::Passes => tally.add(false),
-            Outcome::Refused | Outcome::Over => return Err(tally),
+            PlanOutcome::Passes => tally.add(false),
+            PlanOutcome::Refused | PlanOutcome::TimeUp => return Err(tally),
         }
         if tally.runs == tries {
             return Err(tally);
         }
     };
-    trials.decided(&plan, tally, true);
-    let mut search = Search {
-        trials,
+    runner.on_decision(&plan, tally, true);
+    let mut search = Shrinker {
+        runner,
         tries,
         kept: vec![(plan, tally)],
-        given_up: Vec::new(),
+        rejected: Vec::new(),
         after,
     };
-    let _ = search.all();
-    Ok(search.measured())
+    let _ = search.run_steps();
+    Ok(search.confirm_best())
 }
 
-struct Search<'a, T> {
-    trials: &'a mut T,
+struct Shrinker<'a, T> {
+    runner: &'a mut T,
     tries: u32,
     /// Failing plans, each smaller than the one before.
-    kept: Vec<(Plan, Tally)>,
-    given_up: Vec<Plan>,
+    kept: Vec<(ShrinkPlan, FailRate)>,
+    rejected: Vec<ShrinkPlan>,
     /// When the last one failed, after the load began.
     after: Duration,
 }
 
-impl<T: Trials> Search<'_, T> {
-    fn all(&mut self) -> Result<(), Over> {
+impl<T: PlanRunner> Shrinker<'_, T> {
+    fn run_steps(&mut self) -> Result<(), TimeUp> {
         loop {
             let before = self.kept.len();
             // A shorter load comes first, because it speeds up everything after it.
-            self.trials.step("a shorter load");
-            self.shorter()?;
-            self.trials.step("fewer faults");
-            self.fewer_faults()?;
-            self.trials.step("less time between faults");
-            self.closer()?;
-            self.trials.step("shorter faults, on fewer nodes");
-            self.milder()?;
-            for number in &NUMBERS {
-                self.trials.step(number.name);
-                self.smaller(number)?;
+            self.runner.begin_step("a shorter load");
+            self.shorten_load()?;
+            self.runner.begin_step("fewer faults");
+            self.remove_faults()?;
+            self.runner.begin_step("less time between faults");
+            self.close_gaps()?;
+            self.runner.begin_step("shorter faults, on fewer nodes");
+            self.weaken_faults()?;
+            for number in &DIMENSIONS {
+                self.runner.begin_step(number.name);
+                self.reduce(number)?;
             }
             if self.kept.len() == before {
                 return Ok(());
@@ -138,73 +142,76 @@ impl<T: Trials> Search<'_, T> {
         }
     }
 
-    fn best(&self) -> &Plan {
+    fn best(&self) -> &ShrinkPlan {
         &self.kept[self.kept.len() - 1].0
     }
 
-    fn usual(&self) -> Tally {
+    fn usual_rate(&self) -> FailRate {
         let kept = self.kept.iter();
-        kept.fold(Tally::default(), |sum, (_, tally)| sum.with(*tally))
+        kept.fold(FailRate::default(), |sum, (_, tally)| sum.with(*tally))
     }
 
     /// Whether a plan fails about as often as those before. If so, it becomes the best one.
-    fn fails(&mut self, plan: Plan) -> Result<bool, Over> {
-        if plan == *self.best() || self.given_up.contains(&plan) {
+    fn try_plan(&mut self, plan: ShrinkPlan) -> Result<bool, TimeUp> {
+        if plan == *self.best() || self.rejected.contains(&plan) {
             return Ok(false);
         }
-        let usual = self.usual();
+        let usual = self.usual_rate();
         let mut failed_after = self.after;
-        let (mut tally, mut evidence) = (Tally::default(), 0.0);
-        while evidence < AS_OFTEN.ln() && evidence > -NOT_AS_OFTEN.ln() && tally.runs < self.tries {
+        let (mut tally, mut evidence) = (FailRate::default(), 0.0);
+        while evidence < ACCEPT_RATIO.ln()
+            && evidence > -REJECT_RATIO.ln()
+            && tally.runs < self.tries
+        {
             // Leave time for the final runs of the smallest plan.
-            let fails = match self.trials.run(&plan, self.tries.div_ceil(2)) {
-                Outcome::Fails(after) => {
+            let fails = match self.runner.run(&plan, self.tries.div_ceil(2)) {
+                PlanOutcome::Fails(after) => {
                     failed_after = after;
                     true
                 }
-                Outcome::Passes => false,
-                Outcome::Refused => break,
-                Outcome::Over => return Err(Over),
+                PlanOutcome::Passes => false,
+                PlanOutcome::Refused => break,
+                PlanOutcome::TimeUp => return Err(TimeUp),
             };
             tally.add(fails);
-            evidence += usual.evidence(fails);
+            evidence += usual.log_ratio(fails);
         }
         let kept = evidence > 0.0;
-        self.trials.decided(&plan, tally, kept);
+        self.runner.on_decision(&plan, tally, kept);
         match kept {
             true => {
                 self.kept.push((plan, tally));
                 self.after = failed_after;
             }
-            false => self.given_up.push(plan),
+            false => self.rejected.push(plan),
         }
         Ok(kept)
     }
 
     /// Keeps halving the load as long as it fails.
-    fn shorter(&mut self) -> Result<(), Over> {
-        let cut = milliseconds(self.after + MARGIN);
+    fn shorten_load(&mut self) -> Result<(), TimeUp> {
+        let cut = round_to_ms(self.after + MARGIN);
         if cut < self.best().time {
-            self.fails(self.best().within(Duration::ZERO, cut))?;
+            self.try_plan(self.best().within(Duration::ZERO, cut))?;
         }
         loop {
             let time = self.best().time;
-            let half = milliseconds(time / 2);
+            let half = round_to_ms(time / 2);
             let last = self.best().within(half, time);
             let first = self.best().within(Duration::ZERO, half);
-            if half < TIME_MIN || !(self.fails(last)? || self.fails(first)?) {
+            if half < TIME_MIN || !(self.try_plan(last)? || self.try_plan(first)?) {
                 return Ok(());
             }
         }
     }
 
     /// Removes all faults, then halves, quarters and so on, down to single faults.
-    fn fewer_faults(&mut self) -> Result<(), Over> {
+    fn remove_faults(&mut self) -> Result<(), TimeUp> {
         let mut size = self.best().faults.len();
         while size > 0 {
             let mut first = 0;
             while first < self.best().faults.len() {
-                if !self.fails(self.best().without(first, size))? {
+                if !self.try_plan(self.best().without(first, size))? {
                     first += size;
                 }
             }
@@ -213,11 +220,11 @@ impl<T: Trials> Search<'_, T> {
         Ok(())
     }
 
-    fn closer(&mut self) -> Result<(), Over> {
+    fn close_gaps(&mut self) -> Result<(), TimeUp> {
         for gap in GAPS {
             let mut plan = self.best().with_gaps(gap);
             plan.time = plan.time.max(TIME_MIN.min(self.best().time));
-            if self.fails(plan)? {
+            if self.try_plan(plan)? {
                 break;
             }
         }
@@ -225,43 +232,43 @@ impl<T: Trials> Search<'_, T> {
     }
 
     /// Halves the duration of each fault as long as the plan fails, then reduces its nodes.
-    fn milder(&mut self) -> Result<(), Over> {
+    fn weaken_faults(&mut self) -> Result<(), TimeUp> {
         for fault in 0..self.best().faults.len() {
             loop {
                 let mut shorter = self.best().clone();
-                let lasts = milliseconds(shorter.faults[fault].lasts / 2);
+                let lasts = round_to_ms(shorter.faults[fault].lasts / 2);
                 shorter.faults[fault].lasts = lasts;
-                if lasts < LASTS_MIN || !self.fails(shorter)? {
+                if lasts < LASTS_MIN || !self.try_plan(shorter)? {
                     break;
                 }
             }
-            self.on_fewer(|plan| Some(&mut plan.faults[fault].targets))?;
+            self.remove_targets(|plan| Some(&mut plan.faults[fault].targets))?;
         }
-        self.on_fewer(|plan| plan.last.as_mut().map(|last| &mut last.targets))
+        self.remove_targets(|plan| plan.last.as_mut().map(|last| &mut last.targets))
     }
 
-    fn on_fewer(
+    fn remove_targets(
         &mut self,
-        targets: impl Fn(&mut Plan) -> Option<&mut Targets>,
-    ) -> Result<(), Over> {
-        let mut place = 0;
+        targets: impl Fn(&mut ShrinkPlan) -> Option<&mut Targets>,
+    ) -> Result<(), TimeUp> {
+        let mut index = 0;
         loop {
             let mut plan = self.best().clone();
             let Some(Targets::Nodes(nodes)) = targets(&mut plan) else {
                 return Ok(());
             };
-            if nodes.len() < 2 || place >= nodes.len() {
+            if nodes.len() < 2 || index >= nodes.len() {
                 return Ok(());
             }
-            nodes.remove(place);
-            if !self.fails(plan)? {
-                place += 1;
+            nodes.remove(index);
+            if !self.try_plan(plan)? {
+                index += 1;
             }
         }
     }
 
     /// Reduces a number to 1, or else halves the distance while that changes much.
-    fn smaller(&mut self, number: &Number) -> Result<(), Over> {
+    fn reduce(&mut self, number: &Dimension) -> Result<(), TimeUp> {
         let mut least = 1;
         loop {
             let now = (number.get)(self.best());
@@ -270,7 +277,7 @@ impl<T: Trials> Search<'_, T> {
             }
             let mut plan = self.best().clone();
             (number.set)(&mut plan, least);
-            if self.fails(plan)? {
+            if self.try_plan(plan)? {
                 return Ok(());
             }
             least = ((least + now) / 2).max(least + 1);
@@ -279,26 +286,26 @@ impl<T: Trials> Search<'_, T> {
 
     /// Runs the smallest plan again. If it fails less than half as often as those before, it was
     /// kept by luck, and the previous one counts: a reproduction should not need many runs.
-    fn measured(mut self) -> Found {
-        self.trials.step("how often it fails");
-        let seldom = self.usual().often() / 2.0;
+    fn confirm_best(mut self) -> SmallestPlan {
+        self.runner.begin_step("how often it fails");
+        let seldom = self.usual_rate().share() / 2.0;
         loop {
             let number = self.kept.len() - 1;
             let (plan, before) = self.kept.swap_remove(number);
-            let mut again = Tally::default();
+            let mut again = FailRate::default();
             let mut is_over = false;
             while again.runs < self.tries && !is_over {
-                match self.trials.run(&plan, 0) {
-                    Outcome::Fails(_) => again.add(true),
-                    Outcome::Passes => again.add(false),
-                    Outcome::Refused | Outcome::Over => is_over = true,
+                match self.runner.run(&plan, 0) {
+                    PlanOutcome::Fails(_) => again.add(true),
+                    PlanOutcome::Passes => again.add(false),
+                    PlanOutcome::Refused | PlanOutcome::TimeUp => is_over = true,
                 }
             }
             let is_seldom = f64::from(again.fails) < seldom * f64::from(again.runs);
             if !is_seldom || number == 0 || is_over {
                 // After an early end, all runs together say more than the last few.
                 let tally = if is_over { before.with(again) } else { again };
-                return Found {
+                return SmallestPlan {
                     plan,
                     number,
                     tally,
@@ -308,28 +315,28 @@ impl<T: Trials> Search<'_, T> {
     }
 }
 
-impl Tally {
+impl FailRate {
     fn add(&mut self, fails: bool) {
         self.runs += 1;
         self.fails += u32::from(fails);
     }
 
-    fn with(self, more: Tally) -> Tally {
-        Tally {
+    fn with(self, more: FailRate) -> FailRate {
+        FailRate {
             fails: self.fails + more.fails,
             runs: self.runs + more.runs,
         }
     }
 
     /// The share of failing runs, smoothed so that a few runs never give 0 or 1.
-    fn often(self) -> f64 {
+    fn share(self) -> f64 {
         f64::from(self.fails + 1) / f64::from(self.runs + 2)
     }
 
     /// The logarithm of a likelihood ratio: a plan that fails as often as this one, against one
     /// that fails far less often.
-    fn evidence(self, fails: bool) -> f64 {
-        let (often, seldom) = (self.often(), self.often() / MORE_SELDOM);
+    fn log_ratio(self, fails: bool) -> f64 {
+        let (often, seldom) = (self.share(), self.share() / RARITY_FACTOR);
         match fails {
             true => (often / seldom).ln(),
             false => ((1.0 - often) / (1.0 - seldom)).ln(),
@@ -337,7 +344,7 @@ impl Tally {
     }
 }
 
-impl fmt::Display for Tally {
+impl fmt::Display for FailRate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let runs = if self.runs == 1 { "run" } else { "runs" };
         write!(f, "{} of {} {runs}", self.fails, self.runs)
@@ -345,7 +352,7 @@ impl fmt::Display for Tally {
 }
 
 /// Rounds to whole milliseconds, which are easier to read in a schedule.
-fn milliseconds(time: Duration) -> Duration {
+fn round_to_ms(time: Duration) -> Duration {
     Duration::from_millis(time.as_millis() as u64)
 }
 
@@ -390,13 +397,13 @@ mod tests {
         }
     }
 
-    impl Trials for Invented {
-        fn run(&mut self, plan: &Plan, spare: u32) -> Outcome {
+    impl PlanRunner for Invented {
+        fn run(&mut self, plan: &ShrinkPlan, spare: u32) -> PlanOutcome {
             if self.runs + spare >= self.most {
-                return Outcome::Over;
+                return PlanOutcome::TimeUp;
             }
             if plan.nodes < 3 {
-                return Outcome::Refused;
+                return PlanOutcome::Refused;
             }
             self.runs += 1;
             let is_on = |fault: &ScheduledFault, node| match &fault.targets {
@@ -415,16 +422,16 @@ mod tests {
                 _ => (self.luck, plan.time),
             };
             match self.draw() < often {
-                true => Outcome::Fails(after),
-                false => Outcome::Passes,
+                true => PlanOutcome::Fails(after),
+                false => PlanOutcome::Passes,
             }
         }
-        fn step(&mut self, _: &'static str) {}
-        fn decided(&mut self, _: &Plan, _: Tally, _: bool) {}
+        fn begin_step(&mut self, _: &'static str) {}
+        fn on_decision(&mut self, _: &ShrinkPlan, _: FailRate, _: bool) {}
     }
 
     /// A minute with 40 faults, of which two meet.
-    fn plan() -> Plan {
+    fn plan() -> ShrinkPlan {
         let fault = |number: u64| {
             let (kind, nodes) = match number {
                 23 => ("pause", r#""n1","n3""#),
@@ -439,7 +446,7 @@ mod tests {
         let last = r#"{"fault":"kill","targets":["n1","n5"]}"#;
         let text = format!(r#"{{"faults":[{}],"last":{last}}}"#, faults.join(","));
         let schedule = Schedule::parse(Path::new("s.json"), &text, 5).unwrap();
-        Plan {
+        ShrinkPlan {
             last: schedule.last,
             time: Duration::from_secs(60),
             faults: schedule.faults,
@@ -453,7 +460,7 @@ mod tests {
     #[test]
     fn what_always_fails_becomes_as_small_as_can_be() {
         let mut invented = Invented::new(1, 1.0);
-        let found = smallest(&mut invented, plan(), 5).unwrap();
+        let found = find_smallest(&mut invented, plan(), 5).unwrap();
         let shown: Vec<String> = found
             .plan
             .faults
@@ -462,8 +469,8 @@ mod tests {
             .collect();
         assert_eq!(shown, ["n3", "n2"]);
         assert_eq!(found.plan.last.as_ref().unwrap().nodes().len(), 1);
-        assert_eq!(found.tally, Tally { fails: 5, runs: 5 });
-        let Plan {
+        assert_eq!(found.tally, FailRate { fails: 5, runs: 5 });
+        let ShrinkPlan {
             time,
             nodes,
             clients,
@@ -483,7 +490,7 @@ mod tests {
             for seed in 0..20 {
                 let mut invented = Invented::new(seed, often);
                 invented.luck = luck;
-                let found = smallest(&mut invented, plan(), 10).unwrap();
+                let found = find_smallest(&mut invented, plan(), 10).unwrap();
                 faults += found.plan.faults.len();
                 misled += u32::from(found.tally.fails < 2);
             }
@@ -497,8 +504,8 @@ mod tests {
     #[test]
     fn what_never_fails_again_is_given_up_after_so_many_runs() {
         let mut invented = Invented::new(1, 0.0);
-        let tally = smallest(&mut invented, plan(), 7).unwrap_err();
-        assert_eq!(tally, Tally { fails: 0, runs: 7 });
+        let tally = find_smallest(&mut invented, plan(), 7).unwrap_err();
+        assert_eq!(tally, FailRate { fails: 0, runs: 7 });
     }
 
     #[test]
@@ -507,9 +514,9 @@ mod tests {
             most: 12,
             ..Invented::new(1, 1.0)
         };
-        let found = smallest(&mut invented, plan(), 5).unwrap();
+        let found = find_smallest(&mut invented, plan(), 5).unwrap();
         assert!((2..40).contains(&found.plan.faults.len()), "{}", found.plan);
-        assert_eq!(found.tally, Tally { fails: 5, runs: 5 });
+        assert_eq!(found.tally, FailRate { fails: 5, runs: 5 });
         assert_eq!(invented.runs, 12);
     }
 }

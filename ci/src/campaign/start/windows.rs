@@ -1,8 +1,8 @@
 //! Reports that this platform cannot start nodes.
 
-use crate::campaign::{Options, ReplayArgs, RunArgs, ShrinkArgs, SoakArgs};
+use crate::campaign::{ReplayArgs, RunArgs, ShrinkArgs, SoakArgs, UserOptions};
 use crate::exit::{Conclusion, usage};
-use crate::output::Format;
+use crate::output::OutputFormat;
 
 pub fn check_platform() -> anyhow::Result<()> {
     Err(usage(
@@ -19,22 +19,22 @@ pub fn lacking_user() -> Option<String> {
     None
 }
 
-pub fn run(_: RunArgs, _: Format) -> anyhow::Result<Conclusion> {
+pub fn run(_: RunArgs, _: OutputFormat) -> anyhow::Result<Conclusion> {
     check_platform().map(|()| Conclusion::Unknown)
 }
 
-pub fn replay(_: ReplayArgs, _: Format) -> anyhow::Result<Conclusion> {
+pub fn replay(_: ReplayArgs, _: OutputFormat) -> anyhow::Result<Conclusion> {
     check_platform().map(|()| Conclusion::Unknown)
 }
 
-pub fn shrink(_: &ShrinkArgs, _: Format) -> anyhow::Result<Conclusion> {
+pub fn shrink(_: &ShrinkArgs, _: OutputFormat) -> anyhow::Result<Conclusion> {
     check_platform().map(|()| Conclusion::Unknown)
 }
 
-pub fn soak(_: &SoakArgs, _: Format) -> anyhow::Result<Conclusion> {
+pub fn soak(_: &SoakArgs, _: OutputFormat) -> anyhow::Result<Conclusion> {
     check_platform().map(|()| Conclusion::Unknown)
 }
 
-pub fn try_out(_: Options, _: Format) -> anyhow::Result<Conclusion> {
+pub fn try_out(_: UserOptions, _: OutputFormat) -> anyhow::Result<Conclusion> {
     check_platform().map(|()| Conclusion::Unknown)
 }

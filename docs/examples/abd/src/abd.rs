@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use tribunal::protocol::objects::{Register, RegisterCall};
-use tribunal::protocol::{Bug, Cluster, Host, Last, NodeId, Protocol, RequestId, Span};
+use tribunal::protocol::{Bug, Cluster, Host, LastValue, NodeId, Protocol, RequestId, Span};
 
 /// What was written, and when: the later version is the larger one.
 #[derive(
@@ -77,10 +77,10 @@ impl Protocol for Abd {
     const ABOUT: &'static str = "a register that a majority of the nodes keeps";
     type Message = Message;
     type Timer = Again;
-    type Disk = Last<Kept>;
+    type Disk = LastValue<Kept>;
     type Object = Register;
 
-    fn start(disk: &Last<Kept>, _: &mut Host<'_, Self>) -> Self {
+    fn start(disk: &LastValue<Kept>, _: &mut Host<'_, Self>) -> Self {
         Abd {
             kept: disk.0,
             rounds: 0,

@@ -6,7 +6,7 @@
 //! is left out of a chain is for a master to say; `primary-backup` shows one.
 
 use serde::{Deserialize, Serialize};
-use tribunal::protocol::objects::{At, Keyed, Register, RegisterCall};
+use tribunal::protocol::objects::{Keyed, KeyedCall, Register, RegisterCall};
 use tribunal::protocol::{Bug, Host, Log, NodeId, Property, Protocol, RequestId, Span};
 
 /// A write to the register under a key.
@@ -63,7 +63,12 @@ impl Protocol for Chain {
         }
     }
 
-    fn on_request(&mut self, request: RequestId, at: At<RegisterCall>, host: &mut Host<'_, Self>) {
+    fn on_request(
+        &mut self,
+        request: RequestId,
+        at: KeyedCall<RegisterCall>,
+        host: &mut Host<'_, Self>,
+    ) {
         match at.call {
             RegisterCall::Write(_) if host.id() != HEAD => host.redirect(request, HEAD),
             RegisterCall::Write(value) => {

@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 use tribunal::protocol::objects::{Register, RegisterCall};
-use tribunal::protocol::{Bug, ClockUse, Host, Last, NodeId, Protocol, RequestId, Span};
+use tribunal::protocol::{Bug, ClockUse, Host, LastValue, NodeId, Protocol, RequestId, Span};
 
 const KEEPER: NodeId = NodeId(1);
 /// How long a lease lasts, by the clock of the node that has it.
@@ -42,11 +42,11 @@ impl Protocol for Lease {
     const ABOUT: &'static str = "a register with leases, under which other nodes answer reads";
     type Message = Message;
     type Timer = ();
-    type Disk = Last<Kept>;
+    type Disk = LastValue<Kept>;
     type Object = Register;
     const CLOCK: ClockUse = ClockUse::BoundedDrift { drift: DRIFT };
 
-    fn start(disk: &Last<Kept>, host: &mut Host<'_, Self>) -> Self {
+    fn start(disk: &LastValue<Kept>, host: &mut Host<'_, Self>) -> Self {
         Lease {
             kept: disk.0,
             // The keeper has forgotten when the last lease ends.

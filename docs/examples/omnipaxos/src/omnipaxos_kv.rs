@@ -10,13 +10,13 @@ use omnipaxos::storage::{Entry, Snapshot, StopSign, Storage, StorageOp, StorageR
 use omnipaxos::util::LogEntry;
 use omnipaxos::{ClusterConfig, OmniPaxos, OmniPaxosConfig, ServerConfig};
 use serde::{Deserialize, Serialize};
-use tribunal::protocol::objects::{At, Keyed, Register, RegisterCall};
-use tribunal::protocol::{Channel, Command, HEARTBEATS, Last, Library, NodeId, Output, Setup};
+use tribunal::protocol::objects::{Keyed, KeyedCall, Register, RegisterCall};
+use tribunal::protocol::{Channel, Command, HEARTBEATS, LastValue, Library, NodeId, Output, Setup};
 use tribunal::protocol::{from_bytes, to_bytes};
 
 /// An entry of the log.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Put(Command<At<RegisterCall>>);
+pub struct Put(Command<KeyedCall<RegisterCall>>);
 
 /// A snapshot: the last write of each key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -223,10 +223,10 @@ impl Library for OmniPaxosKv {
     const ABOUT: &'static str = "registers under keys, replicated by omnipaxos 0.2.4";
     type Object = Keyed<Register>;
     type Message = Message<Put>;
-    type Disk = Last<Stored>;
+    type Disk = LastValue<Stored>;
     const CHANNEL: Channel = Channel::Fifo;
 
-    fn start(disk: &Last<Stored>, setup: &Setup, out: &mut Output<Self>) -> Self {
+    fn start(disk: &LastValue<Stored>, setup: &Setup, out: &mut Output<Self>) -> Self {
         let shelf = Shelf(Arc::new(Mutex::new((disk.0.clone(), Vec::new()))));
         let config = OmniPaxosConfig {
             cluster_config: ClusterConfig {
@@ -271,7 +271,7 @@ impl Library for OmniPaxosKv {
         self.tell(out);
     }
 
-    fn on_command(&mut self, command: Command<At<RegisterCall>>, out: &mut Output<Self>) {
+    fn on_command(&mut self, command: Command<KeyedCall<RegisterCall>>, out: &mut Output<Self>) {
         self.node
             .append(Put(command))
             .expect("members never change");

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use tribunal::protocol::objects::{Register, RegisterCall};
 use tribunal::protocol::{
-    Bounds, Bug, Host, Last, Limit, NodeId, Profile, Protocol, RequestId, Span,
+    Bounds, Bug, Host, LastValue, Limit, NodeId, Profile, Protocol, RequestId, Span,
 };
 
 const SERVICE: NodeId = NodeId(1);
@@ -83,10 +83,10 @@ impl Protocol for PrimaryBackup {
     const ABOUT: &'static str = "a primary with a backup, and a view service that replaces it";
     type Message = Message;
     type Timer = ();
-    type Disk = Last<Kept>;
+    type Disk = LastValue<Kept>;
     type Object = Register;
 
-    fn start(disk: &Last<Kept>, host: &mut Host<'_, Self>) -> Self {
+    fn start(disk: &LastValue<Kept>, host: &mut Host<'_, Self>) -> Self {
         let mut kept = disk.0;
         if kept.view.number == 0 {
             let mut others = host.nodes().filter(|node| *node != SERVICE);

@@ -6,11 +6,11 @@ use std::sync::{Arc, Mutex};
 use raft::eraftpb::{ConfState, Entry, EntryType, HardState, Snapshot};
 use raft::{Error, GetEntriesContext, RaftState, Result, Storage, StorageError};
 use serde::{Deserialize, Serialize};
-use tribunal::protocol::objects::{At, RegisterCall};
+use tribunal::protocol::objects::{KeyedCall, RegisterCall};
 use tribunal::protocol::{Command, from_bytes, to_bytes};
 
 /// A client's command.
-pub type Put = Command<At<RegisterCall>>;
+pub type Put = Command<KeyedCall<RegisterCall>>;
 
 /// Everything that a node has on its disk.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -7,7 +7,7 @@ use protobuf::Message as _;
 use raft::eraftpb::{ConfChange, ConfChangeType, Entry, EntryType, Message, MessageType};
 use raft::{Config, RawNode, SnapshotStatus, StateRole};
 use tribunal::protocol::objects::{Keyed, Register, RegisterCall};
-use tribunal::protocol::{Last, Library, NodeId, Output, Setting, Setup};
+use tribunal::protocol::{LastValue, Library, NodeId, Output, Setting, Setup};
 use tribunal::protocol::{from_bytes, to_bytes};
 
 use crate::storage::{Put, Shelf, Shot, Stored};
@@ -160,7 +160,7 @@ impl Library for TikvRaft {
     const ABOUT: &'static str = "registers under keys, replicated by the crate raft 0.7.0";
     type Object = Keyed<Register>;
     type Message = Message;
-    type Disk = Last<Stored>;
+    type Disk = LastValue<Stored>;
     const SETTINGS: &'static [Setting] = &[
         Setting::new("pre-vote", "whether nodes ask before an election", 0),
         Setting::new("compact-after", "entries before a snapshot; 0 for never", 6),
@@ -171,7 +171,7 @@ impl Library for TikvRaft {
         ),
     ];
 
-    fn start(disk: &Last<Stored>, setup: &Setup, out: &mut Output<Self>) -> Self {
+    fn start(disk: &LastValue<Stored>, setup: &Setup, out: &mut Output<Self>) -> Self {
         let mut stored = disk.0.clone();
         if stored.snapshot.index == 0 {
             stored.snapshot.voters = setup.nodes.iter().map(|node| node.0.into()).collect();

@@ -4,21 +4,21 @@
 
 use std::io::BufRead;
 
-use super::super::lines::{Lines, words};
-use super::super::source::Step;
-use super::Act;
+use super::super::lines::{LineReader, split_words};
+use super::super::source::ParseResult;
+use super::DbcopEvent;
 use crate::Value;
 use crate::transactions::Transactions;
-use crate::transactions::sessions::Sessions;
+use crate::transactions::sessions::SessionBuilder;
 
-pub(super) fn begins(text: &str) -> bool {
+pub(super) fn is_text(text: &str) -> bool {
     let mut lines = text.lines().map(str::trim);
-    let first = lines.find(|line| !is_between(line));
+    let first = lines.find(|line| !is_ignored(line));
     let event = first.and_then(|line| line.strip_prefix('[')?.split([' ', '\t', ']']).next());
-    event.is_some_and(|event| act(event).is_some())
+    event.is_some_and(|event| parse_event(event).is_some())
 }
 
-fn is_between(line: &str) -> bool {
+fn is_ignored(line: &str) -> bool {
     line.is_empty() || line.starts_with("//") || is_separator(line)
 }
 
@@ -26,14 +26,14 @@ fn is_separator(line: &str) -> bool {
     !line.is_empty() && line.bytes().all(|byte| byte == b'-')
 }
 
-pub(super) fn transactions(source: impl BufRead) -> Step<Transactions> {
-    let mut lines = Lines::new(source);
-    let mut all = Sessions::new();
+pub(super) fn read_text(source: impl BufRead) -> ParseResult<Transactions> {
+    let mut lines = LineReader::new(source);
+    let mut all = SessionBuilder::new();
     let mut session = 1;
     while lines.next()? {
         let line = lines.text()?;
         session += u64::from(is_separator(line.trim()));
-        if is_between(line.trim()) {
+        if is_ignored(line.trim()) {
             continue;
         }
         let wrong = |part: &str, expected: &str| {
@@ -48,9 +48,9 @@ pub(super) fn transactions(source: impl BufRead) -> Step<Transactions> {
             };
             let open = after.strip_prefix('!');
             all.begin(session, open.is_none());
-            for (_, event) in words(events) {
+            for (_, event) in split_words(events) {
                 let expected = "an event: x:=1, x==1 or x==?";
-                let act = act(event).ok_or_else(|| wrong(event, expected))?;
+                let act = parse_event(event).ok_or_else(|| wrong(event, expected))?;
                 act.add_to(&mut all);
             }
             rest = open.unwrap_or(after).trim_start();
@@ -59,7 +59,7 @@ pub(super) fn transactions(source: impl BufRead) -> Step<Transactions> {
     Ok(all.finish())
 }
 
-fn act(event: &str) -> Option<Act> {
+fn parse_event(event: &str) -> Option<DbcopEvent> {
     let (variable, version, writes) = match event.split_once(":=") {
         Some((variable, version)) => (variable, version, true),
         None => {
@@ -73,7 +73,7 @@ fn act(event: &str) -> Option<Act> {
         "?" if !writes => Value::Null,
         number => Value::Int(number.parse().ok().filter(|number| *number >= 0)?),
     };
-    is_named.then(|| Act {
+    is_named.then(|| DbcopEvent {
         writes,
         variable: variable.into(),
         version,

@@ -3,53 +3,55 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashSet};
 
-use super::Operation;
-use super::says::{Ended, Means, Says, Words, is_http, is_no, is_nothing};
-use crate::formats::ask;
-use crate::formats::names::{Part, Record, Role, is_cas};
-use crate::formats::source::{Fault, Place, Step};
-use crate::objects::is_asking;
-use crate::{Kind, Value, words};
+use super::PendingAnswer;
+use super::status_words::{
+    Meaning, StatusField, StatusKind, Vocabulary, is_http, is_no, is_nothing,
+};
+use crate::formats::ambiguity;
+use crate::formats::fields::{FieldKind, OpRecord, RecordPart, is_cas};
+use crate::formats::source::{ParseError, ParseResult, Position};
+use crate::objects::is_read_only;
+use crate::{Kind, Value, synonyms};
 
 /// What all operations of a file show together of how their answers are meant.
 #[derive(Default)]
-pub(super) struct Evidence {
+pub(super) struct AnswerStyle {
     /// Texts that were written, where an answer may be one or say more.
     texts: HashSet<String>,
     /// What was written are objects, or something else.
     writes_objects: bool,
     writes_others: bool,
     /// Answers of a cas that say no, or yes; there are no numbers but 0 and 1 in them.
-    says: [bool; 2],
+    cas_answers: [bool; 2],
     are_truths: bool,
     /// Whether the numbers that writes were answered with are HTTP's: then whether one of them is
     /// good, which a revision that looks like them need not be.
     speaks_http: Option<bool>,
     /// Increments are answered with the new value, and so are additions of numbers.
-    tells_counts: bool,
-    tells_sums: bool,
+    has_counts: bool,
+    has_sums: bool,
     /// Messages are polled with their offsets.
-    tells_offsets: bool,
+    has_offsets: bool,
     /// Numbers that were written are read as texts, as some clients return all they read.
     reads_texts: bool,
     /// The field with the value of answers that are objects.
-    opened: Option<String>,
+    value_field: Option<String>,
     /// What was answered and does not count, by operation.
     unchecked: BTreeMap<String, Value>,
 }
 
 /// Whether a text may be a word or a sentence about how it ended; most values are none.
-fn may_tell(text: &str) -> bool {
+fn may_be_status(text: &str) -> bool {
     text.len() <= 1 << 10
         && (is_nothing(text)
             || text.contains(' ')
             || !text.bytes().any(|byte| byte.is_ascii_digit()))
 }
 
-fn may_say_otherwise(answer: &Value) -> bool {
+fn may_hold_status(answer: &Value) -> bool {
     match answer {
         Value::Map(_) => true,
-        Value::Text(text) => may_tell(text),
+        Value::Text(text) => may_be_status(text),
         _ => false,
     }
 }
@@ -70,10 +72,10 @@ fn may_be_refused(f: &str) -> bool {
 }
 
 fn is_count(f: &str) -> bool {
-    let plain = words::plain(f);
+    let plain = synonyms::normalize(f);
     ["increment", "decrement"]
         .iter()
-        .any(|name| plain == *name || words::is("call", name, &plain))
+        .any(|name| plain == *name || synonyms::means("call", name, &plain))
 }
 
 fn is_lock(f: &str) -> bool {
@@ -87,11 +89,11 @@ fn is_word(text: &str) -> bool {
 }
 
 /// Sees whether there are numbers in a value, and texts that look like some.
-fn look(value: &Value, seen: &mut [bool; 2]) {
+fn scan_numbers(value: &Value, seen: &mut [bool; 2]) {
     match value {
         Value::Int(_) => seen[0] = true,
         Value::Text(text) => seen[1] |= text.parse::<i64>().is_ok(),
-        Value::List(all) => all.iter().for_each(|one| look(one, seen)),
+        Value::List(all) => all.iter().for_each(|one| scan_numbers(one, seen)),
         _ => {}
     }
 }
@@ -115,7 +117,7 @@ fn are_offsets(value: &Value) -> bool {
 }
 
 /// Whether an answer says yes or no.
-fn truth(answer: &Value) -> Option<bool> {
+fn parse_bool(answer: &Value) -> Option<bool> {
     match answer {
         Value::Bool(truth) => Some(*truth),
         Value::Int(0) => Some(false),
@@ -123,26 +125,26 @@ fn truth(answer: &Value) -> Option<bool> {
         Value::Text(word) if is_no(word) => Some(false),
         Value::Text(word) => {
             let yes = "true yes y t 1 ok success swapped stored done";
-            let plain = words::plain(word);
+            let plain = synonyms::normalize(word);
             yes.split(' ').any(|word| word == plain).then_some(true)
         }
         _ => None,
     }
 }
 
-impl Evidence {
-    pub(super) fn of(records: &[Record]) -> Evidence {
-        let mut it = Evidence {
+impl AnswerStyle {
+    pub(super) fn infer(records: &[OpRecord]) -> AnswerStyle {
+        let mut it = AnswerStyle {
             are_truths: true,
-            ..Evidence::default()
+            ..AnswerStyle::default()
         };
-        let answer = |record: &&Record| match record.part {
-            Part::Begin => false,
-            Part::Whole => record.answer.iter().any(may_say_otherwise),
-            Part::End => {
-                let may = |value: &Value| matches!(value, Value::Map(_)) || is_asking(&record.f);
+        let answer = |record: &&OpRecord| match record.part {
+            RecordPart::Begin => false,
+            RecordPart::Whole => record.answer.iter().any(may_hold_status),
+            RecordPart::End => {
+                let may = |value: &Value| matches!(value, Value::Map(_)) || is_read_only(&record.f);
                 let mut value = record.value.iter();
-                value.any(|it| may(it) && may_say_otherwise(it))
+                value.any(|it| may(it) && may_hold_status(it))
             }
         };
         let mut clients = records.iter().filter(|it| !it.is_nemesis());
@@ -152,17 +154,20 @@ impl Evidence {
         // Numbers, and texts that look like some, that were written and read.
         let (mut written, mut read) = ([false; 2], [false; 2]);
         for record in clients.by_ref() {
-            if has_more && record.part != Part::End {
+            if has_more && record.part != RecordPart::End {
                 it.writes_objects |= record.f.eq_ignore_ascii_case("transfer");
-                record.value.iter().for_each(|value| it.written(value));
+                record.value.iter().for_each(|value| it.add_written(value));
             }
-            let asks = is_asking(&record.f);
+            let asks = is_read_only(&record.f);
             match (record.part, asks, &record.value, &record.answer) {
-                (Part::Begin | Part::Whole, false, Some(value), _) => look(value, &mut written),
-                (Part::End, true, Some(value), _) | (Part::Whole, true, _, Some(value)) => {
-                    look(value, &mut read);
+                (RecordPart::Begin | RecordPart::Whole, false, Some(value), _) => {
+                    scan_numbers(value, &mut written)
+                }
+                (RecordPart::End, true, Some(value), _)
+                | (RecordPart::Whole, true, _, Some(value)) => {
+                    scan_numbers(value, &mut read);
                     let is_poll = matches!(&*record.f, "poll" | "Poll" | "consume");
-                    it.tells_offsets |= is_poll && are_offsets(value);
+                    it.has_offsets |= is_poll && are_offsets(value);
                 }
                 _ => {}
             }
@@ -173,11 +178,11 @@ impl Evidence {
                 continue;
             };
             if record.f == "swap" {
-                look(answer, &mut read);
+                scan_numbers(answer, &mut read);
             }
             if is_cas(&record.f) {
-                match truth(answer) {
-                    Some(truth) => it.says[usize::from(truth)] = true,
+                match parse_bool(answer) {
+                    Some(truth) => it.cas_answers[usize::from(truth)] = true,
                     None => it.are_truths &= !matches!(answer, Value::Int(_)),
                 }
             }
@@ -195,52 +200,54 @@ impl Evidence {
         }
         it.reads_texts = written == [true, false] && read == [false, true];
         // A set answers how many elements are new.
-        it.tells_sums = !sums
+        it.has_sums = !sums
             .iter()
             .all(|sum| is_http(*sum) || (0..=1).contains(sum));
         it.speaks_http = http.filter(|_| !has_others);
-        it.tells_counts = !counts.into_iter().all(is_http);
+        it.has_counts = !counts.into_iter().all(is_http);
         it
     }
 
-    fn written(&mut self, value: &Value) {
+    fn add_written(&mut self, value: &Value) {
         match value {
             Value::Null => {}
             Value::Map(_) => self.writes_objects = true,
-            Value::List(all) => all.iter().for_each(|each| self.written_one(each)),
-            other => self.written_one(other),
+            Value::List(all) => all.iter().for_each(|each| self.add_scalar(each)),
+            other => self.add_scalar(other),
         }
     }
 
-    fn written_one(&mut self, value: &Value) {
+    fn add_scalar(&mut self, value: &Value) {
         self.writes_others = true;
         if let Value::Text(text) = value
-            && may_tell(text)
+            && may_be_status(text)
         {
             self.texts.insert(text.clone());
         }
     }
 
     /// By how much a number was changed that was answered with its new value.
-    pub(super) fn sum(&self, it: &Operation, answer: &Value) -> Option<Value> {
-        let (Some(Value::Int(by)), Value::Int(_)) = (&it.asked, answer) else {
+    pub(super) fn delta(&self, it: &PendingAnswer, answer: &Value) -> Option<Value> {
+        let (Some(Value::Int(by)), Value::Int(_)) = (&it.argument, answer) else {
             return None;
         };
-        let plain = words::plain(&it.f);
-        let is_less = plain == "decrement" || words::is("call", "decrement", &plain);
-        let is_told = self.tells_counts && is_count(&it.f) || self.tells_sums && plain == "add";
+        let plain = synonyms::normalize(&it.f);
+        let is_less = plain == "decrement" || synonyms::means("call", "decrement", &plain);
+        let is_told = self.has_counts && is_count(&it.f) || self.has_sums && plain == "add";
         (it.is_whole && is_told).then(|| Value::Int(if is_less { -by } else { *by }))
     }
 
     /// Whether appends were answered with numbers that were not checked.
     pub(super) fn has_numbers(&self) -> bool {
         let mut unchecked = self.unchecked.iter();
-        unchecked.any(|(f, answer)| words::plain(f) == "append" && matches!(answer, Value::Int(_)))
+        unchecked.any(|(f, answer)| {
+            synonyms::normalize(f) == "append" && matches!(answer, Value::Int(_))
+        })
     }
 
     /// How answers were taken, in words.
     pub(super) fn notes(&self) -> impl Iterator<Item = String> {
-        let opened = self.opened.as_ref();
+        let opened = self.value_field.as_ref();
         let opened = opened.map(|name| format!("answers are objects; their `{name}` is the value"));
         let texts = self
             .reads_texts
@@ -252,24 +259,24 @@ impl Evidence {
     }
 
     /// What an operation was answered; `outcome` is what became of it, which the answer may say.
-    pub(super) fn told(
+    pub(super) fn resolve_answer(
         &mut self,
-        it: &Operation,
+        it: &PendingAnswer,
         mut answer: Option<Value>,
         outcome: &mut Kind,
-        words: &mut Words,
-    ) -> Step<Value> {
-        let asked = it.asked.as_ref().unwrap_or(&Value::Null);
+        words: &mut Vocabulary,
+    ) -> ParseResult<Value> {
+        let argument = it.argument.as_ref().unwrap_or(&Value::Null);
         let f = match it.f.contains(char::is_uppercase) {
             true => Cow::Owned(it.f.to_ascii_lowercase()),
             false => Cow::Borrowed(&*it.f),
         };
         // A read may have its value beside how it ended.
-        if it.asks
+        if it.is_read
             && it.is_whole
             && *outcome == Kind::Ok
             && let Some(given) = &answer
-            && let Some(kind) = self.ended(given, asked, words)
+            && let Some(kind) = self.read_outcome(given, argument, words)
         {
             *outcome = kind;
             answer = None;
@@ -278,30 +285,30 @@ impl Evidence {
         if let Some(given) = &mut answer
             && *outcome == Kind::Ok
         {
-            if !it.asks
+            if !it.is_read
                 && it.is_whole
-                && let Some(kind) = words.is_said(&given.to_text())
+                && let Some(kind) = words.user_outcome(&given.to_text())
             {
                 *outcome = kind;
-                return Ok(asked.clone());
+                return Ok(argument.clone());
             }
             let is_object = matches!(given, Value::Map(_));
-            if may_say_otherwise(given) && (it.is_whole || it.asks || is_object) {
-                *outcome = self.open(&f, it.asks, given, it.place, words)?;
+            if may_hold_status(given) && (it.is_whole || it.is_read || is_object) {
+                *outcome = self.unwrap_answer(&f, it.is_read, given, it.place, words)?;
             } else if it.is_whole
                 && is_write(&f)
                 && let (Some(has_good), Value::Int(number)) = (self.speaks_http, &*given)
             {
-                match words.of_field(Says::Http, given) {
-                    Means::Ended(Kind::Ok) => {}
+                match words.classify_field(StatusKind::Http, given) {
+                    Meaning::Outcome(Kind::Ok) => {}
                     _ if !has_good => {
-                        return ask::outcome(
+                        return ambiguity::ask_outcome(
                             it.place,
                             &format!("a {f} returned"),
                             &number.to_string(),
                         );
                     }
-                    Means::Ended(kind) => *outcome = kind,
+                    Meaning::Outcome(kind) => *outcome = kind,
                     _ => *outcome = Kind::Fail,
                 }
             }
@@ -317,18 +324,18 @@ impl Evidence {
         }
         if *outcome != Kind::Ok {
             return Ok(if it.is_whole {
-                asked.clone()
+                argument.clone()
             } else {
                 answer.unwrap_or_default()
             });
         }
         // Jepsen's ends say what was done once more, or what the object's operation answers.
         let is_its_own = |answer: &Value| {
-            matches!(answer, Value::Null | Value::List(_)) || answer == asked || !is_write(&f)
+            matches!(answer, Value::Null | Value::List(_)) || answer == argument || !is_write(&f)
         };
         match answer {
-            None if it.is_whole && !is_cas(&f) => Ok(asked.clone()),
-            Some(mut answer) if it.asks => {
+            None if it.is_whole && !is_cas(&f) => Ok(argument.clone()),
+            Some(mut answer) if it.is_read => {
                 if self.reads_texts {
                     make_numbers(&mut answer);
                 }
@@ -339,95 +346,95 @@ impl Evidence {
             }
             answer if is_cas(&f) => {
                 let answer = answer.unwrap_or_default();
-                self.of_cas(asked, &answer, is_given, words, it.place)
+                self.cas_result(argument, &answer, is_given, words, it.place)
             }
-            Some(answer) => self.acknowledged(&f, asked, answer, it, words),
-            None => Ok(asked.clone()),
+            Some(answer) => self.write_result(&f, argument, answer, it, words),
+            None => Ok(argument.clone()),
         }
     }
 
     /// What became of an operation by its answer, of which the value alone is left.
-    fn open(
+    fn unwrap_answer(
         &mut self,
         f: &str,
         asks: bool,
         answer: &mut Value,
-        place: Place,
-        words: &mut Words,
-    ) -> Step<Kind> {
+        place: Position,
+        words: &mut Vocabulary,
+    ) -> ParseResult<Kind> {
         if let Value::Map(fields) = answer
             && !self.writes_objects
         {
-            let opened = Opened::of(fields);
+            let opened = WrappedAnswer::parse(fields);
             let may_be_there = opened
                 .as_ref()
                 .is_none_or(|it| it.name.is_none() && it.has_others);
             let ended = match &opened {
-                Some(opened) => words.ended(&opened.ended, place)?,
-                None => Means::Nothing,
+                Some(opened) => words.combine(&opened.statuses, place)?,
+                None => Meaning::Nothing,
             };
             let is_read = matches!(f, "read" | "get") && self.writes_others;
             match ended {
-                Means::Ended(Kind::Ok) | Means::Nothing if is_read && may_be_there => {
+                Meaning::Outcome(Kind::Ok) | Meaning::Nothing if is_read && may_be_there => {
                     let names: Vec<&str> = fields.keys().take(6).map(String::as_str).collect();
                     let expected = format!(
                         "the value of a {f} in a field `value`, found an object with the fields \
                          {}; rename the one that holds it",
                         names.join(", ")
                     );
-                    return Err(Fault::At(place, expected));
+                    return Err(ParseError::At(place, expected));
                 }
-                Means::Ended(Kind::Ok) | Means::Nothing => {}
-                Means::Absent if asks => {
+                Meaning::Outcome(Kind::Ok) | Meaning::Nothing => {}
+                Meaning::Absent if asks => {
                     *answer = Value::Null;
                     return Ok(Kind::Ok);
                 }
-                Means::Ended(kind) => return Ok(kind),
+                Meaning::Outcome(kind) => return Ok(kind),
                 _ => return Ok(Kind::Fail),
             }
             let Some(opened) = opened else {
                 return Ok(Kind::Ok);
             };
-            self.opened = self.opened.take().or(opened.name);
+            self.value_field = self.value_field.take().or(opened.name);
             *answer = opened.value;
             return match answer {
-                Value::Map(_) | Value::Text(_) => self.open(f, asks, answer, place, words),
+                Value::Map(_) | Value::Text(_) => self.unwrap_answer(f, asks, answer, place, words),
                 _ => Ok(Kind::Ok),
             };
         }
         let Value::Text(text) = answer else {
             return Ok(Kind::Ok);
         };
-        if !may_tell(text) || self.texts.contains(text) {
+        if !may_be_status(text) || self.texts.contains(text) {
             return Ok(Kind::Ok);
         }
-        Ok(match (words.of(text), asks) {
-            (Means::Nothing | Means::Absent, true) => {
+        Ok(match (words.classify(text), asks) {
+            (Meaning::Nothing | Meaning::Absent, true) => {
                 *answer = Value::Null;
                 Kind::Ok
             }
             // A flag that is off, say.
-            (Means::Wrong(Kind::Fail), _) if is_no(text) => Kind::Ok,
-            (Means::Ended(kind) | Means::Wrong(kind), _) => kind,
-            (Means::Absent, false) => Kind::Fail,
+            (Meaning::Wrong(Kind::Fail), _) if is_no(text) => Kind::Ok,
+            (Meaning::Outcome(kind) | Meaning::Wrong(kind), _) => kind,
+            (Meaning::Absent, false) => Kind::Fail,
             _ => Kind::Ok,
         })
     }
 
     /// How a read ended whose answer says that, and no value; what may be one stands beside it.
-    fn ended(&self, answer: &Value, beside: &Value, words: &mut Words) -> Option<Kind> {
+    fn read_outcome(&self, answer: &Value, beside: &Value, words: &mut Vocabulary) -> Option<Kind> {
         let has_value = !matches!(beside, Value::Null | Value::List(_) | Value::Map(_));
         match (answer, beside) {
-            (Value::Text(word), _) if may_tell(word) && !self.texts.contains(word) => {
-                let is_ok = words.of(word) == Means::Ended(Kind::Ok);
+            (Value::Text(word), _) if may_be_status(word) && !self.texts.contains(word) => {
+                let is_ok = words.classify(word) == Meaning::Outcome(Kind::Ok);
                 is_ok.then_some(Kind::Ok)
             }
             (Value::Bool(is_ok), Value::Int(_) | Value::Text(_)) => {
                 Some(if *is_ok { Kind::Ok } else { Kind::Fail })
             }
             (Value::Int(number), _) if has_value && is_http(*number) && answer != beside => {
-                match words.of_field(Says::Http, answer) {
-                    Means::Ended(kind) => Some(kind),
+                match words.classify_field(StatusKind::Http, answer) {
+                    Meaning::Outcome(kind) => Some(kind),
                     _ => None,
                 }
             }
@@ -436,37 +443,38 @@ impl Evidence {
     }
 
     /// What is told of something that was done, and answered in some way.
-    fn acknowledged(
+    fn write_result(
         &mut self,
         f: &str,
-        asked: &Value,
+        argument: &Value,
         answer: Value,
-        it: &Operation,
-        words: &mut Words,
-    ) -> Step<Value> {
+        it: &PendingAnswer,
+        words: &mut Vocabulary,
+    ) -> ParseResult<Value> {
         let is_written = |answer: &Value| match answer {
             Value::Text(text) => self.texts.contains(text),
             answer => matches!(answer, Value::Int(_)),
         };
-        let asks_for =
-            |answer: &Value| ask::outcome(it.place, &format!("a {f} returned"), &answer.to_text());
-        let said = match &answer {
-            Value::Text(word) if is_word(word) => Some(words.of(word)),
+        let asks_for = |answer: &Value| {
+            ambiguity::ask_outcome(it.place, &format!("a {f} returned"), &answer.to_text())
+        };
+        let meaning = match &answer {
+            Value::Text(word) if is_word(word) => Some(words.classify(word)),
             _ => None,
         };
         Ok(match answer {
-            answer if f == "contains" => truth(&answer).map_or(Value::Null, Value::Bool),
+            answer if f == "contains" => parse_bool(&answer).map_or(Value::Null, Value::Bool),
             answer if f == "count" => answer,
             answer if matches!(f, "add-and-get" | "get-and-add") => match answer {
                 Value::Int(_) => answer,
                 _ => Value::Null,
             },
-            Value::Int(_) if self.tells_counts && is_count(f) || self.tells_sums && f == "add" => {
+            Value::Int(_) if self.has_counts && is_count(f) || self.has_sums && f == "add" => {
                 answer
             }
-            Value::Int(_) if self.tells_offsets && matches!(f, "send" | "produce") => answer,
+            Value::Int(_) if self.has_offsets && matches!(f, "send" | "produce") => answer,
             // Of a queue it is what was first, and of a swap what was there before.
-            answer if f == "remove" && *asked == Value::Null => answer,
+            answer if f == "remove" && *argument == Value::Null => answer,
             mut answer if f == "swap" => {
                 if self.reads_texts {
                     make_numbers(&mut answer);
@@ -475,63 +483,63 @@ impl Evidence {
             }
             Value::Int(_) if is_lock(f) => answer,
             Value::Text(ref word) if is_lock(f) && is_no(word) => Value::Bool(false),
-            answer if is_lock(f) && said.is_some() => match said {
-                Some(Means::Ended(Kind::Ok)) => asked.clone(),
+            answer if is_lock(f) && meaning.is_some() => match meaning {
+                Some(Meaning::Outcome(Kind::Ok)) => argument.clone(),
                 _ => return asks_for(&answer),
             },
-            answer if is_write(f) && truth(&answer) == Some(false) && !is_written(&answer) => {
+            answer if is_write(f) && parse_bool(&answer) == Some(false) && !is_written(&answer) => {
                 return asks_for(&answer);
             }
-            answer if said == Some(Means::Other) && !is_written(&answer) && it.is_whole => {
+            answer if meaning == Some(Meaning::Unknown) && !is_written(&answer) && it.is_whole => {
                 return asks_for(&answer);
             }
             answer @ (Value::Bool(_) | Value::List(_)) => answer,
             answer => {
                 // What a write did is what it was asked to do, whatever was answered.
                 if answer != Value::Null
-                    && answer != *asked
-                    && !matches!(said, Some(Means::Ended(_)))
+                    && answer != *argument
+                    && !matches!(meaning, Some(Meaning::Outcome(_)))
                 {
                     self.unchecked.entry(it.f.clone()).or_insert(answer);
                 }
-                asked.clone()
+                argument.clone()
             }
         })
     }
 
     /// What is told of a cas: false if it found another value than its old one.
-    fn of_cas(
+    fn cas_result(
         &self,
-        asked: &Value,
+        argument: &Value,
         answer: &Value,
         is_given: bool,
-        words: &mut Words,
-        place: Place,
-    ) -> Step<Value> {
+        words: &mut Vocabulary,
+        place: Position,
+    ) -> ParseResult<Value> {
         let word = answer.to_text();
-        let pair = match asked {
+        let pair = match argument {
             Value::List(pair) => pair.as_slice(),
             _ => &[],
         };
-        let held = match (answer, truth(answer)) {
-            (Value::Null, _) => match (self.says, is_given) {
+        let swapped = match (answer, parse_bool(answer)) {
+            (Value::Null, _) => match (self.cas_answers, is_given) {
                 // Nothing is the other of the two.
                 ([true, false], _) => true,
                 ([false, true], _) => false,
                 (_, false) => true,
-                _ => return ask::outcome(place, "a cas returned", "null"),
+                _ => return ambiguity::ask_outcome(place, "a cas returned", "null"),
             },
             (Value::Int(_), Some(truth)) if self.are_truths => truth,
             (Value::Int(_) | Value::Text(_), _) if pair.contains(answer) => true,
-            (Value::Int(_), _) => return ask::outcome(place, "a cas returned", &word),
+            (Value::Int(_), _) => return ambiguity::ask_outcome(place, "a cas returned", &word),
             (_, Some(truth)) => truth,
             // What a cas did, written once more.
             (Value::List(_), None) => true,
-            (_, None) if matches!(words.of(&word), Means::Ended(Kind::Ok)) => true,
-            _ => return ask::outcome(place, "a cas returned", &word),
+            (_, None) if matches!(words.classify(&word), Meaning::Outcome(Kind::Ok)) => true,
+            _ => return ambiguity::ask_outcome(place, "a cas returned", &word),
         };
-        Ok(match held {
-            true => asked.clone(),
+        Ok(match swapped {
+            true => argument.clone(),
             false => Value::Bool(false),
         })
     }
@@ -539,29 +547,32 @@ impl Evidence {
 
 /// An answer that stood in an object.
 #[derive(Default)]
-struct Opened {
+struct WrappedAnswer {
     /// The field that it stood in.
     name: Option<String>,
     value: Value,
-    ended: Vec<Ended>,
+    statuses: Vec<StatusField>,
     /// Whether there are fields of which nobody knows what they are.
     has_others: bool,
 }
 
-impl Opened {
+impl WrappedAnswer {
     /// What an object answers, if it is one that says so by the names of its fields.
-    fn of(fields: &BTreeMap<String, Value>) -> Option<Opened> {
-        let mut opened = Opened::default();
+    fn parse(fields: &BTreeMap<String, Value>) -> Option<WrappedAnswer> {
+        let mut opened = WrappedAnswer::default();
         for (name, value) in fields {
-            let plain = words::plain(name);
-            let role = Role::of(name);
+            let plain = synonyms::normalize(name);
+            let role = FieldKind::named(name);
             // As Rust writes a result.
             let is_rusts = matches!(&**name, "Ok" | "Some") || !matches!(value, Value::Bool(_));
             let is_result = matches!(&*plain, "ok" | "some") && is_rusts && fields.len() == 1;
             let is_value = matches!(&*plain, "data" | "payload" | "body" | "content")
-                || matches!(role, Some(Role::Value | Role::Input | Role::Result));
-            let says = |says, value: Value| Ended {
-                says,
+                || matches!(
+                    role,
+                    Some(FieldKind::Value | FieldKind::Input | FieldKind::Result)
+                );
+            let says = |says, value: Value| StatusField {
+                kind: says,
                 name: name.clone(),
                 value,
             };
@@ -572,18 +583,22 @@ impl Opened {
                     }
                     (opened.name, opened.value) = (Some(name.clone()), value.clone());
                 }
-                Some(Role::Says(kind)) => opened.ended.push(says(kind, value.clone())),
+                Some(FieldKind::Says(kind)) => opened.statuses.push(says(kind, value.clone())),
                 // `type` says how it ended, or what kind of value it is.
-                Some(Role::Type) if matches!(value, Value::Text(_)) => {
-                    match Words::default().of(&value.to_text()) {
-                        Means::Other => {}
-                        Means::Nothing => opened.ended.push(says(Says::Http, Value::Int(404))),
-                        _ => opened.ended.push(says(Says::Status, value.clone())),
+                Some(FieldKind::Type) if matches!(value, Value::Text(_)) => {
+                    match Vocabulary::default().classify(&value.to_text()) {
+                        Meaning::Unknown => {}
+                        Meaning::Nothing => opened
+                            .statuses
+                            .push(says(StatusKind::Http, Value::Int(404))),
+                        _ => opened
+                            .statuses
+                            .push(says(StatusKind::Status, value.clone())),
                     }
                 }
                 _ => opened.has_others = true,
             }
         }
-        (opened.name.is_some() || !opened.ended.is_empty()).then_some(opened)
+        (opened.name.is_some() || !opened.statuses.is_empty()).then_some(opened)
     }
 }

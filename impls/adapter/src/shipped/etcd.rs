@@ -10,8 +10,8 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value as Json, json};
 use tribunal_histories::Value;
 
-use super::speaks::Access;
-use super::{Asked, At, Client, Failure, at, connect, token};
+use super::protocols::Access;
+use super::{DriverOp, HostPort, OpError, OpHandler, connect, host_port, lock_token};
 
 const PORT: u16 = 2379;
 
@@ -19,25 +19,25 @@ const PORT: u16 = 2379;
 static IS_OLD: AtomicBool = AtomicBool::new(false);
 
 /// A client whose reads ask a quorum.
-pub fn client(access: Access, address: &str) -> Client {
-    let at = at(address, access.port.unwrap_or(PORT));
-    let token = encoded(&Value::Text(token()));
-    Box::new(move |asked| match &*asked.f {
-        "acquire" | "release" => hold(&at, asked, &token),
-        _ => ask(&at, asked, false),
+pub fn client(access: Access, address: &str) -> OpHandler {
+    let at = host_port(address, access.port.unwrap_or(PORT));
+    let token = encode(&Value::Text(lock_token()));
+    Box::new(move |op| match &*op.f {
+        "acquire" | "release" => lock_or_unlock(&at, op, &token),
+        _ => perform(&at, op, false),
     })
 }
 
 /// A client whose reads are answered by the node alone.
-pub fn stale_client(access: Access, address: &str) -> Client {
-    let at = at(address, access.port.unwrap_or(PORT));
-    Box::new(move |asked| ask(&at, asked, true))
+pub fn stale_client(access: Access, address: &str) -> OpHandler {
+    let at = host_port(address, access.port.unwrap_or(PORT));
+    Box::new(move |op| perform(&at, op, true))
 }
 
 /// A lock is a key: its holder creates it, and deletes it again.
-fn hold(at: &At, asked: &Asked, token: &str) -> Result<Value, Failure> {
-    let key = encoded(&asked.key);
-    let done = match &*asked.f {
+fn lock_or_unlock(at: &HostPort, op: &DriverOp, token: &str) -> Result<Value, OpError> {
+    let key = encode(&op.key);
+    let done = match &*op.f {
         "acquire" => {
             let put = json!({ "requestPut": { "key": key, "value": token } });
             change_if(at, &key, None, put)
@@ -51,7 +51,7 @@ fn hold(at: &At, asked: &Asked, token: &str) -> Result<Value, Failure> {
 }
 
 /// Makes a change if a key has this value, or does not exist. Returns whether it was made.
-fn change_if(at: &At, key: &str, value: Option<&str>, change: Json) -> Result<bool, Failure> {
+fn change_if(at: &HostPort, key: &str, value: Option<&str>, change: Json) -> Result<bool, OpError> {
     let compare = match value {
         None => json!({ "key": key, "target": "VERSION", "result": "EQUAL", "version": 0 }),
         Some(value) => json!({ "key": key, "target": "VALUE", "result": "EQUAL", "value": value }),
@@ -60,15 +60,15 @@ fn change_if(at: &At, key: &str, value: Option<&str>, change: Json) -> Result<bo
     Ok(post(at, "kv/txn", &body)?["succeeded"] == true)
 }
 
-fn ask(at: &At, asked: &Asked, serializable: bool) -> Result<Value, Failure> {
-    let key = encoded(&asked.key);
-    let put = |value: &Value| json!({ "key": key, "value": encoded(value) });
-    match (&*asked.f, &asked.value) {
+fn perform(at: &HostPort, op: &DriverOp, serializable: bool) -> Result<Value, OpError> {
+    let key = encode(&op.key);
+    let put = |value: &Value| json!({ "key": key, "value": encode(value) });
+    match (&*op.f, &op.value) {
         ("read", _) => {
             let body = json!({ "key": key, "serializable": serializable });
             let answer = post(at, "kv/range", &body)?;
             match answer["kvs"][0]["value"].as_str() {
-                Some(text) => decoded(text),
+                Some(text) => decode(text),
                 None => Ok(Value::Null),
             }
         }
@@ -77,40 +77,40 @@ fn ask(at: &At, asked: &Asked, serializable: bool) -> Result<Value, Failure> {
             let answer = post(at, "kv/put", &put(&Value::Null))?;
             let revision = answer["header"]["revision"].as_str();
             let revision = revision.and_then(|text| text.parse().ok()).map(Value::Int);
-            revision.ok_or_else(|| Failure::Unknown("the answer has no revision".to_owned()))
+            revision.ok_or_else(|| OpError::Unknown("the answer has no revision".to_owned()))
         }
         ("write", value) => post(at, "kv/put", &put(value)).map(|_| Value::Null),
         ("cas", Value::List(pair)) if pair.len() == 2 => {
-            let old = (pair[0] != Value::Null).then(|| encoded(&pair[0]));
+            let old = (pair[0] != Value::Null).then(|| encode(&pair[0]));
             let put = json!({ "requestPut": put(&pair[1]) });
             let is_done = change_if(at, &key, old.as_deref(), put)?;
-            is_done.then_some(Value::Null).ok_or(Failure::No)
+            is_done.then_some(Value::Null).ok_or(OpError::Refused)
         }
-        (f, _) => Err(Failure::Never(format!("{f} is not supported"))),
+        (f, _) => Err(OpError::Failed(format!("{f} is not supported"))),
     }
 }
 
 /// Whether a node holds itself for the leader.
-pub fn leads(address: &str) -> bool {
-    let status = post(&at(address, PORT), "maintenance/status", &json!({}));
+pub fn is_leader(address: &str) -> bool {
+    let status = post(&host_port(address, PORT), "maintenance/status", &json!({}));
     status.is_ok_and(|status| {
         let own = &status["header"]["member_id"];
         own.is_string() && *own == status["leader"]
     })
 }
 
-fn encoded(value: &Value) -> String {
+fn encode(value: &Value) -> String {
     STANDARD.encode(value.to_string())
 }
 
-fn decoded(text: &str) -> Result<Value, Failure> {
+fn decode(text: &str) -> Result<Value, OpError> {
     let bytes = STANDARD.decode(text).unwrap_or_default();
     serde_json::from_slice(&bytes)
-        .map_err(|_| Failure::Never("the stored value is not JSON".to_owned()))
+        .map_err(|_| OpError::Failed("the stored value is not JSON".to_owned()))
 }
 
 /// Asks a node, wherever its version has the gateway.
-fn post(at: &At, path: &str, body: &Json) -> Result<Json, Failure> {
+fn post(at: &HostPort, path: &str, body: &Json) -> Result<Json, OpError> {
     if !IS_OLD.load(Ordering::Relaxed) {
         match post_to(at, &format!("/v3/{path}"), body)? {
             Some(answer) => return Ok(answer),
@@ -118,27 +118,28 @@ fn post(at: &At, path: &str, body: &Json) -> Result<Json, Failure> {
         }
     }
     let answer = post_to(at, &format!("/v3beta/{path}"), body)?;
-    answer.ok_or_else(|| Failure::Never("expected etcd 3.3 or newer: it has no /v3beta".to_owned()))
+    answer
+        .ok_or_else(|| OpError::Failed("expected etcd 3.3 or newer: it has no /v3beta".to_owned()))
 }
 
 /// HTTP 1.0 ends with the answer; none if there is no such path. Whatever else is no success
 /// may have taken effect: etcd also gives up on what it has proposed.
-fn post_to(at: &At, path: &str, body: &Json) -> Result<Option<Json>, Failure> {
+fn post_to(at: &HostPort, path: &str, body: &Json) -> Result<Option<Json>, OpError> {
     let mut stream = connect(at)?;
     let body = body.to_string();
     let length = body.len();
     let request = format!("POST {path} HTTP/1.0\r\nContent-Length: {length}\r\n\r\n{body}");
     let mut answer = String::new();
-    let asked = stream.write_all(request.as_bytes());
-    let answered = asked.and_then(|()| stream.read_to_string(&mut answer));
-    answered.map_err(|error| Failure::Unknown(format!("no answer: {error}")))?;
+    let sent = stream.write_all(request.as_bytes());
+    let answered = sent.and_then(|()| stream.read_to_string(&mut answer));
+    answered.map_err(|error| OpError::Unknown(format!("no answer: {error}")))?;
     let (head, body) = answer.split_once("\r\n\r\n").unwrap_or_default();
     match head.split(' ').nth(1) {
         Some("404") => Ok(None),
         Some("200") => serde_json::from_str(body)
             .map(Some)
-            .map_err(|error| Failure::Unknown(format!("the answer is not JSON: {error}"))),
-        _ => Err(Failure::Unknown(format!("etcd returned: {}", body.trim()))),
+            .map_err(|error| OpError::Unknown(format!("the answer is not JSON: {error}"))),
+        _ => Err(OpError::Unknown(format!("etcd returned: {}", body.trim()))),
     }
 }
 
@@ -170,7 +171,7 @@ mod tests {
         });
         for _ in 0..2 {
             assert_eq!(
-                post(&at(node, PORT), "kv/put", &json!({})).unwrap(),
+                post(&host_port(node, PORT), "kv/put", &json!({})).unwrap(),
                 json!({})
             );
         }

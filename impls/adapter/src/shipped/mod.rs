@@ -12,15 +12,15 @@ use serde::Deserialize;
 use serde_json::json;
 use tribunal_histories::Value;
 
-use crate::files::is_shortage;
-use crate::says::Place;
-use speaks::{Access, VARIABLE};
+use crate::fd_exhaustion::is_out_of_fds;
+use crate::manifest_schema::NodeAddress;
+use protocols::{Access, VARIABLE};
 
 mod etcd;
 pub mod maelstrom;
 mod postgres;
+pub mod protocols;
 mod redis;
-pub mod speaks;
 
 /// PostgreSQL with transactions of one level, which stands last in its manifest.
 macro_rules! of_postgres {
@@ -60,14 +60,14 @@ pub const SYSTEMS: [(&str, &str); 7] = [
 ];
 
 /// How long a connection may take.
-const CONNECT: Duration = Duration::from_secs(1);
+const DIAL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long an answer may take: less than a client waits.
-const ANSWER: Duration = Duration::from_secs(4);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// What is asked of a driver.
 #[derive(Deserialize)]
-struct Line {
+struct RequestLine {
     #[serde(rename = "type")]
     kind: String,
     #[serde(default)]
@@ -78,12 +78,12 @@ struct Line {
     #[serde(default)]
     nodes: BTreeMap<String, String>,
     #[serde(flatten)]
-    asked: Asked,
+    asked: DriverOp,
 }
 
 /// An operation.
 #[derive(Deserialize)]
-struct Asked {
+struct DriverOp {
     #[serde(default)]
     id: u64,
     #[serde(default)]
@@ -96,20 +96,20 @@ struct Asked {
 
 /// Why an operation was not answered.
 #[derive(Debug)]
-enum Failure {
+enum OpError {
     /// It did not take effect, and never will.
-    Never(String),
+    Failed(String),
     /// The system is well, and the answer is no.
-    No,
+    Refused,
     /// Nobody knows.
     Unknown(String),
 }
 
 /// Performs operations at a node, one after the other.
-type Client = Box<dyn FnMut(&Asked) -> Result<Value, Failure>>;
+type OpHandler = Box<dyn FnMut(&DriverOp) -> Result<Value, OpError>>;
 
 /// Where a server is: a host and a port.
-type At = (String, u16);
+type HostPort = (String, u16);
 
 /// Runs as the driver of a system until its input ends. With the arguments `leads` and an address,
 /// returns whether that node leads instead.
@@ -118,7 +118,7 @@ type At = (String, u16);
 ///
 /// If there is no such driver, or its input does not follow the protocol.
 pub fn drive(system: &str, arguments: &[String]) -> io::Result<bool> {
-    let protocol = speaks::protocol(system).map_err(io::Error::other)?;
+    let protocol = protocols::protocol(system).map_err(io::Error::other)?;
     if let [leads, address] = arguments
         && leads == "leads"
     {
@@ -133,9 +133,9 @@ pub fn drive(system: &str, arguments: &[String]) -> io::Result<bool> {
         Ok(text) => serde_json::from_str(&text)?,
         Err(_) => Access::default(),
     };
-    let mut clients: HashMap<u64, Sender<Asked>> = HashMap::new();
+    let mut clients: HashMap<u64, Sender<DriverOp>> = HashMap::new();
     for line in io::stdin().lock().lines() {
-        let line: Line = serde_json::from_str(&line?)?;
+        let line: RequestLine = serde_json::from_str(&line?)?;
         let client = line.client;
         match line.kind.as_str() {
             "hello" => {
@@ -148,7 +148,9 @@ pub fn drive(system: &str, arguments: &[String]) -> io::Result<bool> {
                 let (ask, asked) = channel();
                 clients.insert(client, ask);
                 let access = access.clone();
-                thread::spawn(move || serve((protocol.client)(access, &line.address), asked));
+                thread::spawn(move || {
+                    serve_client((protocol.client)(access, &line.address), asked)
+                });
                 println!("{}", json!({ "type": "open_ok", "client": client }));
             }
             "invoke" => {
@@ -166,20 +168,20 @@ pub fn drive(system: &str, arguments: &[String]) -> io::Result<bool> {
 /// Whether the node of a system at this address holds itself for the leader.
 pub fn leads(system: &str, address: &str) -> bool {
     match system {
-        "redis" => redis::leads(address),
-        _ => etcd::leads(address),
+        "redis" => redis::is_leader(address),
+        _ => etcd::is_leader(address),
     }
 }
 
-fn serve(mut perform: Client, asked: Receiver<Asked>) {
+fn serve_client(mut perform: OpHandler, asked: Receiver<DriverOp>) {
     for asked in asked {
         let id = asked.id;
         let answer = match perform(&asked) {
             Ok(value) => json!({ "type": "ok", "id": id, "value": value }),
-            Err(Failure::No) => json!({ "type": "fail", "id": id }),
-            Err(Failure::Never(why)) => json!({ "type": "fail", "id": id, "error": why }),
+            Err(OpError::Refused) => json!({ "type": "fail", "id": id }),
+            Err(OpError::Failed(why)) => json!({ "type": "fail", "id": id, "error": why }),
             // Also for a read: a failure would be a refusal, and a node that hangs refuses nothing.
-            Err(Failure::Unknown(why)) => json!({ "type": "info", "id": id, "error": why }),
+            Err(OpError::Unknown(why)) => json!({ "type": "info", "id": id, "error": why }),
         };
         // One write is one line, whoever else writes.
         println!("{answer}");
@@ -187,7 +189,7 @@ fn serve(mut perform: Client, asked: Receiver<Asked>) {
 }
 
 /// What no other client of any process calls itself: a lock is its holder's.
-fn token() -> String {
+fn lock_token() -> String {
     static NEXT: AtomicU64 = AtomicU64::new(0);
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
     let since = since.unwrap_or_default().as_nanos();
@@ -196,36 +198,39 @@ fn token() -> String {
 }
 
 /// Where a node is whose address may have a port of its own.
-fn at(address: &str, port: u16) -> At {
-    match Place::read(address) {
+fn host_port(address: &str, port: u16) -> HostPort {
+    match NodeAddress::parse(address) {
         Some(place) => (place.host, place.port.unwrap_or(port)),
         None => (address.to_owned(), port),
     }
 }
 
 /// Opens a connection.
-fn connect((host, port): &At) -> Result<TcpStream, Failure> {
+fn connect((host, port): &HostPort) -> Result<TcpStream, OpError> {
     let opened = (host.as_str(), *port).to_socket_addrs().and_then(|found| {
         let mut opened = Err(io::Error::other("the name has no address"));
         for address in found {
-            opened = TcpStream::connect_timeout(&address, CONNECT);
+            opened = TcpStream::connect_timeout(&address, DIAL_TIMEOUT);
             if opened.is_ok() {
                 break;
             }
         }
-        if opened.as_ref().is_err_and(is_shortage) {
+        if opened.as_ref().is_err_and(is_out_of_fds) {
             // Ours, and not the node's: a driver that ends is known to say
             // nothing of the system.
             eprintln!("too many open files: raise the limit for the clients");
             std::process::exit(255);
         }
         let stream = opened?;
-        stream.set_read_timeout(Some(ANSWER))?;
+        stream.set_read_timeout(Some(REPLY_TIMEOUT))?;
         stream.set_nodelay(true)?;
         Ok(stream)
     });
-    opened.map_err(|error| Failure::Never(format!("no connection: {error}")))
+    opened.map_err(|error| OpError::Failed(format!("no connection: {error}")))
 }
+
+#[doc(hidden)] // former names
+pub use self::protocols as speaks;
 
 #[cfg(test)]
 mod tests {

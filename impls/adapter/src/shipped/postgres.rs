@@ -7,72 +7,72 @@ use std::collections::BTreeMap;
 
 use tribunal_histories::Value;
 
-use super::speaks::Access;
-use super::{Asked, At, Client, Failure, at};
-use connection::{Answer, Connection, Wrong};
+use super::protocols::Access;
+use super::{DriverOp, HostPort, OpError, OpHandler, host_port};
+use connection::{PgConnection, PgError, QueryResult};
 
 mod connection;
 mod scram;
 
 /// The port, the user and the database where nobody says.
 const PORT: u16 = 5432;
-const USUAL: &str = "postgres";
+const DEFAULT_NAME: &str = "postgres";
 
 /// Somebody may be creating it as well, or may have, or nobody may here.
-const CREATE: &str = "CREATE TABLE IF NOT EXISTS tribunal (key text PRIMARY KEY, value text)";
+const CREATE_TABLE: &str = "CREATE TABLE IF NOT EXISTS tribunal (key text PRIMARY KEY, value text)";
 
 /// A client of one node, which keeps its connection until that breaks.
-pub fn client(access: Access, address: &str) -> Client {
-    let at = at(address, access.port.unwrap_or(PORT));
-    let began = format!("BEGIN ISOLATION LEVEL {}", access.isolation.as_sql());
-    let mut open: Option<Connection> = None;
-    Box::new(move |asked| {
+pub fn client(access: Access, address: &str) -> OpHandler {
+    let at = host_port(address, access.port.unwrap_or(PORT));
+    let begin = format!("BEGIN ISOLATION LEVEL {}", access.isolation.as_sql());
+    let mut open: Option<PgConnection> = None;
+    Box::new(move |op| {
         let mut connection = match open.take() {
             Some(connection) => connection,
             None => log_in(&access, &at)?,
         };
-        let done = transaction(&mut connection, &began, asked);
+        let done = transaction(&mut connection, &begin, op);
         let is_over = match &done {
             Ok(_) => true,
             // Who does not know what came of it does not know what comes next.
-            Err(Failure::Unknown(_)) => false,
-            Err(_) => connection.ask("ROLLBACK").is_ok(),
+            Err(OpError::Unknown(_)) => false,
+            Err(_) => connection.query("ROLLBACK").is_ok(),
         };
         open = is_over.then_some(connection);
         done
     })
 }
 
-fn log_in(access: &Access, at: &At) -> Result<Connection, Failure> {
-    let or_usual = |given: &Option<String>| given.clone().unwrap_or(USUAL.to_owned());
-    let (user, database) = (or_usual(&access.user), or_usual(&access.database));
+fn log_in(access: &Access, at: &HostPort) -> Result<PgConnection, OpError> {
+    let or_default = |given: &Option<String>| given.clone().unwrap_or(DEFAULT_NAME.to_owned());
+    let (user, database) = (or_default(&access.user), or_default(&access.database));
     let password = access.password("PGPASSWORD");
-    let mut connection = Connection::open(at, &user, &password, &database)?;
-    match connection.ask(CREATE) {
-        Err(Wrong::Lost(why)) => Err(Failure::Never(why)),
+    let mut connection = PgConnection::open(at, &user, &password, &database)?;
+    match connection.query(CREATE_TABLE) {
+        Err(PgError::Lost(why)) => Err(OpError::Failed(why)),
         _ => Ok(connection),
     }
 }
 
-fn transaction(on: &mut Connection, began: &str, asked: &Asked) -> Result<Value, Failure> {
-    ask(on, began)?;
-    let value = perform(on, asked)?;
-    match on.ask("COMMIT") {
+fn transaction(on: &mut PgConnection, begin: &str, op: &DriverOp) -> Result<Value, OpError> {
+    execute(on, begin)?;
+    let value = perform(on, op)?;
+    match on.query("COMMIT") {
         // What was refused before is not committed, and no error.
-        Ok(Answer { done, .. }) if done == "ROLLBACK" => {
-            Err(Failure::Never("it was rolled back".to_owned()))
+        Ok(QueryResult { tag: done, .. }) if done == "ROLLBACK" => {
+            Err(OpError::Failed("it was rolled back".to_owned()))
         }
         Ok(_) => Ok(value),
-        Err(Wrong::Refused(state, _)) if is_rolled_back(&state) => Err(Failure::No),
-        Err(Wrong::Refused(_, why) | Wrong::Lost(why)) => Err(Failure::Unknown(why)),
+        Err(PgError::Refused(state, _)) if is_rolled_back(&state) => Err(OpError::Refused),
+        Err(PgError::Refused(_, why) | PgError::Lost(why)) => Err(OpError::Unknown(why)),
     }
 }
 
 /// Has a statement carried out before the COMMIT, without which nothing lasts.
-fn ask(on: &mut Connection, statement: &str) -> Result<Answer, Failure> {
-    on.ask(statement).map_err(|wrong| match wrong {
-        Wrong::Refused(state, _) if is_rolled_back(&state) => Failure::No,
-        Wrong::Refused(_, why) | Wrong::Lost(why) => Failure::Never(why),
+fn execute(on: &mut PgConnection, statement: &str) -> Result<QueryResult, OpError> {
+    on.query(statement).map_err(|error| match error {
+        PgError::Refused(state, _) if is_rolled_back(&state) => OpError::Refused,
+        PgError::Refused(_, why) | PgError::Lost(why) => OpError::Failed(why),
     })
 }
 
@@ -83,9 +83,9 @@ fn is_rolled_back(state: &str) -> bool {
 }
 
 /// Does what is asked, but for the COMMIT.
-fn perform(on: &mut Connection, asked: &Asked) -> Result<Value, Failure> {
-    let key = quoted(&asked.key);
-    match (&*asked.f, &asked.value) {
+fn perform(on: &mut PgConnection, op: &DriverOp) -> Result<Value, OpError> {
+    let key = quoted(&op.key);
+    match (&*op.f, &op.value) {
         ("read", Value::Map(accounts)) => balances(on, accounts),
         ("read", _) => read(on, &key),
         ("write", value) => write(on, &key, value),
@@ -99,21 +99,21 @@ fn perform(on: &mut Connection, asked: &Asked) -> Result<Value, Failure> {
                     format!("UPDATE tribunal SET value = {new} WHERE key = {key} AND value = {old}")
                 }
             };
-            changed(on, &change)
+            change_row(on, &change)
         }
         ("txn", Value::List(micros)) => {
-            let done = micros.iter().map(|asked| micro(on, asked));
+            let done = micros.iter().map(|op| micro_op(on, op));
             done.collect::<Result<_, _>>().map(Value::List)
         }
         ("scan", Value::List(micros)) => scan(on, micros),
         ("transfer", Value::Map(parts)) => transfer(on, parts),
-        (f, value) => Err(Failure::Never(format!("{f} of {value} is not supported"))),
+        (f, value) => Err(OpError::Failed(format!("{f} of {value} is not supported"))),
     }
 }
 
 /// One part of a transaction, with what it read.
-fn micro(on: &mut Connection, asked: &Value) -> Result<Value, Failure> {
-    let parts = match asked {
+fn micro_op(on: &mut PgConnection, op: &Value) -> Result<Value, OpError> {
+    let parts = match op {
         Value::List(parts) => &parts[..],
         _ => &[],
     };
@@ -123,23 +123,23 @@ fn micro(on: &mut Connection, asked: &Value) -> Result<Value, Failure> {
             Ok(Value::List(vec!["r".into(), key.clone(), seen]))
         }
         [Value::Text(f), key, value] if f == "w" => {
-            write(on, &quoted(key), value).map(|_| asked.clone())
+            write(on, &quoted(key), value).map(|_| op.clone())
         }
         [Value::Text(f), key, value] if f == "append" => {
             let element = literal(&format!("{value},"));
             let whole = "tribunal.value || excluded.value";
-            upsert(on, &quoted(key), &element, whole).map(|_| asked.clone())
+            upsert(on, &quoted(key), &element, whole).map(|_| op.clone())
         }
-        _ => Err(Failure::Never(format!(
-            "{asked} is not a step of a transaction"
+        _ => Err(OpError::Failed(format!(
+            "{op} is not a step of a transaction"
         ))),
     }
 }
 
 /// A transaction whose reads are one search for rows by what they hold: that is its key, or
 /// there is no such row.
-fn scan(on: &mut Connection, micros: &[Value]) -> Result<Value, Failure> {
-    let sought = |asked: &Value| match asked {
+fn scan(on: &mut PgConnection, micros: &[Value]) -> Result<Value, OpError> {
+    let sought = |op: &Value| match op {
         Value::List(parts) if parts.first() == Some(&"r".into()) => parts.get(1).cloned(),
         _ => None,
     };
@@ -152,63 +152,63 @@ fn scan(on: &mut Connection, micros: &[Value]) -> Result<Value, Failure> {
         "SELECT value FROM tribunal WHERE value IN ({})",
         all.join(", ")
     );
-    let found = ask(on, &search)?.rows;
-    let done = micros.iter().map(|asked| match sought(asked) {
+    let found = execute(on, &search)?.rows;
+    let done = micros.iter().map(|op| match sought(op) {
         Some(key) => {
             let is_there = found.contains(&Some(key.to_string()));
             let seen = if is_there { key.clone() } else { Value::Null };
             Ok(Value::List(vec!["r".into(), key, seen]))
         }
-        None => micro(on, asked),
+        None => micro_op(on, op),
     });
     done.collect::<Result<_, _>>().map(Value::List)
 }
 
-fn read(on: &mut Connection, key: &str) -> Result<Value, Failure> {
-    let answer = ask(on, &format!("SELECT value FROM tribunal WHERE key = {key}"))?;
+fn read(on: &mut PgConnection, key: &str) -> Result<Value, OpError> {
+    let answer = execute(on, &format!("SELECT value FROM tribunal WHERE key = {key}"))?;
     match answer.rows.into_iter().next().flatten() {
         None => Ok(Value::Null),
-        Some(text) => understood(&match text.strip_suffix(',') {
+        Some(text) => parse_value(&match text.strip_suffix(',') {
             Some(elements) => format!("[{elements}]"),
             None => text,
         }),
     }
 }
 
-fn write(on: &mut Connection, key: &str, value: &Value) -> Result<Value, Failure> {
+fn write(on: &mut PgConnection, key: &str, value: &Value) -> Result<Value, OpError> {
     upsert(on, key, &quoted(value), "excluded.value")
 }
 
-fn upsert(on: &mut Connection, key: &str, first: &str, later: &str) -> Result<Value, Failure> {
+fn upsert(on: &mut PgConnection, key: &str, first: &str, later: &str) -> Result<Value, OpError> {
     let insert = format!("INSERT INTO tribunal VALUES ({key}, {first})");
-    changed(
+    change_row(
         on,
         &format!("{insert} ON CONFLICT (key) DO UPDATE SET value = {later}"),
     )
 }
 
 /// Carries out what is to change one row; where it changes none, that is a no.
-fn changed(on: &mut Connection, statement: &str) -> Result<Value, Failure> {
-    match ask(on, statement)?.done.ends_with(" 0") {
-        true => Err(Failure::No),
+fn change_row(on: &mut PgConnection, statement: &str) -> Result<Value, OpError> {
+    match execute(on, statement)?.tag.ends_with(" 0") {
+        true => Err(OpError::Refused),
         false => Ok(Value::Null),
     }
 }
 
 /// What accounts hold at one moment: one statement sees one, at every level.
-fn balances(on: &mut Connection, accounts: &BTreeMap<String, Value>) -> Result<Value, Failure> {
+fn balances(on: &mut PgConnection, accounts: &BTreeMap<String, Value>) -> Result<Value, OpError> {
     let keys: Vec<String> = accounts.keys().map(|key| literal(key)).collect();
     let keys = keys.join(", ");
     let pair = format!("SELECT key || ' ' || value FROM tribunal WHERE key IN ({keys})");
-    let rows = ask(on, &pair)?.rows.into_iter().flatten();
+    let rows = execute(on, &pair)?.rows.into_iter().flatten();
     let pairs = rows.filter_map(|row| {
         let (key, value) = row.split_once(' ')?;
-        Some(understood(value).map(|value| (key.to_owned(), value)))
+        Some(parse_value(value).map(|value| (key.to_owned(), value)))
     });
     pairs.collect::<Result<_, _>>().map(Value::Map)
 }
 
-fn transfer(on: &mut Connection, parts: &BTreeMap<String, Value>) -> Result<Value, Failure> {
+fn transfer(on: &mut PgConnection, parts: &BTreeMap<String, Value>) -> Result<Value, OpError> {
     let [from, to, amount] = ["from", "to", "amount"].map(|name| match parts.get(name) {
         Some(Value::Int(number)) => *number,
         _ => 0,
@@ -217,7 +217,7 @@ fn transfer(on: &mut Connection, parts: &BTreeMap<String, Value>) -> Result<Valu
     for (key, more) in [(from, -amount), (to, amount)] {
         // Nobody is overdrawn.
         let new = format!("UPDATE tribunal SET value = CAST({holds} + {more} AS text)");
-        changed(
+        change_row(
             on,
             &format!("{new} WHERE key = '{key}' AND {holds} + {more} >= 0"),
         )?;
@@ -225,9 +225,9 @@ fn transfer(on: &mut Connection, parts: &BTreeMap<String, Value>) -> Result<Valu
     Ok(Value::Null)
 }
 
-fn understood(text: &str) -> Result<Value, Failure> {
+fn parse_value(text: &str) -> Result<Value, OpError> {
     let value = serde_json::from_str(text);
-    value.map_err(|_| Failure::Never("the stored value is not JSON".to_owned()))
+    value.map_err(|_| OpError::Failed("the stored value is not JSON".to_owned()))
 }
 
 fn quoted(value: &Value) -> String {
@@ -286,7 +286,7 @@ mod tests {
     fn a_failure_is_certain_unless_a_commit_may_have_been() {
         let server = TcpListener::bind("127.0.0.1:0").unwrap();
         let node = server.local_addr().unwrap().to_string();
-        let write = Asked {
+        let write = DriverOp {
             id: 1,
             f: "write".to_owned(),
             key: Value::Int(3),
@@ -309,9 +309,9 @@ mod tests {
                 let done = client(Access::default(), &node)(&write);
                 let came_of_it = match done {
                     Ok(_) => "Ok",
-                    Err(Failure::Never(_)) => "Never",
-                    Err(Failure::No) => "No",
-                    Err(Failure::Unknown(_)) => "Unknown",
+                    Err(OpError::Failed(_)) => "Never",
+                    Err(OpError::Refused) => "No",
+                    Err(OpError::Unknown(_)) => "Unknown",
                 };
                 assert_eq!(came_of_it, expected, "{at}: {answer}");
             });

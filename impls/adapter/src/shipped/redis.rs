@@ -9,21 +9,21 @@ use std::net::TcpStream;
 
 use tribunal_histories::Value;
 
-use super::speaks::Access;
-use super::{Asked, At, Client, Failure, at, connect, token};
+use super::protocols::Access;
+use super::{DriverOp, HostPort, OpError, OpHandler, connect, host_port, lock_token};
 
 const PORT: u16 = 6379;
 
 /// A client of one node.
-pub fn client(access: Access, address: &str) -> Client {
-    let at = at(address, access.port.unwrap_or(PORT));
-    let token = token();
-    Box::new(move |asked| perform(&access, &at, &token, asked))
+pub fn client(access: Access, address: &str) -> OpHandler {
+    let at = host_port(address, access.port.unwrap_or(PORT));
+    let token = lock_token();
+    Box::new(move |op| perform(&access, &at, &token, op))
 }
 
 /// Whether a node holds itself for the leader.
-pub fn leads(address: &str) -> bool {
-    let role = log_in(&Access::default(), &at(address, PORT));
+pub fn is_leader(address: &str) -> bool {
+    let role = log_in(&Access::default(), &host_port(address, PORT));
     role.is_ok_and(|(_, role)| role.first().is_some_and(|role| role == "master"))
 }
 
@@ -35,85 +35,85 @@ const RELEASE: &str =
 const IDS: &str = "tribunal-ids";
 
 /// Reads and writes at whoever leads.
-fn perform(access: &Access, at: &At, token: &str, asked: &Asked) -> Result<Value, Failure> {
-    let mut server = leader(access, at).map_err(|failure| match failure {
+fn perform(access: &Access, at: &HostPort, token: &str, op: &DriverOp) -> Result<Value, OpError> {
+    let mut server = dial_leader(access, at).map_err(|failure| match failure {
         // Nobody has been asked for the operation yet.
-        Failure::Unknown(why) if asked.f != "read" => Failure::Never(why),
+        OpError::Unknown(why) if op.f != "read" => OpError::Failed(why),
         other => other,
     })?;
-    let (key, value) = (asked.key.to_string(), asked.value.to_string());
-    match &*asked.f {
-        "enqueue" => ask(&mut server, &["LPUSH", &key, &value]).map(|_| Value::Null),
-        "dequeue" => match ask(&mut server, &["RPOP", &key])?.into_iter().next() {
+    let (key, value) = (op.key.to_string(), op.value.to_string());
+    match &*op.f {
+        "enqueue" => call(&mut server, &["LPUSH", &key, &value]).map(|_| Value::Null),
+        "dequeue" => match call(&mut server, &["RPOP", &key])?.into_iter().next() {
             Some(Some(text)) => serde_json::from_str(&text)
-                .map_err(|_| Failure::Unknown("the element is not JSON".to_owned())),
+                .map_err(|_| OpError::Unknown("the element is not JSON".to_owned())),
             _ => Ok(Value::Null),
         },
-        "add" => ask(&mut server, &["SADD", &key, &value]).map(|_| Value::Null),
-        "read" => match ask(&mut server, &["GET", &key]) {
-            Err(Failure::Never(why)) if why.contains("WRONGTYPE") => {
-                let members = ask(&mut server, &["SMEMBERS", &key])?;
+        "add" => call(&mut server, &["SADD", &key, &value]).map(|_| Value::Null),
+        "read" => match call(&mut server, &["GET", &key]) {
+            Err(OpError::Failed(why)) if why.contains("WRONGTYPE") => {
+                let members = call(&mut server, &["SMEMBERS", &key])?;
                 let elements = members.into_iter().flatten();
                 let elements = elements.map(|text| serde_json::from_str(&text));
                 let list = elements.collect::<Result<Vec<Value>, _>>().map(Value::List);
-                list.map_err(|_| Failure::Never("an element is not JSON".to_owned()))
+                list.map_err(|_| OpError::Failed("an element is not JSON".to_owned()))
             }
             answer => match answer?.into_iter().next() {
                 Some(Some(text)) => serde_json::from_str(&text)
-                    .map_err(|_| Failure::Never("the stored value is not JSON".to_owned())),
+                    .map_err(|_| OpError::Failed("the stored value is not JSON".to_owned())),
                 _ => Ok(Value::Null),
             },
         },
-        "increment" => number(&mut server, &["INCR", &key]).map(Value::Int),
-        "generate" => number(&mut server, &["INCR", IDS]).map(Value::Int),
+        "increment" => call_int(&mut server, &["INCR", &key]).map(Value::Int),
+        "generate" => call_int(&mut server, &["INCR", IDS]).map(Value::Int),
         "acquire" => {
-            let told = ask(&mut server, &["SET", &key, token, "NX"])?;
-            Ok(Value::Bool(matches!(told[..], [Some(_)])))
+            let reply = call(&mut server, &["SET", &key, token, "NX"])?;
+            Ok(Value::Bool(matches!(reply[..], [Some(_)])))
         }
         "release" => {
-            let freed = number(&mut server, &["EVAL", RELEASE, "1", &key, token])?;
+            let freed = call_int(&mut server, &["EVAL", RELEASE, "1", &key, token])?;
             Ok(Value::Bool(freed == 1))
         }
         "send" => {
-            let length = number(&mut server, &["RPUSH", &key, &value])?;
+            let length = call_int(&mut server, &["RPUSH", &key, &value])?;
             Ok(Value::Int(length - 1))
         }
         "poll" => {
-            let Value::Int(from) = asked.value else {
-                return Err(Failure::Never("a poll needs an offset".to_owned()));
+            let Value::Int(from) = op.value else {
+                return Err(OpError::Failed("a poll needs an offset".to_owned()));
             };
-            let told = ask(&mut server, &["LRANGE", &key, &value, "-1"])?;
+            let reply = call(&mut server, &["LRANGE", &key, &value, "-1"])?;
             let messages = (from..)
-                .zip(told.into_iter().flatten())
+                .zip(reply.into_iter().flatten())
                 .map(|(offset, text)| {
                     let message = serde_json::from_str(&text)?;
                     Ok(Value::List(vec![offset.into(), message]))
                 });
             let all = messages.collect::<Result<Vec<Value>, serde_json::Error>>();
             all.map(Value::List)
-                .map_err(|_| Failure::Never("a message is not JSON".to_owned()))
+                .map_err(|_| OpError::Failed("a message is not JSON".to_owned()))
         }
-        "write" => ask(&mut server, &["SET", &key, &value]).map(|_| Value::Null),
-        f => Err(Failure::Never(format!("{f} is not supported"))),
+        "write" => call(&mut server, &["SET", &key, &value]).map(|_| Value::Null),
+        f => Err(OpError::Failed(format!("{f} is not supported"))),
     }
 }
 
 /// Sends a command that answers with a number.
-fn number(stream: &mut TcpStream, words: &[&str]) -> Result<i64, Failure> {
-    let told = ask(stream, words)?;
-    let text = told.first().and_then(Option::as_deref);
+fn call_int(stream: &mut TcpStream, words: &[&str]) -> Result<i64, OpError> {
+    let reply = call(stream, words)?;
+    let text = reply.first().and_then(Option::as_deref);
     text.and_then(|text| text.parse().ok())
-        .ok_or_else(|| Failure::Unknown(format!("{} did not answer with a number", words[0])))
+        .ok_or_else(|| OpError::Unknown(format!("{} did not answer with a number", words[0])))
 }
 
 /// A connection to the node, or to whom it takes for the leader if it is a Sentinel.
-fn leader(access: &Access, at: &At) -> Result<TcpStream, Failure> {
+fn dial_leader(access: &Access, at: &HostPort) -> Result<TcpStream, OpError> {
     let (mut server, mut role) = log_in(access, at)?;
     if role.first().is_some_and(|role| role == "sentinel") {
         let name = role.get(1).map_or("", String::as_str);
-        let known = ask(&mut server, &["SENTINEL", "GET-MASTER-ADDR-BY-NAME", name])?;
+        let known = call(&mut server, &["SENTINEL", "GET-MASTER-ADDR-BY-NAME", name])?;
         let [Some(host), Some(port)] = &known[..] else {
-            return Err(Failure::Never("the Sentinel knows no leader".to_owned()));
+            return Err(OpError::Failed("the Sentinel knows no leader".to_owned()));
         };
         let at = (host.clone(), port.parse().unwrap_or(PORT));
         (server, role) = log_in(access, &at)?;
@@ -124,7 +124,7 @@ fn leader(access: &Access, at: &At) -> Result<TcpStream, Failure> {
             let peer = server
                 .peer_addr()
                 .map_or("the node".to_owned(), |at| at.to_string());
-            Err(Failure::Never(format!(
+            Err(OpError::Failed(format!(
                 "{peer} does not lead: its role is {role}"
             )))
         }
@@ -133,34 +133,34 @@ fn leader(access: &Access, at: &At) -> Result<TcpStream, Failure> {
 }
 
 /// A connection, and what is there; nothing, if it knows no roles.
-fn log_in(access: &Access, at: &At) -> Result<(TcpStream, Vec<String>), Failure> {
+fn log_in(access: &Access, at: &HostPort) -> Result<(TcpStream, Vec<String>), OpError> {
     let mut server = connect(at)?;
     let password = access.password("REDISCLI_AUTH");
     if !password.is_empty() {
         let user = access.user.as_deref().unwrap_or("default");
-        let told = match ask(&mut server, &["AUTH", user, &password]) {
+        let reply = match call(&mut server, &["AUTH", user, &password]) {
             // Before Redis 6, there are no users.
-            Err(Failure::Never(why)) if why.contains("wrong number of arguments") => {
-                ask(&mut server, &["AUTH", &password])
+            Err(OpError::Failed(why)) if why.contains("wrong number of arguments") => {
+                call(&mut server, &["AUTH", &password])
             }
-            told => told,
+            reply => reply,
         };
-        match told {
+        match reply {
             // A Sentinel may have none, and says so.
-            Err(Failure::Never(why)) if !why.contains("WRONGPASS") => {}
+            Err(OpError::Failed(why)) if !why.contains("WRONGPASS") => {}
             other => drop(other?),
         }
     }
-    match ask(&mut server, &["ROLE"]) {
+    match call(&mut server, &["ROLE"]) {
         Ok(role) => Ok((server, role.into_iter().flatten().collect())),
-        Err(Failure::Never(why)) if why.contains("unknown command") => Ok((server, Vec::new())),
+        Err(OpError::Failed(why)) if why.contains("unknown command") => Ok((server, Vec::new())),
         Err(failure) => Err(failure),
     }
 }
 
 /// Whether an error is one that Redis returns before it does anything (`createSharedObjects` in its
 /// `server.c`, and those of a cluster). Others may come later: RedisRaft's `TIMEOUT not committed yet`.
-fn comes_first(error: &str) -> bool {
+fn is_definite(error: &str) -> bool {
     const CODES: &str = "WRONGTYPE NOSCRIPT LOADING BUSY BUSYKEY MASTERDOWN MISCONF READONLY NOAUTH \
         NOPERM WRONGPASS OOM EXECABORT NOREPLICAS MOVED ASK TRYAGAIN CROSSSLOT CLUSTERDOWN NOLEADER";
     const ERRORS: [&str; 8] = [
@@ -179,8 +179,8 @@ fn comes_first(error: &str) -> bool {
 }
 
 /// Sends a command; the answer's strings, none for one that is not there.
-fn ask(stream: &mut TcpStream, words: &[&str]) -> Result<Vec<Option<String>>, Failure> {
-    let unknown = |error: std::io::Error| Failure::Unknown(format!("no answer: {error}"));
+fn call(stream: &mut TcpStream, words: &[&str]) -> Result<Vec<Option<String>>, OpError> {
+    let unknown = |error: std::io::Error| OpError::Unknown(format!("no answer: {error}"));
     let mut command = format!("*{}\r\n", words.len());
     command.extend(
         words
@@ -196,8 +196,8 @@ fn ask(stream: &mut TcpStream, words: &[&str]) -> Result<Vec<Option<String>>, Fa
         left -= 1;
         let mut line = String::new();
         let size = answer.read_line(&mut line).map_err(unknown)?;
-        let (kind, said) = line.trim_end().split_at(size.min(1));
-        let count = said.parse::<i64>().unwrap_or_default();
+        let (kind, rest) = line.trim_end().split_at(size.min(1));
+        let count = rest.parse::<i64>().unwrap_or_default();
         match kind {
             "*" if count < 0 => all.push(None),
             "*" => left += count,
@@ -209,18 +209,18 @@ fn ask(stream: &mut TcpStream, words: &[&str]) -> Result<Vec<Option<String>>, Fa
                 all.push(Some(String::from_utf8_lossy(&text).into_owned()));
             }
             "-" => {
-                let why = format!("redis returned: {said}");
-                return Err(match comes_first(said) {
-                    true => Failure::Never(why),
-                    false => Failure::Unknown(why),
+                let why = format!("redis returned: {rest}");
+                return Err(match is_definite(rest) {
+                    true => OpError::Failed(why),
+                    false => OpError::Unknown(why),
                 });
             }
             "" => {
-                return Err(Failure::Unknown(
+                return Err(OpError::Unknown(
                     "no answer: the connection ended".to_owned(),
                 ));
             }
-            _ => all.push(Some(said.to_owned())),
+            _ => all.push(Some(rest.to_owned())),
         }
     }
     Ok(all)
@@ -260,7 +260,7 @@ mod tests {
             ("TIMEOUT not committed yet", false),
             ("ERR proposal dropped", false),
         ] {
-            assert_eq!(comes_first(error), first, "{error}");
+            assert_eq!(is_definite(error), first, "{error}");
         }
     }
 
@@ -284,7 +284,7 @@ mod tests {
             server,
             vec![vec![COPY], vec![LEADER, FIVE], vec![NO_ROLES, FIVE]],
         );
-        let read = Asked {
+        let read = DriverOp {
             id: 1,
             f: "read".to_owned(),
             key: Value::Int(3),
@@ -292,7 +292,7 @@ mod tests {
         };
         let mut behind = client(Access::default(), &sentinel_address);
         let refused = behind(&read).unwrap_err();
-        assert!(matches!(refused, Failure::Never(why) if why.contains("does not lead")));
+        assert!(matches!(refused, OpError::Failed(why) if why.contains("does not lead")));
         assert_eq!(behind(&read).unwrap(), Value::Int(5));
         assert_eq!(
             client(Access::default(), &node)(&read).unwrap(),

@@ -1,14 +1,15 @@
 //! The settings and deadlines of each detector.
 
 use crate::{
-    ACCRUAL_BUGS, Accrual, Config, HEARTBEAT_BUGS, Heartbeat, Likelihood, OBSERVER_BUGS, Observer,
-    ObserverConfig, PHI_MAX, Patience, Pulse, Timeouts, Wrong,
+    ACCRUAL_BUGS, Accrual, AccrualSettings, Config, HEARTBEAT_BUGS, Heartbeat, OBSERVER_BUGS,
+    Observer, ObserverConfig, PHI_MAX, Pulse, SuspicionRule, Timeouts, Wrong,
 };
 use tribunal_machine::bugs::Bug;
 use tribunal_machine::machine::NodeId;
 
 use super::{
-    DELAY, Detector, DetectorSystem, PERIOD, Promise, STABLE_FROM, Suspicion, Timing, names,
+    DELAY, Deadlines, Detector, DetectorState, DetectorSystem, PERIOD, STABLE_FROM, Timing,
+    join_names,
 };
 use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, settings};
 use tribunal_search::system::Goal;
@@ -17,22 +18,22 @@ fn nodes(bounds: &Bounds) -> impl Iterator<Item = NodeId> + use<> {
     (1..=bounds.nodes).map(NodeId)
 }
 
-fn set<D: Detector>(bounds: &Bounds, setting: &Setting) -> u64 {
+fn setting_of<D: Detector>(bounds: &Bounds, setting: &Setting) -> u64 {
     bounds.setting(D::settings(), setting.name).into()
 }
 
 /// The guarantees of heartbeat detectors, given their longest timeout.
-fn pulse_promise(timing: Timing, longest: u64, mistakes: u64) -> Promise {
-    Promise {
-        detects: timing.reach() + longest + timing.period,
+fn pulse_deadlines(timing: Timing, longest: u64, mistakes: u64) -> Deadlines {
+    Deadlines {
+        detects: timing.clock_lead() + longest + timing.period,
         in_turn: false,
-        settles: timing.needed(),
+        settles: timing.longest_silence(),
         mistakes: u8::try_from(mistakes).unwrap_or(u8::MAX),
     }
 }
 
 /// Two nodes for this many time units, with settings.
-fn pair<D: Detector, const N: usize>(ticks: u8, chosen: [(&Setting, u8); N]) -> Bounds {
+fn two_nodes<D: Detector, const N: usize>(ticks: u8, chosen: [(&Setting, u8); N]) -> Bounds {
     let bounds = Bounds::of(2)
         .with(Limit::Timers, 200)
         .with(Limit::Ticks, ticks);
@@ -43,8 +44,8 @@ fn pair<D: Detector, const N: usize>(ticks: u8, chosen: [(&Setting, u8); N]) -> 
 }
 
 /// Messages have no maximum delay at first.
-fn unstable<D: Detector>(ticks: u8, in_flight: u8, who: (&Setting, u8)) -> Profile {
-    let bounds = pair::<D, 2>(ticks, [(&STABLE_FROM, 3), who]);
+fn late_profile<D: Detector>(ticks: u8, in_flight: u8, who: (&Setting, u8)) -> Profile {
+    let bounds = two_nodes::<D, 2>(ticks, [(&STABLE_FROM, 3), who]);
     Profile::new("late", bounds.with(Limit::InFlight, in_flight))
         .finds("a node that is suspected by mistake stays suspected")
 }
@@ -78,11 +79,11 @@ fn pulse_config<D: Detector, P>(
 }
 
 fn watches<D: Detector>(bounds: &Bounds, node: NodeId) -> bool {
-    let watchers = set::<D>(bounds, &WATCHERS);
+    let watchers = setting_of::<D>(bounds, &WATCHERS);
     watchers == 0 || u64::from(node.0) <= watchers
 }
 
-impl<P: Patience> Suspicion for Pulse<P> {
+impl<P: SuspicionRule> DetectorState for Pulse<P> {
     fn is_suspected(&self, peer: NodeId) -> bool {
         Pulse::is_suspected(self, peer)
     }
@@ -92,7 +93,7 @@ impl<P: Patience> Suspicion for Pulse<P> {
     }
 
     fn describe(&self) -> String {
-        format!("suspects {}; {self:?}", names(&self.suspects()))
+        format!("suspects {}; {self:?}", join_names(&self.suspects()))
     }
 }
 
@@ -106,7 +107,7 @@ settings! {
 }
 
 fn timeouts(bounds: &Bounds) -> Timeouts {
-    let set = |setting| set::<Heartbeat>(bounds, setting);
+    let set = |setting| setting_of::<Heartbeat>(bounds, setting);
     let first = set(&TIMEOUT);
     match set(&STEP) {
         0 => Timeouts::fixed(first),
@@ -129,11 +130,11 @@ impl Detector for Heartbeat {
     }
 
     fn profiles() -> Vec<Profile> {
-        let learning = pair::<Self, 3>(30, [(&TIMEOUT, 2), (&STEP, 1), (&MOST, 3)]);
-        let patient = pair::<Self, 2>(30, [(&STEP, 1), (&MOST, 3)]);
-        let restart = pair::<Self, 0>(24, []).with(Limit::Crashes, 1);
+        let learning = two_nodes::<Self, 3>(30, [(&TIMEOUT, 2), (&STEP, 1), (&MOST, 3)]);
+        let patient = two_nodes::<Self, 2>(30, [(&STEP, 1), (&MOST, 3)]);
+        let restart = two_nodes::<Self, 0>(24, []).with(Limit::Crashes, 1);
         vec![
-            unstable::<Self>(14, 4, (&WATCHERS, 2)),
+            late_profile::<Self>(14, 4, (&WATCHERS, 2)),
             Profile::new("learning", learning)
                 .judging("Eventual Strong Accuracy")
                 .finds("a timeout that is too short never grows"),
@@ -156,11 +157,11 @@ impl Detector for Heartbeat {
         pulse_config::<Self, _>(node, bounds, bug, timeouts(bounds))
     }
 
-    fn promise(bounds: &Bounds) -> Promise {
-        let timing = Timing::of::<Self>(bounds);
+    fn promise(bounds: &Bounds) -> Deadlines {
+        let timing = Timing::from_bounds::<Self>(bounds);
         let Timeouts { first, step, most } = timeouts(bounds);
-        let short = timing.needed().min(most).saturating_sub(first);
-        pulse_promise(timing, most, short.div_ceil(step.max(1)))
+        let short = timing.longest_silence().min(most).saturating_sub(first);
+        pulse_deadlines(timing, most, short.div_ceil(step.max(1)))
     }
 
     fn watches(bounds: &Bounds, node: NodeId) -> bool {
@@ -192,10 +193,10 @@ impl Detector for Accrual {
     const ABOUT: &'static str = Accrual::ABOUT;
 
     fn profiles() -> Vec<Profile> {
-        let silent = pair::<Self, 1>(15, [(&DEVIATION, 6)]);
+        let silent = two_nodes::<Self, 1>(15, [(&DEVIATION, 6)]);
         vec![
-            unstable::<Self>(14, 4, (&WATCHERS_OF_WINDOWS, 1)),
-            Profile::new("steady", pair::<Self, 0>(13, []))
+            late_profile::<Self>(14, 4, (&WATCHERS_OF_WINDOWS, 1)),
+            Profile::new("steady", two_nodes::<Self, 0>(13, []))
                 .finds("after equal intervals, the smallest delay is suspicious"),
             Profile::new("silent", silent.with(Limit::Halts, 1))
                 .finds("after very different intervals, no silence is suspicious"),
@@ -219,9 +220,9 @@ impl Detector for Accrual {
         ACCRUAL_BUGS
     }
 
-    fn config(node: NodeId, bounds: &Bounds, bug: Option<Wrong>) -> Config<Likelihood> {
-        let set = |setting| set::<Self>(bounds, setting);
-        let patience = Likelihood {
+    fn config(node: NodeId, bounds: &Bounds, bug: Option<Wrong>) -> Config<AccrualSettings> {
+        let set = |setting| setting_of::<Self>(bounds, setting);
+        let patience = AccrualSettings {
             threshold: (100 * set(&THRESHOLD)).min(PHI_MAX - 1),
             window: set(&WINDOW) as usize,
             expected: set(&PERIOD),
@@ -231,9 +232,9 @@ impl Detector for Accrual {
         pulse_config::<Self, _>(node, bounds, bug, patience)
     }
 
-    fn promise(bounds: &Bounds) -> Promise {
-        let longest = set::<Self>(bounds, &LONGEST);
-        pulse_promise(Timing::of::<Self>(bounds), longest, 0)
+    fn promise(bounds: &Bounds) -> Deadlines {
+        let longest = setting_of::<Self>(bounds, &LONGEST);
+        pulse_deadlines(Timing::from_bounds::<Self>(bounds), longest, 0)
     }
 
     fn watches(bounds: &Bounds, node: NodeId) -> bool {
@@ -256,18 +257,18 @@ settings! {
 }
 
 /// The longest time without a reply from a subject, or without a poll from an observer.
-fn observer_needed(timing: Timing) -> u64 {
-    let reply = timing.period + 2 * timing.reach();
-    reply.max(timing.needed())
+fn observer_silence(timing: Timing) -> u64 {
+    let reply = timing.period + 2 * timing.clock_lead();
+    reply.max(timing.longest_silence())
 }
 
 impl Detector for Observer {
     const ABOUT: &'static str = Observer::ABOUT;
 
     fn profiles() -> Vec<Profile> {
-        let observer = pair::<Self, 1>(16, [(&SUBJECTS, 1)]);
+        let observer = two_nodes::<Self, 1>(16, [(&SUBJECTS, 1)]);
         vec![
-            unstable::<Self>(21, 3, (&SUBJECTS, 1)),
+            late_profile::<Self>(21, 3, (&SUBJECTS, 1)),
             Profile::new("observer", observer.with(Limit::Halts, 1))
                 .finds("a node does not notice that its observer has stopped"),
         ]
@@ -282,10 +283,10 @@ impl Detector for Observer {
     }
 
     fn config(node: NodeId, bounds: &Bounds, bug: Option<Wrong>) -> ObserverConfig {
-        let timeout = set::<Self>(bounds, &TIMEOUT);
+        let timeout = setting_of::<Self>(bounds, &TIMEOUT);
         let mut config = ObserverConfig::new(node, nodes(bounds), timeout);
         config.bug = bug;
-        let subjects = set::<Self>(bounds, &SUBJECTS);
+        let subjects = setting_of::<Self>(bounds, &SUBJECTS);
         config
             .subjects
             .retain(|node| subjects == 0 || u64::from(node.0) <= subjects);
@@ -293,7 +294,7 @@ impl Detector for Observer {
     }
 
     fn refuses(bounds: &Bounds) -> Option<String> {
-        let subjects = set::<Self>(bounds, &SUBJECTS);
+        let subjects = setting_of::<Self>(bounds, &SUBJECTS);
         let some = (1..u64::from(bounds.nodes)).contains(&subjects);
         let least = u64::from(bounds.nodes.saturating_sub(1));
         let unnoticed = some && (subjects < least || bounds.get(Limit::Halts) > 1);
@@ -305,17 +306,17 @@ impl Detector for Observer {
     }
 
     /// A node may choose each stopped node as its observer before it finds a running one.
-    fn promise(bounds: &Bounds) -> Promise {
-        let timing = Timing::of::<Self>(bounds);
+    fn promise(bounds: &Bounds) -> Deadlines {
+        let timing = Timing::from_bounds::<Self>(bounds);
         let others = bounds.nodes.saturating_sub(1);
         let halts = bounds.get(Limit::Halts);
         // A simulation does not count stops, so all nodes but one may stop.
         let taken = u64::from(if halts == 0 { others } else { halts });
-        let patience = set::<Self>(bounds, &TIMEOUT) + timing.period;
-        Promise {
-            detects: taken * patience + 2 * timing.reach(),
+        let patience = setting_of::<Self>(bounds, &TIMEOUT) + timing.period;
+        Deadlines {
+            detects: taken * patience + 2 * timing.clock_lead(),
             in_turn: true,
-            settles: taken * patience + observer_needed(timing),
+            settles: taken * patience + observer_silence(timing),
             mistakes: 0,
         }
     }
@@ -353,7 +354,7 @@ impl Detector for Observer {
     }
 }
 
-impl Suspicion for Observer {
+impl DetectorState for Observer {
     fn is_suspected(&self, peer: NodeId) -> bool {
         Observer::is_suspected(self, peer)
     }
@@ -366,7 +367,7 @@ impl Suspicion for Observer {
         let observer = self.observer().map(|id| id.to_string());
         format!(
             "suspects {}, observed by {} in epoch {}; {self:?}",
-            names(&self.suspects()),
+            join_names(&self.suspects()),
             observer.as_deref().unwrap_or("nobody"),
             self.epoch()
         )

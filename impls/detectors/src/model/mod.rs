@@ -7,11 +7,11 @@
 //! | `stable-from` | both bounds hold from this time on, by every clock; before it, only loss is excluded |
 //!
 //! No two clocks differ by more than one unit (`--drift`). A node fails by stopping forever
-//! (`--halts`). [`Timing::needed`] is the longest silence that a timeout must allow; with a `delay`
+//! (`--halts`). [`Timing::longest_silence`] is the longest silence that a timeout must allow; with a `delay`
 //! one unit longer, accuracy is violated.
 //!
 //! A bounded model ends, so "eventually" needs a deadline. Each detector states from which time on
-//! its [`Promise`] holds, in every state that follows. A restart begins a new deadline.
+//! its [`Deadlines`] holds, in every state that follows. A restart begins a new deadline.
 
 mod kinds;
 mod properties;
@@ -20,17 +20,17 @@ use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::marker::PhantomData;
 
-use crate::{Accrual, Beat, DRIFT, Heartbeat, Observer, Suspected, Suspects, Wrong};
+use crate::{Accrual, Beat, DRIFT, Heartbeat, Observer, SuspectSet, Suspects, Wrong};
 use tribunal_machine::bugs::Bug;
 use tribunal_machine::machine::{Machine, NodeId};
 
 use tribunal_machine::sorted::Map;
 use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, WHOLE, settings};
 use tribunal_search::cluster::Cluster;
-use tribunal_search::object::Unjudged;
+use tribunal_search::object::NoObject;
 use tribunal_search::registry::{System, erased};
 use tribunal_search::system::{
-    Broken, Draft, Draws, Goal, ModelSystem, Planned, Property, Seen, Synchrony,
+    ClientOp, Draft, Goal, ModelSystem, NodeEvent, Property, SeedParams, Synchrony, Violation,
 };
 
 /// The heartbeat detector, within bounds.
@@ -41,7 +41,7 @@ pub type AccrualSystem = DetectorSystem<Accrual>;
 pub type ObserverSystem = DetectorSystem<Observer>;
 
 /// A failure detector that can be checked.
-pub trait Detector: Suspicion {
+pub trait Detector: DetectorState {
     /// A description in one sentence.
     const ABOUT: &'static str;
 
@@ -70,7 +70,7 @@ pub trait Detector: Suspicion {
     fn config(node: NodeId, bounds: &Bounds, bug: Option<Wrong>) -> Self::Config;
 
     /// The deadlines of the detector's guarantees.
-    fn promise(bounds: &Bounds) -> Promise;
+    fn promise(bounds: &Bounds) -> Deadlines;
 
     /// Whether a node watches the others.
     fn watches(bounds: &Bounds, node: NodeId) -> bool {
@@ -89,8 +89,8 @@ pub trait Detector: Suspicion {
 }
 
 /// The state that the properties need of any detector.
-pub trait Suspicion:
-    Machine<Timer = Beat, Request = Suspects, Response = Suspected, Durable = ()> + Sized
+pub trait DetectorState:
+    Machine<Timer = Beat, Request = Suspects, Response = SuspectSet, Durable = ()> + Sized
 {
     /// Whether it suspects that peer.
     fn is_suspected(&self, peer: NodeId) -> bool;
@@ -104,7 +104,7 @@ pub trait Suspicion:
 
 /// The deadlines of a detector's guarantees, in clock units.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Promise {
+pub struct Deadlines {
     /// Once a node has stopped and the timing bounds hold, all others suspect it after this long.
     pub detects: u64,
     /// Whether `detects` counts from the last stop, because nodes may notice failures only in turn.
@@ -134,7 +134,7 @@ settings! {
 }
 
 impl Timing {
-    fn of<D: Detector>(bounds: &Bounds) -> Self {
+    fn from_bounds<D: Detector>(bounds: &Bounds) -> Self {
         let set = |setting: &Setting| u64::from(bounds.setting(D::settings(), setting.name));
         Timing {
             period: set(&PERIOD),
@@ -146,14 +146,14 @@ impl Timing {
 
     /// How far a receiver's clock may be beyond the sender's when a message arrives. If it was
     /// further ahead at the sending already, the message arrives before the clock advances.
-    pub(crate) fn reach(self) -> u64 {
+    pub(crate) fn clock_lead(self) -> u64 {
         self.delay.max(self.drift)
     }
 
     /// The longest silence between two messages of a peer that sends every period: the first
     /// arrives while the receiver's clock is behind.
-    pub(crate) fn needed(self) -> u64 {
-        self.period + self.reach() + self.drift
+    pub(crate) fn longest_silence(self) -> u64 {
+        self.period + self.clock_lead() + self.drift
     }
 }
 
@@ -163,8 +163,8 @@ pub struct DetectorSystem<D> {
     bounds: Bounds,
     bug: Option<Wrong>,
     timing: Timing,
-    promise: Promise,
-    of: PhantomData<fn() -> D>,
+    deadlines: Deadlines,
+    detector: PhantomData<fn() -> D>,
 }
 
 /// The history that properties need.
@@ -188,10 +188,10 @@ impl<D: Detector> DetectorSystem<D> {
 
     /// Whether the deadline for accuracy has passed for a node.
     fn is_settled(&self, ghost: &Ghost, nodes: &[NodeId], clock: u64) -> bool {
-        clock >= self.stable_from(ghost, nodes) + self.promise.settles
+        clock >= self.stable_from(ghost, nodes) + self.deadlines.settles
     }
 
-    fn note_step(
+    fn record_step(
         &self,
         ghost: &mut Draft<'_, Ghost>,
         node: NodeId,
@@ -202,7 +202,7 @@ impl<D: Detector> DetectorSystem<D> {
             match (before.is_suspected(peer), after.is_suspected(peer)) {
                 (true, false) if !ghost.withdrawn => ghost.withdrawn = true,
                 (false, true) if clock >= self.stable_from(ghost, &[node, peer]) => {
-                    let most = self.promise.mistakes;
+                    let most = self.deadlines.mistakes;
                     let known = ghost.mistakes.get(&(node, peer)).copied();
                     if most > 0 && known.unwrap_or_default() <= most {
                         *ghost.mistakes.get_or_insert_with((node, peer), || 0) += 1;
@@ -217,7 +217,7 @@ impl<D: Detector> DetectorSystem<D> {
 impl<D: Detector> ModelSystem for DetectorSystem<D> {
     type Machine = D;
     type Operation = ();
-    type Object = Unjudged;
+    type Object = NoObject;
     type Ghost = Ghost;
 
     const NAME: &'static str = D::NAME;
@@ -248,9 +248,9 @@ impl<D: Detector> ModelSystem for DetectorSystem<D> {
         DetectorSystem {
             bounds: *bounds,
             bug: bug.and_then(Wrong::named),
-            timing: Timing::of::<D>(bounds),
-            promise: D::promise(bounds),
-            of: PhantomData,
+            timing: Timing::from_bounds::<D>(bounds),
+            deadlines: D::promise(bounds),
+            detector: PhantomData,
         }
     }
 
@@ -258,8 +258,8 @@ impl<D: Detector> ModelSystem for DetectorSystem<D> {
         D::config(node, &self.bounds, self.bug)
     }
 
-    fn plan(&self) -> Vec<Planned<()>> {
-        let ask = |client| Planned {
+    fn plan(&self) -> Vec<ClientOp<()>> {
+        let ask = |client| ClientOp {
             client,
             operation: (),
             read: false,
@@ -290,16 +290,21 @@ impl<D: Detector> ModelSystem for DetectorSystem<D> {
         cluster.clock(node).0 >= beaten + self.timing.period
     }
 
-    fn observe(&self, ghost: &mut Draft<'_, Ghost>, seen: Seen<'_, D>, _: &mut Vec<Broken>) {
+    fn observe(
+        &self,
+        ghost: &mut Draft<'_, Ghost>,
+        seen: NodeEvent<'_, D>,
+        _: &mut Vec<Violation>,
+    ) {
         match seen {
-            Seen::Shown {
+            NodeEvent::Shown {
                 node,
                 before: Some(before),
                 after,
                 clock,
-            } => self.note_step(ghost, node, (before, after), clock.0),
+            } => self.record_step(ghost, node, (before, after), clock.0),
             // A restart ends its earlier mistakes.
-            Seen::Shown { node, clock, .. } if clock.0 > 0 => {
+            NodeEvent::Shown { node, clock, .. } if clock.0 > 0 => {
                 ghost.restarted.insert(node, clock.0);
                 ghost
                     .mistakes
@@ -319,11 +324,11 @@ impl<D: Detector> ModelSystem for DetectorSystem<D> {
         goals
     }
 
-    fn draws() -> Draws {
-        Draws {
+    fn draws() -> SeedParams {
+        SeedParams {
             settings: D::draws(),
             halts: true,
-            ..Draws::USUAL
+            ..SeedParams::USUAL
         }
     }
 
@@ -341,7 +346,7 @@ impl<D: Detector> ModelSystem for DetectorSystem<D> {
     }
 }
 
-fn names(nodes: &BTreeSet<NodeId>) -> String {
+fn join_names(nodes: &BTreeSet<NodeId>) -> String {
     let names: Vec<String> = nodes.iter().map(NodeId::to_string).collect();
     match names.is_empty() {
         true => "nobody".to_owned(),
@@ -363,3 +368,6 @@ pub fn observer() -> Box<dyn System> {
 pub fn accrual() -> Box<dyn System> {
     erased::<AccrualSystem>()
 }
+
+#[doc(hidden)] // former names
+pub use self::{Deadlines as Promise, DetectorState as Suspicion};

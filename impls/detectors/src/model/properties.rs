@@ -33,7 +33,7 @@ fn completeness<D: Detector>(
     cluster: &Cluster<DetectorSystem<D>>,
     node: NodeId,
 ) -> Judgement {
-    let Some(machine) = running(cluster, node) else {
+    let Some(machine) = running_state(cluster, node) else {
         return Ok(());
     };
     if !D::watches(&system.bounds, node) {
@@ -42,11 +42,11 @@ fn completeness<D: Detector>(
     let clock = cluster.clock(node).0;
     let from = system.stable_from(cluster.ghost(), &[node]);
     for peer in cluster.nodes().filter(|peer| cluster.is_halted(*peer)) {
-        let stopped = match system.promise.in_turn {
+        let stopped = match system.deadlines.in_turn {
             true => latest_stop(cluster),
             false => cluster.clock(peer).0,
         };
-        let by = from.max(stopped) + system.promise.detects;
+        let by = from.max(stopped) + system.deadlines.detects;
         if clock > by && !machine.is_suspected(peer) {
             let at = cluster.clock(peer).0;
             return Err(format!(
@@ -76,7 +76,7 @@ fn accuracy<D: Detector>(
     let promised = system.timing.stable_from == 0;
     match wrongly_suspected(cluster, node).find(|peer| promised && stable(*peer)) {
         None => Ok(()),
-        Some(peer) => Err(mistaken(cluster, node, peer)),
+        Some(peer) => Err(describe_mistake(cluster, node, peer)),
     }
 }
 
@@ -90,17 +90,17 @@ fn eventual_accuracy<D: Detector>(
     let settled = |peer: &NodeId| system.is_settled(ghost, &[node, *peer], clock);
     let may_err = |peer: NodeId| {
         let mistakes = ghost.mistakes.get(&(node, peer));
-        mistakes.is_some_and(|mistakes| *mistakes <= system.promise.mistakes)
+        mistakes.is_some_and(|mistakes| *mistakes <= system.deadlines.mistakes)
     };
     let mut wrong = wrongly_suspected(cluster, node).filter(settled);
     match wrong.find(|peer| !may_err(*peer)) {
         None => Ok(()),
-        Some(peer) => Err(mistaken(cluster, node, peer)),
+        Some(peer) => Err(describe_mistake(cluster, node, peer)),
     }
 }
 
 /// The state of a node, unless it has stopped.
-fn running<D: Detector>(cluster: &Cluster<DetectorSystem<D>>, node: NodeId) -> Option<&D> {
+fn running_state<D: Detector>(cluster: &Cluster<DetectorSystem<D>>, node: NodeId) -> Option<&D> {
     cluster.shown(node).filter(|_| !cluster.is_halted(node))
 }
 
@@ -109,12 +109,12 @@ fn wrongly_suspected<D: Detector>(
     cluster: &Cluster<DetectorSystem<D>>,
     node: NodeId,
 ) -> impl Iterator<Item = NodeId> + '_ {
-    let machine = running(cluster, node);
+    let machine = running_state(cluster, node);
     let suspected = move |peer: &NodeId| machine.is_some_and(|it| it.is_suspected(*peer));
     cluster.running().filter(suspected)
 }
 
-fn mistaken<D: Detector>(
+fn describe_mistake<D: Detector>(
     cluster: &Cluster<DetectorSystem<D>>,
     node: NodeId,
     peer: NodeId,
@@ -140,7 +140,7 @@ pub(super) fn goals<D: Detector>(system: &DetectorSystem<D>) -> Vec<Goal<Detecto
             cluster.running().count() < cluster.size() && watching.all(all)
         },
     }];
-    if system.timing.stable_from > system.timing.needed() {
+    if system.timing.stable_from > system.timing.longest_silence() {
         goals.push(Goal {
             name: "a suspicion is taken back",
             about: "a suspected node is no longer suspected",

@@ -9,8 +9,10 @@ use tribunal_machine::bugs::Bug;
 use tribunal_machine::machine::{Channel, NodeId, RequestId, Span};
 use tribunal_search::bounds::{Bounds, Profile, Setting, settings};
 
-use super::fingerprint::{Tried, compare};
-use super::live::{Act, Input, Kept, Live, Past, State, are_refusals};
+use super::fingerprint::{InputSamples, compare_nodes};
+use super::node::{
+    InputChain, LibraryDisk, LibraryInput, LiveNode, NodeAction, ObjectState, are_refusals,
+};
 use super::{Call, Library, Packet, pool};
 use crate::host::Host;
 use crate::model::{Cluster, Model, Property};
@@ -26,23 +28,23 @@ settings! {
 }
 
 /// A node of a library.
-pub struct Hosted<L: Library> {
+pub struct HostedNode<L: Library> {
     /// Identifies the state: a hash of the fingerprint, or of all inputs.
     digest: u128,
-    begin: Arc<Begin<L>>,
-    past: Option<Arc<Past<Call<L>>>>,
-    inputs: u64,
+    start: Arc<StartState<L>>,
+    history: Option<Arc<InputChain<Call<L>>>>,
+    input_count: u64,
     leads: bool,
     decided: u64,
     voters: Option<Arc<[NodeId]>>,
-    object: Arc<State<L>>,
+    object: Arc<ObjectState<L>>,
     /// Where the node is, if it is still at hand.
     ticket: u64,
-    pub(super) tried: Arc<Tried<L>>,
+    pub(super) samples: Arc<InputSamples<L>>,
 }
 
-struct Begin<L: Library> {
-    disk: Kept<L::Disk>,
+struct StartState<L: Library> {
+    disk: LibraryDisk<L::Disk>,
     setup: Setup,
 }
 
@@ -55,15 +57,15 @@ fn digest(of: impl Hash) -> u128 {
     half(1) << 64 | half(2)
 }
 
-impl<L: Library> Hosted<L> {
+impl<L: Library> HostedNode<L> {
     /// All settings: those of the library, then [`HEARTBEATS`] and [`FINGERPRINT`].
-    const ALL: &'static [Setting] = {
-        const MOST: usize = 11;
-        struct Of<L>(PhantomData<L>);
-        impl<L: Library> Of<L> {
-            const ARRAY: [Setting; MOST] = {
+    const ALL_SETTINGS: &'static [Setting] = {
+        const ARRAY_LEN: usize = 11;
+        struct SettingArray<L>(PhantomData<L>);
+        impl<L: Library> SettingArray<L> {
+            const ARRAY: [Setting; ARRAY_LEN] = {
                 let own = L::SETTINGS;
-                let mut all = [FINGERPRINT; MOST];
+                let mut all = [FINGERPRINT; ARRAY_LEN];
                 let mut place = 0;
                 while place < own.len() {
                     all[place] = own[place];
@@ -73,53 +75,55 @@ impl<L: Library> Hosted<L> {
                 all
             };
         }
-        let all: &'static [Setting] = &Of::<L>::ARRAY;
+        let all: &'static [Setting] = &SettingArray::<L>::ARRAY;
         all.split_at(L::SETTINGS.len() + 2).0
     };
 
     /// Bounds for a search: each timeout is an election, and states are compared by fingerprint.
     pub fn within(bounds: Bounds) -> Bounds {
-        let bounds = bounds.with_setting(Self::ALL, HEARTBEATS.name, 0);
-        bounds.with_setting(Self::ALL, FINGERPRINT.name, 1)
+        let bounds = bounds.with_setting(Self::ALL_SETTINGS, HEARTBEATS.name, 0);
+        bounds.with_setting(Self::ALL_SETTINGS, FINGERPRINT.name, 1)
     }
 
     pub(super) fn setup(&self) -> &Setup {
-        &self.begin.setup
+        &self.start.setup
     }
 
     /// Makes the node again, from its inputs.
-    pub(super) fn again(&self) -> Live<L> {
+    pub(super) fn rebuild(&self) -> LiveNode<L> {
         let setup = self.setup();
         assert!(!setup.is_process, "a process has one node, and keeps it");
-        let first = self.past.as_deref();
+        let first = self.history.as_deref();
         let past = std::iter::successors(first, |past| past.before.as_deref());
         let inputs: Vec<_> = past.map(|past| &past.last).collect();
-        let (mut live, _) = Live::start(&self.begin.disk, setup);
+        let (mut live, _) = LiveNode::start(&self.start.disk, setup);
         for input in inputs.into_iter().rev() {
-            live.react(input, setup);
+            live.handle_input(input, setup);
         }
         live
     }
 
-    fn react(&mut self, input: Input<Call<L>>, host: &mut Host<'_, Self>) {
-        let mut live = pool::take(self.ticket).unwrap_or_else(|| self.again());
-        if is_printed(host.setup()) {
-            self.tried.add(&input);
+    fn handle_input(&mut self, input: LibraryInput<Call<L>>, host: &mut Host<'_, Self>) {
+        let mut live = pool::take(self.ticket).unwrap_or_else(|| self.rebuild());
+        if uses_fingerprint(host.setup()) {
+            self.samples.add(&input);
         }
-        let acts = live.react(&input, host.setup());
-        let is_refused = matches!(input, Input::Request(..)) && are_refusals(&acts);
-        acts.into_iter().for_each(|act| act.perform(host));
+        let actions = live.handle_input(&input, host.setup());
+        let is_refused = matches!(input, LibraryInput::Request(..)) && are_refusals(&actions);
+        actions.into_iter().for_each(|act| act.perform(host));
         if is_refused {
             return pool::give_back(self.ticket, live);
         }
         let leader = live.library.leader();
-        let has_heard = match &input {
-            Input::Tick | Input::Timeout => true,
+        let resets_timer = match &input {
+            LibraryInput::Tick | LibraryInput::Timeout => true,
             // Without ticks, the library does not wait anew after a message from its leader.
-            Input::Message(from, _) => host.setting(HEARTBEATS.name) == 0 && leader == Some(*from),
-            Input::Request(..) | Input::Link(..) => false,
+            LibraryInput::Message(from, _) => {
+                host.setting(HEARTBEATS.name) == 0 && leader == Some(*from)
+            }
+            LibraryInput::Request(..) | LibraryInput::Link(..) => false,
         };
-        if has_heard {
+        if resets_timer {
             let is_slow = host.setting(HEARTBEATS.name) == 0 && leader != Some(host.id());
             let span = if is_slow {
                 Span::Election
@@ -128,29 +132,29 @@ impl<L: Library> Hosted<L> {
             };
             host.set_timer((), span);
         }
-        let digest = identified(&live, host.setup(), (self.digest, &input));
+        let digest = node_digest(&live, host.setup(), (self.digest, &input));
         let before = self.clone();
         // A process never returns to an earlier state, and may run for weeks.
         if !host.setup().is_process {
-            self.past = Some(Arc::new(Past {
+            self.history = Some(Arc::new(InputChain {
                 last: input,
-                before: self.past.take(),
+                before: self.history.take(),
             }));
         }
         if digest == self.digest {
-            if is_printed(host.setup()) {
-                compare(&before, self);
+            if uses_fingerprint(host.setup()) {
+                compare_nodes(&before, self);
             }
             *self = before;
             return pool::give_back(self.ticket, live);
         }
         self.digest = digest;
-        self.tried = Arc::default();
-        self.inputs += 1;
-        self.keep(live);
+        self.samples = Arc::default();
+        self.input_count += 1;
+        self.cache_node(live);
     }
 
-    fn keep(&mut self, live: Live<L>) {
+    fn cache_node(&mut self, live: LiveNode<L>) {
         self.leads = live.library.leader() == Some(self.setup().id);
         self.decided = live.decided;
         self.voters = live.library.voters().map(Into::into);
@@ -162,69 +166,73 @@ impl<L: Library> Hosted<L> {
 }
 
 /// The digest of a node: of its fingerprint, or else of its `inputs`.
-fn identified<L: Library>(live: &Live<L>, setup: &Setup, inputs: impl Hash) -> u128 {
-    let print = is_printed(setup).then(|| live.fingerprint()).flatten();
+fn node_digest<L: Library>(live: &LiveNode<L>, setup: &Setup, inputs: impl Hash) -> u128 {
+    let print = uses_fingerprint(setup)
+        .then(|| live.fingerprint())
+        .flatten();
     print.map_or_else(|| digest(inputs), |print| digest((setup.id, print)))
 }
 
-fn is_printed(setup: &Setup) -> bool {
+fn uses_fingerprint(setup: &Setup) -> bool {
     setup.setting(FINGERPRINT.name) == 1
 }
 
-impl<L: Library> Protocol for Hosted<L> {
+impl<L: Library> Protocol for HostedNode<L> {
     const NAME: &'static str = L::NAME;
     const ABOUT: &'static str = L::ABOUT;
     type Message = Packet<L>;
     type Timer = ();
-    type Disk = Kept<L::Disk>;
+    type Disk = LibraryDisk<L::Disk>;
     type Object = L::Object;
     const CHANNEL: Channel = L::CHANNEL;
-    const SETTINGS: &'static [Setting] = Self::ALL;
+    const SETTINGS: &'static [Setting] = Self::ALL_SETTINGS;
     const BUGS: &'static [Bug] = L::BUGS;
     const HAS_LEADERS: bool = true;
 
-    fn start(disk: &Kept<L::Disk>, host: &mut Host<'_, Self>) -> Self {
+    fn start(disk: &LibraryDisk<L::Disk>, host: &mut Host<'_, Self>) -> Self {
         host.set_timer((), Span::Heartbeat);
-        let begin = Begin {
+        let begin = StartState {
             disk: disk.clone(),
             setup: host.setup().clone(),
         };
-        let (live, acts) = Live::start(disk, host.setup());
-        acts.into_iter().for_each(|act: Act<L>| act.perform(host));
-        let mut node = Hosted {
-            digest: identified(&live, host.setup(), (host.id(), disk)),
-            begin: Arc::new(begin),
-            past: None,
-            inputs: 0,
+        let (live, actions) = LiveNode::start(disk, host.setup());
+        actions
+            .into_iter()
+            .for_each(|act: NodeAction<L>| act.perform(host));
+        let mut node = HostedNode {
+            digest: node_digest(&live, host.setup(), (host.id(), disk)),
+            start: Arc::new(begin),
+            history: None,
+            input_count: 0,
             leads: false,
             decided: 0,
             voters: None,
             object: Arc::default(),
             ticket: 0,
-            tried: Arc::default(),
+            samples: Arc::default(),
         };
-        node.keep(live);
+        node.cache_node(live);
         node
     }
 
     fn on_request(&mut self, request: RequestId, call: CallOf<Self>, host: &mut Host<'_, Self>) {
-        self.react(Input::Request(request, call), host);
+        self.handle_input(LibraryInput::Request(request, call), host);
     }
 
     fn on_message(&mut self, from: NodeId, message: Packet<L>, host: &mut Host<'_, Self>) {
-        self.react(Input::Message(from, message.0), host);
+        self.handle_input(LibraryInput::Message(from, message.0), host);
     }
 
     fn on_timer(&mut self, (): (), host: &mut Host<'_, Self>) {
         let input = match host.setting(HEARTBEATS.name) {
-            0 => Input::Timeout,
-            _ => Input::Tick,
+            0 => LibraryInput::Timeout,
+            _ => LibraryInput::Tick,
         };
-        self.react(input, host);
+        self.handle_input(input, host);
     }
 
     fn on_link(&mut self, peer: NodeId, up: bool, host: &mut Host<'_, Self>) {
-        self.react(Input::Link(peer, up), host);
+        self.handle_input(LibraryInput::Link(peer, up), host);
     }
 
     fn kind(message: &Packet<L>) -> Option<String> {
@@ -266,8 +274,8 @@ impl<L: Library> Protocol for Hosted<L> {
 }
 
 fn copies_agree<L: Library>(
-    _: &Model<Hosted<L>>,
-    cluster: &Cluster<Hosted<L>>,
+    _: &Model<HostedNode<L>>,
+    cluster: &Cluster<HostedNode<L>>,
 ) -> Result<(), String> {
     let nodes = cluster.nodes();
     let shown: Vec<_> = nodes
@@ -290,45 +298,45 @@ fn copies_agree<L: Library>(
     }
 }
 
-type Self_<L> = crate::machine::Node<Hosted<L>>;
+type Self_<L> = crate::machine::Node<HostedNode<L>>;
 
-impl<L: Library> Clone for Hosted<L> {
+impl<L: Library> Clone for HostedNode<L> {
     fn clone(&self) -> Self {
-        Hosted {
-            begin: Arc::clone(&self.begin),
-            past: self.past.clone(),
+        HostedNode {
+            start: Arc::clone(&self.start),
+            history: self.history.clone(),
             voters: self.voters.clone(),
             object: Arc::clone(&self.object),
-            tried: Arc::clone(&self.tried),
+            samples: Arc::clone(&self.samples),
             ..*self
         }
     }
 }
 
-impl<L: Library> PartialEq for Hosted<L> {
+impl<L: Library> PartialEq for HostedNode<L> {
     fn eq(&self, other: &Self) -> bool {
         let is_same = self.digest == other.digest;
-        if is_same && self.ticket != other.ticket && is_printed(self.setup()) {
-            compare(self, other);
+        if is_same && self.ticket != other.ticket && uses_fingerprint(self.setup()) {
+            compare_nodes(self, other);
         }
         is_same
     }
 }
 
-impl<L: Library> Eq for Hosted<L> {}
+impl<L: Library> Eq for HostedNode<L> {}
 
-impl<L: Library> Hash for Hosted<L> {
+impl<L: Library> Hash for HostedNode<L> {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.digest.hash(state);
     }
 }
 
-impl<L: Library> Debug for Hosted<L> {
+impl<L: Library> Debug for HostedNode<L> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut shown = f.debug_struct("Node");
         shown.field("leads", &self.leads);
         shown.field("decided", &self.decided);
         shown.field("object", &self.object);
-        shown.field("inputs", &self.inputs).finish()
+        shown.field("inputs", &self.input_count).finish()
     }
 }

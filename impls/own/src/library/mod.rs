@@ -1,7 +1,7 @@
 //! Consensus libraries that others wrote, put on trial without a server.
 //!
 //! Such a library does no I/O: it takes messages and ticks, and returns messages and writes. Its
-//! node usually cannot be cloned or compared. So [`Hosted`] identifies a state by the inputs that
+//! node usually cannot be cloned or compared. So [`HostedNode`] identifies a state by the inputs that
 //! led to it, and repeats them when the node itself is no longer at hand.
 //!
 //! | file | content |
@@ -14,7 +14,7 @@
 
 mod fingerprint;
 mod hosted;
-mod live;
+mod node;
 mod packet;
 mod pool;
 
@@ -31,7 +31,7 @@ use crate::protocol::{Disk, Setup};
 
 use self::packet::Packet;
 
-pub use self::hosted::{HEARTBEATS, Hosted};
+pub use self::hosted::{HEARTBEATS, HostedNode};
 
 /// The calls of clients.
 pub type Call<L> = <<L as Library>::Object as Object>::Call;
@@ -121,17 +121,17 @@ pub trait Library: Sized + Send + 'static {
 
     /// The small searches that make a check.
     fn profiles() -> Vec<Profile> {
-        let usual = |nodes| {
+        let base = |nodes| {
             let bounds = Bounds::of(nodes).with(Limit::Operations, 1);
             let bounds = bounds.with(Limit::Reads, 1).with(Limit::InFlight, 2);
-            Hosted::<Self>::within(bounds)
+            HostedNode::<Self>::within(bounds)
         };
         vec![
-            Profile::new("pair", usual(2).with(Limit::Timers, 1))
+            Profile::new("pair", base(2).with(Limit::Timers, 1))
                 .finds("a command is decided too early, or twice"),
             Profile::new(
                 "restarts",
-                usual(2).with(Limit::Timers, 1).with(Limit::Crashes, 1),
+                base(2).with(Limit::Timers, 1).with(Limit::Crashes, 1),
             )
             .finds("a restarted node has lost something"),
         ]
@@ -170,9 +170,9 @@ pub struct Command<C> {
 }
 
 /// What a library does, in order. Whatever follows something saved waits for the disk.
-pub struct Output<L: Library>(Vec<Said<L>>);
+pub struct Output<L: Library>(Vec<OutputEvent<L>>);
 
-enum Said<L: Library> {
+enum OutputEvent<L: Library> {
     Save(<L::Disk as Disk>::Saved),
     Send(NodeId, L::Message),
     Decided(u64, Command<Call<L>>),
@@ -184,32 +184,32 @@ enum Said<L: Library> {
 impl<L: Library> Output<L> {
     /// Saves a record, which then survives a crash.
     pub fn save(&mut self, saved: <L::Disk as Disk>::Saved) {
-        self.0.push(Said::Save(saved));
+        self.0.push(OutputEvent::Save(saved));
     }
 
     /// Sends a message.
     pub fn send(&mut self, to: NodeId, message: L::Message) {
-        self.0.push(Said::Send(to, message));
+        self.0.push(OutputEvent::Send(to, message));
     }
 
     /// Reports a decided command. `index` is its place in the log, and the same on every node.
     pub fn decided(&mut self, index: u64, command: Command<Call<L>>) {
-        self.0.push(Said::Decided(index, command));
+        self.0.push(OutputEvent::Decided(index, command));
     }
 
     /// Reports that a snapshot has replaced the log up to `index`. `commands` lead from a new object
     /// to the one in the snapshot.
     pub fn restored(&mut self, index: u64, commands: Vec<Command<Call<L>>>) {
-        self.0.push(Said::Restored(index, commands));
+        self.0.push(OutputEvent::Restored(index, commands));
     }
 
     /// Tells a client to ask another node. The request had no effect here.
     pub fn redirect(&mut self, request: RequestId, to: NodeId) {
-        self.0.push(Said::Redirect(request, to));
+        self.0.push(OutputEvent::Redirect(request, to));
     }
 
     /// Tells a client that its request did not take effect, and never will.
     pub fn refuse(&mut self, request: RequestId, why: impl ToString) {
-        self.0.push(Said::Refuse(request, why.to_string()));
+        self.0.push(OutputEvent::Refuse(request, why.to_string()));
     }
 }

@@ -15,7 +15,7 @@ use super::Library;
 pub struct Packet<L>(pub(super) Vec<u8>, #[serde(skip)] PhantomData<fn() -> L>);
 
 impl<L: Library> Packet<L> {
-    pub(super) fn of(message: &L::Message) -> Self {
+    pub(super) fn encode(message: &L::Message) -> Self {
         Packet(L::write(message), PhantomData)
     }
 }

@@ -4,18 +4,18 @@ use std::any::Any;
 use std::sync::{Mutex, PoisonError};
 
 /// A depth-first search returns to its latest states.
-const PLACES: usize = 1 << 12;
+const CAPACITY: usize = 1 << 12;
 
-type Held = Box<dyn Any + Send>;
+type BoxedNode = Box<dyn Any + Send>;
 
-struct Pool {
+struct NodePool {
     next: u64,
-    places: Vec<Option<(u64, Held)>>,
+    slots: Vec<Option<(u64, BoxedNode)>>,
 }
 
-static POOL: Mutex<Pool> = Mutex::new(Pool {
+static POOL: Mutex<NodePool> = Mutex::new(NodePool {
     next: 0,
-    places: Vec::new(),
+    slots: Vec::new(),
 });
 
 /// Keeps a node for a while, and returns its ticket.
@@ -23,11 +23,11 @@ pub(super) fn put<T: Send + 'static>(node: T) -> u64 {
     let mut pool = POOL.lock().unwrap_or_else(PoisonError::into_inner);
     let ticket = pool.next;
     pool.next += 1;
-    let place = ticket as usize % PLACES;
-    if pool.places.len() <= place {
-        pool.places.push(None);
+    let slot = ticket as usize % CAPACITY;
+    if pool.slots.len() <= slot {
+        pool.slots.push(None);
     }
-    let before = pool.places[place].replace((ticket, Box::new(node)));
+    let before = pool.slots[slot].replace((ticket, Box::new(node)));
     drop(pool);
     drop(before);
     ticket
@@ -36,17 +36,17 @@ pub(super) fn put<T: Send + 'static>(node: T) -> u64 {
 /// Returns the node with this ticket, unless it was taken before or had to make room.
 pub(super) fn take<T: 'static>(ticket: u64) -> Option<T> {
     let mut pool = POOL.lock().unwrap_or_else(PoisonError::into_inner);
-    let place = pool.places.get_mut(ticket as usize % PLACES)?;
-    let (_, node) = place.take_if(|(of, _)| *of == ticket)?;
+    let slot = pool.slots.get_mut(ticket as usize % CAPACITY)?;
+    let (_, node) = slot.take_if(|(of, _)| *of == ticket)?;
     node.downcast().ok().map(|node| *node)
 }
 
 /// Gives a node back that was taken and did not change.
 pub(super) fn give_back<T: Send + 'static>(ticket: u64, node: T) {
     let mut pool = POOL.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some(place) = pool.places.get_mut(ticket as usize % PLACES)
-        && place.is_none()
+    if let Some(slot) = pool.slots.get_mut(ticket as usize % CAPACITY)
+        && slot.is_none()
     {
-        *place = Some((ticket, Box::new(node)));
+        *slot = Some((ticket, Box::new(node)));
     }
 }

@@ -8,7 +8,7 @@ use tribunal_histories::Value;
 use tribunal_machine::machine::Wire;
 use tribunal_runtime::service::Body;
 
-use crate::object::{Object, Said};
+use crate::object::{EncodedCall, Object};
 use crate::protocol::Setup;
 
 /// A separate object for each key. Each one is checked on its own, and a campaign moves on to new
@@ -18,7 +18,7 @@ pub struct Keyed<O>(PhantomData<fn() -> O>);
 
 /// A call on the object of one key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct At<C> {
+pub struct KeyedCall<C> {
     /// The key.
     pub key: u64,
     /// The call.
@@ -30,44 +30,48 @@ fn at_key<S: Default + PartialEq, R>(
     key: u64,
     perform: impl FnOnce(&mut S) -> R,
 ) -> R {
-    let mut held = state.remove(&key).unwrap_or_default();
-    let answer = perform(&mut held);
+    let mut object = state.remove(&key).unwrap_or_default();
+    let answer = perform(&mut object);
     // A read must not create an object.
-    if held != S::default() {
-        state.insert(key, held);
+    if object != S::default() {
+        state.insert(key, object);
     }
     answer
 }
 
 /// The change that uses another key.
-pub(crate) const APART: u8 = 15;
+pub(crate) const OTHER_KEY: u8 = 15;
 
 impl<O: Object> Object for Keyed<O>
 where
-    At<O::Call>: Wire,
+    KeyedCall<O::Call>: Wire,
 {
     type State = BTreeMap<u64, O::State>;
-    type Call = At<O::Call>;
+    type Call = KeyedCall<O::Call>;
     type Return = O::Return;
 
-    fn perform(state: &mut Self::State, call: &At<O::Call>) -> O::Return {
-        at_key(state, call.key, |held| O::perform(held, &call.call))
+    fn perform(state: &mut Self::State, call: &KeyedCall<O::Call>) -> O::Return {
+        at_key(state, call.key, |object| O::perform(object, &call.call))
     }
 
-    fn perform_at(state: &mut Self::State, call: &At<O::Call>, setup: &Setup) -> O::Return {
-        at_key(state, call.key, |held| {
-            O::perform_at(held, &call.call, setup)
+    fn perform_at(state: &mut Self::State, call: &KeyedCall<O::Call>, setup: &Setup) -> O::Return {
+        at_key(state, call.key, |object| {
+            O::perform_at(object, &call.call, setup)
         })
     }
 
-    fn allows(state: &mut Self::State, call: &At<O::Call>, returned: Option<&O::Return>) -> bool {
-        at_key(state, call.key, |held| {
-            O::allows(held, &call.call, returned)
+    fn allows(
+        state: &mut Self::State,
+        call: &KeyedCall<O::Call>,
+        returned: Option<&O::Return>,
+    ) -> bool {
+        at_key(state, call.key, |object| {
+            O::allows(object, &call.call, returned)
         })
     }
 
     /// Other effects name the state of one key, and not of all.
-    fn effect(call: &At<O::Call>, returned: Option<&O::Return>) -> Effect<Self::State> {
+    fn effect(call: &KeyedCall<O::Call>, returned: Option<&O::Return>) -> Effect<Self::State> {
         match O::effect(&call.call, returned) {
             Effect::Total => Effect::Total,
             _ => Effect::Other,
@@ -82,35 +86,35 @@ where
         O::tell(returned)
     }
 
-    fn is_possible(state: &Self::State, call: &At<O::Call>) -> bool {
+    fn is_possible(state: &Self::State, call: &KeyedCall<O::Call>) -> bool {
         match state.get(&call.key) {
-            Some(held) => O::is_possible(held, &call.call),
+            Some(object) => O::is_possible(object, &call.call),
             None => O::is_possible(&O::State::default(), &call.call),
         }
     }
 
     /// All changes use the same key, so that they conflict. One in sixteen uses another, which
     /// reads of the first must not see.
-    fn change(number: u64) -> At<O::Call> {
+    fn change(number: u64) -> KeyedCall<O::Call> {
         let call = O::change(number);
-        let key = u64::from(number % 16 == u64::from(APART));
-        At { key, call }
+        let key = u64::from(number % 16 == u64::from(OTHER_KEY));
+        KeyedCall { key, call }
     }
 
-    fn read() -> Option<At<O::Call>> {
-        O::read().map(|call| At { key: 0, call })
+    fn read() -> Option<KeyedCall<O::Call>> {
+        O::read().map(|call| KeyedCall { key: 0, call })
     }
 
     const HAS_KEYS: bool = true;
 
-    fn say(call: &At<O::Call>) -> Said {
-        Said {
+    fn say(call: &KeyedCall<O::Call>) -> EncodedCall {
+        EncodedCall {
             key: Value::Int(call.key as i64),
             ..O::say(&call.call)
         }
     }
 
-    fn said(said: &Said) -> Result<At<O::Call>, String> {
+    fn said(said: &EncodedCall) -> Result<KeyedCall<O::Call>, String> {
         let Value::Int(key @ 0..) = said.key else {
             return Err(format!(
                 "a whole number of 0 or more as the key, found {}",
@@ -119,7 +123,7 @@ where
         };
         let call = O::said(said)?;
         let key = key.unsigned_abs();
-        Ok(At { key, call })
+        Ok(KeyedCall { key, call })
     }
 
     fn specification(name: &'static str, about: &'static str) -> Spec {

@@ -16,7 +16,10 @@ pub mod transactions;
 
 pub use consensus::{Consensus, ConsensusCall};
 pub use counter::{Counter, CounterCall};
-pub(crate) use keyed::APART;
-pub use keyed::{At, Keyed};
+pub(crate) use keyed::OTHER_KEY;
+pub use keyed::{Keyed, KeyedCall};
 pub use register::{Register, RegisterCall};
 pub use transactions::Transactions;
+
+#[doc(hidden)] // former names
+pub use self::KeyedCall as At;

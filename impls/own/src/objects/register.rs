@@ -22,11 +22,11 @@ impl Object for Register {
     type Call = RegisterCall;
     type Return = Option<i64>;
 
-    fn perform(held: &mut Option<i64>, call: &RegisterCall) -> Option<i64> {
+    fn perform(current: &mut Option<i64>, call: &RegisterCall) -> Option<i64> {
         match *call {
-            RegisterCall::Read => *held,
+            RegisterCall::Read => *current,
             RegisterCall::Write(value) => {
-                *held = Some(value);
+                *current = Some(value);
                 None
             }
         }
@@ -42,7 +42,7 @@ impl Object for Register {
 
     fn effect(call: &RegisterCall, returned: Option<&Option<i64>>) -> Effect<Option<i64>> {
         match (call, returned) {
-            (RegisterCall::Read, held) => Effect::Observe(held.copied()),
+            (RegisterCall::Read, current) => Effect::Observe(current.copied()),
             (RegisterCall::Write(value), None | Some(None)) => Effect::Replace(Some(*value)),
             (RegisterCall::Write(_), Some(Some(_))) => Effect::Other,
         }

@@ -6,11 +6,11 @@ use tribunal_histories::Value as Word;
 pub use tribunal_machine::object::Key;
 use tribunal_runtime::client::TXN;
 use tribunal_runtime::service::{Body, Service};
-pub use tribunal_two_phase::{Committed, Operation, Seen, Transaction, Value, Writes, run};
+pub use tribunal_two_phase::{Committed, OpResult, Operation, Transaction, Value, Writes, run};
 
 use tribunal_two_phase::TwoPhase;
 
-use crate::{Object, Said, words};
+use crate::{EncodedCall, Object, codec};
 
 /// Numbers and lists under keys, with transactions under snapshot isolation. Each transaction sees
 /// the data committed at one moment, and two concurrent transactions cannot both write the same key
@@ -27,7 +27,7 @@ pub struct Versions {
 }
 
 impl Versions {
-    fn seen_at(&self, key: Key, moment: usize) -> Option<&Value> {
+    fn value_at(&self, key: Key, moment: usize) -> Option<&Value> {
         let versions = self.keys.get(&key)?.iter();
         let before = versions.rev().find(|(commit, _)| *commit <= moment);
         before.map(|(_, value)| value)
@@ -35,15 +35,15 @@ impl Versions {
 
     /// The reads and writes of a transaction that began at this moment; `None` if an operation does
     /// not fit the type of its key's value.
-    fn run(&self, operations: &[Operation], moment: usize) -> Option<(Vec<Seen>, Writes)> {
+    fn run(&self, operations: &[Operation], moment: usize) -> Option<(Vec<OpResult>, Writes)> {
         let mut writes = Writes::new();
         let mut seen = Vec::new();
         for operation in operations {
             let key = operation.key();
-            let held = writes.get(&key).or_else(|| self.seen_at(key, moment));
-            let now = match (operation, held) {
-                (Operation::Read { .. }, held) => {
-                    seen.push(Seen::Value(held.cloned()));
+            let current = writes.get(&key).or_else(|| self.value_at(key, moment));
+            let now = match (operation, current) {
+                (Operation::Read { .. }, current) => {
+                    seen.push(OpResult::Value(current.cloned()));
                     continue;
                 }
                 (Operation::Write { value, .. }, _) => Value::Number(*value),
@@ -55,9 +55,9 @@ impl Versions {
                     Operation::Add {
                         amount, at_least, ..
                     },
-                    held,
+                    current,
                 ) => {
-                    let number = match held {
+                    let number = match current {
                         None => 0,
                         Some(Value::Number(number)) => *number,
                         Some(Value::List(_)) => return None,
@@ -68,7 +68,7 @@ impl Versions {
                 }
                 (Operation::Append { .. }, Some(Value::Number(_))) => return None,
             };
-            seen.push(Seen::Done);
+            seen.push(OpResult::Done);
             writes.insert(key, now);
         }
         Some((seen, writes))
@@ -87,7 +87,7 @@ impl Versions {
 pub const NUMBERS: u8 = 3;
 
 /// The key of that number.
-const NUMBER: Key = 4;
+const NUMBER_KEY: Key = 4;
 
 fn read(key: Key) -> Operation {
     Operation::Read { key }
@@ -117,8 +117,8 @@ impl Object for Transactions {
                 let last = state.keys.get(key).and_then(|versions| versions.last());
                 last.is_none_or(|(commit, _)| *commit <= moment)
             });
-            let is_told = returned.is_none_or(|Committed(told)| *told == seen);
-            (is_first && is_told).then_some(writes)
+            let is_same = returned.is_none_or(|Committed(told)| *told == seen);
+            (is_first && is_same).then_some(writes)
         };
         let found = (0..=state.commits).rev().find_map(fits);
         found.map(|writes| state.commit(writes)).is_some()
@@ -136,7 +136,7 @@ impl Object for Transactions {
         let value = number as i64 + 1;
         let append = |key| Operation::Append { key, value };
         let add = |amount, at_least| Operation::Add {
-            key: NUMBER,
+            key: NUMBER_KEY,
             amount,
             at_least,
         };
@@ -145,8 +145,14 @@ impl Object for Transactions {
             1 => vec![read(1), read(3), append(1)],
             2 => vec![read(1), read(2), append(3)],
             3 => vec![add(1, None)],
-            4 => vec![add(-1, Some(0)), read(NUMBER)],
-            _ => vec![read(NUMBER), Operation::Write { key: NUMBER, value }],
+            4 => vec![add(-1, Some(0)), read(NUMBER_KEY)],
+            _ => vec![
+                read(NUMBER_KEY),
+                Operation::Write {
+                    key: NUMBER_KEY,
+                    value,
+                },
+            ],
         })
     }
 
@@ -161,7 +167,7 @@ impl Object for Transactions {
     );
     const HAS_TRANSACTIONS: bool = true;
 
-    fn say(Transaction(operations): &Transaction) -> Said {
+    fn say(Transaction(operations): &Transaction) -> EncodedCall {
         let word = |(f, key, value): (&str, Key, Option<i64>)| {
             Word::List(vec![f.into(), Word::Int(key as i64), value.into()])
         };
@@ -171,7 +177,7 @@ impl Object for Transactions {
             Operation::Append { key, value } => ("append", key, Some(value)),
             Operation::Add { key, amount, .. } => ("add", key, Some(amount)),
         });
-        Said {
+        EncodedCall {
             f: TXN.to_owned(),
             key: Word::Null,
             value: Word::List(micros.map(word).collect()),
@@ -179,8 +185,8 @@ impl Object for Transactions {
     }
 
     /// The format is that of two-phase commit.
-    fn said(said: &Said) -> Result<Transaction, String> {
-        let body = Body::from_iter([(TXN.to_owned(), words::json(&said.value))]);
+    fn said(said: &EncodedCall) -> Result<Transaction, String> {
+        let body = Body::from_iter([(TXN.to_owned(), codec::to_json(&said.value))]);
         TwoPhase::request(&said.f, &body).map_err(|refusal| refusal.text)
     }
 
@@ -188,3 +194,6 @@ impl Object for Transactions {
         TwoPhase::reply(TXN, returned.clone()).unwrap_or_default()
     }
 }
+
+#[doc(hidden)] // former names
+pub use self::OpResult as Seen;

@@ -8,7 +8,7 @@
 //! To check a protocol that uses such an object, set [`LOG`] to 0: then only the first node keeps
 //! the log, which gives fewer states. `tribunal check raft` checks Raft itself.
 
-mod copy;
+mod replica;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -21,12 +21,12 @@ use tribunal_machine::object::{self, Part};
 use tribunal_raft::{self as raft, Command, Raft};
 use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, settings};
 
-use self::copy::Copy;
+use self::replica::ObjectReplica;
 use crate::host::Host;
 use crate::model::Cluster;
 use crate::object::Object;
-use crate::part::{Has, react};
 use crate::protocol::{Disk, Protocol, Setup};
+use crate::subprotocol::{Embeds, step_machine};
 
 settings! {
     /// The setting for the nodes that keep the log.
@@ -38,16 +38,16 @@ settings! {
 }
 
 /// The node that keeps the log if only one does.
-const KEEPER: NodeId = NodeId(1);
+const LOG_NODE: NodeId = NodeId(1);
 
 /// A compacted log keeps one in this many entries, for nodes that lag slightly.
-const KEPT: u64 = 8;
+const KEEP_ONE_IN: u64 = 8;
 /// The size in bytes of the pieces in which a copy is stored and sent.
-const PIECE: usize = 1 << 10;
+const PART_BYTES: usize = 1 << 10;
 
 /// A call in the log.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Ask<C> {
+pub struct LogEntry<C> {
     from: NodeId,
     /// The number of that node's start.
     start: u64,
@@ -62,9 +62,9 @@ pub enum Message<C> {
     /// A message of Raft.
     Raft(raft::Message),
     /// Add this to the log, if it is not there.
-    Ask(Ask<C>),
+    Ask(LogEntry<C>),
     /// The entries of the log, from a position on.
-    Agreed(u64, Vec<Ask<C>>),
+    Agreed(u64, Vec<LogEntry<C>>),
     /// A request for the entries of the log, from this position on.
     Missing(u64),
 }
@@ -86,20 +86,20 @@ pub enum Saved<C> {
     /// The node has sent its first call since its start.
     Started,
     /// An entry of the log.
-    Agreed(Ask<C>),
+    Agreed(LogEntry<C>),
 }
 
 /// The data that survives a crash.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Kept<C> {
+pub struct ReplicaDisk<C> {
     raft: raft::Durable,
     starts: u64,
-    log: Vec<Ask<C>>,
+    log: Vec<LogEntry<C>>,
 }
 
-impl<C> Default for Kept<C> {
+impl<C> Default for ReplicaDisk<C> {
     fn default() -> Self {
-        Kept {
+        ReplicaDisk {
             raft: raft::Durable::default(),
             starts: 0,
             log: Vec::new(),
@@ -107,7 +107,7 @@ impl<C> Default for Kept<C> {
     }
 }
 
-impl<C: Wire> Disk for Kept<C> {
+impl<C: Wire> Disk for ReplicaDisk<C> {
     type Saved = Saved<C>;
 
     fn save(&mut self, saved: &Saved<C>) {
@@ -120,22 +120,22 @@ impl<C: Wire> Disk for Kept<C> {
 }
 
 /// A node with a copy of an object.
-pub struct Replicated<O: Object>(State<O::State, O::Call>);
+pub struct Replicated<O: Object>(ReplicaState<O::State, O::Call>);
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct State<S, C> {
-    copy: Copy<S, C>,
+struct ReplicaState<S, C> {
+    copy: ObjectReplica<S, C>,
     /// The position in the log that the copy has reached.
     applied: u64,
     /// `None` if only one node keeps the log.
     raft: Option<Raft>,
     /// The log, if only this node keeps it.
-    log: Vec<Ask<C>>,
+    log: Vec<LogEntry<C>>,
     starts: u64,
     /// The number of calls that the node has sent since its start.
-    asked: u64,
+    call_count: u64,
     /// The calls of this node that are not yet in the log.
-    asking: BTreeMap<u64, (RequestId, C)>,
+    pending: BTreeMap<u64, (RequestId, C)>,
 }
 
 impl<O: Object> Replicated<O> {
@@ -147,7 +147,7 @@ impl<O: Object> Replicated<O> {
     /// Whether this node, with the given id, adds entries to the log.
     pub fn keeps_log(&self, id: NodeId) -> bool {
         let raft = self.0.raft.as_ref();
-        raft.map_or(id == KEEPER, Raft::leads)
+        raft.map_or(id == LOG_NODE, Raft::leads)
     }
 
     /// The position in the log that the copy has reached.
@@ -164,31 +164,31 @@ where
     fn leader(&self, host: &Host<'_, Self>) -> Option<NodeId> {
         match &self.0.raft {
             _ if self.keeps_log(host.id()) => Some(host.id()),
-            None => Some(KEEPER),
+            None => Some(LOG_NODE),
             Some(raft) => raft.leader(),
         }
     }
 
     /// Brings a call of this node into the log.
-    fn pursue(&mut self, number: u64, host: &mut Host<'_, Self>) {
-        let Some((_, call)) = self.0.asking.get(&number) else {
+    fn submit(&mut self, number: u64, host: &mut Host<'_, Self>) {
+        let Some((_, call)) = self.0.pending.get(&number) else {
             return;
         };
-        let ask = Ask {
+        let entry = LogEntry {
             from: host.id(),
             start: self.0.starts,
             number,
             call: call.clone(),
         };
         match self.leader(host) {
-            Some(leader) if leader == host.id() => self.agree(ask, host),
-            Some(leader) => host.send(leader, Message::Ask(ask)),
+            Some(leader) if leader == host.id() => self.append_entry(entry, host),
+            Some(leader) => host.send(leader, Message::Ask(entry)),
             None => {}
         }
     }
 
     /// As the leader, adds a call to the log.
-    fn agree(&mut self, ask: Ask<O::Call>, host: &mut Host<'_, Self>) {
+    fn append_entry(&mut self, ask: LogEntry<O::Call>, host: &mut Host<'_, Self>) {
         if let Some(raft) = &self.0.raft {
             let bytes = postcard::to_allocvec(&ask).expect("what travels can be written");
             let call = object::Call::Other(bytes);
@@ -197,17 +197,17 @@ where
             if !waiting
                 .any(|entry| matches!(&entry.command, Command::Call(known) if *known == call))
             {
-                self.raft(request_of(raft::Request::Call(call)), host);
+                self.step_raft(raft_input(raft::Request::Call(call)), host);
             }
             return;
         }
         let known = self.0.log.iter().position(|known| *known == ask);
-        let place = known.unwrap_or(self.0.log.len());
+        let index = known.unwrap_or(self.0.log.len());
         if known.is_none() {
             host.save(Saved::Agreed(ask.clone()));
             self.0.log.push(ask.clone());
         }
-        let agreed = Message::Agreed(place as u64 + 1, vec![ask.clone()]);
+        let agreed = Message::Agreed(index as u64 + 1, vec![ask.clone()]);
         match known {
             Some(_) => host.send(ask.from, agreed),
             None => host.send_all(agreed),
@@ -217,12 +217,12 @@ where
         }
     }
 
-    fn apply(&mut self, ask: &Ask<O::Call>, host: &mut Host<'_, Self>) {
+    fn apply(&mut self, entry: &LogEntry<O::Call>, host: &mut Host<'_, Self>) {
         self.0.applied += 1;
-        for (done, returned) in self.0.copy.apply::<O>(ask, host.setup) {
+        for (done, returned) in self.0.copy.apply::<O>(entry, host.setup) {
             if done.from == host.id()
                 && done.start == self.0.starts
-                && let Some((request, _)) = self.0.asking.remove(&done.number)
+                && let Some((request, _)) = self.0.pending.remove(&done.number)
             {
                 host.answer(request, returned);
             }
@@ -230,16 +230,16 @@ where
     }
 
     /// Gives Raft an input, and applies the entries that it has committed since.
-    fn raft(&mut self, input: Input<Raft>, host: &mut Host<'_, Self>) {
-        let config = config(host.setup());
+    fn step_raft(&mut self, input: Input<Raft>, host: &mut Host<'_, Self>) {
+        let config = raft_config(host.setup());
         let Some(raft) = &mut self.0.raft else { return };
-        react(raft, &config, input, host);
+        step_machine(raft, &config, input, host);
         let snapshot = raft.snapshot();
         let snapshot_ends = snapshot.head.last.index;
         if self.0.applied < raft.log().base().index {
-            self.0.copy = read_down(&snapshot.parts);
+            self.0.copy = decode_snapshot(&snapshot.parts);
             self.0.applied = snapshot_ends;
-            self.doubt_what_was_missed(host);
+            self.doubt_missed_calls(host);
         }
         let mut others_wait = false;
         while let Some(raft) = &self.0.raft
@@ -248,7 +248,7 @@ where
         {
             match &entry.command {
                 Command::Call(object::Call::Other(bytes)) => {
-                    let ask: Ask<O::Call> =
+                    let ask: LogEntry<O::Call> =
                         postcard::from_bytes(bytes).expect("what was written can be read");
                     others_wait |= ask.from != host.id();
                     self.apply(&ask, host);
@@ -264,10 +264,10 @@ where
         {
             // A read makes the leader report its commit index at once. Otherwise, the followers
             // would learn it only from the next heartbeat.
-            react(
+            step_machine(
                 raft,
                 &config,
-                request_of(raft::Request::Read { key: 0 }),
+                raft_input(raft::Request::Read { key: 0 }),
                 host,
             );
         }
@@ -275,32 +275,32 @@ where
     }
 
     /// These calls took effect while the node was down, so their results are lost.
-    fn doubt_what_was_missed(&mut self, host: &mut Host<'_, Self>) {
+    fn doubt_missed_calls(&mut self, host: &mut Host<'_, Self>) {
         let (id, start, copy) = (host.id(), self.0.starts, &self.0.copy);
-        let missed = |number: &u64, _: &mut _| copy.has_done(id, start, *number);
-        for (_, (request, _)) in self.0.asking.extract_if(.., missed) {
+        let missed = |number: &u64, _: &mut _| copy.has_applied(id, start, *number);
+        for (_, (request, _)) in self.0.pending.extract_if(.., missed) {
             host.doubt(request, "it took effect while this node was down");
         }
     }
 
     fn compact_if_long(&mut self, config: &raft::Config, host: &mut Host<'_, Self>) {
         let Some(raft) = &mut self.0.raft else { return };
-        let most = 1 << host.setup.setting_or_usual(&COMPACT);
+        let most = 1 << host.setup.setting_or_default(&COMPACT);
         if self.0.applied - raft.log().base().index < most {
             return;
         }
         let written = postcard::to_allocvec(&self.0.copy).expect("what travels can be written");
-        let pieces = written.chunks(PIECE);
+        let pieces = written.chunks(PART_BYTES);
         let request = raft::Request::CompactInto {
             parts: pieces.map(|piece| Part::Other(piece.to_vec())).collect(),
-            keep: most / KEPT,
+            keep: most / KEEP_ONE_IN,
         };
-        react(raft, config, request_of(request), host);
+        step_machine(raft, config, raft_input(request), host);
     }
 }
 
 /// Raft does not know the object, so the copy is compacted here, not by Raft.
-fn config(setup: &Setup) -> raft::Config {
+fn raft_config(setup: &Setup) -> raft::Config {
     raft::Config {
         compact_after: None,
         ..raft::Config::new(setup.id, setup.nodes.iter().copied())
@@ -308,12 +308,12 @@ fn config(setup: &Setup) -> raft::Config {
 }
 
 /// Raft's own answers are not needed: the log shows what was accepted.
-fn request_of(request: raft::Request) -> Input<Raft> {
+fn raft_input(request: raft::Request) -> Input<Raft> {
     let id = RequestId(0);
     Input::Request { id, request }
 }
 
-fn read_down<T: DeserializeOwned + Default>(parts: &[Part]) -> T {
+fn decode_snapshot<T: DeserializeOwned + Default>(parts: &[Part]) -> T {
     let pieces = parts.iter().filter_map(|part| match part {
         Part::Other(piece) => Some(piece.as_slice()),
         _ => None,
@@ -325,7 +325,7 @@ fn read_down<T: DeserializeOwned + Default>(parts: &[Part]) -> T {
     }
 }
 
-impl<O> Has<Raft> for Replicated<O>
+impl<O> Embeds<Raft> for Replicated<O>
 where
     O: Object,
     O::State: Serialize + DeserializeOwned,
@@ -353,27 +353,27 @@ where
         "an object with a copy on every node, updated in the order of Raft's log";
     type Message = Message<O::Call>;
     type Timer = Timer;
-    type Disk = Kept<O::Call>;
+    type Disk = ReplicaDisk<O::Call>;
     type Object = O;
 
-    fn start(disk: &Kept<O::Call>, host: &mut Host<'_, Self>) -> Self {
-        let mut node = Replicated(State {
-            copy: Copy::default(),
+    fn start(disk: &ReplicaDisk<O::Call>, host: &mut Host<'_, Self>) -> Self {
+        let mut node = Replicated(ReplicaState {
+            copy: ObjectReplica::default(),
             applied: 0,
             raft: None,
             log: disk.log.clone(),
             starts: disk.starts,
-            asked: 0,
-            asking: BTreeMap::new(),
+            call_count: 0,
+            pending: BTreeMap::new(),
         });
-        if host.setup.setting_or_usual(&LOG) == 1 {
-            let config = config(host.setup());
-            node.0.raft = Some(crate::part::started(&config, &disk.raft, host));
-            node.0.copy = read_down(&disk.raft.snapshot.parts);
+        if host.setup.setting_or_default(&LOG) == 1 {
+            let config = raft_config(host.setup());
+            node.0.raft = Some(crate::subprotocol::start_machine(&config, &disk.raft, host));
+            node.0.copy = decode_snapshot(&disk.raft.snapshot.parts);
             node.0.applied = disk.raft.snapshot.head.last.index;
         }
-        for ask in &disk.log {
-            node.apply(ask, host);
+        for entry in &disk.log {
+            node.apply(entry, host);
         }
         node
     }
@@ -382,46 +382,48 @@ where
         if self.leader(host).is_none() {
             return host.refuse(request, "no leader is known");
         }
-        if self.0.asked == 0 {
+        if self.0.call_count == 0 {
             self.0.starts += 1;
             host.save(Saved::Started);
         }
         // The timer runs only while a call is open.
-        if self.0.asking.is_empty() {
+        if self.0.pending.is_empty() {
             host.set_timer(Timer::Again, Span::Retry);
         }
-        self.0.asked += 1;
-        self.0.asking.insert(self.0.asked, (request, call));
-        self.pursue(self.0.asked, host);
+        self.0.call_count += 1;
+        self.0.pending.insert(self.0.call_count, (request, call));
+        self.submit(self.0.call_count, host);
     }
 
     fn on_message(&mut self, from: NodeId, message: Self::Message, host: &mut Host<'_, Self>) {
         match message {
-            Message::Raft(message) => self.raft(Input::Message { from, message }, host),
-            Message::Ask(ask) if self.leader(host) == Some(host.id()) => self.agree(ask, host),
+            Message::Raft(message) => self.step_raft(Input::Message { from, message }, host),
+            Message::Ask(entry) if self.leader(host) == Some(host.id()) => {
+                self.append_entry(entry, host)
+            }
             // The sender will repeat the call, to another node.
             Message::Ask(_) => {}
-            Message::Agreed(place, asks) if place <= self.0.applied + 1 => {
-                let known = self.0.applied + 1 - place;
-                for ask in asks.iter().skip(known as usize) {
-                    self.apply(ask, host);
+            Message::Agreed(index, entries) if index <= self.0.applied + 1 => {
+                let known = self.0.applied + 1 - index;
+                for entry in entries.iter().skip(known as usize) {
+                    self.apply(entry, host);
                 }
             }
             Message::Agreed(..) => host.send(from, Message::Missing(self.0.applied + 1)),
-            Message::Missing(place) => {
-                let asks = self.0.log.get(place as usize - 1..).unwrap_or_default();
-                host.send(from, Message::Agreed(place, asks.to_vec()));
+            Message::Missing(index) => {
+                let entries = self.0.log.get(index as usize - 1..).unwrap_or_default();
+                host.send(from, Message::Agreed(index, entries.to_vec()));
             }
         }
     }
 
     fn on_timer(&mut self, timer: Timer, host: &mut Host<'_, Self>) {
         match timer {
-            Timer::Raft(timer) => self.raft(Input::Timer(timer), host),
+            Timer::Raft(timer) => self.step_raft(Input::Timer(timer), host),
             Timer::Again => {
-                let numbers: Vec<u64> = self.0.asking.keys().copied().collect();
+                let numbers: Vec<u64> = self.0.pending.keys().copied().collect();
                 for number in numbers {
-                    self.pursue(number, host);
+                    self.submit(number, host);
                     host.set_timer(Timer::Again, Span::Retry);
                 }
             }
@@ -486,11 +488,11 @@ impl<O: Object> Hash for Replicated<O> {
 
 impl<O: Object> fmt::Debug for Replicated<O> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let State {
+        let ReplicaState {
             copy,
             applied,
             raft,
-            asking,
+            pending: asking,
             ..
         } = &self.0;
         write!(f, "{:?} after {applied}", copy.object)?;
@@ -507,3 +509,6 @@ impl<O: Object> fmt::Debug for Replicated<O> {
         asking.try_for_each(|call| write!(f, ", asks {call:?}"))
     }
 }
+
+#[doc(hidden)] // former names
+pub use self::{LogEntry as Ask, ReplicaDisk as Kept};

@@ -10,19 +10,19 @@ pub(super) fn node(machine: &Paxos, durable: &Durable) -> String {
         "follower" => "follower, promised",
         role => role,
     };
-    let mut told = vec![format!("{role} {}", machine.promised())];
-    told.push(format!("accepted {}", log(machine.log())));
-    told.push(format!("decided {}", machine.decided()));
+    let mut parts = vec![format!("{role} {}", machine.promised())];
+    parts.push(format!("accepted {}", log(machine.log())));
+    parts.push(format!("decided {}", machine.decided()));
     if let Some(value) = machine.store().read(KEY) {
-        told.push(format!("value {value}"));
+        parts.push(format!("value {value}"));
     }
     if durable.promised != machine.promised() {
-        told.push(format!("on disk promised {}", durable.promised));
+        parts.push(format!("on disk promised {}", durable.promised));
     }
     if durable.log != *machine.log() {
-        told.push(format!("on disk accepted {}", log(&durable.log)));
+        parts.push(format!("on disk accepted {}", log(&durable.log)));
     }
-    told.join(", ")
+    parts.join(", ")
 }
 
 fn log(log: &Log) -> String {

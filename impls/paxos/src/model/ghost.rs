@@ -7,7 +7,7 @@ use tribunal_machine::machine::{Clock, Outcome};
 use tribunal_machine::object::{Answer, Store};
 
 use super::PaxosSystem;
-use tribunal_search::system::{Broken, Draft, ModelSystem as _, Seen};
+use tribunal_search::system::{Draft, ModelSystem as _, NodeEvent, Violation};
 use tribunal_search::votes::{Ledger, Votes, Voting};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -34,10 +34,10 @@ impl Voting for Ghost {
 pub(super) fn observe(
     system: &PaxosSystem,
     ghost: &mut Draft<'_, Ghost>,
-    seen: Seen<'_, Paxos>,
-    broken: &mut Vec<Broken>,
+    seen: NodeEvent<'_, Paxos>,
+    broken: &mut Vec<Violation>,
 ) {
-    let mut notes = Notes {
+    let mut recorder = PaxosRecorder {
         system,
         ledger: Ledger {
             ghost,
@@ -46,35 +46,35 @@ pub(super) fn observe(
         },
     };
     match seen {
-        Seen::Persisted { node, durable } => notes.on_disk(node, durable),
-        Seen::Shown {
+        NodeEvent::Persisted { node, durable } => recorder.on_persisted(node, durable),
+        NodeEvent::Shown {
             node,
             before,
             after,
             clock,
         } => {
             if let Some(before) = before {
-                notes.goes_on(node, before, after);
-                notes.lease(node, before, after, clock);
+                recorder.check_monotonic(node, before, after);
+                recorder.check_lease(node, before, after, clock);
             }
-            notes.learned(node, after);
+            recorder.record_decisions(node, after);
             if before.is_none_or(|before| before.snapshot() != after.snapshot()) {
-                notes.snapshot(node, after);
+                recorder.check_snapshot(node, after);
             }
         }
-        Seen::Sent { from, message, .. } => notes.message(from, message),
-        Seen::Answered { outcome, .. } => notes.answer(outcome),
-        Seen::Crashed { .. } => {}
+        NodeEvent::Sent { from, message, .. } => recorder.on_sent(from, message),
+        NodeEvent::Answered { outcome, .. } => recorder.on_answered(outcome),
+        NodeEvent::Crashed { .. } => {}
     }
 }
 
-struct Notes<'a, 'g> {
+struct PaxosRecorder<'a, 'g> {
     system: &'a PaxosSystem,
     ledger: Ledger<'a, 'g, Ghost>,
 }
 
-impl Notes<'_, '_> {
-    fn message(&mut self, from: NodeId, message: &Message) {
+impl PaxosRecorder<'_, '_> {
+    fn on_sent(&mut self, from: NodeId, message: &Message) {
         match message {
             Message::Prepare { ballot, .. } | Message::Promise { ballot, .. } => {
                 self.ledger.promise(from, *ballot);
@@ -87,7 +87,7 @@ impl Notes<'_, '_> {
             } => {
                 self.ledger.promise(from, *ballot);
                 for (slot, command) in (*first..).zip(commands) {
-                    self.proposal(slot, *ballot, command);
+                    self.record_proposal(slot, *ballot, command);
                 }
             }
             Message::Accepted {
@@ -105,21 +105,21 @@ impl Notes<'_, '_> {
     }
 
     /// No client requests no-ops.
-    fn proposal(&mut self, slot: Slot, ballot: Ballot, command: &Command) {
-        let is_wanted = *command == Command::Noop || self.system.wanted.contains(command);
+    fn record_proposal(&mut self, slot: Slot, ballot: Ballot, command: &Command) {
+        let is_wanted = *command == Command::Noop || self.system.requested.contains(command);
         self.ledger.proposal(slot, ballot, command, is_wanted);
     }
 
     /// A durable value on a node counts as its vote, because a leader sends itself no message.
-    fn on_disk(&mut self, node: NodeId, durable: &Durable) {
+    fn on_persisted(&mut self, node: NodeId, durable: &Durable) {
         for (slot, accepted) in durable.log.from(0) {
-            self.proposal(slot, accepted.ballot, &accepted.command);
+            self.record_proposal(slot, accepted.ballot, &accepted.command);
             self.ledger.vote(slot, accepted.ballot, node);
         }
     }
 
     /// Nothing Goes Back: promises, decisions and compacted slots of a running node only grow.
-    fn goes_on(&mut self, node: NodeId, before: &Paxos, after: &Paxos) {
+    fn check_monotonic(&mut self, node: NodeId, before: &Paxos, after: &Paxos) {
         let (old, new) = (before.promised(), after.promised());
         let slots = |paxos: &Paxos| [paxos.decided(), paxos.snapshot().head, paxos.log().base()];
         let why = if new < old {
@@ -135,19 +135,21 @@ impl Notes<'_, '_> {
         };
         self.ledger
             .broken
-            .push(Broken::new("Nothing Goes Back", why));
+            .push(Violation::new("Nothing Goes Back", why));
     }
 
     /// A Lease Is Kept: before it ends, no other node leads, and its holder does not step down.
-    fn lease(&mut self, node: NodeId, before: &Paxos, after: &Paxos, clock: Clock) {
+    fn check_lease(&mut self, node: NodeId, before: &Paxos, after: &Paxos, clock: Clock) {
         let config = self.system.config(node);
         if before.holds_lease(&config, clock) && after.role() == "follower" {
             let why = format!("{node} holds a lease, but gave up its role");
-            self.ledger.broken.push(Broken::new("A Lease Is Kept", why));
+            self.ledger
+                .broken
+                .push(Violation::new("A Lease Is Kept", why));
         }
     }
 
-    fn learned(&mut self, node: NodeId, after: &Paxos) {
+    fn record_decisions(&mut self, node: NodeId, after: &Paxos) {
         for slot in 1..=after.decided() {
             match after.log().get(slot) {
                 Some(accepted) => {
@@ -158,7 +160,7 @@ impl Notes<'_, '_> {
                 None if slot <= after.log().base() => self.ledger.learn_unseen(slot, node),
                 None => {
                     let why = format!("{node} applied slot {slot}, but no longer has it");
-                    let broken = Broken::new("State Machine Safety", why);
+                    let broken = Violation::new("State Machine Safety", why);
                     return self.ledger.broken.push(broken);
                 }
             }
@@ -166,13 +168,13 @@ impl Notes<'_, '_> {
     }
 
     /// Snapshot Integrity: a snapshot contains all decisions up to its end, and no gap follows it.
-    fn snapshot(&mut self, node: NodeId, after: &Paxos) {
+    fn check_snapshot(&mut self, node: NodeId, after: &Paxos) {
         let (head, base) = (after.snapshot().head, after.log().base());
         let wrong = if base > head {
             "its log begins later"
         } else if head > after.decided() {
             "it knows fewer decisions"
-        } else if head > 0 && self.differs(node, after.snapshot()) {
+        } else if head > 0 && self.snapshot_differs(node, after.snapshot()) {
             "the decisions lead to other data"
         } else {
             return;
@@ -180,11 +182,11 @@ impl Notes<'_, '_> {
         let why = format!("{node} has a snapshot up to slot {head}, but {wrong}");
         self.ledger
             .broken
-            .push(Broken::new("Snapshot Integrity", why));
+            .push(Violation::new("Snapshot Integrity", why));
     }
 
     /// Whether the decisions up to the snapshot's end have another result.
-    fn differs(&self, node: NodeId, snapshot: &Snapshot) -> bool {
+    fn snapshot_differs(&self, node: NodeId, snapshot: &Snapshot) -> bool {
         let config = self.system.config(node);
         let mut store = Store::new(config.sessions_founding);
         for slot in 1..=snapshot.head {
@@ -200,7 +202,7 @@ impl Notes<'_, '_> {
         store.parts() != snapshot.parts
     }
 
-    fn answer(&mut self, outcome: &Outcome<Answer>) {
+    fn on_answered(&mut self, outcome: &Outcome<Answer>) {
         if !matches!(outcome, Outcome::Ok(_)) {
             return;
         }

@@ -19,8 +19,8 @@ use tribunal_search::cluster::Cluster;
 use tribunal_search::register;
 use tribunal_search::registry::{System, erased};
 use tribunal_search::system::{
-    Administration, Broken, Draft, Draws, Goal, ModelSystem, Planned, Prefix, Property, Response,
-    Seen,
+    Administration, ClientOp, Draft, Goal, ModelSystem, NodeEvent, Prefix, Property, Response,
+    SeedParams, Violation,
 };
 
 /// Multi-Paxos within bounds.
@@ -30,7 +30,7 @@ pub struct PaxosSystem {
     bug: Option<Wrong>,
     quorums: Quorums,
     /// The operations that clients may request.
-    wanted: Vec<Command>,
+    requested: Vec<Command>,
 }
 
 settings! {
@@ -66,7 +66,7 @@ impl PaxosSystem {
     }
 }
 
-fn planned(bounds: &Bounds) -> Vec<Planned<Operation>> {
+fn plan_of(bounds: &Bounds) -> Vec<ClientOp<Operation>> {
     match bounds.setting(SETTINGS, CAS.name) {
         0 => register::plan_of_writes(bounds),
         _ => register::plan(bounds),
@@ -135,7 +135,7 @@ impl ModelSystem for PaxosSystem {
 
     fn refuses(bounds: &Bounds) -> Option<String> {
         let set = |setting: &Setting| bounds.setting(SETTINGS, setting.name);
-        let apart = quorums(bounds).err().map(|why| why.to_string());
+        let disjoint = quorums(bounds).err().map(|why| why.to_string());
         let lease = u64::from(set(&LEASE));
         let least = lease.saturating_sub(u64::from(set(&SHORTER)));
         let short = (lease > 0 && least <= margin(lease)).then(|| {
@@ -145,19 +145,19 @@ impl ModelSystem for PaxosSystem {
                 margin(lease)
             )
         });
-        apart
+        disjoint
             .or(short)
             .or_else(|| register::refuses_compaction(set(&COMPACT_AFTER), set(&KEEP)))
     }
 
     fn new(bounds: &Bounds, bug: Option<&'static str>) -> Self {
-        let plan = planned(bounds).into_iter().enumerate();
+        let plan = plan_of(bounds).into_iter().enumerate();
         let calls = plan.map(|(index, it)| register::logged_call(bounds, index, &it.operation));
         PaxosSystem {
             bounds: *bounds,
             bug: bug.and_then(Wrong::named),
             quorums: quorums(bounds).expect("bounds that are not refused"),
-            wanted: calls.map(Command::Call).collect(),
+            requested: calls.map(Command::Call).collect(),
         }
     }
 
@@ -185,8 +185,8 @@ impl ModelSystem for PaxosSystem {
         Clock(u64::from(self.setting(&SKEW)) * u64::from(node.0 - 1))
     }
 
-    fn plan(&self) -> Vec<Planned<Operation>> {
-        planned(&self.bounds)
+    fn plan(&self) -> Vec<ClientOp<Operation>> {
+        plan_of(&self.bounds)
     }
 
     fn request(&self, index: usize, operation: &Operation) -> Request {
@@ -218,8 +218,8 @@ impl ModelSystem for PaxosSystem {
     fn observe(
         &self,
         ghost: &mut Draft<'_, Ghost>,
-        seen: Seen<'_, Paxos>,
-        broken: &mut Vec<Broken>,
+        seen: NodeEvent<'_, Paxos>,
+        broken: &mut Vec<Violation>,
     ) {
         ghost::observe(self, ghost, seen, broken);
     }
@@ -250,8 +250,8 @@ impl ModelSystem for PaxosSystem {
         }
     }
 
-    fn draws() -> Draws {
-        Draws {
+    fn draws() -> SeedParams {
+        SeedParams {
             settings: &[
                 ("phase1", &[0, 0, 0, 1, 2]),
                 ("window", &[1, 2, 8, 8]),
@@ -263,7 +263,7 @@ impl ModelSystem for PaxosSystem {
                 ("compact-after", &[0, 0, 3]),
                 ("cas", &[0, 1]),
             ],
-            ..Draws::USUAL
+            ..SeedParams::USUAL
         }
     }
 

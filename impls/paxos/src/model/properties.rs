@@ -42,7 +42,7 @@ pub(super) fn properties() -> Vec<Property<PaxosSystem>> {
             name: "Promises Are Kept",
             about: "every promise and every acceptance that a node has reported is on its disk \
                     (\"Paxos Made Simple\", §2.5)",
-            check: Check::Node(promises),
+            check: Check::Node(promises_kept),
         },
         Property::observed(
             "Nothing Goes Back",
@@ -76,10 +76,10 @@ pub(super) fn properties() -> Vec<Property<PaxosSystem>> {
             about: "once all faults have ended, a leader can decide all values that any node has \
                     accepted",
             check: Check::Recoverable(Recovery {
-                from: is_asked,
+                from: checks_progress,
                 to: |_, cluster| leader(cluster).is_some_and(has_decided),
                 goal: "a leader that has decided all that it proposed",
-                grant: what_a_decision_takes,
+                grant: decision_bounds,
                 repairs: true,
                 exists: true,
             }),
@@ -89,8 +89,10 @@ pub(super) fn properties() -> Vec<Property<PaxosSystem>> {
             about: "once all faults have ended, every node can learn all decisions from the \
                     current leader",
             check: Check::Recoverable(Recovery {
-                from: |system, cluster| is_asked(system, cluster) && leader(cluster).is_some(),
-                to: |_, cluster| is_everybody_there(cluster),
+                from: |system, cluster| {
+                    checks_progress(system, cluster) && leader(cluster).is_some()
+                },
+                to: |_, cluster| all_caught_up(cluster),
                 goal: "where all nodes know all decisions",
                 grant: |bounds| bounds.with(Limit::Elections, 0).with(Limit::Timers, 3),
                 repairs: true,
@@ -107,7 +109,7 @@ pub(super) fn goals(system: &PaxosSystem) -> Vec<Goal<PaxosSystem>> {
             name: "a leader is elected",
             about: "a node leads a ballot",
             needs: &[(Limit::Elections, 1)],
-            reached: |_, cluster| leads(cluster),
+            reached: |_, cluster| has_leader(cluster),
         },
         Goal {
             name: "a value is proposed again",
@@ -168,14 +170,14 @@ pub(super) fn goals(system: &PaxosSystem) -> Vec<Goal<PaxosSystem>> {
     own.chain(register::goals()).chain(leased).collect()
 }
 
-fn leads(cluster: &Cluster<PaxosSystem>) -> bool {
+fn has_leader(cluster: &Cluster<PaxosSystem>) -> bool {
     let mut nodes = cluster.nodes();
     nodes.any(|node| cluster.shown(node).is_some_and(|machine| machine.leads()))
 }
 
 /// Progress is checked only in small models: one operation reveals most, and several matter only if
 /// slots are open together. With leases, the clocks add too many states.
-fn is_asked(system: &PaxosSystem, _: &Cluster<PaxosSystem>) -> bool {
+fn checks_progress(system: &PaxosSystem, _: &Cluster<PaxosSystem>) -> bool {
     let bounds = &system.bounds;
     let is_small = match bounds.get(Limit::Operations) {
         0 | 1 => true,
@@ -196,7 +198,7 @@ fn has_decided(leader: &Paxos) -> bool {
     leader.decided() == leader.log().last()
 }
 
-fn is_everybody_there(cluster: &Cluster<PaxosSystem>) -> bool {
+fn all_caught_up(cluster: &Cluster<PaxosSystem>) -> bool {
     leader(cluster).is_some_and(|leader| {
         let is_there = |node| {
             let shown = cluster.shown(node);
@@ -207,12 +209,12 @@ fn is_everybody_there(cluster: &Cluster<PaxosSystem>) -> bool {
 }
 
 /// The first ballot reveals the highest one, and the next wins.
-fn what_a_decision_takes(bounds: Bounds) -> Bounds {
+fn decision_bounds(bounds: Bounds) -> Bounds {
     bounds.with(Limit::Elections, 3).with(Limit::Timers, 2)
 }
 
 /// Everything that a node has sent is on its disk, or replaced by a snapshot.
-fn promises(_: &PaxosSystem, cluster: &Cluster<PaxosSystem>, node: NodeId) -> Judgement {
+fn promises_kept(_: &PaxosSystem, cluster: &Cluster<PaxosSystem>, node: NodeId) -> Judgement {
     let (votes, durable) = (&cluster.ghost().votes, cluster.durable(node));
     if let Some(promised) = votes.promised_by(node)
         && promised > durable.promised

@@ -58,7 +58,7 @@ pub enum Phase {
 
 /// The timeout for the other nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Impatience;
+pub struct VoteTimeout;
 
 /// The request to commit. The answer is whether the transaction was committed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -81,7 +81,7 @@ impl TwoPhase {
 
     fn decide(&mut self, commit: bool, config: &Config, out: &mut Out) {
         self.enter(Phase::Decided(commit), out);
-        out.cancel_timer(Impatience);
+        out.cancel_timer(VoteTimeout);
         for peer in config
             .participants
             .iter()
@@ -96,11 +96,11 @@ impl TwoPhase {
 
     fn on_message(&mut self, from: NodeId, message: Message, config: &Config, out: &mut Out) {
         match (message, self.phase) {
-            (Message::Prepare, Phase::Decided(_)) => self.say(from, out),
+            (Message::Prepare, Phase::Decided(_)) => self.send_phase(from, out),
             (_, Phase::Decided(_)) => {}
             (Message::Prepare, _) => {
                 self.enter(Phase::Prepared, out);
-                out.cancel_timer(Impatience);
+                out.cancel_timer(VoteTimeout);
                 out.send(from, Message::Prepared);
             }
             (Message::Prepared, _) => {
@@ -113,7 +113,7 @@ impl TwoPhase {
         }
     }
 
-    fn say(&self, peer: NodeId, out: &mut Out) {
+    fn send_phase(&self, peer: NodeId, out: &mut Out) {
         match self.phase {
             Phase::Idle => {}
             Phase::Prepared => out.send(peer, Message::Prepare),
@@ -129,7 +129,7 @@ impl Machine for TwoPhase {
     const CLOCK: ClockUse = ClockUse::Untimed;
     type Config = Config;
     type Message = Message;
-    type Timer = Impatience;
+    type Timer = VoteTimeout;
     type Request = Commit;
     type Response = bool;
     type Record = Phase;
@@ -148,7 +148,7 @@ impl Machine for TwoPhase {
         };
         match (durable, context.config.id) {
             (Phase::Prepared, COORDINATOR) => node.decide(false, context.config, out),
-            (Phase::Idle, id) if id != COORDINATOR => out.set_timer(Impatience, Span::Election),
+            (Phase::Idle, id) if id != COORDINATOR => out.set_timer(VoteTimeout, Span::Election),
             _ => {}
         }
         node
@@ -171,12 +171,14 @@ impl Machine for TwoPhase {
                     config
                         .participants
                         .iter()
-                        .for_each(|peer| self.say(*peer, out));
-                    out.set_timer(Impatience, Span::Election);
+                        .for_each(|peer| self.send_phase(*peer, out));
+                    out.set_timer(VoteTimeout, Span::Election);
                 }
             }
-            (Input::Timer(Impatience), _) => self.decide(false, config, out),
-            (Input::Link { peer, up: true }, _) if config.id == COORDINATOR => self.say(peer, out),
+            (Input::Timer(VoteTimeout), _) => self.decide(false, config, out),
+            (Input::Link { peer, up: true }, _) if config.id == COORDINATOR => {
+                self.send_phase(peer, out)
+            }
             _ => {}
         }
     }
@@ -189,3 +191,6 @@ impl Machine for TwoPhase {
         }
     }
 }
+
+#[doc(hidden)] // former names
+pub use self::VoteTimeout as Impatience;

@@ -44,7 +44,7 @@ pub enum Message {
 /// The end of the latest lease, by the clock that the grantor had before a restart. The only
 /// durable fact is that a lease was granted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Until(pub u64);
+pub struct LeaseExpiry(pub u64);
 
 /// The timeout for an answer of the grantor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -58,7 +58,7 @@ pub struct Acquire;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Lock {
     /// Grants the lock. Contains the latest lease, if there was one.
-    Grantor(Option<Until>),
+    Grantor(Option<LeaseExpiry>),
     /// Has the lock until this time of its clock. Contains the open requests.
     Holder(u64, Vec<RequestId>),
 }
@@ -80,17 +80,17 @@ impl Machine for Lock {
     type Timer = AskAgain;
     type Request = Acquire;
     type Response = u64;
-    type Record = Until;
-    type Durable = Option<Until>;
+    type Record = LeaseExpiry;
+    type Durable = Option<LeaseExpiry>;
 
-    fn apply(durable: &mut Option<Until>, record: &Until) {
+    fn apply(durable: &mut Option<LeaseExpiry>, record: &LeaseExpiry) {
         *durable = Some(*record);
     }
 
-    fn recover(context: Context<'_, Self>, durable: &Option<Until>, _: &mut Out) -> Self {
+    fn recover(context: Context<'_, Self>, durable: &Option<LeaseExpiry>, _: &mut Out) -> Self {
         match context.config.id {
             // The clock may have restarted too, so the rest of the lease is unknown.
-            GRANTOR => Lock::Grantor(durable.map(|_| Until(context.clock.0 + TERM))),
+            GRANTOR => Lock::Grantor(durable.map(|_| LeaseExpiry(context.clock.0 + TERM))),
             _ => Lock::Holder(0, Vec::new()),
         }
     }
@@ -105,9 +105,9 @@ impl Machine for Lock {
                     from,
                     message: Message::Ask(asked),
                 },
-            ) if lease.is_none_or(|Until(until)| clock >= until + 2 * DRIFT) => {
-                *lease = Some(Until(clock + TERM));
-                out.persist(vec![Until(clock + TERM)]);
+            ) if lease.is_none_or(|LeaseExpiry(until)| clock >= until + 2 * DRIFT) => {
+                *lease = Some(LeaseExpiry(clock + TERM));
+                out.persist(vec![LeaseExpiry(clock + TERM)]);
                 out.send_gated(from, Message::Granted(asked), context.config.grant);
             }
             (Lock::Grantor(_), Input::Request { id, .. }) => {
@@ -151,3 +151,6 @@ impl Machine for Lock {
         }
     }
 }
+
+#[doc(hidden)] // former names
+pub use self::LeaseExpiry as Until;

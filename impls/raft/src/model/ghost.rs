@@ -5,9 +5,9 @@ use tribunal_machine::NodeId;
 use tribunal_machine::machine::Outcome;
 use tribunal_machine::object::Store;
 
-use super::{Aspect, RaftModel, steps};
+use super::{RaftModel, Scope, steps};
 use tribunal_machine::sorted::{Map, Set};
-use tribunal_search::system::{Broken, Draft, ModelSystem as _, Seen};
+use tribunal_search::system::{Draft, ModelSystem as _, NodeEvent, Violation};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Ghost {
@@ -18,11 +18,11 @@ pub struct Ghost {
     /// The terms whose leader told another node to start an election.
     pub made_way: Set<u64>,
     /// The committed entries, by index.
-    pub committed: Map<u64, Committed>,
+    pub committed: Map<u64, CommittedEntry>,
     /// The commit index when a client last received a result.
     pub acknowledged: u64,
     /// The vote of each node in each term; empty if votes are not checked
-    /// ([`Aspect::JUDGES_VOTES`]).
+    /// ([`Scope::JUDGES_VOTES`]).
     pub votes: Map<(u64, NodeId), NodeId>,
 }
 
@@ -43,7 +43,7 @@ impl Ghost {
 
     /// The object after all commits up to an index, if every entry is known. One that is committed
     /// and compacted in a single step may be unknown.
-    fn made_of<A: Aspect>(
+    fn expected_snapshot<A: Scope>(
         &self,
         last: u64,
         system: &RaftModel<A>,
@@ -88,7 +88,7 @@ impl Ghost {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Committed {
+pub struct CommittedEntry {
     pub entry: Entry,
     /// The term in which it was committed, so leaders of later terms must have it. This can differ
     /// from the entry's own term: an entry of term 1 that is committed in term 3 need not be in the
@@ -96,29 +96,29 @@ pub struct Committed {
     pub term: u64,
 }
 
-pub(super) fn observe<A: Aspect>(
+pub(super) fn observe<A: Scope>(
     system: &RaftModel<A>,
     ghost: &mut Draft<'_, Ghost>,
-    seen: Seen<'_, Raft>,
-    broken: &mut Vec<Broken>,
+    seen: NodeEvent<'_, Raft>,
+    broken: &mut Vec<Violation>,
 ) {
     let judges_votes = A::JUDGES_VOTES || system.is_election_only;
     match seen {
-        Seen::Shown {
+        NodeEvent::Shown {
             node,
             before,
             after,
             ..
         } => {
-            broken.extend(note_leader(ghost, node, after).err());
+            broken.extend(record_leader(ghost, node, after).err());
             if let Some(before) = before {
-                broken.extend(steps::wrong(judges_votes, node, before, after));
+                broken.extend(steps::violations(judges_votes, node, before, after));
             }
-            broken.extend(note_committed(ghost, node, before, after).err());
-            broken.extend(judge_snapshot(system, ghost, node, after).err());
+            broken.extend(record_commits(ghost, node, before, after).err());
+            broken.extend(check_snapshot(system, ghost, node, after).err());
         }
         // A failed cas or a read also reveals what was committed.
-        Seen::Answered {
+        NodeEvent::Answered {
             outcome: Outcome::Ok(_),
             ..
         } => {
@@ -127,7 +127,7 @@ pub(super) fn observe<A: Aspect>(
                 ghost.acknowledged = commit;
             }
         }
-        Seen::Crashed { node, .. } => {
+        NodeEvent::Crashed { node, .. } => {
             let led = ghost
                 .leaders
                 .iter()
@@ -140,7 +140,7 @@ pub(super) fn observe<A: Aspect>(
                 ghost.fallen.insert(term);
             }
         }
-        Seen::Sent {
+        NodeEvent::Sent {
             message: Message::TimeoutNow { term },
             ..
         } => {
@@ -148,22 +148,26 @@ pub(super) fn observe<A: Aspect>(
                 ghost.made_way.insert(*term);
             }
         }
-        Seen::Sent { from, to, message } if judges_votes => {
-            broken.extend(note_vote(ghost, from, to, message).err());
+        NodeEvent::Sent { from, to, message } if judges_votes => {
+            broken.extend(record_vote(ghost, from, to, message).err());
         }
-        Seen::Persisted { .. } | Seen::Sent { .. } | Seen::Answered { .. } => {}
+        NodeEvent::Persisted { .. } | NodeEvent::Sent { .. } | NodeEvent::Answered { .. } => {}
     }
 }
 
 /// Election Safety: at most one leader is elected in a term (§5.2).
-fn note_leader(ghost: &mut Draft<'_, Ghost>, node: NodeId, after: &Raft) -> Result<(), Broken> {
+fn record_leader(
+    ghost: &mut Draft<'_, Ghost>,
+    node: NodeId,
+    after: &Raft,
+) -> Result<(), Violation> {
     if !after.leads() {
         return Ok(());
     }
     let term = after.term();
     match ghost.leaders.get(&term) {
         Some(leader) if *leader == node => Ok(()),
-        Some(leader) => Err(Broken::new(
+        Some(leader) => Err(Violation::new(
             "Election Safety",
             format!("{leader} was elected in term {term}, and {node} too"),
         )),
@@ -175,12 +179,12 @@ fn note_leader(ghost: &mut Draft<'_, Ghost>, node: NodeId, after: &Raft) -> Resu
 }
 
 /// One Vote a Term: a node votes for one candidate in a term, itself included (§5.2).
-fn note_vote(
+fn record_vote(
     ghost: &mut Draft<'_, Ghost>,
     from: NodeId,
     to: NodeId,
     message: &Message,
-) -> Result<(), Broken> {
+) -> Result<(), Violation> {
     let (term, candidate) = match *message {
         Message::Vote { term, .. } => (term, from),
         Message::VoteReply {
@@ -191,7 +195,7 @@ fn note_vote(
     };
     match ghost.votes.get(&(term, from)) {
         Some(known) if *known == candidate => Ok(()),
-        Some(known) => Err(Broken::new(
+        Some(known) => Err(Violation::new(
             "One Vote a Term",
             format!("{from} voted for {known} in term {term}, and for {candidate} too"),
         )),
@@ -203,12 +207,12 @@ fn note_vote(
 }
 
 /// State Machine Safety: no two nodes apply different entries at one index (§5.4.3).
-fn note_committed(
+fn record_commits(
     ghost: &mut Draft<'_, Ghost>,
     node: NodeId,
     before: Option<&Raft>,
     after: &Raft,
-) -> Result<(), Broken> {
+) -> Result<(), Violation> {
     let base = after.log().base();
     // Entries that were committed and compacted in one step are in the previous log.
     let dropped = before.map(Raft::log).filter(|log| log.holds(base));
@@ -219,7 +223,7 @@ fn note_committed(
             _ => after.log().get(index),
         };
         let Some(entry) = entry else {
-            return Err(Broken::new(
+            return Err(Violation::new(
                 "State Machine Safety",
                 format!("{node} applied index {index}, but no longer has it"),
             ));
@@ -228,7 +232,7 @@ fn note_committed(
             Some(committed) if committed.entry == *entry => {}
             Some(committed) => {
                 let (was, is) = (committed.entry.term, entry.term);
-                return Err(Broken::new(
+                return Err(Violation::new(
                     "State Machine Safety",
                     format!(
                         "{node} applied an entry of term {is} at index {index}, where one of term {was} was applied before"
@@ -236,7 +240,7 @@ fn note_committed(
                 ));
             }
             None => {
-                let committed = Committed {
+                let committed = CommittedEntry {
                     entry: entry.clone(),
                     term: after.term(),
                 };
@@ -248,16 +252,16 @@ fn note_committed(
 }
 
 /// Snapshot Integrity: a snapshot contains all commits up to its end, and no gap follows it (§7).
-fn judge_snapshot<A: Aspect>(
+fn check_snapshot<A: Scope>(
     system: &RaftModel<A>,
     ghost: &Ghost,
     node: NodeId,
     after: &Raft,
-) -> Result<(), Broken> {
+) -> Result<(), Violation> {
     let (snapshot, base) = (after.snapshot(), after.log().base());
     let last = snapshot.head.last;
     let differs = || {
-        let made = ghost.made_of(last.index, system, node);
+        let made = ghost.expected_snapshot(last.index, system, node);
         last.index > 0 && made.is_some_and(|made| made != *snapshot)
     };
     let wrong = if base.index > last.index {
@@ -271,7 +275,7 @@ fn judge_snapshot<A: Aspect>(
     } else {
         return Ok(());
     };
-    Err(Broken::new(
+    Err(Violation::new(
         "Snapshot Integrity",
         format!(
             "{node} has a snapshot up to index {}, but {wrong}",
@@ -289,7 +293,7 @@ mod tests {
     use tribunal_search::bounds::Bounds;
 
     /// The terms whose leader has fallen, once n1, which led term 1, crashes.
-    fn fallen_after(committed: Map<u64, Committed>) -> Set<u64> {
+    fn fallen_after(committed: Map<u64, CommittedEntry>) -> Set<u64> {
         let ghost = Ghost {
             leaders: Map::from_iter([(1, NodeId(1))]),
             committed,
@@ -297,7 +301,7 @@ mod tests {
         };
         let system = RaftSystem::new(&Bounds::of(3), None);
         let mut draft = Draft::new(&ghost);
-        let crash = Seen::Crashed {
+        let crash = NodeEvent::Crashed {
             node: NodeId(1),
             durable: &Durable::default(),
         };
@@ -315,7 +319,7 @@ mod tests {
         };
         let committed_in = |term| {
             let entry = entry.clone();
-            Map::from_iter([(1, Committed { entry, term })])
+            Map::from_iter([(1, CommittedEntry { entry, term })])
         };
         assert_eq!(fallen_after(Map::default()), Set::from_iter([1]));
         assert_eq!(fallen_after(committed_in(1)), Set::from_iter([1]));

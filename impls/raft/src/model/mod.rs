@@ -1,11 +1,11 @@
 //! Raft as a system to check.
 
-mod aspect;
 mod describe;
 mod ghost;
 mod prefixes;
 mod profiles;
 mod properties;
+mod scope;
 mod steps;
 
 use std::collections::BTreeSet;
@@ -19,25 +19,25 @@ use tribunal_machine::bugs::Bug;
 use tribunal_machine::machine::Outcome;
 use tribunal_machine::object::Operation;
 
-pub use self::aspect::{Aspect, Elections, Whole};
 use self::ghost::Ghost;
+pub use self::scope::{Elections, Scope, Whole};
 use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, settings};
 use tribunal_search::cluster::Cluster;
 use tribunal_search::register;
 use tribunal_search::registry::{System, erased, erased_as};
 use tribunal_search::system::{
-    Administration, Broken, Draft, Draws, Goal, ModelSystem, Planned, Prefix, Property, Response,
-    Seen,
+    Administration, ClientOp, Draft, Goal, ModelSystem, NodeEvent, Prefix, Property, Response,
+    SeedParams, Violation,
 };
 
 /// Raft within bounds, either all of it or only its elections.
 #[derive(Clone, Debug)]
-pub struct RaftModel<A: Aspect> {
+pub struct RaftModel<A: Scope> {
     bounds: Bounds,
     bug: Option<Wrong>,
     /// Whether only elections are checked, whatever the aspect.
     is_election_only: bool,
-    aspect: PhantomData<A>,
+    scope: PhantomData<A>,
 }
 
 /// All of Raft.
@@ -76,7 +76,7 @@ settings! {
     ];
 }
 
-impl<A: Aspect> RaftModel<A> {
+impl<A: Scope> RaftModel<A> {
     fn setting(&self, setting: &Setting) -> u8 {
         self.bounds.setting(SETTINGS, setting.name)
     }
@@ -86,14 +86,14 @@ impl<A: Aspect> RaftModel<A> {
     }
 
     /// The voters of the first membership.
-    fn founding(&self) -> BTreeSet<NodeId> {
+    fn first_voters(&self) -> BTreeSet<NodeId> {
         let spares = self.setting(&SPARES).min(self.bounds.nodes - 1);
         let count = self.bounds.nodes - spares;
         self.nodes().take(usize::from(count)).collect()
     }
 }
 
-impl<A: Aspect> ModelSystem for RaftModel<A> {
+impl<A: Scope> ModelSystem for RaftModel<A> {
     type Machine = Raft;
     type Operation = Operation;
     type Object = register::OneKey;
@@ -126,7 +126,7 @@ impl<A: Aspect> ModelSystem for RaftModel<A> {
     fn weaknesses(&self) -> Vec<Property<Self>> {
         vec![
             properties::catches_up(),
-            properties::answers(),
+            properties::answers_clients(),
             properties::goes_on(),
         ]
     }
@@ -149,7 +149,7 @@ impl<A: Aspect> ModelSystem for RaftModel<A> {
             bounds: *bounds,
             bug: bug.and_then(Wrong::named),
             is_election_only: false,
-            aspect: PhantomData,
+            scope: PhantomData,
         }
     }
 
@@ -167,11 +167,11 @@ impl<A: Aspect> ModelSystem for RaftModel<A> {
             sessions_founding: register::sessions_used(&self.bounds)
                 + u64::from(self.setting(&SESSIONS)),
             bug: self.bug,
-            ..Config::new(node, self.founding())
+            ..Config::new(node, self.first_voters())
         }
     }
 
-    fn plan(&self) -> Vec<Planned<Operation>> {
+    fn plan(&self) -> Vec<ClientOp<Operation>> {
         register::plan(&self.bounds)
     }
 
@@ -224,22 +224,22 @@ impl<A: Aspect> ModelSystem for RaftModel<A> {
     fn observe(
         &self,
         ghost: &mut Draft<'_, Ghost>,
-        seen: Seen<'_, Raft>,
-        broken: &mut Vec<Broken>,
+        seen: NodeEvent<'_, Raft>,
+        broken: &mut Vec<Violation>,
     ) {
         ghost::observe(self, ghost, seen, broken);
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
         match self.is_election_only {
-            true => aspect::election_properties(),
+            true => scope::election_properties(),
             false => A::properties(),
         }
     }
 
     fn goals(&self) -> Vec<Goal<Self>> {
         let mut goals = match self.is_election_only {
-            true => aspect::election_goals(),
+            true => scope::election_goals(),
             false => A::goals(),
         };
         if self.bounds.nodes == 1 {
@@ -276,8 +276,8 @@ impl<A: Aspect> ModelSystem for RaftModel<A> {
         }
     }
 
-    fn draws() -> Draws {
-        Draws {
+    fn draws() -> SeedParams {
+        SeedParams {
             settings: &[
                 ("pre-vote", &[0, 1]),
                 ("check-quorum", &[0, 1]),
@@ -286,7 +286,7 @@ impl<A: Aspect> ModelSystem for RaftModel<A> {
                 ("chunk", &[1, 2]),
                 ("sessions", &[0, 0, 3]),
             ],
-            ..Draws::USUAL
+            ..SeedParams::USUAL
         }
     }
 
@@ -315,7 +315,7 @@ impl<A: Aspect> ModelSystem for RaftModel<A> {
             Message::Install { chunk, .. } => suffices(&chunk.head.membership),
             _ => true,
         };
-        suffices(&Membership::of_voters(&self.founding()))
+        suffices(&Membership::of_voters(&self.first_voters()))
             && cluster.nodes().all(knows)
             && cluster.messages().all(|envelope| tells(&envelope.message))
     }
@@ -325,7 +325,7 @@ impl<A: Aspect> ModelSystem for RaftModel<A> {
     }
 
     fn describe(&self, _: NodeId, machine: &Raft, durable: &Durable) -> String {
-        describe::node(&self.founding(), machine, durable)
+        describe::node(&self.first_voters(), machine, durable)
     }
 
     fn describe_message(&self, message: &Message) -> String {
@@ -342,3 +342,6 @@ pub fn system() -> Box<dyn System> {
 pub fn elections() -> Box<dyn System> {
     erased_as::<RaftElectionSystem, RaftSystem>()
 }
+
+#[doc(hidden)] // former names
+pub use self::Scope as Aspect;

@@ -4,7 +4,7 @@ use crate::{Change, Message, Raft, Request, Timer};
 use tribunal_machine::NodeId;
 
 use tribunal_search::bounds::Limit;
-use tribunal_search::system::{Cue, ModelSystem, Prefix};
+use tribunal_search::system::{ModelSystem, Prefix, PrefixStep};
 
 const N1: NodeId = NodeId(1);
 const N2: NodeId = NodeId(2);
@@ -23,14 +23,17 @@ pub(super) fn prefixes<S: ModelSystem<Machine = Raft>>() -> Vec<Prefix<S>> {
             "n1 leads term 1 with n3's vote; its first appends and heartbeats are in flight",
         )
         .then(elect(N1, N3))
-        .then([Cue::Expire(N1, Timer::Heartbeat)]),
+        .then([PrefixStep::Expire(N1, Timer::Heartbeat)]),
         Prefix::new(
             "late-grant",
             "n1 is a candidate in term 2, and n2's vote for term 1 is in flight to it",
         )
-        .then([Cue::Expire(N1, Timer::Election)])
-        .then([Cue::Deliver(N1, N2, is_vote), Cue::Lose(N1, N3, any)])
-        .then([Cue::Expire(N1, Timer::Election)]),
+        .then([PrefixStep::Expire(N1, Timer::Election)])
+        .then([
+            PrefixStep::Deliver(N1, N2, is_vote),
+            PrefixStep::Lose(N1, N3, any),
+        ])
+        .then([PrefixStep::Expire(N1, Timer::Election)]),
         Prefix::new(
             "rivals",
             "n1 led term 1 and n2 leads term 2, each with an entry that no other \
@@ -43,9 +46,9 @@ pub(super) fn prefixes<S: ModelSystem<Machine = Raft>>() -> Vec<Prefix<S>> {
              that no other node has",
         )
         .then(rivals())
-        .then([Cue::LoseAll])
+        .then([PrefixStep::LoseAll])
         .then(elect(N1, N3))
-        .then([Cue::Persist(N1)]),
+        .then([PrefixStep::Persist(N1)]),
         Prefix::new(
             "contest",
             "n1 leads term 1 with n2's vote; n3 is a candidate, too, and its request to n2 is in \
@@ -54,7 +57,7 @@ pub(super) fn prefixes<S: ModelSystem<Machine = Raft>>() -> Vec<Prefix<S>> {
         .then(pre_vote(N1, N2))
         .then(pre_vote(N3, N2))
         .then(vote(N1, N2))
-        .then([(N1, N2), (N1, N3), (N3, N1)].map(|(from, to)| Cue::Lose(from, to, any))),
+        .then([(N1, N2), (N1, N3), (N3, N1)].map(|(from, to)| PrefixStep::Lose(from, to, any))),
         Prefix::new(
             "behind",
             "n1 leads term 1 and has committed its first entry with n2; n3 received nothing",
@@ -65,33 +68,47 @@ pub(super) fn prefixes<S: ModelSystem<Machine = Raft>>() -> Vec<Prefix<S>> {
             "n1 led term 1, committed its first entry with n2, and crashed; n3 received nothing",
         )
         .then(behind())
-        .then([Cue::Crash(N1, 0), Cue::LoseAll]),
+        .then([PrefixStep::Crash(N1, 0), PrefixStep::LoseAll]),
         Prefix::new(
             "contested",
             "n1 and n3 are candidates in term 1; n2 has voted for n1, and does not know of n3 yet",
         )
-        .then([Cue::Expire(N1, Timer::Election)])
-        .then([Cue::Expire(N3, Timer::Election)])
-        .then([Cue::Persist(N1), Cue::Persist(N3)])
-        .then([Cue::Deliver(N1, N2, is_vote), Cue::Persist(N2)])
-        .then([Cue::Lose(N1, N3, any), Cue::Lose(N3, N1, any)]),
+        .then([PrefixStep::Expire(N1, Timer::Election)])
+        .then([PrefixStep::Expire(N3, Timer::Election)])
+        .then([PrefixStep::Persist(N1), PrefixStep::Persist(N3)])
+        .then([
+            PrefixStep::Deliver(N1, N2, is_vote),
+            PrefixStep::Persist(N2),
+        ])
+        .then([PrefixStep::Lose(N1, N3, any), PrefixStep::Lose(N3, N1, any)]),
         Prefix::new(
             "shrunk",
             "n1 leads term 1 and has committed the removal of n2, which n3 has in its log",
         )
         .then(elected())
         .then([reconfigure(N1, Change::Remove(N2))])
-        .then([Cue::Lose(N1, N2, any), Cue::Settle(vec![N1, N3])]),
+        .then([
+            PrefixStep::Lose(N1, N2, any),
+            PrefixStep::Settle(vec![N1, N3]),
+        ]),
         Prefix::new(
             "restored",
             "n1 led term 1, committed two operations, compacted its log and crashed",
         )
         .with_needs(&[(Limit::Operations, 2), (Limit::Retries, 1)])
         .then(elected())
-        .then([Cue::Request(0, N1), settle(), Cue::Request(1, N1), settle()])
-        .then([Cue::Expire(N1, Timer::Heartbeat), settle()])
-        .then([Cue::Administer(N1, Request::Compact), Cue::Persist(N1)])
-        .then([Cue::Crash(N1, 0)]),
+        .then([
+            PrefixStep::Request(0, N1),
+            settle(),
+            PrefixStep::Request(1, N1),
+            settle(),
+        ])
+        .then([PrefixStep::Expire(N1, Timer::Heartbeat), settle()])
+        .then([
+            PrefixStep::Administer(N1, Request::Compact),
+            PrefixStep::Persist(N1),
+        ])
+        .then([PrefixStep::Crash(N1, 0)]),
         Prefix::new(
             "deposed",
             "n1 led term 1 and received a read; n2 confirmed that n1 still leads, and then \
@@ -99,10 +116,10 @@ pub(super) fn prefixes<S: ModelSystem<Machine = Raft>>() -> Vec<Prefix<S>> {
         )
         .with_needs(&[(Limit::Operations, 1), (Limit::Reads, 2)])
         .then(elected())
-        .then([Cue::Request(1, N1), Cue::Deliver(N1, N2, any)])
-        .then([Cue::Lose(N1, N3, any)])
+        .then([PrefixStep::Request(1, N1), PrefixStep::Deliver(N1, N2, any)])
+        .then([PrefixStep::Lose(N1, N3, any)])
         .then(elect(N2, N3))
-        .then([Cue::Lose(N2, N1, is_vote)]),
+        .then([PrefixStep::Lose(N2, N1, is_vote)]),
         Prefix::new(
             "overtaken",
             "n1 led term 1, and only n1 has two operations; n2 leads term 2, has committed its \
@@ -110,12 +127,22 @@ pub(super) fn prefixes<S: ModelSystem<Machine = Raft>>() -> Vec<Prefix<S>> {
         )
         .with_needs(&[(Limit::Operations, 2)])
         .then(elected())
-        .then([Cue::Request(0, N1), Cue::Request(1, N1), Cue::Persist(N1)])
-        .then([Cue::LoseAll])
+        .then([
+            PrefixStep::Request(0, N1),
+            PrefixStep::Request(1, N1),
+            PrefixStep::Persist(N1),
+        ])
+        .then([PrefixStep::LoseAll])
         .then(elect(N2, N3))
-        .then([Cue::Lose(N2, N1, any), Cue::Settle(vec![N2, N3])])
-        .then([Cue::Administer(N2, Request::Compact), Cue::Persist(N2)])
-        .then([Cue::LoseAll]),
+        .then([
+            PrefixStep::Lose(N2, N1, any),
+            PrefixStep::Settle(vec![N2, N3]),
+        ])
+        .then([
+            PrefixStep::Administer(N2, Request::Compact),
+            PrefixStep::Persist(N2),
+        ])
+        .then([PrefixStep::LoseAll]),
         Prefix::new(
             "split-change",
             "n1 led term 1, and only n1 has the entry that removes n4; n2 leads term 2 with the \
@@ -124,10 +151,13 @@ pub(super) fn prefixes<S: ModelSystem<Machine = Raft>>() -> Vec<Prefix<S>> {
         .with_nodes(4)
         .then(elected_by_all())
         .then([reconfigure(N1, Change::Remove(N4))])
-        .then([Cue::Persist(N1), Cue::LoseAll])
+        .then([PrefixStep::Persist(N1), PrefixStep::LoseAll])
         .then(elect(N2, N3))
         .then(vote(N2, N4))
-        .then([Cue::Deliver(N2, N1, is_vote), Cue::Persist(N1)]),
+        .then([
+            PrefixStep::Deliver(N2, N1, is_vote),
+            PrefixStep::Persist(N1),
+        ]),
         Prefix::new(
             "joined",
             "n1 leads term 1, and n4 is a learner with the whole log; only with --set spares=1",
@@ -135,8 +165,8 @@ pub(super) fn prefixes<S: ModelSystem<Machine = Raft>>() -> Vec<Prefix<S>> {
         .with_nodes(4)
         .then(elected_by_all())
         .then([reconfigure(N1, Change::AddLearner(N4))])
-        .then([Cue::Expire(N1, Timer::Heartbeat)])
-        .then([Cue::Settle(vec![N1, N2, N3, N4])]),
+        .then([PrefixStep::Expire(N1, Timer::Heartbeat)])
+        .then([PrefixStep::Settle(vec![N1, N2, N3, N4])]),
         Prefix::new(
             "leaving",
             "n1 leads term 1, and has received a command, and then a request to remove itself; \
@@ -145,90 +175,94 @@ pub(super) fn prefixes<S: ModelSystem<Machine = Raft>>() -> Vec<Prefix<S>> {
         .with_nodes(4)
         .with_needs(&[(Limit::Operations, 1)])
         .then(elected_by_all())
-        .then([Cue::Request(0, N1), Cue::Persist(N1)])
+        .then([PrefixStep::Request(0, N1), PrefixStep::Persist(N1)])
         .then([reconfigure(N1, Change::Remove(N1))])
-        .then([Cue::Persist(N1)]),
+        .then([PrefixStep::Persist(N1)]),
     ]
 }
 
-fn rivals() -> Vec<Cue<Raft>> {
+fn rivals() -> Vec<PrefixStep<Raft>> {
     [
         elect(N1, N3),
         vec![
-            Cue::Deliver(N1, N2, is_vote),
-            Cue::Persist(N1),
-            Cue::LoseAll,
+            PrefixStep::Deliver(N1, N2, is_vote),
+            PrefixStep::Persist(N1),
+            PrefixStep::LoseAll,
         ],
         elect(N2, N3),
         vec![
-            Cue::Deliver(N2, N1, is_vote),
-            Cue::Persist(N1),
-            Cue::Persist(N2),
+            PrefixStep::Deliver(N2, N1, is_vote),
+            PrefixStep::Persist(N1),
+            PrefixStep::Persist(N2),
         ],
     ]
     .concat()
 }
 
 /// n1 leads term 1, and all nodes know that its first entry is committed.
-fn elected() -> Vec<Cue<Raft>> {
-    let rounds = vec![settle(), Cue::Expire(N1, Timer::Heartbeat), settle()];
+fn elected() -> Vec<PrefixStep<Raft>> {
+    let rounds = vec![settle(), PrefixStep::Expire(N1, Timer::Heartbeat), settle()];
     [elect(N1, N3), rounds].concat()
 }
 
 /// n1 leads term 1. n2 knows that its first entry is committed, but n3 does not.
-fn behind() -> Vec<Cue<Raft>> {
+fn behind() -> Vec<PrefixStep<Raft>> {
     vec![
-        Cue::Expire(N1, Timer::Election),
-        Cue::Persist(N1),
-        Cue::Lose(N1, N3, any),
-        Cue::Settle(vec![N1, N2]),
-        Cue::Expire(N1, Timer::Heartbeat),
-        Cue::Settle(vec![N1, N2]),
-        Cue::Lose(N1, N3, any),
+        PrefixStep::Expire(N1, Timer::Election),
+        PrefixStep::Persist(N1),
+        PrefixStep::Lose(N1, N3, any),
+        PrefixStep::Settle(vec![N1, N2]),
+        PrefixStep::Expire(N1, Timer::Heartbeat),
+        PrefixStep::Settle(vec![N1, N2]),
+        PrefixStep::Lose(N1, N3, any),
     ]
 }
 
 /// The same, with four nodes.
-fn elected_by_all() -> Vec<Cue<Raft>> {
-    let everybody = || Cue::Settle(vec![N1, N2, N3, N4]);
+fn elected_by_all() -> Vec<PrefixStep<Raft>> {
+    let everybody = || PrefixStep::Settle(vec![N1, N2, N3, N4]);
     vec![
-        Cue::Expire(N1, Timer::Election),
+        PrefixStep::Expire(N1, Timer::Election),
         everybody(),
-        Cue::Expire(N1, Timer::Heartbeat),
+        PrefixStep::Expire(N1, Timer::Heartbeat),
         everybody(),
     ]
 }
 
-fn reconfigure(leader: NodeId, change: Change) -> Cue<Raft> {
-    Cue::Administer(leader, Request::Reconfigure(change))
+fn reconfigure(leader: NodeId, change: Change) -> PrefixStep<Raft> {
+    PrefixStep::Administer(leader, Request::Reconfigure(change))
 }
 
-fn settle() -> Cue<Raft> {
-    Cue::Settle(vec![N1, N2, N3])
+fn settle() -> PrefixStep<Raft> {
+    PrefixStep::Settle(vec![N1, N2, N3])
 }
 
 /// `node` learns that `voter` would vote for it, and starts an election.
-fn pre_vote(node: NodeId, voter: NodeId) -> Vec<Cue<Raft>> {
+fn pre_vote(node: NodeId, voter: NodeId) -> Vec<PrefixStep<Raft>> {
     vec![
-        Cue::Expire(node, Timer::Election),
-        Cue::Deliver(node, voter, |message| {
+        PrefixStep::Expire(node, Timer::Election),
+        PrefixStep::Deliver(node, voter, |message| {
             matches!(message, Message::PreVote { .. })
         }),
-        Cue::Deliver(voter, node, |message| {
+        PrefixStep::Deliver(voter, node, |message| {
             matches!(message, Message::PreVoteReply { .. })
         }),
     ]
 }
 
 /// `voter` elects `node`, whose other requests and first appends stay in transit.
-fn elect(node: NodeId, voter: NodeId) -> Vec<Cue<Raft>> {
-    [vec![Cue::Expire(node, Timer::Election)], vote(node, voter)].concat()
+fn elect(node: NodeId, voter: NodeId) -> Vec<PrefixStep<Raft>> {
+    [
+        vec![PrefixStep::Expire(node, Timer::Election)],
+        vote(node, voter),
+    ]
+    .concat()
 }
 
-fn vote(node: NodeId, voter: NodeId) -> Vec<Cue<Raft>> {
+fn vote(node: NodeId, voter: NodeId) -> Vec<PrefixStep<Raft>> {
     vec![
-        Cue::Deliver(node, voter, is_vote),
-        Cue::Deliver(voter, node, |message| {
+        PrefixStep::Deliver(node, voter, is_vote),
+        PrefixStep::Deliver(voter, node, |message| {
             matches!(message, Message::VoteReply { .. })
         }),
     ]

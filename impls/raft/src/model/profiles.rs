@@ -7,7 +7,7 @@ use super::{
 use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, WHOLE};
 use tribunal_search::system::{CATCHES_UP, IS_ANSWERED, ModelSystem as _};
 
-fn of(nodes: u8) -> Bounds {
+fn nodes(nodes: u8) -> Bounds {
     Bounds::of(nodes).with(Limit::Elections, 1)
 }
 
@@ -17,7 +17,7 @@ fn set(bounds: Bounds, setting: &Setting, value: u8) -> Bounds {
 
 pub(super) fn whole() -> Vec<Profile> {
     let clients = |operations, reads| {
-        let bounds = of(3).with(Limit::Operations, operations);
+        let bounds = nodes(3).with(Limit::Operations, operations);
         bounds.with(Limit::Reads, reads)
     };
     let again = clients(2, 1).with(Limit::Retries, 1);
@@ -35,7 +35,7 @@ pub(super) fn whole() -> Vec<Profile> {
         .with(Limit::Crashes, 1)
         .with(Limit::Compactions, 1);
     let promoted = Bounds::of(4).with(Limit::Changes, 1).with(Limit::Halts, 1);
-    let alone = of(1).with(Limit::Operations, 2).with(Limit::Reads, 1);
+    let alone = nodes(1).with(Limit::Operations, 2).with(Limit::Reads, 1);
     let asked = Bounds::of(3)
         .with(Limit::Operations, 1)
         .with(Limit::Reads, 2);
@@ -49,14 +49,14 @@ pub(super) fn whole() -> Vec<Profile> {
         Profile::new("leaving", Bounds::of(4).with(Limit::Operations, 1))
             .behind("leaving")
             .finds("a leader that removes itself still counts itself"),
-        Profile::new("contested", of(3).with(Limit::Crashes, 1))
+        Profile::new("contested", nodes(3).with(Limit::Crashes, 1))
             .behind("contested")
             .finds("a restarted node forgets its vote, and votes twice in one term"),
         rivals().finds("logs are compared wrongly, or entries are committed unchecked"),
-        Profile::new("rewritten", of(3).with(Limit::Crashes, 1))
+        Profile::new("rewritten", nodes(3).with(Limit::Crashes, 1))
             .behind("rivals")
             .finds("a rewritten part of a log counts as durable too early"),
-        Profile::new("third-term", set(of(3), &BATCH, 1))
+        Profile::new("third-term", set(nodes(3), &BATCH, 1))
             .behind("figure-8")
             .finds("an entry of an earlier term is committed too early"),
         Profile::new("again", two_again).finds("a retried command takes effect twice"),
@@ -74,7 +74,7 @@ pub(super) fn whole() -> Vec<Profile> {
             .finds("a snapshot lacks part of the state"),
         Profile::new("lagging", behind_log.with_nodes(2))
             .finds("a follower behind a compacted log accepts unchecked entries"),
-        Profile::new("fallen", of(3).with(Limit::Compactions, 1))
+        Profile::new("fallen", nodes(3).with(Limit::Compactions, 1))
             .behind("fallen")
             .finds("a snapshot resets a node to an earlier term"),
         Profile::new("overtaken", overtaken)
@@ -90,7 +90,7 @@ pub(super) fn whole() -> Vec<Profile> {
         .finds("a restarted node has lost the data in its snapshot"),
         Profile::new("pieces", pieces.with_nodes(2)).finds("parts of two snapshots are combined"),
         contest(),
-        asking(),
+        pre_vote(),
         Profile::new("reads", clients(1, 1))
             .behind("elected")
             .finds("a read returns old data; an unknown outcome is reported as failed"),
@@ -108,7 +108,7 @@ pub(super) fn whole() -> Vec<Profile> {
             .finds("a membership change takes effect too late"),
         Profile::new(
             "one-by-one",
-            of(3).with(Limit::Crashes, 1).with(Limit::Changes, 1),
+            nodes(3).with(Limit::Crashes, 1).with(Limit::Changes, 1),
         )
         .behind("shrunk")
         .finds("a membership change starts before the previous one is committed"),
@@ -140,28 +140,28 @@ pub(super) fn elections() -> Vec<Profile> {
     let default = RaftElectionSystem::default_bounds();
     vec![
         late_votes(),
-        Profile::new("contested", of(3))
+        Profile::new("contested", nodes(3))
             .behind("contested")
             .finds("a node votes for two candidates in one term"),
         rivals().finds("logs are compared wrongly, so a node with old data is elected"),
         contest(),
-        asking(),
+        pre_vote(),
         Profile::new("standing", standing).finds("rejected pre-votes block elections forever"),
         Profile::new(WHOLE, default).finds("crashes between any two steps"),
     ]
 }
 
 fn late_votes() -> Profile {
-    Profile::new("late-votes", of(3))
+    Profile::new("late-votes", nodes(3))
         .behind("late-grant")
         .finds("a vote from an earlier term is counted")
 }
 
 fn rivals() -> Profile {
-    Profile::new("rivals", of(3).with(Limit::Timers, 1)).behind("rivals")
+    Profile::new("rivals", nodes(3).with(Limit::Timers, 1)).behind("rivals")
 }
 
-fn asking() -> Profile {
+fn pre_vote() -> Profile {
     let bounds = Bounds::of(3)
         .with(Limit::Elections, 2)
         .with(Limit::InFlight, 3);
@@ -170,7 +170,10 @@ fn asking() -> Profile {
 }
 
 fn contest() -> Profile {
-    Profile::new("contest", set(set(of(3), &PRE_VOTE, 1), &CHECK_QUORUM, 1))
-        .behind("contest")
-        .finds("a pre-vote makes a node forget its vote")
+    Profile::new(
+        "contest",
+        set(set(nodes(3), &PRE_VOTE, 1), &CHECK_QUORUM, 1),
+    )
+    .behind("contest")
+    .finds("a pre-vote makes a node forget its vote")
 }

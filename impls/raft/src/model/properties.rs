@@ -6,8 +6,8 @@ use crate::{Entry, Raft};
 use tribunal_machine::NodeId;
 use tribunal_machine::quorum::majority;
 
-use super::aspect::{has_founding_membership, what_an_election_takes};
-use super::{Aspect, RaftModel, RaftSystem, steps};
+use super::scope::{election_bounds, has_founding_membership};
+use super::{RaftModel, RaftSystem, Scope, steps};
 use tribunal_search::bounds::Limit;
 use tribunal_search::cluster::Cluster;
 use tribunal_search::register;
@@ -45,14 +45,14 @@ pub(super) fn properties() -> Vec<Property<RaftSystem>> {
 }
 
 /// This takes a search from every state, so it is checked only in small ones.
-pub(super) fn catches_up<A: Aspect>() -> Property<RaftModel<A>> {
+pub(super) fn catches_up<A: Scope>() -> Property<RaftModel<A>> {
     Property {
         name: CATCHES_UP,
         about: "once all faults have ended, all nodes can catch up with their leader, and commit \
                 its whole log",
         check: Check::Recoverable(Recovery {
             from: has_founding_membership,
-            to: are_level,
+            to: all_caught_up,
             goal: "a cluster in which all have committed the same",
             grant: |bounds| {
                 bounds
@@ -67,14 +67,16 @@ pub(super) fn catches_up<A: Aspect>() -> Property<RaftModel<A>> {
 
 /// No client waits forever while a leader stays in office. Another election would give it the
 /// answer that the outcome is unknown.
-pub(super) fn answers<A: Aspect>() -> Property<RaftModel<A>> {
+pub(super) fn answers_clients<A: Scope>() -> Property<RaftModel<A>> {
     Property {
         name: IS_ANSWERED,
         about: "once all faults have ended, the leader of the latest term can answer all waiting \
                 clients, and commit its whole log, without another election",
         check: Check::Recoverable(Recovery {
-            from: |system, cluster| has_founding_membership(system, cluster) && is_led(cluster),
-            to: |system, cluster| are_level(system, cluster) && !cluster.is_awaited(),
+            from: |system, cluster| {
+                has_founding_membership(system, cluster) && has_latest_leader(cluster)
+            },
+            to: |system, cluster| all_caught_up(system, cluster) && !cluster.is_awaited(),
             goal: "a cluster in which all have committed the same and no client waits",
             grant: |bounds| {
                 bounds
@@ -90,7 +92,7 @@ pub(super) fn answers<A: Aspect>() -> Property<RaftModel<A>> {
 /// A majority continues without the stopped nodes.
 pub(super) const GOES_ON: &str = "A Majority Goes On";
 
-pub(super) fn goes_on<A: Aspect>() -> Property<RaftModel<A>> {
+pub(super) fn goes_on<A: Scope>() -> Property<RaftModel<A>> {
     Property {
         name: GOES_ON,
         about: "while some nodes are stopped, a majority of all possible memberships can elect a \
@@ -108,7 +110,7 @@ pub(super) fn goes_on<A: Aspect>() -> Property<RaftModel<A>> {
                 })
             },
             goal: "a leader that has committed its whole log",
-            grant: what_an_election_takes,
+            grant: election_bounds,
             repairs: false,
             exists: true,
         }),
@@ -116,7 +118,7 @@ pub(super) fn goes_on<A: Aspect>() -> Property<RaftModel<A>> {
 }
 
 /// Whether there is a leader, and no node is in a later term.
-fn is_led<A: Aspect>(cluster: &Cluster<RaftModel<A>>) -> bool {
+fn has_latest_leader<A: Scope>(cluster: &Cluster<RaftModel<A>>) -> bool {
     let latest = cluster.nodes().map(|node| cluster.believed(node).term());
     let latest = latest.max();
     cluster.nodes().any(|node| {
@@ -126,7 +128,7 @@ fn is_led<A: Aspect>(cluster: &Cluster<RaftModel<A>>) -> bool {
 }
 
 /// Whether all members have committed the whole log of the latest leader.
-fn are_level<A: Aspect>(_: &RaftModel<A>, cluster: &Cluster<RaftModel<A>>) -> bool {
+fn all_caught_up<A: Scope>(_: &RaftModel<A>, cluster: &Cluster<RaftModel<A>>) -> bool {
     let shown = || cluster.nodes().filter_map(|node| cluster.shown(node));
     let leader = shown().filter(|node| node.leads());
     let Some(leader) = leader.max_by_key(|node| node.term()) else {
@@ -147,7 +149,7 @@ pub(super) fn goals() -> Vec<Goal<RaftSystem>> {
             needs: &[(Limit::Elections, 2), (Limit::Crashes, 1)],
             reached: |_, cluster| {
                 let ghost = cluster.ghost();
-                let survives = |each: &super::ghost::Committed| {
+                let survives = |each: &super::ghost::CommittedEntry| {
                     each.term > each.entry.term && ghost.fallen.contains(&each.entry.term)
                 };
                 ghost.committed.values().any(survives)
@@ -168,20 +170,20 @@ pub(super) fn goals() -> Vec<Goal<RaftSystem>> {
             needs: &[(Limit::Elections, 1), (Limit::Changes, 1)],
             reached: |_, cluster| cluster.ghost().membership().is_some(),
         },
-        made_way(),
+        transferred(),
     ];
     own.into_iter().chain(register::goals()).collect()
 }
 
 /// [`super::ghost`] checks it.
-pub(super) fn election_safety<A: Aspect>() -> Property<RaftModel<A>> {
+pub(super) fn election_safety<A: Scope>() -> Property<RaftModel<A>> {
     Property::observed(
         "Election Safety",
         "at most one leader is ever elected in a term (§5.2)",
     )
 }
 
-pub(super) fn completeness<A: Aspect>() -> Property<RaftModel<A>> {
+pub(super) fn completeness<A: Scope>() -> Property<RaftModel<A>> {
     Property {
         name: "Leader Completeness",
         about: "every entry committed in a term is in the logs of all later leaders (§5.4)",
@@ -189,7 +191,7 @@ pub(super) fn completeness<A: Aspect>() -> Property<RaftModel<A>> {
     }
 }
 
-pub(super) fn elected<A: Aspect>() -> Goal<RaftModel<A>> {
+pub(super) fn elected<A: Scope>() -> Goal<RaftModel<A>> {
     Goal {
         name: "a leader is elected",
         about: "a node has become leader",
@@ -198,7 +200,7 @@ pub(super) fn elected<A: Aspect>() -> Goal<RaftModel<A>> {
     }
 }
 
-pub(super) fn made_way<A: Aspect>() -> Goal<RaftModel<A>> {
+pub(super) fn transferred<A: Scope>() -> Goal<RaftModel<A>> {
     Goal {
         name: "a leader makes way",
         about: "a leader asks a node to take over, and a leader is elected in the next term",
@@ -238,15 +240,15 @@ fn log_matching(
     ))
 }
 
-fn leader_completeness<A: Aspect>(_: &RaftModel<A>, cluster: &Cluster<RaftModel<A>>) -> Judgement {
+fn leader_completeness<A: Scope>(_: &RaftModel<A>, cluster: &Cluster<RaftModel<A>>) -> Judgement {
     let committed = &cluster.ghost().committed;
     for node in cluster.nodes() {
         let Some(leader) = cluster.shown(node).filter(|machine| machine.leads()) else {
             continue;
         };
         for (index, each) in committed.iter() {
-            if each.term < leader.term() && !has(leader, *index, &each.entry) {
-                return Err(lacks(node, leader, *index, each.term));
+            if each.term < leader.term() && !has_entry(leader, *index, &each.entry) {
+                return Err(describe_missing(node, leader, *index, each.term));
             }
         }
     }
@@ -254,7 +256,7 @@ fn leader_completeness<A: Aspect>(_: &RaftModel<A>, cluster: &Cluster<RaftModel<
 }
 
 /// Whether a node has an entry, or a snapshot after it, which Snapshot Integrity checks.
-fn has(node: &Raft, index: u64, entry: &Entry) -> bool {
+fn has_entry(node: &Raft, index: u64, entry: &Entry) -> bool {
     let shown = node.snapshot().head.last;
     match index.cmp(&shown.index) {
         Ordering::Less => true,
@@ -263,7 +265,7 @@ fn has(node: &Raft, index: u64, entry: &Entry) -> bool {
     }
 }
 
-fn lacks(node: NodeId, leader: &Raft, index: u64, term: u64) -> String {
+fn describe_missing(node: NodeId, leader: &Raft, index: u64, term: u64) -> String {
     format!(
         "{node} leads term {} without the entry at index {index} that was committed in term {term}",
         leader.term()
@@ -274,7 +276,7 @@ fn lacks(node: NodeId, leader: &Raft, index: u64, term: u64) -> String {
 /// majority of the other overlaps with the nodes that have the entry.
 fn durability(system: &RaftSystem, cluster: &Cluster<RaftSystem>) -> Judgement {
     let ghost = cluster.ghost();
-    let founding = system.founding();
+    let founding = system.first_voters();
     let membership = ghost.membership();
     let voters = membership.map_or(&founding, |membership| &membership.voters);
     let majority = majority(voters.len());

@@ -3,15 +3,15 @@
 use crate::{Command, Log, Raft};
 use tribunal_machine::NodeId;
 
-use super::{Aspect, RaftModel};
-use tribunal_search::system::{Broken, Judgement, Property};
+use super::{RaftModel, Scope};
+use tribunal_search::system::{Judgement, Property, Violation};
 
 /// Compares a node before and after a step.
-type Judges = fn(&Raft, &Raft) -> Judgement;
+type StepRule = fn(&Raft, &Raft) -> Judgement;
 
 const VOTE_STAYS: &str = "A Vote Stays";
 
-const STEPS: [(&str, &str, Judges); 8] = [
+const RULES: [(&str, &str, StepRule); 8] = [
     (
         "Terms and Commits Never Go Back",
         "the term and the commit index of a node never decrease (§5.1, Figure 2)",
@@ -59,30 +59,30 @@ const STEPS: [(&str, &str, Judges); 8] = [
 ];
 
 /// Checks of elections include only the rule about votes.
-fn judged(only_votes: bool) -> impl Iterator<Item = (&'static str, &'static str, Judges)> {
-    let is_judged = move |name| !only_votes || name == VOTE_STAYS;
-    STEPS.into_iter().filter(move |(name, ..)| is_judged(*name))
+fn active_rules(only_votes: bool) -> impl Iterator<Item = (&'static str, &'static str, StepRule)> {
+    let is_active = move |name| !only_votes || name == VOTE_STAYS;
+    RULES.into_iter().filter(move |(name, ..)| is_active(*name))
 }
 
-pub(super) fn properties<A: Aspect>(
+pub(super) fn properties<A: Scope>(
     only_votes: bool,
 ) -> impl Iterator<Item = Property<RaftModel<A>>> {
-    judged(only_votes).map(|(name, about, _)| Property::observed(name, about))
+    active_rules(only_votes).map(|(name, about, _)| Property::observed(name, about))
 }
 
-pub(super) fn wrong(
+pub(super) fn violations(
     only_votes: bool,
     node: NodeId,
     before: &Raft,
     after: &Raft,
-) -> impl Iterator<Item = Broken> {
-    judged(only_votes).filter_map(move |(name, _, judge)| {
-        let why = judge(before, after).err()?;
-        Some(Broken::new(name, format!("{node} {why}")))
+) -> impl Iterator<Item = Violation> {
+    active_rules(only_votes).filter_map(move |(name, _, check)| {
+        let why = check(before, after).err()?;
+        Some(Violation::new(name, format!("{node} {why}")))
     })
 }
 
-fn leads_on(before: &Raft, after: &Raft) -> bool {
+fn keeps_leading(before: &Raft, after: &Raft) -> bool {
     before.leads() && after.leads() && before.term() == after.term()
 }
 
@@ -109,14 +109,14 @@ fn vote_stays(before: &Raft, after: &Raft) -> Judgement {
 }
 
 fn leader_appends_only(before: &Raft, after: &Raft) -> Judgement {
-    match leads_on(before, after) && !keeps(before.log(), after.log()) {
+    match keeps_leading(before, after) && !keeps_entries(before.log(), after.log()) {
         true => Err(format!("leads term {}, but rewrote its log", after.term())),
         false => Ok(()),
     }
 }
 
 /// Whether a log still has its previous entries, except those in a snapshot.
-fn keeps(before: &Log, after: &Log) -> bool {
+fn keeps_entries(before: &Log, after: &Log) -> bool {
     let dropped = after.base().index;
     let mut held = before.indexed().filter(|(index, _)| *index > dropped);
     held.all(|(index, entry)| after.get(index) == Some(entry))
@@ -164,7 +164,7 @@ fn terms_rise(_: &Raft, after: &Raft) -> Judgement {
 fn commits_own_term(before: &Raft, after: &Raft) -> Judgement {
     let (commit, term) = (after.commit(), after.term());
     let ends_in = after.log().term_at(commit);
-    if !leads_on(before, after) || commit <= before.commit() || ends_in == Some(term) {
+    if !keeps_leading(before, after) || commit <= before.commit() || ends_in == Some(term) {
         return Ok(());
     }
     let of = ends_in.unwrap_or_default();
@@ -175,7 +175,7 @@ fn commits_own_term(before: &Raft, after: &Raft) -> Judgement {
 
 fn one_change(before: &Raft, after: &Raft) -> Judgement {
     let last = before.log().last_index();
-    if !leads_on(before, after) || after.log().last_index() <= last {
+    if !keeps_leading(before, after) || after.log().last_index() <= last {
         return Ok(());
     }
     let open = after.log().indexed().filter(|(index, entry)| {

@@ -7,7 +7,7 @@ use serde_json::{Value as Json, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
-use tribunal_adapter::files::noted;
+use tribunal_adapter::fd_exhaustion::track_fds;
 
 use crate::adapter::{ClientError, NodeNumber};
 use crate::service::Body;
@@ -17,18 +17,18 @@ use crate::service::Body;
 pub struct Connection {
     stream: BufReader<TcpStream>,
     line: Vec<u8>,
-    message: u64,
+    msg_id: u64,
 }
 
 impl Connection {
     /// Opens a connection.
     pub async fn open(address: SocketAddr) -> io::Result<Connection> {
-        let stream = noted(TcpStream::connect(address).await)?;
+        let stream = track_fds(TcpStream::connect(address).await)?;
         stream.set_nodelay(true)?;
         Ok(Connection {
             stream: BufReader::new(stream),
             line: Vec::new(),
-            message: 0,
+            msg_id: 0,
         })
     }
 
@@ -60,19 +60,19 @@ impl Connection {
 
     /// Sends a request, and waits for its own reply.
     pub async fn ask(&mut self, dest: &str, mut body: Body) -> Result<Body, ClientError> {
-        self.message += 1;
-        body.insert("msg_id".into(), self.message.into());
+        self.msg_id += 1;
+        body.insert("msg_id".into(), self.msg_id.into());
         let line = json!({ "src": "c1", "dest": dest, "body": body }).to_string() + "\n";
         self.stream.get_mut().write_all(line.as_bytes()).await?;
         loop {
-            let body = self.reply().await?;
-            if body.get("in_reply_to").and_then(Json::as_u64) == Some(self.message) {
+            let body = self.read_reply().await?;
+            if body.get("in_reply_to").and_then(Json::as_u64) == Some(self.msg_id) {
                 return Ok(body);
             }
         }
     }
 
-    async fn reply(&mut self) -> Result<Body, ClientError> {
+    async fn read_reply(&mut self) -> Result<Body, ClientError> {
         self.line.clear();
         self.stream.read_until(b'\n', &mut self.line).await?;
         if self.line.last() != Some(&b'\n') {
@@ -91,4 +91,4 @@ impl Connection {
 }
 
 /// Connections without an open request, at most one to each node.
-pub(super) type Idle = std::collections::BTreeMap<NodeNumber, Connection>;
+pub(super) type IdlePool = std::collections::BTreeMap<NodeNumber, Connection>;

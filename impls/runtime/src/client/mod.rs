@@ -3,10 +3,10 @@
 //! Every operation goes to the client's own node first, so a workload determines the nodes; the
 //! client then follows redirects. The rules in [`outcome`] determine the outcome.
 
-mod asking;
 mod connection;
 mod object;
 pub mod outcome;
+mod retry;
 mod suspects;
 mod transactions;
 
@@ -17,13 +17,13 @@ use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 use tribunal_histories::Value;
 
-use self::asking::Asking;
 pub use self::connection::Connection;
 pub use self::object::ObjectClient;
-use self::outcome::{Attempt, Course, Verdict};
+use self::outcome::{Attempt, OpOutcome, RetryState};
+use self::retry::Requester;
 pub use self::suspects::{SUSPECTS, SuspectsClient};
 pub use self::transactions::{TXN, TransactionsClient};
-use crate::adapter::{Client, ClientOptions, Completion, Invocation, NodeNumber, Pending};
+use crate::adapter::{BoxFuture, Client, ClientOptions, Completion, Invocation, NodeNumber};
 use crate::service::{Body, Code, one_field};
 
 /// Reads the copy of a single node.
@@ -35,7 +35,7 @@ const SET: &str = "set";
 /// A logical client of the store.
 #[derive(Debug)]
 pub struct StoreClient {
-    asking: Asking,
+    requester: Requester,
     session: Option<(u64, u64)>,
     /// The latest position in a reply, if nodes report positions.
     seen: u64,
@@ -49,7 +49,7 @@ impl StoreClient {
         options: ClientOptions,
     ) -> StoreClient {
         StoreClient {
-            asking: Asking::new(home, nodes, options),
+            requester: Requester::new(home, nodes, options),
             session: None,
             seen: 0,
         }
@@ -60,10 +60,10 @@ impl StoreClient {
             Ok(body) => body,
             Err(why) => return Completion::Fail(why),
         };
-        let deadline = Instant::now() + self.asking.options.timeout;
+        let deadline = Instant::now() + self.requester.options.timeout;
         match invocation.f.as_str() {
             "read" => return self.read(body, deadline).await,
-            GET => return self.read_here(body, deadline).await,
+            GET => return self.read_local(body, deadline).await,
             _ => {}
         }
         let ticket = match self.ticket(deadline).await {
@@ -75,41 +75,49 @@ impl StoreClient {
             body.insert("session".into(), session.into());
             body.insert("serial".into(), serial.into());
         }
-        let course = Course::new(false, ticket.is_some(), self.asking.redirects_max());
-        let verdict = self.asking.pursue(course, &body, deadline).await;
-        if matches!(&verdict, Verdict::Info(_)) {
+        let retry = RetryState::new(false, ticket.is_some(), self.requester.redirects_max());
+        let verdict = self.requester.send(retry, &body, deadline).await;
+        if matches!(&verdict, OpOutcome::Info(_)) {
             // The session may have executed this command or not, so the client needs a new one.
             self.session = None;
         }
         if invocation.f == SET {
-            return self.placed(verdict, |_| Ok(invocation.value.clone()));
+            return self.with_position(verdict, |_| Ok(invocation.value.clone()));
         }
         verdict.completion(|_| invocation.value.clone())
     }
 
     async fn read(&mut self, body: Body, deadline: Instant) -> Completion {
-        let course = Course::new(true, self.asking.options.retry, self.asking.redirects_max());
-        match self.asking.pursue(course, &body, deadline).await {
-            Verdict::Ok(reply) => value_in(&reply).map_or_else(Completion::Fail, Completion::Ok),
+        let retry = RetryState::new(
+            true,
+            self.requester.options.retry,
+            self.requester.redirects_max(),
+        );
+        match self.requester.send(retry, &body, deadline).await {
+            OpOutcome::Ok(reply) => value_in(&reply).map_or_else(Completion::Fail, Completion::Ok),
             other => other.completion(|_| Value::Null),
         }
     }
 
     /// Reads the copy of a single node, which must refuse if it is behind this client.
-    async fn read_here(&mut self, mut body: Body, deadline: Instant) -> Completion {
+    async fn read_local(&mut self, mut body: Body, deadline: Instant) -> Completion {
         body.insert("seen".into(), self.seen.into());
-        let course = Course::new(true, self.asking.options.retry, self.asking.redirects_max());
-        let verdict = self.asking.pursue(course, &body, deadline).await;
-        self.placed(verdict, value_in)
+        let retry = RetryState::new(
+            true,
+            self.requester.options.retry,
+            self.requester.redirects_max(),
+        );
+        let verdict = self.requester.send(retry, &body, deadline).await;
+        self.with_position(verdict, value_in)
     }
 
     /// A completion that contains the value with its position.
-    fn placed(
+    fn with_position(
         &mut self,
-        verdict: Verdict<Body>,
+        verdict: OpOutcome<Body>,
         value: impl FnOnce(&Body) -> Result<Value, String>,
     ) -> Completion {
-        let Verdict::Ok(reply) = verdict else {
+        let OpOutcome::Ok(reply) = verdict else {
             return verdict.completion(|_| Value::Null);
         };
         let Some(position) = reply.get("zxid").and_then(Json::as_i64) else {
@@ -124,7 +132,7 @@ impl StoreClient {
 
     /// The ticket of the next command; `None` if commands are never repeated.
     async fn ticket(&mut self, deadline: Instant) -> Result<Option<(u64, u64)>, String> {
-        if !self.asking.options.retry {
+        if !self.requester.options.retry {
             return Ok(None);
         }
         let (session, serial) = match self.session {
@@ -138,24 +146,24 @@ impl StoreClient {
     /// Opens a session. If the answer is lost, the session is never used, and evicted in time.
     async fn register(&mut self, deadline: Instant) -> Result<u64, String> {
         let body = one_field("type", "register");
-        let course = Course::new(true, true, self.asking.redirects_max());
-        match self.asking.pursue(course, &body, deadline).await {
-            Verdict::Ok(reply) => {
+        let retry = RetryState::new(true, true, self.requester.redirects_max());
+        match self.requester.send(retry, &body, deadline).await {
+            OpOutcome::Ok(reply) => {
                 let session = reply.get("session").and_then(Json::as_u64);
                 session.ok_or_else(|| "the answer contains no session".to_owned())
             }
-            Verdict::Fail(why) | Verdict::Refused(why) | Verdict::Info(why) => Err(why),
+            OpOutcome::Fail(why) | OpOutcome::Refused(why) | OpOutcome::Info(why) => Err(why),
         }
     }
 }
 
 impl Client for StoreClient {
-    fn invoke<'a>(&'a mut self, invocation: &'a Invocation) -> Pending<'a, Completion> {
+    fn invoke<'a>(&'a mut self, invocation: &'a Invocation) -> BoxFuture<'a, Completion> {
         Box::pin(self.perform(invocation))
     }
 
     fn node(&self) -> NodeNumber {
-        self.asking.asked_last
+        self.requester.last_node
     }
 }
 
@@ -187,7 +195,7 @@ fn value_in(reply: &Body) -> Result<Value, String> {
     }
 }
 
-fn understood(asked: &Body, reply: Body) -> Attempt<Body> {
+fn parse_reply(request: &Body, reply: Body) -> Attempt<Body> {
     let text = |field: &str| reply.get(field).and_then(Json::as_str).unwrap_or_default();
     if text("type") != "error" {
         return Attempt::Done(reply);
@@ -195,7 +203,7 @@ fn understood(asked: &Body, reply: Body) -> Attempt<Body> {
     let Some(code) = reply.get("code").and_then(Json::as_u64).map(Code) else {
         return Attempt::Lost("the node returned an error without a code".to_owned());
     };
-    let reads = asked.get("type").and_then(Json::as_str) == Some("read");
+    let reads = request.get("type").and_then(Json::as_str) == Some("read");
     if reads && code == Code::KEY_DOES_NOT_EXIST {
         // The result of the read is that there is no value.
         return Attempt::Done(Body::new());
@@ -240,7 +248,7 @@ mod tests {
     #[test]
     fn a_leader_is_read_from_a_refusal() {
         let refusal = crate::service::Refusal::redirect(tribunal_machine::NodeId(4));
-        let attempt = understood(&Body::new(), refusal.into_body());
+        let attempt = parse_reply(&Body::new(), refusal.into_body());
         assert!(matches!(
             attempt,
             Attempt::Refused {
@@ -254,7 +262,7 @@ mod tests {
     fn nothing_under_a_key_answers_a_read_and_refuses_a_cas() {
         let refusal = crate::service::Refusal::new(Code::KEY_DOES_NOT_EXIST, "nothing");
         let after = |f, value| {
-            understood(
+            parse_reply(
                 &body_of(&invocation(f, value)).unwrap(),
                 refusal.clone().into_body(),
             )

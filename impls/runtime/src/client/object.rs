@@ -10,15 +10,15 @@ use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 use tribunal_histories::Value;
 
-use super::asking::Asking;
-use super::outcome::{Course, Verdict};
-use crate::adapter::{Client, ClientOptions, Completion, Invocation, NodeNumber, Pending};
+use super::outcome::{OpOutcome, RetryState};
+use super::retry::Requester;
+use crate::adapter::{BoxFuture, Client, ClientOptions, Completion, Invocation, NodeNumber};
 use crate::service::{Body, one_field};
 
 /// A client of an object. It repeats only reads, because a repeated change would count twice.
 #[derive(Debug)]
 pub struct ObjectClient {
-    asking: Asking,
+    requester: Requester,
     /// The operation that only reads, if there is one.
     read: Option<String>,
 }
@@ -32,8 +32,8 @@ impl ObjectClient {
         options: ClientOptions,
         read: Option<String>,
     ) -> Self {
-        let asking = Asking::new(home, nodes, options);
-        ObjectClient { asking, read }
+        let requester = Requester::new(home, nodes, options);
+        ObjectClient { requester, read }
     }
 
     async fn perform(&mut self, invocation: &Invocation) -> Completion {
@@ -44,27 +44,29 @@ impl ObjectClient {
             }
         }
         let reads = self.read.as_ref() == Some(&invocation.f);
-        let retries = reads && self.asking.options.retry;
-        let course = Course::new(reads, retries, self.asking.redirects_max());
-        let deadline = Instant::now() + self.asking.options.timeout;
-        match self.asking.pursue(course, &body, deadline).await {
-            Verdict::Ok(reply) => answer(&reply).map_or_else(Completion::Info, Completion::Ok),
+        let retries = reads && self.requester.options.retry;
+        let retry = RetryState::new(reads, retries, self.requester.redirects_max());
+        let deadline = Instant::now() + self.requester.options.timeout;
+        match self.requester.send(retry, &body, deadline).await {
+            OpOutcome::Ok(reply) => {
+                reply_value(&reply).map_or_else(Completion::Info, Completion::Ok)
+            }
             other => other.completion(|_| Value::Null),
         }
     }
 }
 
-fn answer(reply: &Body) -> Result<Value, String> {
+fn reply_value(reply: &Body) -> Result<Value, String> {
     let value = reply.get("value").cloned().unwrap_or(Json::Null);
     serde_json::from_value(value).map_err(|why| format!("the node answered {why}"))
 }
 
 impl Client for ObjectClient {
-    fn invoke<'a>(&'a mut self, invocation: &'a Invocation) -> Pending<'a, Completion> {
+    fn invoke<'a>(&'a mut self, invocation: &'a Invocation) -> BoxFuture<'a, Completion> {
         Box::pin(self.perform(invocation))
     }
 
     fn node(&self) -> NodeNumber {
-        self.asking.asked_last
+        self.requester.last_node
     }
 }

@@ -38,9 +38,9 @@ pub enum Attempt<T> {
 
 /// The next action after an attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Next<T> {
+pub enum NextAttempt<T> {
     /// Stop: this is the outcome.
-    End(Verdict<T>),
+    End(OpOutcome<T>),
     /// Ask this node at once.
     Ask(NodeNumber),
     /// Wait a little, and ask any node.
@@ -49,7 +49,7 @@ pub enum Next<T> {
 
 /// The outcome of an operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Verdict<T> {
+pub enum OpOutcome<T> {
     /// It took effect, or was read.
     Ok(T),
     /// It never takes effect.
@@ -60,21 +60,21 @@ pub enum Verdict<T> {
     Info(String),
 }
 
-impl<T> Verdict<T> {
+impl<T> OpOutcome<T> {
     /// The completion that a history records.
     pub fn completion(self, value: impl FnOnce(T) -> tribunal_histories::Value) -> Completion {
         match self {
-            Verdict::Ok(answer) => Completion::Ok(value(answer)),
-            Verdict::Fail(why) => Completion::Fail(why),
-            Verdict::Refused(why) => Completion::Refused(why),
-            Verdict::Info(why) => Completion::Info(why),
+            OpOutcome::Ok(answer) => Completion::Ok(value(answer)),
+            OpOutcome::Fail(why) => Completion::Fail(why),
+            OpOutcome::Refused(why) => Completion::Refused(why),
+            OpOutcome::Info(why) => Completion::Info(why),
         }
     }
 }
 
 /// An operation, from its first attempt to its outcome.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Course {
+pub struct RetryState {
     read: bool,
     /// Whether it may be repeated after a loss: it is a read, or has a ticket.
     retry: bool,
@@ -82,89 +82,97 @@ pub struct Course {
     redirects_left: u32,
     redirects_max: u32,
     /// Whether an attempt may have been accepted.
-    risked: bool,
+    maybe_accepted: bool,
     /// The reason why the latest attempt failed.
-    latest: String,
+    last_error: String,
 }
 
-impl Course {
+impl RetryState {
     /// An operation without an attempt.
-    pub fn new(read: bool, retry: bool, redirects_max: u32) -> Course {
-        Course {
+    pub fn new(read: bool, retry: bool, redirects_max: u32) -> RetryState {
+        RetryState {
             read,
             retry,
             redirects_left: redirects_max,
             redirects_max,
-            risked: false,
-            latest: "not tried".to_owned(),
+            maybe_accepted: false,
+            last_error: "not tried".to_owned(),
         }
     }
 
     /// Decides after an attempt.
-    pub fn after<T>(&mut self, attempt: Attempt<T>) -> Next<T> {
+    pub fn after<T>(&mut self, attempt: Attempt<T>) -> NextAttempt<T> {
         match attempt {
-            Attempt::Done(answer) => Next::End(Verdict::Ok(answer)),
+            Attempt::Done(answer) => NextAttempt::End(OpOutcome::Ok(answer)),
             Attempt::NotSent(why) => self.not_accepted(why, None),
             Attempt::Lost(why) => {
-                self.risked = true;
-                self.latest = why;
+                self.maybe_accepted = true;
+                self.last_error = why;
                 self.again_or_give_up()
             }
-            Attempt::Refused { code, text, leader } => self.refused(code, text, leader),
+            Attempt::Refused { code, text, leader } => self.on_refusal(code, text, leader),
         }
     }
 
     /// The outcome when the time is over.
-    pub fn give_up<T>(&self) -> Verdict<T> {
-        if self.read || !self.risked {
-            Verdict::Fail(self.latest.clone())
+    pub fn give_up<T>(&self) -> OpOutcome<T> {
+        if self.read || !self.maybe_accepted {
+            OpOutcome::Fail(self.last_error.clone())
         } else {
-            Verdict::Info(self.latest.clone())
+            OpOutcome::Info(self.last_error.clone())
         }
     }
 
-    fn refused<T>(&mut self, code: Code, text: String, leader: Option<NodeNumber>) -> Next<T> {
+    fn on_refusal<T>(
+        &mut self,
+        code: Code,
+        text: String,
+        leader: Option<NodeNumber>,
+    ) -> NextAttempt<T> {
         let why = format!("{text} ({})", code.0);
         match code {
             Code::TEMPORARILY_UNAVAILABLE | Code::ABORT => self.not_accepted(why, leader),
             // Another attempt would also fail: a cas did not match, or the request is wrong.
             code if code.is_definite() => {
-                self.latest = why;
-                Next::End(match self.give_up() {
-                    Verdict::Fail(why) if code.is_about_the_object() => Verdict::Refused(why),
+                self.last_error = why;
+                NextAttempt::End(match self.give_up() {
+                    OpOutcome::Fail(why) if code.is_about_the_object() => OpOutcome::Refused(why),
                     verdict => verdict,
                 })
             }
             // The tickets of a lost session reveal nothing.
             Code::SESSION_UNKNOWN | Code::SESSION_SUPERSEDED => {
-                self.risked = true;
-                self.latest = why;
-                Next::End(self.give_up())
+                self.maybe_accepted = true;
+                self.last_error = why;
+                NextAttempt::End(self.give_up())
             }
             _ => self.after(Attempt::Lost(why)),
         }
     }
 
-    fn not_accepted<T>(&mut self, why: String, leader: Option<NodeNumber>) -> Next<T> {
-        self.latest = why;
+    fn not_accepted<T>(&mut self, why: String, leader: Option<NodeNumber>) -> NextAttempt<T> {
+        self.last_error = why;
         if let Some(leader) = leader
             && self.redirects_left > 0
         {
             self.redirects_left -= 1;
-            return Next::Ask(leader);
+            return NextAttempt::Ask(leader);
         }
         self.again_or_give_up()
     }
 
-    fn again_or_give_up<T>(&mut self) -> Next<T> {
+    fn again_or_give_up<T>(&mut self) -> NextAttempt<T> {
         if self.retry {
             self.redirects_left = self.redirects_max;
-            Next::AskAgain
+            NextAttempt::AskAgain
         } else {
-            Next::End(self.give_up())
+            NextAttempt::End(self.give_up())
         }
     }
 }
+
+#[doc(hidden)] // former names
+pub use self::{NextAttempt as Next, OpOutcome as Verdict, RetryState as Course};
 
 #[cfg(test)]
 mod tests {
@@ -198,13 +206,13 @@ mod tests {
 
     /// Each attempt in turn, then the deadline; what happened, in short.
     fn course(read: bool, retry: bool, attempts: Vec<A>) -> String {
-        let mut course = Course::new(read, retry, 2);
+        let mut course = RetryState::new(read, retry, 2);
         let mut steps = Vec::new();
         for attempt in attempts {
             match course.after(attempt) {
-                Next::Ask(node) => steps.push(format!("ask n{node}")),
-                Next::AskAgain => steps.push("again".to_owned()),
-                Next::End(verdict) => {
+                NextAttempt::Ask(node) => steps.push(format!("ask n{node}")),
+                NextAttempt::AskAgain => steps.push("again".to_owned()),
+                NextAttempt::End(verdict) => {
                     steps.push(word(&verdict));
                     return steps.join(", ");
                 }
@@ -214,12 +222,12 @@ mod tests {
         steps.join(", ")
     }
 
-    fn word(verdict: &Verdict<i64>) -> String {
+    fn word(verdict: &OpOutcome<i64>) -> String {
         match verdict {
-            Verdict::Ok(value) => format!("ok {value}"),
-            Verdict::Fail(_) => "fail".to_owned(),
-            Verdict::Refused(_) => "refused".to_owned(),
-            Verdict::Info(_) => "info".to_owned(),
+            OpOutcome::Ok(value) => format!("ok {value}"),
+            OpOutcome::Fail(_) => "fail".to_owned(),
+            OpOutcome::Refused(_) => "refused".to_owned(),
+            OpOutcome::Info(_) => "info".to_owned(),
         }
     }
 

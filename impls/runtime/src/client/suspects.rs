@@ -6,11 +6,11 @@ use std::net::SocketAddr;
 use serde_json::Value as Json;
 use tokio::time::timeout;
 use tribunal_histories::Value;
-use tribunal_histories::shown::error_chain;
+use tribunal_histories::escape::error_chain;
 
-use super::connection::{Connection, Idle};
+use super::connection::{Connection, IdlePool};
 use crate::adapter::{
-    Client, ClientError, ClientOptions, Completion, Invocation, NodeNumber, Pending,
+    BoxFuture, Client, ClientError, ClientOptions, Completion, Invocation, NodeNumber,
 };
 use crate::service::{Body, one_field};
 
@@ -22,8 +22,8 @@ pub const SUSPECTS: &str = "suspects";
 pub struct SuspectsClient {
     nodes: BTreeMap<NodeNumber, SocketAddr>,
     options: ClientOptions,
-    connections: Idle,
-    asked_last: NodeNumber,
+    connections: IdlePool,
+    last_node: NodeNumber,
 }
 
 impl SuspectsClient {
@@ -36,8 +36,8 @@ impl SuspectsClient {
         SuspectsClient {
             nodes,
             options,
-            connections: Idle::default(),
-            asked_last: home,
+            connections: IdlePool::default(),
+            last_node: home,
         }
     }
 
@@ -49,7 +49,7 @@ impl SuspectsClient {
             let Invocation { f, key, .. } = invocation;
             return Completion::Fail(format!("this client does not support `{f}` of {key}"));
         };
-        self.asked_last = node;
+        self.last_node = node;
         // The request changes nothing, so a missing answer is a failure.
         match timeout(self.options.timeout, self.ask(node, address)).await {
             Ok(Ok(suspects)) => Completion::Ok(suspects),
@@ -68,11 +68,11 @@ impl SuspectsClient {
         let body = one_field("type", SUSPECTS);
         let reply = connection.ask(&format!("n{node}"), body).await?;
         self.connections.insert(node, connection);
-        understood(&reply)
+        parse_suspects(&reply)
     }
 }
 
-fn understood(reply: &Body) -> Result<Value, ClientError> {
+fn parse_suspects(reply: &Body) -> Result<Value, ClientError> {
     if let Some(text) = reply.get("text").and_then(Json::as_str) {
         return Err(ClientError::Refused(text.to_owned()));
     }
@@ -84,12 +84,12 @@ fn understood(reply: &Body) -> Result<Value, ClientError> {
 }
 
 impl Client for SuspectsClient {
-    fn invoke<'a>(&'a mut self, invocation: &'a Invocation) -> Pending<'a, Completion> {
+    fn invoke<'a>(&'a mut self, invocation: &'a Invocation) -> BoxFuture<'a, Completion> {
         Box::pin(self.perform(invocation))
     }
 
     fn node(&self) -> NodeNumber {
-        self.asked_last
+        self.last_node
     }
 }
 
@@ -103,13 +103,13 @@ mod tests {
 
     #[test]
     fn a_reply_names_the_suspects() {
-        let said = understood(&body(
+        let said = parse_suspects(&body(
             r#"{"type": "suspects_ok", "suspects": ["n2", "n5"]}"#,
         ));
         let names = ["n2", "n5"].map(|name| Value::Text(name.to_owned()));
         assert_eq!(said.unwrap(), Value::List(names.into()));
-        assert!(understood(&body(r#"{"type": "suspects_ok", "suspects": [2]}"#)).is_err());
-        assert!(understood(&body(r#"{"type": "suspects_ok"}"#)).is_err());
-        assert!(understood(&body(r#"{"type": "error", "code": 11, "text": "no"}"#)).is_err());
+        assert!(parse_suspects(&body(r#"{"type": "suspects_ok", "suspects": [2]}"#)).is_err());
+        assert!(parse_suspects(&body(r#"{"type": "suspects_ok"}"#)).is_err());
+        assert!(parse_suspects(&body(r#"{"type": "error", "code": 11, "text": "no"}"#)).is_err());
     }
 }

@@ -15,9 +15,9 @@ use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 use tribunal_histories::Value;
 
-use super::asking::Asking;
-use super::outcome::{Course, Verdict};
-use crate::adapter::{Client, ClientOptions, Completion, Invocation, NodeNumber, Pending};
+use super::outcome::{OpOutcome, RetryState};
+use super::retry::Requester;
+use crate::adapter::{BoxFuture, Client, ClientOptions, Completion, Invocation, NodeNumber};
 use crate::service::{Body, one_field};
 
 /// The operation, the type of its body, and the body's field with the micro-operations.
@@ -27,7 +27,7 @@ pub const TXN: &str = "txn";
 /// transactions, so a workload determines the coordinators.
 #[derive(Debug)]
 pub struct TransactionsClient {
-    asking: Asking,
+    requester: Requester,
 }
 
 impl TransactionsClient {
@@ -35,21 +35,21 @@ impl TransactionsClient {
     pub fn new(node: NodeNumber, address: SocketAddr, mut options: ClientOptions) -> Self {
         // A transaction has no ticket, so it is never repeated.
         options.retry = false;
-        let asking = Asking::new(node, [(node, address)].into(), options);
-        TransactionsClient { asking }
+        let requester = Requester::new(node, [(node, address)].into(), options);
+        TransactionsClient { requester }
     }
 
     async fn perform(&mut self, invocation: &Invocation) -> Completion {
-        let Some(asked) = Asked::of(invocation) else {
+        let Some(txn) = TxnRequest::new(invocation) else {
             let Invocation { f, value, .. } = invocation;
             return Completion::Fail(format!("this client does not support `{f}` of {value}"));
         };
         let mut body = one_field("type", TXN);
-        body.insert(TXN.to_owned(), json!(asked.micros));
-        let course = Course::new(asked.is_read(), false, 0);
-        let deadline = Instant::now() + self.asking.options.timeout;
-        match self.asking.pursue(course, &body, deadline).await {
-            Verdict::Ok(reply) => match asked.saw(&reply) {
+        body.insert(TXN.to_owned(), json!(txn.micros));
+        let retry = RetryState::new(txn.is_read(), false, 0);
+        let deadline = Instant::now() + self.requester.options.timeout;
+        match self.requester.send(retry, &body, deadline).await {
+            OpOutcome::Ok(reply) => match txn.result(&reply) {
                 Some(value) => Completion::Ok(value),
                 None => Completion::Info("the answer does not match the request".to_owned()),
             },
@@ -59,36 +59,36 @@ impl TransactionsClient {
 }
 
 impl Client for TransactionsClient {
-    fn invoke<'a>(&'a mut self, invocation: &'a Invocation) -> Pending<'a, Completion> {
+    fn invoke<'a>(&'a mut self, invocation: &'a Invocation) -> BoxFuture<'a, Completion> {
         Box::pin(self.perform(invocation))
     }
 
     fn node(&self) -> NodeNumber {
-        self.asking.asked_last
+        self.requester.last_node
     }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Asked {
+struct TxnRequest {
     /// The micro-operations, in the format of the node.
     micros: Vec<Value>,
-    tells: Tells,
+    shape: ResultShape,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Tells {
+enum ResultShape {
     /// The micro-operations, with the results of reads.
     Micros,
     /// The balance of each account.
     Balances(Vec<String>),
     /// This value, because there is no result.
-    Done(Value),
+    Fixed(Value),
 }
 
-impl Asked {
-    fn of(invocation: &Invocation) -> Option<Asked> {
-        let (micros, tells) = match (invocation.f.as_str(), &invocation.value) {
-            (TXN, Value::List(micros)) => (micros.clone(), Tells::Micros),
+impl TxnRequest {
+    fn new(invocation: &Invocation) -> Option<TxnRequest> {
+        let (micros, shape) = match (invocation.f.as_str(), &invocation.value) {
+            (TXN, Value::List(micros)) => (micros.clone(), ResultShape::Micros),
             ("transfer", Value::Map(parts)) => {
                 let (from, to) = (parts.get("from")?, parts.get("to")?);
                 let Value::Int(amount) = parts.get("amount")? else {
@@ -100,7 +100,7 @@ impl Asked {
                 let mut take = add(from, amount.checked_neg()?);
                 take.push(Value::Int(0));
                 let micros = [take, add(to, *amount)].map(Value::List).to_vec();
-                (micros, Tells::Done(invocation.value.clone()))
+                (micros, ResultShape::Fixed(invocation.value.clone()))
             }
             ("read", Value::Map(balances)) => {
                 let read = |account: &String| {
@@ -112,11 +112,14 @@ impl Asked {
                     ]))
                 };
                 let micros = balances.keys().map(read).collect::<Option<_>>()?;
-                (micros, Tells::Balances(balances.keys().cloned().collect()))
+                (
+                    micros,
+                    ResultShape::Balances(balances.keys().cloned().collect()),
+                )
             }
             _ => return None,
         };
-        Some(Asked { micros, tells })
+        Some(TxnRequest { micros, shape })
     }
 
     fn is_read(&self) -> bool {
@@ -124,15 +127,15 @@ impl Asked {
     }
 
     /// The completed value for a reply; `None` if the reply does not fit the operation.
-    fn saw(&self, reply: &Body) -> Option<Value> {
+    fn result(&self, reply: &Body) -> Option<Value> {
         let seen = reply.get("seen")?.as_array()?;
         if seen.len() != self.micros.len() {
             return None;
         }
         let value = |json: &Json| serde_json::from_value::<Value>(json.clone()).ok();
-        match &self.tells {
-            Tells::Done(value) => Some(value.clone()),
-            Tells::Micros => {
+        match &self.shape {
+            ResultShape::Fixed(value) => Some(value.clone()),
+            ResultShape::Micros => {
                 let micros = self.micros.iter().zip(seen);
                 let filled = micros.map(|(micro, json)| {
                     let Value::List(parts) = micro else {
@@ -147,16 +150,16 @@ impl Asked {
                 });
                 filled.collect::<Option<_>>().map(Value::List)
             }
-            Tells::Balances(accounts) => {
+            ResultShape::Balances(accounts) => {
                 let balances = accounts.iter().zip(seen);
                 let balance = |json: &Json| {
                     value(json).filter(|it| matches!(it, Value::Int(_) | Value::Null))
                 };
-                let mut told = BTreeMap::new();
+                let mut result = BTreeMap::new();
                 for (name, json) in balances {
-                    told.insert(name.clone(), balance(json)?);
+                    result.insert(name.clone(), balance(json)?);
                 }
-                Some(Value::Map(told))
+                Some(Value::Map(result))
             }
         }
     }
@@ -174,47 +177,47 @@ mod tests {
         serde_json::from_str(text).unwrap()
     }
 
-    fn asked(f: &str, text: &str) -> Option<Asked> {
-        Asked::of(&Invocation {
+    fn asked(f: &str, text: &str) -> Option<TxnRequest> {
+        TxnRequest::new(&Invocation {
             f: f.to_owned(),
             key: Value::Null,
             value: value(text),
         })
     }
 
-    fn saw(asked: &Asked, seen: &str) -> Option<String> {
+    fn saw(txn: &TxnRequest, seen: &str) -> Option<String> {
         let reply: Body = serde_json::from_str(&format!(r#"{{"seen": {seen}}}"#)).unwrap();
-        asked.saw(&reply).map(|value| value.to_string())
+        txn.result(&reply).map(|value| value.to_string())
     }
 
     #[test]
     fn reads_of_a_transaction_are_filled_with_what_they_saw() {
-        let asked = asked(TXN, r#"[["r",1,null],["append",1,2],["r",3,null]]"#).unwrap();
-        assert!(!asked.is_read());
-        let seen = saw(&asked, "[[5], null, null]").unwrap();
+        let txn = asked(TXN, r#"[["r",1,null],["append",1,2],["r",3,null]]"#).unwrap();
+        assert!(!txn.is_read());
+        let seen = saw(&txn, "[[5], null, null]").unwrap();
         assert_eq!(seen, r#"[["r",1,[5]],["append",1,2],["r",3,null]]"#);
-        assert_eq!(saw(&asked, "[[5], null]"), None);
-        assert_eq!(saw(&asked, "[1.5, null, null]"), None);
+        assert_eq!(saw(&txn, "[[5], null]"), None);
+        assert_eq!(saw(&txn, "[1.5, null, null]"), None);
     }
 
     #[test]
     fn a_transfer_takes_only_what_there_is() {
         let text = r#"{"amount":3,"from":1,"to":2}"#;
-        let asked = asked("transfer", text).unwrap();
-        let micros: Vec<String> = asked.micros.iter().map(Value::to_string).collect();
+        let txn = asked("transfer", text).unwrap();
+        let micros: Vec<String> = txn.micros.iter().map(Value::to_string).collect();
         assert_eq!(micros, [r#"["add",1,-3,0]"#, r#"["add",2,3]"#]);
-        assert!(!asked.is_read());
-        assert_eq!(saw(&asked, "[null, null]").unwrap(), text);
+        assert!(!txn.is_read());
+        assert_eq!(saw(&txn, "[null, null]").unwrap(), text);
     }
 
     #[test]
     fn a_read_of_a_bank_tells_balances_by_account() {
-        let asked = asked("read", r#"{"7":null,"10":null}"#).unwrap();
-        assert!(asked.is_read());
-        let micros: Vec<String> = asked.micros.iter().map(Value::to_string).collect();
+        let txn = asked("read", r#"{"7":null,"10":null}"#).unwrap();
+        assert!(txn.is_read());
+        let micros: Vec<String> = txn.micros.iter().map(Value::to_string).collect();
         assert_eq!(micros, [r#"["r",10,null]"#, r#"["r",7,null]"#]);
-        assert_eq!(saw(&asked, "[4, 5]").unwrap(), r#"{"10":4,"7":5}"#);
-        assert_eq!(saw(&asked, "[[4], 5]"), None);
+        assert_eq!(saw(&txn, "[4, 5]").unwrap(), r#"{"10":4,"7":5}"#);
+        assert_eq!(saw(&txn, "[[4], 5]"), None);
     }
 
     #[test]

@@ -11,7 +11,7 @@ use tribunal_machine::NodeId;
 
 pub use self::mutant::Mutant;
 use crate::Compaction;
-use crate::settings::Chosen;
+use crate::settings::ChosenSettings;
 
 /// The exit code for invalid options, an address in use, or an unusable data folder.
 pub const EXIT_REFUSED: u8 = 254;
@@ -41,7 +41,7 @@ pub struct Options {
     /// Its data folder.
     pub data: PathBuf,
     /// The lengths of its timers.
-    pub spans: Spans,
+    pub spans: TimerConfig,
     /// The seed for the jitter of timers, combined with node and incarnation.
     pub seed: u64,
     /// The length of the journal after which a checkpoint replaces it.
@@ -59,15 +59,15 @@ pub struct Options {
     /// The automatic compaction, for machines with a log.
     pub compaction: Compaction,
     /// The settings of the system.
-    pub settings: Chosen,
+    pub settings: ChosenSettings,
     /// The rule of the runtime that is broken, if any.
     pub mutant: Option<Mutant>,
 }
 
 #[cfg(unix)]
 impl Options {
-    pub(crate) fn role(&self) -> crate::trace::Role {
-        crate::trace::Role {
+    pub(crate) fn node_config(&self) -> crate::trace::NodeConfig {
+        crate::trace::NodeConfig {
             node: self.node,
             peers: self.peers.keys().copied().collect(),
             bug: self.bug.clone(),
@@ -82,7 +82,7 @@ pub const CHECKPOINT_BYTES: u64 = 16 << 20;
 
 /// The length of each span.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Spans {
+pub struct TimerConfig {
     /// [`Span::Heartbeat`](tribunal_machine::Span::Heartbeat), exactly.
     pub heartbeat: Duration,
     /// [`Span::Election`](tribunal_machine::Span::Election) is random, from this to twice this.
@@ -91,7 +91,7 @@ pub struct Spans {
     pub retry: Duration,
 }
 
-impl Spans {
+impl TimerConfig {
     /// Refuses lengths with which no node could work, and returns the reason.
     pub fn check(&self) -> Result<(), &'static str> {
         if self.heartbeat >= self.election {
@@ -104,9 +104,9 @@ impl Spans {
     }
 }
 
-impl Default for Spans {
+impl Default for TimerConfig {
     fn default() -> Self {
-        Spans {
+        TimerConfig {
             heartbeat: Duration::from_millis(50),
             election: Duration::from_millis(300),
             retry: Duration::from_millis(100),
@@ -143,3 +143,6 @@ pub struct SlowDisk {
     /// A random additional delay, from zero to this.
     pub jitter: Duration,
 }
+
+#[doc(hidden)] // former names
+pub use self::TimerConfig as Spans;

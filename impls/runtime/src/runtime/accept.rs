@@ -6,18 +6,18 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::adapter::Pending;
+use crate::adapter::BoxFuture;
 
-const REST: Duration = Duration::from_millis(25);
+const RETRY_PAUSE: Duration = Duration::from_millis(25);
 
 /// A boxed task, so that tokio's functions are compiled only once.
-pub(super) type Task = Pending<'static, ()>;
+pub(super) type BoxTask = BoxFuture<'static, ()>;
 
 /// Serves all connections until this task is dropped, which ends them.
-pub(super) async fn forever(
+pub(super) async fn serve_all(
     listener: TcpListener,
     whom: &'static str,
-    serve: Box<dyn Fn(TcpStream) -> Task + Send>,
+    serve: Box<dyn Fn(TcpStream) -> BoxTask + Send>,
 ) {
     let mut connections = JoinSet::new();
     loop {
@@ -28,7 +28,7 @@ pub(super) async fn forever(
                 }
                 Err(error) => {
                     tracing::warn!(%error, "failed to accept a {whom}");
-                    sleep(REST).await;
+                    sleep(RETRY_PAUSE).await;
                 }
             },
             Some(_) = connections.join_next() => {}

@@ -19,22 +19,26 @@ const EVEN_ASLEEP: ClockId = ClockId::CLOCK_BOOTTIME;
 #[cfg(target_os = "macos")]
 const EVEN_ASLEEP: ClockId = ClockId::CLOCK_MONOTONIC;
 
-pub(super) struct OwnClock {
+pub(super) struct NodeClock {
     uses: ClockUse,
     options: ClockOptions,
     /// The time that a harness has set.
-    set: Option<Clock>,
+    frozen: Option<Clock>,
 }
 
-impl OwnClock {
+impl NodeClock {
     pub(super) fn new(uses: ClockUse, options: ClockOptions) -> Self {
-        let set = None;
-        OwnClock { uses, options, set }
+        let frozen = None;
+        NodeClock {
+            uses,
+            options,
+            frozen,
+        }
     }
 
     /// Stops the clock at this time.
     pub(super) fn set(&mut self, clock: Clock) {
-        self.set = Some(clock);
+        self.frozen = Some(clock);
     }
 
     /// The time in the protocol's units since some moment; zero for untimed machines.
@@ -43,7 +47,7 @@ impl OwnClock {
     /// longer. So would a clock that stops while the computer sleeps: a leader would wake up and
     /// trust a lease that has ended for the others.
     pub(super) fn read(&self) -> Clock {
-        if let Some(set) = self.set {
+        if let Some(set) = self.frozen {
             return set;
         }
         if self.uses == ClockUse::Untimed {

@@ -12,7 +12,7 @@ use std::fmt::{self, Debug};
 use std::str::FromStr;
 
 use crate::kinds::kind_of;
-use crate::untyped::Kind;
+use crate::untyped::MachineType;
 
 tribunal_histories::named_enum! {
     /// The output after which a node crashes.
@@ -35,7 +35,7 @@ tribunal_histories::named_enum! {
 
 impl CrashAfter {
     /// The kinds of such outputs in a machine.
-    fn kinds(self, machine: &Kind) -> Vec<String> {
+    fn kinds(self, machine: &MachineType) -> Vec<String> {
         match self {
             CrashAfter::Send | CrashAfter::EarlySend => (machine.crash_kinds)().messages,
             CrashAfter::Persist | CrashAfter::PersistAsked => (machine.crash_kinds)().records,
@@ -58,7 +58,7 @@ impl FromStr for CrashAfter {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct CrashPoint {
     after: CrashAfter,
-    of: Option<String>,
+    kind: Option<String>,
     ordinal: u64,
     left: u64,
 }
@@ -68,7 +68,7 @@ impl CrashPoint {
     pub(super) fn new(after: CrashAfter, ordinal: u64) -> Self {
         CrashPoint {
             after,
-            of: None,
+            kind: None,
             ordinal,
             left: ordinal,
         }
@@ -76,29 +76,29 @@ impl CrashPoint {
 
     /// Counts only messages, or persists with a record, of this kind. Returns the machine's kinds
     /// if this is not one of them.
-    pub(super) fn of(self, kind: &str, machine: &Kind) -> Result<Self, Vec<String>> {
+    pub(super) fn with_kind(self, kind: &str, machine: &MachineType) -> Result<Self, Vec<String>> {
         let known = self.after.kinds(machine);
         if !known.iter().any(|known| known == kind) {
             return Err(known);
         }
         let of = Some(kind.to_owned());
-        Ok(CrashPoint { of, ..self })
+        Ok(CrashPoint { kind: of, ..self })
     }
 
     pub(super) fn is_persist(&self) -> bool {
         matches!(self.after, CrashAfter::Persist | CrashAfter::PersistAsked)
     }
 
-    pub(super) fn is_picky(&self) -> bool {
-        self.of.is_some()
+    pub(super) fn has_kind(&self) -> bool {
+        self.kind.is_some()
     }
 
-    pub(super) fn is_of(&self, value: &dyn Debug) -> bool {
-        self.of.as_ref().is_none_or(|of| *of == kind_of(value))
+    pub(super) fn matches(&self, value: &dyn Debug) -> bool {
+        self.kind.as_ref().is_none_or(|of| *of == kind_of(value))
     }
 
     /// Notes an output of [the right kind](Self::is_of). Returns whether the node should crash now.
-    pub(super) fn passes(&mut self, output: CrashAfter, early: bool) -> bool {
+    pub(super) fn count(&mut self, output: CrashAfter, early: bool) -> bool {
         let counts = self.after == output
             || match self.after {
                 CrashAfter::EarlySend => early && output == CrashAfter::Send,
@@ -114,7 +114,7 @@ impl CrashPoint {
 
 impl fmt::Display for CrashPoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.of {
+        match &self.kind {
             Some(kind) => write!(f, "{} of {kind} {}", self.after, self.ordinal),
             None => write!(f, "{} {}", self.after, self.ordinal),
         }
@@ -126,20 +126,20 @@ mod tests {
     use tribunal_raft::{Message, Raft};
 
     use super::*;
-    use crate::untyped::kind;
+    use crate::untyped::machine_type;
 
     #[test]
     fn outputs_of_its_kind_are_counted_and_no_others() {
         let mut point = CrashPoint::new(CrashAfter::EarlySend, 2);
-        assert!(!point.passes(CrashAfter::Send, true));
-        assert!(!point.passes(CrashAfter::Send, false));
-        assert!(!point.passes(CrashAfter::Answer, true));
-        assert!(!point.passes(CrashAfter::Persist, false));
-        assert!(point.passes(CrashAfter::Send, true));
+        assert!(!point.count(CrashAfter::Send, true));
+        assert!(!point.count(CrashAfter::Send, false));
+        assert!(!point.count(CrashAfter::Answer, true));
+        assert!(!point.count(CrashAfter::Persist, false));
+        assert!(point.count(CrashAfter::Send, true));
         assert_eq!(point.to_string(), "early-send 2");
         let mut point = CrashPoint::new(CrashAfter::Answer, 1);
-        assert!(!point.passes(CrashAfter::Send, false));
-        assert!(point.passes(CrashAfter::Answer, true));
+        assert!(!point.count(CrashAfter::Send, false));
+        assert!(point.count(CrashAfter::Answer, true));
     }
 
     #[test]
@@ -148,12 +148,15 @@ mod tests {
             term: 1,
             granted: true,
         };
-        let point = CrashPoint::new(CrashAfter::Send, 1).of("vote-reply", kind::<Raft>());
+        let point =
+            CrashPoint::new(CrashAfter::Send, 1).with_kind("vote-reply", machine_type::<Raft>());
         let point = point.unwrap();
-        assert!(point.is_of(&reply));
-        assert!(!point.is_of(&Message::TimeoutNow { term: 1 }));
+        assert!(point.matches(&reply));
+        assert!(!point.matches(&Message::TimeoutNow { term: 1 }));
         assert_eq!(point.to_string(), "send of vote-reply 1");
-        let known = |after: CrashAfter| CrashPoint::new(after, 1).of("lunch", kind::<Raft>());
+        let known = |after: CrashAfter| {
+            CrashPoint::new(after, 1).with_kind("lunch", machine_type::<Raft>())
+        };
         assert!(
             known(CrashAfter::EarlySend)
                 .unwrap_err()

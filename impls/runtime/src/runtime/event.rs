@@ -1,21 +1,21 @@
 use tribunal_machine::NodeId;
 
+use super::client_server::ReplyTo;
 use super::crash::CrashPoint;
-use super::port::Origin;
-use crate::untyped::Opaque;
+use crate::untyped::BoxValue;
 
-pub(super) enum Event {
+pub(super) enum HostEvent {
     /// A peer's message.
-    Message { from: NodeId, message: Opaque },
+    Message { from: NodeId, message: BoxValue },
     /// A session with a peer began, with this node's number for it, or broke.
     Link { peer: NodeId, session: Option<u64> },
     /// A client's call, and the destination of its answer.
-    Client { origin: Origin, call: ClientCall },
+    Client { origin: ReplyTo, call: ClientCall },
 }
 
 pub(super) enum ClientCall {
     /// A request to the machine.
-    Request(Opaque),
+    Request(BoxValue),
     /// A request for the node's status.
     Status,
     /// A harness sets the place where the node should crash, or removes it.

@@ -9,7 +9,7 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 
 pub const PAYLOAD_MAX: usize = 64 << 20;
 
-const HEADER: usize = 8;
+const HEADER_BYTES: usize = 8;
 
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -33,19 +33,19 @@ pub fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, FrameError> {
 
 /// The beginning of a frame, to which the caller appends the payload.
 pub fn open() -> Vec<u8> {
-    vec![0; HEADER]
+    vec![0; HEADER_BYTES]
 }
 
 /// Completes a frame that [`open`] began.
 pub fn seal(mut frame: Vec<u8>) -> Result<Vec<u8>, FrameError> {
-    let length = frame.len() - HEADER;
+    let length = frame.len() - HEADER_BYTES;
     if length > PAYLOAD_MAX {
         return Err(FrameError::TooLong { length });
     }
     let length = (length as u32).to_le_bytes();
-    let checksum = checksum(length, &frame[HEADER..]);
+    let checksum = checksum(length, &frame[HEADER_BYTES..]);
     frame[..4].copy_from_slice(&length);
-    frame[4..HEADER].copy_from_slice(&checksum.to_le_bytes());
+    frame[4..HEADER_BYTES].copy_from_slice(&checksum.to_le_bytes());
     Ok(frame)
 }
 
@@ -65,7 +65,7 @@ pub async fn read_payload(
     reader: &mut (impl AsyncRead + Unpin),
     buffer: &mut Vec<u8>,
 ) -> Result<bool, FrameError> {
-    let mut header = [0; HEADER];
+    let mut header = [0; HEADER_BYTES];
     if reader.read(&mut header[..1]).await? == 0 {
         return Ok(false);
     }

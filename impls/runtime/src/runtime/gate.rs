@@ -21,106 +21,106 @@ use super::Mutant;
 
 /// Holds outputs of type `T` until the persists of type `P` that they wait for are durable.
 #[derive(Debug)]
-pub struct Gatekeeper<P, T> {
-    held: VecDeque<Held<T>>,
+pub struct OutputGate<P, T> {
+    held: VecDeque<HeldOutput<T>>,
     /// The persists without a frame, oldest first.
     pending: VecDeque<P>,
     /// The number of persists in the frame in flight; 0 without a frame.
     in_flight: usize,
     /// The total number of requested persists, and that of durable ones.
-    asked: u64,
+    requested: u64,
     durable: u64,
     /// The total number of outputs, and of those that have left.
-    taken: u64,
-    left: u64,
+    pushed: u64,
+    released: u64,
     /// Whether persists in flight count as durable, as in a wrong version.
     trusts_in_flight: bool,
 }
 
 /// A position in the order of persists and outputs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Mark {
-    asked: u64,
-    taken: u64,
+pub struct GateMark {
+    requested: u64,
+    pushed: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Left<T> {
+pub struct ReleasedOutput<T> {
     pub output: T,
     /// Whether an earlier persist is not durable yet.
     pub early: bool,
 }
 
 #[derive(Debug)]
-struct Held<T> {
+struct HeldOutput<T> {
     /// The number of persists that must be durable before the output may leave.
-    behind: u64,
+    waits_for: u64,
     /// The number of persists that were requested before it.
     after: u64,
     output: T,
 }
 
-impl<P, T> Gatekeeper<P, T> {
+impl<P, T> OutputGate<P, T> {
     pub fn new(mutant: Option<Mutant>) -> Self {
-        Gatekeeper {
+        OutputGate {
             held: VecDeque::new(),
             pending: VecDeque::new(),
             in_flight: 0,
-            asked: 0,
+            requested: 0,
             durable: 0,
-            taken: 0,
-            left: 0,
+            pushed: 0,
+            released: 0,
             trusts_in_flight: mutant == Some(Mutant::OutputsBeforeSync),
         }
     }
 
     /// Adds a persist: one atomic batch of records.
     pub fn persist(&mut self, persist: P) {
-        self.asked += 1;
+        self.requested += 1;
         self.pending.push_back(persist);
     }
 
     pub fn push(&mut self, output: T, gate: Gate) {
-        let behind = match gate {
-            Gate::Durable => self.asked,
+        let waits_for = match gate {
+            Gate::Durable => self.requested,
             Gate::Now => 0,
         };
-        self.taken += 1;
-        let after = self.asked;
-        self.held.push_back(Held {
-            behind,
+        self.pushed += 1;
+        let after = self.requested;
+        self.held.push_back(HeldOutput {
+            waits_for,
             after,
             output,
         });
     }
 
-    pub fn pop(&mut self) -> Option<Left<T>> {
+    pub fn pop(&mut self) -> Option<ReleasedOutput<T>> {
         let next = self.held.front()?;
         let trusted = match self.trusts_in_flight {
             true => self.in_flight as u64,
             false => 0,
         };
-        if next.behind > self.durable + trusted {
+        if next.waits_for > self.durable + trusted {
             return None;
         }
-        self.left += 1;
+        self.released += 1;
         let durable = self.durable;
-        self.held.pop_front().map(|held| Left {
+        self.held.pop_front().map(|held| ReleasedOutput {
             early: held.after > durable,
             output: held.output,
         })
     }
 
-    pub fn mark(&self) -> Mark {
-        Mark {
-            asked: self.asked,
-            taken: self.taken,
+    pub fn mark(&self) -> GateMark {
+        GateMark {
+            requested: self.requested,
+            pushed: self.pushed,
         }
     }
 
     /// Whether all earlier persists are durable, and all earlier outputs have left.
-    pub fn has_passed(&self, mark: Mark) -> bool {
-        self.durable >= mark.asked && self.left >= mark.taken
+    pub fn has_passed(&self, mark: GateMark) -> bool {
+        self.durable >= mark.requested && self.released >= mark.pushed
     }
 
     /// The persists of the next frame, oldest first; `None` while a frame is in flight.
@@ -152,7 +152,7 @@ mod tests {
 
     use super::*;
 
-    type Gate1 = Gatekeeper<Vec<u32>, u32>;
+    type Gate1 = OutputGate<Vec<u32>, u32>;
 
     const NOTHING: [u32; 0] = [];
 
@@ -268,7 +268,7 @@ mod tests {
                 }
                 3 => durable += gate.frame_durable(),
                 _ => {
-                    for Left { output, early } in std::iter::from_fn(|| gate.pop()) {
+                    for ReleasedOutput { output, early } in std::iter::from_fn(|| gate.pop()) {
                         assert_eq!(output as usize, left, "seed {seed}: outputs out of order");
                         assert!(before[left] <= durable, "seed {seed}: left too early");
                         assert_eq!(early, stood[left] > durable, "seed {seed}: said when");

@@ -11,8 +11,8 @@
 //!
 //! This task never waits for a peer, a client or the disk: a full queue drops an output.
 
-mod leaving;
-pub(super) mod led;
+mod dispatch;
+pub(super) mod scripted;
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::pin::pin;
@@ -22,21 +22,21 @@ use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep_until};
 use tribunal_machine::{NodeId, RequestId, View};
 
-use self::leaving::{Departure, Doom};
-use self::led::Departed;
-use super::clock::OwnClock;
+use self::dispatch::{Outgoing, PendingCrash};
+use self::scripted::SentOutput;
+use super::client_server::ReplyTo;
+use super::clock::NodeClock;
 use super::crash::{CrashAfter, CrashPoint};
-use super::event::{ClientCall, Event};
-use super::gate::{Gatekeeper, Mark};
-use super::journal::Log;
-use super::peers::Peers;
-use super::port::Origin;
-use super::timers::Timers;
-use super::writer::Writer;
+use super::event::{ClientCall, HostEvent};
+use super::gate::{GateMark, OutputGate};
+use super::journal::DynJournal;
+use super::peers::PeerLinks;
+use super::timers::TimerQueue;
+use super::writer::JournalWriter;
 use super::{Mutant, NodeError, Options};
 use crate::service::Body;
 use crate::trace::Recorder;
-use crate::untyped::{Actor, Config, Input, Opaque, Output, Served, Timer};
+use crate::untyped::{BoxValue, DynConfig, DynInput, DynMachine, DynOutput, DynTimer, ServiceType};
 
 /// The maximum number of steps before their outputs leave.
 const INPUTS_MAX: usize = 256;
@@ -45,111 +45,111 @@ const FRAME_PERSISTS_MAX: usize = 4096;
 
 /// The minimum interval between checks whether the machine leads. A check after every step would
 /// cost a busy node 5 % of its throughput.
-const LOOK: Duration = Duration::from_millis(1);
+const LEADER_POLL: Duration = Duration::from_millis(1);
 
 /// A request for the node's status, which is answered once all earlier outputs have left.
-struct Inquiry {
-    after: Mark,
-    origin: Origin,
+struct StatusRequest {
+    after: GateMark,
+    origin: ReplyTo,
     view: View,
     led_since: Option<Instant>,
     repairs: bool,
 }
 
-pub(super) struct Host {
+pub(super) struct MachineHost {
     node: NodeId,
-    served: &'static Served,
+    served: &'static ServiceType,
     incarnation: u64,
-    machine: Box<dyn Actor>,
-    gate: Gatekeeper<Opaque, Departure>,
-    timers: Timers<Box<dyn Timer>>,
-    clock: OwnClock,
-    writer: Writer,
-    peers: Peers,
+    machine: Box<dyn DynMachine>,
+    gate: OutputGate<BoxValue, Outgoing>,
+    timers: TimerQueue<Box<dyn DynTimer>>,
+    clock: NodeClock,
+    writer: JournalWriter,
+    peers: PeerLinks,
     /// The sessions that the machine knows of.
     sessions: BTreeMap<NodeId, u64>,
-    to_self: VecDeque<Opaque>,
-    waiting: HashMap<RequestId, Origin>,
+    to_self: VecDeque<BoxValue>,
+    waiting: HashMap<RequestId, ReplyTo>,
     request_next: u64,
-    inquiries: VecDeque<Inquiry>,
+    status_queue: VecDeque<StatusRequest>,
     recorder: Recorder,
     mutant: Option<Mutant>,
     /// The epoch that the machine leads, and the time when it began.
     leads: Option<(u64, Instant)>,
     /// The time of the last check.
-    looked: Instant,
+    last_poll: Instant,
     /// The place where the node should crash.
     crash: Option<CrashPoint>,
     /// Whether the frame in flight contains a record of the kind for that crash.
     writes_kind: bool,
     /// The node has reached that place, and waits until its last outputs reach the kernel.
-    doomed: Option<Doom>,
+    crashing: Option<PendingCrash>,
     /// The outputs for the harness that leads this node, if one does.
-    caught: Option<Vec<Departed>>,
+    captured: Option<Vec<SentOutput>>,
 }
 
-impl Host {
+impl MachineHost {
     /// Recovers the machine from its journal, and starts the thread that writes to it.
     pub(super) fn start(
         options: &Options,
-        served: &'static Served,
-        config: Config,
-        journal: Log,
-        clock: OwnClock,
-        peers: Peers,
+        served: &'static ServiceType,
+        config: DynConfig,
+        journal: DynJournal,
+        clock: NodeClock,
+        peers: PeerLinks,
         recorder: Recorder,
     ) -> std::io::Result<Self> {
         let incarnation = journal.recovery.incarnation;
-        let start = (&recorder, &options.role(), incarnation);
+        let start = (&recorder, &options.node_config(), incarnation);
         let seed = mix_seed(options.seed, options.node, incarnation);
-        let mut host = Host {
+        let mut host = MachineHost {
             node: options.node,
             served,
             incarnation,
             machine: journal.memory.recover(config, clock.read(), start),
-            gate: Gatekeeper::new(options.mutant),
-            timers: Timers::new(options.spans, seed),
+            gate: OutputGate::new(options.mutant),
+            timers: TimerQueue::new(options.spans, seed),
             clock,
-            writer: Writer::start(journal, options.disk, seed, recorder.clone())?,
+            writer: JournalWriter::start(journal, options.disk, seed, recorder.clone())?,
             peers,
             sessions: BTreeMap::new(),
             to_self: VecDeque::new(),
             waiting: HashMap::new(),
             request_next: 0,
-            inquiries: VecDeque::new(),
+            status_queue: VecDeque::new(),
             recorder,
             mutant: options.mutant,
             leads: None,
-            looked: Instant::now(),
+            last_poll: Instant::now(),
             crash: None,
             writes_kind: false,
-            doomed: None,
-            caught: None,
+            crashing: None,
+            captured: None,
         };
-        host.collect();
+        host.take_outputs();
         Ok(host)
     }
 
     /// Runs the machine until `stop`, or until the disk fails.
     pub(super) async fn run(
         mut self,
-        mut events: mpsc::Receiver<Event>,
+        mut events: mpsc::Receiver<HostEvent>,
         stop: &Notify,
     ) -> Result<(), NodeError> {
         let mut batch = Vec::with_capacity(INPUTS_MAX);
         let mut alarm = pin!(sleep_until(Instant::now()));
         loop {
-            if self.doomed.is_none() {
-                self.depart()?;
+            if self.crashing.is_none() {
+                self.flush_outputs()?;
             }
-            if let Some(doom) = self.doomed.take() {
-                self.end(doom).await;
+            if let Some(crash) = self.crashing.take() {
+                self.crash_now(crash).await;
             }
-            let apart = self.crash.as_ref().is_some_and(CrashPoint::is_persist);
-            let persists_max = if apart { 1 } else { FRAME_PERSISTS_MAX };
+            let is_single = self.crash.as_ref().is_some_and(CrashPoint::is_persist);
+            let persists_max = if is_single { 1 } else { FRAME_PERSISTS_MAX };
             if let Some(frame) = self.gate.take_frame(persists_max) {
                 self.writes_kind = self.is_of_kind(&frame);
-                if self.writes_kind && self.passes(CrashAfter::PersistAsked, false, None) {
+                if self.writes_kind && self.count_output(CrashAfter::PersistAsked, false, None) {
                     continue;
                 }
                 self.writer.write(frame);
@@ -166,10 +166,10 @@ impl Host {
                 done = self.writer.done() => {
                     done?;
                     let count = self.gate.frame_durable();
-                    if self.writes_kind && self.passes(CrashAfter::Persist, false, None) {
+                    if self.writes_kind && self.count_output(CrashAfter::Persist, false, None) {
                         continue;
                     }
-                    self.step(Input::Persisted(count));
+                    self.step(DynInput::Persisted(count));
                 }
                 _ = events.recv_many(&mut batch, INPUTS_MAX) => {}
                 () = &mut alarm, if deadline.is_some() => {}
@@ -178,37 +178,37 @@ impl Host {
                 self.on_event(event);
             }
             while let Some(timer) = self.timers.pop(Instant::now()) {
-                self.step(Input::Timer(timer));
+                self.step(DynInput::Timer(timer));
             }
         }
         self.writer.stop();
         Ok(self.recorder.stop()?)
     }
 
-    fn on_event(&mut self, event: Event) {
+    fn on_event(&mut self, event: HostEvent) {
         match event {
-            Event::Message { from, message } => self.step(Input::Message { from, message }),
-            Event::Link { peer, session } => {
+            HostEvent::Message { from, message } => self.step(DynInput::Message { from, message }),
+            HostEvent::Link { peer, session } => {
                 match session {
                     Some(session) => self.sessions.insert(peer, session),
                     None => self.sessions.remove(&peer),
                 };
                 let up = session.is_some();
-                self.step(Input::Link { peer, up });
+                self.step(DynInput::Link { peer, up });
             }
-            Event::Client { origin, call } => self.on_call(origin, call),
+            HostEvent::Client { origin, call } => self.on_call(origin, call),
         }
     }
 
-    fn on_call(&mut self, origin: Origin, call: ClientCall) {
+    fn on_call(&mut self, origin: ReplyTo, call: ClientCall) {
         match call {
             ClientCall::Request(request) => {
                 let id = RequestId(self.request_next);
                 self.request_next += 1;
                 self.waiting.insert(id, origin);
-                self.step(Input::Request { id, request });
+                self.step(DynInput::Request { id, request });
             }
-            ClientCall::Status => self.inquiries.push_back(Inquiry {
+            ClientCall::Status => self.status_queue.push_back(StatusRequest {
                 after: self.gate.mark(),
                 origin,
                 view: self.machine.view(),
@@ -217,21 +217,21 @@ impl Host {
             }),
             ClientCall::CrashAt(point) => {
                 // The kinds in a frame that is already in flight are unknown.
-                self.writes_kind = point.as_ref().is_some_and(|point| !point.is_picky());
+                self.writes_kind = point.as_ref().is_some_and(|point| !point.has_kind());
                 self.crash = point;
                 origin.reply(Ok(Body::new()));
             }
         }
     }
 
-    fn step(&mut self, input: Input) {
-        let is_silence = matches!(input, Input::Timer(_) | Input::Link { .. });
+    fn step(&mut self, input: DynInput) {
+        let is_silence = matches!(input, DynInput::Timer(_) | DynInput::Link { .. });
         self.machine.step(self.clock.read(), input, &self.recorder);
-        self.collect();
+        self.take_outputs();
         if let Some(named) = self.served.epoch
-            && (is_silence || self.looked.elapsed() >= LOOK)
+            && (is_silence || self.last_poll.elapsed() >= LEADER_POLL)
         {
-            self.looked = Instant::now();
+            self.last_poll = Instant::now();
             self.log_leadership(named, is_silence);
         }
     }
@@ -254,24 +254,24 @@ impl Host {
     }
 
     /// Performs the machine's timer outputs at once, and passes the others to the gate.
-    fn collect(&mut self) {
+    fn take_outputs(&mut self) {
         for output in self.machine.take() {
             match output {
-                Output::Persist(records) => self.gate.persist(records),
-                Output::Send { to, message, gate } => {
+                DynOutput::Persist(records) => self.gate.persist(records),
+                DynOutput::Send { to, message, gate } => {
                     let session = self.sessions.get(&to).copied();
-                    let send = Departure::Send {
+                    let send = Outgoing::Send {
                         to,
                         message,
                         session,
                     };
                     self.gate.push(send, gate);
                 }
-                Output::Answer { id, outcome, gate } => {
-                    self.gate.push(Departure::Answer { id, outcome }, gate);
+                DynOutput::Answer { id, outcome, gate } => {
+                    self.gate.push(Outgoing::Answer { id, outcome }, gate);
                 }
-                Output::SetTimer { timer, span } => self.timers.set(timer, span, Instant::now()),
-                Output::CancelTimer(timer) => self.timers.cancel(&timer),
+                DynOutput::SetTimer { timer, span } => self.timers.set(timer, span, Instant::now()),
+                DynOutput::CancelTimer(timer) => self.timers.cancel(&timer),
             }
         }
     }

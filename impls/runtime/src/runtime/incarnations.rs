@@ -12,11 +12,11 @@ use std::sync::{Mutex, PoisonError};
 use tribunal_machine::NodeId;
 
 #[derive(Debug, Default)]
-pub(super) struct Incarnations {
+pub(super) struct PeerIncarnations {
     highest: Mutex<BTreeMap<NodeId, u64>>,
 }
 
-impl Incarnations {
+impl PeerIncarnations {
     /// Notes a peer's incarnation. Returns the reason to refuse it, if there is one.
     pub(super) fn refusal(&self, peer: NodeId, incarnation: u64) -> Option<String> {
         let mut highest = self.highest.lock().unwrap_or_else(PoisonError::into_inner);
@@ -37,7 +37,7 @@ mod tests {
 
     #[test]
     fn an_incarnation_may_return_and_rise_but_never_fall() {
-        let seen = Incarnations::default();
+        let seen = PeerIncarnations::default();
         let (two, three) = (NodeId(2), NodeId(3));
         for (peer, incarnation) in [(two, 4), (two, 4), (two, 6), (three, 1)] {
             assert_eq!(seen.refusal(peer, incarnation), None);

@@ -10,6 +10,7 @@
 //! ```
 
 mod accept;
+mod client_server;
 mod clock;
 mod crash;
 mod event;
@@ -21,7 +22,6 @@ mod journal;
 mod node;
 mod outbox;
 mod peers;
-mod port;
 mod process;
 mod sessions;
 mod timers;
@@ -34,17 +34,17 @@ use std::net::SocketAddr;
 use tribunal_machine::NodeId;
 
 pub use self::crash::CrashAfter;
-pub use self::host::led::{Departed, Done, Order};
+pub use self::host::scripted::{ScriptedInput, ScriptedResult, SentOutput};
 pub use self::journal::{
-    Disk, DiskFile, FileSystem, Identity, Journal, JournalError, Recovery, Settings,
+    Disk, DiskFile, FileSystem, Identity, Journal, JournalError, JournalSettings, Recovery,
 };
-use self::node::Node;
+use self::node::ServerNode;
 pub use self::process::serve;
-pub(crate) use self::process::{follow, play};
+pub(crate) use self::process::{run_node, run_scripted};
 pub use crate::kinds::kinds;
 pub use crate::options::{
     CHECKPOINT_BYTES, ClockOptions, EXIT_CRASH_AT, EXIT_DISK, EXIT_PANIC, EXIT_REFUSED, Mutant,
-    Options, SlowDisk, Spans,
+    Options, SlowDisk, TimerConfig,
 };
 use crate::service::Service;
 use crate::trace::recorder::RecordError;
@@ -52,7 +52,7 @@ use crate::untyped;
 
 /// A running node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Ready {
+pub struct ReadyNode {
     /// Its address for peers.
     pub peers: SocketAddr,
     /// Its address for clients.
@@ -103,10 +103,22 @@ pub enum NodeError {
 pub async fn run<M: Service>(
     options: Options,
     config: M::Config,
-    ready: impl FnOnce(&Ready),
+    ready: impl FnOnce(&ReadyNode),
     stop: impl Future<Output = ()>,
 ) -> Result<(), NodeError> {
-    let node = Node::start(options, untyped::served::<M>(), Box::new(config), None).await?;
+    let node = ServerNode::start(
+        options,
+        untyped::service_type::<M>(),
+        Box::new(config),
+        None,
+    )
+    .await?;
     ready(&node.ready);
     node.run(stop).await
 }
+
+#[doc(hidden)] // former names
+pub use self::{
+    JournalSettings as Settings, ReadyNode as Ready, ScriptedInput as Order,
+    ScriptedResult as Done, SentOutput as Departed, TimerConfig as Spans,
+};

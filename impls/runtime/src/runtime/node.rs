@@ -9,51 +9,51 @@ use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinSet;
 use tribunal_machine::{Clock, NodeId};
 
-use super::clock::OwnClock;
-use super::event::Event;
-use super::host::Host;
-use super::host::led::Order;
-use super::journal::{FileSystem, Identity, Log, Settings};
-use super::peers::Peers;
-use super::port::{self, Desk};
-use super::wire::Card;
-use super::{NodeError, Options, Ready};
+use super::client_server::{self, ClientServer};
+use super::clock::NodeClock;
+use super::event::HostEvent;
+use super::host::MachineHost;
+use super::host::scripted::ScriptedInput;
+use super::journal::{DynJournal, FileSystem, Identity, JournalSettings};
+use super::peers::PeerLinks;
+use super::wire::PeerIdentity;
+use super::{NodeError, Options, ReadyNode};
 use crate::trace::Recorder;
-use crate::untyped::{Config, Memory, Served};
+use crate::untyped::{DynConfig, DynDurable, ServiceType};
 
 /// The maximum number of inputs that wait for the machine. Then, their senders wait.
 const EVENTS_MAX: usize = 1024;
 
-pub(super) struct Node {
-    pub(super) ready: Ready,
-    host: Host,
-    inbox: mpsc::Receiver<Event>,
+pub(super) struct ServerNode {
+    pub(super) ready: ReadyNode,
+    host: MachineHost,
+    inbox: mpsc::Receiver<HostEvent>,
     recorder: Recorder,
     /// A copy of the data on its disk, if a harness leads it.
-    disk: Option<Box<dyn Memory>>,
+    disk: Option<Box<dyn DynDurable>>,
     /// Its tasks end when the node is dropped.
     _clients: JoinSet<()>,
 }
 
-impl Node {
+impl ServerNode {
     /// Listens, then recovers, so that a busy address leaves the data unchanged.
     pub(super) async fn start(
         options: Options,
-        served: &'static Served,
-        config: Config,
-        led: Option<&Order>,
-    ) -> Result<Node, NodeError> {
-        check(&options)?;
+        served: &'static ServiceType,
+        config: DynConfig,
+        script: Option<&ScriptedInput>,
+    ) -> Result<ServerNode, NodeError> {
+        check_options(&options)?;
         let (node, machine) = (options.node, served.kind);
         let peer_listener = listen("peers", options.peer_listen).await?;
         let client_listener = listen("clients", options.client_listen).await?;
-        let identity = Identity::of(machine, &options.cluster, node);
-        let settings = Settings {
+        let identity = Identity::with_kind(machine, &options.cluster, node);
+        let settings = JournalSettings {
             checkpoint_bytes: options.checkpoint_bytes,
             mutant: options.mutant,
         };
         let disk = Arc::new(FileSystem);
-        let opened = Log::open(
+        let opened = DynJournal::open(
             disk,
             &options.data,
             &identity,
@@ -61,7 +61,7 @@ impl Node {
             (machine.new_memory)(),
         );
         let journal = opened.map_err(NodeError::Recover)?;
-        let ready = Ready {
+        let ready = ReadyNode {
             peers: peer_listener.local_addr()?,
             clients: client_listener.local_addr()?,
             recovery: journal.recovery.clone(),
@@ -70,11 +70,11 @@ impl Node {
             Some(path) => Recorder::open(path)?,
             None => Recorder::default(),
         };
-        let mut clock = OwnClock::new(machine.clock, options.clock);
-        if let Some(Order { turn, .. }) = led {
+        let mut clock = NodeClock::new(machine.clock, options.clock);
+        if let Some(ScriptedInput { turn, .. }) = script {
             clock.set(Clock(turn.clock));
         }
-        let disk = led.map(|_| -> Result<_, NodeError> {
+        let disk = script.map(|_| -> Result<_, NodeError> {
             let bytes = journal.memory.durable().write(Vec::new());
             let mut copy = (machine.new_memory)();
             let read = bytes.and_then(|bytes| copy.read_durable(&bytes));
@@ -83,20 +83,20 @@ impl Node {
         });
         let disk = disk.transpose()?;
         let (events, inbox) = mpsc::channel(EVENTS_MAX);
-        let card = Card::new(machine, &options.cluster, node, ready.recovery.incarnation);
+        let own = PeerIdentity::new(machine, &options.cluster, node, ready.recovery.incarnation);
         let addresses = options.peers.clone();
-        let peers = Peers::start(machine, card, addresses, peer_listener, events.clone());
+        let peers = PeerLinks::start(machine, own, addresses, peer_listener, events.clone());
         let trace = recorder.clone();
-        let host = Host::start(&options, served, config, journal, clock, peers, trace)?;
-        let desk = Desk {
+        let host = MachineHost::start(&options, served, config, journal, clock, peers, trace)?;
+        let server = ClientServer {
             node,
             served,
             events,
             crashable: options.crashable,
         };
         let mut clients = JoinSet::new();
-        clients.spawn(port::serve(desk, client_listener));
-        Ok(Node {
+        clients.spawn(client_server::serve(server, client_listener));
+        Ok(ServerNode {
             ready,
             host,
             inbox,
@@ -107,7 +107,7 @@ impl Node {
     }
 
     /// Follows the orders of a harness, with `first` as the first one.
-    pub(super) async fn follow(self, first: Order) -> Result<(), NodeError> {
+    pub(super) async fn follow(self, first: ScriptedInput) -> Result<(), NodeError> {
         match self.disk {
             Some(disk) => self.host.follow(first, disk).await,
             None => Ok(()),
@@ -135,7 +135,7 @@ impl Node {
     }
 }
 
-fn check(options: &Options) -> Result<(), NodeError> {
+fn check_options(options: &Options) -> Result<(), NodeError> {
     let node = options.node;
     let why = if node.0 == 0 {
         "nodes are numbered from 1"

@@ -15,7 +15,7 @@ const WAITING_MAX: usize = 16 << 20;
 const WRITE_MAX: usize = 256 << 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Full {
+pub(super) enum WhenFull {
     /// Drops the oldest messages: the protocol tolerates this, and later ones are more useful.
     DropsOldest,
     /// Ends the connection: the reader needs every byte.
@@ -25,14 +25,14 @@ pub(super) enum Full {
 /// A queue of byte strings, each kept complete.
 #[derive(Debug)]
 pub(super) struct Outbox {
-    full: Full,
-    state: Mutex<State>,
+    full: WhenFull,
+    state: Mutex<OutboxState>,
     changed: Notify,
     emptied: Notify,
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct OutboxState {
     queue: VecDeque<Vec<u8>>,
     bytes: usize,
     /// The number of bytes that are being written.
@@ -44,7 +44,7 @@ struct State {
 }
 
 impl Outbox {
-    pub(super) fn new(full: Full) -> Self {
+    pub(super) fn new(full: WhenFull) -> Self {
         Outbox {
             full,
             state: Mutex::default(),
@@ -54,14 +54,14 @@ impl Outbox {
     }
 
     pub(super) fn open(&self, session: u64) {
-        *self.state() = State {
+        *self.state() = OutboxState {
             session: Some(session),
-            ..State::default()
+            ..OutboxState::default()
         };
     }
 
     pub(super) fn close(&self) {
-        *self.state() = State::default();
+        *self.state() = OutboxState::default();
     }
 
     /// Adds bytes, unless they belong to another session.
@@ -74,14 +74,14 @@ impl Outbox {
         state.queue.push_back(bytes);
         while state.bytes > WAITING_MAX && state.queue.len() > 1 {
             match self.full {
-                Full::DropsOldest => {
+                WhenFull::DropsOldest => {
                     state.bytes -= state.queue.pop_front().map_or(0, |it| it.len())
                 }
-                Full::Breaks => {
-                    *state = State {
+                WhenFull::Breaks => {
+                    *state = OutboxState {
                         broken: true,
                         session: state.session,
-                        ..State::default()
+                        ..OutboxState::default()
                     };
                 }
             }
@@ -151,7 +151,7 @@ impl Outbox {
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, OutboxState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -170,7 +170,7 @@ mod tests {
 
     #[test]
     fn what_gathers_leaves_together_and_in_order() {
-        let outbox = Outbox::new(Full::DropsOldest);
+        let outbox = Outbox::new(WhenFull::DropsOldest);
         for part in ["one ", "two ", "three"] {
             outbox.push(None, part.into());
         }
@@ -179,7 +179,7 @@ mod tests {
 
     #[test]
     fn a_full_queue_drops_the_oldest_whole() {
-        let outbox = Outbox::new(Full::DropsOldest);
+        let outbox = Outbox::new(WhenFull::DropsOldest);
         outbox.push(None, vec![1; WAITING_MAX / 2]);
         outbox.push(None, vec![2; WAITING_MAX / 2]);
         outbox.push(None, vec![3; 10]);
@@ -189,7 +189,7 @@ mod tests {
 
     #[test]
     fn a_full_queue_that_may_lose_nothing_breaks() {
-        let outbox = Outbox::new(Full::Breaks);
+        let outbox = Outbox::new(WhenFull::Breaks);
         outbox.open(1);
         outbox.push(Some(1), vec![1; WAITING_MAX]);
         outbox.push(Some(1), vec![2]);
@@ -201,7 +201,7 @@ mod tests {
 
     #[test]
     fn nothing_of_one_session_reaches_another() {
-        let outbox = Outbox::new(Full::Breaks);
+        let outbox = Outbox::new(WhenFull::Breaks);
         outbox.open(1);
         outbox.push(Some(1), vec![1]);
         outbox.close();
@@ -214,7 +214,7 @@ mod tests {
 
     #[tokio::test]
     async fn it_is_drained_once_the_kernel_has_everything() {
-        let outbox = Outbox::new(Full::DropsOldest);
+        let outbox = Outbox::new(WhenFull::DropsOldest);
         outbox.push(None, vec![7; 2 * WRITE_MAX]);
         outbox.push(None, vec![8; 10]);
         let (mut near, mut far) = tokio::io::duplex(64);

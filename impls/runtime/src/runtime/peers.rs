@@ -23,14 +23,14 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tribunal_machine::{Channel, NodeId};
 
-use super::accept::{self, Task};
-use super::event::Event;
+use super::accept::{self, BoxTask};
+use super::event::HostEvent;
 use super::framing::{self, FrameError};
-use super::incarnations::Incarnations;
-use super::outbox::{Full, Outbox};
-use super::sessions::{self, Offer};
-use super::wire::{Card, Hello, Reply, SessionName};
-use crate::untyped::Kind;
+use super::incarnations::PeerIncarnations;
+use super::outbox::{Outbox, WhenFull};
+use super::sessions::{self, SessionOffer};
+use super::wire::{HelloReply, PeerHello, PeerIdentity, SessionName};
+use crate::untyped::MachineType;
 
 /// The pause before connecting again. A healed link counts only from its first message.
 pub(super) const REDIAL: Duration = Duration::from_millis(25);
@@ -39,37 +39,37 @@ pub(super) const REDIAL: Duration = Duration::from_millis(25);
 pub(super) const REDIAL_REFUSED: Duration = Duration::from_secs(2);
 
 /// The interval of keepalive probes, and their maximum number.
-const ASKED_EVERY: Duration = Duration::from_secs(1);
-const ASKED_IN_VAIN: u32 = 127;
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
+const KEEPALIVE_RETRIES: u32 = 127;
 
-pub(super) struct Hub {
-    pub(super) card: Card,
-    pub(super) events: mpsc::Sender<Event>,
-    machine: &'static Kind,
-    peers: BTreeMap<NodeId, Peer>,
-    incarnations: Incarnations,
+pub(super) struct PeerHub {
+    pub(super) identity: PeerIdentity,
+    pub(super) events: mpsc::Sender<HostEvent>,
+    machine: &'static MachineType,
+    peers: BTreeMap<NodeId, PeerQueues>,
+    incarnations: PeerIncarnations,
 }
 
-struct Peer {
+struct PeerQueues {
     outbox: Arc<Outbox>,
     /// The queue for its incoming connections; `None` without sessions.
-    offers: Option<mpsc::Sender<Offer>>,
+    offers: Option<mpsc::Sender<SessionOffer>>,
 }
 
 /// The links of a node, which end when this is dropped.
-pub(super) struct Peers {
-    hub: Arc<Hub>,
+pub(super) struct PeerLinks {
+    hub: Arc<PeerHub>,
     _tasks: JoinSet<()>,
 }
 
-impl Peers {
+impl PeerLinks {
     pub(super) fn start(
-        machine: &'static Kind,
-        card: Card,
+        machine: &'static MachineType,
+        identity: PeerIdentity,
         addresses: BTreeMap<NodeId, SocketAddr>,
         listener: TcpListener,
-        events: mpsc::Sender<Event>,
-    ) -> Peers {
+        events: mpsc::Sender<HostEvent>,
+    ) -> PeerLinks {
         let fifo = machine.channel == Channel::Fifo;
         let mut peers = BTreeMap::new();
         let mut inboxes = Vec::new();
@@ -77,34 +77,34 @@ impl Peers {
             let (offer, inbox) = mpsc::channel(8);
             inboxes.push(inbox);
             let full = match fifo {
-                true => Full::Breaks,
-                false => Full::DropsOldest,
+                true => WhenFull::Breaks,
+                false => WhenFull::DropsOldest,
             };
             let outbox = Arc::new(Outbox::new(full));
             let offers = fifo.then_some(offer);
-            peers.insert(*peer, Peer { outbox, offers });
+            peers.insert(*peer, PeerQueues { outbox, offers });
         }
-        let hub = Arc::new(Hub {
-            card,
+        let hub = Arc::new(PeerHub {
+            identity,
             events,
             machine,
             peers,
-            incarnations: Incarnations::default(),
+            incarnations: PeerIncarnations::default(),
         });
         let mut tasks = JoinSet::new();
         for ((peer, address), inbox) in addresses.into_iter().zip(inboxes) {
             let (hub, outbox) = (hub.clone(), hub.peers[&peer].outbox.clone());
-            let keep: Task = match fifo {
-                true => Box::pin(sessions::keep(hub, peer, address, outbox, inbox)),
+            let keep: BoxTask = match fifo {
+                true => Box::pin(sessions::keep_sessions(hub, peer, address, outbox, inbox)),
                 false => Box::pin(dial_forever(hub, peer, address, outbox)),
             };
             tasks.spawn(keep);
         }
         let welcoming = hub.clone();
-        let serve = move |stream| -> Task { Box::pin(welcome(welcoming.clone(), stream)) };
-        let accept: Task = Box::pin(accept::forever(listener, "peer", Box::new(serve)));
+        let serve = move |stream| -> BoxTask { Box::pin(serve_peer(welcoming.clone(), stream)) };
+        let accept: BoxTask = Box::pin(accept::serve_all(listener, "peer", Box::new(serve)));
         tasks.spawn(accept);
-        Peers { hub, _tasks: tasks }
+        PeerLinks { hub, _tasks: tasks }
     }
 
     /// Waits until the kernel has all messages to all peers.
@@ -124,29 +124,29 @@ impl Peers {
     }
 }
 
-async fn dial_forever(hub: Arc<Hub>, peer: NodeId, address: SocketAddr, outbox: Arc<Outbox>) {
+async fn dial_forever(hub: Arc<PeerHub>, peer: NodeId, address: SocketAddr, outbox: Arc<Outbox>) {
     loop {
-        match dial(&hub.card, peer, address, None).await {
+        match dial(&hub.identity, peer, address, None).await {
             Ok(mut link) => {
                 tracing::info!(%peer, "link up");
-                let why = link.carry(&outbox).await;
+                let why = link.send_all(&outbox).await;
                 tracing::info!(%peer, %why, "link lost");
                 sleep(REDIAL).await;
             }
-            Err(error) => error.rest(peer).await,
+            Err(error) => error.back_off(peer).await,
         }
     }
 }
 
 /// A connection that this node opened, to send messages.
-pub(super) struct Link {
+pub(super) struct OutLink {
     writer: OwnedWriteHalf,
     reader: OwnedReadHalf,
 }
 
-impl Link {
+impl OutLink {
     /// Sends the messages of an outbox until the connection fails.
-    pub(super) async fn carry(&mut self, outbox: &Outbox) -> io::Error {
+    pub(super) async fn send_all(&mut self, outbox: &Outbox) -> io::Error {
         tokio::select! {
             error = outbox.write_to(&mut self.writer) => error,
             error = broken(&mut self.reader) => error,
@@ -178,7 +178,7 @@ pub(super) enum DialError {
 
 impl DialError {
     /// Reports the error, and pauses according to its kind.
-    pub(super) async fn rest(&self, peer: NodeId) {
+    pub(super) async fn back_off(&self, peer: NodeId) {
         if let DialError::Refused(why) = self {
             tracing::error!(%peer, why, "the peer refuses this node");
             sleep(REDIAL_REFUSED).await;
@@ -191,50 +191,50 @@ impl DialError {
 
 /// Connects to a peer, and waits for its welcome.
 pub(super) async fn dial(
-    card: &Card,
+    identity: &PeerIdentity,
     peer: NodeId,
     address: SocketAddr,
     session: Option<SessionName>,
-) -> Result<Link, DialError> {
+) -> Result<OutLink, DialError> {
     let stream = TcpStream::connect(address).await?;
-    prepare(&stream)?;
+    configure(&stream)?;
     let (mut reader, mut writer) = stream.into_split();
     writer
-        .write_all(&framing::encode(&card.hello(peer, session))?)
+        .write_all(&framing::encode(&identity.hello(peer, session))?)
         .await?;
     match framing::read(&mut reader).await? {
-        Some(Reply::Welcome) => Ok(Link { writer, reader }),
-        Some(Reply::Refused(why)) => Err(DialError::Refused(why)),
+        Some(HelloReply::Welcome) => Ok(OutLink { writer, reader }),
+        Some(HelloReply::Refused(why)) => Err(DialError::Refused(why)),
         None => Err(DialError::Io(io::ErrorKind::UnexpectedEof.into())),
     }
 }
 
-fn prepare(stream: &TcpStream) -> io::Result<()> {
+fn configure(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
-    let asked = TcpKeepalive::new()
-        .with_time(ASKED_EVERY)
-        .with_interval(ASKED_EVERY)
-        .with_retries(ASKED_IN_VAIN);
-    SockRef::from(stream).set_tcp_keepalive(&asked)
+    let keepalive = TcpKeepalive::new()
+        .with_time(KEEPALIVE_INTERVAL)
+        .with_interval(KEEPALIVE_INTERVAL)
+        .with_retries(KEEPALIVE_RETRIES);
+    SockRef::from(stream).set_tcp_keepalive(&keepalive)
 }
 
-pub(super) struct Incoming {
+pub(super) struct InLink {
     pub(super) reader: BufReader<OwnedReadHalf>,
     writer: OwnedWriteHalf,
 }
 
-impl Incoming {
-    pub(super) async fn reply(&mut self, reply: &Reply) -> Result<(), FrameError> {
+impl InLink {
+    pub(super) async fn reply(&mut self, reply: &HelloReply) -> Result<(), FrameError> {
         self.writer.write_all(&framing::encode(reply)?).await?;
         Ok(())
     }
 
     /// Passes the peer's messages to the host until the connection ends, perhaps with an error.
-    pub(super) async fn receive(&mut self, from: NodeId, hub: &Hub) -> Result<(), FrameError> {
+    pub(super) async fn receive(&mut self, from: NodeId, hub: &PeerHub) -> Result<(), FrameError> {
         let mut payload = Vec::new();
         while framing::read_payload(&mut self.reader, &mut payload).await? {
             let message = (hub.machine.read_message)(&payload)?;
-            let event = Event::Message { from, message };
+            let event = HostEvent::Message { from, message };
             if hub.events.send(event).await.is_err() {
                 break;
             }
@@ -243,36 +243,36 @@ impl Incoming {
     }
 }
 
-async fn welcome(hub: Arc<Hub>, stream: TcpStream) {
-    if let Err(error) = check_in(&hub, stream).await {
+async fn serve_peer(hub: Arc<PeerHub>, stream: TcpStream) {
+    if let Err(error) = handshake(&hub, stream).await {
         tracing::debug!(%error, "a connection to the peer port failed");
     }
 }
 
-async fn check_in(hub: &Hub, stream: TcpStream) -> Result<(), FrameError> {
-    prepare(&stream)?;
+async fn handshake(hub: &PeerHub, stream: TcpStream) -> Result<(), FrameError> {
+    configure(&stream)?;
     let (reader, writer) = stream.into_split();
-    let mut incoming = Incoming {
+    let mut incoming = InLink {
         reader: BufReader::with_capacity(64 << 10, reader),
         writer,
     };
-    let Some(hello) = framing::read::<Hello>(&mut incoming.reader).await? else {
+    let Some(hello) = framing::read::<PeerHello>(&mut incoming.reader).await? else {
         return Ok(());
     };
     let from = hello.from;
     // The card is checked first, so that a stranger cannot change the known incarnation.
     let peer = hub.peers.get(&from);
-    let stranger = hub.card.refusal(&hello, peer.is_some());
+    let stranger = hub.identity.refusal(&hello, peer.is_some());
     let over = || hub.incarnations.refusal(from, hello.incarnation);
     if let Some(why) = stranger.or_else(over) {
         tracing::error!(%from, why, "refused a peer");
-        return incoming.reply(&Reply::Refused(why)).await;
+        return incoming.reply(&HelloReply::Refused(why)).await;
     }
     if let Some(offers) = peer.and_then(|peer| peer.offers.as_ref()) {
-        let _ = offers.send(Offer { hello, incoming }).await;
+        let _ = offers.send(SessionOffer { hello, incoming }).await;
         return Ok(());
     }
-    incoming.reply(&Reply::Welcome).await?;
+    incoming.reply(&HelloReply::Welcome).await?;
     tracing::info!(peer = %from, incarnation = hello.incarnation, "peer connected");
     match incoming.receive(from, hub).await {
         Err(error) => tracing::warn!(peer = %from, %error, "peer's connection broke"),
@@ -287,26 +287,26 @@ mod tests {
     use tribunal_single_decree::SingleDecree;
 
     use super::*;
-    use crate::untyped::kind;
+    use crate::untyped::machine_type;
 
     /// What a node of such a machine answers to peers with these incarnations,
     /// one after the other.
-    async fn answers(machine: &'static Kind, incarnations: &[u64]) -> Vec<Option<String>> {
+    async fn answers(machine: &'static MachineType, incarnations: &[u64]) -> Vec<Option<String>> {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let nobody = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (events, _inbox) = mpsc::channel(8);
         let (one, two) = (NodeId(1), NodeId(2));
         let peers = BTreeMap::from([(one, nobody.local_addr().unwrap())]);
-        let card = Card::new(machine, "blue", two, 1);
-        let _links = Peers::start(machine, card, peers, listener, events);
+        let card = PeerIdentity::new(machine, "blue", two, 1);
+        let _links = PeerLinks::start(machine, card, peers, listener, events);
         let mut said = Vec::new();
         for (number, incarnation) in (1..).zip(incarnations.iter().copied()) {
             let session = (machine.channel == Channel::Fifo).then_some(SessionName {
                 incarnation,
                 number,
             });
-            let card = Card::new(machine, "blue", one, incarnation);
+            let card = PeerIdentity::new(machine, "blue", one, incarnation);
             said.push(match dial(&card, two, address, session).await {
                 Ok(_) => None,
                 Err(DialError::Refused(why)) => Some(why),
@@ -320,8 +320,8 @@ mod tests {
     async fn a_lower_incarnation_is_refused_whatever_the_channel() {
         let over = Some("incarnation 3 of n1 is over: incarnation 5 was here".to_owned());
         for said in [
-            answers(kind::<SingleDecree>(), &[2, 2, 5, 3, 5]).await,
-            answers(kind::<TwoPhase>(), &[2, 2, 5, 3, 5]).await,
+            answers(machine_type::<SingleDecree>(), &[2, 2, 5, 3, 5]).await,
+            answers(machine_type::<TwoPhase>(), &[2, 2, 5, 3, 5]).await,
         ] {
             assert_eq!(said, [None, None, None, over.clone(), None]);
         }

@@ -12,13 +12,13 @@ use std::thread;
 
 use nix::sys::signal::Signal;
 use tokio::signal::unix::{SignalKind, signal};
-use tribunal_histories::shown::error_chain;
+use tribunal_histories::escape::error_chain;
 
-use super::host::led;
-use super::node::Node;
-use super::{EXIT_CRASH_AT, EXIT_DISK, EXIT_PANIC, EXIT_REFUSED, NodeError, Options, Ready};
+use super::host::scripted;
+use super::node::ServerNode;
+use super::{EXIT_CRASH_AT, EXIT_DISK, EXIT_PANIC, EXIT_REFUSED, NodeError, Options, ReadyNode};
 use crate::service::Service;
-use crate::untyped::{self, Config, Served};
+use crate::untyped::{self, DynConfig, ServiceType};
 
 /// Runs a node until it is stopped, and returns the exit code. With `exit_with_parent`, the end of
 /// standard input also ends the process.
@@ -26,27 +26,27 @@ use crate::untyped::{self, Config, Served};
 /// Reports on stderr when the node is ready, and why it failed. Call this only once in a process,
 /// because it sets the panic hook.
 pub fn serve<M: Service>(options: Options, config: M::Config, exit_with_parent: bool) -> u8 {
-    play(
+    run_node(
         options,
-        untyped::served::<M>(),
+        untyped::service_type::<M>(),
         Box::new(config),
         exit_with_parent,
     )
 }
 
-pub(crate) fn play(
+pub(crate) fn run_node(
     options: Options,
-    machine: &'static Served,
-    config: Config,
+    machine: &'static ServiceType,
+    config: DynConfig,
     exit_with_parent: bool,
 ) -> u8 {
-    panics_end_the_process();
-    if exit_with_parent && let Err(error) = stdin_ends_the_process() {
-        return explain(&NodeError::System(error));
+    exit_on_panic();
+    if exit_with_parent && let Err(error) = exit_with_stdin() {
+        return report_error(&NodeError::System(error));
     }
     let node = options.node;
-    let announce = |ready: &Ready| {
-        let Ready {
+    let announce = |ready: &ReadyNode| {
+        let ReadyNode {
             peers,
             clients,
             recovery,
@@ -56,7 +56,7 @@ pub(crate) fn play(
             0 => String::new(),
             bytes => format!(", {bytes} bytes of an interrupted write cut off"),
         };
-        say(&format!(
+        log_line(&format!(
             "{node} ready: {} incarnation {incarnation}, peers on {peers}, clients on {clients}, \
              {frames} frames recovered{torn}",
             machine.kind.name
@@ -66,31 +66,35 @@ pub(crate) fn play(
     let ended = block_on(Box::pin(async {
         let stop = stop_requested()?;
         let stop = async { stopped_by.set(stop.await) };
-        let node = Node::start(options, machine, config, None).await?;
+        let node = ServerNode::start(options, machine, config, None).await?;
         announce(&node.ready);
         node.run(stop).await
     }));
     match ended {
         Ok(()) => {
             let signal = stopped_by.get();
-            say(&format!("{node} stops: {}", signal.as_str()));
+            log_line(&format!("{node} stops: {}", signal.as_str()));
             128 + signal as u8
         }
-        Err(error) => explain(&error),
+        Err(error) => report_error(&error),
     }
 }
 
 /// Runs a node that follows the orders of a harness on standard input, and returns the exit code.
-pub(crate) fn follow(options: Options, machine: &'static Served, config: Config) -> u8 {
-    panics_end_the_process();
+pub(crate) fn run_scripted(
+    options: Options,
+    machine: &'static ServiceType,
+    config: DynConfig,
+) -> u8 {
+    exit_on_panic();
     let ended = block_on(Box::pin(async {
-        let Some(first) = led::next()? else {
+        let Some(first) = scripted::read_input()? else {
             return Ok(());
         };
-        let node = Node::start(options, machine, config, Some(&first)).await?;
+        let node = ServerNode::start(options, machine, config, Some(&first)).await?;
         node.follow(first).await
     }));
-    ended.map_or_else(|error| explain(&error), |()| 0)
+    ended.map_or_else(|error| report_error(&error), |()| 0)
 }
 
 /// Runs a node in this thread. The box reduces compile time: tokio's functions that run a future
@@ -103,8 +107,8 @@ fn block_on(
 }
 
 /// Reports the error in one line, and returns the exit code.
-fn explain(error: &NodeError) -> u8 {
-    say(&format!("error: failed to {}", error_chain(error)));
+fn report_error(error: &NodeError) -> u8 {
+    log_line(&format!("error: failed to {}", error_chain(error)));
     match error {
         NodeError::Disk(_) | NodeError::Trace(_) => EXIT_DISK,
         _ => EXIT_REFUSED,
@@ -112,14 +116,14 @@ fn explain(error: &NodeError) -> u8 {
 }
 
 /// Writes a line to stderr in one piece, because others read it at the same time.
-fn say(line: &str) {
+fn log_line(line: &str) {
     // An error means that there is no reader left.
     let _ = io::stderr().write_all(format!("{line}\n").as_bytes());
 }
 
 /// Reports the place, and ends the process at once, without cleanup, writes or syncs.
 pub(super) fn crash(mark: &str) -> ! {
-    say(mark);
+    log_line(mark);
     // SAFETY: ends the process and touches none of its memory.
     unsafe { nix::libc::_exit(EXIT_CRASH_AT.into()) }
 }
@@ -136,7 +140,7 @@ fn stop_requested() -> io::Result<impl Future<Output = Signal>> {
 }
 
 /// Without this, a node whose task has panicked would still look alive.
-fn panics_end_the_process() {
+fn exit_on_panic() {
     let report = panic::take_hook();
     panic::set_hook(Box::new(move |about| {
         report(about);
@@ -145,7 +149,7 @@ fn panics_end_the_process() {
 }
 
 /// Ends the process when the other end of its standard input closes, because its harness is gone.
-fn stdin_ends_the_process() -> io::Result<()> {
+fn exit_with_stdin() -> io::Result<()> {
     let wait = || {
         let _ = io::copy(&mut io::stdin().lock(), &mut io::sink());
         process::exit(0)

@@ -28,25 +28,25 @@ use tokio::sync::mpsc;
 use tokio::time::sleep;
 use tribunal_machine::NodeId;
 
-use super::event::Event;
+use super::event::HostEvent;
 use super::outbox::Outbox;
-use super::peers::{DialError, Hub, Incoming, Link, REDIAL, dial};
-use super::wire::{Hello, Reply, SessionName};
+use super::peers::{DialError, InLink, OutLink, PeerHub, REDIAL, dial};
+use super::wire::{HelloReply, PeerHello, SessionName};
 
 /// A peer's connection that was checked, but not yet welcomed.
-pub(super) struct Offer {
-    pub(super) hello: Hello,
-    pub(super) incoming: Incoming,
+pub(super) struct SessionOffer {
+    pub(super) hello: PeerHello,
+    pub(super) incoming: InLink,
 }
 
-pub(super) async fn keep(
-    hub: Arc<Hub>,
+pub(super) async fn keep_sessions(
+    hub: Arc<PeerHub>,
     peer: NodeId,
     address: SocketAddr,
     outbox: Arc<Outbox>,
-    offers: mpsc::Receiver<Offer>,
+    offers: mpsc::Receiver<SessionOffer>,
 ) {
-    let mut keeper = Keeper {
+    let mut manager = SessionManager {
         hub,
         peer,
         address,
@@ -55,34 +55,34 @@ pub(super) async fn keep(
         next: None,
     };
     for number in 1.. {
-        let ended = match keeper.hub.card.node < peer {
-            true => keeper.begin(number).await,
-            false => keeper.join(number).await,
+        let ended = match manager.hub.identity.node < peer {
+            true => manager.begin(number).await,
+            false => manager.join(number).await,
         };
         if let Err(error) = ended {
-            error.rest(peer).await;
+            error.back_off(peer).await;
         }
     }
 }
 
-struct Keeper {
-    hub: Arc<Hub>,
+struct SessionManager {
+    hub: Arc<PeerHub>,
     peer: NodeId,
     address: SocketAddr,
     outbox: Arc<Outbox>,
-    offers: mpsc::Receiver<Offer>,
+    offers: mpsc::Receiver<SessionOffer>,
     /// The offer that ended the previous session.
-    next: Option<Offer>,
+    next: Option<SessionOffer>,
 }
 
-impl Keeper {
+impl SessionManager {
     /// The lower end connects, and waits for the connection back. Returns after the session.
     async fn begin(&mut self, number: u64) -> Result<(), DialError> {
         let name = SessionName {
-            incarnation: self.hub.card.incarnation,
+            incarnation: self.hub.identity.incarnation,
             number,
         };
-        let mut link = dial(&self.hub.card, self.peer, self.address, Some(name)).await?;
+        let mut link = dial(&self.hub.identity, self.peer, self.address, Some(name)).await?;
         let mut incoming = loop {
             let offer = tokio::select! {
                 offer = self.offers.recv() => offer,
@@ -94,7 +94,7 @@ impl Keeper {
                 None => return pending().await,
             }
         };
-        incoming.reply(&Reply::Welcome).await?;
+        incoming.reply(&HelloReply::Welcome).await?;
         self.run(name, link, incoming, number).await;
         // Only the lower end connects without a request, so it needs a pause.
         sleep(REDIAL).await;
@@ -113,10 +113,10 @@ impl Keeper {
         let mut incoming = offer.incoming;
         let Some(name) = offer.hello.session else {
             let why = "a session was expected".to_owned();
-            incoming.reply(&Reply::Refused(why)).await?;
+            incoming.reply(&HelloReply::Refused(why)).await?;
             return Ok(());
         };
-        incoming.reply(&Reply::Welcome).await?;
+        incoming.reply(&HelloReply::Welcome).await?;
         let link = tokio::select! {
             link = dial_back(&self.hub, self.peer, self.address, name) => link?,
             offer = self.offers.recv() => {
@@ -132,19 +132,19 @@ impl Keeper {
     async fn run(
         &mut self,
         name: SessionName,
-        mut link: Link,
-        mut incoming: Incoming,
+        mut link: OutLink,
+        mut incoming: InLink,
         number: u64,
     ) {
         let (peer, hub, outbox) = (self.peer, Arc::clone(&self.hub), Arc::clone(&self.outbox));
-        let report = |session| hub.events.send(Event::Link { peer, session });
+        let report = |session| hub.events.send(HostEvent::Link { peer, session });
         outbox.open(number);
         if report(Some(number)).await.is_err() {
             return;
         }
         tracing::info!(%peer, number, "session up");
         let why = tokio::select! {
-            error = link.carry(&outbox) => error.to_string(),
+            error = link.send_all(&outbox) => error.to_string(),
             ended = incoming.receive(peer, &hub) => {
                 ended.err().map_or("closed".to_owned(), |error| error.to_string())
             }
@@ -163,7 +163,7 @@ impl Keeper {
             let later = |name: SessionName| {
                 (name.incarnation, name.number) > (current.incarnation, current.number)
             };
-            if self.hub.card.node > self.peer && offer.hello.session.is_some_and(later) {
+            if self.hub.identity.node > self.peer && offer.hello.session.is_some_and(later) {
                 self.next = Some(offer);
                 return;
             }
@@ -173,32 +173,32 @@ impl Keeper {
     }
 }
 
-async fn refuse(mut offer: Offer) {
+async fn refuse(mut offer: SessionOffer) {
     let why = "that session is over".to_owned();
-    let _ = offer.incoming.reply(&Reply::Refused(why)).await;
+    let _ = offer.incoming.reply(&HelloReply::Refused(why)).await;
 }
 
 /// Retries until the peer answers.
 async fn dial_back(
-    hub: &Hub,
+    hub: &PeerHub,
     peer: NodeId,
     address: SocketAddr,
     name: SessionName,
-) -> Result<Link, DialError> {
+) -> Result<OutLink, DialError> {
     loop {
-        match dial(&hub.card, peer, address, Some(name)).await {
+        match dial(&hub.identity, peer, address, Some(name)).await {
             Ok(link) => return Ok(link),
             // The session is over. The peer will begin another one.
             Err(DialError::Refused(why)) => {
                 return Err(DialError::Io(std::io::Error::other(why)));
             }
-            Err(error) => error.rest(peer).await,
+            Err(error) => error.back_off(peer).await,
         }
     }
 }
 
 /// Waits until a connection closes, without reading its data.
-async fn closed(incoming: &mut Incoming) {
+async fn closed(incoming: &mut InLink) {
     match incoming.reader.fill_buf().await {
         Ok(bytes) if !bytes.is_empty() => pending().await,
         _ => {}

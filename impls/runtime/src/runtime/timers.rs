@@ -8,18 +8,18 @@ use rand_chacha::ChaCha8Rng;
 use tokio::time::Instant;
 use tribunal_machine::Span;
 
-use super::Spans;
+use super::TimerConfig;
 
 #[derive(Debug)]
-pub struct Timers<T> {
-    spans: Spans,
+pub struct TimerQueue<T> {
+    spans: TimerConfig,
     random: ChaCha8Rng,
     deadlines: Vec<(T, Instant)>,
 }
 
-impl<T: PartialEq> Timers<T> {
-    pub fn new(spans: Spans, seed: u64) -> Self {
-        Timers {
+impl<T: PartialEq> TimerQueue<T> {
+    pub fn new(spans: TimerConfig, seed: u64) -> Self {
+        TimerQueue {
             spans,
             random: ChaCha8Rng::seed_from_u64(seed),
             deadlines: Vec::new(),
@@ -69,8 +69,8 @@ mod tests {
 
     use super::*;
 
-    fn timers(seed: u64) -> Timers<u8> {
-        Timers::new(Spans::default(), seed)
+    fn timers(seed: u64) -> TimerQueue<u8> {
+        TimerQueue::new(TimerConfig::default(), seed)
     }
 
     #[test]
@@ -105,7 +105,7 @@ mod tests {
     #[test]
     fn an_election_lasts_between_once_and_twice_its_base_drawn_anew() {
         let (mut timers, now) = (timers(7), Instant::now());
-        let base = Spans::default().election;
+        let base = TimerConfig::default().election;
         let mut lengths: Vec<Duration> = Vec::new();
         for _ in 0..100 {
             timers.set(1, Span::Election, now);

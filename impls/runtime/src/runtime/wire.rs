@@ -13,12 +13,12 @@
 use serde::{Deserialize, Serialize};
 use tribunal_machine::NodeId;
 
-use crate::untyped::Kind;
+use crate::untyped::MachineType;
 
 const VERSION: u32 = 1;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Hello {
+pub(super) struct PeerHello {
     /// Identifies the protocol, so that other data is not mistaken for a hello.
     magic: [u8; 8],
     version: u32,
@@ -42,14 +42,14 @@ pub(super) struct SessionName {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Reply {
+pub(super) enum HelloReply {
     Welcome,
     Refused(String),
 }
 
 /// The identity of a node, which its peers check.
 #[derive(Clone, Debug)]
-pub(super) struct Card {
+pub(super) struct PeerIdentity {
     pub(super) cluster: String,
     pub(super) machine: &'static str,
     pub(super) format: u32,
@@ -57,9 +57,14 @@ pub(super) struct Card {
     pub(super) incarnation: u64,
 }
 
-impl Card {
-    pub(super) fn new(machine: &Kind, cluster: &str, node: NodeId, incarnation: u64) -> Self {
-        Card {
+impl PeerIdentity {
+    pub(super) fn new(
+        machine: &MachineType,
+        cluster: &str,
+        node: NodeId,
+        incarnation: u64,
+    ) -> Self {
+        PeerIdentity {
             cluster: cluster.to_owned(),
             machine: machine.name,
             format: machine.format,
@@ -68,8 +73,8 @@ impl Card {
         }
     }
 
-    pub(super) fn hello(&self, to: NodeId, session: Option<SessionName>) -> Hello {
-        Hello {
+    pub(super) fn hello(&self, to: NodeId, session: Option<SessionName>) -> PeerHello {
+        PeerHello {
             magic: *b"TRIBUNAL",
             version: VERSION,
             cluster: self.cluster.clone(),
@@ -83,7 +88,7 @@ impl Card {
     }
 
     /// The reason to refuse a connection, if there is one.
-    pub(super) fn refusal(&self, hello: &Hello, is_peer: bool) -> Option<String> {
+    pub(super) fn refusal(&self, hello: &PeerHello, is_peer: bool) -> Option<String> {
         let expected = self.hello(self.node, None);
         if (hello.magic, hello.version) != (expected.magic, expected.version) {
             return Some(format!("peer protocol {}, not {VERSION}", hello.version));
@@ -113,8 +118,8 @@ mod tests {
     use super::*;
     use crate::runtime::framing;
 
-    fn card() -> Card {
-        Card {
+    fn card() -> PeerIdentity {
+        PeerIdentity {
             cluster: "blue".into(),
             machine: "raft",
             format: 1,
@@ -139,7 +144,7 @@ mod tests {
 
     #[test]
     fn a_peer_is_welcome() {
-        let two = Card {
+        let two = PeerIdentity {
             node: NodeId(2),
             ..card()
         };
@@ -148,28 +153,28 @@ mod tests {
 
     #[test]
     fn each_mismatch_is_refused_with_its_reason() {
-        let two = Card {
+        let two = PeerIdentity {
             node: NodeId(2),
             ..card()
         };
-        let hello = |card: Card| card.hello(NodeId(1), None);
+        let hello = |card: PeerIdentity| card.hello(NodeId(1), None);
         let cases = [
             (
-                hello(Card {
+                hello(PeerIdentity {
                     cluster: "red".into(),
                     ..two.clone()
                 }),
                 "cluster `red`, not `blue`",
             ),
             (
-                hello(Card {
+                hello(PeerIdentity {
                     machine: "zab",
                     ..two.clone()
                 }),
                 "zab format 1, not raft format 1",
             ),
             (
-                hello(Card {
+                hello(PeerIdentity {
                     format: 2,
                     ..two.clone()
                 }),
@@ -177,7 +182,7 @@ mod tests {
             ),
             (two.hello(NodeId(3), None), "it called n3, but this is n1"),
             (
-                Hello {
+                PeerHello {
                     version: 9,
                     ..hello(two.clone())
                 },

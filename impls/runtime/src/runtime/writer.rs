@@ -11,16 +11,16 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use tokio::sync::mpsc as async_mpsc;
 
-use super::journal::Log;
+use super::journal::DynJournal;
 use super::{NodeError, SlowDisk};
 use crate::trace::Recorder;
-use crate::untyped::{Opaque, Value};
+use crate::untyped::{AnyValue, BoxValue};
 
-type Frame = Vec<Opaque>;
+type PersistBatch = Vec<BoxValue>;
 
 #[derive(Debug)]
-pub(super) struct Writer {
-    frames: mpsc::Sender<Frame>,
+pub(super) struct JournalWriter {
+    frames: mpsc::Sender<PersistBatch>,
     done: async_mpsc::UnboundedReceiver<Result<(), NodeError>>,
     thread: JoinHandle<()>,
     halted: Arc<AtomicBool>,
@@ -32,15 +32,15 @@ impl SlowDisk {
     }
 }
 
-impl Writer {
+impl JournalWriter {
     /// Starts the thread, which owns the journal. `seed` determines the artificial delays.
     pub(super) fn start(
-        mut journal: Log,
+        mut journal: DynJournal,
         slow: SlowDisk,
         seed: u64,
         recorder: Recorder,
     ) -> std::io::Result<Self> {
-        let (frames, inbox) = mpsc::channel::<Frame>();
+        let (frames, inbox) = mpsc::channel::<PersistBatch>();
         let (outbox, done) = async_mpsc::unbounded_channel();
         let halted = Arc::new(AtomicBool::new(false));
         let is_halted = Arc::clone(&halted);
@@ -53,7 +53,7 @@ impl Writer {
                 if is_halted.load(Ordering::SeqCst) {
                     break;
                 }
-                let persists: Vec<&dyn Value> = frame.iter().map(|persist| &**persist).collect();
+                let persists: Vec<&dyn AnyValue> = frame.iter().map(|persist| &**persist).collect();
                 journal.append(&persists).map_err(NodeError::Disk)?;
                 recorder.durable(frame.len());
                 if is_halted.load(Ordering::SeqCst) || confirmations.send(Ok(())).is_err() {
@@ -71,7 +71,7 @@ impl Writer {
             }
         };
         let thread = thread::Builder::new().name("writer".into()).spawn(work)?;
-        Ok(Writer {
+        Ok(JournalWriter {
             frames,
             done,
             thread,
@@ -79,7 +79,7 @@ impl Writer {
         })
     }
 
-    pub(super) fn write(&self, frame: Frame) {
+    pub(super) fn write(&self, frame: PersistBatch) {
         // If the thread has ended, `done` returns its error.
         let _ = self.frames.send(frame);
     }

@@ -14,7 +14,7 @@ use crate::client::Connection;
 use crate::service::Body;
 
 pub(super) async fn ask_status(plan: &NodePlan) -> Result<NodeStatus, ClientError> {
-    let reply = ask(plan, json!({ "type": "status" })).await?;
+    let reply = call(plan, json!({ "type": "status" })).await?;
     let number = |field: &str| {
         let found = reply.get(field).and_then(Json::as_u64);
         found.ok_or_else(|| ClientError::Protocol(format!("expected a number in `{field}`")))
@@ -25,16 +25,22 @@ pub(super) async fn ask_status(plan: &NodePlan) -> Result<NodeStatus, ClientErro
         applied: number("applied")?,
         digest: reply.get("digest").and_then(Json::as_u64),
         compacted: number("compacted")?,
-        members: reply.get("members").map(members).transpose()?,
-        transactions: reply.get("transactions").map(transactions).transpose()?,
+        members: reply.get("members").map(parse_members).transpose()?,
+        transactions: reply
+            .get("transactions")
+            .map(parse_transactions)
+            .transpose()?,
         led_for: number("led_ms").ok().map(Duration::from_millis),
         time_of_day: number("time_of_day_ms").ok().map(Duration::from_millis),
     })
 }
 
 /// Fails while further damage could lose data.
-pub(super) async fn ask_whole(plan: &NodePlan) -> Result<(), ClientError> {
-    match ask(plan, json!({ "type": "status" })).await?.get("repairs") {
+pub(super) async fn ask_repaired(plan: &NodePlan) -> Result<(), ClientError> {
+    match call(plan, json!({ "type": "status" }))
+        .await?
+        .get("repairs")
+    {
         Some(_) => Err(ClientError::NotReady(
             "data is being repaired, or no other node has it".to_owned(),
         )),
@@ -57,7 +63,7 @@ pub(super) async fn ask_crash(
         }
         None => json!({ "type": "crash_at" }),
     };
-    ask_for(plan, body).await
+    call_checked(plan, body).await
 }
 
 /// Sends an administrative request, and waits for the reply.
@@ -65,11 +71,10 @@ pub(super) async fn administer(
     plan: &NodePlan,
     operation: Administration,
 ) -> Result<(), ClientError> {
-    let reconfigure =
-        |change: &str, node| json!({ "type": "reconfigure", "change": change, "node": name(node) });
+    let reconfigure = |change: &str, node| json!({ "type": "reconfigure", "change": change, "node": node_name(node) });
     let body = match operation {
         Administration::Compact => json!({ "type": "compact" }),
-        Administration::Transfer(to) => json!({ "type": "transfer", "to": name(to) }),
+        Administration::Transfer(to) => json!({ "type": "transfer", "to": node_name(to) }),
         Administration::Remove(node) => reconfigure("remove", node),
         Administration::Add(node) => {
             let members = ask_status(plan).await?.members.unwrap_or_default();
@@ -82,12 +87,12 @@ pub(super) async fn administer(
             }
         }
     };
-    ask_for(plan, body).await
+    call_checked(plan, body).await
 }
 
 /// Sends a request that is either completed or refused.
-async fn ask_for(plan: &NodePlan, body: Json) -> Result<(), ClientError> {
-    let reply = ask(plan, body).await?;
+async fn call_checked(plan: &NodePlan, body: Json) -> Result<(), ClientError> {
+    let reply = call(plan, body).await?;
     match reply.get("type").and_then(Json::as_str) {
         Some("error") => {
             let text = reply.get("text").and_then(Json::as_str).unwrap_or_default();
@@ -97,22 +102,22 @@ async fn ask_for(plan: &NodePlan, body: Json) -> Result<(), ClientError> {
     }
 }
 
-async fn ask(plan: &NodePlan, body: Json) -> Result<Body, ClientError> {
+async fn call(plan: &NodePlan, body: Json) -> Result<Body, ClientError> {
     let Json::Object(body) = body else {
         return Err(ClientError::Protocol("a body is an object".to_owned()));
     };
     let mut connection = Connection::open(plan.client_listen).await?;
-    connection.ask(&name(plan.node), body).await
+    connection.ask(&node_name(plan.node), body).await
 }
 
-fn name(node: NodeNumber) -> String {
+fn node_name(node: NodeNumber) -> String {
     NodeId(node).to_string()
 }
 
-fn members(said: &Json) -> Result<Members, ClientError> {
+fn parse_members(json: &Json) -> Result<Members, ClientError> {
     let expected = || ClientError::Protocol("expected names of nodes in `members`".to_owned());
     let nodes = |field: &str| {
-        let names = said.get(field).and_then(Json::as_array);
+        let names = json.get(field).and_then(Json::as_array);
         let nodes = names.ok_or_else(expected)?.iter().map(|name| {
             let node = name.as_str().and_then(NodeId::named);
             node.map(|node| node.0).ok_or_else(expected)
@@ -122,20 +127,20 @@ fn members(said: &Json) -> Result<Members, ClientError> {
     Ok(Members {
         voters: nodes("voters")?,
         learners: nodes("learners")?,
-        is_changing: said.get("changing").and_then(Json::as_bool) == Some(true),
+        is_changing: json.get("changing").and_then(Json::as_bool) == Some(true),
     })
 }
 
-fn transactions(said: &Json) -> Result<Transactions, ClientError> {
+fn parse_transactions(json: &Json) -> Result<Transactions, ClientError> {
     let expected =
         || ClientError::Protocol("expected numbers and names in `transactions`".to_owned());
-    let in_doubt = said.get("in_doubt").and_then(Json::as_object);
+    let in_doubt = json.get("in_doubt").and_then(Json::as_object);
     let mut coordinators = BTreeMap::new();
     for (name, coordinator) in in_doubt.ok_or_else(expected)? {
         let coordinator = coordinator.as_str().and_then(NodeId::named);
         coordinators.insert(name.clone(), coordinator.ok_or_else(expected)?.0);
     }
-    let undecided = said.get("undecided").and_then(Json::as_u64);
+    let undecided = json.get("undecided").and_then(Json::as_u64);
     Ok(Transactions {
         undecided: undecided.ok_or_else(expected)?,
         in_doubt: coordinators,
@@ -148,26 +153,28 @@ mod tests {
 
     #[test]
     fn members_are_read_by_their_names() {
-        let said = json!({ "voters": ["n1", "n3"], "learners": ["n2"], "changing": true });
+        let json = json!({ "voters": ["n1", "n3"], "learners": ["n2"], "changing": true });
         let expected = Members {
             voters: BTreeSet::from([1, 3]),
             learners: BTreeSet::from([2]),
             is_changing: true,
         };
-        assert_eq!(members(&said).unwrap(), expected);
-        assert!(members(&json!({ "voters": ["3"], "learners": [] })).is_err());
-        assert!(members(&json!({ "voters": ["n3"] })).is_err());
+        assert_eq!(parse_members(&json).unwrap(), expected);
+        assert!(parse_members(&json!({ "voters": ["3"], "learners": [] })).is_err());
+        assert!(parse_members(&json!({ "voters": ["n3"] })).is_err());
     }
 
     #[test]
     fn transactions_are_read_with_who_coordinates_them() {
-        let said = json!({ "undecided": 2, "in_doubt": { "7.n3.1": "n3" } });
+        let json = json!({ "undecided": 2, "in_doubt": { "7.n3.1": "n3" } });
         let expected = Transactions {
             undecided: 2,
             in_doubt: BTreeMap::from([("7.n3.1".to_owned(), 3)]),
         };
-        assert_eq!(transactions(&said).unwrap(), expected);
-        assert!(transactions(&json!({ "undecided": 2 })).is_err());
-        assert!(transactions(&json!({ "undecided": 2, "in_doubt": { "7.n3.1": 3 } })).is_err());
+        assert_eq!(parse_transactions(&json).unwrap(), expected);
+        assert!(parse_transactions(&json!({ "undecided": 2 })).is_err());
+        assert!(
+            parse_transactions(&json!({ "undecided": 2, "in_doubt": { "7.n3.1": 3 } })).is_err()
+        );
     }
 }

@@ -5,9 +5,9 @@ use tribunal_machine::examples::coordinator::{self, TwoPhase};
 use tribunal_machine::examples::lock::{self, Lock};
 use tribunal_machine::{Gate, Machine, NodeId};
 
-use super::{BuiltIn, Playable, Refused, everybody, wrong_version};
+use super::{BuiltIn, ConfigError, ServerMachine, all_nodes, wrong_version};
 use crate::service::{Body, Refusal, Service, one_field};
-use crate::trace::Role;
+use crate::trace::NodeConfig;
 
 /// The example machines, each with its single wrong version.
 pub static EXAMPLES: &[BuiltIn] = &[
@@ -23,19 +23,19 @@ pub static EXAMPLES: &[BuiltIn] = &[
     ),
 ];
 
-impl Playable for TwoPhase {
-    fn config(role: &Role) -> Result<coordinator::Config, Refused> {
+impl ServerMachine for TwoPhase {
+    fn config(role: &NodeConfig) -> Result<coordinator::Config, ConfigError> {
         let coordinates = |node: &NodeId| *node == coordinator::COORDINATOR;
         Ok(coordinator::Config {
             id: role.node,
-            participants: everybody(role).filter(|node| !coordinates(node)).collect(),
+            participants: all_nodes(role).filter(|node| !coordinates(node)).collect(),
             decision: gate(role, coordinator::BUGS)?,
         })
     }
 }
 
-impl Playable for Lock {
-    fn config(role: &Role) -> Result<lock::Config, Refused> {
+impl ServerMachine for Lock {
+    fn config(role: &NodeConfig) -> Result<lock::Config, ConfigError> {
         Ok(lock::Config {
             id: role.node,
             grant: gate(role, lock::BUGS)?,
@@ -44,7 +44,7 @@ impl Playable for Lock {
 }
 
 /// The gate that makes a machine the correct or the wrong version.
-pub fn gate(role: &Role, known: &'static [Bug]) -> Result<Gate, Refused> {
+pub fn gate(role: &NodeConfig, known: &'static [Bug]) -> Result<Gate, ConfigError> {
     let hasty = wrong_version(role, known, |_| Some(Gate::Now))?;
     Ok(hasty.unwrap_or(Gate::Durable))
 }

@@ -6,14 +6,14 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use super::BuiltIn;
-use super::administration::{administer, ask_crash, ask_status, ask_whole};
+use super::administration::{administer, ask_crash, ask_repaired, ask_status};
 use crate::adapter::{
-    Administration, Capability, Client, ClientError, ClientOptions, CommandLine, CrashKinds,
-    CrashPlace, Detects, NodeNumber, NodePlan, NodeStatus, Pending, System,
+    Administration, BoxFuture, Capability, Client, ClientError, ClientOptions, CommandLine,
+    CrashKinds, CrashPlace, DetectionBound, NodeNumber, NodePlan, NodeStatus, System,
 };
-use crate::bulk::BULK;
-use crate::options::{EXIT_CRASH_AT, Spans};
-use crate::settings::Chosen;
+use crate::options::{EXIT_CRASH_AT, TimerConfig};
+use crate::settings::ChosenSettings;
+use crate::side_file::BULK;
 
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -35,18 +35,18 @@ pub struct Tuning {
     /// `--compact-after`.
     pub compact_after: Option<u64>,
     /// `--set`, once for each setting.
-    pub settings: Chosen,
+    pub settings: ChosenSettings,
 }
 
 impl Tuning {
     /// The lengths of a node's timers with these arguments.
-    pub fn spans(&self) -> Spans {
-        let usual = Spans::default();
-        let or = |ms: Option<u64>, usual| ms.map_or(usual, Duration::from_millis);
-        Spans {
-            heartbeat: or(self.heartbeat_ms, usual.heartbeat),
-            election: or(self.election_ms, usual.election),
-            ..usual
+    pub fn spans(&self) -> TimerConfig {
+        let default = TimerConfig::default();
+        let or = |ms: Option<u64>, default| ms.map_or(default, Duration::from_millis);
+        TimerConfig {
+            heartbeat: or(self.heartbeat_ms, default.heartbeat),
+            election: or(self.election_ms, default.election),
+            ..default
         }
     }
 
@@ -65,17 +65,17 @@ impl Tuning {
 
 /// A built-in system, run as processes on this machine.
 #[derive(Clone, Debug)]
-pub struct Local {
+pub struct LocalSystem {
     system: &'static BuiltIn,
     program: PathBuf,
     bug: Option<String>,
     tuning: Tuning,
 }
 
-impl Local {
+impl LocalSystem {
     /// The system, with this program for its nodes.
     pub fn new(system: &'static BuiltIn) -> io::Result<Self> {
-        Ok(Local {
+        Ok(LocalSystem {
             system,
             program: std::env::current_exe()?,
             bug: None,
@@ -85,7 +85,7 @@ impl Local {
 
     /// Uses another program for the nodes. It must accept the same arguments.
     pub fn with_program(self, program: impl Into<PathBuf>) -> Self {
-        Local {
+        LocalSystem {
             program: program.into(),
             ..self
         }
@@ -93,25 +93,25 @@ impl Local {
 
     /// Runs a wrong version in every node.
     pub fn with_bug(self, bug: Option<String>) -> Self {
-        Local { bug, ..self }
+        LocalSystem { bug, ..self }
     }
 
     /// Adds arguments to every node's command line.
     pub fn with_tuning(self, tuning: Tuning) -> Self {
-        Local { tuning, ..self }
+        LocalSystem { tuning, ..self }
     }
 }
 
 fn with_timeout<'a, T>(
     request: impl Future<Output = Result<T, ClientError>> + Send + 'a,
-) -> Pending<'a, Result<T, ClientError>> {
+) -> BoxFuture<'a, Result<T, ClientError>> {
     Box::pin(async {
         let answer = tokio::time::timeout(STATUS_TIMEOUT, request).await;
         answer.unwrap_or(Err(ClientError::Timeout(STATUS_TIMEOUT)))
     })
 }
 
-impl System for Local {
+impl System for LocalSystem {
     fn name(&self) -> &str {
         self.system.name
     }
@@ -151,7 +151,7 @@ impl System for Local {
         vec![self.program.clone()]
     }
 
-    fn status<'a>(&'a self, plan: &'a NodePlan) -> Pending<'a, Result<NodeStatus, ClientError>> {
+    fn status<'a>(&'a self, plan: &'a NodePlan) -> BoxFuture<'a, Result<NodeStatus, ClientError>> {
         with_timeout(ask_status(plan))
     }
 
@@ -167,7 +167,7 @@ impl System for Local {
         &'a self,
         plan: &'a NodePlan,
         place: Option<CrashPlace<'a>>,
-    ) -> Pending<'a, Result<(), ClientError>> {
+    ) -> BoxFuture<'a, Result<(), ClientError>> {
         with_timeout(ask_crash(plan, place))
     }
 
@@ -175,8 +175,8 @@ impl System for Local {
         self.system.capabilities
     }
 
-    fn is_whole<'a>(&'a self, plan: &'a NodePlan) -> Pending<'a, Result<(), ClientError>> {
-        with_timeout(ask_whole(plan))
+    fn is_whole<'a>(&'a self, plan: &'a NodePlan) -> BoxFuture<'a, Result<(), ClientError>> {
+        with_timeout(ask_repaired(plan))
     }
 
     fn damageable(&self) -> Vec<String> {
@@ -188,7 +188,7 @@ impl System for Local {
         &'a self,
         plan: &'a NodePlan,
         operation: Administration,
-    ) -> Pending<'a, Result<(), ClientError>> {
+    ) -> BoxFuture<'a, Result<(), ClientError>> {
         Box::pin(administer(plan, operation))
     }
 
@@ -202,10 +202,10 @@ impl System for Local {
     }
 
     /// Nodes send one heartbeat per interval.
-    fn detects(&self, nodes: NodeNumber) -> Option<Detects> {
+    fn detects(&self, nodes: NodeNumber) -> Option<DetectionBound> {
         let silent = self.system.detects(nodes, &self.tuning.settings)?;
         let beats = 2 * u32::from(nodes);
-        Some(Detects {
+        Some(DetectionBound {
             within: silent.within + beats * self.tuning.spans().heartbeat,
             ..silent
         })
@@ -228,7 +228,7 @@ mod tests {
             cluster: "blue".into(),
             trace: Some("/nodes/1/trace.jsonl".into()),
         };
-        let system = Local::new(&EXAMPLES[0]).unwrap();
+        let system = LocalSystem::new(&EXAMPLES[0]).unwrap();
         let system = system
             .with_program("/bin/tribunal")
             .with_bug(Some("hasty".into()))

@@ -1,6 +1,6 @@
 //! The built-in systems: Tribunal's own machines as servers, and their adapter for campaigns.
 //!
-//! A campaign uses [`Local`] through the adapter's traits, exactly like a foreign system.
+//! A campaign uses [`LocalSystem`] through the adapter's traits, exactly like a foreign system.
 
 mod administration;
 pub mod examples;
@@ -16,18 +16,18 @@ use tribunal_machine::NodeId;
 use tribunal_machine::bugs::Bug;
 
 pub use self::examples::EXAMPLES;
-pub use self::local::{Local, Tuning};
+pub use self::local::{LocalSystem, Tuning};
 use crate::Compaction;
 use crate::adapter::{
-    Capability, Client, ClientOptions, CrashKinds, Detects, NodeNumber, NodePlan,
+    Capability, Client, ClientOptions, CrashKinds, DetectionBound, NodeNumber, NodePlan,
 };
-use crate::options::Spans;
+use crate::options::TimerConfig;
 #[cfg(unix)]
 use crate::runtime::{self, Options};
 use crate::service::Service;
-use crate::settings::{Chosen, Setting};
-use crate::trace::{self, Judged, Role, TraceError};
-use crate::untyped::{self, Config, Served};
+use crate::settings::{ChosenSettings, Setting};
+use crate::trace::{self, NodeConfig, TraceError, TraceVerdict};
+use crate::untyped::{self, DynConfig, ServiceType};
 
 /// A machine with a server.
 #[derive(Clone, Copy, Debug)]
@@ -51,13 +51,13 @@ pub struct BuiltIn {
     /// The default workload.
     pub workload: &'static str,
     client: MakeClient,
-    machine: &'static Served,
-    configure: fn(&Role) -> Result<Configured, Refused>,
+    machine: &'static ServiceType,
+    configure: fn(&NodeConfig) -> Result<MachineSetup, ConfigError>,
 }
 
 impl BuiltIn {
     /// Describes a machine.
-    pub const fn new<M: Playable>(
+    pub const fn new<M: ServerMachine>(
         name: &'static str,
         about: &'static str,
         bugs: &'static [Bug],
@@ -67,18 +67,18 @@ impl BuiltIn {
             about,
             bugs,
             capabilities: M::CAPABILITIES,
-            crash_kinds: untyped::kind::<M>().crash_kinds,
+            crash_kinds: untyped::machine_type::<M>().crash_kinds,
             settings: M::SETTINGS,
             as_model: M::AS_MODEL,
             has_bulk: M::HAS_BULK,
             workload: M::WORKLOAD,
             client: M::client,
-            machine: untyped::served::<M>(),
+            machine: untyped::service_type::<M>(),
             configure: |role| {
                 let config = M::config(role)?;
-                Ok(Configured {
+                Ok(MachineSetup {
                     silence: M::silence(&config),
-                    is_misled: M::is_misled(&config),
+                    has_wall_clock: M::is_misled(&config),
                     config: Box::new(config),
                 })
             },
@@ -89,33 +89,33 @@ impl BuiltIn {
     pub fn check_settings(
         &self,
         nodes: u8,
-        settings: &Chosen,
-        spans: Spans,
-    ) -> Result<(), Refused> {
+        settings: &ChosenSettings,
+        spans: TimerConfig,
+    ) -> Result<(), ConfigError> {
         self.check_names(settings)?;
-        match (self.configure)(&founder(nodes, settings))?.silence {
+        match (self.configure)(&first_node(nodes, settings))?.silence {
             Some(silence) => silence.check(spans),
             None => Ok(()),
         }
     }
 
     /// The time until a silent node is suspected, without heartbeat delays; `None` for never.
-    pub fn detects(&self, nodes: u8, settings: &Chosen) -> Option<Detects> {
-        let configured = (self.configure)(&founder(nodes, settings)).ok()?;
-        configured.silence.map(|silence| Detects {
+    pub fn detects(&self, nodes: u8, settings: &ChosenSettings) -> Option<DetectionBound> {
+        let configured = (self.configure)(&first_node(nodes, settings)).ok()?;
+        configured.silence.map(|silence| DetectionBound {
             within: silence.longest,
             pairwise: silence.pairwise,
         })
     }
 
-    fn check_names(&self, settings: &Chosen) -> Result<(), Refused> {
+    fn check_names(&self, settings: &ChosenSettings) -> Result<(), ConfigError> {
         let is_known = |name: &str| self.settings.iter().any(|setting| setting.name == name);
         match settings.iter().find(|(name, _)| !is_known(name)) {
             None => Ok(()),
             Some((name, _)) => {
                 let known: Vec<_> = self.settings.iter().map(|setting| setting.name).collect();
                 let system = self.name;
-                Err(Refused::Setting(match known.as_slice() {
+                Err(ConfigError::Setting(match known.as_slice() {
                     [] => format!("{system} has no settings, not even `{name}`"),
                     known => format!(
                         "{system} has no setting `{name}`; known: {}",
@@ -129,36 +129,39 @@ impl BuiltIn {
     /// Runs a node in this process until it is stopped, and returns the exit code. See
     /// [`runtime::serve`](crate::runtime::serve).
     #[cfg(unix)]
-    pub fn serve(&self, mut options: Options, exit_with_parent: bool) -> Result<u8, Refused> {
+    pub fn serve(&self, mut options: Options, exit_with_parent: bool) -> Result<u8, ConfigError> {
         let compacts = self.capabilities.contains(&Capability::Compaction);
         if !options.compaction.is_usual() && !compacts {
-            return Err(Refused::NoCompaction(self.name));
+            return Err(ConfigError::NoCompaction(self.name));
         }
         if !options.compaction.is_sound() {
-            return Err(Refused::Compaction(options.compaction));
+            return Err(ConfigError::Compaction(options.compaction));
         }
         self.check_names(&options.settings)?;
-        let configured = (self.configure)(&options.role())?;
-        options.clock.can_be_set |= configured.is_misled;
+        let configured = (self.configure)(&options.node_config())?;
+        options.clock.can_be_set |= configured.has_wall_clock;
         if let Some(silence) = configured.silence {
             silence.check(options.spans)?;
         }
-        let code = runtime::play(options, self.machine, configured.config, exit_with_parent);
+        let code = runtime::run_node(options, self.machine, configured.config, exit_with_parent);
         Ok(code)
     }
 
-    /// Runs a node whose every input comes from a harness on standard input, as an [`Order`], and
+    /// Runs a node whose every input comes from a harness on standard input, as an [`ScriptedInput`], and
     /// returns the exit code. `config` must have the machine's own type.
     ///
-    /// [`Order`]: crate::runtime::Order
+    /// [`ScriptedInput`]: crate::runtime::Order
     #[cfg(unix)]
     pub fn follow(&self, options: Options, config: Box<dyn std::any::Any + Send>) -> u8 {
-        runtime::follow(options, self.machine, config)
+        runtime::run_scripted(options, self.machine, config)
     }
 
     /// Checks the traces of a run's nodes against the machine.
-    pub fn judge_traces(&self, traces: &BTreeMap<NodeId, PathBuf>) -> Result<Judged, TraceError> {
-        let config = |role: &Role| match (self.configure)(role) {
+    pub fn judge_traces(
+        &self,
+        traces: &BTreeMap<NodeId, PathBuf>,
+    ) -> Result<TraceVerdict, TraceError> {
+        let config = |role: &NodeConfig| match (self.configure)(role) {
             Ok(configured) => Ok(configured.config),
             Err(unknown) => Err(unknown.to_string()),
         };
@@ -169,18 +172,18 @@ impl BuiltIn {
 /// Creates a client for the first argument's node, which may also use all the others.
 type MakeClient = fn(&NodePlan, &[NodePlan], &ClientOptions) -> Box<dyn Client>;
 
-struct Configured {
-    config: Config,
+struct MachineSetup {
+    config: DynConfig,
     /// `None` if nodes suspect none.
-    silence: Option<Silence>,
+    silence: Option<SuspicionTimeout>,
     /// Whether its clock can be set, as in a wrong version.
     #[cfg_attr(windows, allow(dead_code))]
-    is_misled: bool,
+    has_wall_clock: bool,
 }
 
 /// The time until a silent node is suspected, without heartbeat delays.
 #[derive(Clone, Copy, Debug)]
-pub struct Silence {
+pub struct SuspicionTimeout {
     /// A shorter silence is never suspicious.
     pub shortest: Duration,
     /// After this silence, all other running nodes suspect the node, unless they are slow.
@@ -189,13 +192,13 @@ pub struct Silence {
     pub pairwise: bool,
 }
 
-impl Silence {
+impl SuspicionTimeout {
     /// Refuses heartbeats that are no more frequent than suspicions: all nodes would be suspected.
-    fn check(&self, spans: Spans) -> Result<(), Refused> {
+    fn check(&self, spans: TimerConfig) -> Result<(), ConfigError> {
         if self.shortest > spans.heartbeat {
             return Ok(());
         }
-        Err(Refused::Setting(format!(
+        Err(ConfigError::Setting(format!(
             "expected a timeout longer than the heartbeat interval, {} ms, not {} ms; \
              make the timeout longer, or the interval shorter",
             spans.heartbeat.as_millis(),
@@ -204,8 +207,8 @@ impl Silence {
     }
 }
 
-fn founder(nodes: u8, settings: &Chosen) -> Role {
-    Role {
+fn first_node(nodes: u8, settings: &ChosenSettings) -> NodeConfig {
+    NodeConfig {
         node: NodeId(1),
         peers: (2..=nodes).map(NodeId).collect(),
         bug: None,
@@ -214,8 +217,8 @@ fn founder(nodes: u8, settings: &Chosen) -> Role {
     }
 }
 
-/// A machine that can be configured from a [`Role`].
-pub trait Playable: Service {
+/// A machine that can be configured from a [`NodeConfig`].
+pub trait ServerMachine: Service {
     /// The administrative operations that it supports.
     const CAPABILITIES: &'static [Capability] = &[];
     /// Its settings.
@@ -227,10 +230,10 @@ pub trait Playable: Service {
     const WORKLOAD: &'static str = "register";
 
     /// The configuration; an error for an unknown wrong version.
-    fn config(role: &Role) -> Result<Self::Config, Refused>;
+    fn config(role: &NodeConfig) -> Result<Self::Config, ConfigError>;
 
     /// The time until a silent node is suspected, without heartbeat delays; `None` for never.
-    fn silence(config: &Self::Config) -> Option<Silence> {
+    fn silence(config: &Self::Config) -> Option<SuspicionTimeout> {
         let _ = config;
         None
     }
@@ -254,24 +257,24 @@ pub fn client_ports(plans: &[NodePlan]) -> BTreeMap<NodeNumber, SocketAddr> {
 }
 
 /// A node and its peers.
-pub fn everybody(role: &Role) -> impl Iterator<Item = NodeId> + use<> {
+pub fn all_nodes(role: &NodeConfig) -> impl Iterator<Item = NodeId> + use<> {
     let peers = role.peers.clone();
     peers.into_iter().chain([role.node])
 }
 
 /// The rule that a node breaks, if it runs a wrong version of the catalogue.
 pub fn wrong_version<W>(
-    role: &Role,
+    role: &NodeConfig,
     known: &'static [Bug],
     named: fn(&str) -> Option<W>,
-) -> Result<Option<W>, Refused> {
+) -> Result<Option<W>, ConfigError> {
     let Some(name) = role.bug.as_deref() else {
         return Ok(None);
     };
     let found = known.iter().find(|bug| bug.name == name);
     match found.and_then(|bug| named(bug.name)) {
         Some(rule) => Ok(Some(rule)),
-        None => Err(Refused::UnknownBug {
+        None => Err(ConfigError::UnknownBug {
             name: name.to_owned(),
             known,
         }),
@@ -281,9 +284,9 @@ pub fn wrong_version<W>(
 /// The reason why a node's options are invalid.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
-pub enum Refused {
+pub enum ConfigError {
     /// The catalogue does not contain this wrong version.
-    #[error("find the wrong version `{name}`; known: {}", names(known))]
+    #[error("find the wrong version `{name}`; known: {}", bug_names(known))]
     UnknownBug {
         /// The requested name.
         name: String,
@@ -299,22 +302,28 @@ pub enum Refused {
     /// A compaction would keep so many entries that the next one could begin at once.
     #[error(
         "expected fewer entries to keep than to compact after, found {} and {}",
-        shown(.0.keep), shown(.0.after)
+        or_none(.0.keep), or_none(.0.after)
     )]
     Compaction(Compaction),
 }
 
-impl From<String> for Refused {
-    fn from(why: String) -> Refused {
-        Refused::Setting(why)
+impl From<String> for ConfigError {
+    fn from(why: String) -> ConfigError {
+        ConfigError::Setting(why)
     }
 }
 
-fn names(bugs: &[Bug]) -> String {
+fn bug_names(bugs: &[Bug]) -> String {
     let names: Vec<&str> = bugs.iter().map(|bug| bug.name).collect();
     names.join(", ")
 }
 
-fn shown(number: Option<u64>) -> String {
+fn or_none(number: Option<u64>) -> String {
     number.map_or("none".to_owned(), |number| number.to_string())
 }
+
+#[doc(hidden)] // former names
+pub use self::{
+    ConfigError as Refused, LocalSystem as Local, ServerMachine as Playable,
+    SuspicionTimeout as Silence, all_nodes as everybody,
+};

@@ -18,7 +18,7 @@ pub fn client(plan: &NodePlan, plans: &[NodePlan], options: &ClientOptions) -> B
 }
 
 /// Converts a body to a call.
-pub fn asked(kind: &str, body: &Body) -> Result<Call, Refusal> {
+pub fn parse_call(kind: &str, body: &Body) -> Result<Call, Refusal> {
     let operation = match kind {
         "register" => return Ok(Call::Register),
         "read" => Operation::Read { key: key(body)? },
@@ -46,13 +46,13 @@ pub fn asked(kind: &str, body: &Body) -> Result<Call, Refusal> {
 }
 
 /// Converts a body for a protocol with separate requests for reads, which need no ticket.
-pub fn asked_apart<R>(
+pub fn parse_request<R>(
     kind: &str,
     body: &Body,
     read: fn(u64) -> R,
     call: fn(Call) -> R,
 ) -> Result<R, Refusal> {
-    Ok(match asked(kind, body)? {
+    Ok(match parse_call(kind, body)? {
         Call::Execute {
             operation: Operation::Read { key },
             ..
@@ -62,7 +62,7 @@ pub fn asked_apart<R>(
 }
 
 /// The fields of the reply with this answer.
-pub fn answered(answer: Answer) -> Result<Body, Refusal> {
+pub fn reply_body(answer: Answer) -> Result<Body, Refusal> {
     let (code, text) = match answer {
         Answer::Done => return Ok(Body::new()),
         Answer::Value(Some(value)) => return Ok(one_field("value", value)),
@@ -104,13 +104,16 @@ fn ticket(body: &Body) -> Result<Option<Ticket>, Refusal> {
     }
 }
 
+#[doc(hidden)] // former names
+pub use self::{parse_call as asked, parse_request as asked_apart, reply_body as answered};
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn ask(text: &str) -> Result<Call, Refusal> {
         let body: Body = serde_json::from_str(text).unwrap();
-        asked(body["type"].as_str().unwrap(), &body)
+        parse_call(body["type"].as_str().unwrap(), &body)
     }
 
     fn execute(ticket: Option<Ticket>, operation: Operation) -> Call {
@@ -186,7 +189,7 @@ mod tests {
 
     #[test]
     fn an_answer_that_leaves_the_outcome_open_is_not_definite() {
-        let code = |answer| answered(answer).unwrap_err().code;
+        let code = |answer| reply_body(answer).unwrap_err().code;
         for answer in [Answer::NoSession, Answer::Superseded] {
             assert!(!code(answer).is_definite());
         }

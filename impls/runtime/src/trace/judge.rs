@@ -9,9 +9,9 @@ use std::path::{Path, PathBuf};
 use serde::Serialize;
 use tribunal_machine::{Machine, NodeId};
 
-use super::line::{Fingerprint, Line, Role};
-use super::replay::{Followed, Tally};
-use crate::untyped::{self, Config, Kind};
+use super::line::{Fingerprint, NodeConfig, TraceLine};
+use super::replay::{DynReplay, TraceCounts};
+use crate::untyped::{self, DynConfig, MachineType};
 
 /// The reason why traces could not be checked.
 #[derive(Debug, thiserror::Error)]
@@ -41,11 +41,11 @@ pub enum TraceError {
 
 /// The result.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Judged {
+pub struct TraceVerdict {
     /// The first violation, if there is one.
     pub violation: Option<Violation>,
     /// The checked events of each node.
-    pub nodes: BTreeMap<NodeId, Tally>,
+    pub nodes: BTreeMap<NodeId, TraceCounts>,
 }
 
 /// An action that a correct runtime never takes.
@@ -68,7 +68,7 @@ impl fmt::Display for Violation {
     }
 }
 
-impl Judged {
+impl TraceVerdict {
     /// The steps of all machines.
     pub fn steps(&self) -> usize {
         self.nodes.values().map(|tally| tally.steps).sum()
@@ -78,40 +78,40 @@ impl Judged {
 /// Checks the traces of a run of machine `M`. `config` configures a node by its role.
 pub fn judge<M: Machine>(
     traces: &BTreeMap<NodeId, PathBuf>,
-    config: &dyn Fn(&Role) -> Result<M::Config, String>,
-) -> Result<Judged, TraceError> {
-    let config = |role: &Role| Ok(Box::new(config(role)?) as Config);
-    judge_untyped(traces, untyped::kind::<M>(), &config)
+    config: &dyn Fn(&NodeConfig) -> Result<M::Config, String>,
+) -> Result<TraceVerdict, TraceError> {
+    let config = |role: &NodeConfig| Ok(Box::new(config(role)?) as DynConfig);
+    judge_untyped(traces, untyped::machine_type::<M>(), &config)
 }
 
 pub(crate) fn judge_untyped(
     traces: &BTreeMap<NodeId, PathBuf>,
-    kind: &'static Kind,
-    config: &dyn Fn(&Role) -> Result<Config, String>,
-) -> Result<Judged, TraceError> {
+    kind: &'static MachineType,
+    config: &dyn Fn(&NodeConfig) -> Result<DynConfig, String>,
+) -> Result<TraceVerdict, TraceError> {
     let mut followed = Vec::new();
     let mut nodes = BTreeMap::new();
     for (node, path) in traces {
-        let mut replay = Followed::new(kind, Box::new(config));
-        let violation = follow(*node, path, &mut replay)?;
+        let mut replay = DynReplay::new(kind, Box::new(config));
+        let violation = replay_file(*node, path, &mut replay)?;
         if violation.is_some() {
             let nodes = [(*node, replay.tally)].into();
-            return Ok(Judged { violation, nodes });
+            return Ok(TraceVerdict { violation, nodes });
         }
         nodes.insert(*node, replay.tally);
         followed.push((*node, replay));
     }
-    Ok(Judged {
-        violation: unsent(traces, &followed),
+    Ok(TraceVerdict {
+        violation: find_unsent(traces, &followed),
         nodes,
     })
 }
 
 /// Follows a node through its trace up to the first violation.
-fn follow(
+fn replay_file(
     node: NodeId,
     path: &Path,
-    replay: &mut Followed<'_>,
+    replay: &mut DynReplay<'_>,
 ) -> Result<Option<Violation>, TraceError> {
     let failed = |source| TraceError::Io {
         path: path.to_owned(),
@@ -126,7 +126,7 @@ fn follow(
         if lines.read_until(b'\n', &mut text).map_err(failed)? == 0 {
             break;
         }
-        let line = match serde_json::from_slice::<Line>(&text) {
+        let line = match serde_json::from_slice::<TraceLine>(&text) {
             Ok(line) => line,
             Err(error) if cut.is_none() => {
                 cut = Some((number, error));
@@ -135,16 +135,16 @@ fn follow(
             Err(error) => return Err(malformed(path, number, &error)),
         };
         if let Some((number, error)) = cut.take()
-            && !matches!(line, Line::Start(_))
+            && !matches!(line, TraceLine::Start(_))
         {
             return Err(malformed(path, number, &error));
         }
         let wrong = match &line {
-            Line::Start(start) if start.role.node != node => Err(format!(
+            TraceLine::Start(start) if start.role.node != node => Err(format!(
                 "the trace is of {}, not of {node}",
                 start.role.node
             )),
-            line => replay.line(number, line),
+            line => replay.check_line(number, line),
         };
         if let Err(what) = wrong {
             return Ok(Some(Violation {
@@ -168,9 +168,9 @@ fn malformed(path: &Path, line: usize, error: &serde_json::Error) -> TraceError 
 }
 
 /// A message that was delivered more often than it was sent.
-fn unsent(
+fn find_unsent(
     traces: &BTreeMap<NodeId, PathBuf>,
-    nodes: &[(NodeId, Followed<'_>)],
+    nodes: &[(NodeId, DynReplay<'_>)],
 ) -> Option<Violation> {
     let mut under_way: BTreeMap<(NodeId, NodeId, Fingerprint), usize> = BTreeMap::new();
     for (from, replay) in nodes {
@@ -196,3 +196,6 @@ fn unsent(
     }
     None
 }
+
+#[doc(hidden)] // former names
+pub use self::TraceVerdict as Judged;

@@ -6,7 +6,7 @@
 use std::fmt::Write;
 
 use crate::Compaction;
-use crate::settings::Chosen;
+use crate::settings::ChosenSettings;
 use serde::de::{DeserializeOwned, Error};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use tribunal_machine::{Input, Machine, NodeId, Outcome, Output};
@@ -19,7 +19,7 @@ pub const VERSION: u32 = 1;
 
 /// The role of a node, which determines the configuration of its machine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Role {
+pub struct NodeConfig {
     /// The node.
     pub node: NodeId,
     /// The other nodes.
@@ -31,18 +31,18 @@ pub struct Role {
     #[serde(skip_serializing_if = "Compaction::is_usual", default)]
     pub compaction: Compaction,
     /// The settings.
-    #[serde(skip_serializing_if = "Chosen::is_empty", default)]
-    pub settings: Chosen,
+    #[serde(skip_serializing_if = "ChosenSettings::is_empty", default)]
+    pub settings: ChosenSettings,
 }
 
 /// One event.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub enum Line {
+pub enum TraceLine {
     /// The node has recovered, and starts.
-    Start(Start),
+    Start(TraceStart),
     /// The machine took one step.
-    Step(Step),
+    Step(TraceStep),
     /// These outputs leave now, in this order.
     Leaves(Vec<Fingerprint>),
     /// This number of persists goes to the disk, as one frame.
@@ -58,13 +58,13 @@ pub enum Line {
 /// The state of a node at its start.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Start {
+pub struct TraceStart {
     /// [`VERSION`].
     pub version: u32,
     /// The machine's name.
     pub machine: String,
     /// The node's role.
-    pub role: Role,
+    pub role: NodeConfig,
     /// The number of starts, including this one.
     pub incarnation: u64,
     /// The data on its disk.
@@ -84,9 +84,9 @@ pub struct Start {
 /// One step of a machine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Step {
+pub struct TraceStep {
     /// The input.
-    pub input: Taken,
+    pub input: TraceInput,
     /// The node's clock.
     #[serde(skip_serializing_if = "is_zero", default)]
     pub clock: u64,
@@ -101,7 +101,7 @@ pub struct Step {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[expect(missing_docs, reason = "the fields are those of `Input`")]
-pub enum Taken {
+pub enum TraceInput {
     /// A message was delivered.
     Message { from: NodeId, message: Bytes },
     /// A session began or broke.
@@ -114,27 +114,27 @@ pub enum Taken {
     Persisted(usize),
 }
 
-impl Taken {
+impl TraceInput {
     /// The input in the format of a trace.
-    pub fn of<M: Machine>(input: &Input<M>) -> Taken {
+    pub fn of<M: Machine>(input: &Input<M>) -> TraceInput {
         match input {
-            Input::Message { from, message } => Taken::Message {
+            Input::Message { from, message } => TraceInput::Message {
                 from: *from,
                 message: Bytes::of(message),
             },
-            Input::Link { peer, up } => Taken::Link {
+            Input::Link { peer, up } => TraceInput::Link {
                 peer: *peer,
                 up: *up,
             },
-            Input::Timer(timer) => Taken::Timer {
+            Input::Timer(timer) => TraceInput::Timer {
                 timer: hash_of(timer),
                 name: format!("{timer:?}"),
             },
-            Input::Request { id, request } => Taken::Request {
+            Input::Request { id, request } => TraceInput::Request {
                 id: id.0,
                 request: Bytes::of(request),
             },
-            Input::Persisted(count) => Taken::Persisted(*count),
+            Input::Persisted(count) => TraceInput::Persisted(*count),
         }
     }
 }
@@ -207,6 +207,12 @@ fn is_zero(clock: &u64) -> bool {
     *clock == 0
 }
 
+#[doc(hidden)] // former names
+pub use self::{
+    NodeConfig as Role, TraceInput as Taken, TraceLine as Line, TraceStart as Start,
+    TraceStep as Step,
+};
+
 #[cfg(test)]
 mod tests {
     use expect_test::expect;
@@ -221,8 +227,8 @@ mod tests {
             id: RequestId(7),
             request: 300,
         };
-        let step = Line::Step(Step {
-            input: Taken::of(&request),
+        let step = TraceLine::Step(TraceStep {
+            input: TraceInput::of(&request),
             clock: 0,
             outputs: Fingerprint(255),
             state: None,
@@ -232,14 +238,14 @@ mod tests {
             r#"{"step":{"input":{"request":{"id":7,"request":"ac02"}},"outputs":"00000000000000ff"}}"#
         ]];
         expected.assert_eq(&text);
-        assert_eq!(serde_json::from_str::<Line>(&text).unwrap(), step);
+        assert_eq!(serde_json::from_str::<TraceLine>(&text).unwrap(), step);
         for line in [
-            Line::Stop {},
-            Line::Handed(3),
-            Line::Leaves(vec![Fingerprint(1)]),
+            TraceLine::Stop {},
+            TraceLine::Handed(3),
+            TraceLine::Leaves(vec![Fingerprint(1)]),
         ] {
             let text = serde_json::to_string(&line).unwrap();
-            assert_eq!(serde_json::from_str::<Line>(&text).unwrap(), line);
+            assert_eq!(serde_json::from_str::<TraceLine>(&text).unwrap(), line);
         }
         assert!(serde_json::from_str::<Bytes>("\"abc\"").is_err());
     }

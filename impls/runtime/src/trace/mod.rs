@@ -16,9 +16,12 @@ pub mod recorder;
 pub mod replay;
 
 pub(crate) use judge::judge_untyped;
-pub use judge::{Judged, TraceError, Violation, judge};
-pub use line::{Line, Role};
+pub use judge::{TraceError, TraceVerdict, Violation, judge};
+pub use line::{NodeConfig, TraceLine};
 pub use recorder::Recorder;
 
 /// The name of a trace in a node's folder.
 pub const FILE: &str = "trace.jsonl";
+
+#[doc(hidden)] // former names
+pub use self::{NodeConfig as Role, TraceLine as Line, TraceVerdict as Judged};

@@ -14,7 +14,9 @@ use std::time::{Duration, Instant};
 
 use tribunal_machine::{Clock, Input, Machine, Output};
 
-use super::line::{Bytes, Fingerprint, Line, Role, Start, Step, Taken, VERSION, hash_of};
+use super::line::{
+    Bytes, Fingerprint, NodeConfig, TraceInput, TraceLine, TraceStart, TraceStep, VERSION, hash_of,
+};
 
 /// One part in this many of the time may be used to hash states.
 const HASHING_SHARE: u32 = 20;
@@ -22,14 +24,14 @@ const HASHING_SHARE: u32 = 20;
 /// The trace of a node, or none. Clones write to the same trace.
 #[derive(Clone, Debug, Default)]
 pub struct Recorder {
-    trace: Option<Arc<Mutex<Trace>>>,
+    trace: Option<Arc<Mutex<TraceFile>>>,
 }
 
 #[derive(Debug)]
-struct Trace {
+struct TraceFile {
     file: File,
     path: PathBuf,
-    gathered: Vec<u8>,
+    buffer: Vec<u8>,
     began: Instant,
     hashing: Duration,
 }
@@ -52,14 +54,14 @@ impl Recorder {
         let mut options = OpenOptions::new();
         let file = options.create(true).read(true).append(true).open(path);
         let mut file = file.map_err(failed)?;
-        let gathered = match ends_a_line(&mut file).map_err(failed)? {
+        let buffer = match ends_a_line(&mut file).map_err(failed)? {
             true => Vec::new(),
             false => vec![b'\n'],
         };
-        let trace = Trace {
+        let trace = TraceFile {
             file,
             path: path.to_owned(),
-            gathered,
+            buffer,
             began: Instant::now(),
             hashing: Duration::ZERO,
         };
@@ -71,14 +73,14 @@ impl Recorder {
     /// The node has recovered.
     pub fn start<M: Machine>(
         &self,
-        role: impl FnOnce() -> Role,
+        role: impl FnOnce() -> NodeConfig,
         incarnation: u64,
         durable: &M::Durable,
         clock: Clock,
         (machine, outputs): (&M, &[Output<M>]),
     ) {
         self.add(|_| {
-            Line::Start(Start {
+            TraceLine::Start(TraceStart {
                 version: VERSION,
                 machine: M::NAME.to_owned(),
                 role: role(),
@@ -93,54 +95,54 @@ impl Recorder {
     }
 
     /// The format of an input in the trace; `None` without a trace.
-    pub fn taken<M: Machine>(&self, input: &Input<M>) -> Option<Taken> {
-        self.trace.as_ref().map(|_| Taken::of(input))
+    pub fn taken<M: Machine>(&self, input: &Input<M>) -> Option<TraceInput> {
+        self.trace.as_ref().map(|_| TraceInput::of(input))
     }
 
     /// The machine took this input, with these outputs.
     pub fn step<M: Machine>(
         &self,
-        taken: Option<Taken>,
+        taken: Option<TraceInput>,
         clock: Clock,
         machine: &M,
         outputs: &[Output<M>],
     ) {
         let Some(input) = taken else { return };
         self.add(|trace| {
-            Line::Step(Step {
+            TraceLine::Step(TraceStep {
                 input,
                 clock: clock.0,
                 outputs: hash_of(outputs),
-                state: trace.state(|| hash_of(machine)),
+                state: trace.hash_state(|| hash_of(machine)),
             })
         });
     }
 
     /// These outputs are about to leave, in this order.
     pub fn leaves(&self, outputs: impl Iterator<Item = Fingerprint>) {
-        self.add(|_| Line::Leaves(outputs.collect()));
+        self.add(|_| TraceLine::Leaves(outputs.collect()));
     }
 
     /// This number of persists is about to be written, as one frame.
     pub fn handed(&self, persists: usize) -> Result<(), RecordError> {
-        self.add(|_| Line::Handed(persists));
+        self.add(|_| TraceLine::Handed(persists));
         self.flush()
     }
 
     /// The frame with this number of persists is durable.
     pub fn durable(&self, persists: usize) {
-        self.add(|_| Line::Durable(persists));
+        self.add(|_| TraceLine::Durable(persists));
     }
 
     /// The node was stopped.
     pub fn stop(&self) -> Result<(), RecordError> {
-        self.add(|_| Line::Stop {});
+        self.add(|_| TraceLine::Stop {});
         self.flush()
     }
 
     /// The node ends because of an error. Outputs that have not left are lost.
     pub fn crash(&self, why: &str) -> Result<(), RecordError> {
-        self.add(|_| Line::Crash(why.to_owned()));
+        self.add(|_| TraceLine::Crash(why.to_owned()));
         self.flush()
     }
 
@@ -150,26 +152,26 @@ impl Recorder {
             return Ok(());
         };
         let trace = &mut *lock(trace);
-        let written = trace.file.write_all(&trace.gathered);
-        trace.gathered.clear();
+        let written = trace.file.write_all(&trace.buffer);
+        trace.buffer.clear();
         written.map_err(|source| RecordError {
             path: trace.path.clone(),
             source,
         })
     }
 
-    fn add(&self, line: impl FnOnce(&mut Trace) -> Line) {
+    fn add(&self, line: impl FnOnce(&mut TraceFile) -> TraceLine) {
         let Some(trace) = &self.trace else { return };
         let mut trace = lock(trace);
         let line = line(&mut trace);
-        serde_json::to_writer(&mut trace.gathered, &line).expect("a line is plain data");
-        trace.gathered.push(b'\n');
+        serde_json::to_writer(&mut trace.buffer, &line).expect("a line is plain data");
+        trace.buffer.push(b'\n');
     }
 }
 
-impl Trace {
+impl TraceFile {
     /// The machine's fingerprint, unless hashing has taken too much time.
-    fn state(&mut self, hash: impl FnOnce() -> Fingerprint) -> Option<Fingerprint> {
+    fn hash_state(&mut self, hash: impl FnOnce() -> Fingerprint) -> Option<Fingerprint> {
         let begun = Instant::now();
         if self.hashing * HASHING_SHARE > begun - self.began {
             return None;
@@ -180,7 +182,7 @@ impl Trace {
     }
 }
 
-fn lock(trace: &Mutex<Trace>) -> MutexGuard<'_, Trace> {
+fn lock(trace: &Mutex<TraceFile>) -> MutexGuard<'_, TraceFile> {
     trace.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

@@ -19,52 +19,55 @@ use tribunal_machine::{Clock, Gate, Machine, NodeId, RequestId};
 
 use super::Recorder;
 use super::line::{
-    Fingerprint, Line, Role, Start, Step, Taken, VERSION, answer_to, hash_of, message_to,
+    Fingerprint, NodeConfig, TraceInput, TraceLine, TraceStart, TraceStep, VERSION, answer_to,
+    hash_of, message_to,
 };
-use crate::bulk::without_bulk;
-use crate::untyped::{self, Actor, Config, Input, Kind, Memory, Opaque, Output, Timer};
+use crate::side_file::without_bulk;
+use crate::untyped::{
+    self, BoxValue, DynConfig, DynDurable, DynInput, DynMachine, DynOutput, DynTimer, MachineType,
+};
 
 /// Follows one node of machine `M` through its trace.
 pub struct Replay<'a, M: Machine> {
-    node: Followed<'a>,
+    node: DynReplay<'a>,
     machine: PhantomData<M>,
 }
 
 impl<'a, M: Machine> Replay<'a, M> {
     /// A node without events. `config` creates its configuration from its role.
-    pub fn new(config: &'a dyn Fn(&Role) -> Result<M::Config, String>) -> Self {
-        let config = |role: &Role| Ok(Box::new(config(role)?) as Config);
+    pub fn new(config: &'a dyn Fn(&NodeConfig) -> Result<M::Config, String>) -> Self {
+        let config = |role: &NodeConfig| Ok(Box::new(config(role)?) as DynConfig);
         Replay {
-            node: Followed::new(untyped::kind::<M>(), Box::new(config)),
+            node: DynReplay::new(untyped::machine_type::<M>(), Box::new(config)),
             machine: PhantomData,
         }
     }
 
     /// Checks a line with this number.
-    pub fn line(&mut self, number: usize, line: &Line) -> Result<(), String> {
-        self.node.line(number, line)
+    pub fn line(&mut self, number: usize, line: &TraceLine) -> Result<(), String> {
+        self.node.check_line(number, line)
     }
 }
 
-pub(crate) type Configure<'a> = Box<dyn Fn(&Role) -> Result<Config, String> + 'a>;
+pub(crate) type ConfigFn<'a> = Box<dyn Fn(&NodeConfig) -> Result<DynConfig, String> + 'a>;
 
 /// [`Replay`] without the type of the machine.
-pub(super) struct Followed<'a> {
-    kind: &'static Kind,
-    config: Configure<'a>,
-    running: Option<Running>,
+pub(super) struct DynReplay<'a> {
+    kind: &'static MachineType,
+    config: ConfigFn<'a>,
+    running: Option<ReplayNode>,
     incarnation: u64,
-    disk: Disk,
+    disk: ReplayDisk,
     /// The sent messages with their receivers, in order.
     pub(super) sent: Vec<(NodeId, Fingerprint)>,
     /// The delivered messages with their senders and lines, in order.
     pub(super) delivered: Vec<(NodeId, Fingerprint, usize)>,
-    pub(super) tally: Tally,
+    pub(super) tally: TraceCounts,
 }
 
 /// The checked events of a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Tally {
+pub struct TraceCounts {
     /// Starts of the node.
     pub starts: usize,
     /// The starts that found damaged data outside the journal.
@@ -80,85 +83,85 @@ pub struct Tally {
 }
 
 /// What a disk must contain, and what it may.
-struct Disk {
-    memory: Box<dyn Memory>,
+struct ReplayDisk {
+    memory: Box<dyn DynDurable>,
     /// The persists handed over since, oldest first.
-    handed: VecDeque<Opaque>,
+    handed: VecDeque<BoxValue>,
 }
 
-struct Running {
-    kind: &'static Kind,
+struct ReplayNode {
+    kind: &'static MachineType,
     node: NodeId,
-    machine: Box<dyn Actor>,
-    timers: Vec<Box<dyn Timer>>,
+    machine: Box<dyn DynMachine>,
+    timers: Vec<Box<dyn DynTimer>>,
     /// The waiting outputs: identity, receiver, and how many persists must be durable first.
     held: VecDeque<(Fingerprint, Option<NodeId>, u64)>,
-    pending: VecDeque<Opaque>,
-    asked: u64,
+    pending: VecDeque<BoxValue>,
+    requested: u64,
     durable: u64,
     /// The durable persists that the machine does not know about yet.
-    untold: usize,
+    unreported: usize,
     clock: Clock,
 }
 
-type Wrong = String;
+type Mismatch = String;
 
-impl<'a> Followed<'a> {
-    pub(super) fn new(kind: &'static Kind, config: Configure<'a>) -> Self {
-        Followed {
+impl<'a> DynReplay<'a> {
+    pub(super) fn new(kind: &'static MachineType, config: ConfigFn<'a>) -> Self {
+        DynReplay {
             kind,
             config,
             running: None,
             incarnation: 0,
-            disk: Disk {
+            disk: ReplayDisk {
                 memory: (kind.new_memory)(),
                 handed: VecDeque::new(),
             },
             sent: Vec::new(),
             delivered: Vec::new(),
-            tally: Tally::default(),
+            tally: TraceCounts::default(),
         }
     }
 
-    pub(super) fn line(&mut self, number: usize, line: &Line) -> Result<(), Wrong> {
-        if let Line::Start(start) = line {
+    pub(super) fn check_line(&mut self, number: usize, line: &TraceLine) -> Result<(), Mismatch> {
+        if let TraceLine::Start(start) = line {
             return self.start(start);
         }
         let Some(running) = &mut self.running else {
             return Err("it does something without having started".to_owned());
         };
         match line {
-            Line::Start(_) => {}
-            Line::Step(step) => {
+            TraceLine::Start(_) => {}
+            TraceLine::Step(step) => {
                 let delivered = running.step(step)?;
                 let delivered = delivered.map(|(from, message)| (from, message, number));
                 self.delivered.extend(delivered);
                 self.tally.steps += 1;
                 self.tally.states += usize::from(step.state.is_some());
             }
-            Line::Leaves(outputs) => {
+            TraceLine::Leaves(outputs) => {
                 for output in outputs {
-                    let to = running.leaves(*output)?;
+                    let to = running.check_output(*output)?;
                     self.sent.extend(to.map(|to| (to, *output)));
                 }
                 self.tally.outputs += outputs.len();
             }
-            Line::Handed(count) => {
-                let frame = running.handed(*count)?;
+            TraceLine::Handed(count) => {
+                let frame = running.take_frame(*count)?;
                 self.disk.handed.extend(frame);
             }
-            Line::Durable(count) => {
+            TraceLine::Durable(count) => {
                 self.disk.sync(*count)?;
                 running.durable += *count as u64;
-                running.untold += count;
+                running.unreported += count;
                 self.tally.persists += count;
             }
-            Line::Stop {} | Line::Crash(_) => self.running = None,
+            TraceLine::Stop {} | TraceLine::Crash(_) => self.running = None,
         }
         Ok(())
     }
 
-    fn start(&mut self, start: &Start) -> Result<(), Wrong> {
+    fn start(&mut self, start: &TraceStart) -> Result<(), Mismatch> {
         if (start.version, start.machine.as_str()) != (VERSION, self.kind.name) {
             return Err(format!(
                 "a trace of {} in version {}, not of {} in version {VERSION}",
@@ -177,21 +180,21 @@ impl<'a> Followed<'a> {
         let clock = Clock(start.clock);
         let begins = (&Recorder::default(), &start.role, start.incarnation);
         let machine = self.disk.memory.recover(config, clock, begins);
-        compare("outputs", machine.asked(), start.outputs)?;
-        compare("state", machine.state(), start.state)?;
-        let mut running = Running {
+        compare("outputs", machine.outputs_hash(), start.outputs)?;
+        compare("state", machine.state_hash(), start.state)?;
+        let mut running = ReplayNode {
             kind: self.kind,
             node: start.role.node,
             machine,
             timers: Vec::new(),
             held: VecDeque::new(),
             pending: VecDeque::new(),
-            asked: 0,
+            requested: 0,
             durable: 0,
-            untold: 0,
+            unreported: 0,
             clock,
         };
-        running.collect();
+        running.take_outputs();
         self.running = Some(running);
         self.tally.starts += 1;
         self.tally.states += 1;
@@ -199,10 +202,14 @@ impl<'a> Followed<'a> {
     }
 }
 
-impl Disk {
+impl ReplayDisk {
     /// The data must be the durable part, with a prefix of the persists handed over since. Returns
     /// whether data outside the journal is damaged.
-    fn recover(&mut self, kind: &'static Kind, start: &Start) -> Result<bool, Wrong> {
+    fn recover(
+        &mut self,
+        kind: &'static MachineType,
+        start: &TraceStart,
+    ) -> Result<bool, Mismatch> {
         let found = start.found;
         let mut whole = (kind.new_memory)();
         if let Some(bytes) = &start.whole {
@@ -216,7 +223,8 @@ impl Disk {
                 self.handed.clear();
                 return Ok(false);
             }
-            let rest = |memory: &dyn Memory| without_bulk(|| memory.durable().write(Vec::new()));
+            let rest =
+                |memory: &dyn DynDurable| without_bulk(|| memory.durable().write(Vec::new()));
             is_damaged |= start.whole.is_some() && rest(&*self.memory) == rest(&*whole);
             let Some(persist) = self.handed.pop_front() else {
                 if is_damaged {
@@ -232,7 +240,7 @@ impl Disk {
         }
     }
 
-    fn sync(&mut self, count: usize) -> Result<(), Wrong> {
+    fn sync(&mut self, count: usize) -> Result<(), Mismatch> {
         if count > self.handed.len() {
             return Err("more persists are durable than were handed to the disk".to_owned());
         }
@@ -243,91 +251,93 @@ impl Disk {
     }
 }
 
-impl Running {
+impl ReplayNode {
     /// Returns the delivered message, if it was one.
-    fn step(&mut self, step: &Step) -> Result<Option<(NodeId, Fingerprint)>, Wrong> {
+    fn step(&mut self, step: &TraceStep) -> Result<Option<(NodeId, Fingerprint)>, Mismatch> {
         if step.clock < self.clock.0 {
             return Err("its clock goes back".to_owned());
         }
         self.clock = Clock(step.clock);
-        let input = self.input(&step.input)?;
+        let input = self.check_input(&step.input)?;
         let delivered = match &input {
-            Input::Message { from, message } => Some((*from, message_to(self.node, &**message))),
+            DynInput::Message { from, message } => Some((*from, message_to(self.node, &**message))),
             _ => None,
         };
         self.machine.step(self.clock, input, &Recorder::default());
-        let after = |wrong: Wrong| match self.read(&step.input) {
+        let after = |wrong: Mismatch| match self.decode_input(&step.input) {
             Ok(input) => format!("{wrong} after {input:?}"),
             Err(name) => format!("{wrong} after {name}"),
         };
-        compare("outputs", self.machine.asked(), step.outputs).map_err(after)?;
+        compare("outputs", self.machine.outputs_hash(), step.outputs).map_err(after)?;
         if let Some(state) = step.state {
-            compare("state", self.machine.state(), state).map_err(after)?;
+            compare("state", self.machine.state_hash(), state).map_err(after)?;
         }
-        self.collect();
+        self.take_outputs();
         Ok(delivered)
     }
 
     /// The input in a line, if it is possible.
-    fn input(&mut self, taken: &Taken) -> Result<Input, Wrong> {
+    fn check_input(&mut self, taken: &TraceInput) -> Result<DynInput, Mismatch> {
         match taken {
-            Taken::Timer { timer, name } => {
+            TraceInput::Timer { timer, name } => {
                 let set = self.timers.iter().position(|set| hash_of(set) == *timer);
                 let set = set.ok_or_else(|| format!("timer {name} expires and is not set"))?;
-                return Ok(Input::Timer(self.timers.swap_remove(set)));
+                return Ok(DynInput::Timer(self.timers.swap_remove(set)));
             }
-            Taken::Persisted(count) => {
-                let left = self.untold.checked_sub(*count);
-                self.untold = left.ok_or("it is told of persists that are not durable")?;
+            TraceInput::Persisted(count) => {
+                let left = self.unreported.checked_sub(*count);
+                self.unreported = left.ok_or("it is told of persists that are not durable")?;
             }
             _ => {}
         }
-        self.read(taken)
+        self.decode_input(taken)
     }
 
-    fn read(&self, taken: &Taken) -> Result<Input, Wrong> {
+    fn decode_input(&self, taken: &TraceInput) -> Result<DynInput, Mismatch> {
         let unknown = |error| format!("an input that cannot be read: {error}");
         Ok(match taken {
-            Taken::Message { from, message } => Input::Message {
+            TraceInput::Message { from, message } => DynInput::Message {
                 from: *from,
                 message: (self.kind.read_message)(message.as_slice()).map_err(unknown)?,
             },
-            Taken::Link { peer, up } => Input::Link {
+            TraceInput::Link { peer, up } => DynInput::Link {
                 peer: *peer,
                 up: *up,
             },
             // Timers are not serialized, so only the name is left.
-            Taken::Timer { name, .. } => return Err(format!("Timer({name})")),
-            Taken::Request { id, request } => Input::Request {
+            TraceInput::Timer { name, .. } => return Err(format!("Timer({name})")),
+            TraceInput::Request { id, request } => DynInput::Request {
                 id: RequestId(*id),
                 request: (self.kind.read_request)(request.as_slice()).map_err(unknown)?,
             },
-            Taken::Persisted(count) => Input::Persisted(*count),
+            TraceInput::Persisted(count) => DynInput::Persisted(*count),
         })
     }
 
-    fn collect(&mut self) {
+    fn take_outputs(&mut self) {
         for output in self.machine.take() {
             let (which, to, gate) = match output {
-                Output::Persist(records) => {
+                DynOutput::Persist(records) => {
                     self.pending.push_back(records);
-                    self.asked += 1;
+                    self.requested += 1;
                     continue;
                 }
-                Output::SetTimer { timer, .. } => {
+                DynOutput::SetTimer { timer, .. } => {
                     self.timers.retain(|set| **set != *timer);
                     self.timers.push(timer);
                     continue;
                 }
-                Output::CancelTimer(timer) => {
+                DynOutput::CancelTimer(timer) => {
                     self.timers.retain(|set| **set != *timer);
                     continue;
                 }
-                Output::Send { to, message, gate } => (message_to(to, &*message), Some(to), gate),
-                Output::Answer { id, outcome, gate } => (answer_to(id.0, &outcome), None, gate),
+                DynOutput::Send { to, message, gate } => {
+                    (message_to(to, &*message), Some(to), gate)
+                }
+                DynOutput::Answer { id, outcome, gate } => (answer_to(id.0, &outcome), None, gate),
             };
             let behind = match gate {
-                Gate::Durable => self.asked,
+                Gate::Durable => self.requested,
                 Gate::Now => 0,
             };
             self.held.push_back((which, to, behind));
@@ -335,7 +345,7 @@ impl Running {
     }
 
     /// Returns the receiver, if the output is a message.
-    fn leaves(&mut self, output: Fingerprint) -> Result<Option<NodeId>, Wrong> {
+    fn check_output(&mut self, output: Fingerprint) -> Result<Option<NodeId>, Mismatch> {
         let Some((expected, to, behind)) = self.held.pop_front() else {
             return Err(format!("output {output} leaves, and none was asked for"));
         };
@@ -357,7 +367,7 @@ impl Running {
         Ok(to)
     }
 
-    fn handed(&mut self, count: usize) -> Result<Vec<Opaque>, Wrong> {
+    fn take_frame(&mut self, count: usize) -> Result<Vec<BoxValue>, Mismatch> {
         if count > self.pending.len() {
             return Err("more persists go to the disk than were asked for".to_owned());
         }
@@ -365,7 +375,7 @@ impl Running {
     }
 }
 
-fn compare(what: &str, replayed: Fingerprint, recorded: Fingerprint) -> Result<(), Wrong> {
+fn compare(what: &str, replayed: Fingerprint, recorded: Fingerprint) -> Result<(), Mismatch> {
     match replayed == recorded {
         true => Ok(()),
         false => Err(format!(
@@ -373,3 +383,6 @@ fn compare(what: &str, replayed: Fingerprint, recorded: Fingerprint) -> Result<(
         )),
     }
 }
+
+#[doc(hidden)] // former names
+pub use self::TraceCounts as Tally;

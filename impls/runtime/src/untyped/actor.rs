@@ -4,68 +4,68 @@ use tribunal_machine::{
     Clock, Context, Gate, Machine, NodeId, Outcome, Outputs, RequestId, Span, View,
 };
 
-use super::value::{Opaque, Timer, own};
+use super::value::{BoxValue, DynTimer, downcast};
 use crate::trace::line::{Fingerprint, hash_of};
-use crate::trace::{Recorder, Role};
+use crate::trace::{NodeConfig, Recorder};
 
 /// The data for the record of a start: the trace, the role and the incarnation.
-pub(crate) type Start<'a> = (&'a Recorder, &'a Role, u64);
+pub(crate) type StartRecord<'a> = (&'a Recorder, &'a NodeConfig, u64);
 
-pub(crate) trait Actor: Send + Sync {
+pub(crate) trait DynMachine: Send + Sync {
     /// Takes an input, and records the step.
-    fn step(&mut self, clock: Clock, input: Input, recorder: &Recorder);
+    fn step(&mut self, clock: Clock, input: DynInput, recorder: &Recorder);
 
-    fn take(&mut self) -> Vec<Output>;
+    fn take(&mut self) -> Vec<DynOutput>;
 
     /// The fingerprint of the outputs that were not taken yet.
-    fn asked(&self) -> Fingerprint;
+    fn outputs_hash(&self) -> Fingerprint;
 
-    fn state(&self) -> Fingerprint;
+    fn state_hash(&self) -> Fingerprint;
 
     fn view(&self) -> View;
 
     fn repairs(&self) -> bool;
 }
 
-/// [`tribunal_machine::Input`] without types.
+/// [`tribunal_machine::DynInput`] without types.
 #[derive(Debug)]
-pub(crate) enum Input {
-    Message { from: NodeId, message: Opaque },
+pub(crate) enum DynInput {
+    Message { from: NodeId, message: BoxValue },
     Link { peer: NodeId, up: bool },
-    Timer(Box<dyn Timer>),
-    Request { id: RequestId, request: Opaque },
+    Timer(Box<dyn DynTimer>),
+    Request { id: RequestId, request: BoxValue },
     Persisted(usize),
 }
 
-/// [`tribunal_machine::Output`] without types.
-pub(crate) enum Output {
-    Persist(Opaque),
+/// [`tribunal_machine::DynOutput`] without types.
+pub(crate) enum DynOutput {
+    Persist(BoxValue),
     Send {
         to: NodeId,
-        message: Opaque,
+        message: BoxValue,
         gate: Gate,
     },
     Answer {
         id: RequestId,
-        outcome: Outcome<Opaque>,
+        outcome: Outcome<BoxValue>,
         gate: Gate,
     },
     SetTimer {
-        timer: Box<dyn Timer>,
+        timer: Box<dyn DynTimer>,
         span: Span,
     },
-    CancelTimer(Box<dyn Timer>),
+    CancelTimer(Box<dyn DynTimer>),
 }
 
-pub(super) struct Acting<M: Machine> {
+pub(super) struct TypedMachine<M: Machine> {
     pub(super) config: M::Config,
     pub(super) machine: M,
     pub(super) outputs: Outputs<M>,
 }
 
-impl<M: Machine> Actor for Acting<M> {
-    fn step(&mut self, clock: Clock, input: Input, recorder: &Recorder) {
-        let input = typed(input);
+impl<M: Machine> DynMachine for TypedMachine<M> {
+    fn step(&mut self, clock: Clock, input: DynInput, recorder: &Recorder) {
+        let input = to_typed(input);
         let taken = recorder.taken(&input);
         let context = Context {
             config: &self.config,
@@ -75,15 +75,15 @@ impl<M: Machine> Actor for Acting<M> {
         recorder.step(taken, clock, &self.machine, self.outputs.as_slice());
     }
 
-    fn take(&mut self) -> Vec<Output> {
-        self.outputs.take().into_iter().map(untyped).collect()
+    fn take(&mut self) -> Vec<DynOutput> {
+        self.outputs.take().into_iter().map(to_dyn).collect()
     }
 
-    fn asked(&self) -> Fingerprint {
+    fn outputs_hash(&self) -> Fingerprint {
         hash_of(self.outputs.as_slice())
     }
 
-    fn state(&self) -> Fingerprint {
+    fn state_hash(&self) -> Fingerprint {
         hash_of(&self.machine)
     }
 
@@ -96,33 +96,33 @@ impl<M: Machine> Actor for Acting<M> {
     }
 }
 
-fn typed<M: Machine>(input: Input) -> tribunal_machine::Input<M> {
+fn to_typed<M: Machine>(input: DynInput) -> tribunal_machine::Input<M> {
     use tribunal_machine::Input as Typed;
     match input {
-        Input::Message { from, message } => Typed::Message {
+        DynInput::Message { from, message } => Typed::Message {
             from,
-            message: own(message),
+            message: downcast(message),
         },
-        Input::Link { peer, up } => Typed::Link { peer, up },
-        Input::Timer(timer) => Typed::Timer(own(timer as Box<dyn Any>)),
-        Input::Request { id, request } => Typed::Request {
+        DynInput::Link { peer, up } => Typed::Link { peer, up },
+        DynInput::Timer(timer) => Typed::Timer(downcast(timer as Box<dyn Any>)),
+        DynInput::Request { id, request } => Typed::Request {
             id,
-            request: own(request),
+            request: downcast(request),
         },
-        Input::Persisted(count) => Typed::Persisted(count),
+        DynInput::Persisted(count) => Typed::Persisted(count),
     }
 }
 
-fn untyped<M: Machine>(output: tribunal_machine::Output<M>) -> Output {
+fn to_dyn<M: Machine>(output: tribunal_machine::Output<M>) -> DynOutput {
     use tribunal_machine::Output as Typed;
     match output {
-        Typed::Persist(records) => Output::Persist(Box::new(records)),
-        Typed::Send { to, message, gate } => Output::Send {
+        Typed::Persist(records) => DynOutput::Persist(Box::new(records)),
+        Typed::Send { to, message, gate } => DynOutput::Send {
             to,
             message: Box::new(message),
             gate,
         },
-        Typed::Answer { id, outcome, gate } => Output::Answer {
+        Typed::Answer { id, outcome, gate } => DynOutput::Answer {
             id,
             outcome: match outcome {
                 Outcome::Ok(response) => Outcome::Ok(Box::new(response)),
@@ -132,10 +132,10 @@ fn untyped<M: Machine>(output: tribunal_machine::Output<M>) -> Output {
             },
             gate,
         },
-        Typed::SetTimer { timer, span } => Output::SetTimer {
+        Typed::SetTimer { timer, span } => DynOutput::SetTimer {
             timer: Box::new(timer),
             span,
         },
-        Typed::CancelTimer(timer) => Output::CancelTimer(Box::new(timer)),
+        Typed::CancelTimer(timer) => DynOutput::CancelTimer(Box::new(timer)),
     }
 }

@@ -6,40 +6,40 @@ use std::fmt::Debug;
 use serde::de::DeserializeOwned;
 use tribunal_machine::{Channel, ClockUse, Machine};
 
-use super::memory::{Memory, Remembered};
-use super::value::{Opaque, Value, own, own_ref};
+use super::durable_state::{DynDurable, TypedDurable};
+use super::value::{AnyValue, BoxValue, downcast, downcast_ref};
 use crate::adapter::CrashKinds;
 use crate::kinds::kinds;
 use crate::service::{Body, Refusal, Service};
 
 /// The constants of a [`Machine`], and the functions that need its types.
 #[derive(Debug)]
-pub(crate) struct Kind {
+pub(crate) struct MachineType {
     pub name: &'static str,
     pub format: u32,
     pub channel: Channel,
     pub clock: ClockUse,
     pub crash_kinds: fn() -> CrashKinds,
-    pub read_message: fn(&[u8]) -> postcard::Result<Opaque>,
-    pub read_request: fn(&[u8]) -> postcard::Result<Opaque>,
+    pub read_message: fn(&[u8]) -> postcard::Result<BoxValue>,
+    pub read_request: fn(&[u8]) -> postcard::Result<BoxValue>,
     /// The records of a persist, one by one.
-    pub records_of: fn(&dyn Value) -> Vec<&dyn Debug>,
-    pub new_memory: fn() -> Box<dyn Memory>,
+    pub records_of: fn(&dyn AnyValue) -> Vec<&dyn Debug>,
+    pub new_memory: fn() -> Box<dyn DynDurable>,
 }
 
 /// [`Service`] without types.
 #[derive(Debug)]
-pub(crate) struct Served {
-    pub kind: &'static Kind,
+pub(crate) struct ServiceType {
+    pub kind: &'static MachineType,
     pub epoch: Option<fn(u64) -> String>,
-    pub request: fn(&str, &Body) -> Result<Opaque, Refusal>,
-    pub reply: fn(&str, Opaque) -> Result<Body, Refusal>,
+    pub request: fn(&str, &Body) -> Result<BoxValue, Refusal>,
+    pub reply: fn(&str, BoxValue) -> Result<Body, Refusal>,
     pub refusal: fn(String) -> Refusal,
 }
 
-pub(crate) const fn kind<M: Machine>() -> &'static Kind {
+pub(crate) const fn machine_type<M: Machine>() -> &'static MachineType {
     &const {
-        Kind {
+        MachineType {
             name: M::NAME,
             format: M::FORMAT,
             channel: M::CHANNEL,
@@ -48,29 +48,29 @@ pub(crate) const fn kind<M: Machine>() -> &'static Kind {
                 messages: kinds::<M::Message>(),
                 records: kinds::<M::Record>(),
             },
-            read_message: read::<M::Message>,
-            read_request: read::<M::Request>,
+            read_message: decode::<M::Message>,
+            read_request: decode::<M::Request>,
             records_of: |persist| {
-                let records: &Vec<M::Record> = own_ref(persist as &dyn Any);
+                let records: &Vec<M::Record> = downcast_ref(persist as &dyn Any);
                 records.iter().map(|record| record as &dyn Debug).collect()
             },
-            new_memory: || Box::new(Remembered::<M>(M::Durable::default())),
+            new_memory: || Box::new(TypedDurable::<M>(M::Durable::default())),
         }
     }
 }
 
-pub(crate) const fn served<M: Service>() -> &'static Served {
+pub(crate) const fn service_type<M: Service>() -> &'static ServiceType {
     &const {
-        Served {
-            kind: kind::<M>(),
+        ServiceType {
+            kind: machine_type::<M>(),
             epoch: M::EPOCH,
             request: |kind, body| Ok(Box::new(M::request(kind, body)?)),
-            reply: |kind, response| M::reply(kind, own(response)),
+            reply: |kind, response| M::reply(kind, downcast(response)),
             refusal: M::refusal,
         }
     }
 }
 
-fn read<T: Value + DeserializeOwned>(bytes: &[u8]) -> postcard::Result<Opaque> {
+fn decode<T: AnyValue + DeserializeOwned>(bytes: &[u8]) -> postcard::Result<BoxValue> {
     Ok(Box::new(postcard::from_bytes::<T>(bytes)?))
 }

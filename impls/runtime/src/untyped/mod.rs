@@ -6,11 +6,11 @@
 //! A value must return to the machine that created it. Another machine would panic.
 
 mod actor;
+mod durable_state;
 mod kind;
-mod memory;
 mod value;
 
-pub(crate) use self::actor::{Actor, Input, Output};
-pub(crate) use self::kind::{Kind, Served, kind, served};
-pub(crate) use self::memory::{Config, Memory};
-pub(crate) use self::value::{Opaque, Timer, Value};
+pub(crate) use self::actor::{DynInput, DynMachine, DynOutput};
+pub(crate) use self::durable_state::{DynConfig, DynDurable};
+pub(crate) use self::kind::{MachineType, ServiceType, machine_type, service_type};
+pub(crate) use self::value::{AnyValue, BoxValue, DynTimer};

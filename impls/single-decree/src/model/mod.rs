@@ -17,7 +17,8 @@ use tribunal_search::bounds::{Bounds, Limit, Profile, WHOLE};
 use tribunal_search::cluster::Cluster;
 use tribunal_search::registry::{System, erased};
 use tribunal_search::system::{
-    Broken, Check, Cue, Draft, Goal, ModelSystem, Planned, Prefix, Property, Recovery, Seen,
+    Check, ClientOp, Draft, Goal, ModelSystem, NodeEvent, Prefix, PrefixStep, Property, Recovery,
+    Violation,
 };
 use tribunal_search::votes::{Ledger, Votes};
 
@@ -97,8 +98,8 @@ impl ModelSystem for SingleDecreeSystem {
         }
     }
 
-    fn plan(&self) -> Vec<Planned<u64>> {
-        let proposal = |client: usize| Planned {
+    fn plan(&self) -> Vec<ClientOp<u64>> {
+        let proposal = |client: usize| ClientOp {
             client,
             operation: value_of(client),
             read: false,
@@ -120,8 +121,8 @@ impl ModelSystem for SingleDecreeSystem {
     fn observe(
         &self,
         votes: &mut Draft<'_, Votes<Ballot, u64>>,
-        seen: Seen<'_, SingleDecree>,
-        broken: &mut Vec<Broken>,
+        seen: NodeEvent<'_, SingleDecree>,
+        broken: &mut Vec<Violation>,
     ) {
         let operations = usize::from(self.bounds.get(Limit::Operations));
         let is_wanted = |value| (0..operations).any(|operation| value_of(operation) == value);
@@ -131,7 +132,7 @@ impl ModelSystem for SingleDecreeSystem {
             broken,
         };
         match seen {
-            Seen::Persisted { node, durable } => {
+            NodeEvent::Persisted { node, durable } => {
                 // A value that is durable on a node counts as its vote, even without a message: a
                 // proposer sends itself none.
                 if let Some((ballot, value)) = durable.accepted {
@@ -139,12 +140,12 @@ impl ModelSystem for SingleDecreeSystem {
                     ledger.vote(SLOT, ballot, node);
                 }
             }
-            Seen::Shown { node, after, .. } => {
+            NodeEvent::Shown { node, after, .. } => {
                 if let Some(value) = after.chosen() {
                     ledger.learn(SLOT, &value, node, "Integrity");
                 }
             }
-            Seen::Sent { from, message, .. } => match *message {
+            NodeEvent::Sent { from, message, .. } => match *message {
                 Message::Prepare(ballot) | Message::Promise(ballot, _) => {
                     ledger.promise(from, ballot);
                 }
@@ -157,7 +158,7 @@ impl ModelSystem for SingleDecreeSystem {
                     ledger.vote(SLOT, ballot, from);
                 }
             },
-            Seen::Answered { .. } | Seen::Crashed { .. } => {}
+            NodeEvent::Answered { .. } | NodeEvent::Crashed { .. } => {}
         }
     }
 
@@ -180,11 +181,11 @@ impl ModelSystem for SingleDecreeSystem {
                         reported is on its disk",
                 check: Check::Node(|_, cluster, node| {
                     let acceptor = cluster.durable(node);
-                    let said = cluster.ghost().promised_by(node);
+                    let sent = cluster.ghost().promised_by(node);
                     let accepted = acceptor.accepted.map(|(ballot, _)| ballot);
-                    match said.max(accepted) <= Some(acceptor.promised) {
+                    match sent.max(accepted) <= Some(acceptor.promised) {
                         true => Ok(()),
-                        false => Err(format!("{acceptor:?}, but {node} has promised {said:?}")),
+                        false => Err(format!("{acceptor:?}, but {node} has promised {sent:?}")),
                     }
                 }),
             },
@@ -192,8 +193,8 @@ impl ModelSystem for SingleDecreeSystem {
                 name: "Termination",
                 about: "once all faults have ended, every proposer can learn the chosen value",
                 check: Check::Recoverable(Recovery {
-                    from: is_anybody_asked,
-                    to: |system, cluster| !is_anybody_asked(system, cluster),
+                    from: has_waiting_client,
+                    to: |system, cluster| !has_waiting_client(system, cluster),
                     goal: "where no client waits",
                     grant: |bounds| {
                         let ballots = bounds.get(Limit::Operations) + bounds.get(Limit::Elections);
@@ -246,17 +247,17 @@ impl ModelSystem for SingleDecreeSystem {
             nodes: 3,
             needs: &[(Limit::Operations, 1)],
             cues: vec![
-                Cue::Request(0, NodeId(1)),
-                Cue::Persist(NodeId(1)),
-                Cue::Deliver(NodeId(1), NodeId(2), any),
-                Cue::Persist(NodeId(2)),
-                Cue::Lose(NodeId(1), NodeId(3), any),
+                PrefixStep::Request(0, NodeId(1)),
+                PrefixStep::Persist(NodeId(1)),
+                PrefixStep::Deliver(NodeId(1), NodeId(2), any),
+                PrefixStep::Persist(NodeId(2)),
+                PrefixStep::Lose(NodeId(1), NodeId(3), any),
             ],
         }]
     }
 }
 
-fn is_anybody_asked(_: &SingleDecreeSystem, cluster: &Cluster<SingleDecreeSystem>) -> bool {
+fn has_waiting_client(_: &SingleDecreeSystem, cluster: &Cluster<SingleDecreeSystem>) -> bool {
     let mut nodes = cluster.nodes();
     nodes.any(|node| cluster.believed(node).is_asked())
 }

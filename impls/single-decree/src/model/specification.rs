@@ -36,10 +36,11 @@ impl Specification for Consensus {
         &self,
         decided: &Option<u64>,
         proposed: &u64,
-        told: Option<&u64>,
+        result: Option<&u64>,
     ) -> Option<Option<u64>> {
         let decided = decided.unwrap_or(*proposed);
-        told.is_none_or(|told| *told == decided)
+        result
+            .is_none_or(|result| *result == decided)
             .then_some(Some(decided))
     }
 }

@@ -1,42 +1,45 @@
 //! Nodes and messages in words, for paths.
 
-use crate::{Coordinated, Durable, Message, Operation, Participation, Seen, TwoPhase, Value, Vote};
+use crate::{
+    CoordinatorState, Durable, Message, OpResult, Operation, ParticipantState, TwoPhase, Value,
+    Vote,
+};
 
 pub(super) fn node(machine: &TwoPhase, durable: &Durable) -> String {
-    let mut said = vec![format!("life {}", machine.incarnation())];
+    let mut parts = vec![format!("life {}", machine.incarnation())];
     for (txn, coordinated) in machine.coordinated() {
-        said.push(match coordinated {
-            Coordinated::Executing { executed, .. } => {
+        parts.push(match coordinated {
+            CoordinatorState::Executing { executed, .. } => {
                 format!("coordinates {txn}: executed by {:?}", executed.keys())
             }
-            Coordinated::Voting { awaited, .. } => {
+            CoordinatorState::Voting { awaited, .. } => {
                 format!("coordinates {txn}: awaits the votes of {awaited:?}")
             }
-            Coordinated::Committed { unacked, .. } => {
+            CoordinatorState::Committed { unacked, .. } => {
                 format!("has committed {txn}: unacknowledged by {unacked:?}")
             }
         });
     }
     for (txn, participation) in machine.participations() {
         let stage = match participation {
-            Participation::Waiting { .. } => "waits for locks",
-            Participation::Executed { .. } => "has executed",
-            Participation::Prepared(_) => "is prepared",
+            ParticipantState::Waiting { .. } => "waits for locks",
+            ParticipantState::Executed { .. } => "has executed",
+            ParticipantState::Prepared(_) => "is prepared",
         };
-        said.push(format!("{stage}: {txn}"));
+        parts.push(format!("{stage}: {txn}"));
     }
     if !machine.remembered().is_empty() {
-        said.push(format!("remembers {:?}", machine.remembered()));
+        parts.push(format!("remembers {:?}", machine.remembered()));
     }
     let store = machine.store().values();
-    said.extend(store.map(|(key, value)| format!("{key} = {}", shown(Some(value)))));
+    parts.extend(store.map(|(key, value)| format!("{key} = {}", value_text(Some(value)))));
     if !durable.prepared.is_empty() {
-        said.push(format!("on disk prepared {:?}", durable.prepared.keys()));
+        parts.push(format!("on disk prepared {:?}", durable.prepared.keys()));
     }
-    said.join("; ")
+    parts.join("; ")
 }
 
-fn shown(value: Option<&Value>) -> String {
+fn value_text(value: Option<&Value>) -> String {
     match value {
         None => "nothing".to_owned(),
         Some(Value::Number(number)) => number.to_string(),
@@ -56,8 +59,8 @@ pub(super) fn message(message: &Message) -> String {
             seen,
         } => {
             let saw = seen.iter().filter_map(|seen| match seen {
-                Seen::Done => None,
-                Seen::Value(value) => Some(shown(value.as_ref())),
+                OpResult::Done => None,
+                OpResult::Value(value) => Some(value_text(value.as_ref())),
             });
             let saw: Vec<_> = saw.collect();
             match saw.is_empty() {

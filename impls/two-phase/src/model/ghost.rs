@@ -6,15 +6,15 @@
 //! anything.
 
 use crate::{
-    Committed, Coordinated, Durable, Message, Participation, Reason, TwoPhase, TxnId, Value, Vote,
-    Writes,
+    Committed, CoordinatorState, Durable, Message, ParticipantState, Reason, TwoPhase, TxnId,
+    Value, Vote, Writes,
 };
 use tribunal_machine::NodeId;
 use tribunal_machine::machine::Outcome;
 
-use super::{TwoPhaseSystem, planned};
+use super::{TwoPhaseSystem, plan_index};
 use tribunal_machine::sorted::{Map, Set};
-use tribunal_search::system::{Broken, Draft, Seen};
+use tribunal_search::system::{Draft, NodeEvent, Violation};
 
 /// The history, only of transactions that write.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -36,54 +36,54 @@ pub struct Ghost {
 pub(super) fn observe(
     system: &TwoPhaseSystem,
     ghost: &mut Draft<'_, Ghost>,
-    seen: Seen<'_, TwoPhase>,
-    broken: &mut Vec<Broken>,
+    seen: NodeEvent<'_, TwoPhase>,
+    broken: &mut Vec<Violation>,
 ) {
-    let mut notes = Notes {
+    let mut recorder = TxnRecorder {
         system,
         ghost,
         broken,
     };
     match seen {
-        Seen::Persisted { node, durable } => notes.written(node, durable),
-        Seen::Shown {
+        NodeEvent::Persisted { node, durable } => recorder.on_persisted(node, durable),
+        NodeEvent::Shown {
             node,
             before,
             after,
             ..
         } => {
             if let Some(before) = before {
-                notes.prepares(node, before, after);
+                recorder.check_prepares(node, before, after);
             }
             for (txn, coordinated) in after.coordinated() {
-                if let Coordinated::Executing { operations, .. } = coordinated {
-                    notes.names(*txn, planned(operations));
+                if let CoordinatorState::Executing { operations, .. } = coordinated {
+                    recorder.identify(*txn, plan_index(operations));
                 }
             }
         }
-        Seen::Sent { from, message, .. } => match message {
-            Message::Execute { txn, operations } => notes.names(*txn, planned(operations)),
-            Message::Voted { txn, vote } => notes.votes(*txn, from, *vote),
-            Message::Decided { txn, commit: true } => notes.says_commit(*txn, from),
+        NodeEvent::Sent { from, message, .. } => match message {
+            Message::Execute { txn, operations } => recorder.identify(*txn, plan_index(operations)),
+            Message::Voted { txn, vote } => recorder.record_vote(*txn, from, *vote),
+            Message::Decided { txn, commit: true } => recorder.check_durable(*txn, from),
             _ => {}
         },
-        Seen::Answered { operation, outcome } => notes.told(operation, outcome),
-        Seen::Crashed { node, durable } => notes.crashed(node, durable),
+        NodeEvent::Answered { operation, outcome } => recorder.on_answered(operation, outcome),
+        NodeEvent::Crashed { node, durable } => recorder.on_crashed(node, durable),
     }
 }
 
-struct Notes<'a, 'g> {
+struct TxnRecorder<'a, 'g> {
     system: &'a TwoPhaseSystem,
     ghost: &'a mut Draft<'g, Ghost>,
-    broken: &'a mut Vec<Broken>,
+    broken: &'a mut Vec<Violation>,
 }
 
-impl Notes<'_, '_> {
-    fn breaks(&mut self, property: &'static str, why: String) {
-        self.broken.push(Broken::new(property, why));
+impl TxnRecorder<'_, '_> {
+    fn report(&mut self, property: &'static str, why: String) {
+        self.broken.push(Violation::new(property, why));
     }
 
-    fn names(&mut self, txn: TxnId, operation: Option<usize>) {
+    fn identify(&mut self, txn: TxnId, operation: Option<usize>) {
         if let Some(operation) = operation
             && !self.ghost.of.contains_key(&txn)
         {
@@ -92,7 +92,7 @@ impl Notes<'_, '_> {
     }
 
     /// Only the first vote counts.
-    fn votes(&mut self, txn: TxnId, node: NodeId, vote: Vote) {
+    fn record_vote(&mut self, txn: TxnId, node: NodeId, vote: Vote) {
         let key = (txn, node);
         if vote == Vote::No && !self.ghost.denied.contains(&txn) {
             self.ghost.denied.insert(txn);
@@ -103,23 +103,23 @@ impl Notes<'_, '_> {
     }
 
     /// Derives what was prepared and decided from a node's disk.
-    fn written(&mut self, node: NodeId, durable: &Durable) {
+    fn on_persisted(&mut self, node: NodeId, durable: &Durable) {
         for (txn, prepared) in &durable.prepared {
             let key = (*txn, node);
-            self.names(*txn, appended(&prepared.writes));
+            self.identify(*txn, index_of_writes(&prepared.writes));
             if node == txn.coordinator {
                 // A coordinator sends itself no vote.
-                self.votes(*txn, node, Vote::Yes);
+                self.record_vote(*txn, node, Vote::Yes);
             }
             if self.ghost.decided.contains_key(&key) {
                 let why = format!("{node} has decided {txn}, but prepares it again");
-                self.breaks("AC2", why);
+                self.report("AC2", why);
             } else if !self.ghost.prepared.contains_key(&key) {
                 self.ghost.prepared.insert(key, prepared.writes.clone());
             }
         }
         for txn in durable.commits.keys() {
-            self.decides(*txn, node, true);
+            self.record_decision(*txn, node, true);
         }
         let mine = self.ghost.prepared.iter();
         let gone: Vec<(TxnId, bool)> = mine
@@ -128,15 +128,15 @@ impl Notes<'_, '_> {
             .collect();
         for (txn, commit) in gone {
             self.ghost.prepared.remove(&(txn, node));
-            self.decides(txn, node, commit);
+            self.record_decision(txn, node, commit);
         }
     }
 
     /// Locks Are Held Throughout: the prepared execution is the one that the coordinator counted.
-    fn prepares(&mut self, node: NodeId, before: &TwoPhase, after: &TwoPhase) {
+    fn check_prepares(&mut self, node: NodeId, before: &TwoPhase, after: &TwoPhase) {
         for (txn, part) in after.participations() {
-            if let Participation::Prepared(prepared) = part
-                && let Some(Participation::Executed { execution, .. }) =
+            if let ParticipantState::Prepared(prepared) = part
+                && let Some(ParticipantState::Executed { execution, .. }) =
                     before.participations().get(txn)
                 && prepared.execution != *execution
             {
@@ -144,21 +144,21 @@ impl Notes<'_, '_> {
                     "{node} votes for execution {:?} of {txn}, but holds the locks of {execution:?}",
                     prepared.execution
                 );
-                self.breaks("Locks Are Held Throughout", why);
+                self.report("Locks Are Held Throughout", why);
             }
         }
     }
 
     /// Decided Before Told: a node that reports a commit has it on disk.
-    fn says_commit(&mut self, txn: TxnId, node: NodeId) {
+    fn check_durable(&mut self, txn: TxnId, node: NodeId) {
         if self.ghost.decided.get(&(txn, node)) != Some(&true) {
             let why = format!("{node} reports a commit of {txn} that is not on its disk");
-            self.breaks("Decided Before Told", why);
+            self.report("Decided Before Told", why);
         }
     }
 
     /// A node that voted yes, but lost the transaction in a crash, has aborted it.
-    fn crashed(&mut self, node: NodeId, durable: &Durable) {
+    fn on_crashed(&mut self, node: NodeId, durable: &Durable) {
         let votes = self.ghost.voted.iter();
         let lost: Vec<TxnId> = votes
             .filter(|((_, at), vote)| *at == node && **vote == Vote::Yes)
@@ -167,30 +167,30 @@ impl Notes<'_, '_> {
             .filter(|txn| !self.ghost.decided.contains_key(&(*txn, node)))
             .collect();
         for txn in lost {
-            self.decides(txn, node, false);
+            self.record_decision(txn, node, false);
         }
     }
 
     /// AC1: all decisions are the same. AC2: so are answers to clients. AC3: a commit needs all
     /// votes.
-    fn decides(&mut self, txn: TxnId, node: NodeId, commit: bool) {
+    fn record_decision(&mut self, txn: TxnId, node: NodeId, commit: bool) {
         let known = self.ghost.decided.get(&(txn, node));
         if known == Some(&commit) {
             return;
         }
         if known.is_some() {
             let why = format!("{node} made another decision on {txn} before");
-            self.breaks("AC2", why);
+            self.report("AC2", why);
         }
-        let other = self.otherwise(txn, commit).find(|other| *other != node);
+        let other = self.dissenters(txn, commit).find(|other| *other != node);
         if let Some(other) = other {
-            let said = |commit| if commit { "committed" } else { "aborted" };
+            let verb = |commit| if commit { "committed" } else { "aborted" };
             let why = format!(
                 "{node} has {} {txn}, but {other} has {}",
-                said(commit),
-                said(!commit)
+                verb(commit),
+                verb(!commit)
             );
-            self.breaks("AC1", why);
+            self.report("AC1", why);
         }
         self.ghost.decided.insert((txn, node), commit);
         let Some(operation) = self.ghost.of.get(&txn).copied() else {
@@ -198,26 +198,26 @@ impl Notes<'_, '_> {
         };
         if self.ghost.told.get(&operation) == Some(&!commit) {
             let why = format!("{node} decides {txn} differently from the answer to its client");
-            self.breaks("AC2", why);
+            self.report("AC2", why);
         }
         if commit {
-            self.judge_votes(txn, operation);
+            self.check_votes(txn, operation);
         }
     }
 
-    fn otherwise(&self, txn: TxnId, commit: bool) -> impl Iterator<Item = NodeId> {
+    fn dissenters(&self, txn: TxnId, commit: bool) -> impl Iterator<Item = NodeId> {
         let decided = self.ghost.decided.iter();
         decided
             .filter(move |((of, _), decided)| *of == txn && **decided != commit)
             .map(|((_, node), _)| *node)
     }
 
-    fn judge_votes(&mut self, txn: TxnId, operation: usize) {
+    fn check_votes(&mut self, txn: TxnId, operation: usize) {
         let [all, _] = self.system.participants(operation);
         let missing = all.into_iter().find(|node| !self.has_agreed(txn, *node));
         if let Some(node) = missing {
             let why = format!("{txn} has committed, but {node} has not voted yes");
-            self.breaks("AC3", why);
+            self.report("AC3", why);
         }
     }
 
@@ -236,7 +236,7 @@ impl Notes<'_, '_> {
 
     /// AC2: a client receives the decision. AC3 as above. AC4: a transaction with only yes votes is
     /// not aborted, unless there was a timeout. Crashed nodes are not counted.
-    fn told(&mut self, operation: usize, outcome: &Outcome<Committed>) {
+    fn on_answered(&mut self, operation: usize, outcome: &Outcome<Committed>) {
         let commit = match outcome {
             Outcome::Ok(_) => true,
             Outcome::Never(_) => false,
@@ -252,38 +252,38 @@ impl Notes<'_, '_> {
         }
         if self.ghost.told.get(&operation) == Some(&!commit) {
             let why = "a client receives a second, different answer".to_owned();
-            return self.breaks("AC2", why);
+            return self.report("AC2", why);
         }
         self.ghost.told.insert(operation, commit);
         let [all, writers] = self.system.participants(operation);
         if commit && !writers.is_empty() {
             for txn in &mine {
-                self.says_commit(*txn, txn.coordinator);
+                self.check_durable(*txn, txn.coordinator);
             }
         }
         let late = Reason::Late.told();
         let is_late = matches!(outcome, Outcome::Never(why) if *why == late);
         for txn in mine {
-            let other = self.otherwise(txn, commit).next();
+            let other = self.dissenters(txn, commit).next();
             if let Some(node) = other {
                 let why = format!("the answer differs from the decision of {node} on {txn}");
-                self.breaks("AC2", why);
+                self.report("AC2", why);
             }
             if commit {
-                self.judge_votes(txn, operation);
+                self.check_votes(txn, operation);
             } else if !is_late
                 && !self.ghost.denied.contains(&txn)
                 && all.iter().all(|node| self.has_agreed(txn, *node))
             {
                 let why = format!("{txn} was aborted, although all have voted yes");
-                self.breaks("AC4", why);
+                self.report("AC4", why);
             }
         }
     }
 }
 
 /// The planned transaction with these writes, identified by the last number that it appended.
-fn appended(writes: &Writes) -> Option<usize> {
+fn index_of_writes(writes: &Writes) -> Option<usize> {
     writes.values().find_map(|value| match value {
         Value::List(list) => usize::try_from(*list.last()?).ok()?.checked_sub(1),
         Value::Number(_) => None,

@@ -14,13 +14,13 @@ use tribunal_machine::bugs::Bug;
 use tribunal_machine::{Machine, NodeId};
 
 use self::ghost::Ghost;
-use self::specification::Keys;
+use self::specification::StoreSpec;
 use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, settings};
 use tribunal_search::cluster::Cluster;
 use tribunal_search::registry::{System, erased};
 use tribunal_search::shared::content_hash;
 use tribunal_search::system::{
-    Broken, Draft, Draws, Goal, ModelSystem, Planned, Prefix, Property, Seen,
+    ClientOp, Draft, Goal, ModelSystem, NodeEvent, Prefix, Property, SeedParams, Violation,
 };
 
 /// Two-phase commit within bounds.
@@ -44,18 +44,18 @@ settings! {
 /// The keys of transactions, on two nodes if there are two.
 const KEYS: [Key; 2] = [1, 2];
 /// A key with a number, on a third node if there is one.
-const NUMBER: Key = 3;
+const NUMBER_KEY: Key = 3;
 
 /// From this value on, [`KINDS`] are mixes.
 const MIXED: u8 = 4;
 
 /// The number that a planned transaction appends, which identifies it.
-fn mark(operation: usize) -> i64 {
+fn txn_marker(operation: usize) -> i64 {
     operation as i64 + 1
 }
 
 /// The planned transaction with these operations, if they append.
-fn planned(operations: &[Operation]) -> Option<usize> {
+fn plan_index(operations: &[Operation]) -> Option<usize> {
     operations.iter().find_map(|operation| match operation {
         Operation::Append { value, .. } => usize::try_from(*value).ok()?.checked_sub(1),
         _ => None,
@@ -68,7 +68,7 @@ fn read(key: Key) -> Operation {
 
 fn add(amount: i64, at_least: Option<i64>) -> Operation {
     Operation::Add {
-        key: NUMBER,
+        key: NUMBER_KEY,
         amount,
         at_least,
     }
@@ -76,7 +76,7 @@ fn add(amount: i64, at_least: Option<i64>) -> Operation {
 
 /// A transaction as varied as those of runs. It reads and writes any keys, and appends to at
 /// least one.
-fn mixed(mix: u8, index: usize) -> Vec<Operation> {
+fn mixed_txn(mix: u8, index: usize) -> Vec<Operation> {
     let mut drawn = content_hash(mix.into(), &index);
     let mut below = |count: u64| {
         let digit = drawn % count;
@@ -85,7 +85,7 @@ fn mixed(mix: u8, index: usize) -> Vec<Operation> {
     };
     let append = |key| Operation::Append {
         key,
-        value: mark(index),
+        value: txn_marker(index),
     };
     let [one, other] = KEYS;
     let number = [add(1, None), add(-1, Some(0)), add(2, Some(1))][below(3)].clone();
@@ -101,7 +101,7 @@ fn mixed(mix: u8, index: usize) -> Vec<Operation> {
     });
     parts.rotate_left(below(3));
     let mut operations = parts.concat();
-    if planned(&operations).is_none() {
+    if plan_index(&operations).is_none() {
         operations.push(append(KEYS[below(2)]));
     }
     operations
@@ -113,11 +113,11 @@ impl TwoPhaseSystem {
     }
 
     fn transaction(&self, index: usize) -> Vec<Operation> {
-        let value = mark(index);
+        let value = txn_marker(index);
         let append = |key| Operation::Append { key, value };
         let [one, other] = KEYS;
         if self.kinds() >= MIXED {
-            return mixed(self.kinds(), index);
+            return mixed_txn(self.kinds(), index);
         }
         let first = usize::from(self.kinds());
         match first.checked_sub(1).map(|first| (first + index) % 3) {
@@ -155,7 +155,7 @@ impl TwoPhaseSystem {
 impl ModelSystem for TwoPhaseSystem {
     type Machine = TwoPhase;
     type Operation = Vec<Operation>;
-    type Object = Keys;
+    type Object = StoreSpec;
     type Ghost = Ghost;
 
     const NAME: &'static str = TwoPhase::NAME;
@@ -211,12 +211,12 @@ impl ModelSystem for TwoPhaseSystem {
     }
 
     /// Transactions, each by a separate client, then ones that read all keys.
-    fn plan(&self) -> Vec<Planned<Vec<Operation>>> {
+    fn plan(&self) -> Vec<ClientOp<Vec<Operation>>> {
         let changes = usize::from(self.bounds.get(Limit::Operations));
         let reads = usize::from(self.bounds.get(Limit::Reads));
         let mut read_all = KEYS.map(read).to_vec();
-        read_all.extend((self.kinds() >= MIXED).then(|| read(NUMBER)));
-        let planned = |client: usize| Planned {
+        read_all.extend((self.kinds() >= MIXED).then(|| read(NUMBER_KEY)));
+        let planned = |client: usize| ClientOp {
             client,
             operation: match client < changes {
                 true => self.transaction(client),
@@ -244,8 +244,8 @@ impl ModelSystem for TwoPhaseSystem {
     fn observe(
         &self,
         ghost: &mut Draft<'_, Ghost>,
-        seen: Seen<'_, TwoPhase>,
-        broken: &mut Vec<Broken>,
+        seen: NodeEvent<'_, TwoPhase>,
+        broken: &mut Vec<Violation>,
     ) {
         ghost::observe(self, ghost, seen, broken);
     }
@@ -262,14 +262,14 @@ impl ModelSystem for TwoPhaseSystem {
         properties::goals()
     }
 
-    fn draws() -> Draws {
-        Draws {
+    fn draws() -> SeedParams {
+        SeedParams {
             nodes: &[3, 3, 2, 4, 5],
             settings: &[
                 ("skew", &[0, 1]),
                 ("kinds", &[0, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11]),
             ],
-            ..Draws::USUAL
+            ..SeedParams::USUAL
         }
     }
 

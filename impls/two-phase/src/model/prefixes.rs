@@ -5,7 +5,7 @@ use tribunal_machine::NodeId;
 
 use super::TwoPhaseSystem;
 use tribunal_search::bounds::Limit;
-use tribunal_search::system::{Cue, Prefix};
+use tribunal_search::system::{Prefix, PrefixStep};
 
 const N1: NodeId = NodeId(1);
 const N2: NodeId = NodeId(2);
@@ -18,7 +18,7 @@ pub(super) fn prefixes() -> Vec<Prefix<TwoPhaseSystem>> {
             "n1 coordinates the first transaction; n2 has executed it, but n3 has not",
         )
         .with_needs(&[(Limit::Operations, 1)])
-        .then([Cue::Request(0, N1), Cue::Settle(vec![N1, N2])]),
+        .then([PrefixStep::Request(0, N1), PrefixStep::Settle(vec![N1, N2])]),
         prefix(
             "executed",
             "n1 coordinates the first transaction, n2 and n3 have executed it and are asked to \
@@ -47,6 +47,6 @@ fn prefix(
 ) -> Prefix<TwoPhaseSystem> {
     Prefix::new(name, about)
         .with_needs(&[(Limit::Operations, 1)])
-        .then([Cue::Request(0, N1)])
-        .then([Cue::SettleBefore(vec![N1, N2, N3], stay)])
+        .then([PrefixStep::Request(0, N1)])
+        .then([PrefixStep::SettleBefore(vec![N1, N2, N3], stay)])
 }

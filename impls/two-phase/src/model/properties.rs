@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::{Key, Mode, Participation, Prepared, TwoPhase, TxnId, Vote};
+use crate::{Key, Mode, ParticipantState, Prepared, TwoPhase, TxnId, Vote};
 use tribunal_machine::NodeId;
 
 use super::TwoPhaseSystem;
@@ -11,7 +11,7 @@ use tribunal_search::bounds::{Bounds, Limit};
 use tribunal_search::cluster::Cluster;
 use tribunal_search::system::{Check, Goal, Judgement, ModelSystem as _, Property, Recovery};
 
-type State = Cluster<TwoPhaseSystem>;
+type TxnCluster = Cluster<TwoPhaseSystem>;
 
 pub(super) fn properties() -> Vec<Property<TwoPhaseSystem>> {
     let property = |name, about, check| Property { name, about, check };
@@ -40,9 +40,9 @@ pub(super) fn properties() -> Vec<Property<TwoPhaseSystem>> {
              how",
             Check::Recoverable(Recovery {
                 from: |_, _| true,
-                to: |_, cluster| is_over(cluster),
+                to: |_, cluster| all_forgotten(cluster),
                 goal: "where every transaction is over on every node",
-                grant: patient,
+                grant: retry_bounds,
                 repairs: true,
                 exists: true,
             }),
@@ -63,7 +63,7 @@ pub(super) fn properties() -> Vec<Property<TwoPhaseSystem>> {
             "A Yes Is Kept",
             "from a yes vote to the decision, a node has on disk what it needs to commit (Mohan, \
              Lindsay & Obermarck 1986, §3)",
-            Check::Node(kept_votes),
+            Check::Node(yes_is_durable),
         ),
         Property::observed(
             "Decided Before Told",
@@ -85,9 +85,9 @@ pub(super) fn properties() -> Vec<Property<TwoPhaseSystem>> {
              coordinator has stopped, and all other running nodes that wrote are in doubt too",
             Check::Recoverable(Recovery {
                 from: |_, _| true,
-                to: |_, cluster| doubts(cluster).all(|(_, txn, _)| is_blocked(cluster, txn)),
+                to: |_, cluster| in_doubt(cluster).all(|(_, txn, _)| is_blocked(cluster, txn)),
                 goal: "where every node that is still in doubt is blocked",
-                grant: patient,
+                grant: retry_bounds,
                 repairs: false,
                 exists: true,
             }),
@@ -96,10 +96,10 @@ pub(super) fn properties() -> Vec<Property<TwoPhaseSystem>> {
             "Blocked Stays Blocked",
             "a blocked node does not decide before the coordinator is repaired",
             Check::Recoverable(Recovery {
-                from: |_, cluster| doubts(cluster).any(|(_, txn, _)| is_blocked(cluster, txn)),
-                to: |_, cluster| doubts(cluster).all(|(_, txn, _)| !is_blocked(cluster, txn)),
+                from: |_, cluster| in_doubt(cluster).any(|(_, txn, _)| is_blocked(cluster, txn)),
+                to: |_, cluster| in_doubt(cluster).all(|(_, txn, _)| !is_blocked(cluster, txn)),
                 goal: "where no node is blocked",
-                grant: patient,
+                grant: retry_bounds,
                 repairs: false,
                 exists: false,
             }),
@@ -130,9 +130,9 @@ pub(super) fn weaknesses() -> Vec<Property<TwoPhaseSystem>> {
                 property (Skeen 1981), so it is checked only if you name it",
         check: Check::Recoverable(Recovery {
             from: |_, _| true,
-            to: |_, cluster| doubts(cluster).next().is_none(),
+            to: |_, cluster| in_doubt(cluster).next().is_none(),
             goal: "where no running node is in doubt",
-            grant: patient,
+            grant: retry_bounds,
             repairs: false,
             exists: true,
         }),
@@ -141,7 +141,7 @@ pub(super) fn weaknesses() -> Vec<Property<TwoPhaseSystem>> {
 
 /// All participants of every transaction may have to repeat a question. The three keys are on at
 /// most three nodes besides the coordinator.
-fn patient(bounds: Bounds) -> Bounds {
+fn retry_bounds(bounds: Bounds) -> Bounds {
     let transactions = bounds
         .get(Limit::Operations)
         .saturating_add(bounds.get(Limit::Reads));
@@ -171,7 +171,7 @@ pub(super) fn goals() -> Vec<Goal<TwoPhaseSystem>> {
             about: "a node has restarted with a prepared transaction whose outcome it does not know",
             needs: &[(Limit::Operations, 1), (Limit::Crashes, 1)],
             reached: |_, cluster| {
-                doubts(cluster).any(|(node, _, prepared)| {
+                in_doubt(cluster).any(|(node, _, prepared)| {
                     prepared.execution.incarnation < cluster.believed(node).incarnation()
                 })
             },
@@ -180,25 +180,25 @@ pub(super) fn goals() -> Vec<Goal<TwoPhaseSystem>> {
             name: "a participant is blocked",
             about: "the coordinator has stopped, and all other running nodes that wrote are in doubt",
             needs: &[(Limit::Operations, 1), (Limit::Halts, 1)],
-            reached: |_, cluster| doubts(cluster).any(|(_, txn, _)| is_blocked(cluster, txn)),
+            reached: |_, cluster| in_doubt(cluster).any(|(_, txn, _)| is_blocked(cluster, txn)),
         },
         Goal {
             name: "everything is over",
             about: "a transaction has committed, and every node has forgotten it",
             needs: &[(Limit::Operations, 1)],
             reached: |_, cluster| {
-                is_over(cluster) && cluster.ghost().told.values().any(|commit| *commit)
+                all_forgotten(cluster) && cluster.ghost().told.values().any(|commit| *commit)
             },
         },
     ]
 }
 
 /// The running participants in doubt, with their transactions.
-fn doubts(cluster: &State) -> impl Iterator<Item = (NodeId, TxnId, &Prepared)> {
+fn in_doubt(cluster: &TxnCluster) -> impl Iterator<Item = (NodeId, TxnId, &Prepared)> {
     cluster.running().flat_map(|node| {
         let parts = cluster.believed(node).participations().iter();
         parts.filter_map(move |(txn, part)| match part {
-            Participation::Prepared(prepared) => Some((node, *txn, prepared)),
+            ParticipantState::Prepared(prepared) => Some((node, *txn, prepared)),
             _ => None,
         })
     })
@@ -206,18 +206,18 @@ fn doubts(cluster: &State) -> impl Iterator<Item = (NodeId, TxnId, &Prepared)> {
 
 /// Whether no running node can decide on a transaction: its coordinator has stopped, and all its
 /// running writers are in doubt.
-fn is_blocked(cluster: &State, txn: TxnId) -> bool {
-    let in_doubt: BTreeMap<NodeId, &Prepared> = doubts(cluster)
+fn is_blocked(cluster: &TxnCluster, txn: TxnId) -> bool {
+    let prepared_at: BTreeMap<NodeId, &Prepared> = in_doubt(cluster)
         .filter(|(_, of, _)| *of == txn)
         .map(|(node, _, prepared)| (node, prepared))
         .collect();
-    let mut writers = in_doubt.values().flat_map(|prepared| &prepared.writers);
+    let mut writers = prepared_at.values().flat_map(|prepared| &prepared.writers);
     cluster.is_halted(txn.coordinator)
-        && writers.all(|node| cluster.is_halted(*node) || in_doubt.contains_key(node))
+        && writers.all(|node| cluster.is_halted(*node) || prepared_at.contains_key(node))
 }
 
 /// Whether no node has data of a transaction, in memory or on disk.
-fn is_over(cluster: &State) -> bool {
+fn all_forgotten(cluster: &TxnCluster) -> bool {
     cluster.nodes().all(|node| {
         let (machine, durable) = (cluster.believed(node), cluster.durable(node));
         machine.participations().is_empty()
@@ -228,7 +228,7 @@ fn is_over(cluster: &State) -> bool {
     })
 }
 
-fn lock_safety(system: &TwoPhaseSystem, cluster: &State, node: NodeId) -> Judgement {
+fn lock_safety(system: &TwoPhaseSystem, cluster: &TxnCluster, node: NodeId) -> Judgement {
     let Some(machine) = cluster.shown(node) else {
         return Ok(());
     };
@@ -244,9 +244,11 @@ fn lock_safety(system: &TwoPhaseSystem, cluster: &State, node: NodeId) -> Judgem
     };
     for (txn, part) in machine.participations() {
         let (written, read) = match part {
-            Participation::Waiting { .. } => continue,
-            Participation::Executed { writes, .. } => (writes, reads(system, cluster, *txn, node)),
-            Participation::Prepared(prepared) => (&prepared.writes, Vec::new()),
+            ParticipantState::Waiting { .. } => continue,
+            ParticipantState::Executed { writes, .. } => {
+                (writes, keys_read(system, cluster, *txn, node))
+            }
+            ParticipantState::Prepared(prepared) => (&prepared.writes, Vec::new()),
         };
         let written = written.keys().map(|key| (key, Mode::Exclusive));
         let read = read.iter().map(|key| (key, Mode::Shared));
@@ -260,7 +262,7 @@ fn lock_safety(system: &TwoPhaseSystem, cluster: &State, node: NodeId) -> Judgem
     Ok(())
 }
 
-fn owned_locks(_: &TwoPhaseSystem, cluster: &State, node: NodeId) -> Judgement {
+fn owned_locks(_: &TwoPhaseSystem, cluster: &TxnCluster, node: NodeId) -> Judgement {
     let Some(machine) = cluster.shown(node) else {
         return Ok(());
     };
@@ -272,7 +274,7 @@ fn owned_locks(_: &TwoPhaseSystem, cluster: &State, node: NodeId) -> Judgement {
     }
 }
 
-fn kept_votes(_: &TwoPhaseSystem, cluster: &State, node: NodeId) -> Judgement {
+fn yes_is_durable(_: &TwoPhaseSystem, cluster: &TxnCluster, node: NodeId) -> Judgement {
     let (ghost, durable) = (cluster.ghost(), cluster.durable(node));
     let agreed = ghost.voted.iter();
     let mut agreed = agreed.filter(|((_, at), vote)| *at == node && **vote == Vote::Yes);
@@ -287,7 +289,7 @@ fn kept_votes(_: &TwoPhaseSystem, cluster: &State, node: NodeId) -> Judgement {
     }
 }
 
-fn reads(system: &TwoPhaseSystem, cluster: &State, txn: TxnId, node: NodeId) -> Vec<Key> {
+fn keys_read(system: &TwoPhaseSystem, cluster: &TxnCluster, txn: TxnId, node: NodeId) -> Vec<Key> {
     let Some(operation) = cluster.ghost().of.get(&txn) else {
         return Vec::new();
     };
@@ -300,7 +302,7 @@ fn reads(system: &TwoPhaseSystem, cluster: &State, txn: TxnId, node: NodeId) -> 
 }
 
 /// Removes transactions that wait for no other, until all do or none is left.
-fn deadlock_freedom(_: &TwoPhaseSystem, cluster: &State) -> Judgement {
+fn deadlock_freedom(_: &TwoPhaseSystem, cluster: &TxnCluster) -> Judgement {
     let mut waits: BTreeMap<TxnId, BTreeSet<TxnId>> = BTreeMap::new();
     for node in cluster.running() {
         for (waiting, held) in cluster

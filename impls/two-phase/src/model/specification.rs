@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::{Key, Operation, Seen, Value};
+use crate::{Key, OpResult, Operation, Value};
 use tribunal_checker::Specification;
 
 use super::TwoPhaseSystem;
@@ -11,28 +11,28 @@ use tribunal_search::system::Response;
 
 /// Keys without initial values.
 #[derive(Clone, Copy, Debug)]
-pub struct Keys;
+pub struct StoreSpec;
 
-impl Object<TwoPhaseSystem> for Keys {
-    type Specification = Keys;
+impl Object<TwoPhaseSystem> for StoreSpec {
+    type Specification = StoreSpec;
 
-    fn specification() -> Keys {
-        Keys
+    fn specification() -> StoreSpec {
+        StoreSpec
     }
 
     fn call(_: &TwoPhaseSystem, transaction: &Vec<Operation>) -> Option<Vec<Operation>> {
         Some(transaction.clone())
     }
 
-    fn returned(response: &Response<TwoPhaseSystem>) -> Vec<Seen> {
+    fn returned(response: &Response<TwoPhaseSystem>) -> Vec<OpResult> {
         response.0.clone()
     }
 }
 
-impl Specification for Keys {
+impl Specification for StoreSpec {
     type State = BTreeMap<Key, Value>;
     type Call = Vec<Operation>;
-    type Return = Vec<Seen>;
+    type Return = Vec<OpResult>;
 
     fn initial(&self) -> Self::State {
         BTreeMap::new()
@@ -42,7 +42,7 @@ impl Specification for Keys {
         &self,
         state: &Self::State,
         call: &Vec<Operation>,
-        returned: Option<&Vec<Seen>>,
+        returned: Option<&Vec<OpResult>>,
     ) -> Option<Self::State> {
         let mut state = state.clone();
         for (place, operation) in call.iter().enumerate() {
@@ -70,8 +70,8 @@ impl Specification for Keys {
                 }
                 Operation::Read { key } => {
                     let there = state.get(key).cloned();
-                    let said = returned.map(|said| said.get(place));
-                    if said.is_some_and(|said| said != Some(&Seen::Value(there))) {
+                    let result = returned.map(|result| result.get(place));
+                    if result.is_some_and(|result| result != Some(&OpResult::Value(there))) {
                         return None;
                     }
                 }

@@ -5,47 +5,47 @@ use crate::{Durable, History, Message, Txn, Zab};
 use tribunal_search::register::KEY;
 
 pub(super) fn node(machine: &Zab, durable: &Durable) -> String {
-    let mut told = vec![machine.role().to_owned()];
+    let mut parts = vec![machine.role().to_owned()];
     if let Some(leader) = machine.leader() {
-        told.push(format!("of {leader}"));
+        parts.push(format!("of {leader}"));
     }
     let accepted = machine.accepted();
-    told.push(format!(
+    parts.push(format!(
         "epoch {}, promised {}",
         machine.current(),
         accepted.epoch
     ));
-    told.push(history(machine.history()));
-    told.push(format!("committed {}", machine.committed()));
+    parts.push(history(machine.history()));
+    parts.push(format!("committed {}", machine.committed()));
     if let Some(value) = machine.store().read(KEY) {
-        told.push(format!("value {value}"));
+        parts.push(format!("value {value}"));
     }
     let election = machine.election();
     if let Some(vote) = election.vote() {
-        told.push(format!("round {}, votes for {vote:?}", election.round()));
+        parts.push(format!("round {}, votes for {vote:?}", election.round()));
     }
     if durable.accepted != accepted || durable.current != machine.current() {
-        told.push(format!(
+        parts.push(format!(
             "on disk epoch {}, promised {}",
             durable.current, durable.accepted.epoch
         ));
     }
     if durable.history != *machine.history() {
-        told.push(format!("on disk {}", history(&durable.history)));
+        parts.push(format!("on disk {}", history(&durable.history)));
     }
-    told.join(", ")
+    parts.join(", ")
 }
 
 pub(super) fn message(message: &Message) -> String {
     match message {
-        Message::Election(told) => {
-            let asks = if told.asks { ", and you?" } else { "" };
-            let vote = told
+        Message::Election(notice) => {
+            let asks = if notice.asks { ", and you?" } else { "" };
+            let vote = notice
                 .vote
                 .map_or("nobody".to_owned(), |vote| format!("{vote:?}"));
             format!(
                 "{:?}, round {}, for {vote}{asks}",
-                told.standing, told.round
+                notice.standing, notice.round
             )
         }
         Message::FollowerInfo { accepted, attempt } => {

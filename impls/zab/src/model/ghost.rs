@@ -8,10 +8,10 @@ use tribunal_machine::NodeId;
 use tribunal_machine::machine::Outcome;
 use tribunal_machine::object::{Answer, Call, Store};
 
-use super::{Aspect, ZabModel, steps};
+use super::{Scope, ZabModel, steps};
 use tribunal_machine::sorted::{Map, Set};
 use tribunal_search::register::KEY;
-use tribunal_search::system::{Broken, Draft, ModelSystem as _, Seen};
+use tribunal_search::system::{Draft, ModelSystem as _, NodeEvent, Violation};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Ghost {
@@ -36,81 +36,81 @@ pub struct Primary {
 
 impl Primary {
     /// Whether its history contained this when it was established.
-    fn had(&self, zxid: Zxid) -> bool {
+    fn started_with(&self, zxid: Zxid) -> bool {
         zxid <= self.base || self.initial.contains(&zxid)
     }
 }
 
-pub(super) fn observe<A: Aspect>(
+pub(super) fn observe<A: Scope>(
     system: &ZabModel<A>,
     ghost: &mut Draft<'_, Ghost>,
-    seen: Seen<'_, Zab>,
-    broken: &mut Vec<Broken>,
+    seen: NodeEvent<'_, Zab>,
+    broken: &mut Vec<Violation>,
 ) {
-    let mut notes = Notes {
+    let mut recorder = ZabRecorder {
         system,
         ghost,
         broken,
     };
     match seen {
-        Seen::Persisted { node, durable } => notes.proposals_of(node, &durable.history),
-        Seen::Shown {
+        NodeEvent::Persisted { node, durable } => recorder.record_proposals(node, &durable.history),
+        NodeEvent::Shown {
             node,
             before,
             after,
             ..
         } => {
             if A::BEGINS_BEHIND_ELECTION && !system.is_election_only {
-                let wrong = before.and_then(|before| steps::wrong(node, before, after));
-                notes.broken.extend(wrong);
+                let wrong = before.and_then(|before| steps::violation(node, before, after));
+                recorder.broken.extend(wrong);
             }
             if after.is_established() {
-                notes.established(node, after);
+                recorder.record_leader(node, after);
             }
-            notes.proposals_of(node, after.history());
-            notes.delivered(node, before.map(Zab::history), after);
+            recorder.record_proposals(node, after.history());
+            recorder.record_deliveries(node, before.map(Zab::history), after);
             let has_changed = before.is_none_or(|before| {
                 before.committed() != after.committed() || before.snapshot() != after.snapshot()
             });
             if has_changed {
-                notes.object(node, after);
+                recorder.check_store(node, after);
             }
         }
-        Seen::Sent {
+        NodeEvent::Sent {
             message: Message::Propose(txn),
             ..
-        } => notes.proposal(txn),
-        Seen::Answered {
+        } => recorder.record_proposal(txn),
+        NodeEvent::Answered {
             operation,
             outcome: Outcome::Ok(reply),
-        } => notes.read(operation, reply),
-        Seen::Sent { .. } | Seen::Answered { .. } | Seen::Crashed { .. } => {}
+        } => recorder.check_read(operation, reply),
+        NodeEvent::Sent { .. } | NodeEvent::Answered { .. } | NodeEvent::Crashed { .. } => {}
     }
 }
 
-struct Notes<'a, 'g, A: Aspect> {
+struct ZabRecorder<'a, 'g, A: Scope> {
     system: &'a ZabModel<A>,
     ghost: &'a mut Draft<'g, Ghost>,
-    broken: &'a mut Vec<Broken>,
+    broken: &'a mut Vec<Violation>,
 }
 
-impl<A: Aspect> Notes<'_, '_, A> {
+impl<A: Scope> ZabRecorder<'_, '_, A> {
     /// Reports a violation, unless the property is not one of this aspect.
-    fn breaks(&mut self, property: &'static str, why: String) {
+    fn report(&mut self, property: &'static str, why: String) {
         let judged = self.system.properties();
         if judged.iter().any(|judged| judged.name == property) {
-            self.broken.push(Broken::new(property, why));
+            self.broken.push(Violation::new(property, why));
         }
     }
 
     /// Leadership: one leader per epoch. Leader Log Completeness: it has all earlier deliveries.
-    fn established(&mut self, node: NodeId, after: &Zab) {
+    fn record_leader(&mut self, node: NodeId, after: &Zab) {
         let epoch = after.current();
         if let Some(primary) = self.ghost.primaries.get(&epoch) {
             if primary.node != node {
                 let other = primary.node;
                 let why = format!("{other} was established in epoch {epoch}, and {node} too");
-                self.breaks("Leadership", why);
+                self.report("Leadership", why);
             }
             return;
         }
@@ -121,39 +121,39 @@ impl<A: Aspect> Notes<'_, '_, A> {
             base: history.base(),
             initial: earlier.filter(|zxid| zxid.epoch < epoch).collect(),
         };
-        let is_missing = |zxid: &&Zxid| zxid.epoch < epoch && !primary.had(**zxid);
+        let is_missing = |zxid: &&Zxid| zxid.epoch < epoch && !primary.started_with(**zxid);
         let missing = self.ghost.delivered.keys().find(is_missing).copied();
         if let Some(zxid) = missing {
             let why = format!("{node} was established in epoch {epoch} without {zxid}");
-            self.breaks("Leader Log Completeness", why);
+            self.report("Leader Log Completeness", why);
         }
         self.ghost.primaries.insert(epoch, primary);
     }
 
     /// The transactions of a leader's own epoch are its proposals. A leader without followers sends
     /// none, so they are taken from its history.
-    fn proposals_of(&mut self, node: NodeId, history: &History) {
+    fn record_proposals(&mut self, node: NodeId, history: &History) {
         for txn in history.txns() {
             let primary = self.ghost.primaries.get(&txn.zxid.epoch);
             if primary.is_some_and(|primary| primary.node == node) {
-                self.proposal(txn);
+                self.record_proposal(txn);
             }
         }
     }
 
     /// Integrity: one transaction per zxid, and a client has requested it.
-    fn proposal(&mut self, txn: &Txn) {
+    fn record_proposal(&mut self, txn: &Txn) {
         let Txn { zxid, call } = txn;
         match self.ghost.broadcast.get(zxid) {
             Some(known) if known == call => {}
             Some(known) => {
                 let why = format!("{known:?} was broadcast as {zxid}, and {call:?} too");
-                self.breaks("Integrity", why);
+                self.report("Integrity", why);
             }
             None => {
-                if !self.system.wanted.contains(call) {
+                if !self.system.requested.contains(call) {
                     let why = format!("{call:?} was broadcast as {zxid}, but never requested");
-                    self.breaks("Integrity", why);
+                    self.report("Integrity", why);
                 }
                 self.ghost.broadcast.insert(*zxid, call.clone());
             }
@@ -161,11 +161,11 @@ impl<A: Aspect> Notes<'_, '_, A> {
     }
 
     /// The deliveries of a node are a prefix of all deliveries.
-    fn delivered(&mut self, node: NodeId, before: Option<&History>, after: &Zab) {
+    fn record_deliveries(&mut self, node: NodeId, before: Option<&History>, after: &Zab) {
         let (base, committed) = (after.history().base(), after.committed());
         let mine = after.history().between(base, committed);
         if base > self.last_delivered() {
-            self.dropped(node, before, base);
+            self.record_compacted(node, before, base);
         }
         let range = (Excluded(base), Included(committed.max(base)));
         let others = self.ghost.delivered.range(range).map(|(zxid, _)| *zxid);
@@ -174,16 +174,16 @@ impl<A: Aspect> Notes<'_, '_, A> {
             .collect();
         for zxid in skipped {
             let why = format!("{node} has delivered up to {committed} without {zxid}");
-            self.breaks("Total Order", why);
+            self.report("Total Order", why);
         }
         for txn in mine {
-            self.follows_its_leader(node, txn.zxid, base, mine);
-            self.delivery(node, txn);
+            self.check_leader_order(node, txn.zxid, base, mine);
+            self.record_delivery(node, txn);
         }
     }
 
     /// Local Primary Order: a leader's transactions are delivered in order and without gaps.
-    fn follows_its_leader(&mut self, node: NodeId, zxid: Zxid, base: Zxid, mine: &[Txn]) {
+    fn check_leader_order(&mut self, node: NodeId, zxid: Zxid, base: Zxid, mine: &[Txn]) {
         let has = |other: Zxid| other <= base || mine.iter().any(|txn| txn.zxid == other);
         let first = Zxid { counter: 0, ..zxid };
         let broadcast = &self.ghost.broadcast;
@@ -192,12 +192,12 @@ impl<A: Aspect> Notes<'_, '_, A> {
             .find(|(other, _)| !has(**other));
         if let Some(skipped) = skipped.map(|(zxid, _)| *zxid) {
             let why = format!("{node} delivered {zxid}, but not {skipped} of the same leader");
-            self.breaks("Local Primary Order", why);
+            self.report("Local Primary Order", why);
         }
     }
 
     /// Transactions that a node delivered and compacted in one step are in its previous history.
-    fn dropped(&mut self, node: NodeId, before: Option<&History>, base: Zxid) {
+    fn record_compacted(&mut self, node: NodeId, before: Option<&History>, base: Zxid) {
         let gone = before.map_or(&[][..], |before| before.between(before.base(), base));
         if gone.last().is_none_or(|txn| txn.zxid != base) {
             self.ghost.unseen = base;
@@ -205,8 +205,8 @@ impl<A: Aspect> Notes<'_, '_, A> {
         }
         let began = before.map_or(Zxid::default(), History::base);
         for txn in gone {
-            self.follows_its_leader(node, txn.zxid, began, gone);
-            self.delivery(node, txn);
+            self.check_leader_order(node, txn.zxid, began, gone);
+            self.record_delivery(node, txn);
         }
     }
 
@@ -216,7 +216,7 @@ impl<A: Aspect> Notes<'_, '_, A> {
             .max(self.ghost.unseen)
     }
 
-    fn delivery(&mut self, node: NodeId, txn: &Txn) {
+    fn record_delivery(&mut self, node: NodeId, txn: &Txn) {
         let zxid = txn.zxid;
         match self.ghost.delivered.get(&zxid) {
             Some(known) if *known == txn.call => return,
@@ -225,31 +225,31 @@ impl<A: Aspect> Notes<'_, '_, A> {
                     "{node} delivered {:?} as {zxid}, but others {known:?}",
                     txn.call
                 );
-                return self.breaks("Agreement", why);
+                return self.report("Agreement", why);
             }
             None => {}
         }
         let last = self.last_delivered();
         if zxid < last && zxid > self.ghost.unseen {
             let why = format!("{node} delivered {zxid}, but others {last} without it");
-            self.breaks("Agreement", why.clone());
+            self.report("Agreement", why.clone());
             if zxid.epoch < last.epoch {
-                self.breaks("Global Primary Order", why);
+                self.report("Global Primary Order", why);
             }
         }
         if self.ghost.broadcast.get(&zxid) != Some(&txn.call) {
             let why = format!("{node} delivered {zxid}, which no leader broadcast");
-            self.breaks("Integrity", why);
+            self.report("Integrity", why);
         }
-        self.judge_primaries(node, zxid);
+        self.check_primaries(node, zxid);
         self.ghost.delivered.insert(zxid, txn.call.clone());
     }
 
     /// Primary Integrity: a leader that broadcasts has delivered all transactions of earlier epochs
     /// that any node delivers. Leader Log Completeness: so has any established leader.
-    fn judge_primaries(&mut self, node: NodeId, zxid: Zxid) {
+    fn check_primaries(&mut self, node: NodeId, zxid: Zxid) {
         let later = self.ghost.primaries.range(zxid.epoch + 1..);
-        let lacking = later.filter(|(_, primary)| !primary.had(zxid));
+        let lacking = later.filter(|(_, primary)| !primary.started_with(zxid));
         let lacking: Vec<(Epoch, NodeId)> = lacking
             .map(|(epoch, primary)| (*epoch, primary.node))
             .collect();
@@ -265,21 +265,21 @@ impl<A: Aspect> Notes<'_, '_, A> {
             };
             let broadcasts = self.ghost.broadcast.range(own..next).next().is_some();
             if broadcasts {
-                self.breaks("Primary Integrity", why.clone());
+                self.report("Primary Integrity", why.clone());
             }
-            self.breaks("Leader Log Completeness", why);
+            self.report("Leader Log Completeness", why);
         }
     }
 
     /// Prefix Consistency: object and snapshot are the result of the common prefix.
-    fn object(&mut self, node: NodeId, after: &Zab) {
+    fn check_store(&mut self, node: NodeId, after: &Zab) {
         if self.ghost.unseen > Zxid::default() {
             return;
         }
         let committed = after.committed();
-        if self.made_of(committed).parts() != after.store().parts() {
+        if self.expected_store(committed).parts() != after.store().parts() {
             let why = format!("{node} has other data at {committed} than its deliveries lead to");
-            self.breaks("Prefix Consistency", why);
+            self.report("Prefix Consistency", why);
         }
         let Snapshot { head, parts } = after.snapshot();
         let wrong = if *head == Zxid::default() {
@@ -288,23 +288,23 @@ impl<A: Aspect> Notes<'_, '_, A> {
             "its history begins later"
         } else if *head > committed {
             "it has delivered less"
-        } else if self.made_of(*head).parts() != *parts {
+        } else if self.expected_store(*head).parts() != *parts {
             "the delivered transactions lead to other data"
         } else {
             return;
         };
         let why = format!("{node} has a snapshot up to {head}, but {wrong}");
-        self.breaks("Snapshot Integrity", why);
+        self.report("Snapshot Integrity", why);
     }
 
     /// Local Reads: the value is the result of all deliveries up to the zxid. The node that answers
     /// may be ahead of them. Session Order: it is not older than what the client has seen.
-    fn read(&mut self, operation: usize, reply: &Reply) {
+    fn check_read(&mut self, operation: usize, reply: &Reply) {
         let Reply { zxid, answer } = reply;
         let seen = self.system.seen_before(operation);
         if *zxid < seen && seen <= self.last_delivered() {
             let why = format!("a client that has seen {seen} received data as of {zxid}");
-            self.breaks("Session Order", why);
+            self.report("Session Order", why);
         }
         let Answer::Value(value) = answer else {
             return;
@@ -312,18 +312,18 @@ impl<A: Aspect> Notes<'_, '_, A> {
         if self.ghost.unseen > Zxid::default() || *zxid > self.last_delivered() {
             return;
         }
-        let there = self.made_of(*zxid).read(KEY);
+        let there = self.expected_store(*zxid).read(KEY);
         if there != *value {
             let why = format!(
                 "{} was read as of {zxid}, where it was {}",
-                shown(*value),
-                shown(there)
+                value_text(*value),
+                value_text(there)
             );
-            self.breaks("Local Reads", why);
+            self.report("Local Reads", why);
         }
     }
 
-    fn made_of(&self, last: Zxid) -> Store {
+    fn expected_store(&self, last: Zxid) -> Store {
         let config = self.system.config(NodeId(1));
         let mut store = Store::new(config.sessions_founding);
         for (zxid, call) in self.ghost.delivered.range(..=last) {
@@ -333,6 +333,6 @@ impl<A: Aspect> Notes<'_, '_, A> {
     }
 }
 
-fn shown(value: Option<i64>) -> String {
+fn value_text(value: Option<i64>) -> String {
     value.map_or("nothing".to_owned(), |value| value.to_string())
 }

@@ -1,11 +1,11 @@
 //! Zab as a system to check.
 
-mod aspect;
 mod describe;
 mod ghost;
 mod prefixes;
 mod profiles;
 mod properties;
+mod scope;
 mod steps;
 
 use std::collections::BTreeSet;
@@ -18,28 +18,28 @@ use tribunal_machine::machine::Outcome;
 use tribunal_machine::object::{Call, Operation};
 use tribunal_machine::quorum::majority;
 
-pub use self::aspect::{Aspect, Elections, Whole};
 use self::ghost::Ghost;
+pub use self::scope::{Elections, Scope, Whole};
 use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, settings};
 use tribunal_search::cluster::Cluster;
 use tribunal_search::object::{CallOf, Object, ReturnOf};
 use tribunal_search::register::{self, OneKey};
 use tribunal_search::registry::{System, erased, erased_as};
 use tribunal_search::system::{
-    Administration, Broken, Draft, Draws, Goal, ModelSystem, Planned, Prefix, Property, Response,
-    Seen,
+    Administration, ClientOp, Draft, Goal, ModelSystem, NodeEvent, Prefix, Property, Response,
+    SeedParams, Violation,
 };
 
 /// Zab within bounds, either all of it or only its elections.
 #[derive(Clone, Debug)]
-pub struct ZabModel<A: Aspect> {
+pub struct ZabModel<A: Scope> {
     bounds: Bounds,
     bug: Option<Wrong>,
     /// The operations that clients may request.
-    wanted: Vec<Call>,
+    requested: Vec<Call>,
     /// Whether only elections are checked, whatever the aspect.
     is_election_only: bool,
-    aspect: PhantomData<A>,
+    scope: PhantomData<A>,
 }
 
 /// All of Zab.
@@ -84,7 +84,7 @@ settings! {
     ];
 }
 
-impl<A: Aspect> ZabModel<A> {
+impl<A: Scope> ZabModel<A> {
     fn setting(&self, setting: &Setting) -> u8 {
         self.bounds.setting(SETTINGS, setting.name)
     }
@@ -120,10 +120,10 @@ impl<A: Aspect> ZabModel<A> {
     }
 }
 
-impl<A: Aspect> ModelSystem for ZabModel<A> {
+impl<A: Scope> ModelSystem for ZabModel<A> {
     type Machine = Zab;
     type Operation = Operation;
-    type Object = UnlessLocal;
+    type Object = NonLocalReads;
     type Ghost = Ghost;
 
     const NAME: &'static str = A::NAME;
@@ -152,7 +152,7 @@ impl<A: Aspect> ModelSystem for ZabModel<A> {
     }
 
     fn weaknesses(&self) -> Vec<Property<Self>> {
-        vec![properties::catches_up(), properties::answers()]
+        vec![properties::catches_up(), properties::answers_clients()]
     }
 
     fn settings() -> &'static [Setting] {
@@ -183,14 +183,14 @@ impl<A: Aspect> ModelSystem for ZabModel<A> {
     }
 
     fn new(bounds: &Bounds, bug: Option<&'static str>) -> Self {
-        let plan = planned(bounds).into_iter().enumerate();
+        let plan = plan_of(bounds).into_iter().enumerate();
         let wanted = plan.map(|(index, it)| register::logged_call(bounds, index, &it.operation));
         ZabModel {
             is_election_only: false,
-            aspect: PhantomData,
+            scope: PhantomData,
             bounds: *bounds,
             bug: bug.and_then(Wrong::named),
-            wanted: wanted.collect(),
+            requested: wanted.collect(),
         }
     }
 
@@ -212,8 +212,8 @@ impl<A: Aspect> ModelSystem for ZabModel<A> {
         }
     }
 
-    fn plan(&self) -> Vec<Planned<Operation>> {
-        planned(&self.bounds)
+    fn plan(&self) -> Vec<ClientOp<Operation>> {
+        plan_of(&self.bounds)
     }
 
     /// A read is a transaction, too, unless it is local.
@@ -246,20 +246,25 @@ impl<A: Aspect> ModelSystem for ZabModel<A> {
         }
     }
 
-    fn observe(&self, ghost: &mut Draft<'_, Ghost>, seen: Seen<'_, Zab>, broken: &mut Vec<Broken>) {
+    fn observe(
+        &self,
+        ghost: &mut Draft<'_, Ghost>,
+        seen: NodeEvent<'_, Zab>,
+        broken: &mut Vec<Violation>,
+    ) {
         ghost::observe(self, ghost, seen, broken);
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
         match self.is_election_only {
-            true => aspect::election_properties(),
+            true => scope::election_properties(),
             false => A::properties(),
         }
     }
 
     fn goals(&self) -> Vec<Goal<Self>> {
         match self.is_election_only {
-            true => aspect::election_goals(),
+            true => scope::election_goals(),
             false => A::goals(),
         }
     }
@@ -280,8 +285,8 @@ impl<A: Aspect> ModelSystem for ZabModel<A> {
         (fits && A::BEGINS_BEHIND_ELECTION).then_some(prefixes::ESTABLISHED)
     }
 
-    fn draws() -> Draws {
-        Draws {
+    fn draws() -> SeedParams {
+        SeedParams {
             settings: &[
                 ("check-quorum", &[0, 1, 1]),
                 ("settle-late", &[0, 1]),
@@ -294,7 +299,7 @@ impl<A: Aspect> ModelSystem for ZabModel<A> {
                 ("keep", &[0, 2]),
                 ("cas", &[0, 1]),
             ],
-            ..Draws::USUAL
+            ..SeedParams::USUAL
         }
     }
 
@@ -315,9 +320,9 @@ impl<A: Aspect> ModelSystem for ZabModel<A> {
 
 /// Local reads promise less than a register, so they have their own properties.
 #[derive(Clone, Copy, Debug)]
-pub enum UnlessLocal {}
+pub enum NonLocalReads {}
 
-impl<A: Aspect> Object<ZabModel<A>> for UnlessLocal {
+impl<A: Scope> Object<ZabModel<A>> for NonLocalReads {
     type Specification = <OneKey as Object<ZabModel<A>>>::Specification;
 
     fn specification() -> Self::Specification {
@@ -334,19 +339,19 @@ impl<A: Aspect> Object<ZabModel<A>> for UnlessLocal {
     }
 }
 
-fn latest_round<A: Aspect>(cluster: &Cluster<ZabModel<A>>) -> u64 {
+fn latest_round<A: Scope>(cluster: &Cluster<ZabModel<A>>) -> u64 {
     let rounds = cluster.nodes().map(|node| cluster.believed(node));
     rounds.map(|zab| zab.election().round()).max().unwrap_or(0)
 }
 
-fn planned(bounds: &Bounds) -> Vec<Planned<Operation>> {
+fn plan_of(bounds: &Bounds) -> Vec<ClientOp<Operation>> {
     match bounds.setting(SETTINGS, CAS.name) {
         0 => register::plan_of_writes(bounds),
         _ => register::plan(bounds),
     }
 }
 
-impl register::Answered for crate::Reply {
+impl register::HasAnswer for crate::Reply {
     fn answer(&self) -> &tribunal_machine::object::Answer {
         &self.answer
     }
@@ -361,3 +366,6 @@ pub fn system() -> Box<dyn System> {
 pub fn elections() -> Box<dyn System> {
     erased_as::<ZabElectionSystem, ZabSystem>()
 }
+
+#[doc(hidden)] // former names
+pub use self::{NonLocalReads as UnlessLocal, Scope as Aspect};

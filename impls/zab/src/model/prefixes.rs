@@ -4,7 +4,7 @@ use crate::{Message, Request, Zab};
 use tribunal_machine::NodeId;
 
 use tribunal_search::bounds::Limit;
-use tribunal_search::system::{Cue, ModelSystem, Prefix};
+use tribunal_search::system::{ModelSystem, Prefix, PrefixStep};
 
 const N1: NodeId = NodeId(1);
 const N2: NodeId = NodeId(2);
@@ -26,8 +26,8 @@ pub(super) fn prefixes<S: ModelSystem<Machine = Zab>>() -> Vec<Prefix<S>> {
              second epoch, and n1 follows it",
         )
         .then(settle())
-        .then([Cue::Break(N1, N2), Cue::Break(N2, N3)])
-        .then([Cue::Tell(N1, N2), Cue::Tell(N3, N2)])
+        .then([PrefixStep::Break(N1, N2), PrefixStep::Break(N2, N3)])
+        .then([PrefixStep::Tell(N1, N2), PrefixStep::Tell(N3, N2)])
         .then(settle_among([N1, N3])),
         Prefix::new(
             "behind",
@@ -44,8 +44,8 @@ pub(super) fn prefixes<S: ModelSystem<Machine = Zab>>() -> Vec<Prefix<S>> {
         .with_needs(&[(Limit::Operations, 1)])
         .then(without_n3(0))
         .then(crash(N2, N1))
-        .then(meet(N1, N3))
-        .then([Cue::SettleBefore(vec![N1, N3], is_newleader)]),
+        .then(connect(N1, N3))
+        .then([PrefixStep::SettleBefore(vec![N1, N3], is_newleader)]),
         Prefix::new(
             "uncommitted",
             "n2 led the first epoch and lost its sessions, and only n2 has the first operation; \
@@ -53,7 +53,7 @@ pub(super) fn prefixes<S: ModelSystem<Machine = Zab>>() -> Vec<Prefix<S>> {
         )
         .with_needs(&[(Limit::Operations, 1)])
         .then(settle())
-        .then([Cue::Request(0, N2), Cue::Persist(N2)])
+        .then([PrefixStep::Request(0, N2), PrefixStep::Persist(N2)])
         .then(cut_off(N2, [N1, N3]))
         .then(settle_among([N1, N3])),
         Prefix::new(
@@ -63,7 +63,10 @@ pub(super) fn prefixes<S: ModelSystem<Machine = Zab>>() -> Vec<Prefix<S>> {
         )
         .with_needs(&[(Limit::Operations, 2)])
         .then(without_n3(0))
-        .then([Cue::Administer(N2, Request::Compact), Cue::Persist(N2)])
+        .then([
+            PrefixStep::Administer(N2, Request::Compact),
+            PrefixStep::Persist(N2),
+        ])
         .then(deliver(1, N2, N1)),
         Prefix::new(
             "tail",
@@ -72,10 +75,13 @@ pub(super) fn prefixes<S: ModelSystem<Machine = Zab>>() -> Vec<Prefix<S>> {
         )
         .with_needs(&[(Limit::Operations, 2)])
         .then(without_n3(0))
-        .then([Cue::Administer(N2, Request::Compact), Cue::Persist(N2)])
-        .then([Cue::Request(1, N2), Cue::Persist(N2)])
+        .then([
+            PrefixStep::Administer(N2, Request::Compact),
+            PrefixStep::Persist(N2),
+        ])
+        .then([PrefixStep::Request(1, N2), PrefixStep::Persist(N2)])
         .then(cut_off(N2, [N1]))
-        .then(meet(N2, N3)),
+        .then(connect(N2, N3)),
         Prefix::new(
             "passed-on",
             "n2 led the first epoch and wrote the first operation, which n1 took over from it in \
@@ -83,53 +89,53 @@ pub(super) fn prefixes<S: ModelSystem<Machine = Zab>>() -> Vec<Prefix<S>> {
         )
         .with_needs(&[(Limit::Operations, 1)])
         .then(settle())
-        .then([Cue::Request(0, N2), Cue::Persist(N2)])
+        .then([PrefixStep::Request(0, N2), PrefixStep::Persist(N2)])
         .then(cut_off(N2, [N1, N3]))
         .then(cut_off(N3, [N1]))
         .then(settle_among([N1, N2]))
         .then(crash(N2, N1))
-        .then(meet(N1, N3))
+        .then(connect(N1, N3))
         .then(settle_among([N1, N3])),
     ]
 }
 
 /// All messages between all nodes arrive, and all writes are durable.
-fn settle() -> Vec<Cue<Zab>> {
+fn settle() -> Vec<PrefixStep<Zab>> {
     settle_among([N1, N2, N3])
 }
 
-fn settle_among<const N: usize>(nodes: [NodeId; N]) -> Vec<Cue<Zab>> {
-    vec![Cue::Settle(nodes.into())]
+fn settle_among<const N: usize>(nodes: [NodeId; N]) -> Vec<PrefixStep<Zab>> {
+    vec![PrefixStep::Settle(nodes.into())]
 }
 
-fn cut_off<const N: usize>(node: NodeId, others: [NodeId; N]) -> Vec<Cue<Zab>> {
+fn cut_off<const N: usize>(node: NodeId, others: [NodeId; N]) -> Vec<PrefixStep<Zab>> {
     let end = |other| {
         [
-            Cue::Break(node, other),
-            Cue::Tell(node, other),
-            Cue::Tell(other, node),
+            PrefixStep::Break(node, other),
+            PrefixStep::Tell(node, other),
+            PrefixStep::Tell(other, node),
         ]
     };
     others.into_iter().flat_map(end).collect()
 }
 
-fn meet(one: NodeId, other: NodeId) -> Vec<Cue<Zab>> {
-    vec![Cue::Tell(one, other), Cue::Tell(other, one)]
+fn connect(one: NodeId, other: NodeId) -> Vec<PrefixStep<Zab>> {
+    vec![PrefixStep::Tell(one, other), PrefixStep::Tell(other, one)]
 }
 
-fn crash(node: NodeId, other: NodeId) -> Vec<Cue<Zab>> {
-    vec![Cue::Crash(node, 0), Cue::Tell(other, node)]
+fn crash(node: NodeId, other: NodeId) -> Vec<PrefixStep<Zab>> {
+    vec![PrefixStep::Crash(node, 0), PrefixStep::Tell(other, node)]
 }
 
 /// n2 is established, n3 loses its sessions, and an operation is delivered.
-fn without_n3(operation: usize) -> Vec<Cue<Zab>> {
+fn without_n3(operation: usize) -> Vec<PrefixStep<Zab>> {
     [settle(), cut_off(N3, [N1, N2]), deliver(operation, N2, N1)].concat()
 }
 
-fn deliver(operation: usize, leader: NodeId, follower: NodeId) -> Vec<Cue<Zab>> {
+fn deliver(operation: usize, leader: NodeId, follower: NodeId) -> Vec<PrefixStep<Zab>> {
     vec![
-        Cue::Request(operation, leader),
-        Cue::Settle(vec![leader, follower]),
+        PrefixStep::Request(operation, leader),
+        PrefixStep::Settle(vec![leader, follower]),
     ]
 }
 

@@ -3,8 +3,8 @@
 use crate::Zab;
 use tribunal_machine::NodeId;
 
-use super::aspect::{is_led, what_an_election_takes};
-use super::{Aspect, ZabModel, ZabSystem, steps};
+use super::scope::{election_bounds, has_followed_leader};
+use super::{Scope, ZabModel, ZabSystem, steps};
 use tribunal_search::bounds::Limit;
 use tribunal_search::cluster::Cluster;
 use tribunal_search::register;
@@ -74,16 +74,16 @@ pub(super) fn properties() -> Vec<Property<ZabSystem>> {
 }
 
 /// This takes a search from every state, so it is checked only in small ones.
-pub(super) fn catches_up<A: Aspect>() -> Property<ZabModel<A>> {
+pub(super) fn catches_up<A: Scope>() -> Property<ZabModel<A>> {
     Property {
         name: CATCHES_UP,
         about: "once all faults have ended, all nodes can catch up with their leader, and deliver \
                 its whole history",
         check: Check::Recoverable(Recovery {
             from: |_, _| true,
-            to: are_level,
+            to: all_caught_up,
             goal: "a cluster in which all have delivered the same",
-            grant: what_an_election_takes,
+            grant: election_bounds,
             repairs: true,
             exists: true,
         }),
@@ -92,14 +92,14 @@ pub(super) fn catches_up<A: Aspect>() -> Property<ZabModel<A>> {
 
 /// No client waits forever while a leader stays in office. Another election would give it the
 /// answer that the outcome is unknown.
-pub(super) fn answers<A: Aspect>() -> Property<ZabModel<A>> {
+pub(super) fn answers_clients<A: Scope>() -> Property<ZabModel<A>> {
     Property {
         name: IS_ANSWERED,
         about: "once all faults have ended, a leader that a quorum follows can answer all waiting \
                 clients, without a new epoch",
         check: Check::Recoverable(Recovery {
-            from: |system, cluster| cluster.is_awaited() && is_led(system, cluster),
-            to: |system, cluster| are_level(system, cluster) && !cluster.is_awaited(),
+            from: |system, cluster| cluster.is_awaited() && has_followed_leader(system, cluster),
+            to: |system, cluster| all_caught_up(system, cluster) && !cluster.is_awaited(),
             goal: "a cluster in which all have delivered the same and no client waits",
             grant: |bounds| bounds.with(Limit::Elections, 0).with(Limit::Timers, 0),
             repairs: true,
@@ -109,7 +109,7 @@ pub(super) fn answers<A: Aspect>() -> Property<ZabModel<A>> {
 }
 
 /// Whether all nodes have delivered the whole history of an established leader.
-fn are_level<A: Aspect>(_: &ZabModel<A>, cluster: &Cluster<ZabModel<A>>) -> bool {
+fn all_caught_up<A: Scope>(_: &ZabModel<A>, cluster: &Cluster<ZabModel<A>>) -> bool {
     let shown = || cluster.nodes().filter_map(|node| cluster.shown(node));
     let Some(leader) = shown().find(|node| node.is_established()) else {
         return false;
@@ -141,14 +141,14 @@ pub(super) fn goals() -> Vec<Goal<ZabSystem>> {
     own.into_iter().chain(usual).collect()
 }
 
-pub(super) fn leadership<A: Aspect>() -> Property<ZabModel<A>> {
+pub(super) fn leadership<A: Scope>() -> Property<ZabModel<A>> {
     Property::observed(
         "Leadership",
         "at most one leader is established in an epoch (ZooKeeper's specification)",
     )
 }
 
-pub(super) fn established<A: Aspect>() -> Goal<ZabModel<A>> {
+pub(super) fn established<A: Scope>() -> Goal<ZabModel<A>> {
     Goal {
         name: "a leader is established",
         about: "a quorum has taken over the history of a leader",
@@ -160,7 +160,7 @@ pub(super) fn established<A: Aspect>() -> Goal<ZabModel<A>> {
     }
 }
 
-pub(super) fn second_epoch<A: Aspect>() -> Goal<ZabModel<A>> {
+pub(super) fn second_epoch<A: Scope>() -> Goal<ZabModel<A>> {
     Goal {
         name: "a second epoch begins",
         about: "leaders were established in two epochs",

@@ -3,26 +3,26 @@
 use crate::Zab;
 use tribunal_machine::NodeId;
 
-use super::{Aspect, ZabModel};
-use tribunal_search::system::{Broken, Judgement, Property};
+use super::{Scope, ZabModel};
+use tribunal_search::system::{Judgement, Property, Violation};
 
-const GROWS: &str = "Nothing Goes Back";
+const MONOTONIC: &str = "Nothing Goes Back";
 
-pub(super) fn property<A: Aspect>() -> Property<ZabModel<A>> {
+pub(super) fn property<A: Scope>() -> Property<ZabModel<A>> {
     Property::observed(
-        GROWS,
+        MONOTONIC,
         "the promised epoch, the current epoch and the deliveries of a node never go back, \
                 and zxids rise along its history (acceptedEpoch, currentEpoch and lastCommitted of \
                 ZooKeeper's specification)",
     )
 }
 
-pub(super) fn wrong(node: NodeId, before: &Zab, after: &Zab) -> Option<Broken> {
+pub(super) fn violation(node: NodeId, before: &Zab, after: &Zab) -> Option<Violation> {
     let judged = promise_stays(before, after)
         .and_then(|()| nothing_goes_back(before, after))
         .and_then(|()| zxids_rise(after));
     let why = judged.err()?;
-    Some(Broken::new(GROWS, format!("{node} {why}")))
+    Some(Violation::new(MONOTONIC, format!("{node} {why}")))
 }
 
 fn promise_stays(before: &Zab, after: &Zab) -> Judgement {

@@ -5,33 +5,33 @@
 //! healed once those other faults are over and its links are verified.
 
 use super::*;
-use crate::links::{Link, Probe, Settled};
+use crate::links::{DrainResult, Link, Probe};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The links that each fault cuts.
-pub(crate) type Claims = BTreeMap<u64, BTreeSet<Link>>;
+pub(crate) type CutClaims = BTreeMap<u64, BTreeSet<Link>>;
 
-fn is_claimed(claims: &Claims, link: &Link) -> bool {
+fn is_claimed(claims: &CutClaims, link: &Link) -> bool {
     claims.values().any(|links| links.contains(link))
 }
 
 /// A fault that cuts links, until this is dropped.
-pub(super) struct Claim<'a> {
-    shared: &'a Shared,
+pub(super) struct CutClaim<'a> {
+    shared: &'a NemesisCore,
     fault: u64,
 }
 
-impl<'a> Claim<'a> {
-    pub fn new(shared: &'a Shared, fault: u64, links: &[Link]) -> Self {
-        let claim = |cuts: &mut Claims| cuts.entry(fault).or_default().extend(links);
+impl<'a> CutClaim<'a> {
+    pub fn new(shared: &'a NemesisCore, fault: u64, links: &[Link]) -> Self {
+        let claim = |cuts: &mut CutClaims| cuts.entry(fault).or_default().extend(links);
         shared.cuts.send_modify(claim);
-        Claim { shared, fault }
+        CutClaim { shared, fault }
     }
 }
 
-impl Drop for Claim<'_> {
+impl Drop for CutClaim<'_> {
     fn drop(&mut self) {
-        let release = |cuts: &mut Claims| drop(cuts.remove(&self.fault));
+        let release = |cuts: &mut CutClaims| drop(cuts.remove(&self.fault));
         self.shared.cuts.send_modify(release);
     }
 }
@@ -46,7 +46,7 @@ enum LinkState {
 }
 
 #[derive(Default)]
-struct Found {
+struct HealCheck {
     carry: u64,
     down: u64,
     waiting: u64,
@@ -57,66 +57,66 @@ struct Found {
 }
 
 /// Checks that all held data was released and every link carries a probe.
-pub(super) async fn verify(it: &mut Strike<'_>, links: &[Link]) -> bool {
+pub(super) async fn verify(it: &mut Injection<'_>, links: &[Link]) -> bool {
     let begin = Instant::now();
-    let mut found = Found::default();
-    look(it.shared, &mut found, links).await;
-    let (carry, took_us) = (found.carry, begin.elapsed().as_micros());
+    let mut check = HealCheck::default();
+    check_links(it.shared, &mut check, links).await;
+    let (carry, took_us) = (check.carry, begin.elapsed().as_micros());
     let after = milliseconds(took_us);
     it.say(format!("{carry} links carry data again after {after}"));
     it.fact("heal_took_us", took_us as i64);
-    let others = std::mem::take(&mut found.cut);
+    let others = std::mem::take(&mut check.cut);
     it.fact("links_cut_by_others", others.len() as i64);
     if !others.is_empty() {
-        wait_for_others(it, &mut found, others).await;
-        let (carry, took_us) = (found.carry, begin.elapsed().as_micros());
+        wait_for_others(it, &mut check, others).await;
+        let (carry, took_us) = (check.carry, begin.elapsed().as_micros());
         let after = milliseconds(took_us);
         it.say(format!("all {carry} carry data again after {after}"));
         it.fact("heal_took_us_with_others", took_us as i64);
     }
-    conclude(it, &found)
+    report_heal(it, &check)
 }
 
-async fn wait_for_others(it: &mut Strike<'_>, found: &mut Found, mut cut: Vec<Link>) {
+async fn wait_for_others(it: &mut Injection<'_>, check: &mut HealCheck, mut cut: Vec<Link>) {
     let mut cuts = it.shared.cuts.subscribe();
     while !cut.is_empty() {
-        tell_who_cuts(it, &cut);
-        it.shared.note(&it.report);
-        let free = |cuts: &Claims| cut.iter().all(|link| !is_claimed(cuts, link));
+        report_other_cuts(it, &cut);
+        it.shared.save_report(&it.report);
+        let free = |cuts: &CutClaims| cut.iter().all(|link| !is_claimed(cuts, link));
         let _ = cuts.wait_for(free).await;
-        look(it.shared, found, &cut).await;
-        cut = std::mem::take(&mut found.cut);
+        check_links(it.shared, check, &cut).await;
+        cut = std::mem::take(&mut check.cut);
     }
 }
 
-async fn look(shared: &Shared, found: &mut Found, links: &[Link]) {
+async fn check_links(shared: &NemesisCore, check: &mut HealCheck, links: &[Link]) {
     let verified = join_all(links.iter().map(|link| verify_link(shared, *link))).await;
     for (link, result) in links.iter().zip(verified) {
         match result {
             LinkState::Carries { node, waiting } => {
-                found.carry += 1;
-                found.down += u64::from(node != Probe::Passed);
-                found.waiting += waiting;
+                check.carry += 1;
+                check.down += u64::from(node != Probe::Passed);
+                check.waiting += waiting;
             }
-            LinkState::CutByAnother => found.cut.push(*link),
-            LinkState::Broken(why) => found.broken.push(format!("{link}: {why}")),
+            LinkState::CutByAnother => check.cut.push(*link),
+            LinkState::Broken(why) => check.broken.push(format!("{link}: {why}")),
         }
     }
 }
 
-async fn verify_link(shared: &Shared, link: Link) -> LinkState {
+async fn verify_link(shared: &NemesisCore, link: Link) -> LinkState {
     let (network, limits) = (shared.cluster.network(), shared.limits);
     let is_cut_by_any = || is_claimed(&shared.cuts.borrow(), &link);
     loop {
         let waiting = match network.settled(link, limits.settle).await {
-            Settled::Delivered => 0,
-            Settled::WaitsForNode { bytes } => bytes,
-            Settled::StillCut(_) if is_cut_by_any() => return LinkState::CutByAnother,
-            Settled::StillCut(_) if network.cut_of(link).is_none() => continue,
-            Settled::StillCut(_) => {
+            DrainResult::Delivered => 0,
+            DrainResult::WaitsForNode { bytes } => bytes,
+            DrainResult::StillCut(_) if is_cut_by_any() => return LinkState::CutByAnother,
+            DrainResult::StillCut(_) if network.cut_of(link).is_none() => continue,
+            DrainResult::StillCut(_) => {
                 return LinkState::Broken("it is still cut, by no fault".into());
             }
-            Settled::Late { bytes } => {
+            DrainResult::Late { bytes } => {
                 return LinkState::Broken(format!("{bytes} held bytes were not delivered"));
             }
         };
@@ -129,7 +129,7 @@ async fn verify_link(shared: &Shared, link: Link) -> LinkState {
     }
 }
 
-fn tell_who_cuts(it: &mut Strike<'_>, links: &[Link]) {
+fn report_other_cuts(it: &mut Injection<'_>, links: &[Link]) {
     let claims = it.shared.cuts.borrow().clone();
     let mut facts = BTreeMap::new();
     for (fault, claimed) in claims {
@@ -150,8 +150,8 @@ fn tell_who_cuts(it: &mut Strike<'_>, links: &[Link]) {
     }
 }
 
-fn conclude(it: &mut Strike<'_>, found: &Found) -> bool {
-    let (down, waiting) = (found.down, found.waiting);
+fn report_heal(it: &mut Injection<'_>, check: &HealCheck) -> bool {
+    let (down, waiting) = (check.down, check.waiting);
     if down > 0 {
         it.say(format!(
             "{down} of them lead to a node that accepts no connections"
@@ -162,13 +162,13 @@ fn conclude(it: &mut Strike<'_>, found: &Found) -> bool {
             "{waiting} bytes still wait for a node that does not read"
         ));
     }
-    it.fact("links_carrying", found.carry as i64);
+    it.fact("links_carrying", check.carry as i64);
     it.fact("links_to_nodes_down", down as i64);
     it.fact("bytes_waiting_for_nodes", waiting as i64);
-    for why in &found.broken {
+    for why in &check.broken {
         it.because(why);
     }
-    found.broken.is_empty()
+    check.broken.is_empty()
 }
 
 fn milliseconds(us: u128) -> String {

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use crate::schedule::Targets;
-use crate::words::Node;
+use crate::vocabulary::Node;
 
-pub(super) struct Coverage {
+pub(super) struct NodeCoverage {
     nodes: Node,
     /// The most nodes that a fault hits if it leaves a majority alone.
     most: usize,
@@ -16,10 +16,10 @@ pub(super) struct Coverage {
     pub faults_left: usize,
 }
 
-impl Coverage {
-    pub fn new(nodes: usize, most: usize, must_complete: bool) -> Coverage {
+impl NodeCoverage {
+    pub fn new(nodes: usize, most: usize, must_complete: bool) -> NodeCoverage {
         let nodes = nodes as Node;
-        Coverage {
+        NodeCoverage {
             nodes,
             most,
             missed: (1..=nodes).collect(),
@@ -43,7 +43,7 @@ impl Coverage {
         nodes.into_iter().partition(is_missed)
     }
 
-    pub fn note(&mut self, targets: &Targets) {
+    pub fn record_hit(&mut self, targets: &Targets) {
         match targets {
             Targets::Role(_) => {}
             Targets::All | Targets::Rolling => self.missed.clear(),

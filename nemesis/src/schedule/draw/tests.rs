@@ -4,7 +4,7 @@ use std::path::Path;
 use expect_test::expect;
 
 use super::*;
-use crate::words::{CrashChoice, Role};
+use crate::vocabulary::{CrashChoice, Role};
 
 /// The roles of a system that has a leader and nothing else.
 const LEADER: &[Role] = &[Role::Leader];
@@ -18,7 +18,7 @@ const ROLES: [&[Role]; 4] = [LEADER, &[Role::Coordinator, Role::Prepared], &[], 
 /// Every way to ask that the loops below try, with a seed for each.
 fn asked() -> impl Iterator<Item = (u64, ScheduleOptions)> {
     (0..4_000_u64).map(|seed| {
-        let mut dice = Dice(stream(seed, "tests"));
+        let mut dice = FaultRng(stream(seed, "tests"));
         let nodes = dice.between(2, 7) as usize;
         let duration = Duration::from_millis(dice.between(10_000, 60_000));
         let kinds = dice.between(1, 15);

@@ -17,8 +17,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json, json};
 use tribunal_histories::Value;
 
-use super::speaks::Access;
-use super::{ANSWER, Asked, At, Client, Failure, at, connect};
+use super::protocols::Access;
+use super::{DriverOp, HostPort, OpError, OpHandler, REPLY_TIMEOUT, connect, host_port};
 
 pub use node::run;
 pub(super) use services::serve;
@@ -61,18 +61,18 @@ impl Message {
 const DEFINITE: [u64; 10] = [1, 10, 11, 12, 14, 20, 21, 22, 30, 40];
 
 /// A key, a value or an expected value was not found.
-const ANSWERS: [u64; 2] = [20, 22];
+const MISMATCH: [u64; 2] = [20, 22];
 
-pub(super) fn client(access: Access, address: &str) -> Client {
+pub(super) fn client(access: Access, address: &str) -> OpHandler {
     static NEXT: AtomicU64 = AtomicU64::new(1);
     let name = format!("c{}", NEXT.fetch_add(1, Ordering::Relaxed));
-    let at = at(address, access.port.unwrap_or(PORT));
+    let at = host_port(address, access.port.unwrap_or(PORT));
     let workload = std::env::var(WORKLOAD).unwrap_or_default();
     let (mut connection, mut number) = (None, 0);
-    Box::new(move |asked| {
+    Box::new(move |op| {
         number += 1;
-        let body = request(&workload, asked)?;
-        let answered = ask(&mut connection, &at, &name, body, number);
+        let body = request_body(&workload, op)?;
+        let answered = call(&mut connection, &at, &name, body, number);
         if answered.is_err() {
             connection = None;
         }
@@ -82,26 +82,26 @@ pub(super) fn client(access: Access, address: &str) -> Client {
             (Json::String(kind), Some(code)) if kind == "error" => {
                 let text = answer["text"].as_str().unwrap_or("no text");
                 let why = format!("error {code}: {text}");
-                Err(match (&*asked.f, code) {
+                Err(match (&*op.f, code) {
                     ("read", 20) => return Ok(Value::Null),
-                    ("cas", code) if ANSWERS.contains(&code) => Failure::No,
-                    _ if DEFINITE.contains(&code) => Failure::Never(why),
-                    _ => Failure::Unknown(why),
+                    ("cas", code) if MISMATCH.contains(&code) => OpError::Refused,
+                    _ if DEFINITE.contains(&code) => OpError::Failed(why),
+                    _ => OpError::Unknown(why),
                 })
             }
-            _ => result(asked, &answer),
+            _ => reply_value(op, &answer),
         }
     })
 }
 
 /// What a workload calls an operation.
-fn request(workload: &str, asked: &Asked) -> Result<Json, Failure> {
-    let (key, value) = (&asked.key, &asked.value);
+fn request_body(workload: &str, op: &DriverOp) -> Result<Json, OpError> {
+    let (key, value) = (&op.key, &op.value);
     let pair = |place: usize| match value {
         Value::List(pair) => pair.get(place).cloned().unwrap_or_default(),
         _ => Value::Null,
     };
-    Ok(match (&*asked.f, workload) {
+    Ok(match (&*op.f, workload) {
         ("echo", _) => json!({ "type": "echo", "echo": value }),
         ("generate", _) => json!({ "type": "generate" }),
         ("add", "broadcast") => json!({ "type": "broadcast", "message": value }),
@@ -117,14 +117,14 @@ fn request(workload: &str, asked: &Asked) -> Result<Json, Failure> {
             let offsets = Map::from_iter([(key.to_string(), json!(value))]);
             json!({ "type": "poll", "offsets": offsets })
         }
-        (f, _) => return Err(Failure::Never(format!("{workload} has no operation {f}"))),
+        (f, _) => return Err(OpError::Failed(format!("{workload} has no operation {f}"))),
     })
 }
 
 /// The value in an answer, which has the type and the fields that it must have.
-fn result(asked: &Asked, answer: &Json) -> Result<Value, Failure> {
-    let key = asked.key.to_string();
-    let field = match &*asked.f {
+fn reply_value(op: &DriverOp, answer: &Json) -> Result<Value, OpError> {
+    let key = op.key.to_string();
+    let field = match &*op.f {
         "echo" => &answer["echo"],
         "generate" => &answer["id"],
         "read" => match &answer["messages"] {
@@ -136,18 +136,18 @@ fn result(asked: &Asked, answer: &Json) -> Result<Value, Failure> {
         "poll" => &answer["msgs"][&key],
         _ => return Ok(Value::Null),
     };
-    let unknown = |error| Failure::Unknown(format!("{error} in the answer {answer}"));
+    let unknown = |error| OpError::Unknown(format!("{error} in the answer {answer}"));
     serde_json::from_value(field.clone()).map_err(unknown)
 }
 
 /// Sends a request, and waits for its reply. Late replies to earlier requests are skipped.
-fn ask(
+fn call(
     connection: &mut Option<BufReader<TcpStream>>,
-    at: &At,
+    at: &HostPort,
     name: &str,
     mut body: Json,
     number: u64,
-) -> Result<Json, Failure> {
+) -> Result<Json, OpError> {
     let stream = match connection {
         Some(stream) => stream,
         None => connection.insert(BufReader::new(connect(at)?)),
@@ -155,19 +155,19 @@ fn ask(
     body["msg_id"] = json!(number);
     let unknown = |error: std::io::Error| match error.kind() {
         ErrorKind::WouldBlock | ErrorKind::TimedOut => {
-            Failure::Unknown(format!("no answer within {} s", ANSWER.as_secs()))
+            OpError::Unknown(format!("no answer within {} s", REPLY_TIMEOUT.as_secs()))
         }
-        _ => Failure::Unknown(format!("no answer: {error}")),
+        _ => OpError::Unknown(format!("no answer: {error}")),
     };
-    let asked = Message::new(name, "", body).line();
+    let request = Message::new(name, "", body).line();
     stream
         .get_mut()
-        .write_all(asked.as_bytes())
+        .write_all(request.as_bytes())
         .map_err(unknown)?;
     loop {
         let mut line = String::new();
         if stream.read_line(&mut line).map_err(unknown)? == 0 {
-            return Err(Failure::Unknown(
+            return Err(OpError::Unknown(
                 "the node closed the connection".to_owned(),
             ));
         }

@@ -20,9 +20,9 @@ use super::services::{self, NAMES};
 use super::{Message, PORT};
 
 /// How long a program may take to answer `init`, as in Maelstrom.
-const INIT: Duration = Duration::from_secs(10);
+const INIT_TIMEOUT: Duration = Duration::from_secs(10);
 
-const CONNECT: Duration = Duration::from_millis(500);
+const DIAL_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Messages that wait for a link that is cut. Later ones are lost.
 const WAITING_MAX: usize = 10_000;
@@ -31,7 +31,7 @@ const WAITING_MAX: usize = 10_000;
 const READY: &str = "init_ok: the node is ready";
 
 /// The field in the answer to a request that must have one.
-const RESULTS: [(&str, &str); 5] = [
+const RESULT_FIELDS: [(&str, &str); 5] = [
     ("echo", "echo"),
     ("generate", "id"),
     ("txn", "txn"),
@@ -43,22 +43,22 @@ const RESULTS: [(&str, &str); 5] = [
 const HARNESS: &str = "c0";
 
 /// A message for a peer, and when it is due.
-type Due = (Instant, String);
+type TimedLine = (Instant, String);
 
-struct Node {
+struct NodeBridge {
     name: String,
-    peers: HashMap<String, SyncSender<Due>>,
+    peers: HashMap<String, SyncSender<TimedLine>>,
     /// Connections of clients and services, by the name that they sent.
     clients: Mutex<HashMap<String, TcpStream>>,
     /// The program's standard input, and a copy of everything that it reads.
     program: Mutex<(ChildStdin, File)>,
     latency: Duration,
-    asked: Mutex<HashMap<String, Asked>>,
+    requests: Mutex<HashMap<String, ClientRequests>>,
 }
 
 /// What a client has asked.
 #[derive(Default)]
-struct Asked {
+struct ClientRequests {
     /// The last msg_id.
     last: u64,
     /// The types of the requests without an answer, by msg_id.
@@ -93,7 +93,7 @@ pub fn run(arguments: &[String]) -> io::Result<bool> {
         .split(',')
         .filter_map(|it| it.split_once('='))
         .collect();
-    let copy = copy()?;
+    let copy = create_input_log()?;
     let mut child = Command::new(&program[0])
         .args(&program[1..])
         .stdin(Stdio::piped())
@@ -103,28 +103,28 @@ pub fn run(arguments: &[String]) -> io::Result<bool> {
             eprintln!(
                 "cannot start {}: {}",
                 program[0],
-                unstarted(&program[0], &error)
+                explain_spawn(&program[0], &error)
             );
             std::process::exit(1)
         });
     let (input, output) = (child.stdin.take(), child.stdout.take());
     let others = peers.iter().filter(|(peer, _)| peer != name);
-    let node = Arc::new(Node {
+    let node = Arc::new(NodeBridge {
         name: name.clone(),
         peers: others
-            .map(|(peer, address)| (peer.to_string(), link(address)))
+            .map(|(peer, address)| (peer.to_string(), spawn_link(address)))
             .collect(),
         clients: Mutex::default(),
         program: Mutex::new((input.expect("it is piped"), copy)),
         latency: Duration::from_millis(latency),
-        asked: Mutex::default(),
+        requests: Mutex::default(),
     });
-    let (tell, told) = channel();
+    let (reply_to, replies) = channel();
     let reading = Arc::clone(&node);
     let output = BufReader::new(output.expect("it is piped"));
     thread::spawn(move || {
-        let why = reading.read(output, &tell);
-        end(&mut child, why)
+        let why = reading.route_output(output, &reply_to);
+        exit_with(&mut child, why)
     });
     let listener = TcpListener::bind((address.as_str(), PORT))?;
     let accepting = Arc::clone(&node);
@@ -132,10 +132,10 @@ pub fn run(arguments: &[String]) -> io::Result<bool> {
     node.await_services();
     let names: Vec<&str> = peers.iter().map(|(peer, _)| *peer).collect();
     let init = json!({ "type": "init", "node_id": name, "node_ids": names });
-    node.ask(init, "init_ok", &told)?;
+    node.call(init, "init_ok", &replies)?;
     if workload == "broadcast" {
         let topology = json!({ "type": "topology", "topology": topology_of(topology, &names) });
-        node.ask(topology, "topology_ok", &told)?;
+        node.call(topology, "topology_ok", &replies)?;
     }
     eprintln!("{READY}");
     let accepted = accepting.join();
@@ -146,14 +146,14 @@ pub fn run(arguments: &[String]) -> io::Result<bool> {
 }
 
 /// The file for the copy. Each start of the node has its own.
-fn copy() -> io::Result<File> {
+fn create_input_log() -> io::Result<File> {
     let mut names = (1..).map(|start| format!("input-{start}.jsonl"));
     let free = names.find(|name| !Path::new(name).exists());
     File::create(free.unwrap_or_default())
 }
 
 /// Why a program does not start: the error for a missing interpreter is that of a missing file.
-fn unstarted(program: &str, error: &io::Error) -> String {
+fn explain_spawn(program: &str, error: &io::Error) -> String {
     let text = std::fs::read(program).unwrap_or_default();
     let first = text.split(|byte| *byte == b'\n').next();
     let interpreter = first.and_then(|line| line.strip_prefix(b"#!"));
@@ -172,7 +172,7 @@ fn unstarted(program: &str, error: &io::Error) -> String {
     }
 }
 
-fn accept(node: &Arc<Node>, listener: &TcpListener) {
+fn accept(node: &Arc<NodeBridge>, listener: &TcpListener) {
     for stream in listener.incoming().flatten() {
         let node = Arc::clone(node);
         // A connection that breaks is no fault of the node.
@@ -181,7 +181,7 @@ fn accept(node: &Arc<Node>, listener: &TcpListener) {
 }
 
 /// Ends this process as the program ended, or with what was wrong with its output.
-fn end(child: &mut Child, why: io::Result<()>) -> ! {
+fn exit_with(child: &mut Child, why: io::Result<()>) -> ! {
     if let Err(why) = why {
         eprintln!("{why}");
         let _ = child.kill();
@@ -194,7 +194,7 @@ fn end(child: &mut Child, why: io::Result<()>) -> ! {
     std::process::exit(code.unwrap_or(1));
 }
 
-impl Node {
+impl NodeBridge {
     /// A program may ask a service as soon as it knows its name.
     fn await_services(&self) {
         let began = Instant::now();
@@ -202,42 +202,42 @@ impl Node {
             let clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
             clients.contains_key(NAMES[0])
         };
-        while !is_there() && began.elapsed() < INIT / 2 {
+        while !is_there() && began.elapsed() < INIT_TIMEOUT / 2 {
             thread::sleep(Duration::from_millis(10));
         }
     }
 
     /// Sends the program a request that it must answer before anything else happens.
-    fn ask(&self, mut body: Json, expected: &str, told: &Receiver<Message>) -> io::Result<()> {
+    fn call(&self, mut body: Json, expected: &str, replies: &Receiver<Message>) -> io::Result<()> {
         body["msg_id"] = json!(1);
-        self.give(&Message::new(HARNESS, &self.name, body).line())?;
-        let reply = told.recv_timeout(INIT);
+        self.write_input(&Message::new(HARNESS, &self.name, body).line())?;
+        let reply = replies.recv_timeout(INIT_TIMEOUT);
         let kind = reply.as_ref().ok().and_then(|reply| reply.body.get("type"));
         if kind.and_then(Json::as_str) == Some(expected) {
             return Ok(());
         }
-        let said = reply.map_or_else(
+        let got = reply.map_or_else(
             |_| {
-                let seconds = INIT.as_secs();
+                let seconds = INIT_TIMEOUT.as_secs();
                 format!("nothing for {seconds} s; does it flush its standard output?")
             },
             |reply| reply.line().trim_end().to_owned(),
         );
         let kind = expected.trim_end_matches("_ok");
         eprintln!(
-            "expected an answer to `{kind}`, a message of type {expected} to {HARNESS}, and got {said}"
+            "expected an answer to `{kind}`, a message of type {expected} to {HARNESS}, and got {got}"
         );
         std::process::exit(1);
     }
 
-    fn give(&self, line: &str) -> io::Result<()> {
+    fn write_input(&self, line: &str) -> io::Result<()> {
         let mut program = self.program.lock().unwrap_or_else(PoisonError::into_inner);
         program.1.write_all(line.as_bytes())?;
         program.0.write_all(line.as_bytes())
     }
 
     /// Passes on what the program says.
-    fn read(&self, output: impl BufRead, tell: &Sender<Message>) -> io::Result<()> {
+    fn route_output(&self, output: impl BufRead, reply_to: &Sender<Message>) -> io::Result<()> {
         for (place, line) in output.lines().enumerate() {
             let line = line?;
             let message: Message = match serde_json::from_str(&line) {
@@ -257,19 +257,19 @@ impl Node {
                 }
             };
             let line = message.line();
-            if let Err(expected) = self.check(&message) {
+            if let Err(expected) = self.check_reply(&message) {
                 let (place, line) = (place + 1, line.trim_end());
                 return Err(io::Error::other(format!(
                     "line {place} of its standard output: expected {expected}, not `{line}`"
                 )));
             }
             match (&*message.dest, self.peers.get(&message.dest)) {
-                (HARNESS, _) => drop(tell.send(message)),
+                (HARNESS, _) => drop(reply_to.send(message)),
                 (_, Some(peer)) => {
                     // A queue that is full loses the message, like a network.
                     let _ = peer.try_send((Instant::now() + self.latency, line));
                 }
-                (dest, None) if dest == self.name => self.give(&line)?,
+                (dest, None) if dest == self.name => self.write_input(&line)?,
                 (dest, None) => {
                     let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
                     match clients.get_mut(dest) {
@@ -283,7 +283,7 @@ impl Node {
     }
 
     /// Whether a message has a receiver, and answers what this receiver has asked.
-    fn check(&self, message: &Message) -> Result<(), String> {
+    fn check_reply(&self, message: &Message) -> Result<(), String> {
         let (dest, body) = (&*message.dest, &message.body);
         if [HARNESS, &self.name].contains(&dest)
             || NAMES.contains(&dest)
@@ -291,8 +291,8 @@ impl Node {
         {
             return Ok(());
         }
-        let mut asked = self.asked.lock().unwrap_or_else(PoisonError::into_inner);
-        let Some(Asked { last, open }) = asked.get_mut(dest) else {
+        let mut requests = self.requests.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some(ClientRequests { last, open }) = requests.get_mut(dest) else {
             let known = self.peers.keys().map(String::as_str).chain(NAMES);
             let known: Vec<&str> = known.collect();
             return Err(format!(
@@ -309,7 +309,7 @@ impl Node {
         };
         let ok = format!("{request}_ok");
         let lacks = |field: &str| body.get(field).is_none_or(Json::is_null);
-        let mut results = RESULTS.iter();
+        let mut results = RESULT_FIELDS.iter();
         match body.get("type").and_then(Json::as_str) {
             Some("error") => Ok(()),
             kind if kind != Some(&*ok) => Err(format!("a reply of type {ok}, or an error")),
@@ -342,14 +342,14 @@ impl Node {
                     .then(|| message.src.clone());
             }
             if let (Some(client), Some(number)) = (&known, message.body.get("msg_id")) {
-                let mut asked = self.asked.lock().unwrap_or_else(PoisonError::into_inner);
-                let Asked { last, open } = asked.entry(client.clone()).or_default();
+                let mut requests = self.requests.lock().unwrap_or_else(PoisonError::into_inner);
+                let ClientRequests { last, open } = requests.entry(client.clone()).or_default();
                 *last = number.as_u64().unwrap_or_default();
                 let kind = message.body.get("type").and_then(Json::as_str);
                 open.insert(*last, kind.unwrap_or_default().to_owned());
             }
             message.dest.clone_from(&self.name);
-            self.give(&message.line())?;
+            self.write_input(&message.line())?;
         }
         let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
         known.map(|name| clients.remove(&name));
@@ -358,8 +358,8 @@ impl Node {
 }
 
 /// Sends messages to a peer. One that cannot be sent is lost.
-fn link(address: &str) -> SyncSender<Due> {
-    let (send, due) = sync_channel::<Due>(WAITING_MAX);
+fn spawn_link(address: &str) -> SyncSender<TimedLine> {
+    let (send, due) = sync_channel::<TimedLine>(WAITING_MAX);
     let address = format!("{address}:{PORT}").parse::<SocketAddr>();
     thread::spawn(move || {
         let mut stream: Option<TcpStream> = None;
@@ -368,7 +368,7 @@ fn link(address: &str) -> SyncSender<Due> {
             if stream.is_none() {
                 let opened = address
                     .as_ref()
-                    .map(|at| TcpStream::connect_timeout(at, CONNECT));
+                    .map(|at| TcpStream::connect_timeout(at, DIAL_TIMEOUT));
                 stream = opened.ok().and_then(Result::ok);
                 stream.as_ref().map(|stream| stream.set_nodelay(true));
             }

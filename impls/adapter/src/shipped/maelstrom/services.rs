@@ -12,7 +12,7 @@ use std::time::Duration;
 use serde_json::{Value as Json, json};
 
 use super::{Message, PORT};
-use crate::shipped::{at, connect};
+use crate::shipped::{connect, host_port};
 
 pub(super) const NAMES: [&str; 4] = ["lin-kv", "seq-kv", "lww-kv", "lin-tso"];
 
@@ -20,7 +20,7 @@ pub(super) const NAMES: [&str; 4] = ["lin-kv", "seq-kv", "lww-kv", "lin-tso"];
 pub(super) const ALL: &str = "services";
 
 /// How long to wait before connecting again to a node that is down.
-const PAUSE: Duration = Duration::from_millis(100);
+const REDIAL: Duration = Duration::from_millis(100);
 
 /// The copies of `lww-kv`.
 const COPIES: usize = 2;
@@ -28,102 +28,102 @@ const COPIES: usize = 2;
 /// How many states of `seq-kv` a node can meet, as in Maelstrom.
 const STATES: usize = 32;
 
-type Store = BTreeMap<String, Json>;
+type KvState = BTreeMap<String, Json>;
 
 #[derive(Default)]
-struct Services {
-    linear: Store,
+struct KvServices {
+    linear: KvState,
     /// The last states of `seq-kv`, the number of all changes, and the latest that each node has seen.
-    states: VecDeque<Store>,
+    states: VecDeque<KvState>,
     changes: usize,
     seen: HashMap<String, usize>,
     /// Each copy has the time of every value.
     copies: [BTreeMap<String, (u64, Json)>; COPIES],
     time: u64,
-    drawn: u64,
+    draws: u64,
 }
 
 /// Serves every node for as long as the driver runs.
 pub fn serve(nodes: &BTreeMap<String, String>) {
-    let services = Arc::new(Mutex::new(Services {
-        states: VecDeque::from([Store::new()]),
-        ..Services::default()
+    let services = Arc::new(Mutex::new(KvServices {
+        states: VecDeque::from([KvState::new()]),
+        ..KvServices::default()
     }));
     for address in nodes.values() {
-        let (at, services) = (at(address, PORT), Arc::clone(&services));
+        let (at, services) = (host_port(address, PORT), Arc::clone(&services));
         thread::spawn(move || {
             loop {
                 if let Ok(stream) = connect(&at) {
                     // The node went down, and may return.
                     let _ = answer(stream, &services);
                 }
-                thread::sleep(PAUSE);
+                thread::sleep(REDIAL);
             }
         });
     }
 }
 
-fn answer(mut stream: TcpStream, services: &Mutex<Services>) -> std::io::Result<()> {
+fn answer(mut stream: TcpStream, services: &Mutex<KvServices>) -> std::io::Result<()> {
     stream.set_read_timeout(None)?;
     stream.write_all(Message::new(ALL, "", json!({})).line().as_bytes())?;
     for line in BufReader::new(stream.try_clone()?).lines() {
-        let asked: Message = serde_json::from_str(&line?)?;
+        let request: Message = serde_json::from_str(&line?)?;
         let mut services = services.lock().unwrap_or_else(PoisonError::into_inner);
-        let answer = services.answer(&asked);
+        let answer = services.answer(&request);
         let answer = answer
             .unwrap_or_else(|(code, text)| json!({ "type": "error", "code": code, "text": text }));
-        stream.write_all(asked.reply(answer).line().as_bytes())?;
+        stream.write_all(request.reply(answer).line().as_bytes())?;
     }
     Ok(())
 }
 
 /// The number of the error, and what it says.
-type Refusal = (u32, &'static str);
+type KvError = (u32, &'static str);
 
-type Answer = Result<Json, Refusal>;
+type KvResult = Result<Json, KvError>;
 
-impl Services {
-    fn answer(&mut self, asked: &Message) -> Answer {
-        match &*asked.dest {
+impl KvServices {
+    fn answer(&mut self, request: &Message) -> KvResult {
+        match &*request.dest {
             "lin-tso" => {
                 self.time += 1;
                 Ok(json!({ "type": "ts_ok", "ts": self.time - 1 }))
             }
             "lin-kv" => {
-                let key = key(asked);
-                let (answer, value) = ask(self.linear.get(&key), asked)?;
+                let key = key_of(request);
+                let (answer, value) = apply(self.linear.get(&key), request)?;
                 self.linear.extend(value.map(|value| (key, value)));
                 Ok(answer)
             }
-            "seq-kv" => self.sequential(asked),
-            _ => self.last_write_wins(asked),
+            "seq-kv" => self.sequential(request),
+            _ => self.last_write_wins(request),
         }
     }
 
     /// A number below this one, which looks random to the nodes.
     fn draw(&mut self, below: usize) -> usize {
-        self.drawn += 1;
-        (self.drawn.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 33) as usize % below
+        self.draws += 1;
+        (self.draws.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 33) as usize % below
     }
 
     /// A request that changes nothing may meet an old state, but none older than what the node has
     /// already seen. Any other one meets the latest state.
-    fn sequential(&mut self, asked: &Message) -> Answer {
+    fn sequential(&mut self, request: &Message) -> KvResult {
         let last = self.changes;
         let oldest = last + 1 - self.states.len();
-        let seen = self.seen.get(&asked.src).copied().unwrap_or_default();
+        let seen = self.seen.get(&request.src).copied().unwrap_or_default();
         let seen = seen.max(oldest);
-        let met = seen + self.draw(last - seen + 1);
-        let key = key(asked);
-        let now = self.states[met - oldest].get(&key);
-        let answer = ask(now, asked);
+        let index = seen + self.draw(last - seen + 1);
+        let key = key_of(request);
+        let now = self.states[index - oldest].get(&key);
+        let answer = apply(now, request);
         let changes = |(_, value): &(Json, Option<Json>)| value.is_some() && value.as_ref() != now;
         if !answer.as_ref().is_ok_and(changes) {
-            self.seen.insert(asked.src.clone(), met);
+            self.seen.insert(request.src.clone(), index);
             return answer.map(|(answer, _)| answer);
         }
         let latest = &self.states[last - oldest];
-        let answer = ask(latest.get(&key), asked);
+        let answer = apply(latest.get(&key), request);
         let mut state = latest.clone();
         if let Ok((_, Some(value))) = &answer {
             state.insert(key, value.clone());
@@ -133,12 +133,12 @@ impl Services {
         if self.states.len() > STATES {
             self.states.pop_front();
         }
-        self.seen.insert(asked.src.clone(), self.changes);
+        self.seen.insert(request.src.clone(), self.changes);
         answer.map(|(answer, _)| answer)
     }
 
     /// One copy answers. Copies exchange values now and then, and the latest write of a key wins.
-    fn last_write_wins(&mut self, asked: &Message) -> Answer {
+    fn last_write_wins(&mut self, request: &Message) -> KvResult {
         self.time += 1;
         let [one, other, at] = [(); 3].map(|()| self.draw(COPIES));
         for (key, value) in self.copies[other].clone() {
@@ -147,20 +147,20 @@ impl Services {
                 *known = value;
             }
         }
-        let (copy, key) = (&mut self.copies[at], key(asked));
-        let (answer, value) = ask(copy.get(&key).map(|(_, value)| value), asked)?;
+        let (copy, key) = (&mut self.copies[at], key_of(request));
+        let (answer, value) = apply(copy.get(&key).map(|(_, value)| value), request)?;
         copy.extend(value.map(|value| (key, (self.time, value))));
         Ok(answer)
     }
 }
 
-fn key(asked: &Message) -> String {
-    asked.body.get("key").unwrap_or(&Json::Null).to_string()
+fn key_of(request: &Message) -> String {
+    request.body.get("key").unwrap_or(&Json::Null).to_string()
 }
 
 /// A read, write or cas of a key with this value: the answer, and the new value.
-fn ask(now: Option<&Json>, asked: &Message) -> Result<(Json, Option<Json>), Refusal> {
-    let field = |name: &str| asked.body.get(name).cloned().unwrap_or_default();
+fn apply(now: Option<&Json>, request: &Message) -> Result<(Json, Option<Json>), KvError> {
+    let field = |name: &str| request.body.get(name).cloned().unwrap_or_default();
     let kind = field("type");
     match kind.as_str().unwrap_or_default() {
         "read" => match now {
@@ -186,9 +186,9 @@ mod tests {
 
     #[test]
     fn a_node_never_sees_the_sequential_store_go_back() {
-        let mut services = Services {
-            states: VecDeque::from([Store::new()]),
-            ..Services::default()
+        let mut services = KvServices {
+            states: VecDeque::from([KvState::new()]),
+            ..KvServices::default()
         };
         let mut ask = |node: &str, body| services.answer(&Message::new(node, "seq-kv", body));
         let (mut last, mut was_old) = (0, false);

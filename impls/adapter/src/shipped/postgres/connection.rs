@@ -12,8 +12,8 @@ use base64::engine::general_purpose::STANDARD;
 use rand::TryRng;
 use rand::rngs::SysRng;
 
-use super::scram::Login;
-use crate::shipped::{At, Failure, connect};
+use super::scram::ScramLogin;
+use crate::shipped::{HostPort, OpError, connect};
 
 /// The version of the protocol that everybody speaks, 3.0.
 const VERSION: i32 = 3 << 16;
@@ -22,7 +22,7 @@ const VERSION: i32 = 3 << 16;
 const MESSAGE_BYTES_MAX: usize = 1 << 28;
 
 /// A connection after its login.
-pub struct Connection {
+pub struct PgConnection {
     stream: BufReader<TcpStream>,
     /// Whether an answer may still come that nobody waits for any more.
     is_lost: bool,
@@ -30,51 +30,58 @@ pub struct Connection {
 
 /// What a statement was answered with.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Answer {
+pub struct QueryResult {
     /// The first column of each row.
     pub rows: Vec<Option<String>>,
     /// What was done, such as `UPDATE 1`.
-    pub done: String,
+    pub tag: String,
 }
 
 /// Why a statement has no answer.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Wrong {
+pub enum PgError {
     /// The server says so, by a SQLSTATE and in words.
     Refused(String, String),
     /// Nothing more is heard.
     Lost(String),
 }
 
-impl From<io::Error> for Wrong {
-    fn from(error: io::Error) -> Wrong {
-        Wrong::Lost(format!("no answer: {error}"))
+impl From<io::Error> for PgError {
+    fn from(error: io::Error) -> PgError {
+        PgError::Lost(format!("no answer: {error}"))
     }
 }
 
-impl Connection {
+impl PgConnection {
     /// Logs in.
-    pub fn open(at: &At, user: &str, password: &str, database: &str) -> Result<Self, Failure> {
+    pub fn open(
+        at: &HostPort,
+        user: &str,
+        password: &str,
+        database: &str,
+    ) -> Result<Self, OpError> {
         let stream = BufReader::new(connect(at)?);
-        let mut connection = Connection {
+        let mut connection = PgConnection {
             stream,
             is_lost: false,
         };
         let login = connection.log_in(user, password, database);
-        login.map_err(|wrong| match wrong {
-            Wrong::Refused(_, why) | Wrong::Lost(why) => Failure::Never(format!("no login: {why}")),
+        login.map_err(|failure| match failure {
+            PgError::Refused(_, why) | PgError::Lost(why) => {
+                OpError::Failed(format!("no login: {why}"))
+            }
         })?;
         Ok(connection)
     }
 
-    fn log_in(&mut self, user: &str, password: &str, database: &str) -> Result<(), Wrong> {
-        let said = [
+    fn log_in(&mut self, user: &str, password: &str, database: &str) -> Result<(), PgError> {
+        let data = [
             ["user", user],
             ["database", database],
             ["client_encoding", "UTF8"],
             ["application_name", "tribunal"],
         ];
-        let words = said.iter().flatten().flat_map(|word| [word, "\0"]);
+        let words = data.iter().flatten().flat_map(|word| [word, "\0"]);
         let hello = [
             &VERSION.to_be_bytes(),
             words.collect::<String>().as_bytes(),
@@ -86,18 +93,18 @@ impl Connection {
         SysRng
             .try_fill_bytes(&mut nonce)
             .map_err(io::Error::other)?;
-        let scram = Login::new("", password, &STANDARD.encode(nonce));
+        let scram = ScramLogin::new("", password, &STANDARD.encode(nonce));
         let mut expected = None;
         loop {
-            let (kind, body) = self.message()?;
-            let asked = match (kind, body.split_first_chunk()) {
-                (b'E', _) => return Err(refused(&body)),
+            let (kind, body) = self.receive()?;
+            let method = match (kind, body.split_first_chunk()) {
+                (b'E', _) => return Err(parse_error(&body)),
                 (b'Z', _) => return Ok(()),
-                (b'R', Some((asked, rest))) => (i32::from_be_bytes(*asked), rest),
+                (b'R', Some((method, rest))) => (i32::from_be_bytes(*method), rest),
                 _ => continue,
             };
-            let strange = |what: &str| Wrong::Lost(format!("the server {what}"));
-            match asked {
+            let strange = |what: &str| PgError::Lost(format!("the server {what}"));
+            match method {
                 (0, _) => {}
                 (3, _) => self.send(Some(b'p'), &[password.as_bytes(), b"\0"].concat())?,
                 (5, salt) => {
@@ -112,13 +119,13 @@ impl Connection {
                     let parts = [b"SCRAM-SHA-256\0", &length[..], first.as_bytes()];
                     self.send(Some(b'p'), &parts.concat())?;
                 }
-                (11, said) => {
-                    let proof = scram.prove(&String::from_utf8_lossy(said));
+                (11, data) => {
+                    let proof = scram.prove(&String::from_utf8_lossy(data));
                     let proof = proof.ok_or_else(|| strange("answered a different login"))?;
                     self.send(Some(b'p'), proof.message.as_bytes())?;
                     expected = Some(proof.answer);
                 }
-                (12, said) if expected.as_ref().is_some_and(|it| it.as_bytes() == said) => {}
+                (12, data) if expected.as_ref().is_some_and(|it| it.as_bytes() == data) => {}
                 (12, _) => return Err(strange("did not prove that it knows the password")),
                 (other, _) => {
                     let what = format!("asks for login method {other}, which is not supported");
@@ -129,28 +136,28 @@ impl Connection {
     }
 
     /// Has one statement carried out.
-    pub fn ask(&mut self, statement: &str) -> Result<Answer, Wrong> {
+    pub fn query(&mut self, statement: &str) -> Result<QueryResult, PgError> {
         if self.is_lost {
-            return Err(Wrong::Lost("no answer: the connection broke".to_owned()));
+            return Err(PgError::Lost("no answer: the connection broke".to_owned()));
         }
         // Until the answer is there, whole.
         self.is_lost = true;
         self.send(Some(b'Q'), &[statement.as_bytes(), b"\0"].concat())?;
-        let mut answer = Answer::default();
-        let mut wrong = None;
+        let mut answer = QueryResult::default();
+        let mut failure = None;
         loop {
-            let (kind, body) = match self.message() {
+            let (kind, body) = match self.receive() {
                 Ok(message) => message,
                 // The server's last word says more than the silence behind it.
-                Err(lost) => return Err(wrong.unwrap_or(lost)),
+                Err(lost) => return Err(failure.unwrap_or(lost)),
             };
             match kind {
                 b'D' => answer.rows.push(first_column(&body)),
-                b'C' => answer.done = text(&body),
-                b'E' => wrong = Some(refused(&body)),
+                b'C' => answer.tag = c_string(&body),
+                b'E' => failure = Some(parse_error(&body)),
                 b'Z' => {
                     self.is_lost = false;
-                    return wrong.map_or(Ok(answer), Err);
+                    return failure.map_or(Ok(answer), Err);
                 }
                 _ => {}
             }
@@ -166,7 +173,7 @@ impl Connection {
             .write_all(&[kind, &length, body].concat())
     }
 
-    fn message(&mut self) -> Result<(u8, Vec<u8>), Wrong> {
+    fn receive(&mut self) -> Result<(u8, Vec<u8>), PgError> {
         let mut head = [0; 5];
         self.stream.read_exact(&mut head)?;
         let [kind, length @ ..] = head;
@@ -181,7 +188,7 @@ impl Connection {
 }
 
 /// The text up to the byte that ends it.
-fn text(body: &[u8]) -> String {
+fn c_string(body: &[u8]) -> String {
     let text = body.split(|byte| *byte == 0).next().unwrap_or_default();
     String::from_utf8_lossy(text).into_owned()
 }
@@ -194,12 +201,12 @@ fn first_column(row: &[u8]) -> Option<String> {
 }
 
 /// An error has fields, each with a letter before it.
-fn refused(body: &[u8]) -> Wrong {
+fn parse_error(body: &[u8]) -> PgError {
     let field = |letter| {
         let mut fields = body.split(|byte| *byte == 0);
         let found = fields.find_map(|field| field.strip_prefix(&[letter]));
         String::from_utf8_lossy(found.unwrap_or_default()).into_owned()
     };
     let (state, words) = (field(b'C'), field(b'M'));
-    Wrong::Refused(state.clone(), format!("{words} (SQLSTATE {state})"))
+    PgError::Refused(state.clone(), format!("{words} (SQLSTATE {state})"))
 }

@@ -9,24 +9,24 @@ use hmac_sha256::{HMAC, Hash};
 const NO_BINDING: &str = "n,,";
 
 /// A login in which the server has been spoken to once.
-pub struct Login<'a> {
+pub struct ScramLogin<'a> {
     password: &'a str,
     first: String,
 }
 
 /// What proves the login to the server, and what the server then proves in turn.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Proof {
+pub struct ScramProof {
     /// To be sent.
     pub message: String,
     /// To be heard.
     pub answer: String,
 }
 
-impl<'a> Login<'a> {
+impl<'a> ScramLogin<'a> {
     /// That of a user, whom PostgreSQL knows from before; `nonce` comes but once.
-    pub fn new(user: &str, password: &'a str, nonce: &str) -> Login<'a> {
-        Login {
+    pub fn new(user: &str, password: &'a str, nonce: &str) -> ScramLogin<'a> {
+        ScramLogin {
             password,
             first: format!("n={user},r={nonce}"),
         }
@@ -39,22 +39,22 @@ impl<'a> Login<'a> {
 
     /// The second one, which answers the server's first; none if that is no answer to
     /// ours.
-    pub fn prove(&self, said: &str) -> Option<Proof> {
-        let field = |name: &str| said.split(',').find_map(|part| part.strip_prefix(name));
+    pub fn prove(&self, reply: &str) -> Option<ScramProof> {
+        let field = |name: &str| reply.split(',').find_map(|part| part.strip_prefix(name));
         let (nonce, salt) = (field("r=")?, STANDARD.decode(field("s=")?).ok()?);
         let rounds: u32 = field("i=")?.parse().ok()?;
         let (_, own) = self.first.rsplit_once("r=")?;
         nonce.starts_with(own).then_some(())?;
         // As PostgreSQL does, a password that cannot be normalised counts as it is.
         let password = stringprep::saslprep(self.password).unwrap_or(self.password.into());
-        let salted = stretched(password.as_bytes(), &salt, rounds);
+        let salted = pbkdf2(password.as_bytes(), &salt, rounds);
         let key = HMAC::mac(b"Client Key", salted);
         let bare = format!("c={},r={nonce}", STANDARD.encode(NO_BINDING));
-        let signed = format!("{},{said},{bare}", self.first);
+        let signed = format!("{},{reply},{bare}", self.first);
         let signature = HMAC::mac(signed.as_bytes(), Hash::hash(&key));
         let proof: Vec<u8> = key.iter().zip(signature).map(|(a, b)| a ^ b).collect();
         let of_server = HMAC::mac(signed.as_bytes(), HMAC::mac(b"Server Key", salted));
-        Some(Proof {
+        Some(ScramProof {
             message: format!("{bare},p={}", STANDARD.encode(proof)),
             answer: format!("v={}", STANDARD.encode(of_server)),
         })
@@ -62,7 +62,7 @@ impl<'a> Login<'a> {
 }
 
 /// PBKDF2 with one block.
-fn stretched(password: &[u8], salt: &[u8], rounds: u32) -> [u8; 32] {
+fn pbkdf2(password: &[u8], salt: &[u8], rounds: u32) -> [u8; 32] {
     let mut round = HMAC::mac([salt, &1_u32.to_be_bytes()].concat(), password);
     let mut all = round;
     for _ in 1..rounds {
@@ -78,18 +78,18 @@ mod tests {
 
     #[test]
     fn the_login_of_rfc_7677_is_proved() {
-        let login = Login::new("user", "pencil", "rOprNGfwEbeRWgbNEkqO");
+        let login = ScramLogin::new("user", "pencil", "rOprNGfwEbeRWgbNEkqO");
         assert_eq!(login.message(), "n,,n=user,r=rOprNGfwEbeRWgbNEkqO");
         let nonce = "rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0";
         let said = format!("r={nonce},s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096");
-        let proof = Proof {
+        let proof = ScramProof {
             message: format!("c=biws,r={nonce},p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="),
             answer: "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=".to_owned(),
         };
         assert_eq!(login.prove(&said), Some(proof));
         assert_eq!(login.prove(&said.replace("rOpr", "else")), None);
         // A soft hyphen says nothing (RFC 4013, section 3).
-        let hyphened = Login::new("user", "pen\u{ad}cil", "rOprNGfwEbeRWgbNEkqO");
+        let hyphened = ScramLogin::new("user", "pen\u{ad}cil", "rOprNGfwEbeRWgbNEkqO");
         assert_eq!(hyphened.prove(&said), login.prove(&said));
     }
 }

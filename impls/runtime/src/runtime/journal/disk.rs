@@ -21,7 +21,7 @@ pub trait Disk: Debug + Send + Sync {
     fn create_folder(&self, path: &Path) -> io::Result<()>;
 
     /// Locks a folder until the result is dropped; `None` if another process has locked it.
-    fn lock(&self, folder: &Path) -> io::Result<Option<Lock>>;
+    fn lock(&self, folder: &Path) -> io::Result<Option<FolderLock>>;
 
     /// The names of all files of a folder, in any order.
     fn names(&self, folder: &Path) -> io::Result<Vec<String>>;
@@ -61,7 +61,7 @@ pub trait DiskFile: Debug + Send {
 }
 
 /// A lock on a folder, until it is dropped.
-pub type Lock = Box<dyn Any + Send>;
+pub type FolderLock = Box<dyn Any + Send>;
 
 /// The file system of this machine.
 #[derive(Clone, Copy, Debug, Default)]
@@ -77,7 +77,7 @@ impl Disk for FileSystem {
     }
 
     /// Locks the folder itself, so that a folder of another owner stays unchanged.
-    fn lock(&self, folder: &Path) -> io::Result<Option<Lock>> {
+    fn lock(&self, folder: &Path) -> io::Result<Option<FolderLock>> {
         let handle = File::open(folder)?;
         match handle.try_lock() {
             Ok(()) => Ok(Some(Box::new(handle))),

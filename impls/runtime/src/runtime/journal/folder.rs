@@ -8,10 +8,10 @@ use serde::{Deserialize, Serialize};
 use tribunal_machine::{Machine, NodeId};
 
 use super::JournalError;
-use super::disk::{Disk, DiskFile, Lock};
-use super::frames::{self, Found};
+use super::disk::{Disk, DiskFile, FolderLock};
+use super::frames::{self, FrameRead};
 use crate::runtime::Mutant;
-use crate::untyped::{self, Kind};
+use crate::untyped::{self, MachineType};
 
 /// The version of the file formats. Other versions are refused.
 const LAYOUT: u32 = 1;
@@ -33,10 +33,10 @@ pub struct Identity {
 impl Identity {
     /// The identity of a node with machine `M`.
     pub fn new<M: Machine>(cluster: &str, node: NodeId) -> Self {
-        Identity::of(untyped::kind::<M>(), cluster, node)
+        Identity::with_kind(untyped::machine_type::<M>(), cluster, node)
     }
 
-    pub(in crate::runtime) fn of(kind: &Kind, cluster: &str, node: NodeId) -> Self {
+    pub(in crate::runtime) fn with_kind(kind: &MachineType, cluster: &str, node: NodeId) -> Self {
         Identity {
             machine: kind.name.to_owned(),
             format: kind.format,
@@ -62,24 +62,24 @@ impl std::fmt::Display for Identity {
 }
 
 /// An open data folder, locked until it is dropped.
-pub(super) struct Folder {
+pub(super) struct DataFolder {
     disk: Arc<dyn Disk>,
     path: PathBuf,
     identity: Identity,
     /// The folders in which subfolders were created for this one.
     created_in: Vec<PathBuf>,
     mutant: Option<Mutant>,
-    _lock: Lock,
+    _lock: FolderLock,
 }
 
-impl Folder {
+impl DataFolder {
     /// Opens and locks the folder. Creates it if necessary.
     pub(super) fn open(
         disk: Arc<dyn Disk>,
         path: &Path,
         identity: &Identity,
         mutant: Option<Mutant>,
-    ) -> Result<Folder, JournalError> {
+    ) -> Result<DataFolder, JournalError> {
         let failed = JournalError::io("open", path);
         let absolute = path::absolute(path).map_err(&failed)?;
         let created_in = create_all(&*disk, &absolute).map_err(&failed)?;
@@ -89,7 +89,7 @@ impl Folder {
                 path: path.to_owned(),
             });
         };
-        Ok(Folder {
+        Ok(DataFolder {
             disk,
             path: absolute,
             identity: identity.clone(),
@@ -152,7 +152,7 @@ impl Folder {
         self.sync()
     }
 
-    /// Removes files. This is durable only after the next [`Folder::sync`], but the files are never
+    /// Removes files. This is durable only after the next [`DataFolder::sync`], but the files are never
     /// needed again, so they may reappear.
     pub(super) fn remove(&self, name: &str) -> Result<(), JournalError> {
         let path = self.path(name);
@@ -261,7 +261,7 @@ fn check_preamble(
         let found = format!("files of layout {layout}, not {LAYOUT}");
         return Err(JournalError::foreign(path, found));
     }
-    let Found::Frame { payload, end } = frames::next(bytes, start, 0) else {
+    let FrameRead::Frame { payload, end } = frames::read_at(bytes, start, 0) else {
         return Err(damaged(start, "the file's preamble is broken"));
     };
     let parsed = postcard::from_bytes::<(String, Identity, u64)>(payload);

@@ -26,7 +26,7 @@ const SECTOR: usize = 512;
 
 /// The content at a position of the journal.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Found<'a> {
+pub(super) enum FrameRead<'a> {
     Frame {
         payload: &'a [u8],
         /// The position of the next frame.
@@ -52,33 +52,38 @@ pub(super) fn encode(sequence: u64, payload: &[u8]) -> Vec<u8> {
 }
 
 /// Reads the content at `start`, where frame `sequence` is expected.
-pub(super) fn next(bytes: &[u8], start: usize, sequence: u64) -> Found<'_> {
+pub(super) fn read_at(bytes: &[u8], start: usize, sequence: u64) -> FrameRead<'_> {
     let rest = &bytes[start..];
     if rest.is_empty() {
-        return Found::End;
+        return FrameRead::End;
     }
-    match Header::read(rest) {
-        Some(header) if header.sequence != sequence => Found::Damaged(format!(
+    match FrameHeader::read(rest) {
+        Some(header) if header.sequence != sequence => FrameRead::Damaged(format!(
             "expected frame {sequence}, found frame {}",
             header.sequence
         )),
         Some(header) => match header.payload(rest) {
-            Some(payload) => Found::Frame {
+            Some(payload) => FrameRead::Frame {
                 payload,
                 end: start + header.frame_length(),
             },
-            None => broken(bytes, start, Some(header), sequence),
+            None => classify_break(bytes, start, Some(header), sequence),
         },
-        None => broken(bytes, start, None, sequence),
+        None => classify_break(bytes, start, None, sequence),
     }
 }
 
 /// Distinguishes a torn write from damage.
-fn broken(bytes: &[u8], start: usize, header: Option<Header>, sequence: u64) -> Found<'static> {
+fn classify_break(
+    bytes: &[u8],
+    start: usize,
+    header: Option<FrameHeader>,
+    sequence: u64,
+) -> FrameRead<'static> {
     let rest = &bytes[start..];
     if let Some((offset, later)) = find_later(rest, sequence) {
         let at = start + offset;
-        return Found::Damaged(format!(
+        return FrameRead::Damaged(format!(
             "frame {sequence} is broken, but frame {later} follows at byte {at}"
         ));
     }
@@ -87,37 +92,37 @@ fn broken(bytes: &[u8], start: usize, header: Option<Header>, sequence: u64) -> 
         let torn = (rest.len() < HEADER && begins_a_header(rest, sequence))
             || has_hole(bytes, start, start + whole);
         return if torn {
-            Found::Torn
+            FrameRead::Torn
         } else {
             damaged(sequence, "its header was changed")
         };
     };
     let length = header.frame_length();
     match rest.len() {
-        left if left < length => Found::Torn,
+        left if left < length => FrameRead::Torn,
         left if left > length => damaged(sequence, "more bytes follow it"),
-        _ if has_hole(bytes, start, start + length) => Found::Torn,
+        _ if has_hole(bytes, start, start + length) => FrameRead::Torn,
         _ => damaged(sequence, "it was fully written, but its checksum is wrong"),
     }
 }
 
-fn damaged(sequence: u64, why: &str) -> Found<'static> {
-    Found::Damaged(format!("frame {sequence} is broken: {why}"))
+fn damaged(sequence: u64, why: &str) -> FrameRead<'static> {
+    FrameRead::Damaged(format!("frame {sequence} is broken: {why}"))
 }
 
 #[derive(Clone, Copy)]
-struct Header {
+struct FrameHeader {
     length: usize,
     sequence: u64,
     checksum: u32,
 }
 
-impl Header {
-    fn read(bytes: &[u8]) -> Option<Header> {
+impl FrameHeader {
+    fn read(bytes: &[u8]) -> Option<FrameHeader> {
         let bytes: &[u8; HEADER] = bytes.first_chunk()?;
         let word = |at: usize| u32::from_le_bytes([0, 1, 2, 3].map(|i| bytes[at + i]));
         let whole = bytes[..4] == MARKER && crc32fast::hash(&bytes[..20]) == word(20);
-        whole.then(|| Header {
+        whole.then(|| FrameHeader {
             length: word(4) as usize,
             sequence: u64::from(word(8)) | u64::from(word(12)) << 32,
             checksum: word(16),
@@ -143,7 +148,7 @@ fn find_later(bytes: &[u8], sequence: u64) -> Option<(usize, u64)> {
     starts
         .filter(|(_, window)| *window == MARKER)
         .find_map(|(at, _)| {
-            let header = Header::read(&bytes[at..])?;
+            let header = FrameHeader::read(&bytes[at..])?;
             (header.sequence > sequence).then_some((at, header.sequence))
         })
 }
@@ -188,25 +193,29 @@ mod tests {
         (bytes, ends)
     }
 
-    fn is_damaged(found: &Found<'_>) -> bool {
-        matches!(found, Found::Damaged(_))
+    fn is_damaged(found: &FrameRead<'_>) -> bool {
+        matches!(found, FrameRead::Damaged(_))
     }
 
     #[test]
     fn frames_are_read_back_in_order() {
         let (bytes, ends) = journal(9);
         for sequence in 1..=3 {
-            let found = next(&bytes, ends[sequence - 1], sequence as u64);
-            assert!(matches!(found, Found::Frame { end, .. } if end == ends[sequence]));
+            let found = read_at(&bytes, ends[sequence - 1], sequence as u64);
+            assert!(matches!(found, FrameRead::Frame { end, .. } if end == ends[sequence]));
         }
-        assert_eq!(next(&bytes, ends[3], 4), Found::End);
+        assert_eq!(read_at(&bytes, ends[3], 4), FrameRead::End);
     }
 
     #[test]
     fn the_last_frame_cut_at_any_byte_is_torn() {
         let (bytes, ends) = journal(2000);
         for cut in ends[2] + 1..ends[3] {
-            assert_eq!(next(&bytes[..cut], ends[2], 3), Found::Torn, "cut at {cut}");
+            assert_eq!(
+                read_at(&bytes[..cut], ends[2], 3),
+                FrameRead::Torn,
+                "cut at {cut}"
+            );
         }
     }
 
@@ -218,7 +227,11 @@ mod tests {
             let from = (sector * SECTOR).max(ends[2]);
             let to = ((sector + 1) * SECTOR).min(ends[3]);
             torn[from..to].fill(0);
-            assert_eq!(next(&torn, ends[2], 3), Found::Torn, "sector {sector}");
+            assert_eq!(
+                read_at(&torn, ends[2], 3),
+                FrameRead::Torn,
+                "sector {sector}"
+            );
         }
     }
 
@@ -229,7 +242,7 @@ mod tests {
             let mut changed = bytes.clone();
             changed[bit / 8] ^= 1 << (bit % 8);
             let hit = (0..3).find(|i| bit / 8 < ends[i + 1]).unwrap();
-            let found = next(&changed, ends[hit], hit as u64 + 1);
+            let found = read_at(&changed, ends[hit], hit as u64 + 1);
             assert!(
                 is_damaged(&found),
                 "bit {bit} in frame {}: {found:?}",
@@ -243,10 +256,10 @@ mod tests {
         let (bytes, ends) = journal(2000);
         let mut damaged = bytes.clone();
         damaged[ends[1]..ends[2]].fill(0);
-        assert!(is_damaged(&next(&damaged, ends[1], 2)));
+        assert!(is_damaged(&read_at(&damaged, ends[1], 2)));
         let cut = &damaged[..ends[2] + HEADER];
         assert!(
-            is_damaged(&next(cut, ends[1], 2)),
+            is_damaged(&read_at(cut, ends[1], 2)),
             "its header alone proves it"
         );
     }
@@ -255,13 +268,13 @@ mod tests {
     fn foreign_bytes_at_the_end_are_damage() {
         let (mut bytes, ends) = journal(9);
         bytes.extend(b"hello");
-        assert!(is_damaged(&next(&bytes, ends[3], 4)));
+        assert!(is_damaged(&read_at(&bytes, ends[3], 4)));
     }
 
     #[test]
     fn a_frame_in_anothers_place_is_damage() {
         let (bytes, ends) = journal(9);
-        assert!(is_damaged(&next(&bytes, ends[1], 3)));
-        assert!(is_damaged(&next(&bytes, ends[1], 1)));
+        assert!(is_damaged(&read_at(&bytes, ends[1], 3)));
+        assert!(is_damaged(&read_at(&bytes, ends[1], 1)));
     }
 }

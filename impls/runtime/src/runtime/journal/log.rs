@@ -4,56 +4,60 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::beside::Beside;
 use super::disk::{Disk, DiskFile};
-use super::folder::{Folder, Identity};
-use super::reading::{Generations, read_generation};
-use super::{CHECKPOINT, INCARNATION, JOURNAL, JournalError, Recovery, Settings, frames, name};
-use crate::bulk::{read_beside, write_beside};
+use super::folder::{DataFolder, Identity};
+use super::recovery::{FolderListing, read_generation};
+use super::side_file::SideFile;
+use super::{
+    CHECKPOINT, INCARNATION, JOURNAL, JournalError, JournalSettings, Recovery, file_name, frames,
+};
 use crate::options::Mutant;
-use crate::untyped::{Memory, Value};
+use crate::side_file::{read_bulk, write_bulk};
+use crate::untyped::{AnyValue, DynDurable};
 
-pub(in crate::runtime) struct Log {
-    folder: Folder,
+pub(in crate::runtime) struct DynJournal {
+    folder: DataFolder,
     generation: u64,
     sequence: u64,
     file: Box<dyn DiskFile>,
     path: PathBuf,
-    beside: Beside,
+    side_file: SideFile,
     /// The number of bytes in the journal, and in the file beside it.
     bytes: u64,
     /// The maximum before the next generation.
     bytes_max: u64,
-    settings: Settings,
-    pub memory: Box<dyn Memory>,
+    settings: JournalSettings,
+    pub memory: Box<dyn DynDurable>,
     pub recovery: Recovery,
 }
 
-impl Log {
+impl DynJournal {
     /// Opens a data folder like [`Journal::open_on`](super::Journal::open_on), and reads it into
     /// the empty memory of a machine.
     pub(in crate::runtime) fn open(
         disk: Arc<dyn Disk>,
         path: &Path,
         identity: &Identity,
-        settings: Settings,
-        mut memory: Box<dyn Memory>,
+        settings: JournalSettings,
+        mut memory: Box<dyn DynDurable>,
     ) -> Result<Self, JournalError> {
-        let folder = Folder::open(disk, path, identity, settings.mutant)?;
-        let mut generations = Generations::list(&folder, path)?;
+        let folder = DataFolder::open(disk, path, identity, settings.mutant)?;
+        let mut generations = FolderListing::list(&folder, path)?;
         let incarnation = generations.read_incarnation(&folder)?;
-        if generations.with(JOURNAL).count() + generations.with(CHECKPOINT).count() == 0 {
+        if generations.generations(JOURNAL).count() + generations.generations(CHECKPOINT).count()
+            == 0
+        {
             if incarnation.is_some() {
                 let gone = "the node was started before, but its journal is missing";
                 return Err(JournalError::damaged(path, 0, gone));
             }
-            folder.replace(&name(JOURNAL, 0), &folder.preamble(JOURNAL, 1))?;
-            generations = Generations::list(&folder, path)?;
+            folder.replace(&file_name(JOURNAL, 0), &folder.preamble(JOURNAL, 1))?;
+            generations = FolderListing::list(&folder, path)?;
         }
         let generation = generations.newest();
-        let (beside, bytes) = Beside::open(&folder, &generations)?;
-        let read = read_beside(bytes, || read_generation(&folder, generation, &mut *memory))?;
-        let path = folder.path(&name(JOURNAL, generation));
+        let (side_file, bytes) = SideFile::open(&folder, &generations)?;
+        let read = read_bulk(bytes, || read_generation(&folder, generation, &mut *memory))?;
+        let path = folder.path(&file_name(JOURNAL, generation));
         generations.check_unfinished(&folder)?;
         if incarnation.is_none() && (generation > 0 || read.frames > 0) {
             let why = "the node has written data before, but the number of its starts is missing";
@@ -61,7 +65,7 @@ impl Log {
         }
 
         // Nothing was changed before this line. From here on, the folder belongs to this node.
-        let mut file = folder.append(&name(JOURNAL, generation))?;
+        let mut file = folder.append(&file_name(JOURNAL, generation))?;
         let keeps = settings.mutant == Some(Mutant::TornTailKept);
         if read.torn_bytes > 0 && !keeps {
             file.cut(read.end).map_err(JournalError::io("cut", &path))?;
@@ -70,16 +74,16 @@ impl Log {
         // write, the next sync would do nothing.
         let again = file.rewrite(read.end - read.last_frame.len() as u64, &read.last_frame);
         again.map_err(JournalError::io("write", &path))?;
-        let mut journal = Log {
+        let mut journal = DynJournal {
             folder,
             generation,
             sequence: read.sequence,
             file,
             path,
-            bytes: read.end - read.start + beside.length.saturating_sub(read.checkpoint_bulk),
+            bytes: read.end - read.start + side_file.length.saturating_sub(read.checkpoint_bulk),
             bytes_max: (settings.checkpoint_bytes)
                 .max(read.checkpoint_length + read.checkpoint_bulk),
-            beside,
+            side_file,
             settings,
             memory,
             recovery: Recovery {
@@ -91,24 +95,24 @@ impl Log {
                 torn_bytes: read.torn_bytes,
             },
         };
-        journal.make_sure(&generations)?;
+        journal.finish_recovery(&generations)?;
         Ok(journal)
     }
 
     /// Syncs the data that recovery trusted, deletes unused files, and counts the start.
-    fn make_sure(&mut self, generations: &Generations) -> Result<(), JournalError> {
+    fn finish_recovery(&mut self, generations: &FolderListing) -> Result<(), JournalError> {
         self.file
             .sync()
             .map_err(JournalError::io("sync", &self.path))?;
         if self.generation > 0 {
-            let checkpoint = name(CHECKPOINT, self.generation);
+            let checkpoint = file_name(CHECKPOINT, self.generation);
             let path = self.folder.path(&checkpoint);
             let synced = self.folder.append(&checkpoint)?.sync();
             synced.map_err(JournalError::io("sync", &path))?;
         }
         // The replacement's name must be durable before the old files go, or both could disappear.
         self.folder.sync()?;
-        for superfluous in generations.superfluous() {
+        for superfluous in generations.stale_files() {
             self.folder.remove(&superfluous)?;
         }
         let incarnation = self.recovery.incarnation;
@@ -122,12 +126,12 @@ impl Log {
 
     pub(in crate::runtime) fn append(
         &mut self,
-        persists: &[&dyn Value],
+        persists: &[&dyn AnyValue],
     ) -> Result<(), JournalError> {
         let write = || encode(&self.path, persists);
-        let (payload, bulk) = write_beside(self.beside.length, write);
+        let (payload, bulk) = write_bulk(self.side_file.length, write);
         let payload = payload?;
-        self.beside.append(&self.folder, &bulk)?;
+        self.side_file.append(&self.folder, &bulk)?;
         let frame = frames::encode(self.sequence, &payload);
         self.file
             .write(&frame)
@@ -152,41 +156,43 @@ impl Log {
     pub(in crate::runtime) fn checkpoint(&mut self) -> Result<(), JournalError> {
         let next = self.generation + 1;
         let journal = self.folder.preamble(JOURNAL, self.sequence);
-        self.folder.replace(&name(JOURNAL, next), &journal)?;
+        self.folder.replace(&file_name(JOURNAL, next), &journal)?;
         let mut checkpoint = self.folder.preamble(CHECKPOINT, self.sequence);
-        let path = self.folder.path(&name(CHECKPOINT, next));
-        let write = || checked(&path, self.memory.durable().write(Vec::new()));
-        let (durable, bulk) = write_beside(0, write);
+        let path = self.folder.path(&file_name(CHECKPOINT, next));
+        let write = || check_size(&path, self.memory.durable().write(Vec::new()));
+        let (durable, bulk) = write_bulk(0, write);
         let durable = durable?;
-        let beside = Beside::begin(&self.folder, next, &bulk)?;
+        let side_file = SideFile::create(&self.folder, next, &bulk)?;
         checkpoint.extend(frames::encode(self.sequence, &durable));
-        self.folder.replace(&name(CHECKPOINT, next), &checkpoint)?;
+        self.folder
+            .replace(&file_name(CHECKPOINT, next), &checkpoint)?;
 
-        self.file = self.folder.append(&name(JOURNAL, next))?;
-        self.path = self.folder.path(&name(JOURNAL, next));
-        self.folder.remove(&name(JOURNAL, self.generation))?;
+        self.file = self.folder.append(&file_name(JOURNAL, next))?;
+        self.path = self.folder.path(&file_name(JOURNAL, next));
+        self.folder.remove(&file_name(JOURNAL, self.generation))?;
         if self.generation > 0 {
-            self.folder.remove(&name(CHECKPOINT, self.generation))?;
+            self.folder
+                .remove(&file_name(CHECKPOINT, self.generation))?;
         }
-        std::mem::replace(&mut self.beside, beside).remove(&self.folder)?;
+        std::mem::replace(&mut self.side_file, side_file).remove(&self.folder)?;
         self.generation = next;
         self.bytes = 0;
-        let written = checkpoint.len() as u64 + self.beside.length;
+        let written = checkpoint.len() as u64 + self.side_file.length;
         self.bytes_max = self.settings.checkpoint_bytes.max(written);
         Ok(())
     }
 }
 
 /// The format of a list of lists of records, which begins with its length.
-fn encode(path: &Path, persists: &[&dyn Value]) -> Result<Vec<u8>, JournalError> {
+fn encode(path: &Path, persists: &[&dyn AnyValue]) -> Result<Vec<u8>, JournalError> {
     let length = postcard::to_extend(&persists.len(), Vec::new());
     let bytes = persists
         .iter()
         .fold(length, |bytes, persist| persist.write(bytes?));
-    checked(path, bytes)
+    check_size(path, bytes)
 }
 
-fn checked(path: &Path, bytes: postcard::Result<Vec<u8>>) -> Result<Vec<u8>, JournalError> {
+fn check_size(path: &Path, bytes: postcard::Result<Vec<u8>>) -> Result<Vec<u8>, JournalError> {
     let bytes = bytes.map_err(io::Error::other);
     let bytes = bytes.map_err(JournalError::io("encode for", path))?;
     if u32::try_from(bytes.len()).is_err() {

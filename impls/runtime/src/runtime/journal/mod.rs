@@ -25,12 +25,12 @@
 //! ATC 2020). Only one frame is in flight at a time, so the node writes the last one again before
 //! it syncs and trusts it.
 
-mod beside;
 mod disk;
 mod folder;
 mod frames;
 mod log;
-mod reading;
+mod recovery;
+mod side_file;
 
 use std::any::Any;
 use std::io;
@@ -42,10 +42,10 @@ use tribunal_machine::Machine;
 
 pub use self::disk::{Disk, DiskFile, FileSystem};
 pub use self::folder::Identity;
-pub(super) use self::log::Log;
-use crate::bulk::BULK;
+pub(super) use self::log::DynJournal;
 use crate::options::Mutant;
-use crate::untyped::{self, Value};
+use crate::side_file::BULK;
+use crate::untyped::{self, AnyValue};
 
 /// The reason why the journal cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -124,7 +124,7 @@ pub struct Recovery {
 
 /// The settings of a journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Settings {
+pub struct JournalSettings {
     /// A journal longer than this, and longer than the latest checkpoint, is replaced by a
     /// checkpoint at its next write.
     pub checkpoint_bytes: u64,
@@ -136,13 +136,13 @@ const INCARNATION: &str = "incarnation";
 const JOURNAL: &str = "journal";
 const CHECKPOINT: &str = "checkpoint";
 
-fn name(kind: &str, generation: u64) -> String {
+fn file_name(kind: &str, generation: u64) -> String {
     format!("{kind}-{generation:04}")
 }
 
 /// An open journal of machine `M`.
 pub struct Journal<M: Machine> {
-    log: Log,
+    log: DynJournal,
     machine: PhantomData<M>,
 }
 
@@ -154,7 +154,7 @@ impl<M: Machine> Journal<M> {
         identity: &Identity,
         checkpoint_bytes: u64,
     ) -> Result<Self, JournalError> {
-        let settings = Settings {
+        let settings = JournalSettings {
             checkpoint_bytes,
             mutant: None,
         };
@@ -166,11 +166,11 @@ impl<M: Machine> Journal<M> {
         disk: Arc<dyn Disk>,
         path: &Path,
         identity: &Identity,
-        settings: Settings,
+        settings: JournalSettings,
     ) -> Result<Self, JournalError> {
-        let memory = (untyped::kind::<M>().new_memory)();
+        let memory = (untyped::machine_type::<M>().new_memory)();
         Ok(Journal {
-            log: Log::open(disk, path, identity, settings, memory)?,
+            log: DynJournal::open(disk, path, identity, settings, memory)?,
             machine: PhantomData,
         })
     }
@@ -188,7 +188,7 @@ impl<M: Machine> Journal<M> {
 
     /// Makes persists durable, all or none. After an error, the journal must not be used again.
     pub fn append(&mut self, persists: &[Vec<M::Record>]) -> Result<(), JournalError> {
-        let persists = persists.iter().map(|records| records as &dyn Value);
+        let persists = persists.iter().map(|records| records as &dyn AnyValue);
         self.log.append(&persists.collect::<Vec<_>>())
     }
 

@@ -18,7 +18,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Component, Path};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use super::super::disk::{Disk, DiskFile, Lock};
+use super::super::disk::{Disk, DiskFile, FolderLock};
 use super::content::{Change, File, Folder, Inode};
 
 const ROOT: Inode = 0;
@@ -235,7 +235,7 @@ impl<T: Clone + std::fmt::Debug + Send + 'static> Disk for Handle<T> {
         self.0.lock().operate(make, nothing)
     }
 
-    fn lock(&self, _: &Path) -> io::Result<Option<Lock>> {
+    fn lock(&self, _: &Path) -> io::Result<Option<FolderLock>> {
         Ok(Some(Box::new(())))
     }
 

@@ -15,7 +15,7 @@ use super::disk::{Failure, Handle, Simulated, State};
 use super::images::after_power_loss;
 use super::machine::{Lists, Record, fold};
 use crate::runtime::Mutant;
-use crate::runtime::journal::{Identity, Journal, JournalError, Settings};
+use crate::runtime::journal::{Identity, Journal, JournalError, JournalSettings};
 use tribunal_machine::NodeId;
 
 /// Deep enough that folders above it are made, too.
@@ -208,7 +208,7 @@ impl Explorer {
 
     fn open(&self, disk: &Disk) -> Result<Journal<Lists>, JournalError> {
         let identity = Identity::new::<Lists>("blue", NodeId(1));
-        let settings = Settings {
+        let settings = JournalSettings {
             checkpoint_bytes: u64::MAX,
             mutant: self.mutant,
         };

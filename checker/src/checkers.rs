@@ -1,0 +1,799 @@
+//! Every checker of recorded histories behind one door: by its name, with what it
+//! found as data and in words.
+
+use std::time::Duration;
+
+use serde_json::Value as Json;
+use tribunal_histories::transactions::Transactions;
+use tribunal_histories::{Event, History, HistoryError, Nil, Value};
+
+use crate::consistency::witness::InvolvedOp;
+use crate::consistency::{self, Property, Staleness};
+use crate::linearizability::budget::Budget;
+use crate::linearizability::counterexample::witness::Witness;
+use crate::transactions::level::Guarantee;
+use crate::transactions::{self, Level, Levels, bank};
+use crate::verdict::{self, Conclusion};
+use crate::{
+    Engine, Limits, Options, Prepared, Report, Resource, Spec, Verdict, check, crdt, echo,
+    local_reads, offset_log, total_queue, unique_ids,
+};
+
+/// How long it is tried to show by a search what is known without one.
+const FOLLOW_UP_TIME: Duration = Duration::from_secs(5);
+
+/// What judges a history.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Checker {
+    /// Whether some order of the operations agrees with their times and fits
+    /// this specification.
+    Order(Spec),
+    /// Whether registers have a property that is weaker than an order that
+    /// agrees with the times.
+    Weaker {
+        /// Which.
+        property: Property,
+        /// Of how many values, the newest ones, a read may return any, where
+        /// that is what is asked.
+        staleness: usize,
+    },
+    /// Whether reads of single nodes are what they say they are.
+    LocalReads,
+    /// Whether what was put into queues came out, once.
+    Drained,
+    /// Whether logs with offsets keep what was sent, in order.
+    OffsetLog,
+    /// Whether no id was given out twice.
+    UniqueIds,
+    /// Whether every value came back as it was sent.
+    Echo,
+    /// Whether nothing that was added is lost in the end.
+    Converging(crdt::CrdtKind),
+    /// Whether some order of the transactions explains what they read.
+    Level(Level),
+    /// Whether every read of all accounts finds the total that there was at
+    /// first, and none that is overdrawn unless that is allowed; and whether reads
+    /// and transfers have an order that agrees with their times.
+    Bank {
+        /// Whether an account may be overdrawn.
+        overdrafts: bool,
+        /// Whether a read may find what was there before, if it is whole: then
+        /// there need be no order.
+        snapshots: bool,
+    },
+}
+
+/// The proof that a history is wrong, for a sentence and a page about it.
+#[derive(Clone, Copy, Debug)]
+pub enum Proof<'a> {
+    /// One object has no order.
+    Order(&'a Witness),
+    /// Operations cannot all be right, as their checker has them.
+    Operations(&'a Json),
+}
+
+/// What an oracle says of a history.
+pub struct CheckerReport {
+    /// What it concluded; that nothing was judged is for others to see.
+    pub verdict: Conclusion,
+    /// Why that is not known.
+    pub reason: Option<String>,
+    /// The proof, as data and as text.
+    pub witness: Option<(Json, String)>,
+    /// The proofs that other keys have no order, some of them, as data.
+    pub others: Vec<Json>,
+    /// All keys that are known to have none, where that is asked.
+    pub broken: Vec<Value>,
+    /// The same proof, if it is that one object has no order.
+    pub unordered: Option<Box<Witness>>,
+    /// What was judged, in a few words.
+    pub about: String,
+    /// Operations of clients.
+    pub operations: usize,
+    /// How many of them took effect for certain.
+    pub completed_ok: usize,
+    /// On how many keys.
+    pub keys: usize,
+    /// Whether it is not known since a limit was met.
+    pub limited: bool,
+    /// Of which, if that is known.
+    pub ran_out: Option<Resource>,
+    /// How stale reads are, where that is asked.
+    pub staleness: Option<Staleness>,
+    /// Of transactions, the levels of isolation that they are known to have, and not to have.
+    pub levels: Option<Levels>,
+}
+
+impl CheckerReport {
+    /// The proof that the history is wrong, if it is.
+    pub fn proof(&self) -> Option<Proof<'_>> {
+        match (&self.unordered, &self.witness) {
+            (Some(witness), _) => Some(Proof::Order(witness)),
+            (None, Some((witness, _))) => Some(Proof::Operations(witness)),
+            (None, None) => None,
+        }
+    }
+
+    /// What every oracle says; `counts` are the operations, those that took
+    /// effect for certain, and the keys.
+    fn new(
+        (verdict, reason, witness): VerdictParts,
+        about: String,
+        counts: [usize; 3],
+    ) -> CheckerReport {
+        let [operations, completed_ok, keys] = counts;
+        CheckerReport {
+            verdict,
+            reason,
+            witness,
+            others: Vec::new(),
+            broken: Vec::new(),
+            unordered: None,
+            about,
+            operations,
+            completed_ok,
+            keys,
+            limited: false,
+            ran_out: None,
+            staleness: None,
+            levels: None,
+        }
+    }
+}
+
+impl Checker {
+    /// Those that say what a key is, or several together.
+    pub const SPECS: &[Checker] = &{
+        let (orders, weaker) = (Spec::ALL.len(), Property::ALL.len());
+        let mut all = [Checker::BANK; Spec::ALL.len() + Property::ALL.len() + 8];
+        let mut place = 0;
+        while place < orders {
+            all[place] = Checker::Order(Spec::ALL[place]);
+            place += 1;
+        }
+        while place < orders + weaker {
+            all[place] = Checker::weaker(Property::ALL[place - orders]);
+            place += 1;
+        }
+        all[place] = Checker::LocalReads;
+        all[place + 1] = Checker::Drained;
+        all[place + 2] = Checker::OffsetLog;
+        all[place + 3] = Checker::UniqueIds;
+        all[place + 4] = Checker::Converging(crdt::CrdtKind::Set);
+        all[place + 5] = Checker::Converging(crdt::CrdtKind::Counter);
+        all[place + 6] = Checker::Echo;
+        all
+    };
+
+    /// That of accounts that must not be overdrawn.
+    pub const BANK: Checker = Checker::Bank {
+        overdrafts: false,
+        snapshots: false,
+    };
+
+    /// That of a property of registers; of `k-atomicity` with the smallest k.
+    pub const fn weaker(property: Property) -> Checker {
+        Checker::Weaker {
+            property,
+            staleness: 1,
+        }
+    }
+
+    /// Those that say what transactions may see of each other.
+    pub const LEVELS: &[Checker] = &{
+        let mut all = [Checker::BANK; Level::ALL.len()];
+        let mut place = 0;
+        while place < all.len() {
+            all[place] = Checker::Level(Level::ALL[place]);
+            place += 1;
+        }
+        all
+    };
+
+    /// What judges this history where this is asked: snapshot isolation of a bank is a
+    /// matter of its totals.
+    pub fn meant_for(self, history: &History) -> Checker {
+        let is_transaction = |event: &Event| event.f == transactions::TXN;
+        match self {
+            Checker::Level(level)
+                if level.guarantee == Guarantee::SnapshotIsolation
+                    && !history.events.is_empty()
+                    && !history.events.iter().any(is_transaction) =>
+            {
+                Checker::Bank {
+                    overdrafts: false,
+                    snapshots: true,
+                }
+            }
+            other => other,
+        }
+    }
+
+    /// What judges a history of transactions whose header says that it was
+    /// recorded from this workload, if we have none of that name ourselves.
+    pub fn of_transactions(workload: &str) -> Option<Checker> {
+        (workload == "rw-register").then_some(Checker::Level(Level::StrictSerializable))
+    }
+
+    /// Its name on the command line.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Checker::Order(spec) => spec.name(),
+            Checker::Weaker { property, .. } => property.name(),
+            Checker::LocalReads => "local-reads",
+            Checker::Drained => "total-queue",
+            Checker::OffsetLog => "offset-log",
+            Checker::UniqueIds => "unique-ids",
+            Checker::Echo => "echo",
+            Checker::Converging(object) => object.name(),
+            Checker::Level(level) => level.name(),
+            Checker::Bank {
+                snapshots: true, ..
+            } => Level::SnapshotIsolation.name(),
+            Checker::Bank { .. } => "bank",
+        }
+    }
+
+    /// What it describes, in a line.
+    pub const fn about(self) -> &'static str {
+        match self {
+            Checker::Order(spec) => spec.about(),
+            Checker::Weaker { property, .. } => property.about(),
+            Checker::LocalReads => {
+                "registers that any node reads: set and get, each with its log position"
+            }
+            Checker::Drained => {
+                "unordered queues: enqueue and dequeue; no element is lost or delivered twice"
+            }
+            Checker::OffsetLog => {
+                "logs with offsets, such as Kafka's: send and poll; no message is lost or moved"
+            }
+            Checker::Echo => "servers that return what they are sent: echo",
+            Checker::UniqueIds => "generators: generate; no id is given out twice",
+            Checker::Converging(crdt::CrdtKind::Set) => {
+                "sets whose replicas may differ for a while; in the end, no added element is missing"
+            }
+            Checker::Converging(crdt::CrdtKind::Counter) => {
+                "counters whose replicas may differ for a while; in the end, they show the total"
+            }
+            Checker::Level(level) => level.about(),
+            Checker::Bank {
+                snapshots: true, ..
+            } => "banks: every read finds a consistent snapshot, possibly an old one",
+            Checker::Bank { .. } => {
+                "banks: transfers between accounts, and reads of all accounts with a constant total"
+            }
+        }
+    }
+
+    /// Where what it decides is defined, if it is named after that.
+    pub const fn source(self) -> Option<&'static str> {
+        match self {
+            Checker::Weaker { property, .. } => Some(property.source()),
+            _ => None,
+        }
+    }
+
+    /// Whether judging by it can meet a limit.
+    pub const fn is_limited(self) -> bool {
+        match self {
+            Checker::Order(_) | Checker::Level(_) | Checker::Bank { .. } => true,
+            Checker::Weaker { property, .. } => property.is_limited(),
+            _ => false,
+        }
+    }
+
+    /// Whether its verdict depends on who did each operation.
+    pub const fn goes_by_clients(self) -> bool {
+        match self {
+            Checker::Order(spec) => spec.has_holders(),
+            Checker::OffsetLog => true,
+            Checker::Weaker { property, .. } => property.is_of_sessions(),
+            _ => false,
+        }
+    }
+
+    /// The property that it decides.
+    pub const fn checker(self) -> &'static str {
+        match self {
+            Checker::Order(_) => "linearizability",
+            Checker::Level(_) => "isolation",
+            Checker::Bank { .. } => "bank",
+            _ => self.name(),
+        }
+    }
+
+    /// Whether a check of that name is one of a history.
+    pub fn is_checker(name: &str) -> bool {
+        let mut all = Checker::SPECS.iter().chain(Checker::LEVELS);
+        all.any(|oracle| oracle.checker() == name)
+    }
+
+    /// Judges a history. `nil` says what a read of nothing means, if not what
+    /// the header says; `engine` looks for an order alone, if it is given.
+    ///
+    /// # Errors
+    ///
+    /// If it is no history, or not one for this oracle.
+    pub fn judge(
+        self,
+        history: &History,
+        nil: Option<Nil>,
+        engine: Option<Engine>,
+        limits: Limits,
+    ) -> Result<CheckerReport, HistoryError> {
+        match self.meant_for(history) {
+            Checker::Order(spec) => {
+                let options = Options {
+                    spec,
+                    nil,
+                    engine,
+                    limits,
+                };
+                match (spec, engine) {
+                    (Spec::MultiRegister, None) => check_multi_register(history, &options),
+                    _ => check_order(history, &options),
+                }
+            }
+            Checker::Weaker {
+                property,
+                staleness,
+            } => {
+                let options = consistency::Options {
+                    nil,
+                    limits,
+                    staleness,
+                };
+                check_property(history, property, &options)
+            }
+            Checker::LocalReads => check_local_reads(history),
+            Checker::Drained => check_total_queue(history),
+            Checker::OffsetLog => {
+                let report = offset_log::check(history)?;
+                let about = format!(
+                    "{} operations on {} logs, {} messages were polled",
+                    report.operations, report.keys, report.values
+                );
+                Ok(from_value_report(history, &report, about))
+            }
+            Checker::UniqueIds => {
+                let report = unique_ids::check(history)?;
+                let about = format!("{} operations, {} ids", report.operations, report.values);
+                Ok(from_value_report(history, &report, about))
+            }
+            Checker::Echo => {
+                let report = echo::check(history)?;
+                Ok(from_value_report(
+                    history,
+                    &report,
+                    format!("{} echoes", report.values),
+                ))
+            }
+            Checker::Converging(object) => check_crdt(history, object),
+            Checker::Level(level) => check_isolation(history, level, nil, &limits),
+            Checker::Bank {
+                overdrafts,
+                snapshots,
+            } => check_bank(history, overdrafts, snapshots, &limits),
+        }
+    }
+}
+
+/// So many keys, in words.
+fn count_keys(keys: usize) -> String {
+    match keys {
+        1 => "1 key".to_owned(),
+        _ => format!("{keys} keys"),
+    }
+}
+
+fn check_order(history: &History, options: &Options) -> Result<CheckerReport, HistoryError> {
+    let judged = check(history, options)?;
+    let concluded = split_verdict(&judged.verdict, |witness| {
+        format!("{}{}", witness.drawn(), describe_others(&judged))
+    });
+    let about = format!(
+        "{} operations on {}, {}",
+        judged.operations,
+        count_keys(judged.keys),
+        options.spec
+    );
+    let counts = [judged.operations, judged.completed_ok, judged.keys];
+    Ok(CheckerReport {
+        others: judged.others.iter().map(to_json).collect(),
+        broken: judged.broken,
+        limited: concluded.0 == Conclusion::Unknown,
+        ran_out: ran_out(&judged.verdict),
+        unordered: match judged.verdict {
+            Verdict::Invalid(witness) => Some(witness),
+            Verdict::Valid | Verdict::Unknown(_) => None,
+        },
+        ..CheckerReport::new(concluded, about, counts)
+    })
+}
+
+/// Judges registers of transactions by what the transactions say of each other, which is
+/// the same question. Only that there is no order is shown by a search of all, where it
+/// ends.
+fn check_multi_register(
+    history: &History,
+    options: &Options,
+) -> Result<CheckerReport, HistoryError> {
+    // Whether it is one of them is for the specification to say.
+    drop(Prepared::new(history, options)?);
+    // There registers can differ at first.
+    if matches!(history.header.initial, Value::Map(_)) {
+        return check_order(history, options);
+    }
+    let budget = Budget::new(&options.limits);
+    let level = Level::StrictSerializable;
+    let found = Transactions::of(history).ok().and_then(|all| {
+        let judged = at_level(&all, level, options.nil, &options.limits);
+        judged.ok().map(|(found, _)| found)
+    });
+    let Some(found) = found else {
+        return check_order(history, options);
+    };
+    if found.verdict != Conclusion::Invalid {
+        return Ok(found);
+    }
+    let mut left = options.clone();
+    left.limits = follow_up_limits(&budget);
+    let shown = check_order(history, &left)?;
+    Ok(match shown.verdict {
+        Conclusion::Invalid => shown,
+        Conclusion::Valid | Conclusion::Unknown => found,
+    })
+}
+
+/// What else has no order, in a line.
+fn describe_others(judged: &Report) -> String {
+    let named: Vec<String> = judged.others.iter().map(Witness::object_name).collect();
+    let more = match judged.broken.len().saturating_sub(1 + named.len()) {
+        0 => String::new(),
+        more => format!(" and {more} more"),
+    };
+    match named.is_empty() {
+        true => String::new(),
+        false => format!("\nAlso without an order: {}{more}.\n", named.join(", ")),
+    }
+}
+
+fn check_property(
+    history: &History,
+    property: Property,
+    options: &consistency::Options,
+) -> Result<CheckerReport, HistoryError> {
+    let judged = consistency::check(history, property, options)?;
+    let concluded = split_verdict(&judged.verdict, |witness| witness.details());
+    let staleness = judged
+        .staleness
+        .map_or_else(String::new, |it| format!("; {it}"));
+    let about = format!(
+        "{} operations on {} in {} sessions, {property}{staleness}",
+        judged.operations,
+        count_keys(judged.keys),
+        judged.sessions
+    );
+    let counts = [judged.operations, judged.completed_ok, judged.keys];
+    Ok(CheckerReport {
+        limited: judged.limited,
+        staleness: judged.staleness,
+        ..CheckerReport::new(concluded, about, counts)
+    })
+}
+
+fn check_local_reads(history: &History) -> Result<CheckerReport, HistoryError> {
+    let judged = local_reads::check(history)?;
+    let about = format!(
+        "{} operations on {}; of {} reads {} missed a write that had completed",
+        judged.operations,
+        count_keys(judged.keys),
+        judged.reads,
+        judged.stale
+    );
+    let counts = [judged.operations, judged.completed_ok, judged.keys];
+    Ok(from_verdict(history, &judged.verdict, about, counts))
+}
+
+fn check_total_queue(history: &History) -> Result<CheckerReport, HistoryError> {
+    let judged = total_queue::check(history)?;
+    let about = format!(
+        "{} operations on {} queues, {} elements came out",
+        judged.operations, judged.keys, judged.delivered
+    );
+    let counts = [judged.operations, judged.completed_ok, judged.keys];
+    Ok(from_verdict(history, &judged.verdict, about, counts))
+}
+
+fn from_value_report(
+    history: &History,
+    report: &verdict::ValueReport,
+    about: String,
+) -> CheckerReport {
+    let counts = [report.operations, report.completed_ok, report.keys];
+    from_verdict(history, &report.verdict, about, counts)
+}
+
+fn check_crdt(history: &History, object: crdt::CrdtKind) -> Result<CheckerReport, HistoryError> {
+    let judged = crdt::check(history, object)?;
+    let about = format!(
+        "{} operations on {}, {} reads in the end, {}",
+        judged.operations,
+        count_keys(judged.keys),
+        judged.reads_at_the_end,
+        object.name()
+    );
+    let counts = [judged.operations, judged.completed_ok, judged.keys];
+    Ok(from_verdict(history, &judged.verdict, about, counts))
+}
+
+fn check_isolation(
+    history: &History,
+    level: Level,
+    nil: Option<Nil>,
+    limits: &Limits,
+) -> Result<CheckerReport, HistoryError> {
+    let all = Transactions::of(history)?;
+    of_transactions(&all, level, nil, limits).map_err(|repeated| repeated.into_error(history))
+}
+
+/// Judges transactions at a level. If they do not have it, the report says which they have.
+///
+/// # Errors
+///
+/// If a transaction appends a value which is not new to its list.
+pub fn of_transactions(
+    all: &Transactions,
+    level: Level,
+    nil: Option<Nil>,
+    limits: &Limits,
+) -> Result<CheckerReport, transactions::DuplicateAppend> {
+    let budget = Budget::new(limits);
+    let (mut judged, case) = at_level(all, level, nil, limits)?;
+    if let Some(case) = case.filter(|_| judged.verdict != Conclusion::Valid) {
+        let known = (judged.verdict == Conclusion::Invalid).then_some((level, false));
+        let levels = case.levels(known.as_slice(), &follow_up_limits(&budget));
+        // An undecided level may follow from a stronger one, or a weaker one may be violated already.
+        let is_open = judged.verdict == Conclusion::Unknown;
+        let weaker = levels.broken.iter().find(|it| level.implies(**it));
+        if is_open && levels.holds(level) == Some(true) {
+            (judged.verdict, judged.reason) = (Conclusion::Valid, None);
+            (judged.limited, judged.ran_out) = (false, None);
+        } else if let Some(weaker) = weaker.filter(|_| is_open) {
+            let (other, _) = at_level(all, *weaker, nil, &follow_up_limits(&budget))?;
+            if other.verdict == Conclusion::Invalid {
+                let about = judged.about;
+                judged = CheckerReport { about, ..other };
+            }
+        }
+        judged.levels = Some(levels);
+    }
+    Ok(judged)
+}
+
+/// Judges transactions at a level, and tells of no other.
+fn at_level<'a>(
+    all: &'a Transactions,
+    level: Level,
+    nil: Option<Nil>,
+    limits: &Limits,
+) -> Result<(CheckerReport, Option<transactions::Analysis<'a>>), transactions::DuplicateAppend> {
+    let options = transactions::Options { level, nil };
+    let (judged, case) = transactions::analyze(all, &options, Some(&Budget::new(limits)))?;
+    let (verdict, reason, witness) = split_verdict(&judged.verdict, |witness| {
+        let others = judged.anomalies.iter().filter(|it| **it != witness.anomaly);
+        let others: Vec<&str> = others.map(|anomaly| anomaly.name()).collect();
+        let also = match others.is_empty() {
+            true => String::new(),
+            false => format!("\nOther anomalies: {}\n", others.join(", ")),
+        };
+        format!("{}{also}", witness.told())
+    });
+    let reason = reason.map(|reason| match judged.unordered_keys {
+        0 => reason,
+        keys => format!(
+            "{reason}; no anomaly was found without the order of the writes to {}",
+            count_keys(keys)
+        ),
+    });
+    let about = format!(
+        "{} transactions on {}, {} reads, {level}",
+        judged.operations,
+        count_keys(judged.keys),
+        judged.reads
+    );
+    let known = match verdict {
+        Conclusion::Unknown => None,
+        verdict => Some((level, verdict == Conclusion::Valid)),
+    };
+    let counts = [judged.operations, judged.completed_ok, judged.keys];
+    let ran_out = ran_out(&judged.verdict);
+    let judged = CheckerReport {
+        // More time tells no more where none ran out.
+        limited: ran_out.is_some(),
+        ran_out,
+        levels: Some(Levels::from_known(known.as_slice())),
+        ..CheckerReport::new((verdict, reason, witness), about, counts)
+    };
+    Ok((judged, case))
+}
+
+/// What is left of the limits to show more than was asked for.
+fn follow_up_limits(budget: &Budget<'_>) -> Limits {
+    let mut limits = budget.remaining();
+    limits.time = Some(limits.time.unwrap_or(FOLLOW_UP_TIME).min(FOLLOW_UP_TIME));
+    limits
+}
+
+/// Judges a bank by its totals, and by the order of reads and transfers.
+fn check_bank(
+    history: &History,
+    overdrafts: bool,
+    snapshots: bool,
+    limits: &Limits,
+) -> Result<CheckerReport, HistoryError> {
+    let budget = Budget::new(limits);
+    let options = bank::Options {
+        negative_balances: overdrafts,
+        initial: None,
+    };
+    let judged = match snapshots {
+        true => bank::decide_snapshots(history, &options, limits)?,
+        false => bank::decide(history, &options, limits)?,
+    };
+    let has_snapshots = match &judged.verdict {
+        Verdict::Invalid(witness) if witness.anomaly.is_of_order() && !snapshots => {
+            let judged = bank::decide_snapshots(history, &options, &follow_up_limits(&budget))?;
+            judged.verdict == Verdict::Valid
+        }
+        _ => false,
+    };
+    let wrong = judged.wrong_totals.iter();
+    let wrong: Vec<String> = wrong
+        .map(|(total, reads)| format!("{total} ({reads}×)"))
+        .collect();
+    let (verdict, reason, witness) = split_verdict(&judged.verdict, |witness| {
+        let involved = describe_ops(history, &witness.operations);
+        match wrong.is_empty() {
+            _ if has_snapshots => format!(
+                "{involved}\nEvery read found a consistent snapshot, which is enough for --level {}.\n",
+                Level::SnapshotIsolation
+            ),
+            true => involved,
+            false => format!("{involved}\nWrong totals: {}\n", wrong.join(", ")),
+        }
+    });
+    let reason = reason
+        .map(|reason| format!("{reason} during the search for an order; every total is right"));
+    let level = match snapshots {
+        true => Level::SnapshotIsolation.name(),
+        false => Level::StrictSerializable.name(),
+    };
+    let since = match history.header.initial {
+        Value::Null => " according to the first read",
+        _ => "",
+    };
+    let about = format!(
+        "{} reads of {} accounts, {} in all{since}, {level}",
+        judged.reads, judged.accounts, judged.total
+    );
+    let counts = [judged.operations, judged.completed_ok, judged.accounts];
+    Ok(CheckerReport {
+        limited: matches!(judged.verdict, Verdict::Unknown(_)),
+        ran_out: ran_out(&judged.verdict),
+        ..CheckerReport::new((verdict, reason, witness), about, counts)
+    })
+}
+
+/// Judges operations by what they say of each other.
+fn from_verdict(
+    history: &History,
+    verdict: &Verdict<verdict::Witness>,
+    about: String,
+    counts: [usize; 3],
+) -> CheckerReport {
+    let concluded = split_verdict(verdict, |witness| {
+        describe_ops(history, &witness.operations)
+    });
+    CheckerReport::new(concluded, about, counts)
+}
+
+/// How much of an operation is shown.
+const LINE_MAX: usize = 400;
+
+/// These operations, by the events that began them, a line each.
+fn describe_ops(history: &History, operations: &[u64]) -> String {
+    let all = history.operations().unwrap_or_default();
+    let involved = all.iter().filter(|it| operations.contains(&it.invoked));
+    // A read of a set may return thousands of elements, which the file has.
+    let short = |line: String| match line.char_indices().nth(LINE_MAX) {
+        Some((end, _)) => format!("{}…", &line[..end]),
+        None => line,
+    };
+    involved
+        .map(|it| format!("  {}\n", short(InvolvedOp::new(it).to_string())))
+        .collect()
+}
+
+/// What was concluded, why that is not known, and the proof as data and as
+/// text.
+type VerdictParts = (Conclusion, Option<String>, Option<(Json, String)>);
+
+fn split_verdict<W: serde::Serialize>(
+    verdict: &Verdict<W>,
+    shown: impl FnOnce(&W) -> String,
+) -> VerdictParts {
+    match verdict {
+        Verdict::Valid => (Conclusion::Valid, None, None),
+        Verdict::Unknown(limit) => (Conclusion::Unknown, Some(limit.to_string()), None),
+        Verdict::Invalid(witness) => {
+            let proof = (to_json(witness), shown(witness));
+            (Conclusion::Invalid, None, Some(proof))
+        }
+    }
+}
+
+/// Which resource was too little, if that is known.
+fn ran_out<W>(verdict: &Verdict<W>) -> Option<Resource> {
+    match verdict {
+        Verdict::Unknown(limit) => limit.resource,
+        Verdict::Valid | Verdict::Invalid(_) => None,
+    }
+}
+
+fn to_json(witness: &impl serde::Serialize) -> Json {
+    serde_json::to_value(witness).expect("a witness is plain data")
+}
+
+#[doc(hidden)] // former names
+pub use self::{Checker as Oracle, CheckerReport as Judged};
+
+#[cfg(test)]
+mod tests {
+    use tribunal_histories::{Event, Header, Kind, Process};
+
+    use super::*;
+
+    /// Transactions of one micro-operation that all overlap.
+    fn together(micros: &[(&str, i64, Option<i64>)]) -> History {
+        let event = |kind| {
+            move |(process, &(f, key, value)): (u64, &(&str, i64, Option<i64>))| Event {
+                index: process
+                    + if kind == Kind::Ok {
+                        micros.len() as u64
+                    } else {
+                        0
+                    },
+                ..Event::new(
+                    Process::Client(process),
+                    kind,
+                    "txn",
+                    Value::List(vec![Value::List(vec![
+                        f.into(),
+                        key.into(),
+                        value.filter(|_| kind == Kind::Ok || f == "w").into(),
+                    ])]),
+                )
+            }
+        };
+        let all = || (0..).zip(micros);
+        let events = all()
+            .map(event(Kind::Invoke))
+            .chain(all().map(event(Kind::Ok)));
+        History::new(Header::new("multi-register"), events.collect())
+    }
+
+    #[test]
+    fn registers_that_nobody_reads_take_no_search() {
+        let oracle = Checker::Order(Spec::MultiRegister);
+        let judged = |micros: &[(&str, i64, Option<i64>)]| {
+            let judged = oracle.judge(&together(micros), None, None, Limits::default());
+            judged.expect("transactions").verdict
+        };
+        let mut micros: Vec<_> = (0..60).map(|it| ("w", it / 3, Some(it + 1))).collect();
+        assert_eq!(judged(&micros), Conclusion::Valid);
+        micros.push(("r", 0, Some(99)));
+        assert_eq!(judged(&micros), Conclusion::Invalid);
+    }
+}

@@ -1,0 +1,104 @@
+//! Causal consistency, decided by the bad patterns of Bouajjani, Enea, Guerraoui and Hamza ("On
+//! Verifying Causal Consistency", POPL 2017, §5), if every value is written once to its key.
+//!
+//! Causal order consists of the order of each session, and of each write before its reads. The
+//! operations before a read in this order must explain it:
+//!
+//! - `causal` (CC): some order of these operations explains each read. A session may change its
+//!   order of causally unrelated writes.
+//! - `causal-memory` (CM, Ahamad et al. 1995): for each session, a single order of the operations
+//!   before its last one explains all reads.
+//! - `causal-convergence` (CCv): a single order of all writes explains all reads.
+//!
+//! The last two are stronger than the first, and neither implies the other.
+
+use std::ops::Range;
+
+use super::clocks::VectorClocks;
+use super::graph::{EdgeReason, OpGraph};
+use super::reads_from::{KeyPositions, NodeKind, ReadsFrom};
+use super::sessions::{
+    BadPattern, EarlyExit, PatternResult, SeenVia, check_arbitration, last_seen, read_from,
+};
+use crate::linearizability::budget::Budget;
+
+pub(super) fn causal_order(sources: &ReadsFrom) -> OpGraph {
+    let mut graph = read_from(sources);
+    for nodes in &sources.sessions {
+        for later in nodes.clone().skip(1) {
+            graph.add(later - 1, later, EdgeReason::Session);
+        }
+    }
+    graph
+}
+
+/// CC: no cycle of causal order (CyclicCO), no read of the initial value after a write
+/// (WriteCOInitRead), and no read of a write after another one that followed it (WriteCORead).
+pub(super) fn check_causal(sources: &ReadsFrom, budget: &Budget<'_>) -> PatternResult {
+    let graph = causal_order(sources);
+    let clocks = VectorClocks::new(sources, &graph, &|_| true, budget)?;
+    let places = KeyPositions::new(sources, &|node| SeenVia::Writes.includes(node));
+    for (read, source) in sources.reads() {
+        if !budget.allows_move(|| clocks.bytes()) {
+            return Err(EarlyExit::Limit);
+        }
+        for write in last_seen(sources, &clocks, &places, read) {
+            let Some(source) = source else {
+                return Err(EarlyExit::Broken(BadPattern::Initial(graph, write, read)));
+            };
+            if write != source && precedes(sources, &clocks, source, write) {
+                let broken = BadPattern::Overwritten(graph, [source, write, read]);
+                return Err(EarlyExit::Broken(broken));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// CCv: CC, and no cycle of causal order and "seen by a read that returned the other" (CyclicCF).
+pub(super) fn check_convergence(sources: &ReadsFrom, budget: &Budget<'_>) -> PatternResult {
+    check_arbitration(sources, causal_order(sources), SeenVia::Writes, budget)
+}
+
+/// CM: CC, and for each session no cycle in the order of writes that its reads imply (CyclicHB),
+/// and no read of the initial value after a write in that order (WriteHBInitRead).
+pub(super) fn check_memory(sources: &ReadsFrom, budget: &Budget<'_>) -> PatternResult {
+    let places = KeyPositions::new(sources, &|node| SeenVia::Writes.includes(node));
+    let first = causal_order(sources);
+    let reads = |nodes: &&Range<u32>| {
+        let mut nodes = sources.nodes[nodes.start as usize..nodes.end as usize].iter();
+        nodes.any(|node| node.kind != NodeKind::Write)
+    };
+    for nodes in sources.sessions.iter().filter(reads) {
+        let mut graph = first.clone();
+        loop {
+            let clocks = VectorClocks::new(sources, &graph, &|_| true, budget)?;
+            let known = graph.edges.len();
+            for read in nodes.clone() {
+                let NodeKind::Read(source) = sources.node(read).kind else {
+                    continue;
+                };
+                if !budget.allows_move(|| clocks.bytes()) {
+                    return Err(EarlyExit::Limit);
+                }
+                for write in last_seen(sources, &clocks, &places, read) {
+                    let Some(source) = source else {
+                        return Err(EarlyExit::Broken(BadPattern::Initial(graph, write, read)));
+                    };
+                    if write != source && !precedes(sources, &clocks, write, source) {
+                        graph.add(write, source, EdgeReason::Seen(read));
+                    }
+                }
+            }
+            if graph.edges.len() == known {
+                break;
+            }
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn precedes(sources: &ReadsFrom, clocks: &VectorClocks, one: u32, other: u32) -> bool {
+    let one = sources.node(one);
+    clocks.before(other)[one.session as usize] > one.place
+}

@@ -1,0 +1,60 @@
+//! Vector clocks over an acyclic graph: how many operations of each session precede a node.
+
+use super::graph::OpGraph;
+use super::reads_from::{OpNode, ReadsFrom};
+use super::sessions::{EarlyExit, toposort};
+use crate::linearizability::budget::Budget;
+
+/// By node and session, the length of the shortest prefix that contains all earlier nodes.
+pub(super) struct VectorClocks {
+    sessions: usize,
+    counts: Vec<u32>,
+}
+
+impl VectorClocks {
+    /// The clocks of the nodes, unless they form a cycle. `counts` selects the counted nodes.
+    pub(super) fn new(
+        sources: &ReadsFrom,
+        graph: &OpGraph,
+        counts: &dyn Fn(&OpNode) -> bool,
+        budget: &Budget<'_>,
+    ) -> Result<Self, EarlyExit> {
+        let order = toposort(graph)?;
+        let sessions = sources.sessions.len();
+        let size = graph.vertices().saturating_mul(sessions);
+        if !budget.allows(size.saturating_mul(size_of::<u32>())) {
+            return Err(EarlyExit::Limit);
+        }
+        let mut clocks = VectorClocks {
+            sessions,
+            counts: vec![0; size],
+        };
+        let mut own = vec![0_u32; sessions];
+        for (done, &vertex) in order.iter().enumerate() {
+            if done % 4096 == 0 && !budget.allows(0) {
+                return Err(EarlyExit::Limit);
+            }
+            own.copy_from_slice(clocks.before(vertex));
+            let node = sources.node(vertex);
+            if counts(&node) {
+                let count = &mut own[node.session as usize];
+                *count = (*count).max(node.place + 1);
+            }
+            for (_, to) in graph.edges_from(vertex) {
+                let later = &mut clocks.counts[to as usize * sessions..][..sessions];
+                for (later, own) in later.iter_mut().zip(&own) {
+                    *later = (*later).max(*own);
+                }
+            }
+        }
+        Ok(clocks)
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.counts.capacity() * size_of::<u32>()
+    }
+
+    pub(super) fn before(&self, node: u32) -> &[u32] {
+        &self.counts[node as usize * self.sessions..][..self.sessions]
+    }
+}

@@ -1,0 +1,287 @@
+//! Converts a history to reads and writes in sessions.
+//!
+//! This file defines the meaning of outcomes. Operations that never took effect or reveal nothing
+//! are left out, and each value of a key becomes a *slot* with a number.
+
+use rustc_hash::FxHashMap;
+use tribunal_histories::{History, HistoryError, Nil, Operation, Outcome, Value};
+
+use crate::interner::Symbol;
+use crate::linearizability::calls::decoder::RawAnswer;
+use crate::linearizability::calls::registers::RegisterParser;
+use crate::spec::Spec;
+use crate::specification::{KvCall, RawCall, RegisterCall, RegisterReturn};
+
+/// The number of a value of a key.
+pub(super) type ValueId = u32;
+
+/// The operations of clients that reveal something.
+pub(super) struct SessionOps<'a> {
+    pub(super) operations: &'a [Operation],
+    /// By invocation.
+    pub(super) list: Vec<SessionOp>,
+    /// By session, in order.
+    pub(super) sessions: Vec<Vec<u32>>,
+    /// The initial slot of each key.
+    pub(super) initial: Vec<ValueId>,
+    /// The key of each slot.
+    pub(super) key_of: Vec<u32>,
+    /// Failed operations that would have written a slot.
+    pub(super) failed: FxHashMap<ValueId, u32>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct SessionOp {
+    /// The position among the operations of the whole history.
+    pub(super) operation: u32,
+    pub(super) session: u32,
+    pub(super) key: u32,
+    pub(super) invoked: u64,
+    /// `None` if it may not have happened.
+    pub(super) completed: Option<u64>,
+    pub(super) kind: RwKind,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum RwKind {
+    Read(ValueId),
+    /// A failed cas, which found any other value.
+    ReadOther(ValueId),
+    Write(ValueId),
+    Cas {
+        from: ValueId,
+        to: ValueId,
+    },
+}
+
+impl RwKind {
+    pub(super) fn value_read(self) -> Option<ValueId> {
+        match self {
+            RwKind::Read(slot) | RwKind::Cas { from: slot, .. } => Some(slot),
+            RwKind::ReadOther(_) | RwKind::Write(_) => None,
+        }
+    }
+
+    pub(super) fn writes(self) -> Option<ValueId> {
+        match self {
+            RwKind::Write(slot) | RwKind::Cas { to: slot, .. } => Some(slot),
+            RwKind::Read(_) | RwKind::ReadOther(_) => None,
+        }
+    }
+
+    fn renumber(self, slots: &[ValueId]) -> Self {
+        let slot = |slot: ValueId| slots[slot as usize];
+        match self {
+            RwKind::Read(it) => RwKind::Read(slot(it)),
+            RwKind::ReadOther(it) => RwKind::ReadOther(slot(it)),
+            RwKind::Write(it) => RwKind::Write(slot(it)),
+            RwKind::Cas { from, to } => RwKind::Cas {
+                from: slot(from),
+                to: slot(to),
+            },
+        }
+    }
+}
+
+impl SessionOp {
+    pub(super) fn is_certain(&self) -> bool {
+        self.completed.is_some()
+    }
+
+    pub(super) fn value_read(&self) -> Option<ValueId> {
+        self.kind.value_read()
+    }
+
+    pub(super) fn writes(&self) -> Option<ValueId> {
+        self.kind.writes()
+    }
+}
+
+impl<'a> SessionOps<'a> {
+    pub(super) fn new(
+        history: &History,
+        operations: &'a [Operation],
+        nil: Nil,
+    ) -> Result<Self, HistoryError> {
+        let mut builder = OpsBuilder {
+            ops: SessionOps::empty(operations),
+            parser: RegisterParser::new(&history.header, nil),
+            slots: FxHashMap::default(),
+            keys: FxHashMap::default(),
+            processes: FxHashMap::default(),
+        };
+        for (number, operation) in (0..).zip(operations) {
+            builder
+                .add(number, operation)
+                .map_err(|(event, expected)| history.malformed(event, expected))?;
+        }
+        Ok(builder.ops)
+    }
+
+    fn empty(operations: &'a [Operation]) -> Self {
+        SessionOps {
+            operations,
+            list: Vec::new(),
+            sessions: Vec::new(),
+            initial: Vec::new(),
+            key_of: Vec::new(),
+            failed: FxHashMap::default(),
+        }
+    }
+
+    pub(super) fn keys(&self) -> usize {
+        self.initial.len()
+    }
+
+    /// The acts of each key, as if there were no other.
+    pub(super) fn by_key(&self) -> Vec<SessionOps<'a>> {
+        let mut local = vec![0; self.key_of.len()];
+        let mut parts: Vec<SessionOps<'a>> = (0..self.keys())
+            .map(|_| SessionOps::empty(self.operations))
+            .collect();
+        for (slot, &key) in self.key_of.iter().enumerate() {
+            let part = &mut parts[key as usize];
+            local[slot] = part.key_of.len() as ValueId;
+            part.key_of.push(0);
+        }
+        for (&slot, part) in self.initial.iter().zip(&mut parts) {
+            part.initial.push(local[slot as usize]);
+        }
+        for (&slot, &operation) in &self.failed {
+            let key = self.key_of[slot as usize];
+            let failed = &mut parts[key as usize].failed;
+            failed.insert(local[slot as usize], operation);
+        }
+        let mut renamed: FxHashMap<(u32, u32), u32> = FxHashMap::default();
+        for op in &self.list {
+            let part = &mut parts[op.key as usize];
+            let next = part.sessions.len() as u32;
+            let session = *renamed.entry((op.key, op.session)).or_insert(next);
+            if session == next {
+                part.sessions.push(Vec::new());
+            }
+            part.sessions[session as usize].push(part.list.len() as u32);
+            part.list.push(SessionOp {
+                session,
+                key: 0,
+                kind: op.kind.renumber(&local),
+                ..*op
+            });
+        }
+        parts
+    }
+}
+
+struct OpsBuilder<'a> {
+    ops: SessionOps<'a>,
+    parser: RegisterParser,
+    slots: FxHashMap<(u32, Symbol), ValueId>,
+    keys: FxHashMap<Option<&'a Value>, u32>,
+    processes: FxHashMap<u64, u32>,
+}
+
+/// The index of an event, and the expected input.
+type ParseFailure = (u64, String);
+
+impl<'a> OpsBuilder<'a> {
+    fn add(&mut self, number: u32, operation: &'a Operation) -> Result<(), ParseFailure> {
+        let key = self.key(operation.key.as_ref());
+        let session = self.session(operation.process);
+        let Some(kind) = self.parse_kind(key, operation)? else {
+            return Ok(());
+        };
+        let completed = match (&operation.outcome, kind.writes()) {
+            (Outcome::Info, _) => None,
+            (Outcome::Fail, Some(slot)) => {
+                self.ops.failed.insert(slot, number);
+                return Ok(());
+            }
+            _ => operation.completed,
+        };
+        let op = self.ops.list.len() as u32;
+        self.ops.sessions[session as usize].push(op);
+        self.ops.list.push(SessionOp {
+            operation: number,
+            session,
+            key,
+            invoked: operation.invoked,
+            completed,
+            kind,
+        });
+        Ok(())
+    }
+
+    /// The effect of an operation; `None` for a read without information.
+    fn parse_kind(
+        &mut self,
+        key: u32,
+        operation: &Operation,
+    ) -> Result<Option<RwKind>, ParseFailure> {
+        let Some(f) = Spec::CasRegister.function(&operation.f) else {
+            let known = "an operation of registers (read, write, cas; get, put)";
+            return Err((
+                operation.invoked,
+                format!("{known}, found {:?}", operation.f),
+            ));
+        };
+        let asked = RawCall {
+            process: operation.process,
+            f,
+            argument: &operation.argument,
+        };
+        let answer = match &operation.outcome {
+            Outcome::Ok(value) => RawAnswer::Ok(value),
+            Outcome::Fail => RawAnswer::Failed,
+            Outcome::Info => RawAnswer::Unknown,
+        };
+        let parsed = self.parser.parse(asked, answer).map_err(|unexpected| {
+            let event = operation.completed.filter(|_| unexpected.is_answer);
+            (event.unwrap_or(operation.invoked), unexpected.expected)
+        })?;
+        let Some((KvCall::Register(call), returned)) = parsed else {
+            return Ok(None);
+        };
+        let mut slot = |symbol| self.slot(key, symbol);
+        Ok(Some(match (call, returned) {
+            (RegisterCall::Read, Some(RegisterReturn::Value(seen))) => RwKind::Read(slot(seen)),
+            (RegisterCall::Read, _) => return Ok(None),
+            (RegisterCall::Write(to), _) => RwKind::Write(slot(to)),
+            (RegisterCall::Cas { from, .. }, Some(RegisterReturn::Mismatch)) => {
+                RwKind::ReadOther(slot(from))
+            }
+            (RegisterCall::Cas { from, to }, _) => RwKind::Cas {
+                from: slot(from),
+                to: slot(to),
+            },
+        }))
+    }
+
+    fn slot(&mut self, key: u32, symbol: Symbol) -> ValueId {
+        let next = self.ops.key_of.len() as ValueId;
+        let slot = *self.slots.entry((key, symbol)).or_insert(next);
+        if slot == next {
+            self.ops.key_of.push(key);
+        }
+        slot
+    }
+
+    fn key(&mut self, key: Option<&'a Value>) -> u32 {
+        if let Some(&known) = self.keys.get(&key) {
+            return known;
+        }
+        let number = self.keys.len() as u32;
+        self.keys.insert(key, number);
+        let slot = self.slot(number, self.parser.initial);
+        self.ops.initial.push(slot);
+        number
+    }
+
+    fn session(&mut self, process: u64) -> u32 {
+        let next = self.ops.sessions.len() as u32;
+        let session = *self.processes.entry(process).or_insert(next);
+        if session == next {
+            self.ops.sessions.push(Vec::new());
+        }
+        session
+    }
+}

@@ -1,0 +1,178 @@
+//! Regular and safe registers, checked for each read separately (Lamport, "On Interprocess
+//! Communication", 1986).
+//!
+//! Lamport has a single writer. With several, a read of a **regular** register returns the value of
+//! an overlapping write, or of an earlier one if no other write lies completely between them. The
+//! initial value counts as the first write. This is MWRegWeak of Shao, Welch, Pierce and Lee
+//! (2011): for each read, there is an order in real time of it and all writes. A read of a **safe**
+//! register may return anything if it overlaps a write. Otherwise, it is the same as for a regular
+//! one.
+//!
+//! A write with unknown outcome never ends: it overlaps every read that ends after it began. So a
+//! safe register promises nothing after such a write. A successful cas is a write, and also a read
+//! that its own write does not overlap. A read need not identify its write.
+
+use super::operations::{RwKind, SessionOp, SessionOps, ValueId};
+use super::{ModelResult, Property, witness};
+use crate::sort::sort_by_u64;
+
+pub(super) fn check(ops: &SessionOps<'_>, property: Property) -> ModelResult {
+    for ops in &ops.by_key() {
+        let writes = WriteIndex::new(ops);
+        for (number, op) in (0..).zip(&ops.list) {
+            if !op.is_certain() || writes.allows(number, op, property) {
+                continue;
+            }
+            let between = writes.find_overwrite(op);
+            return ModelResult::Invalid(witness::overwritten(ops, property, number, between));
+        }
+    }
+    ModelResult::Valid
+}
+
+/// The end of a write with unknown outcome.
+const NEVER: u64 = u64::MAX;
+/// The end of the write of the initial value. The events are counted from 1 here.
+const BEGINNING: u64 = 0;
+
+#[derive(Clone, Copy)]
+struct TimedWrite {
+    op: u32,
+    slot: ValueId,
+    invoked: u64,
+    completed: u64,
+}
+
+/// The two latest completions of writes to different slots.
+type LatestTwo = [Option<(u64, ValueId)>; 2];
+
+/// The writes to a key, sorted for searches.
+struct WriteIndex {
+    /// By slot and invocation, each with the latest completion up to it.
+    by_slot: Vec<Vec<(TimedWrite, u64)>>,
+    /// By invocation, each with the latest completions up to it.
+    begun: Vec<(TimedWrite, LatestTwo)>,
+    /// By completion, each with the write up to it that began last.
+    ended: Vec<(TimedWrite, TimedWrite)>,
+}
+
+impl WriteIndex {
+    fn new(ops: &SessionOps<'_>) -> Self {
+        let first = TimedWrite {
+            op: u32::MAX,
+            slot: ops.initial[0],
+            invoked: BEGINNING,
+            completed: BEGINNING,
+        };
+        let written = (0..).zip(&ops.list).filter_map(|(number, op)| {
+            Some(TimedWrite {
+                op: number,
+                slot: op.writes()?,
+                invoked: op.invoked + 1,
+                completed: op.completed.map_or(NEVER, |at| at + 1),
+            })
+        });
+        let all: Vec<TimedWrite> = std::iter::once(first).chain(written).collect();
+        let mut by_slot: Vec<Vec<(TimedWrite, u64)>> = vec![Vec::new(); ops.key_of.len()];
+        let mut latest = [None; 2];
+        let mut begun = Vec::with_capacity(all.len());
+        for &write in &all {
+            let list = &mut by_slot[write.slot as usize];
+            let before = list.last().map_or(BEGINNING, |last| last.1);
+            list.push((write, before.max(write.completed)));
+            latest = add_latest(latest, (write.completed, write.slot));
+            begun.push((write, latest));
+        }
+        let mut ended: Vec<TimedWrite> = all.into_iter().skip(1).collect();
+        ended.retain(|write| write.completed != NEVER);
+        sort_by_u64(&mut ended, |write| write.completed);
+        let mut last = first;
+        let ended = ended.into_iter().map(|write| {
+            if write.invoked > last.invoked {
+                last = write;
+            }
+            (write, last)
+        });
+        WriteIndex {
+            by_slot,
+            begun,
+            ended: ended.collect(),
+        }
+    }
+
+    /// The write that began last among those that ended before `act` began.
+    fn last_before(&self, op: &SessionOp) -> Option<TimedWrite> {
+        let count = self.ended_before(op);
+        Some(self.ended[count.checked_sub(1)?].1)
+    }
+
+    fn ended_before(&self, op: &SessionOp) -> usize {
+        self.ended
+            .partition_point(|(write, _)| write.completed < op.invoked + 1)
+    }
+
+    /// Whether the value that an act returned is allowed.
+    fn allows(&self, number: u32, op: &SessionOp, property: Property) -> bool {
+        let Some(completed) = op.completed.map(|at| at + 1) else {
+            return true;
+        };
+        let has_begun = |write: &TimedWrite| write.invoked < completed;
+        if property == Property::Safe {
+            // Without the write of the initial value.
+            let begun = self.begun.partition_point(|(write, _)| has_begun(write)) - 1;
+            let own = usize::from(op.writes().is_some());
+            if begun - own > self.ended_before(op) {
+                return true;
+            }
+        }
+        // Writes that ended before this time were overwritten before the read began.
+        let least = self.last_before(op).map_or(BEGINNING, |last| last.invoked);
+        match op.kind {
+            RwKind::Write(_) => true,
+            RwKind::Cas { from, to } if from == to => {
+                let mut list = self.by_slot[from as usize].iter().map(|(write, _)| write);
+                list.any(|it| it.op != number && has_begun(it) && it.completed >= least)
+            }
+            RwKind::Read(slot) | RwKind::Cas { from: slot, .. } => {
+                let list = &self.by_slot[slot as usize];
+                let begun = list.partition_point(|(write, _)| has_begun(write));
+                begun > 0 && list[begun - 1].1 >= least
+            }
+            RwKind::ReadOther(slot) => {
+                let begun = self.begun.partition_point(|(write, _)| has_begun(write));
+                let latest = self.begun[begun - 1].1.into_iter().flatten();
+                let mut others = latest.filter(|(_, other)| *other != slot);
+                others.any(|(completed, _)| completed >= least)
+            }
+        }
+    }
+
+    /// A write that the act may have returned, and one that overwrote it before the act began.
+    fn find_overwrite(&self, op: &SessionOp) -> (Option<u32>, Option<u32>) {
+        let completed = op.completed.map_or(NEVER, |at| at + 1);
+        let source = op.value_read().and_then(|slot| {
+            let writes = self.by_slot[slot as usize].iter().map(|(write, _)| *write);
+            let begun = writes.filter(|it| it.invoked < completed && it.op != u32::MAX);
+            begun.max_by_key(|write| write.completed)
+        });
+        let last = self.last_before(op).map(|last| last.op);
+        let last = last.filter(|&last| last != u32::MAX);
+        (source.map(|write| write.op), last)
+    }
+}
+
+/// Adds a completion to the two latest.
+fn add_latest([first, second]: LatestTwo, new: (u64, ValueId)) -> LatestTwo {
+    let is_same = |it: Option<(u64, ValueId)>| it.is_some_and(|it| it.1 == new.1);
+    if is_same(first) {
+        return [first.max(Some(new)), second];
+    }
+    let second = match is_same(second) {
+        true => second.max(Some(new)),
+        false => Some(new).max(second),
+    };
+    match second > first && is_same(second) {
+        true => [second, first],
+        false => [first, second],
+    }
+}

@@ -1,0 +1,122 @@
+//! Infers everything about a single order of all operations that is certain.
+//!
+//! If a read returned a write, another write to the key comes before that write or after the read.
+//! If one side is excluded, the other follows. This continues until nothing new follows (Gibbons
+//! and Korach, "Testing Shared Memories", 1997, §5, have the rules). A cycle refutes the history,
+//! and `sequential` searches the rest. No write comes between the two parts of a cas.
+
+use super::causal::{causal_order, precedes};
+use super::clocks::VectorClocks;
+use super::graph::{EdgeReason, OpGraph};
+use super::reads_from::{KeyPositions, NodeKind, ReadsFrom};
+use super::sessions::{EarlyExit, SeenVia, last_seen};
+use crate::linearizability::budget::Budget;
+
+pub(super) fn saturate(
+    sources: &ReadsFrom,
+    budget: &Budget<'_>,
+) -> Result<VectorClocks, EarlyExit> {
+    let places = KeyPositions::new(sources, &|node| SeenVia::Writes.includes(node));
+    let mut graph = causal_order(sources);
+    add_initial(sources, &places, &mut graph);
+    loop {
+        let clocks = VectorClocks::new(sources, &graph, &|_| true, budget)?;
+        let known = graph.edges.len();
+        for (read, source) in sources.reads() {
+            if !budget.allows_move(|| clocks.bytes()) {
+                return Err(EarlyExit::Limit);
+            }
+            let Some(source) = source else { continue };
+            for write in last_seen(sources, &clocks, &places, read) {
+                if write != source {
+                    add_edge(
+                        sources,
+                        &clocks,
+                        &mut graph,
+                        write,
+                        source,
+                        EdgeReason::Seen(read),
+                    );
+                }
+            }
+            for write in first_after(sources, &clocks, &places, source) {
+                let why = EdgeReason::Overwritten(source);
+                add_edge(sources, &clocks, &mut graph, read, write, why);
+            }
+        }
+        if graph.edges.len() == known {
+            return Ok(clocks);
+        }
+    }
+}
+
+/// A read of the initial value comes before all writes of other values.
+fn add_initial(sources: &ReadsFrom, places: &KeyPositions, graph: &mut OpGraph) {
+    for (read, source) in sources.reads() {
+        if source.is_some() {
+            continue;
+        }
+        for (session, places) in places.of_key(sources.node(read).key) {
+            let write = sources.sessions[session as usize].start + places[0];
+            if !is_same_op(sources, read, write) {
+                graph.add(
+                    last_of(sources, read),
+                    first_of(sources, write),
+                    EdgeReason::Initial,
+                );
+            }
+        }
+    }
+}
+
+fn add_edge(
+    sources: &ReadsFrom,
+    clocks: &VectorClocks,
+    graph: &mut OpGraph,
+    from: u32,
+    to: u32,
+    why: EdgeReason,
+) {
+    if is_same_op(sources, from, to) {
+        return;
+    }
+    let (from, to) = (last_of(sources, from), first_of(sources, to));
+    if !precedes(sources, clocks, from, to) {
+        graph.add(from, to, why);
+    }
+}
+
+/// The first write of each session to the key of `write` that comes after it.
+fn first_after(
+    sources: &ReadsFrom,
+    clocks: &VectorClocks,
+    places: &KeyPositions,
+    write: u32,
+) -> impl Iterator<Item = u32> {
+    let of_key = places.of_key(sources.node(write).key);
+    of_key.filter_map(move |(session, places)| {
+        let start = sources.sessions[session as usize].start;
+        let count =
+            places.partition_point(|&place| !precedes(sources, clocks, write, start + place));
+        places.get(count).map(|place| start + place)
+    })
+}
+
+fn is_same_op(sources: &ReadsFrom, one: u32, other: u32) -> bool {
+    sources.node(one).op == sources.node(other).op
+}
+
+/// For the read of a cas, its write; otherwise, the node itself.
+fn last_of(sources: &ReadsFrom, node: u32) -> u32 {
+    let next = sources.nodes.get(node as usize + 1);
+    let has_next = next.is_some_and(|next| next.op == sources.node(node).op);
+    node + u32::from(has_next)
+}
+
+/// For the write of a cas, its read; otherwise, the node itself.
+pub(super) fn first_of(sources: &ReadsFrom, node: u32) -> u32 {
+    let is_cas = node > 0
+        && sources.node(node).kind == NodeKind::Write
+        && is_same_op(sources, node - 1, node);
+    node - u32::from(is_cas)
+}

@@ -1,0 +1,312 @@
+//! Searches for an order in which each read returns one of the k newest values of its key.
+//!
+//! A state consists of the placed operations, and of the values that may still be read. None is
+//! visited twice. Three rules reduce the search:
+//!
+//! - A read that is possible now is placed at once, because it changes nothing.
+//! - A value that a later operation must read becomes too old only if it will be written again.
+//! - The write that completed first is tried first.
+
+use super::Property;
+use super::operations::{RwKind, SessionOps, ValueId};
+use super::states::VisitedSet;
+use super::witness::{self, Witness};
+use crate::linearizability::budget::Budget;
+use crate::sort::sort_by_u64;
+
+/// The completion of an operation that may never end.
+const NEVER: u64 = u64::MAX;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct SearchOp {
+    pub(super) id: u32,
+    pub(super) key: usize,
+    pub(super) kind: RwKind,
+    pub(super) invoked: u64,
+    pub(super) completed: u64,
+    /// Whether it must be in the order.
+    pub(super) needed: bool,
+}
+
+impl SearchOp {
+    pub(super) fn from_history(history: &SessionOps<'_>) -> Vec<SearchOp> {
+        let ops = (0..).zip(&history.list).map(|(number, act)| SearchOp {
+            id: number,
+            key: act.key as usize,
+            kind: act.kind,
+            invoked: act.invoked,
+            completed: act.completed.unwrap_or(NEVER),
+            needed: act.is_certain(),
+        });
+        ops.collect()
+    }
+}
+
+/// The rule for which operations must come before which, with those that are placed.
+pub(super) trait Precedence {
+    /// The remaining operations that may be next.
+    fn candidates(&self) -> Vec<u32>;
+    /// Whether everything that is known to come before a candidate is placed.
+    fn is_ready(&self, _op: u32) -> bool {
+        true
+    }
+    fn place(&mut self, op: u32);
+    /// Takes back the last placed operation.
+    fn undo(&mut self, op: u32);
+    /// Appends numbers that identify the placed operations.
+    fn write_state(&self, row: &mut Vec<u32>);
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum StaleStatus {
+    /// There is an order in which the stalest read has this staleness.
+    Found(usize),
+    Refuted,
+    Paused,
+}
+
+pub(super) struct StaleSearch<'a> {
+    history: &'a SessionOps<'a>,
+    /// By invocation.
+    ops: &'a [SearchOp],
+    k: usize,
+    precedence: Box<dyn Precedence + 'a>,
+    placed: Vec<u32>,
+    /// The values of each key so far, oldest first.
+    values: Vec<Vec<ValueId>>,
+    /// By slot, the last position in `values`, each with the previous one.
+    latest: Vec<Option<usize>>,
+    replaced: Vec<Option<usize>>,
+    /// By slot, the number of remaining operations that must see it.
+    readers: Vec<u32>,
+    /// By slot, the number of remaining operations that may write it.
+    writers: Vec<u32>,
+    /// Whether a cas failed, so that a value without reads may matter.
+    any: bool,
+    needed: usize,
+    /// For each number of placed operations, the staleness of their stalest read.
+    stalest: Vec<usize>,
+    seen: VisitedSet,
+    /// The maximum number of placed operations, and the acts that could not follow them.
+    furthest: usize,
+    stuck: Vec<u32>,
+}
+
+struct MoveFrame {
+    placed: usize,
+    next: Vec<u32>,
+}
+
+/// A slot that does not matter.
+const NONE: ValueId = ValueId::MAX;
+
+impl<'a> StaleSearch<'a> {
+    /// Prepares a search among `ops`, which are some of the `acts`.
+    pub(super) fn new(
+        history: &'a SessionOps<'a>,
+        ops: &'a [SearchOp],
+        k: usize,
+        precedence: Box<dyn Precedence + 'a>,
+    ) -> Self {
+        let slots = history.key_of.len();
+        let mut search = StaleSearch {
+            history,
+            ops,
+            k,
+            precedence,
+            placed: Vec::new(),
+            values: history.initial.iter().map(|&slot| vec![slot]).collect(),
+            latest: vec![None; slots],
+            replaced: Vec::new(),
+            readers: vec![0; slots],
+            writers: vec![0; slots],
+            any: ops.iter().any(|op| matches!(op.kind, RwKind::ReadOther(_))),
+            needed: ops.iter().filter(|op| op.needed).count(),
+            stalest: vec![1],
+            seen: VisitedSet::default(),
+            furthest: 0,
+            stuck: Vec::new(),
+        };
+        for &slot in &history.initial {
+            search.latest[slot as usize] = Some(0);
+        }
+        for op in ops {
+            if let (Some(slot), true) = (op.kind.value_read(), op.needed) {
+                search.readers[slot as usize] += 1;
+            }
+            if let Some(slot) = op.kind.writes() {
+                search.writers[slot as usize] += 1;
+            }
+        }
+        search
+    }
+
+    /// Makes at most this many moves. `beside` is the size of the caller's data in bytes.
+    pub(super) fn run(&mut self, moves: u64, base: usize, budget: &Budget<'_>) -> StaleStatus {
+        let mut frames = Vec::new();
+        frames.extend(self.expand());
+        let mut made = 0;
+        while self.needed > 0 {
+            let Some(frame) = frames.last_mut() else {
+                return StaleStatus::Refuted;
+            };
+            let next = frame.next.pop();
+            self.undo(frame.placed);
+            let Some(op) = next else {
+                frames.pop();
+                continue;
+            };
+            if made >= moves || !budget.allows_move(|| base + self.bytes(&frames)) {
+                return StaleStatus::Paused;
+            }
+            made += 1;
+            self.place(op);
+            if !self.has_lost_a_value(self.op(op).key) {
+                frames.extend(self.expand());
+            }
+        }
+        StaleStatus::Found(self.stalest.last().copied().unwrap_or(1))
+    }
+
+    /// The evidence after a refutation. `scope` describes the operations or the orders.
+    pub(super) fn witness(&self, property: Property, scope: &str) -> Box<Witness> {
+        let needed = self.ops.iter().filter(|op| op.needed).count();
+        let of = format!("the {needed} operations{scope}");
+        witness::no_order(self.history, property, &of, self.furthest, &self.stuck)
+    }
+
+    /// The size in bytes, without the operations.
+    fn bytes(&self, frames: &[MoveFrame]) -> usize {
+        let next = frames.last().map_or(0, |frame| frame.next.capacity());
+        self.seen.bytes() + frames.len() * (size_of::<MoveFrame>() + next * size_of::<u32>())
+    }
+
+    /// Places all possible reads, and returns the operations that may come next, best last; `None`
+    /// if this state was visited before.
+    fn expand(&mut self) -> Option<MoveFrame> {
+        let mut next = self.place_reads();
+        let state = self.state_key();
+        if !self.seen.insert(&state) {
+            return None;
+        }
+        if self.placed.len() >= self.furthest && self.needed > 0 {
+            self.furthest = self.placed.len();
+            let needed = next.iter().map(|&op| self.op(op)).filter(|op| op.needed);
+            self.stuck = needed.map(|op| op.id).collect();
+        }
+        next.retain(|&op| self.may_write(self.op(op)) && self.precedence.is_ready(op));
+        sort_by_u64(&mut next, |&op| (!op).into());
+        sort_by_u64(&mut next, |&op| !self.op(op).completed);
+        let placed = self.placed.len();
+        Some(MoveFrame { placed, next })
+    }
+
+    fn op(&self, op: u32) -> SearchOp {
+        self.ops[op as usize]
+    }
+
+    /// Places all possible reads, and returns the candidates that remain.
+    fn place_reads(&mut self) -> Vec<u32> {
+        loop {
+            let (candidates, placed) = (self.precedence.candidates(), self.placed.len());
+            for &op in &candidates {
+                if self.staleness(self.op(op)).is_some() && self.precedence.is_ready(op) {
+                    self.place(op);
+                }
+            }
+            if self.placed.len() == placed {
+                return candidates;
+            }
+        }
+    }
+
+    /// The staleness of a read that is possible now: 1 for the newest value.
+    fn staleness(&self, op: SearchOp) -> Option<usize> {
+        let values = &self.values[op.key];
+        let age = match op.kind {
+            RwKind::Read(slot) => values.len() - self.latest[slot as usize]?,
+            RwKind::ReadOther(slot) => {
+                1 + values
+                    .iter()
+                    .rev()
+                    .take(self.k)
+                    .position(|&it| it != slot)?
+            }
+            RwKind::Write(_) | RwKind::Cas { .. } => return None,
+        };
+        (age <= self.k).then_some(age)
+    }
+
+    fn may_write(&self, op: SearchOp) -> bool {
+        let newest = self.values[op.key].last().copied();
+        let is_useless = self.k == 1 && !op.needed && op.kind.writes() == newest;
+        let is_possible = op.kind.value_read().is_none_or(|from| Some(from) == newest);
+        op.kind.writes().is_some() && is_possible && !is_useless
+    }
+
+    /// Whether a value of `key` is now too old for an operation that must still see it.
+    fn has_lost_a_value(&self, key: usize) -> bool {
+        let Some(place) = self.values[key].len().checked_sub(self.k.saturating_add(1)) else {
+            return false;
+        };
+        let slot = self.values[key][place] as usize;
+        self.latest[slot] == Some(place) && self.readers[slot] > 0 && self.writers[slot] == 0
+    }
+
+    /// The placed operations, and the values that may still be seen.
+    fn state_key(&self) -> Vec<u32> {
+        let mut state = Vec::new();
+        self.precedence.write_state(&mut state);
+        state.push(NONE);
+        // Without a limit on the staleness, the placed operations determine all values.
+        let ages = if self.k == usize::MAX { 1 } else { self.k };
+        for values in &self.values {
+            let newest = values.iter().rev().take(ages).enumerate();
+            state.extend(newest.map(|(age, &slot)| {
+                let is_seen = self.any || age == 0 || self.readers[slot as usize] > 0;
+                if is_seen { slot } else { NONE }
+            }));
+            while state.pop_if(|slot| *slot == NONE).is_some() {}
+        }
+        state
+    }
+
+    fn place(&mut self, number: u32) {
+        let op = self.op(number);
+        self.precedence.place(number);
+        self.placed.push(number);
+        self.needed -= usize::from(op.needed);
+        let stalest = self.stalest.last().copied().unwrap_or(1);
+        self.stalest
+            .push(stalest.max(self.staleness(op).unwrap_or(1)));
+        if let (Some(slot), true) = (op.kind.value_read(), op.needed) {
+            self.readers[slot as usize] -= 1;
+        }
+        if let Some(slot) = op.kind.writes() {
+            self.writers[slot as usize] -= 1;
+            let place = self.values[op.key].len();
+            self.values[op.key].push(slot);
+            self.replaced
+                .push(self.latest[slot as usize].replace(place));
+        }
+    }
+
+    fn undo(&mut self, placed: usize) {
+        while self.placed.len() > placed
+            && let Some(number) = self.placed.pop()
+        {
+            let op = self.op(number);
+            self.precedence.undo(number);
+            self.needed += usize::from(op.needed);
+            self.stalest.pop();
+            if let (Some(slot), true) = (op.kind.value_read(), op.needed) {
+                self.readers[slot as usize] += 1;
+            }
+            if let Some(slot) = op.kind.writes() {
+                self.writers[slot as usize] += 1;
+                self.values[op.key].pop();
+                self.latest[slot as usize] = self.replaced.pop().flatten();
+            }
+        }
+    }
+}

@@ -1,0 +1,121 @@
+//! Sequential consistency: whether a single order of all operations respects every session, and
+//! every read returns the last write before it (Lamport 1979).
+//!
+//! This is NP-complete, even for one key if values repeat (Gibbons and Korach 1997; Cantin, Lipasti
+//! and Smith 2003). So everything that can be inferred is inferred first (`saturation`), which
+//! decides a single key with distinct values. Then, `search` tries orders session by session.
+
+use super::clocks::VectorClocks;
+use super::operations::SessionOps;
+use super::reads_from::ReadsFrom;
+use super::saturation::{first_of, saturate};
+use super::search::{Precedence, SearchOp, StaleSearch, StaleStatus};
+use super::{ModelResult, Property, with_sources};
+use crate::linearizability::budget::Budget;
+
+pub(super) fn check(
+    history: &SessionOps<'_>,
+    property: Property,
+    budget: &Budget<'_>,
+) -> ModelResult {
+    with_sources(history, property, &|sources| {
+        let (clocks, ops) = (saturate(sources, budget)?, SearchOp::from_history(history));
+        let sessions = SessionOrder::new(history, sources, &clocks);
+        let mut search = StaleSearch::new(history, &ops, 1, Box::new(sessions));
+        let scope = match property {
+            Property::PerKeySequential => " of the key",
+            _ => "",
+        };
+        Ok(match search.run(u64::MAX, clocks.bytes(), budget) {
+            StaleStatus::Found(_) => ModelResult::Valid,
+            StaleStatus::Refuted => ModelResult::Invalid(search.witness(property, scope)),
+            StaleStatus::Paused => ModelResult::GaveUp,
+        })
+    })
+}
+
+pub(super) fn check_per_key(history: &SessionOps<'_>, budget: &Budget<'_>) -> ModelResult {
+    let property = Property::PerKeySequential;
+    let mut found = ModelResult::Valid;
+    for history in &history.by_key() {
+        match check(history, property, budget) {
+            ModelResult::Valid => {}
+            ModelResult::Invalid(witness) => return ModelResult::Invalid(witness),
+            gave_up => found = gave_up,
+        }
+    }
+    found
+}
+
+/// The order of each session, and what saturation has inferred.
+struct SessionOrder<'a> {
+    history: &'a SessionOps<'a>,
+    clocks: &'a VectorClocks,
+    /// The first node of each act, if anything is known about it.
+    nodes: Vec<Option<u32>>,
+    /// By session and number of nodes, the number of acts with these nodes.
+    counts: Vec<Vec<u32>>,
+    /// The number of placed acts in each session.
+    positions: Vec<u32>,
+}
+
+impl<'a> SessionOrder<'a> {
+    fn new(history: &'a SessionOps<'a>, sources: &ReadsFrom, clocks: &'a VectorClocks) -> Self {
+        let mut nodes = vec![None; history.list.len()];
+        let mut counts = vec![vec![0]; history.sessions.len()];
+        let mut place = vec![0; history.list.len()];
+        for list in &history.sessions {
+            for (at, &op) in (0..).zip(list) {
+                place[op as usize] = at;
+            }
+        }
+        for (number, node) in (0..).zip(&sources.nodes) {
+            nodes[node.op as usize] = Some(first_of(sources, number));
+            counts[node.session as usize].push(place[node.op as usize] + 1);
+        }
+        SessionOrder {
+            history,
+            clocks,
+            nodes,
+            counts,
+            positions: vec![0; history.sessions.len()],
+        }
+    }
+
+    fn session(&self, op: u32) -> usize {
+        self.history.list[op as usize].session as usize
+    }
+}
+
+impl Precedence for SessionOrder<'_> {
+    fn candidates(&self) -> Vec<u32> {
+        let sessions = self.history.sessions.iter().zip(&self.positions);
+        let next = sessions.filter_map(|(list, &position)| list.get(position as usize));
+        next.copied().collect()
+    }
+
+    fn is_ready(&self, op: u32) -> bool {
+        let Some(node) = self.nodes[op as usize] else {
+            return true;
+        };
+        let clock = self.clocks.before(node).iter().zip(&self.counts);
+        let (session, mut others) = (self.session(op), clock.zip(&self.positions).enumerate());
+        others.all(|(other, ((&nodes, counts), &position))| {
+            other == session || counts[nodes as usize] <= position
+        })
+    }
+
+    fn place(&mut self, op: u32) {
+        let session = self.session(op);
+        self.positions[session] += 1;
+    }
+
+    fn undo(&mut self, op: u32) {
+        let session = self.session(op);
+        self.positions[session] -= 1;
+    }
+
+    fn write_state(&self, row: &mut Vec<u32>) {
+        row.extend(&self.positions);
+    }
+}

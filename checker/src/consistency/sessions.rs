@@ -1,0 +1,246 @@
+//! The session guarantees (Terry et al., "Session Guarantees for Weakly Consistent Replicated
+//! Data", 1994).
+//!
+//! The paper defines them by the writes that a server has when it answers, and by the order in
+//! which servers apply them. A history contains only values, so this follows Viotti and Vukolić
+//! ("Consistency in Non-Transactional Distributed Storage Systems", 2016, §3): **there must be a
+//! single total order of all writes, and for each read a set of writes that it sees**. The read
+//! returns the last write to its key in this set, or the initial value. Also:
+//!
+//! - read-your-writes: a read sees the earlier writes of its session;
+//! - monotonic-reads: a read sees everything that earlier reads of its session saw;
+//! - monotonic-writes: the order contains the writes of a session in their order, and a read that
+//!   sees one of them sees the earlier ones;
+//! - writes-follow-reads: everything that a read saw comes, in the order, before later writes of
+//!   its session, and a read that sees such a write sees that, too.
+//!
+//! In all four, the order contains the writes of a session to the same key in their order.
+//! Otherwise, a client that wrote 1 and then 2 could read 1 and see its own writes, and one that
+//! reads 2 and then 1 would read forwards.
+//!
+//! A single read reveals one value of one key, and nothing about other writes that it sees. So no
+//! history could break the last two guarantees. Here, they include monotonic-reads, as for a client
+//! that stays with one server.
+//!
+//! All four together are `causal-convergence`. If values are distinct, each guarantee can be
+//! decided exactly. Take for each read the minimal set that it must see. A write in this set to the
+//! read's key comes before the write that the read returned. There is an order exactly if this
+//! relation has no cycle together with the guarantee's own rules.
+
+use rustc_hash::FxHashMap;
+
+use super::clocks::VectorClocks;
+use super::graph::{EdgeReason, OpGraph};
+use super::reads_from::{KeyPositions, NodeKind, OpNode, ReadsFrom};
+use crate::linearizability::budget::Budget;
+
+pub(super) enum BadPattern {
+    /// Nodes that each come before the next, as edges of the graph.
+    Cycle(OpGraph, Vec<u32>),
+    /// A write that comes before a read of the initial value.
+    Initial(OpGraph, u32, u32),
+    /// A write, a later one, and a read after both that returned the first.
+    Overwritten(OpGraph, [u32; 3]),
+}
+
+/// The reason why a check ends early.
+pub(super) enum EarlyExit {
+    Limit,
+    Broken(BadPattern),
+}
+
+pub(super) type PatternResult = Result<(), EarlyExit>;
+
+/// The nodes that prove that a write to their key was seen.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum SeenVia {
+    /// The writes themselves.
+    Writes,
+    /// The reads that returned them.
+    Reads,
+}
+
+impl SeenVia {
+    pub(super) fn includes(self, node: &OpNode) -> bool {
+        (node.kind == NodeKind::Write) == (self == SeenVia::Writes)
+    }
+}
+
+pub(super) fn monotonic_reads(sources: &ReadsFrom) -> PatternResult {
+    let mut graph = read_from(sources);
+    let mut seen = Vec::new();
+    for nodes in &sources.sessions {
+        let mut last: FxHashMap<u32, u32> = FxHashMap::default();
+        for number in nodes.clone() {
+            let OpNode { key, kind, .. } = sources.node(number);
+            let NodeKind::Read(source) = kind else {
+                continue;
+            };
+            let Some(before) = last.insert(key, number) else {
+                continue;
+            };
+            graph.add(before, number, EdgeReason::Session);
+            let NodeKind::Read(Some(write)) = sources.node(before).kind else {
+                continue;
+            };
+            match source {
+                None => return Err(EarlyExit::Broken(BadPattern::Initial(graph, write, number))),
+                Some(source) if source != write => seen.push((write, source, number)),
+                Some(_) => {}
+            }
+        }
+    }
+    for (write, source, read) in seen {
+        graph.add(write, source, EdgeReason::Seen(read));
+    }
+    add_own_writes(sources, &mut graph);
+    toposort(&graph).map(drop)
+}
+
+pub(super) fn read_your_writes(sources: &ReadsFrom) -> PatternResult {
+    let mut graph = OpGraph::new(sources.nodes.len());
+    for nodes in &sources.sessions {
+        // The session's writes to each key, each with a vertex after it and all earlier ones.
+        let mut own: FxHashMap<u32, Vec<(u32, u32)>> = FxHashMap::default();
+        for number in nodes.clone() {
+            let OpNode { key, kind, .. } = sources.node(number);
+            let own = own.entry(key).or_default();
+            let last = own.last().copied();
+            let NodeKind::Read(source) = kind else {
+                let all = graph.add_vertex();
+                graph.add(number, all, EdgeReason::Session);
+                if let Some((_, before)) = last {
+                    graph.add(before, all, EdgeReason::Session);
+                }
+                own.push((number, all));
+                continue;
+            };
+            let Some((write, all)) = last else { continue };
+            graph.add(all, number, EdgeReason::Session);
+            let Some(source) = source else {
+                return Err(EarlyExit::Broken(BadPattern::Initial(graph, write, number)));
+            };
+            let place = own.iter().rposition(|(write, _)| *write == source);
+            let later = place.map_or(&[][..], |place| &own[place + 1..]);
+            let before = match place {
+                None => Some(all),
+                Some(place) => place.checked_sub(1).map(|place| own[place].1),
+            };
+            for from in later.iter().map(|(write, _)| *write).chain(before) {
+                graph.add(from, source, EdgeReason::Seen(number));
+            }
+        }
+    }
+    add_own_writes(sources, &mut graph);
+    toposort(&graph).map(drop)
+}
+
+pub(super) fn monotonic_writes(sources: &ReadsFrom, budget: &Budget<'_>) -> PatternResult {
+    let mut graph = read_from(sources);
+    for nodes in &sources.sessions {
+        let mut last = [None; 2];
+        for number in nodes.clone() {
+            let is_write = sources.node(number).kind == NodeKind::Write;
+            if let Some(before) = last[usize::from(is_write)].replace(number) {
+                graph.add(before, number, EdgeReason::Session);
+            }
+        }
+    }
+    check_arbitration(sources, graph, SeenVia::Writes, budget)
+}
+
+pub(super) fn writes_follow_reads(sources: &ReadsFrom, budget: &Budget<'_>) -> PatternResult {
+    let mut graph = read_from(sources);
+    for nodes in &sources.sessions {
+        let mut read = None;
+        for number in nodes.clone() {
+            if let Some(read) = read {
+                graph.add(read, number, EdgeReason::Session);
+            }
+            if sources.node(number).kind != NodeKind::Write {
+                read = Some(number);
+            }
+        }
+    }
+    check_arbitration(sources, graph, SeenVia::Reads, budget)
+}
+
+/// The graph in which each write comes before its reads.
+pub(super) fn read_from(sources: &ReadsFrom) -> OpGraph {
+    let mut graph = OpGraph::new(sources.nodes.len());
+    for (read, source) in sources.reads() {
+        if let Some(write) = source {
+            graph.add(write, read, EdgeReason::ReadFrom);
+        }
+    }
+    graph
+}
+
+/// Whether a single order of writes explains all reads. A read sees everything before it in
+/// `graph`. The order contains the writes of a session to the same key in their order.
+pub(super) fn check_arbitration(
+    sources: &ReadsFrom,
+    mut graph: OpGraph,
+    shows: SeenVia,
+    budget: &Budget<'_>,
+) -> PatternResult {
+    let clocks = VectorClocks::new(sources, &graph, &|node| shows.includes(node), budget)?;
+    let places = KeyPositions::new(sources, &|node| shows.includes(node));
+    for (read, source) in sources.reads() {
+        if !budget.allows_move(|| clocks.bytes()) {
+            return Err(EarlyExit::Limit);
+        }
+        for write in last_seen(sources, &clocks, &places, read) {
+            match source {
+                None => return Err(EarlyExit::Broken(BadPattern::Initial(graph, write, read))),
+                Some(source) if source != write => graph.add(write, source, EdgeReason::Seen(read)),
+                Some(_) => {}
+            }
+        }
+    }
+    add_own_writes(sources, &mut graph);
+    toposort(&graph).map(drop)
+}
+
+/// Adds the order of each session's writes to each key. It does not mean that a write is seen, so
+/// it is added after everything that depends on that.
+fn add_own_writes(sources: &ReadsFrom, graph: &mut OpGraph) {
+    for nodes in &sources.sessions {
+        let mut last: FxHashMap<u32, u32> = FxHashMap::default();
+        for number in nodes.clone() {
+            let OpNode { key, kind, .. } = sources.node(number);
+            if kind != NodeKind::Write {
+                continue;
+            }
+            if let Some(before) = last.insert(key, number) {
+                graph.add(before, number, EdgeReason::Session);
+            }
+        }
+    }
+}
+
+/// The last write of each session to the key of `read` that the read must see.
+pub(super) fn last_seen(
+    sources: &ReadsFrom,
+    clocks: &VectorClocks,
+    places: &KeyPositions,
+    read: u32,
+) -> impl Iterator<Item = u32> {
+    let before = clocks.before(read);
+    let of_key = places.of_key(sources.node(read).key);
+    of_key.filter_map(move |(session, places)| {
+        let count = places.partition_point(|&place| place < before[session as usize]);
+        let place = places[count.checked_sub(1)?];
+        let number = sources.sessions[session as usize].start + place;
+        match sources.node(number).kind {
+            NodeKind::Write => Some(number),
+            NodeKind::Read(source) => source,
+        }
+    })
+}
+
+/// A topological order of the vertices.
+pub(super) fn toposort(graph: &OpGraph) -> Result<Vec<u32>, EarlyExit> {
+    let broken = |cycle| EarlyExit::Broken(BadPattern::Cycle(graph.clone(), cycle));
+    graph.toposort().map_err(broken)
+}

@@ -1,0 +1,451 @@
+//! Measures stale reads: the smallest k for which a history is k-atomic.
+//!
+//! A history is k-atomic if its operations have an order in real time in which each read returns
+//! one of the k newest values (Golab, Hurwitz and Li, "On the k-Atomicity-Verification Problem",
+//! ICDCS 2013). 1-atomic means linearizable, which `linearizability` decides. The paper shows that
+//! other k can be decided for each key separately:
+//!
+//! - The number of writes that lie completely between a read and its write is a lower bound.
+//! - Any order that was found is an upper bound.
+//! - Between the two, `search` tries orders for each k. This is exponential only in the number of
+//!   overlapping writes, and does not need distinct values.
+//!
+//! If a search reaches a limit, the result is an interval. A cas must find the newest value
+//! whatever k is. A failed cas must find one of the k newest values, except its expected one.
+
+use std::fmt;
+
+use serde::Serialize;
+
+use super::operations::{RwKind, SessionOps};
+use super::reads_from::ReadsFrom;
+use super::search::{Precedence, SearchOp, StaleSearch, StaleStatus};
+use super::witness::{self, Witness};
+use super::{ModelResult, Property};
+use crate::linearizability::budget::Budget;
+use crate::sort::sort_by_u64;
+
+/// The known bounds of the smallest k.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub struct Staleness {
+    /// The lower bound; `None` if no k is large enough.
+    pub at_least: Option<usize>,
+    /// The upper bound, if it is known.
+    pub at_most: Option<usize>,
+}
+
+impl Staleness {
+    /// Every read returns some value, and nothing else is known.
+    pub(super) const UNKNOWN: Staleness = Staleness {
+        at_least: Some(1),
+        at_most: None,
+    };
+}
+
+impl fmt::Display for Staleness {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (self.at_least, self.at_most) {
+            (None, _) => write!(f, "no k is large enough"),
+            (Some(least), Some(most)) if least == most => write!(f, "the smallest k is {least}"),
+            (Some(least), Some(most)) => write!(f, "the smallest k is between {least} and {most}"),
+            (Some(1), None) => write!(f, "nothing is known of the smallest k"),
+            (Some(least), None) => write!(f, "the smallest k is {least} or more"),
+        }
+    }
+}
+
+/// The bounds for all keys, with the proof of the lower one.
+pub(super) struct StaleBounds {
+    pub(super) staleness: Staleness,
+    proof: Option<Box<Witness>>,
+}
+
+impl StaleBounds {
+    /// Whether reads are at most as stale as allowed.
+    pub(super) fn conclude(self, allowed: usize) -> ModelResult {
+        let Staleness { at_least, at_most } = self.staleness;
+        if at_most.is_some_and(|most| most <= allowed) {
+            return ModelResult::Valid;
+        }
+        if at_least.is_some_and(|least| least <= allowed) {
+            return ModelResult::GaveUp;
+        }
+        // The bound that k is at least one has no proof, but is always allowed.
+        let Some(mut witness) = self.proof else {
+            return ModelResult::GaveUp;
+        };
+        witness.staleness = Some(self.staleness);
+        ModelResult::Invalid(witness)
+    }
+}
+
+/// Measures the staleness. `linearizable` says that there is none.
+pub(super) fn measure(
+    history: &SessionOps<'_>,
+    linearizable: bool,
+    budget: &Budget<'_>,
+) -> StaleBounds {
+    let mut all = StaleBounds {
+        staleness: Staleness {
+            at_least: Some(1),
+            at_most: Some(1),
+        },
+        proof: None,
+    };
+    if linearizable {
+        return all;
+    }
+    for part in &history.by_key() {
+        if !budget.allows(0) {
+            all.staleness.at_most = None;
+            break;
+        }
+        let (staleness, proof) = KeyStaleness::new(part).measure(budget);
+        let most = all.staleness.at_most.zip(staleness.at_most);
+        all.staleness.at_most = most.map(|(one, other)| one.max(other));
+        let is_staler = match (staleness.at_least, all.staleness.at_least) {
+            (_, None) => false,
+            (None, Some(_)) => true,
+            (Some(one), Some(other)) => one > other,
+        };
+        if is_staler {
+            all.staleness.at_least = staleness.at_least;
+            all.proof = proof;
+        }
+    }
+    if all.staleness.at_least.is_none() {
+        all.staleness.at_most = None;
+    }
+    all
+}
+
+struct KeyStaleness<'a> {
+    history: &'a SessionOps<'a>,
+    /// A write ends with the first read that returned it, at the latest.
+    ops: Vec<SearchOp>,
+    /// The reads that reveal their write, with it.
+    sources: Vec<(usize, Option<usize>)>,
+    /// An act that returned a value that no operation can have written.
+    impossible: Option<u32>,
+}
+
+impl<'a> KeyStaleness<'a> {
+    fn new(history: &'a SessionOps<'a>) -> Self {
+        let known = ReadsFrom::new(history);
+        let mut ops = SearchOp::from_history(history);
+        let act = |node: u32| known.node(node).op as usize;
+        let reads = known.reads();
+        let mut sources: Vec<(usize, Option<usize>)> = reads
+            .map(|(read, source)| (act(read), source.map(act)))
+            .collect();
+        // Late reads first, so that a series of cas with unknown outcome is shortened from its end.
+        loop {
+            let mut is_new = false;
+            for &(read, source) in sources.iter().rev() {
+                let Some(source) = source else { continue };
+                let end = ops[read].completed;
+                let write = &mut ops[source];
+                is_new |= !write.needed || end < write.completed;
+                write.needed = true;
+                write.completed = write.completed.min(end);
+            }
+            if !is_new {
+                break;
+            }
+        }
+        let early = sources.iter().find(|(read, source)| {
+            source.is_some_and(|source| ops[*read].completed < ops[source].invoked)
+        });
+        let early = early.map(|(read, _)| *read as u32);
+        // An operation with unknown outcome is unnecessary if no read can have seen it.
+        let mut seen = vec![false; history.key_of.len()];
+        let mut any = false;
+        for op in &ops {
+            match op.kind {
+                RwKind::Read(slot) | RwKind::Cas { from: slot, .. } => seen[slot as usize] = true,
+                RwKind::ReadOther(_) => any = true,
+                RwKind::Write(_) => {}
+            }
+        }
+        let may_matter = |op: &SearchOp| match op.kind {
+            RwKind::Write(slot) | RwKind::Cas { to: slot, .. } => any || seen[slot as usize],
+            RwKind::Read(_) | RwKind::ReadOther(_) => true,
+        };
+        let mut places = vec![0; ops.len()];
+        let mut kept = Vec::with_capacity(ops.len());
+        for (place, op) in ops.iter().enumerate() {
+            places[place] = kept.len();
+            if op.needed || may_matter(op) {
+                kept.push(*op);
+            }
+        }
+        for (read, source) in &mut sources {
+            *read = places[*read];
+            *source = source.map(|source| places[source]);
+        }
+        KeyStaleness {
+            history,
+            ops: kept,
+            sources,
+            impossible: known.unexplained.or(early),
+        }
+    }
+
+    fn measure(&self, budget: &Budget<'_>) -> (Staleness, Option<Box<Witness>>) {
+        let none = Staleness {
+            at_least: None,
+            at_most: None,
+        };
+        if let Some(act) = self.impossible {
+            let proof = witness::thin_air_or_early(self.history, Property::KAtomicity, act);
+            return (none, Some(proof));
+        }
+        let (mut least, mut proof) = self.lower_bound(budget);
+        let mut most = None;
+        let mut moves = MOVES_IN_FIRST_ROUND;
+        loop {
+            if most.is_none() {
+                let mut search = self.search(usize::MAX);
+                match search.run(moves, 0, budget) {
+                    StaleStatus::Found(stale) => most = Some(stale.max(least)),
+                    StaleStatus::Refuted => return (none, Some(no_order_witness(&search, None))),
+                    StaleStatus::Paused => {}
+                }
+            }
+            let mut k = least;
+            while most.is_none_or(|most| k < most) && k <= self.ops.len() && budget.allows(0) {
+                let mut search = self.search(k);
+                match search.run(moves, 0, budget) {
+                    StaleStatus::Found(_) => most = Some(k),
+                    StaleStatus::Refuted if k == least => {
+                        least += 1;
+                        proof = Some(no_order_witness(&search, Some(k)));
+                    }
+                    StaleStatus::Refuted | StaleStatus::Paused => {}
+                }
+                k += 1;
+            }
+            if most == Some(least) || !budget.allows(0) || moves == u64::MAX {
+                let staleness = Staleness {
+                    at_least: Some(least),
+                    at_most: most,
+                };
+                return (staleness, proof);
+            }
+            moves = moves.saturating_mul(8);
+        }
+    }
+
+    fn search(&self, k: usize) -> StaleSearch<'_> {
+        StaleSearch::new(
+            self.history,
+            &self.ops,
+            k,
+            Box::new(RealTime::new(&self.ops)),
+        )
+    }
+
+    /// One more than the maximum number of writes that lie completely between a read and its write.
+    fn lower_bound(&self, budget: &Budget<'_>) -> (usize, Option<Box<Witness>>) {
+        let is_write = |op: &&SearchOp| {
+            op.needed && !matches!(op.kind, RwKind::Read(_) | RwKind::ReadOther(_))
+        };
+        let mut ended: Vec<&SearchOp> = self.ops.iter().filter(is_write).collect();
+        sort_by_u64(&mut ended, |op| op.completed);
+        let mut least = 1;
+        let mut proof = None;
+        for &(read, source) in &self.sources {
+            if !budget.allows(0) {
+                break;
+            }
+            let read = &self.ops[read];
+            let source = source.map(|source| &self.ops[source]);
+            let after = source.map_or(0, |source| source.completed + 1);
+            let before = ended.partition_point(|op| op.completed < read.invoked);
+            let lately = ended[..before].iter().rev();
+            let lately = lately.take_while(|op| op.completed >= after);
+            let between = lately.filter(|op| op.invoked >= after);
+            let count = between.clone().count();
+            if count >= least {
+                least = count + 1;
+                let between: Vec<u32> = between.map(|op| op.id).collect();
+                proof = Some(witness::stale_read(
+                    self.history,
+                    read.id,
+                    source.map(|op| op.id),
+                    &between,
+                ));
+            }
+        }
+        (least, proof)
+    }
+}
+
+/// The evidence that there is no order in which reads return one of the `k` newest values, or any.
+fn no_order_witness(search: &StaleSearch<'_>, k: Option<usize>) -> Box<Witness> {
+    let newest = match k {
+        Some(1) => " in which reads return the newest value".to_owned(),
+        Some(k) => format!(" in which reads return one of the {k} newest values"),
+        None => String::new(),
+    };
+    search.witness(Property::KAtomicity, &format!(" of the key{newest}"))
+}
+
+/// An operation comes after all that ended before it began.
+struct RealTime<'a> {
+    ops: &'a [SearchOp],
+    /// A linked list of the remaining operations: the next and the previous one of each. After the
+    /// last operation is the list's head, with the first and the last one.
+    next: Vec<u32>,
+    before: Vec<u32>,
+    /// For each number of placed operations, one more than the last of them.
+    reached: Vec<u32>,
+}
+
+impl<'a> RealTime<'a> {
+    fn new(ops: &'a [SearchOp]) -> Self {
+        let end = ops.len() as u32;
+        RealTime {
+            ops,
+            next: (1..=end).chain([0]).collect(),
+            before: [end].into_iter().chain(0..end).collect(),
+            reached: vec![0],
+        }
+    }
+
+    fn unplaced(&self) -> impl Iterator<Item = u32> {
+        let end = self.ops.len() as u32;
+        let first = Some(self.next[end as usize]);
+        let all = std::iter::successors(first, |&op| Some(self.next[op as usize]));
+        all.take_while(move |&op| op != end)
+    }
+}
+
+impl Precedence for RealTime<'_> {
+    /// The remaining operations that began before any remaining one ended.
+    fn candidates(&self) -> Vec<u32> {
+        let mut end = u64::MAX;
+        let mut open = Vec::new();
+        for number in self.unplaced() {
+            let op = self.ops[number as usize];
+            if op.invoked > end {
+                break;
+            }
+            open.push(number);
+            if op.needed {
+                end = end.min(op.completed);
+            }
+        }
+        open.retain(|&number| self.ops[number as usize].invoked <= end);
+        open
+    }
+
+    fn place(&mut self, op: u32) {
+        let (before, next) = (self.before[op as usize], self.next[op as usize]);
+        self.next[before as usize] = next;
+        self.before[next as usize] = before;
+        let reached = self.reached.last().copied().unwrap_or(0);
+        self.reached.push(reached.max(op + 1));
+    }
+
+    fn undo(&mut self, op: u32) {
+        let (before, next) = (self.before[op as usize], self.next[op as usize]);
+        self.next[before as usize] = op;
+        self.before[next as usize] = op;
+        self.reached.pop();
+    }
+
+    /// The remaining operations up to the last placed one.
+    fn write_state(&self, row: &mut Vec<u32>) {
+        let last = self.reached.last().copied().unwrap_or(0);
+        row.push(last);
+        row.extend(self.unplaced().take_while(|&op| op < last));
+    }
+}
+
+/// The number of moves of each search in the first round. Each later round has eight times more.
+const MOVES_IN_FIRST_ROUND: u64 = 1 << 14;
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use tribunal_histories::{Event, Header, History, Kind, Nil, Process, Value};
+
+    use super::*;
+    use crate::linearizability::Limits;
+
+    /// Many clients at once that write few values and read them.
+    fn hard() -> History {
+        let mut events = Vec::new();
+        for round in 0..50_u64 {
+            for kind in [Kind::Invoke, Kind::Ok] {
+                for client in 0..20_u64 {
+                    let index = events.len() as u64;
+                    let is_read = (client + round) % 3 == 0;
+                    let value = match is_read && kind == Kind::Invoke {
+                        true => Value::Null,
+                        false => Value::Int(((client * 7 + round * 3) % 4) as i64),
+                    };
+                    events.push(Event {
+                        index,
+                        time: index,
+                        ..Event::new(
+                            Process::Client(client),
+                            kind,
+                            if is_read { "read" } else { "write" },
+                            value,
+                        )
+                    });
+                }
+            }
+        }
+        History::new(Header::new("register"), events)
+    }
+
+    fn judged(limits: &Limits) -> (Staleness, u64) {
+        let history = hard();
+        let operations = history.operations().expect("a history");
+        let acts = SessionOps::new(&history, &operations, Nil::Initial).expect("of registers");
+        let budget = Budget::new(limits);
+        let judged = KeyStaleness::new(&acts).measure(&budget).0;
+        (judged, budget.moves())
+    }
+
+    #[test]
+    fn who_has_no_time_left_tries_nothing() {
+        let limits = Limits {
+            time: Some(Duration::ZERO),
+            ..Limits::default()
+        };
+        assert_eq!(judged(&limits), (Staleness::UNKNOWN, 0));
+    }
+
+    #[test]
+    fn many_searches_look_at_the_limits_as_often_as_one() {
+        let limits = Limits {
+            memory: Some(1),
+            ..Limits::default()
+        };
+        // One for each k: none may try as much as a move.
+        assert_eq!(judged(&limits).1, 0);
+    }
+
+    #[test]
+    fn what_says_nothing_is_no_bound() {
+        let bounds = |at_least, at_most| Staleness {
+            at_least: Some(at_least),
+            at_most,
+        };
+        assert_eq!(bounds(1, None), Staleness::UNKNOWN);
+        let said = [(2, None), (1, Some(3)), (2, Some(2))].map(|(least, most)| bounds(least, most));
+        assert_eq!(
+            said.map(|it| it.to_string()),
+            [
+                "the smallest k is 2 or more",
+                "the smallest k is between 1 and 3",
+                "the smallest k is 2"
+            ]
+        );
+    }
+}

@@ -1,0 +1,480 @@
+//! The evidence that a history does not have a property, as data and in words.
+
+use std::fmt::{self, Write as _};
+
+use serde::Serialize;
+use tribunal_histories::{Operation, Outcome, Value};
+
+use super::graph::{EdgeReason, OpEdge, OpGraph};
+use super::operations::{RwKind, SessionOps};
+use super::reads_from::ReadsFrom;
+use super::sessions::BadPattern;
+use super::{Property, Staleness};
+
+/// Operations that contradict each other.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Witness {
+    /// The broken property.
+    pub property: &'static str,
+    /// The name of the violation in the literature, if it has one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pattern: Option<&'static str>,
+    /// The violation in one sentence, in which the operations are O1, O2, ….
+    pub why: String,
+    /// The proof of that sentence, unless it is obvious: what comes before what, and why.
+    pub steps: Vec<String>,
+    /// The operations O1, O2, …, by invocation.
+    pub operations: Vec<InvolvedOp>,
+    /// The staleness of reads, if the property is about it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub staleness: Option<Staleness>,
+}
+
+/// An operation in the evidence.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct InvolvedOp {
+    /// The session.
+    pub process: u64,
+    /// The function.
+    pub f: String,
+    /// The key; `None` if the history has only one object.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key: Option<Value>,
+    /// The value that was read or written; for a cas, the expected one and the new one.
+    pub value: Value,
+    /// The index of the event that began it.
+    pub invoked: u64,
+    /// The index of the event that ended it, if there is one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub completed: Option<u64>,
+    /// How it ended.
+    #[serde(rename = "type")]
+    pub ending: &'static str,
+}
+
+impl fmt::Display for Witness {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let pattern = self.pattern.map(|name| format!(" ({name})"));
+        let pattern = pattern.unwrap_or_default();
+        write!(
+            f,
+            "{}{pattern}: {}.\n{}",
+            self.property,
+            self.why,
+            self.details()
+        )
+    }
+}
+
+impl Witness {
+    /// The operations and steps, without the sentence.
+    pub(crate) fn details(&self) -> String {
+        let mut text = String::new();
+        for (number, operation) in (1..).zip(&self.operations) {
+            text += &format!("  O{number}: {operation}\n");
+        }
+        let staleness = self.staleness.map(|it| it.to_string());
+        for step in staleness.iter().chain(&self.steps) {
+            text += &format!("  {step}\n");
+        }
+        text
+    }
+}
+
+impl fmt::Display for InvolvedOp {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let InvolvedOp {
+            process,
+            f: what,
+            value,
+            invoked,
+            ending,
+            ..
+        } = self;
+        write!(f, "process {process}, {what}")?;
+        if let Some(key) = &self.key {
+            write!(f, " of key {key}")?;
+        }
+        let value = match value {
+            Value::Null => "nil".to_owned(),
+            other => other.to_string(),
+        };
+        write!(f, ": {value}, {ending}, from event {invoked}")?;
+        self.completed.map_or(Ok(()), |at| write!(f, " to {at}"))
+    }
+}
+
+impl InvolvedOp {
+    pub(crate) fn new(operation: &Operation) -> Self {
+        let (ending, seen) = match &operation.outcome {
+            Outcome::Ok(value) => ("ok", Some(value)),
+            Outcome::Fail => ("fail", None),
+            Outcome::Info => ("info", None),
+        };
+        let is_read =
+            matches!(operation.f.as_str(), "read" | "get") || operation.argument == Value::Null;
+        let value = seen.filter(|_| is_read).unwrap_or(&operation.argument);
+        InvolvedOp {
+            process: operation.process,
+            f: operation.f.clone(),
+            key: operation.key.clone(),
+            value: value.clone(),
+            invoked: operation.invoked,
+            completed: operation.completed,
+            ending,
+        }
+    }
+}
+
+struct OpLabels<'a> {
+    operations: &'a [Operation],
+    /// By invocation.
+    involved: Vec<u32>,
+}
+
+impl<'a> OpLabels<'a> {
+    fn new(operations: &'a [Operation], mut involved: Vec<u32>) -> Self {
+        involved.sort_unstable();
+        involved.dedup();
+        OpLabels {
+            operations,
+            involved,
+        }
+    }
+
+    fn name(&self, operation: u32) -> String {
+        match self.involved.binary_search(&operation) {
+            Ok(place) => format!("O{}", place + 1),
+            Err(_) => String::new(),
+        }
+    }
+
+    fn witness(&self, property: Property, why: String) -> Witness {
+        let operations = self.involved.iter();
+        let operations = operations.map(|&place| InvolvedOp::new(&self.operations[place as usize]));
+        Witness {
+            property: property.name(),
+            pattern: None,
+            why,
+            steps: Vec::new(),
+            operations: operations.collect(),
+            staleness: None,
+        }
+    }
+}
+
+const fn is_causal(property: Property) -> bool {
+    matches!(
+        property,
+        Property::Causal | Property::CausalMemory | Property::CausalConvergence
+    )
+}
+
+/// An act returned a value that no operation wrote.
+pub(super) fn thin_air(ops: &SessionOps<'_>, property: Property, op: u32) -> Box<Witness> {
+    let read = ops.list[op as usize];
+    let failed = read
+        .value_read()
+        .and_then(|slot| ops.failed.get(&slot).copied());
+    let involved = std::iter::once(read.operation).chain(failed);
+    let labels = OpLabels::new(ops.operations, involved.collect());
+    let seen = labels.name(read.operation);
+    let why = match failed {
+        Some(failed) => format!(
+            "{seen} read a value that only {} wrote, and that write failed",
+            labels.name(failed)
+        ),
+        None => format!("{seen} read a value that was never written to its key"),
+    };
+    let mut witness = labels.witness(property, why);
+    witness.pattern = is_causal(property).then_some("ThinAirRead");
+    Box::new(witness)
+}
+
+/// A read returned a value that was overwritten, or not written yet.
+pub(super) fn overwritten(
+    ops: &SessionOps<'_>,
+    property: Property,
+    op: u32,
+    (source, later): (Option<u32>, Option<u32>),
+) -> Box<Witness> {
+    let operation = |op: u32| ops.list[op as usize].operation;
+    let read = ops.list[op as usize];
+    let [source, later] = [source, later].map(|op| op.map(operation));
+    let is_other = matches!(read.kind, RwKind::ReadOther(_));
+    let is_initial = read.value_read() == Some(ops.initial[0]);
+    let later = later.filter(|_| is_other || is_initial || source.is_some());
+    if later.is_none() && !is_other {
+        return thin_air_or_early(ops, property, op);
+    }
+    let involved = std::iter::once(read.operation).chain(source).chain(later);
+    let labels = OpLabels::new(ops.operations, involved.collect());
+    let seen = labels.name(read.operation);
+    let later = later.map(|later| labels.name(later));
+    let by = later.as_deref().unwrap_or_default();
+    let why = match source {
+        _ if is_other => {
+            let last = match &later {
+                Some(last) => format!(" after {last}, the last write that ended before"),
+                None => String::new(),
+            };
+            format!("{seen} failed, though the key must have held its old value{last}")
+        }
+        None => {
+            format!("{seen} read the initial value, but {by} had overwritten it before")
+        }
+        Some(source) => format!(
+            "{seen} read the value of {0}, but {by} had overwritten it before: it began after {0} \
+             and ended before {seen}",
+            labels.name(source)
+        ),
+    };
+    Box::new(labels.witness(property, why))
+}
+
+/// A read returned a value that was written later, or never.
+pub(super) fn thin_air_or_early(ops: &SessionOps<'_>, property: Property, op: u32) -> Box<Witness> {
+    let read = ops.list[op as usize];
+    let mut writes = ops.list.iter();
+    let write = writes.find(|it| it.writes().is_some() && it.writes() == read.value_read());
+    let Some(write) = write.filter(|write| write.operation != read.operation) else {
+        return thin_air(ops, property, op);
+    };
+    let labels = OpLabels::new(ops.operations, vec![read.operation, write.operation]);
+    let [seen, write] = [read.operation, write.operation].map(|it| labels.name(it));
+    let why = format!("{seen} read the value of {write}, which began only later");
+    Box::new(labels.witness(property, why))
+}
+
+/// All orders of `of` were tried, and none of `next` can follow the longest partial one.
+pub(super) fn no_order(
+    ops: &SessionOps<'_>,
+    property: Property,
+    of: &str,
+    placed: usize,
+    next: &[u32],
+) -> Box<Witness> {
+    let involved = next.iter().map(|&op| ops.list[op as usize].operation);
+    let labels = OpLabels::new(ops.operations, involved.take(INVOLVED_MAX).collect());
+    let names: Vec<String> = labels.involved.iter().map(|it| labels.name(*it)).collect();
+    let why = format!(
+        "no order of {of} is possible; the longest partial order has {placed} operations, and none \
+         of {} can follow",
+        names.join(", ")
+    );
+    Box::new(labels.witness(property, why))
+}
+
+/// A read missed too many writes.
+pub(super) fn stale_read(
+    ops: &SessionOps<'_>,
+    op: u32,
+    source: Option<u32>,
+    between: &[u32],
+) -> Box<Witness> {
+    let operation = |op: u32| ops.list[op as usize].operation;
+    let writes = between.iter().take(INVOLVED_MAX).copied();
+    let involved = writes.chain([op]).chain(source).map(operation);
+    let labels = OpLabels::new(ops.operations, involved.collect());
+    let seen = labels.name(operation(op));
+    let saw = match source {
+        Some(source) => format!("the value of {}", labels.name(operation(source))),
+        None => "the initial value".to_owned(),
+    };
+    let writes = match between.len() {
+        1 => "a newer write".to_owned(),
+        many => format!("{many} newer writes"),
+    };
+    let why = format!("{seen} read {saw}, though {writes} had ended before it began");
+    Box::new(labels.witness(Property::KAtomicity, why))
+}
+
+/// The maximum number of operations that are shown.
+const INVOLVED_MAX: usize = 16;
+
+/// The maximum number of proof steps that are shown.
+const STEPS_MAX: usize = 24;
+
+/// A violation that a graph proves.
+pub(super) fn bad_pattern(
+    ops: &SessionOps<'_>,
+    sources: &ReadsFrom,
+    property: Property,
+    broken: &BadPattern,
+) -> Box<Witness> {
+    let (BadPattern::Cycle(graph, _)
+    | BadPattern::Initial(graph, ..)
+    | BadPattern::Overwritten(graph, _)) = broken;
+    let mut proof = ProofBuilder {
+        graph,
+        nodes: sources.nodes.len() as u32,
+        steps: Vec::new(),
+    };
+    let all = graph.edges.len() as u32;
+    match broken {
+        BadPattern::Cycle(_, cycle) => proof.add(cycle),
+        BadPattern::Initial(_, write, read) => proof.add_path(*write, *read, all),
+        BadPattern::Overwritten(_, [first, second, read]) => {
+            proof.add_path(*first, *second, all);
+            proof.add_path(*second, *read, all);
+        }
+    }
+    let claimed = proof.steps.len();
+    let (steps, is_cut) = proof.finish();
+    let operation = |node: u32| ops.list[sources.node(node).op as usize].operation;
+    let of_edge = |edge: &OpEdge| {
+        let third = match edge.label {
+            EdgeReason::Seen(node) | EdgeReason::Overwritten(node) => Some(node),
+            EdgeReason::Session | EdgeReason::ReadFrom | EdgeReason::Initial => None,
+        };
+        [Some(edge.from), Some(edge.to), third]
+            .into_iter()
+            .flatten()
+    };
+    let ends = match broken {
+        BadPattern::Cycle(..) => vec![],
+        BadPattern::Initial(_, write, read) => vec![*write, *read],
+        BadPattern::Overwritten(_, nodes) => nodes.to_vec(),
+    };
+    let nodes = steps.iter().flat_map(of_edge).chain(ends);
+    let labels = OpLabels::new(ops.operations, nodes.map(operation).collect());
+    let name = |node: u32| labels.name(operation(node));
+    let is_plain = |steps: &[OpEdge]| {
+        let mut steps = steps.iter();
+        steps.all(|it| matches!(it.label, EdgeReason::Session | EdgeReason::ReadFrom))
+    };
+    let (why, patterns) = match broken {
+        BadPattern::Cycle(..) => {
+            let cycle = &steps[..claimed];
+            let mut names: Vec<String> = cycle.iter().map(|edge| name(edge.from)).collect();
+            names.dedup();
+            let why = match names.as_slice() {
+                [one] => format!("{one} would have to come before itself"),
+                names => format!(
+                    "{} form a cycle in which each must come before the next",
+                    names.join(", ")
+                ),
+            };
+            let derived = match property {
+                Property::CausalMemory => "CyclicHB",
+                _ => "CyclicCF",
+            };
+            (why, if is_plain(cycle) { "CyclicCO" } else { derived })
+        }
+        BadPattern::Initial(_, write, read) => {
+            let [write, read] = [*write, *read].map(name);
+            let why = format!(
+                "{read} read the initial value of its key, though {write} had to come before it"
+            );
+            let pattern = match is_plain(&steps) {
+                true => "WriteCOInitRead",
+                false => "WriteHBInitRead",
+            };
+            (why, pattern)
+        }
+        BadPattern::Overwritten(_, nodes) => {
+            let [first, second, read] = nodes.map(name);
+            let why = format!(
+                "{read} read the value of {first}, though {second} overwrote it and has to come \
+                 between them"
+            );
+            (why, "WriteCORead")
+        }
+    };
+    let mut witness = labels.witness(property, why);
+    witness.pattern = is_causal(property).then_some(patterns);
+    // It is obvious that the read of a cas comes before its write.
+    let steps = steps
+        .iter()
+        .filter(|edge| operation(edge.from) != operation(edge.to));
+    witness.steps = steps.map(|edge| describe_edge(edge, &name)).collect();
+    if is_cut {
+        witness.steps.push("(more steps are not shown)".to_owned());
+    }
+    Box::new(witness)
+}
+
+fn describe_edge(edge: &OpEdge, name: &dyn Fn(u32) -> String) -> String {
+    let [from, to] = [edge.from, edge.to].map(name);
+    let mut text = format!("{from} before {to}: ");
+    let _ = match edge.label {
+        EdgeReason::Session => write!(text, "the order of their session"),
+        EdgeReason::ReadFrom => write!(text, "{to} read the value of {from}"),
+        EdgeReason::Seen(read) => {
+            let read = name(read);
+            write!(text, "{read} comes after {from} and read the value of {to}")
+        }
+        EdgeReason::Overwritten(write) => {
+            let write = name(write);
+            write!(
+                text,
+                "{from} read the value of {write}, and {to} comes after {write}"
+            )
+        }
+        EdgeReason::Initial => write!(text, "{from} read the initial value, which {to} overwrote"),
+    };
+    text
+}
+
+/// Edges, each followed by those that justify it.
+struct ProofBuilder<'a> {
+    graph: &'a OpGraph,
+    nodes: u32,
+    /// The edges with their positions in the graph.
+    steps: Vec<(OpEdge, u32)>,
+}
+
+impl ProofBuilder<'_> {
+    fn add_path(&mut self, from: u32, to: u32, bound: u32) {
+        if let Some(path) = self.graph.shortest_path(from, to, bound) {
+            self.add(&path);
+        }
+    }
+
+    /// Adds the edges of a path or a cycle. Vertices that are not nodes are skipped, because the
+    /// edge that leaves them contains the reason.
+    fn add(&mut self, row: &[u32]) {
+        let is_node = |vertex: u32| vertex < self.nodes;
+        let edges = row
+            .iter()
+            .map(|&place| (self.graph.edges[place as usize], place));
+        let mut edges: Vec<(OpEdge, u32)> = edges.collect();
+        let first = edges.iter().position(|(edge, _)| is_node(edge.from));
+        edges.rotate_left(first.unwrap_or(0));
+        let mut from = None;
+        for (edge, place) in edges {
+            let begun = from.take().unwrap_or(edge.from);
+            if !is_node(edge.to) {
+                from = Some(begun);
+                continue;
+            }
+            let whole = OpEdge {
+                from: begun,
+                ..edge
+            };
+            let is_known = |(known, _): &(OpEdge, u32)| (known.from, known.to) == (begun, edge.to);
+            if !self.steps.iter().any(is_known) {
+                self.steps.push((whole, place));
+            }
+        }
+    }
+
+    /// The steps so far and those that justify them, and whether more were left out.
+    fn finish(mut self) -> (Vec<OpEdge>, bool) {
+        let most = self.steps.len().max(STEPS_MAX);
+        let mut steps = Vec::new();
+        while let Some(&(edge, place)) = self.steps.get(steps.len()).filter(|_| steps.len() < most)
+        {
+            steps.push(edge);
+            match edge.label {
+                EdgeReason::Seen(read) => self.add_path(edge.from, read, place),
+                EdgeReason::Overwritten(write) => self.add_path(write, edge.to, place),
+                EdgeReason::Session | EdgeReason::ReadFrom | EdgeReason::Initial => {}
+            }
+        }
+        (steps, self.steps.len() > most)
+    }
+}
+
+#[doc(hidden)] // former names
+pub use self::InvolvedOp as Involved;

@@ -1,0 +1,571 @@
+//! Sets and counters of which replicas may differ for a while, as long as nothing is lost in the
+//! end.
+//!
+//! Stores without a leader promise no order of all operations (Shapiro, Preguiça, Baquero and
+//! Zawirski 2011). What counts is what is read once nobody writes any more:
+//!
+//! - **Lost**: it misses what was added for certain.
+//! - **Undone**: it has what was taken out for certain: who did found it there, and it was added
+//!   once.
+//! - **Unexpected**, of any read: it has what nobody can have added by then.
+//!
+//! Operations are those of [`Set`] and [`Counter`]. Reads count as those of the end if they begin
+//! [`SETTLE_TIME`] after the last update of any key ended. Where the history is shorter, or has no
+//! times, it is the last read of each key after the last update. An update of unknown outcome may
+//! have taken effect or not, unless somebody saw it. An element that is added while it is taken out
+//! may be there or not. The size of a set says nothing here.
+
+use std::time::Duration;
+
+use rustc_hash::{FxHashMap, FxHashSet};
+use tribunal_histories::{Event, History, HistoryError, Operation, Outcome, Value};
+
+use crate::Verdict;
+use crate::specification::counter::{CounterCall, CounterReturn};
+use crate::specification::elements::{ElementsCall, ElementsReturn};
+use crate::specification::{Counter, RawCall, Recorded, Set};
+use crate::verdict::{LISTED_MAX, Witness, list_values};
+
+/// So long replicas are given to agree.
+pub const SETTLE_TIME: Duration = Duration::from_secs(1);
+
+/// So many runs of sums are told apart.
+const RUNS_MAX: usize = 1 << 10;
+
+/// What converges.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CrdtKind {
+    /// Elements that are there or not.
+    Set,
+    /// A number that is added to.
+    Counter,
+}
+
+impl CrdtKind {
+    /// Its name on the command line.
+    pub const fn name(self) -> &'static str {
+        match self {
+            CrdtKind::Set => "converging-set",
+            CrdtKind::Counter => "converging-counter",
+        }
+    }
+}
+
+/// What was judged, and how.
+#[derive(Clone, Debug)]
+pub struct Report {
+    /// The verdict.
+    pub verdict: Verdict<Witness>,
+    /// Operations of clients.
+    pub operations: usize,
+    /// How many of them took effect for certain.
+    pub completed_ok: usize,
+    /// Reads after the last update.
+    pub reads_at_the_end: usize,
+    /// Keys.
+    pub keys: usize,
+}
+
+/// An operation with what it asked, and what it was told if it took effect for certain.
+type ParsedOp<'a, S> = (
+    &'a Operation,
+    <S as crate::Specification>::Call,
+    Option<<S as crate::Specification>::Return>,
+);
+
+/// Judges a history.
+///
+/// # Errors
+///
+/// If an operation is none of such an object.
+pub fn check(history: &History, object: CrdtKind) -> Result<Report, HistoryError> {
+    match object {
+        CrdtKind::Set => check_as::<Set>(history),
+        CrdtKind::Counter => check_as::<Counter>(history),
+    }
+}
+
+/// An object that can converge.
+trait Crdt: Recorded {
+    fn is_update(call: &Self::Call) -> bool;
+
+    fn is_read(call: &Self::Call) -> bool;
+
+    /// What is wrong with the operations on one key: a property, a sentence, and who shows it.
+    /// `ends` is the event after which reads are those of the end.
+    fn find_violation<'a>(
+        &self,
+        ops: &[ParsedOp<'a, Self>],
+        ends: Option<u64>,
+    ) -> Option<CrdtViolation<'a>>;
+}
+
+type CrdtViolation<'a> = (&'static str, String, Vec<&'a Operation>);
+
+fn check_as<S: Crdt>(history: &History) -> Result<Report, HistoryError> {
+    let operations = history.operations()?;
+    let object = S::holding(&history.header.initial)
+        .map_err(|expected| history.malformed_header(expected))?;
+    let mut keys: FxHashMap<&Value, Vec<ParsedOp<'_, S>>> = FxHashMap::default();
+    let mut last_update = None;
+    for operation in &operations {
+        let malformed = |expected| history.malformed(operation.invoked, expected);
+        let asked = RawCall {
+            process: operation.process,
+            f: &operation.f,
+            argument: &operation.argument,
+        };
+        let call = object.call(asked).map_err(malformed)?;
+        let returned = match &operation.outcome {
+            Outcome::Ok(value) => object.returned(&call, value).map_err(malformed)?,
+            Outcome::Fail | Outcome::Info => None,
+        };
+        if S::is_update(&call) {
+            last_update = last_update.max(operation.completed);
+        }
+        let key = operation.key.as_ref().unwrap_or(&Value::Null);
+        keys.entry(key)
+            .or_default()
+            .push((operation, call, returned));
+    }
+    let is_answered =
+        |(_, call, returned): &&ParsedOp<'_, S>| S::is_read(call) && returned.is_some();
+    let is_short = duration_of(history) <= SETTLE_TIME;
+    let settled = match last_update {
+        Some(updated) if !is_short => Some(last_unsettled_event(history, updated)),
+        other => other,
+    };
+    let mut sorted: Vec<_> = keys
+        .iter()
+        .map(|(key, ops)| {
+            let reads = ops.iter().filter(|_| is_short).filter(is_answered);
+            let last = reads.map(|(op, ..)| op.invoked).max();
+            let ends = last.and_then(|last| last.checked_sub(1)).max(settled);
+            (*key, ops, ends)
+        })
+        .collect();
+    sorted.sort_unstable_by_key(|(key, ..)| *key);
+    let wrong = sorted.iter().find_map(|(key, ops, ends)| {
+        let (property, why, acts) = object.find_violation(ops, *ends)?;
+        let acts = acts.into_iter().take(LISTED_MAX);
+        let acts = acts.map(|op| op.invoked);
+        Some(Witness::new(property, key, why, acts))
+    });
+    let is_ok = |operation: &&Operation| matches!(operation.outcome, Outcome::Ok(_));
+    let of_end = sorted.iter().map(|(_, ops, ends)| {
+        let reads = ops.iter().filter(is_answered);
+        reads.filter(|(op, ..)| Some(op.invoked) > *ends).count()
+    });
+    let reads_at_the_end = of_end.sum();
+    let verdict = match wrong {
+        Some(wrong) => Verdict::Invalid(wrong),
+        None if reads_at_the_end == 0 => Verdict::unknown(format!(
+            "no read came after the replicas had settled: let clients read again {} s after the last \
+             update",
+            SETTLE_TIME.as_secs()
+        )),
+        None => Verdict::Valid,
+    };
+    Ok(Report {
+        verdict,
+        operations: operations.len(),
+        completed_ok: operations.iter().filter(is_ok).count(),
+        reads_at_the_end,
+        keys: keys.len(),
+    })
+}
+
+/// The time from the first event to the last one.
+fn duration_of(history: &History) -> Duration {
+    let time = |event: Option<&Event>| event.map_or(0, |event| event.time);
+    let (first, last) = (history.events.first(), history.events.last());
+    Duration::from_nanos(time(last).saturating_sub(time(first)))
+}
+
+/// The last event before replicas had time to settle after an update.
+fn last_unsettled_event(history: &History, updated: u64) -> u64 {
+    let events = &history.events;
+    let update = events.iter().find(|event| event.index == updated);
+    let until = update.map_or(0, |event| event.time);
+    let until = until.saturating_add(SETTLE_TIME.as_nanos() as u64);
+    let within = events.iter().filter(|event| event.time < until);
+    within.map(|event| event.index).fold(updated, u64::max)
+}
+
+/// Whether an operation may have taken effect.
+fn may_count(op: &Operation) -> bool {
+    op.outcome != Outcome::Fail
+}
+
+/// Whether it was over before another began.
+fn is_before(one: &Operation, other: &Operation) -> bool {
+    one.outcome != Outcome::Info && one.completed.is_some_and(|end| end < other.invoked)
+}
+
+/// Who added an element, and who took it out.
+#[derive(Default)]
+struct ElementOps<'a> {
+    added: Vec<&'a Operation>,
+    removed: Vec<&'a Operation>,
+    /// One that found it there.
+    taken: Option<&'a Operation>,
+    was_seen: bool,
+}
+
+/// The elements that a read found.
+fn elements_read<'a>(call: &'a ElementsCall, returned: Option<&'a ElementsReturn>) -> &'a [Value] {
+    match (call, returned) {
+        (ElementsCall::Read, Some(ElementsReturn::All(all))) => all,
+        (ElementsCall::Contains(it), Some(ElementsReturn::Whether(true))) => {
+            std::slice::from_ref(it)
+        }
+        _ => &[],
+    }
+}
+
+impl Crdt for Set {
+    fn is_update(call: &ElementsCall) -> bool {
+        matches!(call, ElementsCall::Add(_) | ElementsCall::Remove(_))
+    }
+
+    fn is_read(call: &ElementsCall) -> bool {
+        matches!(call, ElementsCall::Read | ElementsCall::Contains(_))
+    }
+
+    fn find_violation<'a>(
+        &self,
+        ops: &[ParsedOp<'a, Self>],
+        ends: Option<u64>,
+    ) -> Option<CrdtViolation<'a>> {
+        let mut elements: FxHashMap<&Value, ElementOps<'a>> = FxHashMap::default();
+        for (op, call, returned) in ops.iter().filter(|(op, ..)| may_count(op)) {
+            match call {
+                ElementsCall::Add(it) => elements.entry(it).or_default().added.push(op),
+                // Who found nothing took nothing out.
+                ElementsCall::Remove(it) if *returned != Some(ElementsReturn::Whether(false)) => {
+                    let element = elements.entry(it).or_default();
+                    element.removed.push(op);
+                    let found = *returned == Some(ElementsReturn::Whether(true));
+                    element.taken = element.taken.or(found.then_some(op));
+                }
+                _ => {}
+            }
+        }
+        for (_, call, returned) in ops {
+            for it in elements_read(call, returned.as_ref()) {
+                if let Some(element) = elements.get_mut(it) {
+                    element.was_seen = true;
+                }
+            }
+        }
+        let initial: FxHashSet<Value> = crate::Specification::initial(self).into_iter().collect();
+        for element in &initial {
+            elements.entry(element).or_default();
+        }
+        let none = ElementOps::default();
+        let is_strange = |element: &Value, read: &Operation| {
+            let added = &elements.get(element).unwrap_or(&none).added;
+            let by_then = |add: &&Operation| Some(add.invoked) < read.completed;
+            !initial.contains(element) && !added.iter().any(by_then)
+        };
+        // What must be there in the end, and what must not.
+        let mut kept: FxHashMap<&Value, Option<&Operation>> = FxHashMap::default();
+        let mut gone = FxHashMap::default();
+        for (&element, it) in &elements {
+            let is_certain = |op: &&&Operation| it.was_seen || matches!(op.outcome, Outcome::Ok(_));
+            let stays = |add: &&&Operation| it.removed.iter().all(|remove| is_before(remove, add));
+            let times_added = it.added.len() + usize::from(initial.contains(element));
+            if let Some(add) = it.added.iter().filter(is_certain).find(stays) {
+                kept.insert(element, Some(*add));
+            } else if it.removed.is_empty() && initial.contains(element) {
+                kept.insert(element, None);
+            } else if let Some(remove) = it.taken.filter(|_| times_added == 1) {
+                // Of several adds it may have seen one.
+                gone.insert(element, remove);
+            }
+        }
+        for (read, call, returned) in ops {
+            let asked = match call {
+                ElementsCall::Contains(it) => Some(it),
+                ElementsCall::Read => None,
+                _ => continue,
+            };
+            if returned.is_none() {
+                continue;
+            }
+            let seen = elements_read(call, returned.as_ref());
+            if let Some(strange) = seen.iter().find(|element| is_strange(element, read)) {
+                let why = format!("a read returned {strange}, which was never added");
+                return Some(("unexpected", why, vec![read]));
+            }
+            if Some(read.invoked) <= ends {
+                continue;
+            }
+            let mut undone = seen.iter().filter_map(|it| gone.get_key_value(it));
+            if let Some((element, &remove)) = undone.next() {
+                let why = format!("{element} was removed, but is in a final read");
+                return Some(("undone", why, vec![remove, read]));
+            }
+            let there: FxHashSet<&Value> = seen.iter().collect();
+            let mut lost: Vec<(&Value, Option<&Operation>)> = match asked {
+                Some(asked) => kept
+                    .get_key_value(asked)
+                    .into_iter()
+                    .map(|(it, add)| (*it, *add))
+                    .collect(),
+                None => kept.iter().map(|(it, add)| (*it, *add)).collect(),
+            };
+            lost.retain(|(element, _)| !there.contains(element));
+            if !lost.is_empty() {
+                lost.sort_unstable_by_key(|(element, add)| (add.map(|add| add.invoked), *element));
+                let why = format!(
+                    "added successfully, but missing from a final read: {}",
+                    list_values(lost.iter().map(|(element, _)| *element))
+                );
+                let adds = lost.iter().filter_map(|(_, add)| *add).take(LISTED_MAX - 1);
+                return Some(("lost", why, std::iter::once(*read).chain(adds).collect()));
+            }
+        }
+        None
+    }
+}
+
+impl Crdt for Counter {
+    fn is_update(call: &CounterCall) -> bool {
+        !Self::is_read(call)
+    }
+
+    fn is_read(call: &CounterCall) -> bool {
+        *call == CounterCall::Read
+    }
+
+    fn find_violation<'a>(
+        &self,
+        ops: &[ParsedOp<'a, Self>],
+        ends: Option<u64>,
+    ) -> Option<CrdtViolation<'a>> {
+        let initial = crate::Specification::initial(self);
+        let updates = ops
+            .iter()
+            .filter(|(op, call, _)| may_count(op) && Self::is_update(call));
+        let mut begun: Vec<(u64, i128)> = updates
+            .clone()
+            .map(|(op, call, _)| (op.invoked, call.delta()))
+            .collect();
+        begun.sort_unstable();
+        let step = begun.iter().fold(0, |step, it| gcd(step, it.1));
+        let as_read = |(read, call, returned): &ParsedOp<'a, Self>| match (call, returned) {
+            (CounterCall::Read, Some(CounterReturn::Value(value))) => Some((*read, *value)),
+            _ => None,
+        };
+        let mut reads: Vec<(&Operation, i128)> = ops.iter().filter_map(as_read).collect();
+        reads.sort_unstable_by_key(|(read, _)| read.completed);
+        let mut begun = begun.into_iter().peekable();
+        let mut possible = SubsetSums::new(initial, step);
+        for &(read, value) in &reads {
+            while let Some((_, delta)) = begun.next_if(|&(begin, _)| Some(begin) < read.completed) {
+                possible.add(delta);
+            }
+            if !possible.contains(value) {
+                let (least, most) = possible.bounds();
+                let why = match (least..=most).contains(&value) {
+                    true => {
+                        format!("a read returned {value}, but no updates by then add up to that")
+                    }
+                    false => format!(
+                        "a read returned {value}, but only {least} to {most} was possible by then"
+                    ),
+                };
+                return Some(("unexpected", why, vec![read]));
+            }
+        }
+        let is_certain = |op: &Operation| matches!(op.outcome, Outcome::Ok(_));
+        let certain = updates.clone().filter(|(op, ..)| is_certain(op));
+        let total = initial + certain.map(|(_, call, _)| call.delta()).sum::<i128>();
+        let mut sums = SubsetSums::new(total, step);
+        let open = updates.filter(|(op, ..)| !is_certain(op));
+        let open: Vec<i128> = open.map(|(_, call, _)| call.delta()).collect();
+        open.iter().for_each(|delta| sums.add(*delta));
+        for (read, value) in reads {
+            if Some(read.invoked) > ends && !sums.contains(value) {
+                let unknown = match open.len() {
+                    0 => String::new(),
+                    count => format!("; {count} updates of unknown outcome do not explain it"),
+                };
+                let why = format!(
+                    "a final read returned {value}, but the updates add up to {total}{unknown}"
+                );
+                return Some(("lost", why, vec![read]));
+            }
+        }
+        None
+    }
+}
+
+/// What numbers can add up to, some of them or all: runs of equal steps, in order.
+struct SubsetSums {
+    runs: Vec<(i128, i128)>,
+    step: i128,
+}
+
+impl SubsetSums {
+    /// The first sum; all numbers that are added are multiples of `step`.
+    fn new(first: i128, step: i128) -> Self {
+        let runs = vec![(first, first)];
+        SubsetSums { runs, step }
+    }
+
+    /// Adds another number or not. Where there are too many runs, everything between the least
+    /// and the most is taken to be possible.
+    fn add(&mut self, more: i128) {
+        let runs = self.runs.iter().copied();
+        let shifted = runs
+            .clone()
+            .map(|(first, last)| (first + more, last + more));
+        let mut all: Vec<(i128, i128)> = runs.chain(shifted).collect();
+        all.sort();
+        self.runs.clear();
+        for (first, last) in all {
+            match self.runs.last_mut() {
+                Some(run) if first <= run.1 + self.step => run.1 = run.1.max(last),
+                _ => self.runs.push((first, last)),
+            }
+        }
+        if self.runs.len() > RUNS_MAX {
+            self.runs = vec![self.bounds()];
+        }
+    }
+
+    fn bounds(&self) -> (i128, i128) {
+        (self.runs[0].0, self.runs[self.runs.len() - 1].1)
+    }
+
+    fn contains(&self, sum: i128) -> bool {
+        let after = self.runs.partition_point(|(first, _)| *first <= sum);
+        let run = after.checked_sub(1).map(|place| self.runs[place]);
+        run.is_some_and(|(first, last)| sum <= last && (sum - first) % self.step.max(1) == 0)
+    }
+}
+
+/// The greatest number of which both are multiples.
+fn gcd(one: i128, other: i128) -> i128 {
+    match other {
+        0 => one.abs(),
+        _ => gcd(other, one % other),
+    }
+}
+
+#[doc(hidden)] // former names
+pub use self::{CrdtKind as Object, SETTLE_TIME as SETTLES};
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The verdict on operations of one key: `at f argument type answer`, each at once, at a time
+    /// in milliseconds.
+    fn judged(object: CrdtKind, text: &str) -> String {
+        let mut lines =
+            vec![r#"{"format":"tribunal-history","version":1,"workload":"x"}"#.to_owned()];
+        for (process, line) in text.split("; ").enumerate() {
+            let words: Vec<&str> = line.split_whitespace().collect();
+            let [at, f, argument, kind, answer] = words[..] else {
+                panic!("{line}");
+            };
+            let time = at.parse::<u64>().unwrap() * 1_000_000;
+            for (step, kind, value) in [(0, "invoke", argument), (1, kind, answer)] {
+                let index = 2 * process + step;
+                lines.push(format!(
+                    r#"{{"index":{index},"time":{time},"process":{process},"type":"{kind}","f":"{f}","key":1,"value":{value}}}"#
+                ));
+            }
+        }
+        let source = lines.join("\n");
+        let history = History::read(source.as_bytes(), std::path::Path::new("h")).unwrap();
+        match check(&history, object).unwrap().verdict {
+            Verdict::Valid => "valid".to_owned(),
+            Verdict::Unknown(limit) => limit.reason,
+            Verdict::Invalid(witness) => witness.to_string(),
+        }
+    }
+
+    #[test]
+    fn what_was_added_is_there_in_the_end() {
+        let set = |text: &str| judged(CrdtKind::Set, text);
+        let added = "0 add 1 ok null; 1 add 2 info null; 2 read null ok []; 3 add 3 fail null";
+        for (text, expected) in [
+            ("4 read null ok [1]", "valid"),
+            ("4 read null ok [2,1]", "valid"),
+            ("4 contains 1 ok true", "valid"),
+            (
+                "4 read null ok [2]",
+                "lost: key 1: added successfully, but missing from a final read: 1",
+            ),
+            ("4 contains 1 ok false", "lost: "),
+            (
+                "4 read null ok [1,3]",
+                "unexpected: key 1: a read returned 3",
+            ),
+            ("4 remove 1 ok null; 5 read null ok []", "valid"),
+            (
+                "4 remove 1 ok true; 5 read null ok [1]",
+                "undone: key 1: 1 was removed",
+            ),
+            // It may have found nothing there.
+            ("4 remove 1 ok null; 5 read null ok [1]", "valid"),
+            (
+                "4 add 1 ok null; 5 remove 1 ok true; 6 read null ok [1]",
+                "valid",
+            ),
+            // A short one may be one of replicas that did not agree yet.
+            ("4 read null ok []; 5 read null ok [1]", "valid"),
+            ("4 read null ok [1,2]; 5 read null ok [1]", "lost: "),
+            ("4 remove 1 ok false; 5 read null ok []", "lost: "),
+            ("4 remove 1 info null; 5 read null ok []", "valid"),
+            (
+                "4 remove 1 ok null; 5 add 1 ok null; 6 read null ok []",
+                "lost: ",
+            ),
+            ("4 add 4 ok null", "no read came after"),
+            // Replicas have a second.
+            (
+                "4000 add 4 ok null; 4900 read null ok []",
+                "no read came after",
+            ),
+            ("4000 add 4 ok null; 5000 read null ok [1]", "lost: "),
+        ] {
+            let told = set(&format!("{added}; {text}"));
+            assert!(told.starts_with(expected), "{text}: {told}");
+        }
+    }
+
+    #[test]
+    fn a_counter_comes_to_its_total() {
+        let added =
+            "0 add 5 ok null; 1 increment null ok null; 2 add 3 info null; 3 read null ok 0";
+        for (text, expected) in [
+            ("4 read null ok 6", "valid"),
+            ("4 read null ok 9", "valid"),
+            (
+                "4 read null ok 8",
+                "lost: key 1: a final read returned 8, but the updates add up to 6",
+            ),
+            (
+                "4 read null ok 10",
+                "unexpected: key 1: a read returned 10, but only 0 to 9 was possible",
+            ),
+            // Nobody can have seen what no updates add up to.
+            (
+                "4 read null ok 2; 5 read null ok 6",
+                "unexpected: key 1: a read returned 2, but no updates by then add up to that",
+            ),
+            ("4 read null ok 8; 5 read null ok 6", "valid"),
+            ("4 decrement null ok null; 5 read null ok 5", "valid"),
+            ("4 decrement null ok null; 5 read null ok 6", "lost: "),
+            ("4 add 1 ok null", "no read came after"),
+        ] {
+            let told = judged(CrdtKind::Counter, &format!("{added}; {text}"));
+            assert!(told.starts_with(expected), "{text}: {told}");
+        }
+    }
+}

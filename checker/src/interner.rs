@@ -1,0 +1,301 @@
+//! Values as small numbers, so that a search compares and copies four bytes.
+//!
+//! A list is named by the list without its last element and that element:
+//! appending costs one look-up however long the list is.
+
+use rustc_hash::FxHashMap;
+use tribunal_histories::Value;
+
+use crate::heap_size;
+
+/// Whole numbers from 0 up to this are looked up without hashing.
+const SMALL_INTS: usize = 64;
+
+/// A value's number in a [`Interner`] table. Equal values have equal numbers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Symbol(u32);
+
+impl Symbol {
+    /// The name of [`Value::Null`] in every table.
+    pub const NULL: Symbol = Symbol(0);
+    /// The number itself.
+    pub(crate) const fn number(self) -> u32 {
+        self.0
+    }
+
+    /// The symbol with this number, which is one.
+    pub(crate) const fn numbered(number: u32) -> Symbol {
+        Symbol(number)
+    }
+
+    /// The name of the empty list in every table.
+    const EMPTY: Symbol = Symbol(1);
+}
+
+/// What there is of symbols at some time.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct InternerSize {
+    count: usize,
+    /// How many bytes the values take that are beside the tables.
+    heap: usize,
+    /// How many bytes all take.
+    pub(crate) bytes: usize,
+}
+
+/// Gives values their numbers.
+#[derive(Clone, Debug)]
+pub struct Interner {
+    entries: Vec<SymbolEntry>,
+    /// The numbers of small whole numbers.
+    small: Vec<Option<Symbol>>,
+    plain: FxHashMap<Value, Symbol>,
+    lists: FxHashMap<(Symbol, Symbol), Symbol>,
+    texts: FxHashMap<(Symbol, Symbol), Symbol>,
+    /// How many bytes the plain values hold on the heap.
+    heap: usize,
+}
+
+#[derive(Clone, Debug)]
+enum SymbolEntry {
+    Plain(Value),
+    EmptyList,
+    List { front: Symbol, last: Symbol },
+}
+
+impl InternerSize {
+    /// Whether there was this one.
+    pub(crate) fn includes(&self, symbol: Symbol) -> bool {
+        (symbol.0 as usize) < self.count
+    }
+}
+
+impl Default for Interner {
+    fn default() -> Self {
+        Interner {
+            entries: vec![SymbolEntry::Plain(Value::Null), SymbolEntry::EmptyList],
+            small: Vec::new(),
+            plain: FxHashMap::from_iter([(Value::Null, Symbol::NULL)]),
+            lists: FxHashMap::default(),
+            texts: FxHashMap::default(),
+            heap: 0,
+        }
+    }
+}
+
+impl Interner {
+    /// The number of `value`, a new one if it has none yet.
+    pub fn name(&mut self, value: &Value) -> Symbol {
+        if let Value::List(values) = value {
+            return values.iter().fold(Symbol::EMPTY, |front, last| {
+                let last = self.name(last);
+                self.push(front, last)
+            });
+        }
+        let small = match *value {
+            Value::Int(number) => usize::try_from(number).ok(),
+            _ => None,
+        };
+        if let Some(&Some(symbol)) = small.and_then(|place| self.small.get(place)) {
+            return symbol;
+        }
+        if let Some(&symbol) = self.plain.get(value) {
+            return symbol;
+        }
+        let symbol = self.add(SymbolEntry::Plain(value.clone()));
+        self.heap += heap_size::value(value);
+        // As long as the table stays about as large as what it holds.
+        match small.filter(|&place| place < SMALL_INTS + 4 * self.entries.len()) {
+            Some(place) => {
+                if self.small.len() <= place {
+                    self.small.resize(place + 1, None);
+                }
+                self.small[place] = Some(symbol);
+            }
+            None => {
+                self.plain.insert(value.clone(), symbol);
+                self.heap += heap_size::value(value);
+            }
+        }
+        symbol
+    }
+
+    /// How many there are.
+    pub(crate) fn len(&self) -> usize {
+        self.entries.len()
+    }
+
+    /// What there is of them now.
+    pub(crate) fn size(&self) -> InternerSize {
+        InternerSize {
+            count: self.entries.len(),
+            heap: self.heap,
+            bytes: self.bytes(),
+        }
+    }
+
+    /// Forgets all that came since; nobody may know one of their numbers any more.
+    pub(crate) fn truncate(&mut self, known: InternerSize) {
+        if self.entries.len() == known.count {
+            return;
+        }
+        let is_known = |symbol: Symbol| known.includes(symbol);
+        self.entries.truncate(known.count);
+        self.entries.shrink_to_fit();
+        for small in &mut self.small {
+            *small = small.filter(|&symbol| is_known(symbol));
+        }
+        self.plain.retain(|_, symbol| is_known(*symbol));
+        self.plain.shrink_to_fit();
+        for pairs in [&mut self.lists, &mut self.texts] {
+            pairs.retain(|_, symbol| is_known(*symbol));
+            pairs.shrink_to_fit();
+        }
+        self.heap = known.heap;
+    }
+
+    /// How many bytes they take.
+    pub(crate) fn bytes(&self) -> usize {
+        let pairs = |table: &FxHashMap<(Symbol, Symbol), Symbol>| {
+            heap_size::table::<((Symbol, Symbol), Symbol)>(table.capacity(), table.len())
+        };
+        self.entries.capacity() * size_of::<SymbolEntry>()
+            + self.small.capacity() * size_of::<Option<Symbol>>()
+            + heap_size::table::<(Value, Symbol)>(self.plain.capacity(), self.plain.len())
+            + pairs(&self.lists)
+            + pairs(&self.texts)
+            + self.heap
+    }
+
+    /// What `symbol` stands for.
+    pub fn value(&self, symbol: Symbol) -> Value {
+        match &self.entries[symbol.0 as usize] {
+            SymbolEntry::Plain(value) => value.clone(),
+            SymbolEntry::EmptyList => Value::List(Vec::new()),
+            SymbolEntry::List { .. } => Value::List(self.elements(symbol)),
+        }
+    }
+
+    /// The text that it stands for, if it does for one.
+    pub(crate) fn text(&self, symbol: Symbol) -> Option<&str> {
+        match &self.entries[symbol.0 as usize] {
+            SymbolEntry::Plain(Value::Text(text)) => Some(text),
+            _ => None,
+        }
+    }
+
+    /// The symbol of a text, if it has one.
+    pub(crate) fn find_text(&self, text: &str) -> Option<Symbol> {
+        self.plain.get(&Value::Text(text.to_owned())).copied()
+    }
+
+    /// Whether it stands for a list.
+    pub(crate) fn is_list(&self, symbol: Symbol) -> bool {
+        let entry = &self.entries[symbol.0 as usize];
+        matches!(entry, SymbolEntry::EmptyList | SymbolEntry::List { .. })
+    }
+
+    /// All lists but the empty one, each with what it is without its last element,
+    /// those that came last first; then the empty one, with nothing.
+    pub(crate) fn list_prefixes(&self) -> impl Iterator<Item = (Symbol, Symbol)> {
+        let all = self.entries.iter().enumerate().rev();
+        let fronts = all.filter_map(|(number, entry)| match *entry {
+            SymbolEntry::List { front, .. } => Some((Symbol(number as u32), front)),
+            SymbolEntry::Plain(_) | SymbolEntry::EmptyList => None,
+        });
+        fronts.chain([(Symbol::EMPTY, Symbol::NULL)])
+    }
+
+    /// All texts.
+    pub(crate) fn texts(&self) -> impl Iterator<Item = (&str, Symbol)> {
+        let all = (0..self.entries.len() as u32).map(Symbol);
+        all.filter_map(|symbol| Some((self.text(symbol)?, symbol)))
+    }
+
+    /// `state` with `last` added at its end; nothing if it has no end.
+    pub fn append(&mut self, state: Symbol, last: Symbol) -> Option<Symbol> {
+        let text = match (
+            &self.entries[state.0 as usize],
+            &self.entries[last.0 as usize],
+        ) {
+            (SymbolEntry::EmptyList | SymbolEntry::List { .. }, _) => {
+                return Some(self.push(state, last));
+            }
+            (SymbolEntry::Plain(Value::Null), SymbolEntry::Plain(Value::Text(_))) => {
+                return Some(last);
+            }
+            (SymbolEntry::Plain(Value::Null), _) => return Some(self.push(Symbol::EMPTY, last)),
+            (_, SymbolEntry::Plain(Value::Text(back))) => {
+                let front = self.text(state)?;
+                if let Some(&symbol) = self.texts.get(&(state, last)) {
+                    return Some(symbol);
+                }
+                format!("{front}{back}")
+            }
+            _ => return None,
+        };
+        let symbol = self.name(&Value::Text(text));
+        self.texts.insert((state, last), symbol);
+        Some(symbol)
+    }
+
+    /// The list that `front` is with `last` added, if it has a number; `front` is a
+    /// list or nothing.
+    pub(crate) fn find_pushed(&self, front: Symbol, last: Symbol) -> Option<Symbol> {
+        let front = match front {
+            Symbol::NULL => Symbol::EMPTY,
+            list => list,
+        };
+        self.lists.get(&(front, last)).copied()
+    }
+
+    fn push(&mut self, front: Symbol, last: Symbol) -> Symbol {
+        if let Some(&symbol) = self.lists.get(&(front, last)) {
+            return symbol;
+        }
+        let symbol = self.add(SymbolEntry::List { front, last });
+        self.lists.insert((front, last), symbol);
+        symbol
+    }
+
+    fn add(&mut self, entry: SymbolEntry) -> Symbol {
+        let number = u32::try_from(self.entries.len()).expect("fewer than 2^32 values");
+        self.entries.push(entry);
+        Symbol(number)
+    }
+
+    fn elements(&self, mut list: Symbol) -> Vec<Value> {
+        let mut elements = Vec::new();
+        while let SymbolEntry::List { front, last } = self.entries[list.0 as usize] {
+            elements.push(self.value(last));
+            list = front;
+        }
+        elements.reverse();
+        elements
+    }
+}
+
+#[doc(hidden)] // former names
+pub use self::Interner as Symbols;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_value_comes_back_as_it_went_in() {
+        let values = [
+            Value::Null,
+            Value::Int(-3),
+            Value::Bool(true),
+            Value::List(vec![]),
+            Value::List(vec![1.into(), Value::List(vec![2.into()]), "x".into()]),
+            Value::Text("null".into()),
+        ];
+        let mut symbols = Interner::default();
+        let names: Vec<Symbol> = values.iter().map(|value| symbols.name(value)).collect();
+        let again: Vec<Symbol> = values.iter().map(|value| symbols.name(value)).collect();
+        assert_eq!(names, again);
+        let back: Vec<Value> = names.iter().map(|&symbol| symbols.value(symbol)).collect();
+        assert_eq!(back, values);
+    }
+}

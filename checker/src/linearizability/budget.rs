@@ -1,0 +1,154 @@
+//! The limits of time and memory, shared by all checks of one history.
+
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use tribunal_histories::limits::{describe_bytes, describe_time};
+
+use super::Limits;
+use super::calls::object::Object;
+use super::limiter::Limiter;
+use crate::interrupt;
+use crate::verdict::Resource;
+
+/// [`Budget::allows_move`] checks the limits once for this many moves.
+const MOVES_IN_SLICE: usize = 16;
+
+pub(crate) struct Budget<'a> {
+    pub(super) limits: &'a Limits,
+    started: Instant,
+    bytes: AtomicUsize,
+    moves: AtomicUsize,
+    stop: AtomicBool,
+    exhausted: Mutex<Option<Resource>>,
+}
+
+impl<'a> Budget<'a> {
+    pub(crate) fn new(limits: &'a Limits) -> Self {
+        Budget {
+            limits,
+            started: Instant::now(),
+            bytes: AtomicUsize::new(0),
+            moves: AtomicUsize::new(0),
+            stop: AtomicBool::new(false),
+            exhausted: Mutex::new(None),
+        }
+    }
+
+    pub(crate) fn exhausted(&self) -> Option<Resource> {
+        *self
+            .exhausted
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The reached limit in words, if there is one.
+    pub(crate) fn reason(&self) -> Option<String> {
+        Some(match self.exhausted()? {
+            Resource::Time if interrupt::is_requested() => interrupt::REASON.to_owned(),
+            Resource::Time => {
+                let time = self.limits.time.map(describe_time)?;
+                format!("the time limit of {time} was met")
+            }
+            Resource::Memory => {
+                let memory = self.limits.memory.map(describe_bytes)?;
+                format!("the memory limit of {memory} was met")
+            }
+        })
+    }
+
+    /// Whether the accounts are within the limits. Once they are not, every check ends.
+    pub(crate) fn may_run(&self) -> bool {
+        let may_run =
+            !self.stop.load(Ordering::Relaxed) && self.allows(self.bytes.load(Ordering::Relaxed));
+        if !may_run {
+            self.stop.store(true, Ordering::Relaxed);
+        }
+        may_run
+    }
+
+    /// Whether this size is allowed, and there is time left.
+    pub(crate) fn allows(&self, bytes: usize) -> bool {
+        let resource = match (self.limits.time, self.limits.memory) {
+            _ if interrupt::is_requested() => Resource::Time,
+            (Some(time), _) if self.started.elapsed() >= time => Resource::Time,
+            (_, Some(memory)) if bytes >= memory => Resource::Memory,
+            _ => return true,
+        };
+        let mut first = self
+            .exhausted
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        first.get_or_insert(resource);
+        false
+    }
+
+    /// Whether a search with this size may make another move. The moves of all searches count
+    /// together, so that many small ones are also limited.
+    pub(crate) fn allows_move(&self, bytes: impl FnOnce() -> usize) -> bool {
+        let moves = self.moves.load(Ordering::Relaxed);
+        let is_allowed = !moves.is_multiple_of(MOVES_IN_SLICE) || self.allows(bytes());
+        self.moves
+            .store(moves + usize::from(is_allowed), Ordering::Relaxed);
+        is_allowed
+    }
+
+    #[cfg(test)]
+    pub(crate) fn moves(&self) -> u64 {
+        self.moves.load(Ordering::Relaxed) as u64
+    }
+
+    /// The limits with the time that is left.
+    pub(crate) fn remaining(&self) -> Limits {
+        let left = |time: Duration| time.saturating_sub(self.started.elapsed());
+        Limits {
+            time: self.limits.time.map(left),
+            ..self.limits.clone()
+        }
+    }
+
+    pub(crate) fn share(&self) -> MemoryShare<'_> {
+        MemoryShare {
+            budget: self,
+            held: 0,
+        }
+    }
+
+    /// Runs an engine on `object` with a guard that checks the limits.
+    pub(crate) fn with_limiter<T>(
+        &self,
+        object: &Object,
+        run: impl FnOnce(&mut Limiter<'_>) -> T,
+    ) -> T {
+        let mut share = self.share();
+        let mut may_run = |bytes| share.resize(bytes);
+        run(&mut Limiter::new(&mut may_run, &*object.steps, 0))
+    }
+
+    pub(super) fn update_usage(&self, held: &mut usize, bytes: usize) {
+        self.bytes.fetch_add(bytes, Ordering::Relaxed);
+        self.bytes.fetch_sub(*held, Ordering::Relaxed);
+        *held = bytes;
+    }
+}
+
+/// An account for memory, which is released when this is dropped.
+pub(crate) struct MemoryShare<'a> {
+    budget: &'a Budget<'a>,
+    held: usize,
+}
+
+impl MemoryShare<'_> {
+    /// Changes the size to this number of bytes. Returns whether no limit is reached.
+    pub(crate) fn resize(&mut self, bytes: usize) -> bool {
+        self.budget.update_usage(&mut self.held, bytes);
+        self.budget.may_run()
+    }
+}
+
+impl Drop for MemoryShare<'_> {
+    fn drop(&mut self) {
+        self.budget.update_usage(&mut self.held, 0);
+    }
+}

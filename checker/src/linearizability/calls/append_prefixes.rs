@@ -1,0 +1,151 @@
+//! Prefixes of values, for keys with appends.
+//!
+//! A key with `[1]` may later have `[1,2]`, which a read returns. So it matters that the key had
+//! `[1]`, but not that it had `[2]`, unless a read returns a value that begins with it. The
+//! prefixes of a list have symbols already. Those of a text are numbered by their lengths.
+
+use rustc_hash::FxHashMap;
+use tribunal_histories::Value;
+
+use super::object::{PrefixStates, StateId, UNNAMED};
+use crate::interner::{Interner, Symbol};
+
+pub(super) enum AppendPrefixes {
+    Lists,
+    Texts(TextPrefixes),
+}
+
+pub(super) struct TextPrefixes {
+    /// In alphabetical order, so that a text is followed by those that begin with it.
+    pub(super) prefixes: PrefixStates,
+    /// For each of them, the position after the last one that begins with it.
+    ends: Vec<usize>,
+    /// The position of each. Nil is equivalent to the empty text.
+    positions: FxHashMap<StateId, usize>,
+    /// Each with its longest prefix among them. Longer texts come before their prefixes.
+    fronts: Vec<(Symbol, Symbol)>,
+}
+
+impl AppendPrefixes {
+    /// The result of appending `last` to `state`, if a recorded value begins with it.
+    pub(super) fn append(
+        &self,
+        symbols: &Interner,
+        state: StateId,
+        last: Symbol,
+    ) -> Option<StateId> {
+        match self {
+            AppendPrefixes::Lists => symbols
+                .find_pushed(Symbol::numbered(state), last)
+                .map(Symbol::number),
+            AppendPrefixes::Texts(texts) => texts.append(symbols, state, symbols.text(last)?),
+        }
+    }
+
+    /// If a value matters up to some moment, so do its prefixes.
+    pub(super) fn propagate(&self, symbols: &Interner, lasts: &mut Vec<u32>) {
+        // The prefixes of a list have lower numbers, but those of a text need not.
+        if matches!(self, AppendPrefixes::Texts(_)) && !lasts.is_empty() {
+            lasts.resize(lasts.len().max(symbols.len()), 0);
+        }
+        let spread = |(longer, shorter): (Symbol, Symbol)| {
+            let last = |symbol: Symbol| symbol.number() as usize;
+            let longer = lasts.get(last(longer)).copied().unwrap_or_default();
+            if let Some(shorter) = lasts.get_mut(last(shorter)) {
+                *shorter = longer.max(*shorter);
+            }
+        };
+        match self {
+            AppendPrefixes::Lists => symbols.list_prefixes().for_each(spread),
+            AppendPrefixes::Texts(texts) => texts.fronts.iter().copied().for_each(spread),
+        }
+    }
+}
+
+impl TextPrefixes {
+    /// `None` if the texts have more prefixes than there are states.
+    pub(super) fn new(symbols: &mut Interner) -> Option<Self> {
+        // With a symbol wherever two texts part, all texts with a prefix begin with the first one.
+        let forks = sorted_texts(symbols);
+        let forks = forks
+            .windows(2)
+            .map(|pair| common_prefix(pair[0].0, pair[1].0).into());
+        for fork in forks.chain(["".into()]).collect::<Vec<Value>>() {
+            symbols.name(&fork);
+        }
+        let texts = sorted_texts(symbols);
+        let (mut ends, mut fronts) = (vec![0; texts.len()], Vec::new());
+        // The positions of the previous text and of its prefixes.
+        let mut open: Vec<usize> = Vec::new();
+        for end in 0..=texts.len() {
+            let has_ended = |first: &mut usize| {
+                let next = texts.get(end);
+                next.is_none_or(|(next, _)| !next.starts_with(texts[*first].0))
+            };
+            while let Some(first) = open.pop_if(has_ended) {
+                ends[first] = end;
+                let front = open.last().map_or(Symbol::NULL, |&it| texts[it].1);
+                fronts.push((texts[first].1, front));
+            }
+            open.push(end);
+        }
+        let (mut prefixes, mut next) = (Vec::new(), PrefixStates::FIRST);
+        for (text, symbol) in texts {
+            prefixes.push((next, symbol.number()));
+            next = StateId::try_from(next as usize + text.len())
+                .ok()
+                .filter(|&it| it < UNNAMED)?;
+        }
+        let positions = prefixes.iter().map(|&(_, text)| text).zip(0..);
+        Some(TextPrefixes {
+            positions: positions.chain([(Symbol::NULL.number(), 0)]).collect(),
+            prefixes: PrefixStates(prefixes.into()),
+            ends,
+            fronts,
+        })
+    }
+
+    /// The value of a state, with the position of the first text that begins with it.
+    pub(super) fn text<'a>(
+        &self,
+        symbols: &'a Interner,
+        state: StateId,
+    ) -> Option<(usize, &'a str)> {
+        let Some(position) = self.prefixes.position(state) else {
+            let position = *self.positions.get(&state)?;
+            return Some((
+                position,
+                symbols.text(Symbol::numbered(state)).unwrap_or_default(),
+            ));
+        };
+        let (first, text) = self.prefixes.0[position];
+        Some((
+            position,
+            &symbols.text(Symbol::numbered(text))?[..(state - first) as usize],
+        ))
+    }
+
+    fn append(&self, symbols: &Interner, state: StateId, piece: &str) -> Option<StateId> {
+        let (position, front) = self.text(symbols, state)?;
+        let rest = |text| &symbols.text(Symbol::numbered(text)).unwrap_or_default()[front.len()..];
+        let texts = &self.prefixes.0[position..self.ends[position]];
+        let &(first, text) = texts.get(texts.partition_point(|&(_, text)| rest(text) < piece))?;
+        Some(match rest(text).strip_prefix(piece)? {
+            "" => text,
+            _ => first + (front.len() + piece.len()) as StateId,
+        })
+    }
+}
+
+fn sorted_texts(symbols: &Interner) -> Vec<(&str, Symbol)> {
+    let mut texts: Vec<(&str, Symbol)> = symbols.texts().collect();
+    texts.sort_unstable();
+    texts
+}
+
+/// The longest common prefix.
+fn common_prefix<'a>(one: &'a str, other: &str) -> &'a str {
+    let both = one.bytes().zip(other.bytes());
+    let length = both.take_while(|(one, other)| one == other).count();
+    &one[..one.floor_char_boundary(length)]
+}

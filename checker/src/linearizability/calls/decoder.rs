@@ -1,0 +1,72 @@
+//! The interface to read the operations on one key of any object.
+
+use std::sync::Arc;
+
+use tribunal_histories::Value;
+
+use super::object::Object;
+use crate::specification::RawCall;
+
+/// An operation that the object does not have.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct DecodeError {
+    pub(crate) expected: String,
+    /// Whether the error is in the answer.
+    pub(crate) is_answer: bool,
+}
+
+impl DecodeError {
+    pub(super) fn in_call(expected: String) -> Self {
+        DecodeError {
+            expected,
+            is_answer: false,
+        }
+    }
+
+    pub(super) fn in_answer(expected: String) -> Self {
+        DecodeError {
+            expected,
+            is_answer: true,
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum RawAnswer<'a> {
+    Ok(&'a Value),
+    Failed,
+    Unknown,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OpClass {
+    /// A call of this class, with an answer.
+    Answered(u32),
+    /// A call of this class without an answer, only with an ending.
+    Unanswered(u32),
+    Nothing,
+}
+
+/// Assigns classes to the operations on one key.
+pub(crate) trait OpDecoder {
+    /// The class of an operation.
+    ///
+    /// # Errors
+    ///
+    /// The expected input.
+    fn classify(
+        &mut self,
+        asked: RawCall<'_>,
+        answer: RawAnswer<'_>,
+    ) -> Result<OpClass, DecodeError>;
+    /// The part of the object that each class concerns.
+    fn parts(&self) -> &[Option<Value>] {
+        &[]
+    }
+    /// A part as a separate object, with the numbers of these classes there, if there are parts.
+    fn project(&self, part: &Value, classes: &[u32]) -> Option<(Arc<Object>, Vec<u32>)> {
+        let _ = (part, classes);
+        None
+    }
+    fn finish(self: Box<Self>) -> Arc<Object>;
+}

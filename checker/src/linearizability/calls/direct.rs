@@ -1,0 +1,52 @@
+//! Checks calls that are not from a history.
+
+use std::sync::Arc;
+
+use super::object::Object;
+use crate::linearizability::budget::Budget;
+use crate::linearizability::engine_choice::KeyChecker;
+use crate::linearizability::engines::search::SearchStatus;
+use crate::linearizability::{Limits, unknown_reason};
+use crate::specification::{Specification, TimedCallOf};
+use crate::verdict::Limit;
+
+/// The result of a check. Calls are identified by their positions.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Order {
+    /// There is this order, with all completed calls, and the others that must have taken effect.
+    /// It was verified by executing it.
+    Found(Vec<usize>),
+    /// There is no order. Contains the call that no order explains, if there is a single one.
+    None(Option<usize>),
+    /// The result is unknown, because of this limit.
+    Unknown(Limit),
+}
+
+/// Searches for an order of calls that `specification` allows, and in which no call comes before
+/// another that had completed when it was invoked.
+///
+/// The times may be from one clock, or numbers of events. Ends at the same time overlap.
+pub fn check_calls<S: Specification>(
+    specification: &S,
+    calls: &[TimedCallOf<S>],
+    limits: &Limits,
+) -> Order {
+    let budget = Budget::new(limits);
+    let (object, numbered) = Object::of_calls(specification.clone(), calls);
+    let mut judge = KeyChecker::new(&Arc::new(object), numbered, None);
+    let progress = judge.decide_within(u64::MAX, &budget);
+    let place = |call: u32| call as usize;
+    let order = match progress {
+        SearchStatus::Refuted => return Order::None(judge.blamed_call().map(place)),
+        SearchStatus::Explained => judge.order(),
+        SearchStatus::Paused => None,
+    };
+    match order {
+        Some(order) => Order::Found(order.into_iter().map(place).collect()),
+        None => Order::Unknown(Limit {
+            reason: unknown_reason(&budget, progress == SearchStatus::Explained, None),
+            resource: budget.exhausted(),
+            checked: 0,
+        }),
+    }
+}

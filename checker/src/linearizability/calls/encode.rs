@@ -1,0 +1,271 @@
+//! Converts a history to calls of single objects.
+//!
+//! This file defines the meaning of outcomes. Operations that never took effect or reveal nothing
+//! are left out, and calls and values become numbers. Keys are independent, so they are judged
+//! separately, like the parts of an object that has some.
+
+use std::sync::Arc;
+
+use rustc_hash::FxHashMap;
+use tribunal_histories::{Header, History, HistoryError, Kind, Nil, Pair, Process, Value};
+
+use super::decoder::{DecodeError, OpClass, OpDecoder, RawAnswer};
+use super::monitored::Monitored;
+use super::object::{Call, NEVER, Object};
+use super::registers::KvDecoder;
+use crate::spec::{Spec, by_type};
+use crate::specification::{RawCall, Recorded};
+
+const NONE: u32 = u32::MAX;
+
+pub(crate) struct KeyHistory {
+    pub(crate) spec: Spec,
+    pub(crate) key: Option<Value>,
+    /// The part of the object, if parts are judged separately.
+    pub(crate) part: Option<Value>,
+    pub(crate) object: Arc<Object>,
+    /// In the order of invocation.
+    pub(crate) operations: Vec<KeyOp>,
+}
+
+/// An operation on the key. Its ends are positions among all events.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct KeyOp {
+    /// The position among the operations of the whole history.
+    pub(crate) operation: u32,
+    /// [`NONE`] if it reveals nothing about the object, and does not affect it.
+    class: u32,
+    pub(crate) invoked: u32,
+    /// [`NEVER`] if it has not completed.
+    pub(crate) completed: u32,
+    status: OpStatus,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum OpStatus {
+    /// With an answer, or the confirmation that the call took effect.
+    Answered,
+    Failed,
+    Unknown,
+}
+
+impl KeyOp {
+    pub(crate) fn class(&self) -> Option<u32> {
+        (self.class != NONE).then_some(self.class)
+    }
+}
+
+impl KeyHistory {
+    /// The calls up to the event `until`, with their operations. Later completions do not count.
+    pub(crate) fn calls(&self, until: u32) -> (Vec<Call>, Vec<u32>) {
+        let begun = self.operations.iter().take_while(|it| it.invoked <= until);
+        let mut calls = Vec::with_capacity(self.operations.len());
+        let mut op_ids = Vec::with_capacity(self.operations.len());
+        for op in begun {
+            if let Some(call) = self.call(op, until) {
+                calls.push(call);
+                op_ids.push(op.operation);
+            }
+        }
+        (calls, op_ids)
+    }
+
+    pub(crate) fn all_calls(&self) -> impl Iterator<Item = Call> {
+        let operations = self.operations.iter();
+        operations.filter_map(|op| self.call(op, NEVER - 1))
+    }
+
+    /// The call for an operation in the prefix up to the event `until`, if it is one.
+    fn call(&self, op: &KeyOp, until: u32) -> Option<Call> {
+        let has_completed = op.completed != NEVER && op.completed <= until;
+        if op.class == NONE || has_completed && op.status == OpStatus::Failed {
+            return None;
+        }
+        let is_answered = has_completed && op.status == OpStatus::Answered;
+        let (class, completed) = match is_answered {
+            true => (op.class, op.completed),
+            false => (self.object.classes[op.class as usize].unknown, NEVER),
+        };
+        Some(Call {
+            class,
+            invoked: op.invoked,
+            completed,
+        })
+    }
+}
+
+/// Splits a history into its keys, in the order of their first occurrence.
+///
+/// # Errors
+///
+/// If it contains an operation that `spec` does not have.
+pub(crate) fn split_keys(
+    history: &History,
+    pairs: &[Pair],
+    spec: Spec,
+    nil: Nil,
+) -> Result<Vec<KeyHistory>, HistoryError> {
+    let mut keys: Vec<KeyReader> = Vec::new();
+    let mut places: FxHashMap<Option<&Value>, usize> = FxHashMap::default();
+    for (number, &pair) in (0..).zip(pairs) {
+        let invocation = &history.events[pair.invoked as usize];
+        let key = invocation.key.as_ref();
+        let place = *places.entry(key).or_insert(keys.len());
+        if place == keys.len() {
+            let malformed =
+                |expected| history.malformed_header(format!("initial to be {expected}"));
+            keys.push(KeyReader::new(spec, key, &history.header, nil).map_err(malformed)?);
+        }
+        let malformed = |unexpected: DecodeError| {
+            // The error is at the completion if the answer is wrong.
+            let place = pair.completed.filter(|_| unexpected.is_answer);
+            history.malformed_at(place.unwrap_or(pair.invoked) as usize, unexpected.expected)
+        };
+        let f = spec
+            .canonical_name(&invocation.f)
+            .map_err(DecodeError::in_call);
+        let asked = RawCall {
+            process: match invocation.process {
+                Process::Client(process) => process,
+                Process::Nemesis => u64::MAX,
+            },
+            f: f.map_err(malformed)?,
+            argument: &invocation.value,
+        };
+        let completion = pair.completed.map(|place| &history.events[place as usize]);
+        let completion = completion.map(|event| (event.kind, &event.value));
+        let completed = pair.completed.unwrap_or(NEVER);
+        let pushed = keys[place].push(number, asked, completion, pair.invoked, completed);
+        pushed.map_err(malformed)?;
+    }
+    Ok(keys.into_iter().flat_map(KeyReader::into_parts).collect())
+}
+
+/// Collects the operations on one key.
+pub(crate) struct KeyReader<'a> {
+    spec: Spec,
+    key: Option<&'a Value>,
+    decoder: Box<dyn OpDecoder>,
+    operations: Vec<KeyOp>,
+}
+
+impl<'a> KeyReader<'a> {
+    /// The error contains the allowed initial values, if the header has another one.
+    pub(crate) fn new(
+        spec: Spec,
+        key: Option<&'a Value>,
+        header: &Header,
+        nil: Nil,
+    ) -> Result<Self, String> {
+        let register = || Box::new(KvDecoder::new(header, nil)) as Box<dyn OpDecoder>;
+        let decoder = match spec {
+            Spec::Own(own) => own.decoder(header, nil)?,
+            _ => by_type!(spec, Ok(register()), new_decoder, header, nil)?,
+        };
+        Ok(KeyReader {
+            spec,
+            key,
+            decoder,
+            operations: Vec::new(),
+        })
+    }
+
+    /// Adds the next operation, with its number and the positions of its ends.
+    pub(crate) fn push(
+        &mut self,
+        operation: u32,
+        asked: RawCall<'_>,
+        completion: Option<(Kind, &Value)>,
+        invoked: u32,
+        completed: u32,
+    ) -> Result<(), DecodeError> {
+        let (answer, ending) = match completion {
+            Some((Kind::Ok, value)) => (RawAnswer::Ok(value), OpStatus::Answered),
+            Some((Kind::Fail, _)) => (RawAnswer::Failed, OpStatus::Failed),
+            Some((Kind::Info | Kind::Invoke, _)) | None => (RawAnswer::Unknown, OpStatus::Unknown),
+        };
+        let (class, ending) = match self.decoder.classify(asked, answer)? {
+            OpClass::Answered(class) => (class, OpStatus::Answered),
+            OpClass::Unanswered(class) => (class, ending),
+            OpClass::Nothing => (NONE, ending),
+        };
+        self.operations.push(KeyOp {
+            operation,
+            class,
+            invoked,
+            completed,
+            status: ending,
+        });
+        Ok(())
+    }
+
+    /// The whole key, or its parts if every call concerns a single one.
+    pub(crate) fn into_parts(self) -> Vec<KeyHistory> {
+        let KeyReader {
+            spec,
+            key,
+            decoder,
+            operations,
+        } = self;
+        let part = |op: &KeyOp| {
+            let part = decoder.parts().get(op.class as usize);
+            part.and_then(Option::as_ref)
+        };
+        let with_class = || operations.iter().filter(|op| op.class != NONE);
+        if with_class().next().is_none() || !with_class().all(|op| part(op).is_some()) {
+            return vec![KeyHistory {
+                spec,
+                key: key.cloned(),
+                part: None,
+                object: decoder.finish(),
+                operations,
+            }];
+        }
+        let mut places: FxHashMap<&Value, usize> = FxHashMap::default();
+        let mut apart: Vec<(&Value, Vec<KeyOp>)> = Vec::new();
+        for op in with_class() {
+            let Some(part) = part(op) else { continue };
+            let place = *places.entry(part).or_insert_with(|| {
+                apart.push((part, Vec::new()));
+                apart.len() - 1
+            });
+            apart[place].1.push(*op);
+        }
+        let alone = |(part, mut operations): (&Value, Vec<KeyOp>)| {
+            let classes: Vec<u32> = operations.iter().map(|op| op.class).collect();
+            let (object, classes) = decoder.project(part, &classes)?;
+            for (op, class) in operations.iter_mut().zip(classes) {
+                op.class = class;
+            }
+            Some(KeyHistory {
+                spec,
+                key: key.cloned(),
+                part: Some(part.clone()),
+                object,
+                operations,
+            })
+        };
+        apart.into_iter().filter_map(alone).collect()
+    }
+}
+
+impl Spec {
+    /// The checker's name for `f`.
+    ///
+    /// # Errors
+    ///
+    /// The allowed names.
+    pub(crate) fn canonical_name(self, f: &str) -> Result<&'static str, String> {
+        self.function(f).ok_or_else(|| {
+            let all = self.functions().join(", ");
+            format!("an operation of {self} ({all}), found {f:?}")
+        })
+    }
+}
+
+fn new_decoder<S: Recorded + Monitored>(
+    header: &Header,
+    nil: Nil,
+) -> Result<Box<dyn OpDecoder>, String> {
+    Ok(S::holding(&header.initial)?.into_decoder(nil, header.failed_cas))
+}

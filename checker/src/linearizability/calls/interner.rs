@@ -1,0 +1,439 @@
+//! Assigns numbers to the calls and states of any specification.
+//!
+//! This is compiled for each kind of object, so it contains only code that needs the types.
+//! [`untyped`] and [`HashIndex`] contain the rest.
+
+mod untyped;
+
+use std::hash::Hash;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use rustc_hash::FxHashMap;
+use tribunal_histories::Value;
+
+use self::untyped::{index_elements, map_cached};
+use super::monitored::{Monitored, Unmonitored};
+use super::object::{
+    Call, CallClass, CountEffects, DynSteps, ElementIndex, NEVER, Object, StateId, TableSize,
+};
+use crate::hash_index::{HashIndex, hash_of};
+use crate::heap_size;
+use crate::linearizability::limiter::{HeapSize, Limiter};
+use crate::monitors::{Decision, Interval};
+use crate::specification::{Effect, Specification, TimedCallOf};
+
+/// The properties of a call that determine its class.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(crate) struct ClassKey<C, R> {
+    pub(crate) call: C,
+    /// `None` if the answer is unknown.
+    pub(crate) returned: Option<R>,
+    /// Whether it certainly took effect.
+    pub(crate) completes: bool,
+}
+
+pub(crate) type ClassKeyOf<S> = ClassKey<<S as Specification>::Call, <S as Specification>::Return>;
+
+/// A call, with its answer if it is known.
+pub(crate) type CallRef<'a, S> = (
+    &'a <S as Specification>::Call,
+    Option<&'a <S as Specification>::Return>,
+);
+
+pub(crate) struct CallInterner<S: Specification> {
+    classes: Vec<CallClass>,
+    numbers: HashIndex,
+    steps: SpecSteps<S>,
+}
+
+struct SpecSteps<S: Specification> {
+    specification: S,
+    keys: Vec<ClassKeyOf<S>>,
+    states: Mutex<StateTable<S::State>>,
+    /// The states that calls name.
+    baseline: TableSize,
+    /// The size of all states and steps in bytes.
+    bytes: AtomicUsize,
+    hooks: SpecHooks<S>,
+}
+
+/// Functions for a specification, in addition to its steps.
+#[derive(Clone)]
+pub(crate) struct SpecHooks<S: Specification> {
+    pub(crate) show: fn(&S, &S::State) -> Value,
+    pub(crate) monitored: fn(&S) -> &dyn Monitored<S>,
+}
+
+impl Object {
+    pub(crate) fn of_calls<S: Specification>(
+        specification: S,
+        calls: &[TimedCallOf<S>],
+    ) -> (Object, Vec<Call>) {
+        let hooks = SpecHooks {
+            show: |_, state| Value::Text(format!("{state:?}")),
+            monitored: |_| &Unmonitored,
+        };
+        let mut interner = CallInterner::new(specification, hooks);
+        let mut numbered = Vec::with_capacity(calls.len());
+        for timed in calls {
+            numbered.push(Call {
+                class: interner.intern(ClassKey {
+                    call: timed.call.clone(),
+                    returned: timed.returned().cloned(),
+                    completes: timed.completed.is_some(),
+                }),
+                invoked: timed.invoked,
+                completed: timed.completed.as_ref().map_or(NEVER, |(at, _)| *at),
+            });
+        }
+        (interner.into_object(), numbered)
+    }
+}
+
+impl<S: Specification> CallInterner<S> {
+    pub(crate) fn new(specification: S, hooks: SpecHooks<S>) -> Self {
+        let mut states = StateTable::default();
+        states.intern(&specification, &specification.initial());
+        CallInterner {
+            classes: Vec::new(),
+            numbers: HashIndex::default(),
+            steps: SpecSteps {
+                specification,
+                keys: Vec::new(),
+                states: Mutex::new(states),
+                baseline: TableSize::default(),
+                bytes: AtomicUsize::new(0),
+                hooks,
+            },
+        }
+    }
+
+    pub(crate) fn specification(&self) -> &S {
+        &self.steps.specification
+    }
+
+    /// An object of `specification` with only these classes, and their numbers there.
+    pub(crate) fn subset(&self, specification: S, classes: &[u32]) -> (Object, Vec<u32>) {
+        let named = &self.steps;
+        named.subset(specification, classes, &|_, returned| returned.clone())
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.classes.len()
+    }
+
+    pub(crate) fn intern(&mut self, key: ClassKeyOf<S>) -> u32 {
+        let hash = hash_of(&key);
+        let known = |class: u32| self.steps.keys[class as usize] == key;
+        if let Some(class) = self.numbers.find(hash, known) {
+            return class;
+        }
+        let unknown = match key.completes {
+            true => self.intern(ClassKey {
+                call: key.call.clone(),
+                returned: None,
+                completes: false,
+            }),
+            false => self.classes.len() as u32,
+        };
+        let effect = self.steps.effect(&key);
+        self.classes.push(CallClass {
+            effect,
+            is_known: key.returned.is_some(),
+            unknown,
+        });
+        self.steps.keys.push(key);
+        self.numbers.add(hash)
+    }
+
+    pub(crate) fn into_object(mut self) -> Object {
+        let named = &mut self.steps;
+        let states = unlocked(&mut named.states);
+        named.baseline = states.size();
+        named.bytes = AtomicUsize::new(named.baseline.bytes);
+        Object {
+            initial: 0,
+            classes: self.classes,
+            steps: Box::new(self.steps),
+        }
+    }
+}
+
+/// The visited states, and the steps between them.
+struct StateTable<T> {
+    list: Vec<Arc<T>>,
+    numbers: HashIndex,
+    cache: FxHashMap<(StateId, u32), Option<StateId>>,
+    /// The size of the states themselves, in bytes.
+    heap: usize,
+}
+
+impl<T> Default for StateTable<T> {
+    fn default() -> Self {
+        StateTable {
+            list: Vec::new(),
+            numbers: HashIndex::default(),
+            cache: FxHashMap::default(),
+            heap: 0,
+        }
+    }
+}
+
+impl<T: Clone + Eq + Hash> StateTable<T> {
+    fn get(&self, state: StateId) -> &T {
+        &self.list[state as usize]
+    }
+
+    fn intern<S: Specification<State = T>>(&mut self, specification: &S, state: &T) -> StateId {
+        let hash = hash_of(&state);
+        if let Some(number) = self.numbers.find(hash, |number| self.get(number) == state) {
+            return number;
+        }
+        // Cloning removes the spare capacity that a step may have left.
+        let state = Arc::new(state.clone());
+        let counts = 2 * size_of::<usize>();
+        self.heap += heap_size::allocated(counts + size_of::<T>()) + specification.heap(&state);
+        self.list.push(state);
+        self.numbers.add(hash)
+    }
+
+    fn bytes(&self) -> usize {
+        self.list.capacity() * size_of::<Arc<T>>()
+            + self.numbers.bytes()
+            + heap_size::table::<((StateId, u32), Option<StateId>)>(
+                self.cache.capacity(),
+                self.cache.len(),
+            )
+            + self.heap
+    }
+
+    fn size(&self) -> TableSize {
+        TableSize {
+            states: self.list.len(),
+            heap: self.heap,
+            bytes: self.bytes(),
+        }
+    }
+
+    /// Keeps only the states that calls name, and no steps.
+    fn truncate(&mut self, known: TableSize) {
+        self.cache = FxHashMap::default();
+        self.numbers.truncate(known.states);
+        self.list.truncate(known.states);
+        self.list.shrink_to_fit();
+        self.heap = known.heap;
+    }
+}
+
+/// Access without a lock, because the reference is exclusive.
+fn unlocked<T>(states: &mut Mutex<T>) -> &mut T {
+    states.get_mut().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl<S: Specification> SpecSteps<S> {
+    fn states(&self) -> MutexGuard<'_, StateTable<S::State>> {
+        self.states.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn monitored(&self) -> &dyn Monitored<S> {
+        (self.hooks.monitored)(&self.specification)
+    }
+
+    /// Like [`CallInterner::subset`], with the answer that `answer` makes of that of each class.
+    fn subset(
+        &self,
+        specification: S,
+        classes: &[u32],
+        answer: &dyn Fn(u32, &S::Return) -> S::Return,
+    ) -> (Object, Vec<u32>) {
+        let mut interner = CallInterner::new(specification, self.hooks.clone());
+        let classes = map_cached(classes, &mut |class| {
+            let key = &self.keys[class as usize];
+            interner.intern(ClassKey {
+                call: key.call.clone(),
+                returned: key.returned.as_ref().map(|it| answer(class, it)),
+                completes: key.completes,
+            })
+        });
+        (interner.into_object(), classes)
+    }
+
+    /// The declared effect of a call.
+    fn effect(&mut self, key: &ClassKeyOf<S>) -> Effect<StateId> {
+        let returned = key.returned.as_ref();
+        let effect = self.specification.effect(&key.call, returned);
+        let states = unlocked(&mut self.states);
+        match effect.map(|state| states.intern(&self.specification, &state)) {
+            // In another state, the call changes nothing, but must still be in the order.
+            Effect::Change { .. } if key.completes && returned.is_none() => Effect::Other,
+            effect => effect,
+        }
+    }
+}
+
+impl<S: Specification> HeapSize for SpecSteps<S> {
+    fn bytes(&self) -> usize {
+        self.bytes
+            .load(Ordering::Relaxed)
+            .saturating_sub(self.baseline.bytes)
+    }
+}
+
+impl<S: Specification> DynSteps for SpecSteps<S> {
+    fn step(&self, state: StateId, class: u32) -> Option<StateId> {
+        let mut states = self.states();
+        if let Some(&next) = states.cache.get(&(state, class)) {
+            return next;
+        }
+        let ClassKey { call, returned, .. } = &self.keys[class as usize];
+        let next = self
+            .specification
+            .step(states.get(state), call, returned.as_ref());
+        let next = next.map(|next| states.intern(&self.specification, &next));
+        states.cache.insert((state, class), next);
+        self.bytes.store(states.bytes(), Ordering::Relaxed);
+        next
+    }
+
+    fn replay(&self, state: StateId, classes: &mut dyn Iterator<Item = u32>) -> Option<StateId> {
+        let mut states = self.states();
+        let held = states.get(state).clone();
+        let mut calls = classes.map(|class| {
+            let ClassKey { call, returned, .. } = &self.keys[class as usize];
+            (call, returned.as_ref())
+        });
+        let held = self.specification.carry_out(held, &mut calls)?;
+        let left = states.intern(&self.specification, &held);
+        self.bytes.store(states.bytes(), Ordering::Relaxed);
+        Some(left)
+    }
+
+    fn clear_cache(&self) {
+        let mut states = self.states();
+        states.truncate(self.baseline);
+        self.bytes.store(states.bytes(), Ordering::Relaxed);
+    }
+
+    fn monitor(&self, calls: &[Call], limiter: &mut Limiter<'_>) -> Option<Decision> {
+        let each = size_of::<Interval<CallRef<'_, S>>>();
+        if !limiter.reserve(calls.len() * each) {
+            return None;
+        }
+        let mut intervals = Vec::with_capacity(calls.len());
+        for call in calls {
+            let key = &self.keys[call.class as usize];
+            intervals.push(Interval {
+                operation: (&key.call, key.returned.as_ref()),
+                invoked: call.invoked,
+                completed: (!call.is_unknown()).then_some(call.completed),
+            });
+        }
+        self.monitored().monitor(&intervals, limiter)
+    }
+
+    fn elements(&self, limiter: &mut Limiter<'_>) -> Option<ElementIndex> {
+        let about = |class: usize| {
+            let key = &self.keys[class];
+            self.monitored()
+                .element_use(&key.call, key.returned.as_ref())
+        };
+        index_elements(
+            self.keys.len(),
+            self.monitored().lists_all(),
+            &about,
+            limiter,
+        )
+    }
+
+    fn project(
+        &self,
+        classes: &[u32],
+        elements: &[&Value],
+        keeps: &dyn Fn(u32, usize) -> bool,
+    ) -> Option<(Object, Vec<u32>)> {
+        let of_these = self.monitored().restrict_to(elements);
+        let of_these = of_these.unwrap_or_else(|| self.specification.clone());
+        Some(self.subset(of_these, classes, &|class, returned| {
+            self.monitored()
+                .filter_answer(returned, &|place| keeps(class, place))
+        }))
+    }
+
+    fn contradict(&self, one: u32, other: u32) -> bool {
+        let key = |class: u32| &self.keys[class as usize];
+        self.monitored().contradict(key(one), key(other))
+    }
+
+    fn count_effects(&self) -> Option<CountEffects> {
+        let monitored = self.monitored();
+        let counted = |it: &ClassKeyOf<S>| {
+            monitored.count_effect(&it.call, it.returned.as_ref(), it.completes)
+        };
+        Some(CountEffects {
+            initial: monitored.initial_count()?,
+            effects: self.keys.iter().map(counted).collect(),
+        })
+    }
+
+    fn show(&self, state: StateId) -> Value {
+        let states = self.states();
+        (self.hooks.show)(&self.specification, states.get(state))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::specification::sequence::{End, SequenceCall};
+    use crate::specification::{Recorded, Stack, TimedCall};
+
+    /// A stack to which one of three values is pushed, and the classes of that.
+    fn stack() -> (Object, Vec<u32>) {
+        let stack = Stack::holding(&Value::Null).expect("an empty stack");
+        let push = |value: i64| TimedCall {
+            call: SequenceCall::Put(End::Back, value.into()),
+            invoked: 0,
+            completed: None,
+        };
+        let calls: Vec<_> = (0..3).map(push).collect();
+        let (object, calls) = Object::of_calls(stack, &calls);
+        (object, calls.iter().map(|call| call.class).collect())
+    }
+
+    #[test]
+    fn the_states_that_are_met_are_counted_until_they_are_forgotten() {
+        let (object, classes) = stack();
+        assert_eq!(object.steps.bytes(), 0);
+        let push = |state: StateId, class: u32| object.step(class, state).expect("a push");
+        let deepest = |depth: usize| {
+            let pushed = classes.iter().cycle().take(depth);
+            pushed.fold(object.initial, |state, &class| push(state, class))
+        };
+        let most = 1000;
+        let state = deepest(most);
+        // Stacks of 1 to 1000 values, and a tenth for what is kept of each.
+        let values = most * (most + 1) / 2 * size_of::<Value>();
+        let bytes = object.steps.bytes();
+        assert!((values..values * 11 / 10).contains(&bytes), "{bytes}");
+        let shown = object.steps.show(state);
+        // Steps that were taken before make no more of it.
+        assert_eq!((deepest(most), object.steps.bytes()), (state, bytes));
+        object.steps.clear_cache();
+        assert_eq!(object.steps.bytes(), 0);
+        assert_eq!(object.steps.show(deepest(most)), shown);
+    }
+
+    #[test]
+    fn what_is_carried_out_leaves_nothing_but_its_end() {
+        let (object, classes) = stack();
+        let mut pushed = classes.iter().copied().cycle().take(1000);
+        let left = object.steps.replay(object.initial, &mut pushed);
+        let left = left.expect("a push is always possible");
+        let bytes = object.steps.bytes();
+        assert!(bytes < 1100 * size_of::<Value>(), "{bytes}");
+        let mut pushed = classes.iter().cycle().take(1000);
+        let stepped = pushed.try_fold(object.initial, |state, &class| object.step(class, state));
+        assert_eq!(stepped, Some(left));
+    }
+}

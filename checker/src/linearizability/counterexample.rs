@@ -1,0 +1,20 @@
+//! Explains why there is no order: the smallest evidence, in words and as a picture.
+//!
+//! | module | content |
+//! |---|---|
+//! | `explain`, `first_refuted` | the shortest prefix without an order |
+//! | `furthest` | its longest partial orders |
+//! | `evidence`, `elements`, `bounded` | the few operations that refute it |
+//! | `certificate` | an independent check of these |
+//! | [`witness`], `words`, `lanes` | the evidence as data, in words and as a picture |
+
+pub(crate) mod certificate;
+pub(crate) mod counters;
+pub(crate) mod describe;
+pub(crate) mod elements;
+pub(crate) mod evidence;
+pub(crate) mod explain;
+pub(crate) mod first_refuted;
+pub(crate) mod furthest;
+pub(crate) mod lanes;
+pub mod witness;

@@ -1,0 +1,187 @@
+//! Checks the evidence of a refutation independently, by trying all orders.
+//!
+//! This is only the definition: it uses the calls, and the specification's result for one call in
+//! one state. It shares no code and no optimizations with the engines, so that it cannot repeat
+//! their mistakes. Therefore, it supports only a few calls.
+
+use rustc_hash::FxHashSet;
+
+use crate::linearizability::calls::object::{Call, Object, StateId};
+use crate::linearizability::limiter::Limiter;
+
+/// One bit for each call.
+pub(crate) const CALLS_MAX: usize = 128;
+/// The maximum number of tries to place a call.
+const TRIES_MAX: u64 = 1 << 15;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct EvidenceCall {
+    pub(crate) call: Call,
+    /// Whether every order must contain it. Other calls are optional.
+    pub(crate) needed: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RecheckResult {
+    /// There is no order.
+    Holds,
+    Fails,
+    /// There are too many calls or orders to try them all.
+    TooLarge,
+    /// The same, but a count is out of bounds, for which all calls were considered.
+    OutOfBounds,
+    LimitMet,
+}
+
+/// Whether these calls have no order from any of the states `starts`. An order contains all needed
+/// calls and any optional ones, and no call comes after one that was invoked after its completion.
+pub(crate) fn recheck(
+    object: &Object,
+    calls: &[EvidenceCall],
+    starts: &[StateId],
+    limiter: &mut Limiter<'_>,
+) -> RecheckResult {
+    if calls.len() > CALLS_MAX {
+        return RecheckResult::TooLarge;
+    }
+    let set = |is_in: &dyn Fn(&EvidenceCall) -> bool| {
+        let places = (0..).zip(calls).filter(|(_, it)| is_in(it));
+        places.fold(0_u128, |set, (place, _)| set | 1 << place)
+    };
+    let bounds = calls.iter().map(|next| CallBounds {
+        before: set(&|it| it.needed && it.call.completed < next.call.invoked),
+        after: set(&|it| next.call.completed < it.call.invoked),
+    });
+    let mut search = BruteForce {
+        object,
+        guard: limiter,
+        calls,
+        bounds: bounds.collect(),
+        needed: set(&|it| it.needed),
+        seen: FxHashSet::default(),
+        left: TRIES_MAX,
+    };
+    for &start in starts {
+        match search.has_order(0, start) {
+            Some(false) => {}
+            Some(true) => return RecheckResult::Fails,
+            None if search.left > 0 => return RecheckResult::LimitMet,
+            None => return RecheckResult::TooLarge,
+        }
+    }
+    RecheckResult::Holds
+}
+
+/// The calls that must come before and after another.
+struct CallBounds {
+    /// The needed calls that completed before its invocation.
+    before: u128,
+    /// The calls that were invoked after its completion.
+    after: u128,
+}
+
+struct BruteForce<'a, 'b> {
+    object: &'a Object,
+    guard: &'a mut Limiter<'b>,
+    calls: &'a [EvidenceCall],
+    bounds: Vec<CallBounds>,
+    needed: u128,
+    /// The visited sets of placed calls, with the resulting states.
+    seen: FxHashSet<(u128, StateId)>,
+    left: u64,
+}
+
+impl BruteForce<'_, '_> {
+    /// Whether the calls that are not `placed` can follow `state`; `None` if the limit was reached.
+    fn has_order(&mut self, placed: u128, state: StateId) -> Option<bool> {
+        if self.needed & !placed == 0 {
+            return Some(true);
+        }
+        if !self.seen.insert((placed, state)) {
+            return Some(false);
+        }
+        for (place, next) in self.calls.iter().enumerate() {
+            let CallBounds { before, after } = self.bounds[place];
+            if placed >> place & 1 == 1 || before & !placed != 0 || after & placed != 0 {
+                continue;
+            }
+            self.left = self.left.checked_sub(1)?;
+            if !self.guard.allows(|| 0) {
+                return None;
+            }
+            let Some(left) = self.object.step_as_specified(next.call.class, state) else {
+                continue;
+            };
+            if self.has_order(placed | 1 << place, left)? {
+                return Some(true);
+            }
+        }
+        Some(false)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::specification::{Register, RegisterCall, RegisterReturn, TimedCall};
+
+    fn recheck_all(object: &Object, calls: &[EvidenceCall], starts: &[StateId]) -> RecheckResult {
+        recheck(object, calls, starts, &mut Limiter::none())
+    }
+
+    fn writes_and_a_read(writes: u8, seen: u8) -> (Object, Vec<EvidenceCall>) {
+        let write = |value: u8| TimedCall {
+            call: RegisterCall::Write(value),
+            invoked: value.into(),
+            completed: Some((200, RegisterReturn::Done)),
+        };
+        let read = TimedCall {
+            call: RegisterCall::Read,
+            invoked: 201,
+            completed: Some((202, RegisterReturn::Value(seen))),
+        };
+        let calls: Vec<_> = (1..=writes).map(write).chain([read]).collect();
+        let (object, calls) = Object::of_calls(Register { initial: 0 }, &calls);
+        let claimed = calls
+            .into_iter()
+            .map(|call| EvidenceCall { call, needed: true });
+        (object, claimed.collect())
+    }
+
+    #[test]
+    fn what_has_an_order_fails() {
+        let (object, mut calls) = writes_and_a_read(2, 1);
+        assert_eq!(recheck_all(&object, &calls, &[0]), RecheckResult::Fails);
+        // After the other write it has none.
+        calls[1].call.invoked = 201;
+        calls[1].call.completed = 201;
+        calls[2].call.invoked = 202;
+        assert_eq!(recheck_all(&object, &calls, &[0]), RecheckResult::Holds);
+        calls[1].needed = false;
+        assert_eq!(recheck_all(&object, &calls, &[0]), RecheckResult::Fails);
+    }
+
+    #[test]
+    fn every_start_counts() {
+        let (object, calls) = writes_and_a_read(0, 0);
+        assert_eq!(recheck_all(&object, &calls, &[0]), RecheckResult::Fails);
+        let (object, calls) = writes_and_a_read(0, 1);
+        assert_eq!(
+            recheck_all(&object, &calls, &[object.initial]),
+            RecheckResult::Holds
+        );
+        let seen = 1;
+        assert_eq!(
+            recheck_all(&object, &calls, &[0, seen]),
+            RecheckResult::Fails
+        );
+    }
+
+    #[test]
+    fn too_many_orders_are_not_tried() {
+        for writes in [30, 140] {
+            let (object, calls) = writes_and_a_read(writes, 0);
+            assert_eq!(recheck_all(&object, &calls, &[0]), RecheckResult::TooLarge);
+        }
+    }
+}

@@ -1,0 +1,227 @@
+//! Objects that count: two answers are enough for evidence.
+//!
+//! Either they contradict each other, such as two values of one version. Or the second is out of
+//! bounds after the first, given the calls between them that must have changed the number. The
+//! bounds are those of [`crate::monitors::bounds`], which finds the violating call. Here, they
+//! follow from their definition for a single pair, by visiting all other calls. Calls that move the
+//! number in the wrong direction make no difference, so of the calls that may have taken effect,
+//! only the others are included.
+
+use super::certificate::{EvidenceCall, RecheckResult, recheck};
+use super::evidence::KeyEvidence;
+use crate::linearizability::budget::Budget;
+use crate::linearizability::calls::object::{Call, Object};
+use crate::linearizability::engines::subhistory::StartState;
+use crate::monitors::bounds::Operation;
+use crate::sort::{sort_by_u64, sort_with};
+use crate::specification::TimedCall;
+use crate::specification::counter::{AddResult, Counter, CounterCall, CounterReturn};
+
+/// The number of possible partners of the violating call that are tried, latest first.
+const PAIRS_MAX: usize = 64;
+
+/// Two calls, with the relevant ones that may have taken effect between them.
+struct BoundingPair {
+    /// `None` if the initial value is enough.
+    first: Option<u32>,
+    /// By invocation.
+    needed: Vec<u32>,
+    optional: Vec<u32>,
+}
+
+/// The last of the `blamed` calls, with another one that contradicts it or that bounds it.
+pub(crate) fn evidence_of_two(
+    object: &Object,
+    calls: &[Call],
+    blamed: &[u32],
+    budget: &Budget<'_>,
+) -> Option<KeyEvidence> {
+    find_conflict(object, calls, blamed).or_else(|| out_of_bounds(object, calls, blamed, budget))
+}
+
+/// Both orders of the two calls are impossible by the specification, so no other check is necessary.
+fn find_conflict(object: &Object, calls: &[Call], blamed: &[u32]) -> Option<KeyEvidence> {
+    let class = |call: u32| {
+        let call = &calls[call as usize];
+        (!call.is_unknown()).then_some(call.class)
+    };
+    let (&last, others) = blamed.split_last()?;
+    let contradicts = |&other: &u32| {
+        let classes = class(other).zip(class(last));
+        classes.is_some_and(|(one, other)| object.steps.contradict(one, other))
+    };
+    let other = others.iter().copied().rfind(contradicts)?;
+    Some(KeyEvidence {
+        needed: vec![other.min(last), other.max(last)],
+        optional: Vec::new(),
+        elements: Vec::new(),
+        start: StartState::Anywhere,
+        smallest: false,
+        rechecked: RecheckResult::Holds,
+    })
+}
+
+fn out_of_bounds(
+    object: &Object,
+    calls: &[Call],
+    blamed: &[u32],
+    budget: &Budget<'_>,
+) -> Option<KeyEvidence> {
+    if !budget.may_run() {
+        return None;
+    }
+    let counting = object.steps.count_effects()?;
+    let mut share = budget.share();
+    let bytes = counting.effects.len() * size_of::<Option<Operation>>()
+        + calls.len() * (size_of::<Operation>() + 2 * size_of::<(i128, u32)>());
+    if !share.resize(bytes) {
+        return None;
+    }
+    let of = |call: &Call| counting.effects[call.class as usize];
+    let (&last, others) = blamed.split_last()?;
+    let bounds = BoundCheck {
+        initial: counting.initial,
+        counted: calls.iter().map(of).collect::<Option<_>>()?,
+        calls,
+        last,
+    };
+    let pair = bounds.latest_pair(others, budget)?;
+    Some(KeyEvidence {
+        rechecked: bounds.recheck(&pair, budget),
+        elements: Vec::new(),
+        needed: pair.needed,
+        optional: pair.optional,
+        start: match pair.first {
+            Some(_) => StartState::Anywhere,
+            None => StartState::Initial,
+        },
+        smallest: false,
+    })
+}
+
+struct BoundCheck<'a> {
+    initial: i128,
+    calls: &'a [Call],
+    counted: Vec<Operation>,
+    last: u32,
+}
+
+impl BoundCheck<'_> {
+    /// The latest call that proves that the last one is out of bounds: one of the `blamed` calls,
+    /// one of some others, or the initial value.
+    fn latest_pair(&self, blamed: &[u32], budget: &Budget<'_>) -> Option<BoundingPair> {
+        let last = self.calls[self.last as usize];
+        let begun = self.calls.partition_point(|it| it.invoked < last.invoked);
+        let before = (0..begun as u32).filter(|&call| {
+            self.value_after(call).is_some() && self.calls[call as usize].completed < last.invoked
+        });
+        let mut firsts: Vec<u32> = before.collect();
+        sort_by_u64(&mut firsts, |&call| {
+            (!self.calls[call as usize].completed).into()
+        });
+        firsts.truncate(PAIRS_MAX);
+        firsts.extend(
+            blamed
+                .iter()
+                .filter(|&&call| self.value_after(call).is_some()),
+        );
+        sort_by_u64(&mut firsts, |&call| (!call).into());
+        let firsts = firsts.into_iter().map(Some).chain([None]);
+        firsts
+            .take_while(|_| budget.may_run())
+            .find_map(|first| self.try_pair(first, 1).or_else(|| self.try_pair(first, -1)))
+    }
+
+    fn value_after(&self, call: u32) -> Option<i128> {
+        let known = !self.calls[call as usize].is_unknown();
+        self.counted[call as usize].leaves.filter(|_| known)
+    }
+
+    /// The pair of these calls, if the last one is out of bounds: `sign` is that of the bound.
+    fn try_pair(&self, first: Option<u32>, sign: i128) -> Option<BoundingPair> {
+        let last = self.calls[self.last as usize];
+        let found = sign * (self.value_after(self.last)? - self.counted[self.last as usize].adds);
+        let begins = first.map(|first| self.calls[first as usize]);
+        if begins.is_some_and(|first| first.completed >= last.invoked) {
+            return None;
+        }
+        let mut bound = sign * first.map_or(Some(self.initial), |first| self.value_after(first))?;
+        // The calls between them that certainly raise the number, and those that may lower it.
+        let moves = || {
+            (0..).zip(self.calls).filter_map(move |(number, call)| {
+                let adds = sign * self.counted[number as usize].adds;
+                let is_after = begins.is_none_or(|first| first.completed < call.invoked);
+                let is_over = begins.is_some_and(|first| call.completed < first.invoked);
+                let raises = adds > 0 && is_after && call.completed < last.invoked;
+                let may_lower = adds < 0 && !is_over && call.invoked <= last.completed;
+                let is_other = number != self.last && Some(number) != first;
+                (is_other && (raises || may_lower)).then_some((adds, number))
+            })
+        };
+        bound += moves().map(|(adds, _)| adds).sum::<i128>();
+        if bound <= found {
+            return None;
+        }
+        let (mut raises, lowers): (Vec<_>, Vec<_>) = moves().partition(|&(adds, _)| adds > 0);
+        sort_with(&mut raises, Ord::cmp);
+        let mut needed: Vec<u32> = first.into_iter().chain([self.last]).collect();
+        for (adds, call) in raises {
+            match bound - adds > found {
+                true => bound -= adds,
+                false => needed.push(call),
+            }
+        }
+        needed.sort_unstable();
+        Some(BoundingPair {
+            first,
+            needed,
+            optional: lowers.into_iter().map(|(_, call)| call).collect(),
+        })
+    }
+
+    /// Tries all orders of a plain counter that begins with the answer of the first call.
+    fn recheck(&self, pair: &BoundingPair, budget: &Budget<'_>) -> RecheckResult {
+        let initial = pair.first.and_then(|first| self.value_after(first));
+        let needed = pair.needed.iter().map(|&call| (call, true));
+        let all = needed.chain(pair.optional.iter().map(|&call| (call, false)));
+        let later: Vec<_> = all.filter(|&(call, _)| Some(call) != pair.first).collect();
+        let timed: Option<Vec<_>> = later
+            .iter()
+            .map(|&(call, _)| self.as_counter_call(call))
+            .collect();
+        let Some(timed) = timed else {
+            return RecheckResult::OutOfBounds;
+        };
+        let counter = Counter::from(initial.unwrap_or(self.initial));
+        let (object, calls) = Object::of_calls(counter, &timed);
+        let claimed = calls.into_iter().zip(later);
+        let claimed = claimed.map(|(call, (_, needed))| EvidenceCall { call, needed });
+        let claimed: Vec<EvidenceCall> = claimed.collect();
+        let rechecked = budget.with_limiter(&object, |limiter| {
+            recheck(&object, &claimed, &[object.initial], limiter)
+        });
+        match rechecked {
+            RecheckResult::TooLarge => RecheckResult::OutOfBounds,
+            other => other,
+        }
+    }
+
+    /// The effect of a call on a plain counter; `None` if it adds too much.
+    fn as_counter_call(&self, call: u32) -> Option<TimedCall<CounterCall, CounterReturn>> {
+        let Call {
+            invoked, completed, ..
+        } = self.calls[call as usize];
+        let Operation { adds, leaves } = self.counted[call as usize];
+        let delta = i64::try_from(adds).ok()?;
+        let returned = leaves.map_or(CounterReturn::Done, CounterReturn::Value);
+        let is_unknown = self.calls[call as usize].is_unknown();
+        Some(TimedCall {
+            call: CounterCall::Add {
+                delta,
+                tells: AddResult::After,
+            },
+            invoked,
+            completed: (!is_unknown).then_some((completed, returned)),
+        })
+    }
+}

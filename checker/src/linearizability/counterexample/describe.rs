@@ -1,0 +1,239 @@
+//! Describes objects, calls and states in words.
+
+use tribunal_histories::Value;
+
+use super::witness::{Witness, WitnessAnswer, WitnessOp, WitnessStatus};
+use crate::brief;
+use crate::spec::Spec;
+
+/// The name of a kind of object, without an article.
+fn noun(spec: Spec) -> &'static str {
+    match spec {
+        Spec::Register
+        | Spec::CasRegister
+        | Spec::Kv
+        | Spec::VersionedRegister
+        | Spec::RmwRegister => "register",
+        Spec::MultiRegister => "registers",
+        Spec::PriorityQueue => "priority queue",
+        Spec::Mutex
+        | Spec::OwnedMutex
+        | Spec::ReentrantMutex
+        | Spec::FencedLock
+        | Spec::ReadersWriterLock => "lock",
+        Spec::Own(_) => "object",
+        spec => spec.name(),
+    }
+}
+
+/// A key, shortened if it would fill the line.
+fn short_key(key: &Value) -> String {
+    const CHARACTERS_MAX: usize = 60;
+    let text = key.to_string();
+    match text.chars().nth(CHARACTERS_MAX) {
+        Some(_) => brief(key),
+        None => text,
+    }
+}
+
+impl Witness {
+    /// The object without an order: `the queue`, `key 4 (a counter)`, `element 3 of the set`.
+    pub(crate) fn object_name(&self) -> String {
+        let noun = noun(self.spec);
+        let whole = match self.key.as_ref().map(short_key) {
+            None => format!("the {noun}"),
+            Some(key) if self.spec.is_register() => format!("key {key}"),
+            Some(key) if self.spec == Spec::MultiRegister => format!("key {key} ({noun})"),
+            Some(key) => format!("key {key} (a {noun})"),
+        };
+        match &self.part {
+            None => whole,
+            Some(part) if self.spec == Spec::MultiRegister && self.key.is_none() => {
+                format!("register {part}")
+            }
+            Some(part) if self.spec == Spec::MultiRegister => format!("register {part} of {whole}"),
+            Some(part) => format!("element {part} of {whole}"),
+        }
+    }
+
+    /// The claim of a client: `process 3's dequeue of the queue answered 7`.
+    pub(crate) fn claim(&self, operation: &WitnessOp) -> String {
+        let (object, process) = (self.object_name(), operation.process);
+        if self.spec.is_register() {
+            return claim_of_register(operation, &object);
+        }
+        let asked = self.describe_call(operation);
+        let answered = match (&operation.seen, operation.ending) {
+            (Some(WitnessAnswer(value)), _) => format!("returned {}", brief(value)),
+            (None, WitnessStatus::Fail) => "was refused".to_owned(),
+            (None, WitnessStatus::Ok | WitnessStatus::Info | WitnessStatus::Open) => {
+                "succeeded".to_owned()
+            }
+        };
+        format!("process {process}'s {asked} of {object} {answered}")
+    }
+
+    /// The call, such as `enqueue 3`, without the part that the object's name contains already.
+    fn describe_call(&self, operation: &WitnessOp) -> String {
+        let WitnessOp { f, value, seen, .. } = operation;
+        let is_implied =
+            self.part.as_ref() == Some(value) || self.spec == Spec::MultiRegister && seen.is_some();
+        match value {
+            Value::Null => f.clone(),
+            _ if is_implied => f.clone(),
+            _ => format!("{f} {}", brief(value)),
+        }
+    }
+
+    /// The label of an operation: `write 3`, `read 1`, `dequeue -> 3`.
+    pub(crate) fn label(&self, operation: &WitnessOp) -> String {
+        let WitnessOp { f, value, seen, .. } = operation;
+        if !self.spec.is_register() {
+            let asked = self.describe_call(operation);
+            return match seen {
+                Some(WitnessAnswer(value)) => format!("{asked} -> {}", brief(value)),
+                None => asked,
+            };
+        }
+        match (seen, value) {
+            (seen, Value::List(pair)) if f == "cas" && pair.len() == 2 => {
+                let refused = seen.as_ref().map_or("", |_| " -> false");
+                format!("{f} {}>{}{refused}", brief(&pair[0]), brief(&pair[1]))
+            }
+            (Some(seen), _) => format!("{f} {}", brief(&seen.0)),
+            (None, Value::Null) => f.clone(),
+            (None, value) => format!("{f} {}", brief(value)),
+        }
+    }
+
+    /// The state as a predicate: `holds 3`, `is free`.
+    pub(crate) fn describe_state(&self, state: &Value) -> String {
+        match self.state_adjective(state) {
+            Some(how) => format!("is {how}"),
+            None => format!("holds {}", self.describe_value(state)),
+        }
+    }
+
+    /// The results of the longest partial orders, as the end of a sentence.
+    pub(crate) fn describe_ends(&self) -> String {
+        let how: Option<Vec<String>> = self
+            .states
+            .iter()
+            .map(|it| self.state_adjective(it))
+            .collect();
+        let phrase = match (how.is_some(), self.states.len()) {
+            (_, 0) => return String::new(),
+            (true, 1) => "order leaves it",
+            (true, _) => "orders leave it",
+            (false, 1) => "order ends with",
+            (false, _) => "orders end with",
+        };
+        let words = how.unwrap_or_else(|| {
+            self.states
+                .iter()
+                .map(|it| self.describe_value(it))
+                .collect()
+        });
+        format!("; the longest partial {phrase} {}", words.join(" or "))
+    }
+
+    /// An adjective for a state, if it is clearer than the value.
+    fn state_adjective(&self, state: &Value) -> Option<String> {
+        let by = |holder: &Value| format!("held by process {holder}");
+        Some(match (self.spec, state) {
+            (Spec::Mutex, Value::Bool(true)) => "held".to_owned(),
+            (Spec::Mutex, _) | (Spec::OwnedMutex | Spec::ReentrantMutex, Value::Null) => {
+                "free".to_owned()
+            }
+            (Spec::OwnedMutex, holder) => by(holder),
+            (Spec::ReadersWriterLock, Value::Null) => "free".to_owned(),
+            (Spec::ReadersWriterLock, Value::Bool(_)) => "held by a writer".to_owned(),
+            (Spec::ReadersWriterLock, Value::Int(1)) => "held by a reader".to_owned(),
+            (Spec::ReadersWriterLock, readers) => format!("held by {readers} readers"),
+            (Spec::ReentrantMutex, Value::List(pair)) if pair.len() == 2 => match &pair[1] {
+                Value::Int(1) => by(&pair[0]),
+                times => format!("held {times} times by process {}", pair[0]),
+            },
+            (Spec::FencedLock | Spec::Lease, Value::List(pair)) if pair.len() == 2 => {
+                format!("{} under {}", by(&pair[1]), pair[0])
+            }
+            (Spec::FencedLock | Spec::Lease, last) => format!("free after {last}"),
+            (Spec::Set, Value::List(elements)) if self.part.is_some() => {
+                let is_there = !elements.is_empty();
+                if is_there { "there" } else { "absent" }.to_owned()
+            }
+            (spec, Value::List(all))
+                if all.is_empty() && self.part.is_none() && !spec.is_register() =>
+            {
+                "empty".to_owned()
+            }
+            _ => return None,
+        })
+    }
+
+    fn describe_value(&self, state: &Value) -> String {
+        match (self.spec, state) {
+            (Spec::Semaphore, Value::Int(1)) => "1 permit".to_owned(),
+            (Spec::Semaphore, permits) => format!("{permits} permits"),
+            (Spec::Multiset, Value::List(same)) if self.part.is_some() => {
+                format!("{} copies", same.len())
+            }
+            (_, Value::Map(map)) if self.part.is_some() && map.len() == 1 => {
+                map.values().next().map_or_else(String::new, brief)
+            }
+            _ => brief(state),
+        }
+    }
+}
+
+fn claim_of_register(operation: &WitnessOp, key: &str) -> String {
+    let process = operation.process;
+    match (operation.f.as_str(), &operation.seen, &operation.value) {
+        ("cas", seen, Value::List(pair)) if pair.len() == 2 => {
+            let (old, new) = (brief(&pair[0]), brief(&pair[1]));
+            let result = match operation.ending == WitnessStatus::Fail || seen.is_some() {
+                true => "found another value",
+                false => "succeeded",
+            };
+            format!("process {process}'s cas of {key} from {old} to {new} {result}")
+        }
+        (_, Some(WitnessAnswer(value)), _) => {
+            format!("process {process} read {} from {key}", brief(value))
+        }
+        (f, ..) => format!("process {process}'s {f} of {key} succeeded"),
+    }
+}
+
+impl Spec {
+    /// Whether the answer of an operation contains more than success.
+    pub(crate) fn returns_data(self, f: &str, argument: &Value, answer: &Value) -> bool {
+        let reads = |micro: &Value| match micro {
+            Value::List(parts) => {
+                matches!(parts.first(), Some(Value::Text(f)) if f.starts_with('r'))
+            }
+            _ => false,
+        };
+        let looks = match (f, answer) {
+            ("txn", Value::List(micros)) => micros.iter().any(reads),
+            _ => matches!(
+                f,
+                "read" | "get" | "count" | "size" | "add-and-get" | "get-and-add"
+            ),
+        };
+        if self.is_register() {
+            return looks || f == "cas" && *answer == Value::Bool(false);
+        }
+        let takes = ["dequeue", "pop", "peek", "poll"];
+        let takes = takes.iter().any(|word| f.starts_with(word));
+        let changes = matches!(self, Spec::Set | Spec::Multiset);
+        let is_changed_at_once = self == Spec::RmwRegister && !matches!(f, "write" | "cas");
+        match answer {
+            Value::Null | Value::Bool(true) if self == Spec::Counter => f == "read",
+            Value::Null if is_changed_at_once => f == "read",
+            _ if is_changed_at_once => true,
+            Value::Null => looks || takes,
+            Value::Bool(true) => looks || takes || changes,
+            _ => looks || takes || answer != argument,
+        }
+    }
+}

@@ -1,0 +1,233 @@
+//! Containers: the calls on a few elements are enough for evidence.
+//!
+//! If the history of a queue, a stack, a deque or a priority queue has an order, so have the calls
+//! on any subset of its elements: leave out all others. Then a call that may have removed any
+//! element may have done nothing, and a call that found the container empty still does, or can be
+//! left out. So if the calls on some elements have no order, the whole history has none.
+//!
+//! The same is true for a set or a log if reads return its whole content: with fewer elements, a
+//! read returns only these. (Bouajjani, Emmi, Enea and Hamza, "On Reducing Linearizability to State
+//! Reachability", ICALP 2015, call this closed under projection.)
+
+use std::sync::Arc;
+
+use rustc_hash::FxHashSet;
+use tribunal_histories::Value;
+
+use crate::linearizability::budget::Budget;
+use crate::linearizability::calls::encode::KeyHistory;
+use crate::linearizability::calls::object::{Call, ElementIndex, ElementUse, Object};
+use crate::linearizability::engine_choice::KeyChecker;
+use crate::linearizability::engines::search::SearchStatus;
+
+/// The maximum number of configurations for one question, and for one part.
+const CONFIGURATIONS_MAX: u64 = 1 << 18;
+const CONFIGURATIONS_EACH: u64 = 1 << 14;
+/// Visiting this many calls takes as long as one configuration.
+const CALLS_PER_MOVE: u64 = 64;
+/// The maximum number of moves for the calls on a part.
+const MOVES_EACH: u64 = 1 << 16;
+/// The maximum number of elements among which sufficient ones are searched.
+const ELEMENTS_MAX: usize = 64;
+
+/// The elements of an object, with a budget.
+pub(crate) struct ElementSearch<'a> {
+    object: &'a Arc<Object>,
+    budget: &'a Budget<'a>,
+    index: ElementIndex,
+    left: u64,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ElementSet {
+    elements: FxHashSet<u32>,
+    /// Whether calls that found no element are included.
+    with_empty: bool,
+}
+
+/// The calls on some elements, with only these in their answers.
+pub(crate) struct SubObject {
+    pub(crate) object: Arc<Object>,
+    /// Empty unless answers list all elements.
+    pub(crate) elements: Vec<Value>,
+    pub(crate) calls: Vec<Call>,
+    /// The number of each call in the whole object.
+    pub(crate) call_ids: Vec<u32>,
+    /// The calls that caused the refutation, as far as known.
+    pub(crate) blame: Vec<u32>,
+}
+
+impl<'a> ElementSearch<'a> {
+    /// `None` if the elements of the object cannot be left out one by one.
+    pub(crate) fn new(object: &'a Arc<Object>, budget: &'a Budget<'a>) -> Option<Self> {
+        let held = budget.with_limiter(object, |limiter| object.steps.elements(limiter))?;
+        Some(ElementSearch {
+            object,
+            budget,
+            index: held,
+            left: 0,
+        })
+    }
+
+    /// Elements whose calls have no order: those of the `blamed` calls, or of earlier ones.
+    pub(crate) fn find(&mut self, calls: &[Call], blamed: &[u32]) -> Option<ElementSet> {
+        let mut part = ElementSet {
+            elements: self.blamed_elements(calls, blamed),
+            with_empty: false,
+        };
+        let last = blamed.last().map(|&call| calls[call as usize].completed);
+        let begun = calls.partition_point(|call| last.is_none_or(|last| call.invoked <= last));
+        let mut before = calls[..begun].iter().rev();
+        self.left = CONFIGURATIONS_MAX;
+        loop {
+            for with_empty in [false, true] {
+                part.with_empty = with_empty;
+                if with_empty && self.index.lists_all {
+                    continue;
+                }
+                if self.is_refuted(calls, &part) == Some(true) {
+                    return Some(part);
+                }
+            }
+            let wanted = 2 * part.elements.len().max(1);
+            let had = part.elements.len();
+            while part.elements.len() < wanted
+                && let Some(call) = before.next()
+            {
+                part.elements.extend(self.element(call));
+            }
+            if wanted > ELEMENTS_MAX || part.elements.len() == had {
+                return None;
+            }
+        }
+    }
+
+    /// The first of these prefixes in which `part` has no order. It has none in the last one.
+    pub(crate) fn first_refuted(
+        &mut self,
+        key: &KeyHistory,
+        part: &ElementSet,
+        ends: &[u32],
+    ) -> usize {
+        self.left = CONFIGURATIONS_MAX;
+        let ends = &ends[..ends.len().saturating_sub(1)];
+        ends.partition_point(|&end| self.is_refuted(&key.calls(end).0, part) != Some(true))
+    }
+
+    /// Leaves out unnecessary elements, and returns the remaining calls.
+    pub(crate) fn shrink(&mut self, calls: &[Call], mut part: ElementSet) -> Option<SubObject> {
+        self.left = CONFIGURATIONS_MAX;
+        let mut elements: Vec<u32> = part.elements.iter().copied().collect();
+        elements.sort_unstable();
+        for element in elements {
+            part.elements.remove(&element);
+            if self.is_refuted(calls, &part) != Some(true) {
+                part.elements.insert(element);
+            }
+        }
+        let mut subset = self.project(calls, &part)?;
+        let mut judge = KeyChecker::new(&subset.object, subset.calls.clone(), None);
+        if self.decide(&mut judge) == SearchStatus::Refuted {
+            subset.blame = judge.into_blame();
+        }
+        Some(subset)
+    }
+
+    fn element_use(&self, call: &Call) -> &ElementUse<u32> {
+        &self.index.uses[call.class as usize]
+    }
+
+    fn element(&self, call: &Call) -> Option<u32> {
+        match self.element_use(call) {
+            ElementUse::Element(element) => Some(*element),
+            ElementUse::Listed(_) | ElementUse::Any | ElementUse::None | ElementUse::Whole => None,
+        }
+    }
+
+    /// The elements that these calls concern, or that are wrong in their lists.
+    fn blamed_elements(&self, calls: &[Call], blamed: &[u32]) -> FxHashSet<u32> {
+        let blamed = || blamed.iter().map(|&call| &calls[call as usize]);
+        let mut elements: FxHashSet<u32> = blamed().filter_map(|call| self.element(call)).collect();
+        let lists = || {
+            blamed().filter_map(|call| match self.element_use(call) {
+                ElementUse::Listed(listed) => Some((call, &listed[..])),
+                _ => None,
+            })
+        };
+        for (call, listed) in lists() {
+            let begun = calls.iter().take_while(|it| it.invoked <= call.completed);
+            let mut put: FxHashSet<u32> = begun.filter_map(|it| self.element(it)).collect();
+            // An element that is listed twice, or was never added.
+            elements.extend(listed.iter().find(|element| !put.remove(element)));
+            let these: FxHashSet<u32> = listed.iter().copied().collect();
+            for (_, others) in lists() {
+                elements.extend(others.iter().find(|element| !these.contains(element)));
+                let both = listed.iter().zip(others);
+                let differ = both.filter(|(this, other)| this != other).take(1);
+                elements.extend(differ.flat_map(|(&this, &other)| [this, other]));
+            }
+        }
+        elements
+    }
+
+    /// The calls that concern a part, by invocation.
+    fn calls_of(&self, calls: &[Call], part: &ElementSet) -> Vec<u32> {
+        let is_of = |(_, call): &(u32, &Call)| match self.element_use(call) {
+            ElementUse::Element(element) => part.elements.contains(element),
+            ElementUse::Any | ElementUse::Listed(_) => true,
+            ElementUse::None => part.with_empty && !call.is_unknown(),
+            ElementUse::Whole => false,
+        };
+        let of = (0..).zip(calls).filter(is_of);
+        of.map(|(number, _)| number).collect()
+    }
+
+    /// Whether the calls on a part have no order; `None` if the limit was reached.
+    fn is_refuted(&mut self, calls: &[Call], part: &ElementSet) -> Option<bool> {
+        self.left = self
+            .left
+            .saturating_sub(calls.len() as u64 / CALLS_PER_MOVE);
+        if self.left == 0 || !self.budget.may_run() {
+            return None;
+        }
+        let subset = self.project(calls, part)?;
+        let mut judge = KeyChecker::new(&subset.object, subset.calls, None);
+        self.decide(&mut judge).is_refuted()
+    }
+
+    /// The calls on a part, as an object with only its elements.
+    fn project(&self, calls: &[Call], part: &ElementSet) -> Option<SubObject> {
+        let these = self.calls_of(calls, part);
+        let mut elements: Vec<u32> = part.elements.iter().copied().collect();
+        elements.sort_unstable();
+        let elements = elements.iter().map(|&it| &self.index.elements[it as usize]);
+        let elements: Vec<&Value> = elements.collect();
+        let of = || these.iter().map(|&call| calls[call as usize]);
+        let classes: Vec<u32> = of().map(|call| call.class).collect();
+        let listed = |class: u32| match &self.index.uses[class as usize] {
+            ElementUse::Listed(listed) => &listed[..],
+            _ => &[],
+        };
+        let keeps = |class, place| part.elements.contains(&listed(class)[place]);
+        let (object, classes) = self.object.steps.project(&classes, &elements, &keeps)?;
+        let calls = of()
+            .zip(classes)
+            .map(|(call, class)| Call { class, ..call });
+        let shown = elements.into_iter().filter(|_| self.index.lists_all);
+        Some(SubObject {
+            object: Arc::new(object),
+            elements: shown.cloned().collect(),
+            calls: calls.collect(),
+            call_ids: these,
+            blame: Vec::new(),
+        })
+    }
+
+    fn decide(&mut self, judge: &mut KeyChecker) -> SearchStatus {
+        let progress = judge.decide_within(MOVES_EACH, self.budget);
+        if progress == SearchStatus::Paused {
+            self.left = self.left.saturating_sub(CONFIGURATIONS_EACH);
+        }
+        progress
+    }
+}

@@ -1,0 +1,402 @@
+//! Finds as few operations as possible that have no order.
+//!
+//! Each of the three steps only allows more orders. So if none is left, the history has none.
+//!
+//! 1. A window. Everything before some moment is forgotten: the object may have any state then, and
+//!    open calls may take effect later or not. The search for this moment begins at the end of the
+//!    history, in steps that double. If the needed calls begin later than the window, the search
+//!    continues between them and the end. If calls do not reveal the state, it is the whole history.
+//! 2. The fewest operations. One call after another, at first in halves, is allowed not to take
+//!    effect (Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing Input", 2002).
+//!    Nothing is ever forbidden again, so one pass at each size is enough. The calls without which
+//!    there is an order are needed.
+//! 3. [`super::certificate`] checks the result independently.
+//!
+//! For containers, [`super::elements`] selects the relevant calls. If the evidence against an object
+//! that counts is large, two answers are enough ([`super::counters`]).
+
+use std::sync::Arc;
+
+use rustc_hash::FxHashSet;
+use tribunal_histories::Value;
+
+use super::certificate::{CALLS_MAX, RecheckResult, recheck};
+use super::counters::evidence_of_two;
+use super::elements::SubObject;
+use crate::linearizability::budget::Budget;
+use crate::linearizability::calls::object::Object;
+use crate::linearizability::engines::subhistory::{
+    CallSelector, StartState, SubHistory, may_start_anywhere,
+};
+use crate::linearizability::engines::timeline::{Moment, Timeline};
+use crate::linearizability::limiter::Limiter;
+use crate::sort::sort_by_u64;
+
+/// The maximum number of configurations, in total and for one sub-history.
+const CONFIGURATIONS_MAX: u64 = 1 << 19;
+const CONFIGURATIONS_EACH: u64 = 1 << 14;
+/// The maximum without a window, where each configuration is larger and less useful.
+const CONFIGURATIONS_WHOLE: u64 = 1 << 16;
+/// Evidence with at most this many needed calls is small enough.
+const SMALL_ENOUGH: usize = 12;
+/// Preparing this many calls takes as long as one configuration.
+const CALLS_PER_MOVE: u64 = 8;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct KeyEvidence {
+    /// The calls without which there is an order, by invocation.
+    pub(crate) needed: Vec<u32>,
+    /// The calls that may take effect or not: the needed ones have no order with any of these.
+    pub(crate) optional: Vec<u32>,
+    /// If not empty, the needed calls have no order even for these elements alone.
+    pub(crate) elements: Vec<Value>,
+    pub(crate) start: StartState,
+    /// Whether every later window certainly has an order, and each needed call is necessary.
+    pub(crate) smallest: bool,
+    pub(crate) rechecked: RecheckResult,
+}
+
+impl KeyEvidence {
+    pub(crate) const NONE: KeyEvidence = KeyEvidence {
+        needed: Vec::new(),
+        optional: Vec::new(),
+        elements: Vec::new(),
+        start: StartState::Initial,
+        smallest: false,
+        rechecked: RecheckResult::LimitMet,
+    };
+}
+
+/// The evidence for calls without an order. `enough` are some of them that have none by themselves,
+/// if these are known. `blame` are the calls that caused the refutation, as far as known.
+pub(crate) fn find_evidence(
+    object: &Arc<Object>,
+    timeline: &Timeline,
+    enough: Option<SubObject>,
+    blame: &[u32],
+    budget: &Budget<'_>,
+) -> KeyEvidence {
+    if !budget.may_run() {
+        return KeyEvidence::NONE;
+    }
+    match enough {
+        Some(subset) => evidence_of_subset(subset, budget),
+        None => evidence_of_all(object, timeline, blame, budget),
+    }
+}
+
+fn evidence_of_all(
+    object: &Arc<Object>,
+    timeline: &Timeline,
+    blame: &[u32],
+    budget: &Budget<'_>,
+) -> KeyEvidence {
+    let found = EvidenceShrinker::new(object, timeline, budget).run(blame);
+    if found.rechecked == RecheckResult::Holds && found.needed.len() <= SMALL_ENOUGH {
+        return found;
+    }
+    let refutes = |it: &KeyEvidence| {
+        matches!(
+            it.rechecked,
+            RecheckResult::Holds | RecheckResult::OutOfBounds
+        )
+    };
+    let is_better = |other: &KeyEvidence| {
+        let is_smaller = other.needed.len() < found.needed.len();
+        refutes(other) && (is_smaller || !refutes(&found))
+    };
+    let two = evidence_of_two(object, &timeline.calls, blame, budget);
+    two.filter(is_better).unwrap_or(found)
+}
+
+fn evidence_of_subset(subset: SubObject, budget: &Budget<'_>) -> KeyEvidence {
+    let SubObject {
+        object,
+        elements,
+        calls,
+        call_ids,
+        blame,
+    } = subset;
+    let prepare = |limiter: &mut Limiter<'_>| Timeline::new(&object, calls, limiter).ok();
+    let Some(timeline) = budget.with_limiter(&object, prepare) else {
+        return KeyEvidence::NONE;
+    };
+    let found = evidence_of_all(&object, &timeline, &blame, budget);
+    let call_ids = |calls: Vec<u32>| calls.iter().map(|&call| call_ids[call as usize]).collect();
+    KeyEvidence {
+        needed: call_ids(found.needed),
+        optional: call_ids(found.optional),
+        elements,
+        ..found
+    }
+}
+
+struct EvidenceShrinker<'a> {
+    object: &'a Arc<Object>,
+    timeline: &'a Timeline,
+    selector: CallSelector<'a>,
+    budget: &'a Budget<'a>,
+    left: u64,
+    start: StartState,
+    /// The moment at which the window begins.
+    from: u32,
+    needed: Vec<u32>,
+    /// Whether no question was left open.
+    is_minimal: bool,
+}
+
+impl<'a> EvidenceShrinker<'a> {
+    fn new(object: &'a Arc<Object>, timeline: &'a Timeline, budget: &'a Budget<'a>) -> Self {
+        EvidenceShrinker {
+            object,
+            timeline,
+            selector: CallSelector::new(object, timeline),
+            budget,
+            left: CONFIGURATIONS_MAX,
+            start: StartState::Initial,
+            from: 0,
+            needed: Vec::new(),
+            is_minimal: true,
+        }
+    }
+
+    /// `blame` are the calls that caused the refutation, as far as known.
+    fn run(&mut self, blame: &[u32]) -> KeyEvidence {
+        if may_start_anywhere(self.object, &self.timeline.calls)
+            && let Some((from, until)) = self.find_window()
+        {
+            self.start = StartState::Anywhere;
+            self.shrink(from);
+            self.narrow_window(until);
+            return self.evidence(true);
+        }
+        self.left = self.left.min(CONFIGURATIONS_WHOLE);
+        let few = match self.is_refuted(blame) {
+            Some(true) => Some(blame.to_vec()),
+            Some(false) | None => self.last_that_refute(),
+        };
+        self.needed = few.unwrap_or_else(|| self.begun_from(0));
+        let holds = self.is_refuted(&self.needed.clone()) != Some(false);
+        // Reads are dropped first, because this never adds configurations.
+        let (reads, others) = self.needed.iter().partition(|&&call| self.is_read(call));
+        self.drop_calls(reads);
+        self.drop_calls(others);
+        self.evidence(holds)
+    }
+
+    /// The needed calls, checked independently if they have no order (`holds`).
+    fn evidence(&mut self, holds: bool) -> KeyEvidence {
+        // Too many calls to check or to show.
+        if self.needed.len() > CALLS_MAX && !self.budget.may_run() {
+            return KeyEvidence::NONE;
+        }
+        let part = self.selector.choose(&self.needed, self.from, self.start);
+        let of = |needed: bool| {
+            let some = part.calls.iter().filter(|(_, it)| it.needed == needed);
+            some.map(|&(call, _)| call).collect()
+        };
+        let claimed: Vec<_> = part.calls.iter().map(|&(_, it)| it).collect();
+        KeyEvidence {
+            needed: of(true),
+            optional: of(false),
+            elements: Vec::new(),
+            start: self.start,
+            smallest: self.is_minimal && holds,
+            rechecked: match holds {
+                true => self.budget.with_limiter(self.object, |limiter| {
+                    let starts = part.starts(self.object);
+                    recheck(self.object, &claimed, &starts, limiter)
+                }),
+                false => RecheckResult::Fails,
+            },
+        }
+    }
+
+    /// The last known moment without an order after it, and the first known one with an order.
+    fn find_window(&mut self) -> Option<(u32, u32)> {
+        let all = self.timeline.moments.len() as u32;
+        let mut until = all;
+        let mut length = 4;
+        loop {
+            let from = all.saturating_sub(length);
+            match self.is_window(from) {
+                Some(true) => return Some((from, until)),
+                decided => self.is_minimal &= decided.is_some(),
+            }
+            if from == 0 || self.left == 0 {
+                return None;
+            }
+            until = from;
+            length = length.saturating_mul(2);
+        }
+    }
+
+    /// The last calls to complete, doubling their number until they have no order.
+    fn last_that_refute(&mut self) -> Option<Vec<u32>> {
+        let mut calls = self.begun_from(0);
+        sort_by_u64(&mut calls, |&call| {
+            (!self.timeline.ends[call as usize].moment).into()
+        });
+        let given = self.left;
+        let mut count = 1;
+        while count < calls.len() && count <= CALLS_MAX && self.left > given / 2 {
+            let mut last = calls[..count].to_vec();
+            last.sort_unstable();
+            if self.is_refuted(&last) == Some(true) {
+                return Some(last);
+            }
+            count *= 2;
+        }
+        None
+    }
+
+    /// Searches for the latest window that begins before `until`. If none begins after the first
+    /// needed call, one test shows it.
+    fn narrow_window(&mut self, until: u32) {
+        let Some(&first) = self.needed.first() else {
+            return;
+        };
+        let first = self.begin_of(first);
+        // From `low` on there is no order, and from `high` on there is one.
+        let (mut low, mut high) = (first, until);
+        let mut middle = first + 1;
+        while low + 1 < high {
+            match self.is_window(middle) {
+                Some(true) => low = middle,
+                decided => {
+                    self.is_minimal &= decided.is_some();
+                    high = middle;
+                }
+            }
+            middle = low + (high - low) / 2;
+        }
+        match low > first {
+            true => self.shrink(low),
+            // Earlier calls leave an unknown state.
+            false => self.from = first,
+        }
+    }
+
+    fn begin_of(&self, call: u32) -> u32 {
+        let begins = |moment: &Moment| *moment == Moment::Begin(call);
+        let after = self.timeline.moments[self.from as usize..].iter();
+        self.from + after.take_while(|moment| !begins(moment)).count() as u32
+    }
+
+    fn is_window(&mut self, from: u32) -> Option<bool> {
+        if self.is_exhausted() {
+            return None;
+        }
+        let needed = self.begun_from(from);
+        let part = self.selector.choose(&needed, from, StartState::Anywhere);
+        self.check_part(&part)
+    }
+
+    /// The calls that begin and complete after this moment.
+    fn begun_from(&self, from: u32) -> Vec<u32> {
+        let moments = self.timeline.moments[from as usize..].iter();
+        let begun = moments.filter_map(|&moment| match moment {
+            Moment::Begin(call) => Some(call),
+            Moment::BeginUnknown(_) | Moment::End(_) => None,
+        });
+        begun.collect()
+    }
+
+    /// Finds the needed calls in the window that begins at this moment.
+    fn shrink(&mut self, from: u32) {
+        self.from = from;
+        self.needed = self.begun_from(from);
+        self.drop_calls(self.needed.clone());
+    }
+
+    /// Drops as many of these calls as possible while the others have no order.
+    fn drop_calls(&mut self, mut calls: Vec<u32>) {
+        let mut size = calls.len().div_ceil(2);
+        let mut sure = true;
+        while size > 0 {
+            sure = true;
+            let mut at = 0;
+            while at < calls.len() {
+                let until = (at + size).min(calls.len());
+                let dropped: FxHashSet<u32> = calls[at..until].iter().copied().collect();
+                let kept = self.needed.iter().filter(|call| !dropped.contains(call));
+                let kept: Vec<u32> = kept.copied().collect();
+                match self.is_refuted(&kept) {
+                    Some(true) => {
+                        self.needed = kept;
+                        calls.drain(at..until);
+                    }
+                    decided => {
+                        sure &= decided.is_some();
+                        at = until;
+                    }
+                }
+                if self.left == 0 {
+                    self.is_minimal = false;
+                    return;
+                }
+            }
+            size = match size {
+                1 => 0,
+                _ => size.div_ceil(2),
+            };
+        }
+        self.is_minimal &= sure;
+    }
+
+    fn is_read(&self, call: u32) -> bool {
+        let class = self.timeline.class(call);
+        self.object.effect(class).is_read_only()
+    }
+
+    /// Whether these of the needed calls have no order.
+    fn is_refuted(&mut self, needed: &[u32]) -> Option<bool> {
+        if needed.is_empty() {
+            return Some(false);
+        }
+        if self.is_exhausted() {
+            return None;
+        }
+        let part = self.selector.choose(needed, self.from, self.start);
+        self.check_part(&part)
+    }
+
+    fn is_exhausted(&mut self) -> bool {
+        if !self.budget.may_run() {
+            self.left = 0;
+        }
+        self.left == 0
+    }
+
+    fn check_part(&mut self, part: &SubHistory) -> Option<bool> {
+        // The preparation has a cost, too.
+        let prepared = part.calls.len() as u64 / CALLS_PER_MOVE;
+        self.left = self.left.saturating_sub(prepared);
+        if self.is_exhausted() {
+            return None;
+        }
+        let mut left = self.left.min(CONFIGURATIONS_EACH);
+        let given = left;
+        let object = self.object;
+        let judge = |limiter: &mut Limiter<'_>| part.is_refuted(object, &mut left, limiter);
+        let refuted = self.budget.with_limiter(object, judge);
+        self.left -= given - left;
+        refuted
+    }
+}
+
+/// The evidence without other limits than its own.
+#[cfg(test)]
+pub(crate) fn of_calls(
+    object: &Arc<Object>,
+    calls: Vec<crate::linearizability::calls::object::Call>,
+) -> KeyEvidence {
+    let limits = crate::linearizability::Limits::default();
+    find_evidence(
+        object,
+        &Timeline::unlimited(object, calls),
+        None,
+        &[],
+        &Budget::new(&limits),
+    )
+}

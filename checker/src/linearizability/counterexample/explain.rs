@@ -1,0 +1,434 @@
+//! Explains why a key is not linearizable, and how far the orders of its first bad prefix come.
+
+use std::sync::Arc;
+
+use rustc_hash::FxHashSet;
+use tribunal_histories::escape::brief;
+use tribunal_histories::faults::faults;
+use tribunal_histories::{Kind, Outcome, Value};
+
+use super::certificate::RecheckResult;
+use super::elements::{ElementSearch, ElementSet};
+use super::evidence::{KeyEvidence, find_evidence};
+use super::first_refuted::{RefutedPrefix, first_refuted, is_refuted, moves_for};
+use super::furthest::{FurthestOrders, find_furthest};
+use super::witness::{
+    Fault, Order, Prefix, Step, Window, Witness, WitnessAnswer, WitnessOp, WitnessStatus,
+};
+use crate::linearizability::PairedHistory;
+use crate::linearizability::budget::Budget;
+use crate::linearizability::calls::encode::{KeyHistory, KeyOp};
+use crate::linearizability::calls::object::{Call, NEVER, Object, StateId};
+use crate::linearizability::engine_choice::KeyChecker;
+use crate::linearizability::engines::search::SearchStatus;
+use crate::linearizability::engines::subhistory::StartState;
+use crate::linearizability::engines::timeline::Timeline;
+use crate::linearizability::limiter::Limiter;
+use crate::linearizability::scheduler::KeyJob;
+use crate::sort::sort_by_u64;
+use crate::spec::Spec;
+
+/// The number of steps of the furthest order that are shown.
+const STEPS_SHOWN: usize = 12;
+/// The number of possible next operations that are shown.
+const NEXT_SHOWN: usize = 8;
+/// The maximum size of evidence that is shown.
+const NEEDED_SHOWN: usize = 64;
+const OPTIONAL_SHOWN: usize = 512;
+
+/// The number of refuted keys that are shown.
+const KEYS_SHOWN: usize = 10;
+
+/// The evidence for the `refuted` keys, or for some of many. The shortest prefix comes first.
+pub(crate) fn witnesses<'a>(
+    recording: &PairedHistory<'_>,
+    mut refuted: Vec<&KeyJob<'a>>,
+    budget: &Budget<'_>,
+) -> Vec<Witness> {
+    sort_by_u64(&mut refuted, |job| {
+        job.key.event_reached(job.blamed_call(), true).into()
+    });
+    let others = refuted.split_off(refuted.len().min(KEYS_SHOWN));
+    let prefix = |job: &KeyJob<'a>| (job.key, first_refuted(job.key, job, budget));
+    let mut all: Vec<_> = refuted.into_iter().map(prefix).collect();
+    for job @ KeyJob { key, .. } in others {
+        // A search may blame a late operation although the key is refuted earlier.
+        let until = all.iter().map(|(_, first)| first.until).min().unwrap_or(0);
+        let moves = moves_for(key.spec, key.operations.len()).to_show;
+        if is_refuted(key, until, moves, budget) == Some(true) {
+            all.push(prefix(job));
+        }
+    }
+    // The sort is stable, so equal prefixes keep their order.
+    all.sort_by_key(|(_, first)| first.until);
+    all.truncate(KEYS_SHOWN);
+    let witness = |(key, first): (_, RefutedPrefix<'_>)| {
+        let shortest = first.is_shortest;
+        Refutation::new(recording, key, first, budget).witness(shortest)
+    };
+    all.into_iter().map(witness).collect()
+}
+
+impl KeyHistory {
+    /// The event at which a search could not explain the completion of `call`. The first event, if
+    /// the search cannot be trusted.
+    pub(crate) fn event_reached(&self, call: Option<u32>, trusted: bool) -> u32 {
+        let call = call
+            .filter(|_| trusted)
+            .and_then(|call| self.all_calls().nth(call as usize));
+        call.map_or(0, |call| call.completed)
+    }
+}
+
+/// How far orders of these calls come, and the evidence against them; `None` if a limit was
+/// reached. `last` completes last. `enough` are the elements that are known to be sufficient.
+fn analyze_prefix(
+    key: &KeyHistory,
+    calls: &[Call],
+    last: Option<u32>,
+    enough: Option<(ElementSearch<'_>, ElementSet)>,
+    budget: &Budget<'_>,
+) -> Option<(FurthestOrders, KeyEvidence)> {
+    if !budget.may_run() {
+        return None;
+    }
+    let (object, moves) = (&key.object, moves_for(key.spec, calls.len()));
+    let enough = enough.and_then(|(mut elements, part)| elements.shrink(calls, part));
+    // Only a finished search knows how far an order comes.
+    let mut judge = KeyChecker::new(object, calls.to_vec(), None);
+    let mut share = budget.share();
+    if judge.decide(moves.to_refute, &mut |bytes| share.resize(bytes)) != SearchStatus::Refuted {
+        judge = KeyChecker::Refuted(Vec::new());
+    }
+    let prepare = |limiter: &mut Limiter<'_>| Timeline::new(object, calls.to_vec(), limiter).ok();
+    let timeline = Arc::new(budget.with_limiter(object, prepare)?);
+    // The next steps count the object's states themselves.
+    let bytes = judge.bytes().saturating_sub(object.steps.bytes());
+    share.resize(bytes + timeline.bytes());
+    let furthest = find_furthest(object, &timeline, &judge, last, &moves, budget);
+    let evidence = find_evidence(object, &timeline, enough, &judge.into_blame(), budget);
+    Some((furthest, evidence))
+}
+
+struct Refutation<'a> {
+    recording: &'a PairedHistory<'a>,
+    key: &'a KeyHistory,
+    object: &'a Object,
+    until: u32,
+    calls: Vec<Call>,
+    /// The operation of each call.
+    op_ids: Vec<u32>,
+    furthest: FurthestOrders,
+    evidence: KeyEvidence,
+}
+
+impl<'a> Refutation<'a> {
+    fn new(
+        recording: &'a PairedHistory<'a>,
+        key: &'a KeyHistory,
+        first: RefutedPrefix<'_>,
+        budget: &Budget<'_>,
+    ) -> Self {
+        let until = first.until;
+        let (calls, op_ids) = key.calls(until);
+        // Without a search, the refuted call is the one that ends the shortest prefix.
+        let ends_it = |call: &Call| call.completed == until;
+        let last = calls.iter().position(ends_it).map(|call| call as u32);
+        let (furthest, evidence) = analyze_prefix(key, &calls, last, first.enough, budget)
+            .unwrap_or_else(|| (FurthestOrders::empty(last), KeyEvidence::NONE));
+        Refutation {
+            recording,
+            key,
+            object: &key.object,
+            until,
+            calls,
+            op_ids,
+            furthest,
+            evidence,
+        }
+    }
+
+    fn witness(&self, shortest: bool) -> Witness {
+        let in_prefix = |it: &&KeyOp| it.completed != NEVER && it.completed <= self.until;
+        let states = self.furthest.states.iter();
+        let orders = self.furthest.orders.iter();
+        let orders: Vec<Order> = orders.map(|order| self.order(order)).collect();
+        let first = orders.first();
+        let never_put = self.never_put();
+        let never_written = never_put.is_some() || self.never_written();
+        let not_rechecked = match self.evidence.rechecked {
+            RecheckResult::Holds | RecheckResult::Fails => None,
+            RecheckResult::TooLarge => Some("there are too many orders to check"),
+            RecheckResult::OutOfBounds => {
+                Some("there are too many orders to check, but the value is out of range")
+            }
+            RecheckResult::LimitMet => Some("a limit was reached first"),
+        };
+        let holds = matches!(self.evidence.rechecked, RecheckResult::Holds);
+        // The needed operations mean nothing without the optional ones.
+        let KeyEvidence {
+            needed, optional, ..
+        } = &self.evidence;
+        let is_shown = needed.len() <= NEEDED_SHOWN && optional.len() <= OPTIONAL_SHOWN;
+        let elements: FxHashSet<&Value> = self.evidence.elements.iter().collect();
+        let shown = |calls: &[u32]| -> Vec<WitnessOp> {
+            let calls = calls.iter().filter(|_| is_shown);
+            let shown = calls.map(|&call| self.show_call(call));
+            shown.map(|shown| shown.keep_elements(&elements)).collect()
+        };
+        let is_evident = self.furthest.refuted.is_some_and(|it| needed.contains(&it));
+        let (needed, optional) = (shown(needed), shown(optional));
+        let mut witness = Witness {
+            explanation: String::new(),
+            key: self.key.key.clone(),
+            part: self.key.part.clone(),
+            spec: self.key.spec,
+            prefix: Prefix {
+                last: self.event_index(self.until),
+                completed: self.key.operations.iter().filter(in_prefix).count(),
+                shortest,
+            },
+            window: self.window(),
+            optional,
+            elements: match needed.is_empty() {
+                true => Vec::new(),
+                false => self.evidence.elements.clone(),
+            },
+            needed,
+            rechecked: not_rechecked.is_none().then_some(holds),
+            not_rechecked: not_rechecked.map(str::to_owned),
+            // If the prefix is longer than necessary, its last call reveals nothing.
+            refuted: match shortest || !self.furthest.orders.is_empty() || is_evident {
+                true => self.furthest.refuted.map(|call| self.show_call(call)),
+                false => None,
+            },
+            never_written,
+            failed_writer: match never_written {
+                true => self.failed_writer(never_put),
+                false => None,
+            },
+            states: states.map(|&state| self.value(state)).collect(),
+            open: self.open_ops(),
+            faults: self.faults(),
+            skipped: first.map_or(0, |order| order.skipped),
+            before: first.map_or(self.value(self.object.initial), |it| it.before.clone()),
+            steps: first.map_or(Vec::new(), |order| order.steps.clone()),
+            orders,
+        };
+        witness.explanation = witness.sentence();
+        witness
+    }
+
+    fn window(&self) -> Window {
+        let invoked = |&call: &u32| self.calls[call as usize].invoked;
+        let of_evidence = self.evidence.needed.iter().map(invoked).min();
+        let of_key = self.key.operations.first().map(|it| it.invoked);
+        let first = match self.evidence.start {
+            StartState::Anywhere => of_evidence,
+            StartState::Initial => of_key,
+        };
+        Window {
+            first: self.event_index(first.unwrap_or(0)),
+            last: self.event_index(self.until),
+            smallest: self.evidence.smallest,
+            from_any_state: self.evidence.start == StartState::Anywhere,
+        }
+    }
+
+    /// The end of an order, and the operations that do not fit.
+    fn order(&self, order: &[u32]) -> Order {
+        let reached = self.furthest.refuted.map(|call| self.completed(call));
+        let reached = reached.unwrap_or(self.until);
+        let mut placed = vec![false; self.calls.len()];
+        for &call in order {
+            placed[call as usize] = true;
+        }
+        let left = (0..self.calls.len() as u32).filter(|&call| !placed[call as usize]);
+        let (missing, pending): (Vec<u32>, Vec<u32>) =
+            left.partition(|&call| self.completed(call) <= reached);
+        let skipped = order.len().saturating_sub(STEPS_SHOWN);
+        let before = self.object.state_after(&self.calls, &order[..skipped]);
+        let before = before.unwrap_or(self.object.initial);
+        let mut state = before;
+        let mut step = |&call: &u32| {
+            let next = self.object.step_as_specified(self.class(call), state);
+            state = next.unwrap_or(state);
+            (call, state)
+        };
+        let steps: Vec<(u32, StateId)> = order[skipped..].iter().map(&mut step).collect();
+        let shown = steps.iter().map(|&(call, state)| Step {
+            operation: self.show_call(call),
+            state: self.value(state),
+        });
+        let changes = |call: &&u32| {
+            let invoked = self.calls[**call as usize].invoked;
+            let next = self.object.step_as_specified(self.class(**call), state);
+            invoked <= reached && next.is_some_and(|next| next != state)
+        };
+        let next = pending.iter().rev().filter(changes).take(NEXT_SHOWN);
+        Order {
+            skipped,
+            before: self.value(before),
+            steps: shown.collect(),
+            state: self.value(state),
+            needs: self.needed_state().map(|state| self.value(state)),
+            missing: missing.iter().map(|&call| self.show_call(call)).collect(),
+            next: next.map(|&call| self.show_call(call)).collect(),
+        }
+    }
+
+    fn class(&self, call: u32) -> u32 {
+        self.calls[call as usize].class
+    }
+
+    fn completed(&self, call: u32) -> u32 {
+        self.calls[call as usize].completed
+    }
+
+    fn event_index(&self, place: u32) -> u64 {
+        self.recording.history.events[place as usize].index
+    }
+
+    fn show_call(&self, call: u32) -> WitnessOp {
+        self.show_operation(self.op_ids[call as usize])
+    }
+
+    fn value(&self, state: StateId) -> Value {
+        self.object.steps.show(state)
+    }
+
+    fn show_operation(&self, operation: u32) -> WitnessOp {
+        let pair = self.recording.pairs[operation as usize];
+        let it = self.recording.history.operation(pair);
+        let in_prefix = pair.completed.is_some_and(|at| at <= self.until);
+        let completed = it.completed.filter(|_| in_prefix);
+        let ending = match (&it.outcome, completed) {
+            (_, None) => WitnessStatus::Open,
+            (Outcome::Ok(_), _) => WitnessStatus::Ok,
+            (Outcome::Fail, _) => WitnessStatus::Fail,
+            (Outcome::Info, _) => WitnessStatus::Info,
+        };
+        let seen = match &it.outcome {
+            Outcome::Ok(value) if self.key.spec.returns_data(&it.f, &it.argument, value) => {
+                (ending == WitnessStatus::Ok).then(|| WitnessAnswer(value.clone()))
+            }
+            _ => None,
+        };
+        WitnessOp {
+            process: it.process,
+            f: it.f.clone(),
+            value: it.argument.clone(),
+            ending,
+            seen,
+            invoked: it.invoked,
+            completed,
+            node: it.node.clone(),
+        }
+    }
+
+    fn open_ops(&self) -> Vec<WitnessOp> {
+        let is_open = |operation: &&u32| {
+            let completed = self.recording.pairs[**operation as usize].completed;
+            completed.is_none_or(|at| at > self.until)
+        };
+        let open = self.op_ids.iter().filter(is_open);
+        open.map(|&operation| self.show_operation(operation))
+            .collect()
+    }
+
+    fn faults(&self) -> Vec<Fault> {
+        let faults = faults(self.recording.history, self.event_index(self.until));
+        let shown = faults.iter().map(|fault| {
+            let words = fault.words.iter().map(|word| match word {
+                Value::Text(text) => text.clone(),
+                other => brief(other),
+            });
+            let label: Vec<String> = [fault.first.f.clone()].into_iter().chain(words).collect();
+            Fault {
+                label: label.join(" "),
+                first: fault.first.index,
+                last: fault.last.map(|event| event.index),
+                is_moment: fault.is_moment,
+            }
+        });
+        shown.collect()
+    }
+
+    /// The only state in which the refuted operation is possible.
+    fn needed_state(&self) -> Option<StateId> {
+        let call = self.furthest.refuted?;
+        self.object.effect(self.class(call)).needs()
+    }
+
+    fn never_written(&self) -> bool {
+        let spec = self.key.spec;
+        if !spec.is_register() && spec != Spec::MultiRegister {
+            return false;
+        }
+        self.needed_state().is_some_and(|wanted| {
+            let mut calls = self.calls.iter();
+            self.object.initial != wanted && !calls.any(|call| self.may_leave(call.class, wanted))
+        })
+    }
+
+    /// The element in the refuted operation's answer, if it was never put into the container. For a
+    /// versioned register, the value that it returned.
+    fn never_put(&self) -> Option<&'a Value> {
+        let refuted = self.op_ids[self.furthest.refuted? as usize];
+        self.show_operation(refuted).seen?;
+        let element = match (self.key.spec, self.recording.answer(refuted)?) {
+            (Spec::VersionedRegister, Value::List(pair)) => pair.get(1)?,
+            (Spec::VersionedRegister, _) => return None,
+            (spec, element) if spec.is_container() => element,
+            _ => return None,
+        };
+        let initial = self.value(self.object.initial);
+        let is_there = matches!(&initial, Value::List(all) if all.contains(element));
+        let puts = |&operation: &u32| self.may_add(operation, element);
+        let is_put = is_there || self.op_ids.iter().any(puts);
+        (*element != Value::Null && !is_put).then_some(element)
+    }
+
+    /// Whether an operation adds this element, or may.
+    fn may_add(&self, operation: u32, element: &Value) -> bool {
+        let argument = self.recording.argument(operation);
+        match self.key.spec {
+            Spec::VersionedRegister => contains_value(argument, element),
+            _ => argument == element,
+        }
+    }
+
+    /// The failed operation that would have added `never_put`, or written the refuted value.
+    fn failed_writer(&self, never_put: Option<&Value>) -> Option<WitnessOp> {
+        let wanted = self.needed_state();
+        let wrote = |done: &KeyOp| match never_put {
+            Some(put) => self.may_add(done.operation, put),
+            None => wanted
+                .zip(done.class())
+                .is_some_and(|(wanted, class)| self.may_leave(class, wanted)),
+        };
+        let history = self.recording.history;
+        let failed = self.key.operations.iter().find(|done| {
+            let in_prefix = done.completed != NEVER && done.completed <= self.until;
+            in_prefix && history.events[done.completed as usize].kind == Kind::Fail && wrote(done)
+        });
+        failed.map(|done| self.show_operation(done.operation))
+    }
+
+    /// Whether a call can leave `wanted`, as far as this is known without the state before it.
+    fn may_leave(&self, class: u32, wanted: StateId) -> bool {
+        let effect = self.object.effect(class);
+        match effect.leaves() {
+            Some(to) => to == wanted,
+            None => !effect.is_read_only(),
+        }
+    }
+}
+
+/// Whether a value is `wanted`, or a list that contains it.
+fn contains_value(value: &Value, wanted: &Value) -> bool {
+    match value {
+        Value::List(all) => value == wanted || all.iter().any(|it| contains_value(it, wanted)),
+        _ => value == wanted,
+    }
+}

@@ -1,0 +1,216 @@
+//! Draws the evidence: a lane for each process, with time from left to right.
+//!
+//! ```text
+//!   process 1   [write 1 #1]
+//!   process 2                  [write 2 #2--]
+//!   process 3               [read 1 !---------]
+//! ```
+//!
+//! A bar is an operation from its invocation to its completion. If it does not end in the prefix,
+//! the bar has no right end. The numbers are the positions in the furthest order, and `!` marks the
+//! operation that has none. Only operations at the end of that order are drawn.
+//!
+//! The operations that have no order by themselves are drawn in the same way, with a `?` for those
+//! that may or may not have taken effect. Below the lanes are the faults at that time:
+//!
+//! ```text
+//!   fault            =========  kill n1
+//! ```
+
+use std::fmt::Write;
+
+use super::witness::{Fault, Witness, WitnessOp, WitnessStatus};
+use crate::sort::sort_by_u64;
+
+/// Draws the end of the furthest order.
+pub(crate) fn draw_order(witness: &Witness) -> String {
+    let drawn = draw_lanes(&order_bars(witness), &witness.faults);
+    if witness.orders.is_empty() {
+        return drawn
+            + "\nThe longest partial order is not known: the search for it took too long.\n";
+    }
+    let first = witness.skipped + 1;
+    format!(
+        "The longest partial order (#{first}: position {first} in it, !: fits nowhere):\n\n{drawn}{}",
+        describe_steps(witness)
+    )
+}
+
+/// Draws the operations that have no order by themselves, and the optional ones on request.
+pub(crate) fn draw_evidence(witness: &Witness, with_optional: bool) -> String {
+    let bar = |operation, mark| LaneBar {
+        operation,
+        label: format!("{}{mark}", witness.label(operation)),
+    };
+    let needed = witness.needed.iter().map(|it| bar(it, ""));
+    let optional = witness.optional.iter().filter(|_| with_optional);
+    let optional = optional.map(|it| bar(it, " ?"));
+    let bars: Vec<LaneBar<'_>> = needed.chain(optional).collect();
+    draw_lanes(&bars, &witness.faults)
+}
+
+fn draw_lanes(bars: &[LaneBar<'_>], faults: &[Fault]) -> String {
+    let columns = layout_columns(bars);
+    let mut all: Vec<&LaneBar<'_>> = bars.iter().collect();
+    sort_by_u64(&mut all, |bar| bar.operation.invoked);
+    // The lanes, in the order in which they begin.
+    let mut processes: Vec<u64> = Vec::new();
+    for bar in &all {
+        if !processes.contains(&bar.operation.process) {
+            processes.push(bar.operation.process);
+        }
+    }
+    let width = processes.iter().map(|process| process.to_string().len());
+    let width = width.max().unwrap_or(1);
+    let end = columns.last().map_or(0, |(_, last)| last + 4);
+    let mut text = String::new();
+    for process in processes {
+        let mut lane = String::new();
+        for bar in all.iter().filter(|bar| bar.operation.process == process) {
+            bar.draw(&columns, end, &mut lane);
+        }
+        let _ = writeln!(text, "  process {process:<width$}  {lane}");
+    }
+    for (from, until, label) in fault_bands(faults, &columns, end) {
+        let band = "=".repeat(until - from);
+        let name = "fault";
+        let width = "process ".len() + width;
+        let _ = writeln!(text, "  {name:<width$}  {:from$}{band}  {label}", "");
+    }
+    text
+}
+
+/// The first and last columns of the last few faults that overlap with the picture.
+fn fault_bands<'a>(
+    faults: &'a [Fault],
+    columns: &EventColumns,
+    end: usize,
+) -> Vec<(usize, usize, &'a str)> {
+    const FAULTS_MAX: usize = 8;
+    let column = |event: u64| {
+        let at = columns.partition_point(|(other, _)| *other < event);
+        columns.get(at).map(|&(_, column)| column)
+    };
+    let begins = columns.first().map_or(0, |&(event, _)| event);
+    let band = |fault: &'a Fault| {
+        let last = match fault.is_moment {
+            true => Some(fault.first),
+            false => fault.last,
+        };
+        if last.is_some_and(|last| last < begins) {
+            return None;
+        }
+        let from = column(fault.first)?;
+        let until = last.and_then(column).unwrap_or(end);
+        Some((from, until.max(from + 1), fault.label.as_str()))
+    };
+    let bands = faults.iter().rev().filter_map(band);
+    let mut bands: Vec<_> = bands.take(FAULTS_MAX).collect();
+    bands.reverse();
+    bands
+}
+
+/// The furthest order in words, step by step.
+fn describe_steps(witness: &Witness) -> String {
+    let mut text = "\n".to_owned();
+    let mut line = |mark: &str, what: &str, then: &str| {
+        let _ = writeln!(text, "  {mark:>6}  {what:<32} {then}");
+    };
+    let before = match witness.skipped {
+        0 => "initially".to_owned(),
+        count => format!("after {count} earlier operations"),
+    };
+    line("", &before, &witness.describe_state(&witness.before));
+    let did = |shown: &WitnessOp| format!("process {} {}", shown.process, witness.label(shown));
+    for (place, step) in (witness.skipped + 1..).zip(&witness.steps) {
+        line(
+            &format!("#{place}"),
+            &did(&step.operation),
+            &witness.describe_state(&step.state),
+        );
+    }
+    if let Some(refuted) = &witness.refuted {
+        line("!", &did(refuted), "does not fit");
+    }
+    text
+}
+
+struct LaneBar<'a> {
+    operation: &'a WitnessOp,
+    label: String,
+}
+
+fn order_bars(witness: &Witness) -> Vec<LaneBar<'_>> {
+    let mut bars: Vec<LaneBar<'_>> = Vec::new();
+    let numbered = (witness.skipped + 1..).zip(&witness.steps);
+    let placed = numbered.map(|(place, step)| (&step.operation, format!(" #{place}")));
+    let refuted = witness.refuted.iter().map(|shown| (shown, " !".to_owned()));
+    let open = witness.open.iter().map(|shown| (shown, String::new()));
+    let failed = witness.failed_writer.iter();
+    let failed = failed.map(|shown| (shown, " failed".to_owned()));
+    for (operation, mark) in refuted.chain(failed).chain(placed).chain(open) {
+        let drawn = bars
+            .iter()
+            .any(|bar| bar.operation.invoked == operation.invoked);
+        if !drawn {
+            let label = format!("{}{mark}", witness.label(operation));
+            bars.push(LaneBar { operation, label });
+        }
+    }
+    bars
+}
+
+/// The column of each event, by time.
+type EventColumns = Vec<(u64, usize)>;
+
+fn column_of(columns: &EventColumns, event: u64) -> usize {
+    let at = columns.partition_point(|(other, _)| *other < event);
+    columns[at].1
+}
+
+/// Makes the columns wide enough for the labels.
+fn layout_columns(bars: &[LaneBar<'_>]) -> EventColumns {
+    let mut events: Vec<(u64, Option<&LaneBar<'_>>)> = Vec::new();
+    for bar in bars {
+        events.push((bar.operation.invoked, None));
+        events.extend(bar.completed().map(|completed| (completed, Some(bar))));
+    }
+    sort_by_u64(&mut events, |&(event, _)| event);
+    events.dedup_by_key(|(event, _)| *event);
+    let mut columns = EventColumns::new();
+    let mut next = 0;
+    for (event, completes) in events {
+        let fits = completes.map_or(0, |bar| {
+            column_of(&columns, bar.operation.invoked) + bar.label.chars().count() + 1
+        });
+        let column = next.max(fits);
+        columns.push((event, column));
+        next = column + 1;
+    }
+    columns
+}
+
+impl LaneBar<'_> {
+    /// The end of the bar. An operation with unknown outcome may take effect later, so it has none.
+    fn completed(&self) -> Option<u64> {
+        let known = matches!(
+            self.operation.ending,
+            WitnessStatus::Ok | WitnessStatus::Fail
+        );
+        self.operation.completed.filter(|_| known)
+    }
+
+    fn draw(&self, columns: &EventColumns, end: usize, lane: &mut String) {
+        let begin = column_of(columns, self.operation.invoked);
+        let drawn = lane.chars().count();
+        lane.extend(std::iter::repeat_n(' ', begin.saturating_sub(drawn)));
+        let _ = write!(lane, "[{}", self.label);
+        let (until, close) = match self.completed() {
+            Some(completed) => (column_of(columns, completed), "]"),
+            None => (end, "..."),
+        };
+        let drawn = lane.chars().count();
+        lane.extend(std::iter::repeat_n('-', until.saturating_sub(drawn)));
+        lane.push_str(close);
+    }
+}

@@ -1,0 +1,276 @@
+//! The evidence that a history is not linearizable, as data and in words.
+
+use std::fmt;
+
+use rustc_hash::FxHashSet;
+use serde::Serialize;
+use tribunal_histories::Value;
+
+use super::lanes::{draw_evidence, draw_order};
+use crate::brief;
+use crate::spec::Spec;
+
+/// The reason why one key is not linearizable: the shortest prefix of the history without an order,
+/// and how far an order of its operations comes.
+///
+/// To check it independently: no order of the operations on `key` up to `prefix.last` exists.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Witness {
+    /// The refutation in one sentence.
+    pub explanation: String,
+    /// The key; `None` if the history has only one object.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key: Option<Value>,
+    /// The part of the key, if parts are judged separately: an element of a set, or a register.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub part: Option<Value>,
+    /// The specification of the object.
+    #[serde(skip)]
+    pub spec: Spec,
+    /// The prefix without an order.
+    pub prefix: Prefix,
+    /// The part of the prefix that contains the evidence.
+    pub window: Window,
+    /// The operations without which there would be an order, by invocation. Empty if there are too
+    /// many of these or of the optional ones, or if a limit was reached.
+    pub needed: Vec<WitnessOp>,
+    /// The operations that may have taken effect: the needed ones have no order with any of these.
+    /// All other operations make no difference.
+    pub optional: Vec<WitnessOp>,
+    /// If not empty, the needed operations have no order even for these elements alone. Other
+    /// elements in the results of reads are omitted.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub elements: Vec<Value>,
+    /// Whether a check of all orders, independent of the search, confirms this.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rechecked: Option<bool>,
+    /// The reason why there was no such check.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub not_rechecked: Option<String>,
+    /// The operation that no order explains.
+    pub refuted: Option<WitnessOp>,
+    /// Whether that operation returned a value that was never written, or put into the container.
+    pub never_written: bool,
+    /// The failed operation that would have written this value.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failed_writer: Option<WitnessOp>,
+    /// The values of the key after the furthest orders, at most eight.
+    pub states: Vec<Value>,
+    /// The open operations at the end of the prefix.
+    pub open: Vec<WitnessOp>,
+    /// The faults that began in the prefix, if the history contains them.
+    #[serde(skip)]
+    pub faults: Vec<Fault>,
+    /// The number of operations in the furthest order before `steps`; `None` if there is no order.
+    pub skipped: usize,
+    /// The value of the key before `steps`.
+    pub before: Value,
+    /// The end of the furthest order.
+    pub steps: Vec<Step>,
+    /// The orders that come as far, beginning with that one. They leave different values.
+    pub orders: Vec<Order>,
+}
+
+/// A fault in a picture.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Fault {
+    /// The kind and the target: `partition isolate-leader n1`.
+    pub label: String,
+    /// The index of the event that began it.
+    pub first: u64,
+    /// The index of the event that ended it, if there is one.
+    pub last: Option<u64>,
+    /// Whether it is a single event without a known end.
+    pub is_moment: bool,
+}
+
+/// A part of a history.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Window {
+    /// The index of its first event.
+    pub first: u64,
+    /// The index of its last event.
+    pub last: u64,
+    /// Whether every later window certainly has an order, and each needed operation is necessary.
+    pub smallest: bool,
+    /// Whether there is no order from any value of the key, and not only from its initial value.
+    pub from_any_state: bool,
+}
+
+/// One of the orders that come furthest.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Order {
+    /// The number of its operations before `steps`.
+    pub skipped: usize,
+    /// The value of the key before `steps`.
+    pub before: Value,
+    /// The end of the order.
+    pub steps: Vec<Step>,
+    /// The value of the key at the end.
+    pub state: Value,
+    /// The value that the refuted operation needs, if there is only one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub needs: Option<Value>,
+    /// The operations that do not fit into the order.
+    pub missing: Vec<WitnessOp>,
+    /// The open operations that could come next, at most eight.
+    pub next: Vec<WitnessOp>,
+}
+
+/// A prefix of a history.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Prefix {
+    /// The index of its last event.
+    pub last: u64,
+    /// The number of operations on the key that complete in it.
+    pub completed: usize,
+    /// Whether it is certain that every shorter prefix has an order.
+    pub shortest: bool,
+}
+
+/// An operation in an order, with the value of the key after it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Step {
+    /// The operation.
+    pub operation: WitnessOp,
+    /// The value of the key after it.
+    pub state: Value,
+}
+
+/// An operation, as far as the prefix shows it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct WitnessOp {
+    /// The client.
+    pub process: u64,
+    /// The function.
+    pub f: String,
+    /// The argument.
+    pub value: Value,
+    /// How it ended.
+    #[serde(rename = "type")]
+    pub ending: WitnessStatus,
+    /// The answer, if it contains more than success.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub seen: Option<WitnessAnswer>,
+    /// The index of the event that began it.
+    pub invoked: u64,
+    /// The index of the event that ended it, if this is in the prefix.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub completed: Option<u64>,
+    /// The node that received the request.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
+}
+
+impl WitnessOp {
+    /// Keeps only these elements of a listed result, or all if `elements` is empty.
+    pub(crate) fn keep_elements(mut self, elements: &FxHashSet<&Value>) -> Self {
+        if let Some(WitnessAnswer(Value::List(listed))) = &mut self.seen
+            && self.f == "read"
+            && !elements.is_empty()
+        {
+            listed.retain(|element| elements.contains(element));
+        }
+        self
+    }
+}
+
+/// An answer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(transparent)]
+pub struct WitnessAnswer(pub Value);
+
+/// The end of an operation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum WitnessStatus {
+    /// It took effect.
+    Ok,
+    /// It had no effect.
+    Fail,
+    /// The outcome is unknown.
+    Info,
+    /// It has not ended yet.
+    Open,
+}
+
+impl Witness {
+    pub(crate) fn sentence(&self) -> String {
+        let Some(refuted) = &self.refuted else {
+            return format!("no order explains the operations on {}", self.object_name());
+        };
+        let (claim, added) = (self.claim(refuted), self.spec.is_container());
+        match &self.failed_writer {
+            Some(WitnessOp { process, f, .. }) => {
+                format!("{claim}, but the only {f} of that value, by process {process}, failed")
+            }
+            None if self.never_written && added => format!("{claim}, which was never added"),
+            None if self.never_written => format!("{claim}, which was never written"),
+            None => format!("no order explains that {claim}{}", self.describe_ends()),
+        }
+    }
+
+    /// The operations that have no order by themselves, if they are few.
+    fn write_evidence(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        const DRAWN_MAX: usize = 12;
+        if self.needed.is_empty()
+            && let Some(why) = &self.not_rechecked
+        {
+            writeln!(f, "The few operations that prove it are not shown: {why}.")?;
+        }
+        if self.needed.is_empty() || self.needed.len() > DRAWN_MAX {
+            return Ok(());
+        }
+        let is_drawn = self.needed.len() + self.optional.len() <= DRAWN_MAX;
+        match self.needed.len() {
+            1 => write!(f, "This operation alone proves it")?,
+            needed => write!(f, "These {needed} operations alone prove it")?,
+        }
+        if !self.elements.is_empty() {
+            let elements: Vec<String> = self.elements.iter().map(brief).collect();
+            write!(f, ", by what they say about {}", elements.join(" and "))?;
+        }
+        if self.window.from_any_state {
+            write!(f, ", whatever happened before")?;
+        }
+        match self.optional.len() {
+            0 => {}
+            others if !is_drawn => write!(f, ", with or without {others} others")?,
+            _ => write!(f, ", with or without those marked ?")?,
+        }
+        writeln!(f, ":\n")?;
+        f.write_str(&draw_evidence(self, is_drawn))?;
+        writeln!(f)
+    }
+
+    /// The same without the sentence.
+    pub fn drawn(&self) -> impl fmt::Display {
+        fmt::from_fn(|f| {
+            let Prefix {
+                last,
+                completed,
+                shortest,
+            } = self.prefix;
+            match shortest {
+                true => write!(f, "Event {last} is the first that no order can explain")?,
+                false => write!(f, "No order can explain the events up to {last}")?,
+            }
+            let (object, each) = (self.object_name(), if completed == 1 { "" } else { "s" });
+            writeln!(
+                f,
+                "; {completed} operation{each} on {object} had completed by then."
+            )?;
+            self.write_evidence(f)?;
+            f.write_str(&draw_order(self))
+        })
+    }
+}
+
+impl fmt::Display for Witness {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.\n{}", self.explanation, self.drawn())
+    }
+}
+
+#[doc(hidden)] // former names
+pub use self::{WitnessAnswer as Seen, WitnessOp as Shown, WitnessStatus as Ending};

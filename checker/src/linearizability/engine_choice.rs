@@ -1,0 +1,246 @@
+//! Decides one object's history, without a search if possible.
+
+use std::sync::Arc;
+
+use super::budget::Budget;
+use super::limiter::Limiter;
+use crate::linearizability::calls::object::{Call, Object};
+use crate::linearizability::engines::depth_first::{DepthFirst, depth_first, relaxed_search};
+use crate::linearizability::engines::engine::Engine;
+use crate::linearizability::engines::search::SearchStatus;
+use crate::linearizability::engines::timeline::Timeline;
+use crate::linearizability::engines::zones::{self, ZoneResult};
+use crate::monitors::Decision;
+use crate::sort::sort_by_u64;
+
+/// The number of moves in a turn of each search.
+const MOVES_IN_TURN: u64 = 1 << 12;
+
+pub(crate) enum KeyChecker {
+    Ready(ReadyCheck),
+    /// An order that was checked.
+    Ordered(Vec<u32>),
+    /// The calls that prove the refutation, if known, last completion at the end.
+    Refuted(Vec<u32>),
+    Running(RunningCheck),
+    /// The only allowed engine cannot decide.
+    Exhausted,
+}
+
+pub(crate) struct ReadyCheck {
+    object: Arc<Object>,
+    calls: Vec<Call>,
+    /// The only allowed engine.
+    forced: Option<Engine>,
+}
+
+pub(crate) struct RunningCheck {
+    object: Arc<Object>,
+    timeline: Arc<Timeline>,
+    timeline_bytes: usize,
+    search: Box<dyn DepthFirst>,
+    /// A search that can only refute, but does so earlier if outcomes are unknown.
+    relaxed: Option<Box<dyn DepthFirst>>,
+}
+
+impl RunningCheck {
+    /// Runs both searches in turns until one decides.
+    fn run(&mut self, mut moves: u64, may_run: &mut dyn FnMut(usize) -> bool) -> SearchStatus {
+        while moves > 0 && may_run(self.bytes()) {
+            let turn = moves.min(MOVES_IN_TURN);
+            moves -= turn;
+            let steps = &*self.object.steps;
+            let beside = self.timeline_bytes + self.bytes_of_relaxed();
+            let mut limiter = Limiter::new(&mut *may_run, steps, beside);
+            let progress = self.search.run(&mut turn.clone(), &mut limiter);
+            if progress != SearchStatus::Paused {
+                return progress;
+            }
+            let Some(mut relaxed) = self.relaxed.take() else {
+                continue;
+            };
+            let beside = self.timeline_bytes + self.search.bytes();
+            let mut limiter = Limiter::new(&mut *may_run, steps, beside);
+            match relaxed.run(&mut turn.clone(), &mut limiter) {
+                SearchStatus::Refuted => {
+                    self.search = relaxed;
+                    return SearchStatus::Refuted;
+                }
+                SearchStatus::Paused => self.relaxed = Some(relaxed),
+                // This search may use calls repeatedly, so its order proves nothing.
+                SearchStatus::Explained => {}
+            }
+        }
+        SearchStatus::Paused
+    }
+
+    fn bytes(&self) -> usize {
+        let searches = self.search.bytes() + self.bytes_of_relaxed();
+        self.timeline_bytes + searches + self.object.steps.bytes()
+    }
+
+    fn bytes_of_relaxed(&self) -> usize {
+        self.relaxed.as_ref().map_or(0, |search| search.bytes())
+    }
+}
+
+impl KeyChecker {
+    /// Prepares a decision of `calls`, only by the engine `forced` if there is one.
+    pub(crate) fn new(object: &Arc<Object>, calls: Vec<Call>, forced: Option<Engine>) -> Self {
+        KeyChecker::Ready(ReadyCheck {
+            object: Arc::clone(object),
+            calls,
+            forced,
+        })
+    }
+
+    /// Continues for at most this many moves, while `goes_on` allows the number of bytes.
+    pub(crate) fn decide(
+        &mut self,
+        moves: u64,
+        may_run: &mut dyn FnMut(usize) -> bool,
+    ) -> SearchStatus {
+        if let KeyChecker::Ready(waiting) = self {
+            let Some(begun) = waiting.begin(may_run) else {
+                return SearchStatus::Paused;
+            };
+            *self = begun;
+        }
+        match self {
+            KeyChecker::Ready(_) | KeyChecker::Exhausted => SearchStatus::Paused,
+            KeyChecker::Ordered(_) => SearchStatus::Explained,
+            KeyChecker::Refuted(_) => SearchStatus::Refuted,
+            KeyChecker::Running(it) => it.run(moves, may_run),
+        }
+    }
+
+    /// The same within the limits of `meter`.
+    pub(crate) fn decide_within(&mut self, moves: u64, budget: &Budget<'_>) -> SearchStatus {
+        let mut share = budget.share();
+        self.decide(moves, &mut |bytes| share.resize(bytes))
+    }
+
+    pub(crate) fn is_exhausted(&self) -> bool {
+        matches!(self, KeyChecker::Exhausted)
+    }
+
+    /// The call whose completion no order has explained so far; `None` without a search.
+    pub(crate) fn furthest(&self) -> Option<u32> {
+        match self {
+            KeyChecker::Running(it) => it.search.furthest(),
+            _ => None,
+        }
+    }
+
+    /// The call that caused the refutation.
+    pub(crate) fn blamed_call(&self) -> Option<u32> {
+        match self {
+            KeyChecker::Refuted(calls) => calls.last().copied(),
+            _ => self.furthest(),
+        }
+    }
+
+    /// The calls that caused the refutation, as far as known.
+    pub(crate) fn into_blame(self) -> Vec<u32> {
+        match self {
+            KeyChecker::Refuted(calls) => calls,
+            judge => judge.blamed_call().into_iter().collect(),
+        }
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        match self {
+            KeyChecker::Ready(waiting) => waiting.bytes(),
+            KeyChecker::Ordered(calls) | KeyChecker::Refuted(calls) => {
+                calls.capacity() * size_of::<u32>()
+            }
+            KeyChecker::Running(it) => it.bytes(),
+            KeyChecker::Exhausted => 0,
+        }
+    }
+
+    /// The order, if it was found and is correct.
+    pub(crate) fn order(&mut self) -> Option<Vec<u32>> {
+        match self {
+            KeyChecker::Ordered(order) => Some(std::mem::take(order)),
+            KeyChecker::Running(it) => {
+                let order = it.search.orders().into_iter().next();
+                order.filter(|order| it.object.is_valid_order(&it.timeline.calls, order))
+            }
+            KeyChecker::Ready(_) | KeyChecker::Refuted(_) | KeyChecker::Exhausted => None,
+        }
+    }
+}
+
+impl ReadyCheck {
+    fn bytes(&self) -> usize {
+        self.calls.capacity() * size_of::<Call>()
+    }
+
+    fn may_use(&self, engine: Engine) -> bool {
+        self.forced.is_none_or(|forced| forced == engine)
+    }
+
+    /// Decides without a search, or prepares one; `None` if `goes_on` stops.
+    fn begin(&mut self, may_run: &mut dyn FnMut(usize) -> bool) -> Option<KeyChecker> {
+        if let Some(decided) = self.try_monitors(may_run) {
+            return Some(decided);
+        }
+        // The limits may have been reached, or are now.
+        let bytes = self.bytes() + Timeline::bytes_of(&self.calls);
+        if !may_run(bytes) {
+            return None;
+        }
+        if !self.may_use(Engine::DepthFirst) {
+            return Some(KeyChecker::Exhausted);
+        }
+        let mut limiter = Limiter::new(may_run, &*self.object.steps, bytes);
+        let calls = std::mem::take(&mut self.calls);
+        let timeline = match Timeline::new(&self.object, calls, &mut limiter) {
+            Ok(timeline) => Arc::new(timeline),
+            Err(calls) => {
+                self.calls = calls;
+                return None;
+            }
+        };
+        Some(KeyChecker::Running(RunningCheck {
+            object: Arc::clone(&self.object),
+            timeline_bytes: timeline.bytes(),
+            search: depth_first(&self.object, &timeline, None),
+            relaxed: relaxed_search(&self.object, &timeline),
+            timeline,
+        }))
+    }
+
+    fn try_monitors(&self, may_run: &mut dyn FnMut(usize) -> bool) -> Option<KeyChecker> {
+        let (object, calls) = (&self.object, &self.calls);
+        let mut limiter = Limiter::new(&mut *may_run, &*object.steps, self.bytes());
+        let zones = self
+            .may_use(Engine::Zones)
+            .then(|| zones::decide(object, calls, &mut limiter));
+        match zones.flatten() {
+            Some(ZoneResult::Refuted(call)) => {
+                return Some(KeyChecker::Refuted(call.into_iter().collect()));
+            }
+            Some(ZoneResult::Order(order)) if object.is_valid_order(calls, &order) => {
+                return Some(KeyChecker::Ordered(order));
+            }
+            Some(ZoneResult::Order(_)) | None => {}
+        }
+        let mut limiter = Limiter::new(may_run, &*object.steps, self.bytes());
+        let monitor = self
+            .may_use(Engine::Monitor)
+            .then(|| object.steps.monitor(calls, &mut limiter));
+        match monitor.flatten() {
+            Some(Decision::Refuted { mut blame }) => {
+                blame.retain(|&call| !calls[call as usize].is_unknown());
+                sort_by_u64(&mut blame, |&call| calls[call as usize].completed.into());
+                Some(KeyChecker::Refuted(blame))
+            }
+            Some(Decision::Order(order)) if object.is_valid_order(calls, &order) => {
+                Some(KeyChecker::Ordered(order))
+            }
+            Some(Decision::Order(_)) | None => None,
+        }
+    }
+}

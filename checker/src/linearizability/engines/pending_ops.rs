@@ -1,0 +1,157 @@
+//! The calls with unknown outcome in one object's history.
+
+use super::timeline::{Moment, Timeline};
+use crate::linearizability::calls::object::{Object, StateId};
+use crate::specification::Effect;
+
+const NONE: u32 = u32::MAX;
+
+/// The number of moments in a block, as a power of two.
+const BLOCK_BITS: u32 = 10;
+
+/// A state that can be seen in more blocks than this is in none of them.
+const BLOCKS_MAX: u32 = 64;
+
+/// Interchangeable calls form a *kind*: equal ones, and all writes of indistinguishable values.
+#[derive(Debug, Default)]
+pub(crate) struct PendingOps {
+    /// The calls of each kind, by invocation.
+    pub(crate) calls: Vec<Vec<u32>>,
+    /// The kinds whose effects are unknown.
+    pub(crate) others: Vec<u32>,
+    /// The effect of each kind.
+    effects: Vec<Effect<StateId>>,
+    /// The kind of each class.
+    kinds: Vec<u32>,
+    /// The kinds that can leave each state.
+    writers: Vec<Vec<u32>>,
+    /// The kinds that change each state.
+    changing: Vec<Vec<u32>>,
+    /// The kind of all writes of indistinguishable values.
+    unseen: Option<u32>,
+    /// The other kinds of writes, by invocation.
+    writes: Vec<u32>,
+    /// For each block of moments, the writes of values that calls can see in it.
+    visible: Vec<Vec<u32>>,
+    /// The writes of values that calls can see in many blocks.
+    long_visible: Vec<u32>,
+}
+
+impl PendingOps {
+    pub(super) fn new(object: &Object, timeline: &Timeline) -> Self {
+        let mut unknown = PendingOps::default();
+        for (at, moment) in (0..).zip(&timeline.moments) {
+            if let Moment::BeginUnknown(call) = *moment {
+                unknown.add(object, timeline, call, at);
+            }
+        }
+        unknown
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        let lists = [&self.calls, &self.writers, &self.changing, &self.visible];
+        let lists = lists.into_iter().flat_map(|lists| {
+            let each = lists.iter().map(|list| list.capacity() * size_of::<u32>());
+            each.chain([lists.capacity() * size_of::<Vec<u32>>()])
+        });
+        let numbers = [&self.others, &self.kinds, &self.writes, &self.long_visible];
+        let numbers = numbers.map(|list| list.capacity() * size_of::<u32>());
+        lists.sum::<usize>()
+            + numbers.iter().sum::<usize>()
+            + self.effects.capacity() * size_of::<Effect<StateId>>()
+    }
+
+    fn add(&mut self, object: &Object, timeline: &Timeline, call: u32, at: u32) {
+        let class = timeline.class(call) as usize;
+        if self.kinds.len() <= class {
+            self.kinds.resize(class + 1, NONE);
+        }
+        let effect = object.effect(class as u32);
+        let is_unseen = matches!(effect, Effect::Replace(to) if timeline.seen_until(to) == 0);
+        if self.kinds[class] == NONE {
+            self.kinds[class] = match self.unseen.filter(|_| is_unseen) {
+                Some(unseen) => unseen,
+                None => self.add_kind(effect, timeline, at),
+            };
+        }
+        let kind = self.kinds[class];
+        if is_unseen {
+            self.unseen = Some(kind);
+        }
+        self.calls[kind as usize].push(call);
+    }
+
+    fn add_kind(&mut self, effect: Effect<StateId>, timeline: &Timeline, at: u32) -> u32 {
+        let kind = self.effects.len() as u32;
+        self.effects.push(effect);
+        self.calls.push(Vec::new());
+        match effect.leaves() {
+            Some(to) => add_to(&mut self.writers, to, kind),
+            None => self.others.push(kind),
+        }
+        match effect {
+            Effect::Change { from, .. } => add_to(&mut self.changing, from, kind),
+            Effect::Replace(to) if timeline.seen_until(to) > 0 => {
+                self.writes.push(kind);
+                let last = timeline.moments.len() as u32;
+                let blocks =
+                    at >> BLOCK_BITS..(timeline.seen_until(to).min(last) >> BLOCK_BITS) + 1;
+                match blocks.len() as u32 > BLOCKS_MAX {
+                    true => self.long_visible.push(kind),
+                    false => blocks.for_each(|block| add_to(&mut self.visible, block, kind)),
+                }
+            }
+            _ => {}
+        }
+        kind
+    }
+
+    pub(crate) fn kind(&self, class: u32) -> u32 {
+        self.kinds[class as usize]
+    }
+
+    pub(crate) fn effect(&self, kind: u32) -> Effect<StateId> {
+        self.effects[kind as usize]
+    }
+
+    pub(crate) fn writers_of(&self, state: StateId) -> &[u32] {
+        list_at(&self.writers, state)
+    }
+
+    /// The kinds that can leave this state and are useful at the moment `at`. Writes of values that
+    /// no call can distinguish any more are interchangeable, so at most one of them is returned.
+    pub(crate) fn away_from(
+        &self,
+        state: StateId,
+        at: u32,
+        timeline: &Timeline,
+        is_left: impl Fn(u32) -> bool,
+    ) -> impl Iterator<Item = u32> {
+        let is_seen = move |kind: &u32| match self.effect(*kind) {
+            Effect::Replace(to) => timeline.seen_until(to) >= at,
+            _ => true,
+        };
+        let unseen = self.unseen.filter(|&kind| is_left(kind)).or_else(|| {
+            let writes = self.writes.iter().copied();
+            writes
+                .filter(|kind| !is_seen(kind))
+                .find(|&kind| is_left(kind))
+        });
+        let visible = list_at(&self.visible, at >> BLOCK_BITS).iter();
+        let visible = visible.chain(&self.long_visible).copied().filter(is_seen);
+        let changing = list_at(&self.changing, state).iter().copied();
+        unseen.into_iter().chain(visible).chain(changing)
+    }
+}
+
+fn add_to(lists: &mut Vec<Vec<u32>>, place: u32, kind: u32) {
+    let place = place as usize;
+    if lists.len() <= place {
+        lists.resize(place + 1, Vec::new());
+    }
+    lists[place].push(kind);
+}
+
+fn list_at(lists: &[Vec<u32>], place: u32) -> &[u32] {
+    lists.get(place as usize).map_or(&[], Vec::as_slice)
+}

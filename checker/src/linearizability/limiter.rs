@@ -1,0 +1,179 @@
+//! Checks the limits while an engine runs.
+
+/// The limits are checked once for this many moves.
+const MOVES_IN_SLICE: u32 = 64;
+
+/// They are also checked when the object's states have grown by this many bytes: one move can
+/// create many states, or a large one.
+const GROWTH_BYTES: usize = 1 << 18;
+
+pub(crate) trait HeapSize {
+    /// The size of unnamed states and of steps, in bytes.
+    fn bytes(&self) -> usize;
+}
+
+pub(crate) struct Limiter<'a>(Option<ActiveLimits<'a>>);
+
+struct ActiveLimits<'a> {
+    /// Receives the size in bytes, and returns whether to continue.
+    may_run: &'a mut dyn FnMut(usize) -> bool,
+    steps: &'a dyn HeapSize,
+    /// The size of everything except the engine and the object.
+    base: usize,
+    /// The number of moves before the next check.
+    moves: u32,
+    /// The maximum size of the object before the next check.
+    bytes: usize,
+}
+
+impl<'a> Limiter<'a> {
+    pub(crate) fn none() -> Self {
+        Limiter(None)
+    }
+
+    /// `goes_on` receives the total size in bytes: that of the engine, that of the object with
+    /// these `steps`, and `beside`.
+    pub(crate) fn new(
+        may_run: &'a mut dyn FnMut(usize) -> bool,
+        steps: &'a dyn HeapSize,
+        beside: usize,
+    ) -> Self {
+        Limiter(Some(ActiveLimits {
+            may_run,
+            steps,
+            base: beside,
+            moves: MOVES_IN_SLICE,
+            bytes: steps.bytes() + GROWTH_BYTES,
+        }))
+    }
+
+    /// Adds memory outside the engine. Returns whether this is allowed.
+    pub(crate) fn reserve(&mut self, bytes: usize) -> bool {
+        if let Some(active) = &mut self.0 {
+            active.base += bytes;
+            active.moves = 0;
+        }
+        self.allows(|| 0)
+    }
+
+    /// Whether the engine, which has this size, may make another move.
+    #[inline]
+    pub(crate) fn allows(&mut self, bytes: impl FnOnce() -> usize) -> bool {
+        match &mut self.0 {
+            None => true,
+            Some(active) => active.has_moves() || active.check(bytes()),
+        }
+    }
+}
+
+impl ActiveLimits<'_> {
+    /// Whether no check is necessary yet. Counts a move if so.
+    #[inline]
+    fn has_moves(&mut self) -> bool {
+        let is_soon = self.moves > 0 && self.steps.bytes() <= self.bytes;
+        if is_soon {
+            self.moves -= 1;
+        }
+        is_soon
+    }
+
+    #[cold]
+    fn check(&mut self, bytes: usize) -> bool {
+        let states = self.steps.bytes();
+        self.bytes = states + GROWTH_BYTES;
+        // After a refusal, the next move is checked again.
+        let may_run = (self.may_run)(self.base + states + bytes);
+        self.moves = if may_run { MOVES_IN_SLICE } else { 0 };
+        may_run
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use tribunal_histories::Value;
+
+    use super::super::engine_choice::KeyChecker;
+    use super::*;
+    use crate::linearizability::calls::object::{Call, Object};
+    use crate::linearizability::engines::depth_first::depth_first;
+    use crate::linearizability::engines::search::SearchStatus;
+    use crate::linearizability::engines::timeline::Timeline;
+    use crate::specification::sequence::{End, SequenceCall, SequenceReturn};
+    use crate::specification::{Recorded, Stack, TimedCall};
+
+    /// So many pushes to a stack at once, and then a pop of what nobody pushed:
+    /// every order of some of them is a state.
+    const PUSHES: u32 = 60;
+
+    /// Far more than can be tried.
+    const MOVES: u64 = 1 << 18;
+
+    fn hard() -> (Arc<Object>, Vec<Call>) {
+        let stack = Stack::holding(&Value::Null).expect("an empty stack");
+        let push = |value: u32| TimedCall {
+            call: SequenceCall::Put(End::Back, i64::from(value / 2).into()),
+            invoked: value,
+            completed: Some((PUSHES + value, SequenceReturn::Done)),
+        };
+        let wrong = SequenceReturn::Found(Some(Value::Int(-1)));
+        let pop = TimedCall {
+            call: SequenceCall::Take(End::Back),
+            invoked: 2 * PUSHES,
+            completed: Some((2 * PUSHES + 1, wrong)),
+        };
+        let calls: Vec<_> = (0..PUSHES).map(push).chain([pop]).collect();
+        let (object, calls) = Object::of_calls(stack, &calls);
+        (Arc::new(object), calls)
+    }
+
+    /// Runs each engine, and all together, with a guard that asks `goes_on`; each
+    /// has to end before it knows.
+    fn run(
+        mut each: impl FnMut(&str, &mut dyn FnMut(&mut dyn FnMut(usize) -> bool) -> SearchStatus),
+    ) {
+        let timeline = |object: &Object, calls| Arc::new(Timeline::unlimited(object, calls));
+        each("depth first", &mut |may_run| {
+            let (object, calls) = hard();
+            let timeline = timeline(&object, calls);
+            let mut search = depth_first(&object, &timeline, None);
+            let limiter = &mut Limiter::new(may_run, &*object.steps, 0);
+            search.run(&mut MOVES.clone(), limiter)
+        });
+        each("all", &mut |may_run| {
+            let (object, calls) = hard();
+            KeyChecker::new(&object, calls, None).decide(MOVES, may_run)
+        });
+    }
+
+    #[test]
+    fn who_may_not_go_on_does_not() {
+        run(|engine, run| {
+            let mut asked = 0;
+            let progress = run(&mut |_| {
+                asked += 1;
+                false
+            });
+            assert_eq!(progress, SearchStatus::Paused, "{engine}");
+            // Once in the engine that has its turn, and where turns end; all together
+            // ask where they would sort as well.
+            assert!((1..=4).contains(&asked), "{engine}: asked {asked} times");
+        });
+    }
+
+    #[test]
+    fn who_holds_too_much_ends_before_it_is_much_more() {
+        let most = 8 << 20;
+        run(|engine, run| {
+            let mut held = 0;
+            let progress = run(&mut |bytes| {
+                held = bytes;
+                bytes < most
+            });
+            assert_eq!(progress, SearchStatus::Paused, "{engine}");
+            // A table that is about to grow counts three times.
+            assert!((most..2 * most).contains(&held), "{engine}: {held} bytes");
+        });
+    }
+}

@@ -1,0 +1,125 @@
+//! Judges many keys at once, fairly and within limits.
+//!
+//! In each round, every undecided key gets a number of moves, eight times as many as in the
+//! previous round. So an obvious violation does not wait for a difficult key. The results are read
+//! only after a round, so the verdict does not depend on the number of threads.
+
+use std::sync::{Mutex, PoisonError};
+
+use super::budget::Budget;
+use super::engine_choice::KeyChecker;
+use crate::linearizability::calls::encode::KeyHistory;
+use crate::linearizability::calls::object::Call;
+use crate::linearizability::engines::engine::Engine;
+use crate::linearizability::engines::search::SearchStatus;
+
+const MOVES_IN_FIRST_ROUND: u64 = 1 << 16;
+
+pub(crate) struct KeyJob<'a> {
+    pub(crate) key: &'a KeyHistory,
+    /// The only allowed engine.
+    engine: Option<Engine>,
+    /// It exists only from the first turn to the last, so that the next key can reuse its memory.
+    checker: Option<KeyChecker>,
+    pub(crate) progress: SearchStatus,
+    /// The call whose completion no order has explained so far.
+    pub(crate) furthest: Option<u32>,
+    /// The calls that caused the refutation, as far as known, last completion at the end.
+    pub(crate) blame: Vec<u32>,
+    /// Whether the order that was found is correct.
+    pub(crate) is_sound: bool,
+    bytes: usize,
+}
+
+impl<'a> KeyJob<'a> {
+    pub(crate) fn new(key: &'a KeyHistory, engine: Option<Engine>) -> Self {
+        KeyJob {
+            key,
+            engine,
+            checker: None,
+            progress: SearchStatus::Paused,
+            furthest: None,
+            blame: Vec::new(),
+            is_sound: true,
+            bytes: 0,
+        }
+    }
+
+    pub(crate) fn blamed_call(&self) -> Option<u32> {
+        self.blame.last().copied()
+    }
+
+    /// Whether the key is undecided, and a remaining engine may decide it.
+    fn needs_turn(&self) -> bool {
+        self.progress == SearchStatus::Paused
+            && !self.checker.as_ref().is_some_and(KeyChecker::is_exhausted)
+    }
+
+    fn take_turn(&mut self, moves: u64, budget: &Budget<'_>) {
+        if self.checker.is_none() && budget.may_run() {
+            budget.update_usage(
+                &mut self.bytes,
+                self.key.operations.len() * size_of::<Call>(),
+            );
+        }
+        if !budget.may_run() {
+            return;
+        }
+        let mut judge = self.checker.take().unwrap_or_else(|| {
+            let mut calls = Vec::with_capacity(self.key.operations.len());
+            calls.extend(self.key.all_calls());
+            KeyChecker::new(&self.key.object, calls, self.engine)
+        });
+        let bytes = &mut self.bytes;
+        self.progress = judge.decide(moves, &mut |held| {
+            budget.update_usage(bytes, held);
+            budget.may_run()
+        });
+        self.furthest = judge.furthest();
+        match self.progress {
+            SearchStatus::Paused => {
+                self.checker = Some(judge);
+                return;
+            }
+            // The judge is not needed any more.
+            SearchStatus::Explained => {
+                self.is_sound = judge.order().is_some();
+                drop(judge);
+            }
+            SearchStatus::Refuted => self.blame = judge.into_blame(),
+        }
+        self.key.object.steps.clear_cache();
+        budget.update_usage(&mut self.bytes, 0);
+    }
+}
+
+/// Runs the jobs until all are decided, one is refuted, or a limit is reached.
+pub(crate) fn run(jobs: &mut [KeyJob<'_>], budget: &Budget<'_>) {
+    let mut moves = MOVES_IN_FIRST_ROUND;
+    while budget.may_run() && jobs.iter().any(KeyJob::needs_turn) {
+        run_round(jobs, moves, budget);
+        if jobs.iter().any(|job| job.progress == SearchStatus::Refuted) {
+            return;
+        }
+        moves = moves.saturating_mul(8);
+    }
+}
+
+fn run_round(jobs: &mut [KeyJob<'_>], moves: u64, budget: &Budget<'_>) {
+    let threads = jobs.iter().filter(|job| job.needs_turn()).count();
+    let threads = threads.min(budget.limits.threads);
+    let waiting = Mutex::new(jobs.iter_mut().filter(|job| job.needs_turn()));
+    let next = || {
+        waiting
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .next()
+    };
+    let work = || std::iter::from_fn(next).for_each(|job| job.take_turn(moves, budget));
+    std::thread::scope(|scope| {
+        for _ in 1..threads {
+            scope.spawn(work);
+        }
+        work();
+    });
+}

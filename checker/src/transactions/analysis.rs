@@ -1,0 +1,365 @@
+//! Transactions before their judge: one level after the other.
+
+use std::cell::OnceCell;
+
+use tribunal_histories::transactions::{MicroEffect, ReadResult, Transactions, TxnOutcome};
+use tribunal_histories::{History, HistoryError, Nil};
+
+use super::anomaly::{Anomaly, TxnEvidence};
+use super::brute_force::SmallHistory;
+use super::cycles::{self, RO};
+use super::graph::{BareGraph, GraphBuilder, RW, TxnGraph};
+use super::level::{ExtraOrder, Guarantee, Level, Levels};
+use super::versions::VersionIndex;
+use super::{Report, Witness, WitnessTxn, explain, lost_update, order, visible};
+use crate::linearizability::budget::Budget;
+use crate::{Limit, Limits, Verdict};
+
+/// Transactions whose versions are known, to be judged at any level.
+pub struct Analysis<'a> {
+    versions: VersionIndex<'a>,
+    /// Who must stand before whom, by whose order counts beside.
+    outlines: [OnceCell<BareGraph>; 3],
+}
+
+/// A transaction appends a value which is not new to its list.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DuplicateAppend {
+    /// Index of the event that began it.
+    pub index: u64,
+}
+
+impl DuplicateAppend {
+    /// The same with its place in the history.
+    pub(crate) fn into_error(self, history: &History) -> HistoryError {
+        let expected = "values that nothing else writes to their keys".to_owned();
+        history.malformed(self.index, expected)
+    }
+}
+
+/// What is known of a level.
+pub(super) enum LevelResult {
+    Holds,
+    Broken(Anomaly, TxnEvidence),
+    /// Neither is known; which limit was met, if one was.
+    Open(Option<Limit>),
+}
+
+impl<'a> Analysis<'a> {
+    /// Looks at who wrote and read what. `nil` says what a read of nothing means, if not what
+    /// the transactions say.
+    ///
+    /// # Errors
+    ///
+    /// If a transaction appends a value which is not new to its list.
+    pub fn of(all: &'a Transactions, nil: Option<Nil>) -> Result<Self, DuplicateAppend> {
+        let versions =
+            VersionIndex::new(all, nil.unwrap_or(all.nil)).map_err(|txn| DuplicateAppend {
+                index: all.txns[txn as usize].invoked,
+            })?;
+        Ok(Analysis {
+            versions,
+            outlines: Default::default(),
+        })
+    }
+
+    /// The same, unless a limit was met.
+    pub(super) fn within(
+        all: &'a Transactions,
+        nil: Option<Nil>,
+        budget: Option<&Budget<'_>>,
+    ) -> Result<Option<Self>, DuplicateAppend> {
+        let mut share = budget.map(Budget::share);
+        // What is known of versions takes as much again, and so does a graph.
+        let mut may_run = |parts: usize| {
+            let share = share.as_mut();
+            share.is_none_or(|share| share.resize(parts * all.bytes()))
+        };
+        if !may_run(2) {
+            return Ok(None);
+        }
+        let case = Analysis::of(all, nil)?;
+        Ok(may_run(3).then_some(case))
+    }
+
+    /// Judges them at a level; the order of versions that nobody can tell is looked for within
+    /// limits.
+    pub fn at(&self, level: Level, limits: &Limits) -> Report {
+        self.check_level(level, Some(&Budget::new(limits)))
+    }
+
+    /// The levels that they are known to have, and those that they are known not to have.
+    pub fn levels(&self, known: &[(Level, bool)], limits: &Limits) -> Levels {
+        let budget = Budget::new(limits);
+        let mut levels = Levels::from_known(known);
+        // What a plain level breaks its strong ones break as well.
+        let guarantees = Level::ALL.into_iter().rev().step_by(3);
+        for Level { guarantee, .. } in guarantees {
+            for keeps_to in [ExtraOrder::Nothing, ExtraOrder::Time, ExtraOrder::Sessions] {
+                let level = Level {
+                    guarantee,
+                    keeps_to,
+                };
+                if levels.holds(level).is_none()
+                    && let Some(holds) = self.holds(level, &budget)
+                {
+                    levels.add(level, holds);
+                }
+            }
+        }
+        levels
+    }
+
+    /// What is known of versions, unless that contradicts a level.
+    pub(super) fn versions_for(&self, level: Level) -> Option<&VersionIndex<'a>> {
+        let versions = &self.versions;
+        let is_free =
+            versions.findings.first_forbidden(level.guarantee).is_none() && !versions.is_broken;
+        let has_cycle = || cycles::may_exist(self.outline(level.keeps_to), level);
+        (is_free && !has_cycle()).then_some(versions)
+    }
+
+    fn outline(&self, keeps_to: ExtraOrder) -> &BareGraph {
+        let outline = &self.outlines[keeps_to as usize];
+        outline.get_or_init(|| self.versions.outline(keeps_to))
+    }
+
+    fn holds(&self, level: Level, budget: &Budget<'_>) -> Option<bool> {
+        if self
+            .versions
+            .findings
+            .first_forbidden(level.guarantee)
+            .is_some()
+        {
+            return Some(false);
+        }
+        match self.check_cycles(level, Some(budget), false) {
+            LevelResult::Holds => Some(true),
+            LevelResult::Broken(..) => Some(false),
+            LevelResult::Open(_) => None,
+        }
+    }
+
+    pub(super) fn check_level(&self, level: Level, budget: Option<&Budget<'_>>) -> Report {
+        let VersionIndex { all, findings, .. } = &self.versions;
+        let finding = findings.first_forbidden(level.guarantee);
+        // A search says no more where something is wrong already.
+        let budget = budget.filter(|_| finding.is_none());
+        let found = self.check_cycles(level, budget, true);
+        let mut anomalies: Vec<Anomaly> = findings.0.iter().map(|(anomaly, _)| *anomaly).collect();
+        let invoked = |txn: &u32| all.txns[*txn as usize].invoked;
+        let show = |txn: &u32| WitnessTxn::new(all, *txn);
+        let witness = |(anomaly, evidence): &(Anomaly, TxnEvidence)| {
+            let transactions = evidence.transactions.iter();
+            Witness {
+                anomaly: *anomaly,
+                why: evidence.why.clone(),
+                links: evidence.links.clone(),
+                operations: transactions.clone().map(invoked).collect(),
+                transactions: transactions.take(TRANSACTIONS_MAX).map(show).collect(),
+            }
+        };
+        let mut unordered_keys = self.versions.unordered_keys(level);
+        let verdict = match (finding, found) {
+            (finding, LevelResult::Broken(anomaly, evidence)) => {
+                anomalies.push(anomaly);
+                anomalies.sort_unstable();
+                let cycle = (anomaly, evidence);
+                Verdict::Invalid(witness(finding.unwrap_or(&cycle)))
+            }
+            (Some(finding), _) => Verdict::Invalid(witness(finding)),
+            (None, LevelResult::Holds) => {
+                unordered_keys = 0;
+                Verdict::Valid
+            }
+            (None, LevelResult::Open(Some(limit))) => Verdict::Unknown(limit),
+            // Nothing was looked for, and no anomaly shows.
+            (None, LevelResult::Open(None)) if budget.is_none() => Verdict::Valid,
+            (None, LevelResult::Open(None)) => Verdict::unknown(match self.versions.is_broken {
+                true => "reads contradict each other, so the order of the writes is unknown",
+                false => "the order of the writes is unknown, and no search can decide this level",
+            }),
+        };
+        Report {
+            verdict,
+            anomalies,
+            unordered_keys,
+            ..base_report(all)
+        }
+    }
+
+    /// What is known of a level but for the findings.
+    fn check_cycles(
+        &self,
+        level: Level,
+        budget: Option<&Budget<'_>>,
+        explains: bool,
+    ) -> LevelResult {
+        use Guarantee::*;
+        let versions = &self.versions;
+        if versions.is_broken {
+            return LevelResult::Open(None);
+        }
+        let outline = self.outline(level.keeps_to);
+        let mut is_open = false;
+        if cycles::may_exist(outline, level) {
+            if !explains && cycles::is_decided_by_kinds(level.guarantee) {
+                return LevelResult::Broken(Anomaly::NoOrder, TxnEvidence::default());
+            }
+            let mut graph = versions.graph(level.keeps_to);
+            self.mark_read_only(level, &mut graph);
+            match cycles::find(&graph, level) {
+                cycles::CycleResult::Cycle(cycle) => {
+                    let (anomaly, evidence) = explain::evidence(versions.all, &graph, &cycle);
+                    return LevelResult::Broken(anomaly, evidence);
+                }
+                cycles::CycleResult::Ended => is_open = true,
+                cycles::CycleResult::None => {}
+            }
+        }
+        match level.guarantee {
+            // Any order of what depends on nothing else will do.
+            ReadUncommitted | ReadCommitted if !versions.has_ambiguity() => {
+                return LevelResult::Holds;
+            }
+            MonotonicAtomicView | ReadAtomic | Causal => {
+                match visible::find(versions, outline, level) {
+                    LevelResult::Open(_) => is_open = true,
+                    found => return found,
+                }
+            }
+            CursorStability => {
+                if let Some((anomaly, evidence)) = lost_update::find(versions) {
+                    return LevelResult::Broken(anomaly, evidence);
+                }
+            }
+            _ => {}
+        }
+        if !is_open && versions.unordered_keys(level) == 0 {
+            return LevelResult::Holds;
+        }
+        self.search_order(level, budget)
+    }
+
+    /// Looks for an order of versions that nobody can tell.
+    fn search_order(&self, level: Level, budget: Option<&Budget<'_>>) -> LevelResult {
+        use Guarantee::*;
+        let versions = &self.versions;
+        let at = |guarantee| Level { guarantee, ..level };
+        // What shows the stronger one is enough for the weaker.
+        let (guessed, decided) = match level.guarantee {
+            guarantee if order::supports(guarantee) => (level, level),
+            UpdateSerializable => (level, at(Serializable)),
+            _ => (at(ParallelSnapshotIsolation), at(SnapshotIsolation)),
+        };
+        let is_free = |level: Level| versions.findings.first_forbidden(level.guarantee).is_none();
+        if is_free(guessed) && self.holds_in_time_order(guessed) {
+            return LevelResult::Holds;
+        }
+        let Some(budget) = budget else {
+            return LevelResult::Open(None);
+        };
+        if decided != level
+            && let Some(small) = SmallHistory::new(versions, level)
+        {
+            let mut may_run = || budget.may_run();
+            return match small.holds(&mut may_run) {
+                Some(true) => LevelResult::Holds,
+                Some(false) => {
+                    let evidence = TxnEvidence::without_order(small.blamed(&mut may_run));
+                    LevelResult::Broken(Anomaly::NoOrder, evidence)
+                }
+                None => LevelResult::Open(Some(Limit::from_budget(budget, UNSOUND))),
+            };
+        }
+        let is_refuted =
+            || !is_free(decided) || cycles::may_exist(self.outline(level.keeps_to), decided);
+        if decided != level && is_refuted() {
+            return LevelResult::Open(None);
+        }
+        match order::find(versions, decided, budget) {
+            order::OrderResult::Order(_) => LevelResult::Holds,
+            order::OrderResult::None(anomaly, evidence) if decided == level => {
+                LevelResult::Broken(anomaly, evidence)
+            }
+            order::OrderResult::None(..) => LevelResult::Open(None),
+            order::OrderResult::Unknown => {
+                LevelResult::Open(Some(Limit::from_budget(budget, UNSOUND)))
+            }
+        }
+    }
+
+    /// Whether a level holds if versions whose order nobody knows came in that of time.
+    fn holds_in_time_order(&self, level: Level) -> bool {
+        let versions = &self.versions;
+        if versions.has_ambiguity() {
+            return false;
+        }
+        let (count, guess) = (versions.all.txns.len(), |sink: &mut GraphBuilder| {
+            versions.relate_guessed(level, sink)
+        });
+        if !cycles::may_exist(&GraphBuilder::outline(count, &guess), level) {
+            return true;
+        }
+        if cycles::is_decided_by_kinds(level.guarantee) {
+            return false;
+        }
+        let mut graph = GraphBuilder::graph(count, &guess);
+        self.mark_read_only(level, &mut graph);
+        matches!(cycles::find(&graph, level), cycles::CycleResult::None)
+    }
+
+    /// Gives read-write edges of those that only read a kind of their own, where that matters.
+    fn mark_read_only(&self, level: Level, graph: &mut TxnGraph) {
+        if level.guarantee != Guarantee::UpdateSerializable {
+            return;
+        }
+        let all = self.versions.all;
+        let writes = |txn: u32| {
+            let mut micros = all.micros_of(txn);
+            micros.any(|place| all.is_write(place))
+        };
+        for edge in graph.edges.iter_mut().filter(|edge| edge.kind == RW) {
+            if !writes(edge.from) {
+                edge.kind = RO;
+            }
+        }
+    }
+}
+
+/// Why no order was found, and no proof that there is none, where no limit was met.
+const UNSOUND: &str = "the checker found an order that turned out to be wrong";
+
+/// So many transactions of a witness are told whole.
+const TRANSACTIONS_MAX: usize = 100;
+
+/// What is said where a limit was met before anything was found.
+pub(super) fn unfinished(all: &Transactions, budget: Option<&Budget<'_>>) -> Report {
+    let limit = budget.map(|budget| Verdict::Unknown(Limit::from_budget(budget, "")));
+    Report {
+        verdict: limit.unwrap_or_else(|| Verdict::unknown("")),
+        ..base_report(all)
+    }
+}
+
+/// What there is to judge.
+fn base_report(all: &Transactions) -> Report {
+    let is_read = |place: &u32| match all.does(*place) {
+        MicroEffect::Reads(ReadResult::Unknown) | MicroEffect::Writes(_) => false,
+        MicroEffect::Reads(ReadResult::Nothing) => all.nil == Nil::Initial,
+        MicroEffect::Reads(_) => true,
+    };
+    let committed = all
+        .txns
+        .iter()
+        .filter(|txn| txn.fate == TxnOutcome::Committed);
+    Report {
+        verdict: Verdict::Valid,
+        anomalies: Vec::new(),
+        operations: all.txns.len(),
+        completed_ok: committed.count(),
+        reads: (0..all.micros.len() as u32).filter(is_read).count(),
+        keys: all.keys.len(),
+        unordered_keys: 0,
+    }
+}

@@ -1,0 +1,111 @@
+//! Snapshot isolation as a question of order.
+//!
+//! A transaction is two vertices there: one that reads everything, and a later one
+//! that writes everything. Whoever reads or overwrites what another wrote reads after
+//! that one has written; whoever missed a write reads before it. So a cycle goes
+//! through these vertices exactly if no two read-write edges in it follow each other.
+//!
+//! Of two transactions that write the same key, one reads after the other has written.
+//! For versions that were read the graph says which. For all others the solver decides:
+//! that is more than the other levels ask, where nobody cares for the order of writes
+//! that nobody reads.
+//!
+//! Where updates may be lost (prefix) those that write the same key may overlap: one only
+//! writes after the other.
+
+use super::super::graph::{Edge, NOWHERE, ON, RT, RW, TxnGraph, UW, WW};
+use super::super::level::Guarantee;
+use super::super::versions::VersionIndex;
+use super::{PolyWrite, Polygraph};
+
+/// What reads, and what writes, of a vertex.
+const READS: u32 = 0;
+const WRITES: u32 = 1;
+
+const fn half(vertex: u32, which: u32) -> u32 {
+    2 * vertex + which
+}
+
+impl Polygraph {
+    /// The same with every transaction in two halves.
+    pub(super) fn split(mut self, versions: &VersionIndex<'_>) -> Self {
+        for read in &mut self.reads {
+            read.txn = half(read.txn, READS);
+            for writer in &mut read.writers {
+                *writer = half(*writer, WRITES);
+            }
+        }
+        let may_overlap = self.level.guarantee == Guarantee::Prefix;
+        let keys = 0..versions.all.keys.len() as u32;
+        for key in keys.filter(|key| versions.all.is_list(*key) && !may_overlap) {
+            let unread = versions.unread_appends(key).into_iter();
+            self.writes.extend(unread.map(|(txn, place)| PolyWrite {
+                txn,
+                place,
+                key,
+                since: txn,
+            }));
+        }
+        for write in &mut self.writes {
+            write.txn = half(write.txn, WRITES);
+            write.since = match may_overlap {
+                true => write.txn,
+                false => half(write.since, READS),
+            };
+        }
+        Polygraph {
+            graph: split_graph(&self.graph, may_overlap),
+            ..self
+        }
+    }
+}
+
+/// Both halves of every vertex of which there is one.
+pub(super) fn both_halves(vertices: &[u32]) -> Vec<u32> {
+    let mut whole: Vec<u32> = vertices.iter().map(|vertex| vertex / 2).collect();
+    whole.dedup();
+    let halves = whole
+        .iter()
+        .flat_map(|&it| [half(it, READS), half(it, WRITES)]);
+    halves.collect()
+}
+
+/// An edge between vertices whose halves one joins; nothing for one within a vertex.
+pub(super) fn join_halves(edge: &Edge) -> Option<Edge> {
+    let (from, to) = (edge.from / 2, edge.to / 2);
+    (from != to).then_some(Edge { from, to, ..*edge })
+}
+
+/// The graph with both halves of every vertex. Of one between transactions the first
+/// half leads to what reads, and the second to what writes.
+fn split_graph(graph: &TxnGraph, may_overlap: bool) -> TxnGraph {
+    let mut edges = Vec::with_capacity(graph.edges.len() + graph.transactions as usize);
+    for vertex in 0..graph.vertices() {
+        let is_between = !graph.is_transaction(vertex);
+        for which in [READS, WRITES] {
+            if which == READS && !is_between {
+                let [reads, writes] = [READS, WRITES].map(|it| (half(vertex, it), NOWHERE));
+                edges.push(Edge::new(ON, reads, writes));
+            }
+            for at in graph.edges_from(vertex) {
+                let edge = graph.edges[at as usize];
+                let (leaves, arrives) = match edge.kind {
+                    RW => (READS, WRITES),
+                    UW if may_overlap => continue,
+                    WW if may_overlap => (WRITES, WRITES),
+                    ON => (which, which),
+                    RT if is_between => (READS, READS),
+                    _ => (WRITES, READS),
+                };
+                if leaves == which {
+                    edges.push(Edge {
+                        from: half(edge.from, which),
+                        to: half(edge.to, arrives),
+                        ..edge
+                    });
+                }
+            }
+        }
+    }
+    TxnGraph::new(2 * graph.transactions, 2 * graph.vertices(), edges)
+}

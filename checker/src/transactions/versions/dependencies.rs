@@ -1,0 +1,234 @@
+//! Who must stand before whom.
+
+use tribunal_histories::transactions::TxnOutcome;
+
+use super::{INITIAL, KeyRead, TxnOp, VersionIndex};
+use crate::sort::sort_by_u64;
+use crate::transactions::graph::{
+    BareGraph, EdgeMask, GraphBuilder, NOWHERE, ON, RW, SO, TxnGraph, UW, WR, WW, relate_by_time,
+};
+use crate::transactions::level::{ExtraOrder, Level};
+
+impl VersionIndex<'_> {
+    /// The graph of who must stand before whom.
+    pub(in super::super) fn graph(&self, keeps_to: ExtraOrder) -> TxnGraph {
+        GraphBuilder::graph(self.all.txns.len(), &|sink| self.relate_all(keeps_to, sink))
+    }
+
+    /// The same without what shows it.
+    pub(in super::super) fn outline(&self, keeps_to: ExtraOrder) -> BareGraph {
+        GraphBuilder::outline(self.all.txns.len(), &|sink| self.relate_all(keeps_to, sink))
+    }
+
+    /// Tells who must stand before whom if versions of which nobody knows the order came in
+    /// that of time: most stores keep to it. It must be known which of them were read.
+    pub(in super::super) fn relate_guessed(&self, level: Level, sink: &mut GraphBuilder) {
+        self.relate_all(level.keeps_to, sink);
+        let keys = 0..self.all.keys.len() as u32;
+        for key in keys.filter(|&key| self.is_unordered(key, level)) {
+            self.relate_by_guess(key, sink);
+        }
+    }
+
+    fn relate_by_guess(&self, key: u32, sink: &mut GraphBuilder) {
+        let is_list = self.all.is_list(key);
+        let mut writers = self.writers(key, &|write| match is_list {
+            true => !write.is_read,
+            false => write.is_final,
+        });
+        sort_by_u64(&mut writers, |&(txn, _)| {
+            let txn = &self.all.txns[txn as usize];
+            let completed = txn
+                .completed()
+                .filter(|_| txn.fate == TxnOutcome::Committed);
+            completed.unwrap_or(txn.invoked)
+        });
+        for pair in writers.windows(2) {
+            sink.add(WW, pair[0], pair[1]);
+        }
+        if is_list {
+            return;
+        }
+        let mut places: Vec<(u32, usize)> = writers.iter().map(|op| op.0).zip(0..).collect();
+        places.sort_unstable();
+        let reads = self.reads[self.reads_of(key)].iter();
+        for read in reads.filter(|read| read.is_sound && read.version != INITIAL) {
+            let writer = self.writes[read.version as usize].txn;
+            let place = places.binary_search_by_key(&writer, |place| place.0);
+            let next = place
+                .ok()
+                .and_then(|place| writers.get(places[place].1 + 1));
+            if let Some(&next) = next {
+                sink.add(RW, (read.txn, read.place), next);
+            }
+        }
+    }
+
+    /// Tells who must stand before whom, and whose order counts beside.
+    pub(in super::super) fn relate_all(&self, keeps_to: ExtraOrder, sink: &mut GraphBuilder) {
+        self.relate_keys(sink);
+        if keeps_to >= ExtraOrder::Sessions {
+            self.relate_sessions(sink);
+        }
+        if keeps_to >= ExtraOrder::Time {
+            relate_by_time(self.all, &self.took_effect, sink);
+        }
+    }
+
+    /// Tells who must stand before whom, whatever the order of what nobody can tell.
+    fn relate_keys(&self, sink: &mut GraphBuilder) {
+        for key in 0..self.all.keys.len() as u32 {
+            match self.all.is_list(key) {
+                true => self.relate_list(key, sink),
+                false => self.relate_register(key, sink),
+            }
+        }
+    }
+
+    /// The order of each client's own transactions.
+    fn relate_sessions(&self, sink: &mut GraphBuilder) {
+        let mut last = vec![None; self.all.clients.len()];
+        let txns = (0..).zip(&self.all.txns);
+        for (number, txn) in txns.filter(|(number, _)| self.took_effect[*number as usize]) {
+            let place = (number, NOWHERE);
+            if let Some(before) = last[txn.process as usize].replace(place) {
+                sink.add(SO, before, place);
+            }
+        }
+    }
+
+    fn relate_list(&self, key: u32, sink: &mut GraphBuilder) {
+        let order = &self.keys[key as usize].order;
+        for pair in order.windows(2) {
+            self.add_edge(sink, WW, self.write_op(pair[0]), self.write_op(pair[1]));
+        }
+        let mut last = Vec::new();
+        let reads = self.reads[self.reads_of(key)].iter();
+        for read in reads.filter(|read| read.is_sound) {
+            let op = (read.txn, read.place);
+            if read.version != INITIAL {
+                self.add_edge(sink, WR, self.write_op(read.version), op);
+            }
+            match order.get(read.length as usize) {
+                Some(&next) => self.add_edge(sink, RW, op, self.write_op(next)),
+                None => last.push(op),
+            }
+        }
+        let unread = self.unread_appends(key);
+        self.relate_to_later(
+            sink,
+            order.last().map(|&it| self.write_op(it)),
+            &last,
+            &unread,
+        );
+    }
+
+    fn relate_register(&self, key: u32, sink: &mut GraphBuilder) {
+        let reads = self.reads[self.reads_of(key)].iter();
+        let mut reads: Vec<&KeyRead> = reads.filter(|read| read.is_sound).collect();
+        sort_by_u64(&mut reads, |read| u64::from(read.version.wrapping_add(1)));
+        for same in reads.chunk_by(|one, other| one.version == other.version) {
+            let readers: Vec<TxnOp> = same.iter().map(|read| (read.txn, read.place)).collect();
+            if same[0].version == INITIAL {
+                let writers = self.writers(key, &|write| write.is_final);
+                self.relate_to_later(sink, None, &readers, &writers);
+                continue;
+            }
+            let version = self.write_op(same[0].version);
+            for &reader in &readers {
+                self.add_edge(sink, WR, version, reader);
+            }
+            let updating = same.iter().filter(|read| read.updates);
+            let writers = updating.filter_map(|read| self.final_write(key, read.txn));
+            let mut writers: Vec<TxnOp> = writers.map(|write| self.write_op(write)).collect();
+            writers.dedup_by_key(|op| op.0);
+            if let [writer] = writers[..] {
+                self.add_edge(sink, WW, version, writer);
+                for &reader in &readers {
+                    self.add_edge(sink, RW, reader, writer);
+                }
+            } else {
+                self.relate_to_later(sink, Some(version), &readers, &writers);
+            }
+        }
+    }
+
+    /// An edge between two transactions that took effect.
+    fn add_edge(&self, sink: &mut GraphBuilder, kind: EdgeMask, front: TxnOp, back: TxnOp) {
+        if self.took_effect[front.0 as usize] && self.took_effect[back.0 as usize] {
+            sink.add(kind, front, back);
+        }
+    }
+
+    /// Whoever wrote or read a version stands before those who wrote any later
+    /// one.
+    fn relate_to_later(
+        &self,
+        sink: &mut GraphBuilder,
+        wrote: Option<TxnOp>,
+        read: &[TxnOp],
+        later: &[TxnOp],
+    ) {
+        if later.is_empty() {
+            return;
+        }
+        let place_of = |txn: u32| later.binary_search_by_key(&txn, |op| op.0).ok();
+        let between = sink.add_junction();
+        let has_effect = |op: &TxnOp| self.took_effect[op.0 as usize];
+        if let Some(wrote) = wrote.filter(|op| has_effect(op) && place_of(op.0).is_none()) {
+            sink.add(WW, wrote, between);
+        }
+        let (mut both, readers): (Vec<TxnOp>, Vec<TxnOp>) =
+            read.iter().partition(|op| place_of(op.0).is_some());
+        both.dedup_by_key(|op| op.0);
+        for op in readers {
+            sink.add(RW, op, between);
+        }
+        for &writer in later {
+            sink.add(ON, between, writer);
+        }
+        // Who read the version and wrote a later one stands before all others that did, and not
+        // before itself.
+        if both.len() > 1 {
+            self.precede_each_other(sink, &both, later);
+        }
+        let Some(&first) = both.first() else { return };
+        let behind = sink.add_junction();
+        for &op in &both {
+            sink.add(RW, op, behind);
+        }
+        // Unless its update may be lost, nobody else can have written the next one, so that it
+        // wrote before them, too.
+        if let ([_], Some(write)) = (both.as_slice(), place_of(first.0)) {
+            sink.add(UW, later[write], behind);
+        }
+        for &writer in later {
+            if both.binary_search_by_key(&writer.0, |op| op.0).is_err() {
+                sink.add(ON, behind, writer);
+            }
+        }
+    }
+
+    /// Each of some that read a version stands before all others among them, which wrote later ones.
+    fn precede_each_other(&self, sink: &mut GraphBuilder, both: &[TxnOp], later: &[TxnOp]) {
+        let wrote = |txn: u32| later[later.partition_point(|op| op.0 < txn)];
+        for is_forward in [true, false] {
+            // Leads to all that were met.
+            let mut chain: Option<TxnOp> = None;
+            for place in 0..both.len() {
+                let reader = both[if is_forward {
+                    place
+                } else {
+                    both.len() - 1 - place
+                }];
+                let next = sink.add_junction();
+                if let Some(chain) = chain {
+                    sink.add(RW, reader, chain);
+                    sink.add(ON, next, chain);
+                }
+                sink.add(ON, next, wrote(reader.0));
+                chain = Some(next);
+            }
+        }
+    }
+}

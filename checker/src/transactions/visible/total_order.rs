@@ -1,0 +1,117 @@
+//! Transactions in one line that agrees with all that is known of their order.
+//!
+//! Most stores wrote their registers in the order in which the history tells of it. Where a
+//! line already has the versions as a read wants them, nothing more must be known of them:
+//! what came late is looked at alone, and that is little.
+
+use tribunal_histories::transactions::Transactions;
+
+use super::{INITIAL, KeyRead, VersionIndex};
+use crate::transactions::graph::{BareGraph, EdgeMask, NOWHERE, positions, toposort};
+
+/// A line of transactions.
+#[derive(Default)]
+pub(super) struct TotalOrder {
+    /// The vertices of the graph, in their order.
+    pub(super) vertices: Vec<u32>,
+    /// The place of each.
+    places: Vec<u32>,
+    /// The last writes of transactions that took effect, key by key: the place of each, and its
+    /// number. What is none stands behind the others of its key.
+    writes: Vec<(u32, u32)>,
+    /// By key, the first place of who appended what nobody read.
+    unread: Vec<u32>,
+}
+
+impl TotalOrder {
+    /// A line that agrees with edges of these kinds, unless they make a cycle.
+    pub(super) fn new(
+        versions: &VersionIndex<'_>,
+        graphs: [&BareGraph; 2],
+        along: EdgeMask,
+    ) -> Option<Self> {
+        let order = toposort(&recorded_order(versions.all), &graphs, along);
+        if order.len() < graphs[0].vertices() as usize {
+            return None;
+        }
+        let mut total = TotalOrder {
+            places: positions(&order, order.len()),
+            vertices: order,
+            writes: Vec::with_capacity(versions.writes.len()),
+            unread: vec![NOWHERE; versions.all.keys.len()],
+        };
+        for write in &versions.writes {
+            let counts = write.is_final && versions.took_effect[write.txn as usize];
+            let place = if counts {
+                total.place(write.txn)
+            } else {
+                NOWHERE
+            };
+            total.writes.push((place, total.writes.len() as u32));
+        }
+        for key in 0..versions.all.keys.len() as u32 {
+            if versions.all.is_list(key) {
+                let unread = versions.unread_appends(key).into_iter();
+                let first = unread.map(|(txn, _)| total.place(txn)).min();
+                total.unread[key as usize] = first.unwrap_or(NOWHERE);
+            } else {
+                total.writes[versions.writes_of(key)].sort_unstable();
+            }
+        }
+        Some(total)
+    }
+
+    pub(super) fn place(&self, txn: u32) -> u32 {
+        self.places[txn as usize]
+    }
+
+    /// The writes of a register between what a transaction read and itself, each after its place.
+    pub(super) fn between(&self, versions: &VersionIndex<'_>, read: &KeyRead) -> &[(u32, u32)] {
+        let mut writes = &self.writes[versions.writes_of(read.key)];
+        if read.version != INITIAL {
+            let seen = self.place(versions.writes[read.version as usize].txn);
+            writes = &writes[writes.partition_point(|&(place, _)| place <= seen)..];
+        }
+        let mine = self.place(read.txn);
+        // Mostly there are none.
+        match writes.first() {
+            Some(&(place, _)) if place < mine => {
+                &writes[..writes.partition_point(|&(place, _)| place < mine)]
+            }
+            _ => &[],
+        }
+    }
+
+    /// The first place of a transaction whose write a read may have missed.
+    pub(super) fn first_missed(&self, versions: &VersionIndex<'_>, read: &KeyRead) -> Option<u32> {
+        if !versions.all.is_list(read.key) {
+            let between = self.between(versions, read);
+            return between.first().map(|&(place, _)| place);
+        }
+        let next = versions
+            .next_version(read)
+            .map(|write| self.place(write.txn));
+        let unread = self.unread[read.key as usize];
+        let first = next.map_or(unread, |next| next.min(unread));
+        Some(first).filter(|&first| first < self.place(read.txn))
+    }
+}
+
+/// Transactions as they were told; where that is one session after the other, the first of each,
+/// then the second of each.
+fn recorded_order(all: &Transactions) -> Vec<u32> {
+    let mut txns: Vec<u32> = (0..all.txns.len() as u32).collect();
+    let turns = all.txns.windows(2);
+    let turns = turns.filter(|pair| pair[0].process != pair[1].process);
+    if turns.count() < txns.len() / 4 {
+        let mut count = vec![0_u32; all.clients.len()];
+        let nth = all.txns.iter().map(|txn| {
+            let count = &mut count[txn.process as usize];
+            *count += 1;
+            *count
+        });
+        let nth: Vec<u32> = nth.collect();
+        txns.sort_by_key(|&txn| nth[txn as usize]);
+    }
+    txns
+}

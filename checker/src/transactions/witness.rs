@@ -1,0 +1,162 @@
+//! A witness for people: its transactions, with what each did, and the cycle that they make.
+//!
+//! ```text
+//!   ┌─> T1  process 0, event 0
+//!   │       read key x: nil, write 1 to key y
+//!   │   │ rw: T1 read nil from key x and missed 1, which T2 wrote
+//!   │   v
+//!   │   T2  process 1, event 1
+//!   │       write 1 to key x, read key y: nil
+//!   └───┘ rw: T2 read nil from key y and missed 1, which T1 wrote
+//! ```
+
+use serde::Serialize;
+use tribunal_histories::Value;
+use tribunal_histories::transactions::{Transactions, TxnOutcome};
+
+use super::Witness;
+use crate::brief;
+
+/// Of more transactions than these the last ones of a cycle are left out, but for the very last.
+const DRAWN_MAX: usize = 8;
+/// So many operations of a transaction are shown in words.
+const MICROS_SHOWN: usize = 12;
+/// So wide is the drawing.
+const WIDTH: usize = 80;
+
+/// A transaction of a witness.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct WitnessTxn {
+    /// Index of the event that began it.
+    pub index: u64,
+    /// The client.
+    pub process: u64,
+    /// How it ended: `ok`, `fail` or `info`.
+    pub ended: &'static str,
+    /// Its micro-operations, with what each read saw.
+    pub value: Vec<Value>,
+}
+
+/// An edge of a cycle: one transaction comes before another.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Link {
+    /// The one that comes first, counted as T1, T2 and so on.
+    pub from: usize,
+    /// The other.
+    pub to: usize,
+    /// `ww` (both wrote a key), `wr` (the other read what the first wrote), `rw` (the first missed
+    /// what the other wrote), `real-time` or `session`.
+    pub kind: &'static str,
+    /// The key that both used.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key: Option<Value>,
+    /// The places of the operations that show it, in the `value` of each transaction.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub micros: Option<[u32; 2]>,
+}
+
+impl WitnessTxn {
+    pub(super) fn new(all: &Transactions, number: u32) -> WitnessTxn {
+        let txn = &all.txns[number as usize];
+        let micros = all.micros_of(number);
+        WitnessTxn {
+            index: txn.invoked,
+            process: all.clients[txn.process as usize],
+            ended: match txn.fate {
+                TxnOutcome::Committed => "ok",
+                TxnOutcome::Aborted => "fail",
+                TxnOutcome::Open => "info",
+            },
+            value: micros.map(|place| all.shown(place)).collect(),
+        }
+    }
+
+    /// What it is and what it did, in lines; the first has a beginning of its own.
+    fn draw(&self, text: &mut String, number: usize, [first, rest]: [&str; 2]) {
+        let WitnessTxn { process, index, .. } = self;
+        let ended = match self.ended {
+            "ok" => "",
+            "fail" => ", aborted",
+            _ => ", outcome unknown",
+        };
+        *text += &format!("{first}T{number}  process {process}, event {index}{ended}\n");
+        let mut did: Vec<String> = self
+            .value
+            .iter()
+            .take(MICROS_SHOWN)
+            .filter_map(describe_micro)
+            .collect();
+        let more = self.value.len().saturating_sub(MICROS_SHOWN);
+        did.extend((more > 0).then(|| format!("and {more} more")));
+        let inner = format!("{rest}    ");
+        wrap_text(text, [&inner, &inner], &did.join(", "));
+    }
+}
+
+/// A micro-operation in words.
+fn describe_micro(micro: &Value) -> Option<String> {
+    let Value::List(parts) = micro else {
+        return None;
+    };
+    let [Value::Text(act), key, value] = parts.as_slice() else {
+        return None;
+    };
+    let (key, value) = (brief(key), brief(value));
+    Some(match act.as_str() {
+        "r" => format!("read key {key}: {value}"),
+        "w" => format!("write {value} to key {key}"),
+        _ => format!("{act} {value} to key {key}"),
+    })
+}
+
+impl Witness {
+    /// The transactions with what each did, in a drawing of the cycle if they make one.
+    pub fn told(&self) -> String {
+        let count = self.links.len();
+        let mut text = "\n".to_owned();
+        if count > 0 {
+            let name = self.anomaly;
+            text = format!("{name}, a cycle: each transaction must come before the next.\n\n");
+        }
+        for place in 0..self.operations.len() {
+            let is_last = place + 1 == count;
+            if place + 1 >= DRAWN_MAX && !is_last {
+                continue;
+            }
+            let bar = if place < count { "  │   " } else { "  " };
+            let is_first = place == 0 && count > 0;
+            let begin = if is_first { "  ┌─> " } else { bar };
+            if place >= DRAWN_MAX {
+                text += &format!("{bar}… {} more …\n", count - DRAWN_MAX);
+            }
+            if let Some(txn) = self.transactions.get(place) {
+                txn.draw(&mut text, place + 1, [begin, bar]);
+            }
+            if let Some(link) = self.links.get(place) {
+                let why = format!("{}: {}", link.kind, self.why[place]);
+                match is_last {
+                    true => wrap_text(&mut text, ["  └───┘ ", "        "], &why),
+                    false => wrap_text(&mut text, ["  │   │ ", "  │   │ "], &(why + "\n  │   v")),
+                }
+            }
+        }
+        if count > 0 && count < self.why.len() {
+            let why = self.why[count..].join("\n  ");
+            text += &format!("\nThe order of the writes follows from this:\n  {why}\n");
+        }
+        text
+    }
+}
+
+/// Adds words in lines that are no wider than the drawing; the first has a beginning of its own.
+fn wrap_text(text: &mut String, [first, rest]: [&str; 2], words: &str) {
+    let mut line = first.to_owned();
+    for word in words.split_inclusive(' ') {
+        if line.chars().count() + word.trim_end().chars().count() > WIDTH {
+            *text += line.trim_end();
+            line = format!("\n{rest}");
+        }
+        line += word;
+    }
+    *text += &(line + "\n");
+}

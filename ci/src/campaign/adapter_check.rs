@@ -1,0 +1,481 @@
+//! `tribunal adapter check`: a short run that tests the description of a system and its driver, but
+//! not the system. The first failing step is a usage error that says where to correct it.
+
+use std::collections::BTreeSet;
+use std::hash::{BuildHasher, Hasher, RandomState};
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::Serialize;
+use tokio::net::TcpStream;
+use tokio::time::{Instant, sleep};
+use tribunal_adapter::{Capability, Completion, Invocation};
+use tribunal_histories::Value;
+use tribunal_nemesis::process::{ExitEvent, ProcessError};
+use tribunal_nemesis::schedule::Schedule;
+use tribunal_nemesis::{Cluster, Edge, FaultKind, Node, node_name};
+
+use super::Campaign;
+use super::block_on;
+use super::cluster::LiveCluster;
+use super::conduct::{ActiveRun, STOP_GRACE};
+use super::folder::RunFolder;
+use super::history;
+use super::net;
+use super::options::UserOptions;
+use super::progress::RunProgress;
+use super::run_state::RunState;
+use crate::exit::{Conclusion, usage};
+use crate::interrupt::Interrupt;
+use crate::output::{self, OutputFormat, joined};
+use crate::program;
+use crate::systems;
+use crate::units::HumanTime;
+use crate::workload::{Judge, ObjectKind};
+
+/// The minimum number of operations, and the maximum to try until one of each kind took effect.
+const OPERATIONS: (usize, usize) = (60, 400);
+
+/// A client that waits longer than this was blocked by another client's request to a paused node.
+const BLOCKED_AFTER: Duration = Duration::from_millis(800);
+
+#[derive(Clone, Debug, Serialize)]
+pub struct AdapterStep {
+    pub name: &'static str,
+    pub about: String,
+    /// Suggests an improvement if nothing is wrong.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
+}
+
+#[derive(Serialize)]
+struct AdapterReport {
+    system: String,
+    steps: Vec<AdapterStep>,
+}
+
+/// The result of a step, and a note.
+type StepResult = (String, Option<String>);
+
+/// Receives the name of a step, and what it found.
+type OnStep<'a> = dyn FnMut(&'static str, StepResult) -> anyhow::Result<()> + Send + 'a;
+
+pub fn run(options: UserOptions, format: OutputFormat) -> anyhow::Result<Conclusion> {
+    let began = std::time::Instant::now();
+    let mut campaign = Campaign::resolve(&options)?;
+    net::enter_namespace(&mut campaign, false)?;
+    let random = RandomState::new().build_hasher().finish();
+    let out = std::env::temp_dir().join(format!("tribunal-adapter-{random:016x}"));
+    let folder = RunFolder::create(&out, &campaign)?;
+    let mut steps = Vec::new();
+    let mut report = |name, (about, note): StepResult| {
+        if format == OutputFormat::Human {
+            output::print_line(&format!("ok  {name:11} {about}"))?;
+            if let Some(note) = &note {
+                output::print_line(&format!("    note: {note}"))?;
+            }
+        }
+        steps.push(AdapterStep { name, about, note });
+        Ok(())
+    };
+    let tried = block_on(check_adapter(&campaign, &folder, &mut report)).flatten();
+    // Keep the folder only if an error refers to it.
+    let index = out.to_string_lossy();
+    let refers = |error: &anyhow::Error| format!("{error:#}").contains(&*index);
+    if !tried.as_ref().is_err_and(refers) {
+        let _ = std::fs::remove_dir_all(&out);
+    }
+    tried?;
+    let system = campaign.known.name.clone();
+    let file = output::shell_path(Path::new(&campaign.system));
+    let next = format!("\nnext: {} run {file}", program::name());
+    output::print_done(
+        "adapter",
+        began,
+        AdapterReport { system, steps },
+        format,
+        || next,
+    )
+}
+
+async fn check_adapter(
+    campaign: &Campaign,
+    folder: &RunFolder,
+    report: &mut OnStep<'_>,
+) -> anyhow::Result<()> {
+    let mut interrupt = Interrupt::listen("stopping the nodes", "")?;
+    let system = systems::start(&campaign.known, None, campaign.tuning())?;
+    let began = Instant::now();
+    let no_faults = Schedule::default();
+    let progress = Arc::new(RunProgress::new(began.into_std(), None));
+    let mut running = ActiveRun::start(system, campaign, &no_faults, folder, &progress).await?;
+    let serves = tokio::select! {
+        serves = running.await_service() => serves?,
+        () = interrupt.wait() => refuse!("interrupted before the cluster served"),
+    };
+    if !serves {
+        return Err(usage(running.record.never_served.unwrap_or_default()));
+    }
+    let cluster = &running.cluster;
+    let (nodes, served) = (campaign.nodes, HumanTime(began.elapsed()));
+    let about = format!("{nodes} nodes ready, and a first operation done, after {served}");
+    report("start", (about, find_closed_port(&cluster.run).await))?;
+    let ended = tokio::select! {
+        done = check_faults(campaign, folder, cluster, report) => match (done, running.exits.try_recv()) {
+            (Err(_), Ok(event)) => Some(event),
+            (done, _) => done.map(|()| None)?,
+        },
+        Some(event) = running.exits.recv() => Some(event),
+        () = interrupt.wait() => refuse!("interrupted before all steps were done"),
+    };
+    if let Some(ExitEvent { node, exit, .. }) = ended {
+        let why = format!("{} {exit}", node_name(node));
+        return Err(usage(cluster.with_log_tail(node, &why)));
+    }
+    report("stop", check_stop(cluster).await?)?;
+    let troubles = cluster.run.system.troubles();
+    match troubles.is_empty() {
+        true => Ok(()),
+        false => Err(usage(troubles.join("; "))),
+    }
+}
+
+/// Performs operations, and applies the faults of a campaign.
+async fn check_faults(
+    campaign: &Campaign,
+    folder: &RunFolder,
+    cluster: &LiveCluster,
+    report: &mut OnStep<'_>,
+) -> anyhow::Result<()> {
+    let nodes = campaign.nodes;
+    let about = check_operations(campaign, &cluster.run).await?;
+    let unknown = campaign.unknown_operations();
+    let note = (!unknown.is_empty()).then(|| unknown.join("; "));
+    report("operations", (about, note))?;
+    report("answers", check_answers(campaign, folder).await?)?;
+    let can = |fault| campaign.known.has_command_for(fault);
+    let not_tried = || ("not tried: there is no command for it".to_owned(), None);
+    let mut paused = not_tried();
+    if can(FaultKind::Pause) {
+        paused = check_pause(cluster, nodes).await?;
+        // While the leader is paused, all clients may wait.
+        if paused.1.is_some() && nodes > 2 {
+            let again = check_pause(cluster, nodes - 1).await?;
+            paused = if again.1.is_none() { again } else { paused };
+        }
+    }
+    report("pause", paused)?;
+    let killed = match can(FaultKind::Kill) {
+        true => (check_restart(cluster, nodes).await?, None),
+        false => not_tried(),
+    };
+    report("kill", killed)?;
+    let files = cluster.run.system.damageable();
+    if !files.is_empty() {
+        report("damage", check_damage(cluster, &files))?;
+    }
+    for fault in campaign.known.own_faults() {
+        report(
+            "fault",
+            (check_own_fault(cluster, fault, nodes).await?, None),
+        )?;
+    }
+    let system = &cluster.run.system;
+    let deadline = Instant::now() + system.patience().start;
+    // If none leads in time, the problems of the system say why.
+    while system.capabilities().contains(&Capability::Leader)
+        && cluster.leader().await.is_none()
+        && Instant::now() < deadline
+    {
+        sleep(Duration::from_millis(50)).await;
+    }
+    Ok(())
+}
+
+/// Performs one operation at a time, on each node in turn, until one of each kind took effect.
+async fn check_operations(campaign: &Campaign, run: &RunState) -> anyhow::Result<String> {
+    let mut missing: BTreeSet<&str> = campaign.operations().collect();
+    let all = joined(&missing, ", ");
+    let mut last = None;
+    let mut given = BTreeSet::new();
+    let asks = campaign.workload().object;
+    let plain = matches!(
+        asks,
+        ObjectKind::Keys | ObjectKind::Sets | ObjectKind::Queues
+    );
+    let places = 0..run.plans.len();
+    let mut clients: Vec<_> = places.map(|index| run.client(index)).collect();
+    for count in 0..OPERATIONS.1 {
+        if count >= OPERATIONS.0 && missing.is_empty() {
+            return Ok(format!("{count} at one node after the other: {all}"));
+        }
+        let index = count % clients.len();
+        // A lock must be released by the client that acquired it.
+        let worker = index % usize::from(campaign.concurrency);
+        let invocation = run.workload().next(worker);
+        let (process, client) = &mut clients[index];
+        let done = run.perform(*process, client.as_mut(), &invocation);
+        let done = done.await?;
+        run.workload().observe(worker, &invocation, &done);
+        collect_values(&mut given, &invocation.value);
+        match &done {
+            Completion::Ok(read) => {
+                if let Some(value) = find_unwritten(&given, read).filter(|_| plain) {
+                    refuse!(
+                        "a {} at {} returned {value}, which no client wrote: the driver must return \
+                         values as it received them, a number as a number",
+                        invocation.f,
+                        node_name(client.node())
+                    );
+                }
+                missing.remove(&*invocation.f);
+            }
+            Completion::Refused(_) => {}
+            Completion::Fail(why) | Completion::Info(why) => {
+                last = Some((invocation.f.clone(), node_name(client.node()), why.clone()));
+            }
+        }
+        if matches!(done, Completion::Info(_)) {
+            clients[index] = run.client(index);
+        }
+    }
+    let missing = joined(missing, ", ");
+    let last = last.map_or_else(String::new, |(f, node, why)| {
+        format!("; `{f}` at {node} failed: {why}")
+    });
+    let (_, most) = OPERATIONS;
+    refuse!("no {missing} took effect among {most} operations without faults{last}")
+}
+
+/// A port without a listener. Clients could not reach it through a proxy.
+async fn find_closed_port(run: &RunState) -> Option<String> {
+    if run.system.is_elsewhere() {
+        return None;
+    }
+    let address = run.plans[0].client_listen.ip();
+    for port in run.system.ports() {
+        if let Err(error) = TcpStream::connect((address, *port)).await {
+            return Some(format!(
+                "n1 does not accept connections on port {port}, which `ports` names: {error}"
+            ));
+        }
+    }
+    None
+}
+
+/// Checks the answers to a single client. If they make no sense, the driver is the likely reason,
+/// but it can be the system.
+async fn check_answers(campaign: &Campaign, folder: &RunFolder) -> anyhow::Result<StepResult> {
+    let Judge::History(oracle) = campaign.judge() else {
+        return Ok(("not judged".to_owned(), None));
+    };
+    let check = history::check(oracle, campaign, folder, |_, _| None).await?;
+    let note = (check.verdict == Conclusion::Invalid).then(|| {
+        let shown = check.shown.unwrap_or_default();
+        format!(
+            "the answers to one client at a time fit no order, even without faults: either the system \
+             returns stale values, or the driver changes them; `tribunal run` finds out more. {}",
+            shown.lines().next().unwrap_or_default()
+        )
+    });
+    Ok((check.about, note))
+}
+
+/// A value that was read but never written.
+fn find_unwritten(given: &BTreeSet<Value>, read: &Value) -> Option<Value> {
+    match read {
+        Value::Null => None,
+        Value::List(all) => all.iter().find_map(|one| find_unwritten(given, one)),
+        one => (!given.contains(one)).then(|| one.clone()),
+    }
+}
+
+fn collect_values(given: &mut BTreeSet<Value>, asked: &Value) {
+    match asked {
+        Value::List(all) => all.iter().for_each(|one| collect_values(given, one)),
+        one => drop(given.insert(one.clone())),
+    }
+}
+
+/// Pauses a node. Only clients of that node should have to wait.
+async fn check_pause(cluster: &LiveCluster, paused: Node) -> anyhow::Result<StepResult> {
+    let (processes, run) = (cluster.processes(), &cluster.run);
+    processes.pause(paused).await.map_err(as_usage_error)?;
+    let change = some_write(run);
+    let waits = async {
+        let (_, mut client) = run.client(usize::from(paused) - 1);
+        let began = Instant::now();
+        (client.invoke(&change).await, began.elapsed())
+    };
+    let other = async {
+        sleep(Duration::from_millis(50)).await;
+        let began = Instant::now();
+        // With a single node, all clients wait.
+        send_probe(run, 1).await;
+        began.elapsed()
+    };
+    let limit = run.options.timeout + Duration::from_secs(1);
+    let (waited, prompt) = tokio::join!(tokio::time::timeout(limit, waits), other);
+    processes.resume(paused).await.map_err(as_usage_error)?;
+    let node = node_name(paused);
+    let f = &change.f;
+    let Ok((came, after)) = waited else {
+        refuse!("`{f}` at {node} had no answer within {limit:?}");
+    };
+    let about = format!("{node} was paused: `{f}` there {}", describe(&came));
+    // `fail` after some waiting means that the request was sent, and may still take effect.
+    let gave_up = matches!(came, Completion::Fail(_)) && after > BLOCKED_AFTER / 4;
+    let wrong = gave_up.then(|| {
+        format!(
+            "a driver that has sent the {f} and gives up waiting must answer `info`: {node} may still \
+             carry it out, and a wrong `fail` makes a correct system look invalid"
+        )
+    });
+    let slow = (paused > 1 && prompt > BLOCKED_AFTER).then(|| {
+        format!(
+            "another client waited {} meanwhile, because the driver serves one client after the other; \
+             give each client a thread, or set `processes` under [client]",
+            HumanTime(prompt)
+        )
+    });
+    let note = wrong.or(slow);
+    Ok((about, note))
+}
+
+/// Kills and restarts a node, which must serve again with its data.
+async fn check_restart(cluster: &LiveCluster, node: Node) -> anyhow::Result<String> {
+    let run = &cluster.run;
+    cluster
+        .processes()
+        .kill(node)
+        .await
+        .map_err(as_usage_error)?;
+    let came = describe(&send_probe(run, node).await);
+    cluster
+        .processes()
+        .restart(node)
+        .await
+        .map_err(as_usage_error)?;
+    let began = Instant::now();
+    let name = node_name(node);
+    loop {
+        let answered = match cluster.ready(node).await {
+            Ok(()) => send_probe(run, node).await,
+            Err(why) => Completion::Fail(why),
+        };
+        if run.entry.is_answer(&answered) {
+            let again = HumanTime(began.elapsed());
+            return Ok(format!(
+                "{name} was killed: a request there {came}; it served again {again} after its restart"
+            ));
+        }
+        let limit = run.system.patience().restart;
+        if began.elapsed() > limit {
+            let why = format!(
+                "{name} does not serve again within {limit:?} after it was killed and restarted \
+                 (`restart` under [limits] gives it more time): a request {}",
+                describe(&answered)
+            );
+            return Err(usage(cluster.with_log_tail(node, &why)));
+        }
+        sleep(Duration::from_millis(50)).await;
+    }
+}
+
+/// Turns the failure of a command from the manifest into a usage error.
+fn as_usage_error(error: ProcessError) -> anyhow::Error {
+    match error {
+        ProcessError::Command { .. } => usage(error.to_string()),
+        other => other.into(),
+    }
+}
+
+/// Lists the nodes with files that the fault `damage` could hit.
+fn check_damage(cluster: &LiveCluster, files: &[String]) -> StepResult {
+    let has_some = |node: &Node| {
+        let data = cluster.damageable(*node);
+        data.is_some_and(|data| data.found().is_ok_and(|found| !found.is_empty()))
+    };
+    let files = files.join(", ");
+    let nodes = cluster.nodes().into_iter().filter(has_some);
+    let nodes: Vec<String> = nodes.map(node_name).collect();
+    match nodes.is_empty() {
+        false => (format!("{} has {files}", nodes.join(", ")), None),
+        true => {
+            let note = format!("the fault `damage` would find no files to damage in {files}");
+            (format!("no node has {files}"), Some(note))
+        }
+    }
+}
+
+async fn check_own_fault(
+    cluster: &LiveCluster,
+    fault: FaultKind,
+    node: Node,
+) -> anyhow::Result<String> {
+    let name = fault.name();
+    for edge in [Edge::Begin, Edge::End] {
+        let commands = cluster.own_fault(name, &[node], edge).await;
+        if let Some(failed) = commands.iter().find(|command| !command.done.is_well) {
+            refuse!("[fault.{name}]: {}", failed.done);
+        }
+    }
+    let began = Instant::now();
+    let limit = cluster.run.system.patience().restart;
+    while let Err(why) = cluster.answers(node).await {
+        if began.elapsed() > limit {
+            refuse!(
+                "[fault.{name}]: `heal` succeeded, but {} still does not answer after {limit:?}: {why}",
+                node_name(node)
+            );
+        }
+        sleep(Duration::from_millis(50)).await;
+    }
+    Ok(format!("{name} installed and healed"))
+}
+
+async fn check_stop(cluster: &LiveCluster) -> anyhow::Result<StepResult> {
+    let began = Instant::now();
+    let ends = cluster.host.stop_all(STOP_GRACE).await;
+    let about = match ends.is_empty() {
+        true => "nothing to stop: the nodes keep running as before".to_owned(),
+        false => format!("all nodes stopped after {}", HumanTime(began.elapsed())),
+    };
+    let mut killed = Vec::new();
+    for (node, end) in ends {
+        if end.map_err(as_usage_error)?.by_kill() {
+            killed.push(node_name(node));
+        }
+    }
+    let note = (!killed.is_empty()).then(|| {
+        format!(
+            "{} did not stop on SIGTERM within {STOP_GRACE:?}, and had to be killed",
+            killed.join(", ")
+        )
+    });
+    Ok((about, note))
+}
+
+/// An operation that changes the state, if the workload has one.
+fn some_write(run: &RunState) -> Invocation {
+    let mut workload = run.workload();
+    let mut drawn = (0..100).map(|_| workload.next(0));
+    let found = drawn.find(|asked| asked.value != Value::Null);
+    found.unwrap_or_else(|| workload.probe())
+}
+
+/// Performs a read that is not recorded.
+async fn send_probe(run: &RunState, node: Node) -> Completion {
+    let probe = run.workload().probe();
+    let (_, mut client) = run.client(usize::from(node) - 1);
+    client.invoke(&probe).await
+}
+
+fn describe(completion: &Completion) -> String {
+    match completion {
+        Completion::Ok(_) => "succeeded".to_owned(),
+        Completion::Refused(why) | Completion::Fail(why) => format!("failed ({why})"),
+        Completion::Info(why) => format!("had an unknown outcome ({why})"),
+    }
+}

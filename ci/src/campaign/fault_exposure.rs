@@ -1,0 +1,220 @@
+//! Counts the operations that met a fault: those sent to a node while it was cut off or paused, or
+//! after its restart. A fault that no operation met says nothing about the system.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use tribunal_histories::Value;
+use tribunal_nemesis::{Edge, FaultKind, FaultReport, FaultScope, Notice, Times};
+use tribunal_runtime::adapter::Completion;
+
+/// Faults by their position in the schedule.
+#[derive(Default)]
+pub struct FaultExposure {
+    faults: BTreeMap<u64, ExposedFault>,
+    /// Faults that an operation could still meet.
+    current: BTreeSet<u64>,
+}
+
+struct ExposedFault {
+    kind: FaultKind,
+    /// Empty if it affects all nodes.
+    nodes: Vec<String>,
+    is_open: bool,
+    operations: u64,
+    /// When the successful ones were answered, in nanoseconds since the run began.
+    answered: Vec<u64>,
+}
+
+impl ExposedFault {
+    /// Whether an operation on one of its nodes would meet it now; after a kill, once the node is
+    /// back.
+    fn is_exposed(&self) -> bool {
+        self.is_open != self.kind.ends_processes()
+    }
+
+    /// The number of operations that met the fault, and of those that took effect before the heal.
+    /// Operations that only succeeded after the heal say nothing about the fault.
+    fn counts(&self, times: &Times) -> (u64, u64) {
+        if self.kind.ends_processes() {
+            return (self.operations, self.answered.len() as u64);
+        }
+        let healed = times.heal_began_ns.unwrap_or(u64::MAX);
+        let effective = times.effective_ns.filter(|at| *at < healed);
+        let felt = effective.unwrap_or(times.began_ns)..=healed;
+        let served = self.answered.iter().filter(|at| felt.contains(at));
+        (self.operations, served.count() as u64)
+    }
+}
+
+impl FaultExposure {
+    pub fn on_notice(&mut self, notice: &Notice) {
+        let fault = ExposedFault {
+            kind: notice.kind,
+            nodes: notice.report.targets.clone(),
+            is_open: true,
+            operations: 0,
+            answered: Vec::new(),
+        };
+        let fault = self.faults.entry(notice.fault).or_insert(fault);
+        fault.is_open = notice.edge == Edge::Begin;
+        let comes_back = notice.kind.ends_processes() && notice.report.effective;
+        match fault.is_open || comes_back {
+            true => self.current.insert(notice.fault),
+            false => self.current.remove(&notice.fault),
+        };
+    }
+
+    fn current(&self) -> impl Iterator<Item = (u64, &ExposedFault)> {
+        let current = self.current.iter();
+        current.filter_map(|id| Some((*id, self.faults.get(id)?)))
+    }
+
+    /// The kinds of the active faults.
+    pub fn active_kinds(&self) -> Vec<String> {
+        let open = self.current().filter(|(_, fault)| fault.is_open);
+        let kinds: BTreeSet<&str> = open.map(|(_, fault)| fault.kind.name()).collect();
+        kinds.into_iter().map(str::to_owned).collect()
+    }
+
+    /// The faults that an operation on this node would meet now.
+    pub fn faults_at(&self, node: &str) -> Vec<u64> {
+        let hits = |fault: &ExposedFault| {
+            fault.nodes.is_empty() || fault.nodes.iter().any(|it| it == node)
+        };
+        let met = self.current();
+        let met = met.filter(|(_, fault)| fault.is_exposed() && hits(fault));
+        met.map(|(id, _)| id).collect()
+    }
+
+    /// Counts an operation that met these faults. `at` is its completion, since the run began.
+    pub fn record_operation(&mut self, faults: &[u64], completion: &Completion, at: Duration) {
+        for id in faults {
+            let Some(fault) = self.faults.get_mut(id) else {
+                continue;
+            };
+            fault.operations += 1;
+            if matches!(completion, Completion::Ok(_)) {
+                fault.answered.push(at.as_nanos() as u64);
+                if !fault.is_open {
+                    self.current.remove(id);
+                }
+            }
+        }
+    }
+
+    fn counts_of(&self, report: &FaultReport) -> (u64, u64) {
+        let fault = self.faults.get(&report.id);
+        fault.map_or((0, 0), |fault| fault.counts(&report.times))
+    }
+
+    pub fn add_to(&self, reports: &mut [FaultReport]) {
+        for report in reports.iter_mut().filter(|report| report.effective) {
+            let (all, ok) = self.counts_of(report);
+            let facts = [("operations_met", all), ("operations_met_ok", ok)];
+            for (name, count) in facts {
+                let count = Value::Int(count as i64);
+                report.evidence.facts.insert(name.to_owned(), count);
+            }
+        }
+    }
+
+    /// Names the effective kinds of fault that no operation met, or under which none took effect.
+    pub fn notes(&self, reports: &[FaultReport]) -> Vec<String> {
+        let mut met: BTreeMap<FaultKind, (u64, u64)> = BTreeMap::new();
+        for report in reports.iter().filter(|report| report.effective) {
+            let (asked, served) = self.counts_of(report);
+            let (all, ok) = met.entry(report.fault).or_default();
+            *all += asked;
+            *ok += served;
+        }
+        // A paused node is not expected to answer.
+        let stands = |kind: FaultKind| {
+            kind.info().strikes == FaultScope::Processes && !kind.ends_processes()
+        };
+        let is_unmet = |kind, all, ok| all == 0 || ok == 0 && !stands(kind);
+        let note = |(kind, (all, ok))| {
+            let when = describe_exposure(kind).filter(|_| is_unmet(kind, all, ok))?;
+            Some(match all {
+                0 => format!("no client asked a node {when}: this run does not test that"),
+                all => format!(
+                    "none of {all} operations at a node {when} took effect: this run says little \
+                     about that"
+                ),
+            })
+        };
+        met.into_iter().filter_map(note).collect()
+    }
+}
+
+/// When an operation meets such a fault; `None` if the fault does not hit nodes.
+fn describe_exposure(kind: FaultKind) -> Option<String> {
+    Some(match kind.info().nodes_were {
+        _ if kind.is_asked_for() => return None,
+        _ if kind.ends_processes() => format!("that was restarted after a {kind}"),
+        "" => format!("under a {kind}"),
+        were => format!("while it was {were}"),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn report(id: u64, fault: &str) -> FaultReport {
+        let report = json!({
+            "id": id, "fault": fault, "shape": null, "targets": ["n2"], "outcome": "installed",
+            "effective": true, "healed": true, "evidence": {"says": "", "facts": {}}, "began_ns": 0,
+            "heal_began_ns": 10,
+        });
+        serde_json::from_value(report).unwrap()
+    }
+
+    #[test]
+    fn a_cut_is_met_while_it_lasts_and_a_kill_when_it_is_over() {
+        let mut reports = [report(0, "partition"), report(1, "kill")];
+        let mut met = FaultExposure::default();
+        let note = |met: &mut FaultExposure, edge| {
+            for report in &reports {
+                met.on_notice(&Notice {
+                    fault: report.id,
+                    kind: report.fault,
+                    edge,
+                    value: Value::Null,
+                    time_ns: 0,
+                    report: report.clone(),
+                });
+            }
+        };
+        note(&mut met, Edge::Begin);
+        assert_eq!(
+            (met.faults_at("n1"), met.faults_at("n2")),
+            (vec![], vec![0])
+        );
+        assert_eq!(met.active_kinds(), ["kill", "partition"]);
+        note(&mut met, Edge::End);
+        assert_eq!(
+            (met.faults_at("n1"), met.faults_at("n2")),
+            (vec![], vec![1])
+        );
+        assert_eq!(met.notes(&reports).len(), 2);
+        let ok = Completion::Ok(Value::Null);
+        met.record_operation(&[1], &ok, Duration::from_nanos(20));
+        assert!(met.faults_at("n2").is_empty());
+        let said = "no client asked a node while it was cut off";
+        assert!(met.notes(&reports)[0].starts_with(said));
+        assert_eq!(met.notes(&reports).len(), 1);
+        let refused = Completion::Fail("no majority".to_owned());
+        met.record_operation(&[0], &refused, Duration::from_nanos(5));
+        // It waited for the heal.
+        met.record_operation(&[0], &ok, Duration::from_nanos(11));
+        let said = "none of 2 operations at a node while it was cut off took effect";
+        assert!(met.notes(&reports)[0].starts_with(said));
+        met.record_operation(&[0], &ok, Duration::from_nanos(9));
+        assert!(met.notes(&reports).is_empty());
+        met.add_to(&mut reports);
+        assert_eq!(reports[1].evidence.facts["operations_met"], Value::Int(1));
+    }
+}

@@ -1,0 +1,486 @@
+//! Finds transactions in doubt: a node has prepared them without hearing the decision, and keeps
+//! their data locked.
+//!
+//! Every node is polled from the load until all transactions are decided. A transaction is blocked
+//! if a running node stays in doubt after it had time to ask all others, while the coordinator is
+//! silent or cut off. Two-phase commit allows that, so blocked transactions are only reported, with
+//! the faults that caused them. Once all faults are healed, every transaction must be decided, and
+//! every node must hear of it (AC5 of Bernstein, Hadzilacos & Goodman 1987).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::Serialize;
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+use tribunal_nemesis::{Cluster, FaultReport, Shape, node_name};
+use tribunal_runtime::adapter::{Capability, Transactions};
+
+use super::cluster::{LiveCluster, NodePoller};
+use super::report::{Check, CheckTable};
+use crate::output::joined;
+use crate::units::HumanTime;
+
+pub const NAME: &str = "termination";
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// After this time without an answer, a node counts as down or unreachable.
+const SILENCE_MIN: Duration = Duration::from_millis(400);
+
+/// The number of rows in the table.
+const SHOWN_MAX: usize = 8;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum Termination {
+    /// The run ended before the check.
+    #[default]
+    Skipped,
+    /// All transactions were decided after this time.
+    Reached(Duration),
+    /// After this time, some were not.
+    Missed(Duration, OpenTxns),
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct OpenTxns {
+    /// By transaction.
+    in_doubt: BTreeMap<String, InDoubt>,
+    /// The number of undecided transactions, by coordinator.
+    undecided: BTreeMap<String, u64>,
+    silent: BTreeSet<String>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+struct InDoubt {
+    coordinator: String,
+    nodes: BTreeSet<String>,
+}
+
+/// A time during which a transaction was in doubt, in nanoseconds since the run began.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct BlockedSpan {
+    pub transaction: String,
+    pub coordinator: String,
+    pub nodes: BTreeSet<String>,
+    /// The first answer that reported the doubt.
+    pub from_ns: u64,
+    /// The first time when none of them reported it any more.
+    pub until_ns: Option<u64>,
+    /// Faults on these nodes or the coordinator at that time.
+    pub faults: Vec<String>,
+}
+
+/// Watches the nodes, if the system reports its transactions.
+pub fn spawn_poller(cluster: &Arc<LiveCluster>) -> Option<NodePoller<DoubtTracker>> {
+    let capabilities = cluster.run.system.capabilities();
+    capabilities.contains(&Capability::Transactions).then(|| {
+        cluster.poll_nodes(
+            POLL_INTERVAL,
+            DoubtTracker::default(),
+            |all, node, (_, at), status| {
+                if let Some(transactions) = status.and_then(|status| status.transactions) {
+                    all.on_status(node, &transactions, at.as_nanos() as u64);
+                }
+            },
+        )
+    })
+}
+
+/// Waits until everything is decided. Two polls in a row must show it, because the nodes do not
+/// answer at the same moment.
+pub async fn await_decisions(cluster: &LiveCluster, limit: Duration) -> Termination {
+    let began = Instant::now();
+    let mut clean = 0;
+    loop {
+        let statuses = cluster.statuses().await;
+        let mut open = OpenTxns::default();
+        for id in cluster.nodes() {
+            let node = node_name(id);
+            let Some(known) = statuses.get(&id).and_then(|it| it.transactions.as_ref()) else {
+                open.silent.insert(node);
+                continue;
+            };
+            for (name, coordinator) in &known.in_doubt {
+                let doubt = open.in_doubt.entry(name.clone()).or_default();
+                doubt.coordinator = node_name(*coordinator);
+                doubt.nodes.insert(node.clone());
+            }
+            if known.undecided > 0 {
+                open.undecided.insert(node, known.undecided);
+            }
+        }
+        let waited = began.elapsed();
+        let is_clean = open == OpenTxns::default();
+        clean = if is_clean { clean + 1 } else { 0 };
+        if clean == 2 {
+            return Termination::Reached(waited);
+        }
+        if waited >= limit && !is_clean {
+            return Termination::Missed(waited, open);
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct BlockedTxns {
+    after: Duration,
+    intervals: Vec<BlockedSpan>,
+}
+
+pub fn check(termination: &Termination, blocked: &BlockedTxns) -> Check {
+    let about = blocked.about();
+    let check = match termination {
+        Termination::Skipped => {
+            let why = "the run ended early, or a node or a link was still broken at its end";
+            Check::unknown(NAME, about, format!("not checked: {why}"))
+        }
+        Termination::Reached(_) => Check::valid(NAME, about),
+        Termination::Missed(waited, open) => check_open(*waited, open, about),
+    };
+    Check {
+        figures: Some(blocked.figures(termination)),
+        ..check
+    }
+}
+
+/// An undecided transaction is a violation only if the node that can decide it answers.
+fn check_open(waited: Duration, open: &OpenTxns, about: String) -> Check {
+    let mut lines = Vec::new();
+    for (name, InDoubt { coordinator, nodes }) in &open.in_doubt {
+        if !open.silent.contains(coordinator) {
+            let nodes = joined(nodes, ", ");
+            lines.push(format!("{name} of {coordinator}, in doubt on {nodes}"));
+        }
+    }
+    if open.silent.is_empty() {
+        for (node, count) in &open.undecided {
+            lines.push(format!(
+                "{count} that {node} coordinates and has not decided"
+            ));
+        }
+    }
+    if lines.is_empty() {
+        let silent = joined(&open.silent, ", ");
+        let reason = format!("{silent} did not report what is undecided");
+        return Check::unknown(NAME, about, reason);
+    }
+    let shown = format!(
+        "{} after everything was healed, these transactions were still open:\n{}",
+        HumanTime(waited),
+        lines.join("\n")
+    );
+    let mut witness = json!(open);
+    witness["waited_ms"] = json!(waited.as_millis() as u64);
+    Check::invalid(NAME, "some decisions did not arrive", witness, shown)
+}
+
+impl BlockedTxns {
+    fn about(&self) -> String {
+        let longest = self.intervals.first().and_then(|it| {
+            let length = it.until_ns?.saturating_sub(it.from_ns);
+            Some(HumanTime(Duration::from_nanos(length)))
+        });
+        match (self.intervals.len(), longest) {
+            (0, _) => format!("no transaction was in doubt for {}", HumanTime(self.after)),
+            (count, None) => format!("{count} transactions were blocked"),
+            (1, Some(longest)) => format!("one transaction was blocked, for {longest}"),
+            (count, Some(longest)) => {
+                format!("{count} transactions were blocked, the longest for {longest}")
+            }
+        }
+    }
+
+    fn figures(&self, termination: &Termination) -> CheckTable {
+        let settled_ms = match termination {
+            Termination::Reached(after) => Some(after.as_millis() as u64),
+            _ => None,
+        };
+        let titles = [
+            "transaction",
+            "coordinator",
+            "in doubt on",
+            "from",
+            "for",
+            "meanwhile",
+        ];
+        let mut rows = vec![titles.map(str::to_owned).to_vec()];
+        rows.extend(self.intervals.iter().take(SHOWN_MAX).map(BlockedSpan::row));
+        let most = match self.intervals.len() {
+            count if count > SHOWN_MAX => format!(", the {SHOWN_MAX} longest of {count}"),
+            _ => String::new(),
+        };
+        CheckTable {
+            data: json!({
+                "blocked_after_ms": self.after.as_millis() as u64,
+                "settled_after_heal_ms": settled_ms,
+                "blocked": self.intervals,
+            }),
+            title: format!(
+                "blocked transactions: in doubt for more than {} and cut off from the coordinator{most}",
+                HumanTime(self.after)
+            ),
+            rows,
+        }
+    }
+}
+
+impl BlockedSpan {
+    /// Whether a fault hit the coordinator, or separated it from a node in doubt.
+    fn is_hit_by(&self, fault: &FaultReport) -> bool {
+        let hits = fault.shape.is_none() && fault.targets.contains(&self.coordinator);
+        let mut nodes = self.nodes.iter();
+        overlaps(fault, self.from_ns, self.until_ns.unwrap_or(u64::MAX))
+            && (hits || nodes.any(|node| separates(fault, node, &self.coordinator)))
+    }
+
+    fn row(&self) -> Vec<String> {
+        let at = |ns: u64| HumanTime(Duration::from_nanos(ns)).to_string();
+        let lasted = match self.until_ns {
+            Some(until) => at(until - self.from_ns),
+            None => "no end was seen".to_owned(),
+        };
+        vec![
+            self.transaction.clone(),
+            self.coordinator.clone(),
+            joined(&self.nodes, " "),
+            at(self.from_ns),
+            lasted,
+            match self.faults.is_empty() {
+                true => "–".to_owned(),
+                false => self.faults.join(", "),
+            },
+        ]
+    }
+}
+
+/// The doubts of each node, and the times when it was silent.
+#[derive(Debug, Default)]
+pub struct DoubtTracker {
+    /// By node and transaction.
+    open: BTreeMap<(u8, String), DoubtSpan>,
+    ended: Vec<((u8, String), DoubtSpan)>,
+    last_answer: BTreeMap<u8, u64>,
+    /// Longer than [`SILENCE_MIN`].
+    silences: BTreeMap<u8, Vec<(u64, u64)>>,
+}
+
+#[derive(Clone, Debug)]
+struct DoubtSpan {
+    coordinator: u8,
+    from_ns: u64,
+    /// The last answer that reported it.
+    last_ns: u64,
+    until_ns: Option<u64>,
+}
+
+impl DoubtTracker {
+    fn on_status(&mut self, node: u8, status: &Transactions, at_ns: u64) {
+        let before = self.last_answer.insert(node, at_ns);
+        let silent = before.filter(|before| is_silence(*before, at_ns));
+        if let Some(before) = silent {
+            self.silences.entry(node).or_default().push((before, at_ns));
+        }
+        // A silent node may not have asked the others, so its doubt starts again.
+        let is_over = |(of, name): &(u8, String)| {
+            *of == node && (silent.is_some() || !status.in_doubt.contains_key(name))
+        };
+        for (key, mut doubt) in self.open.extract_if(.., |key, _| is_over(key)) {
+            doubt.until_ns = Some(silent.map_or(at_ns, |_| doubt.last_ns));
+            self.ended.push((key, doubt));
+        }
+        for (name, coordinator) in &status.in_doubt {
+            let doubt = self.open.entry((node, name.clone()));
+            let doubt = doubt.or_insert(DoubtSpan {
+                coordinator: *coordinator,
+                from_ns: at_ns,
+                last_ns: at_ns,
+                until_ns: None,
+            });
+            doubt.last_ns = at_ns;
+        }
+    }
+
+    /// The transactions that were blocked for longer than `after`, the longest first.
+    pub fn blocked(&self, after: Duration, faults: &[FaultReport]) -> BlockedTxns {
+        let mut all = BTreeMap::<&str, BlockedSpan>::new();
+        let over = self.ended.iter().map(|(key, doubt)| (key, doubt));
+        for ((node, name), doubt) in over.chain(&self.open) {
+            let (node, coordinator) = (node_name(*node), node_name(doubt.coordinator));
+            let until = doubt.until_ns.unwrap_or(doubt.last_ns);
+            let lasted = u128::from(until - doubt.from_ns);
+            let apart = |fault: &FaultReport| {
+                overlaps(fault, doubt.from_ns, until) && separates(fault, &node, &coordinator)
+            };
+            let is_cut_off =
+                self.is_silent(doubt.coordinator, doubt.from_ns, until) || faults.iter().any(apart);
+            if lasted < after.as_nanos() || !is_cut_off {
+                continue;
+            }
+            let interval = all.entry(name).or_insert_with(|| BlockedSpan {
+                transaction: name.clone(),
+                coordinator,
+                nodes: BTreeSet::new(),
+                from_ns: doubt.from_ns,
+                until_ns: Some(0),
+                faults: Vec::new(),
+            });
+            interval.nodes.insert(node);
+            interval.from_ns = interval.from_ns.min(doubt.from_ns);
+            let ends = interval.until_ns.zip(doubt.until_ns);
+            interval.until_ns = ends.map(|(one, other)| one.max(other));
+        }
+        let mut intervals: Vec<BlockedSpan> = all.into_values().collect();
+        for interval in &mut intervals {
+            let met = faults.iter().filter(|fault| interval.is_hit_by(fault));
+            let shown = met.map(|fault| format!("{} {}", fault.fault, fault.targets.join(" ")));
+            interval.faults = shown.collect();
+        }
+        let length = |it: &BlockedSpan| it.until_ns.map_or(u64::MAX, |until| until - it.from_ns);
+        intervals.sort_by_key(|it| std::cmp::Reverse(length(it)));
+        BlockedTxns { after, intervals }
+    }
+
+    fn is_silent(&self, node: u8, from: u64, until: u64) -> bool {
+        let past = self.silences.get(&node).into_iter().flatten();
+        let last = self.last_answer.get(&node).copied().unwrap_or_default();
+        let now = is_silence(last, until).then_some((last, until));
+        past.chain(&now)
+            .any(|(begin, end)| *begin < until && from < *end)
+    }
+}
+
+fn is_silence(from: u64, until: u64) -> bool {
+    u128::from(until.saturating_sub(from)) > SILENCE_MIN.as_nanos()
+}
+
+fn overlaps(fault: &FaultReport, from: u64, until: u64) -> bool {
+    let times = &fault.times;
+    let began = match fault.crash {
+        // Before that, the node only waits for the place at which it crashes.
+        Some(_) => times.effective_ns.unwrap_or(u64::MAX),
+        None => times.began_ns,
+    };
+    fault.effective && began < until && times.healed_ns.is_none_or(|healed| from < healed)
+}
+
+/// Whether a partition separates two nodes. The report of a bridge does not name its two sides.
+fn separates(fault: &FaultReport, one: &str, other: &str) -> bool {
+    let is_named = |node: &str| fault.targets.iter().any(|target| target == node);
+    match fault.shape {
+        None => false,
+        Some(Shape::Bridge) => !is_named(one) && !is_named(other),
+        Some(_) => is_named(one) != is_named(other),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn said(names: &[&str]) -> Transactions {
+        Transactions {
+            undecided: 0,
+            in_doubt: names.iter().map(|name| ((*name).to_owned(), 3)).collect(),
+        }
+    }
+
+    const MS: u64 = 1_000_000;
+
+    /// Node, what it is in doubt about, until when it says so every 50 ms.
+    fn watched(answers: &[(u8, &[&str], std::ops::Range<u64>)]) -> DoubtTracker {
+        let mut doubts = DoubtTracker::default();
+        for (node, names, when) in answers {
+            for at in when.clone().step_by(50) {
+                doubts.on_status(*node, &said(names), at * MS);
+            }
+        }
+        doubts
+    }
+
+    fn intervals(doubts: &DoubtTracker) -> Vec<BlockedSpan> {
+        doubts.blocked(Duration::from_millis(600), &[]).intervals
+    }
+
+    #[test]
+    fn a_transaction_is_blocked_from_its_first_doubt_to_its_last() {
+        let doubts = watched(&[
+            (3, &[], 0..101),
+            (1, &["a", "b"], 100..150),
+            (1, &["a"], 150..900),
+            (1, &[], 900..950),
+            (2, &["a"], 200..1_000),
+            (2, &[], 1_000..1_050),
+            (3, &[], 1_000..1_050),
+        ]);
+        let [interval] = &intervals(&doubts)[..] else {
+            panic!("one transaction is blocked")
+        };
+        assert_eq!(interval.transaction, "a");
+        assert_eq!(interval.coordinator, "n3");
+        assert_eq!(interval.nodes.len(), 2);
+        assert_eq!(interval.from_ns, 100 * MS);
+        assert_eq!(interval.until_ns, Some(1_000 * MS));
+    }
+
+    #[test]
+    fn whoever_hears_from_the_coordinator_is_not_blocked() {
+        let doubts = watched(&[
+            (3, &[], 0..1_100),
+            (1, &["a"], 100..900),
+            (1, &[], 900..950),
+        ]);
+        assert_eq!(intervals(&doubts), []);
+    }
+
+    #[test]
+    fn a_node_that_does_not_run_is_not_blocked() {
+        let doubts = watched(&[
+            (3, &[], 0..50),
+            (1, &["a"], 100..200),
+            (1, &["a"], 1_500..1_600),
+            (1, &[], 1_600..1_650),
+        ]);
+        assert_eq!(intervals(&doubts), []);
+    }
+
+    #[test]
+    fn what_did_not_end_has_no_end() {
+        let doubts = watched(&[(3, &[], 0..50), (1, &["a"], 100..900)]);
+        assert_eq!(intervals(&doubts)[0].until_ns, None);
+    }
+
+    #[test]
+    fn everything_must_be_decided_where_somebody_can() {
+        let missed = |doubts: &[&str], undecided: u64, silent: &[&str]| {
+            let doubt = InDoubt {
+                coordinator: "n3".to_owned(),
+                nodes: BTreeSet::from(["n1".to_owned()]),
+            };
+            let doubts = doubts
+                .iter()
+                .map(|name| ((*name).to_owned(), doubt.clone()));
+            let undecided = [("n2".to_owned(), undecided)];
+            let open = OpenTxns {
+                in_doubt: doubts.collect(),
+                undecided: undecided
+                    .into_iter()
+                    .filter(|(_, count)| *count > 0)
+                    .collect(),
+                silent: silent.iter().map(|name| (*name).to_owned()).collect(),
+            };
+            Termination::Missed(Duration::from_secs(30), open)
+        };
+        let verdict =
+            |termination: &Termination| check(termination, &BlockedTxns::default()).verdict.word();
+        assert_eq!(verdict(&Termination::Skipped), "unknown");
+        assert_eq!(verdict(&Termination::Reached(Duration::ZERO)), "valid");
+        assert_eq!(verdict(&missed(&[], 0, &["n1"])), "unknown");
+        assert_eq!(verdict(&missed(&["a"], 0, &["n3"])), "unknown");
+        assert_eq!(verdict(&missed(&["a"], 0, &["n2"])), "invalid");
+        assert_eq!(verdict(&missed(&[], 1, &[])), "invalid");
+        assert_eq!(verdict(&missed(&[], 1, &["n3"])), "unknown");
+    }
+}

@@ -1,0 +1,222 @@
+//! The processes that follow a path, and the messages between them.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{BufRead, BufReader, Write};
+use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+
+use anyhow::{Context, ensure};
+use serde::{Serialize, Serializer};
+use tribunal_machine::NodeId;
+use tribunal_machine::fingerprint::Fingerprint;
+use tribunal_runtime::BULK;
+use tribunal_runtime::options::EXIT_PANIC;
+use tribunal_runtime::runtime::{ScriptedInput, ScriptedResult, SentOutput};
+use tribunal_search::script::{Event, Transition};
+
+use crate::campaign::folder::RunFolder;
+
+/// A message, from the step in which it was sent to the one in which it arrived, if it did.
+#[derive(Clone, Serialize)]
+pub(super) struct SentMessage {
+    #[serde(serialize_with = "serialize_node")]
+    from: NodeId,
+    #[serde(serialize_with = "serialize_node")]
+    to: NodeId,
+    message: String,
+    sent: usize,
+    pub(super) arrived: Option<usize>,
+    /// Whether it arrived before.
+    copy: bool,
+    #[serde(skip)]
+    id: Fingerprint,
+    #[serde(skip)]
+    bytes: Vec<u8>,
+}
+
+fn serialize_node<S: Serializer>(node: &NodeId, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_str(node)
+}
+
+pub(super) struct ScriptedNode {
+    child: Child,
+    orders: ChildStdin,
+    answers: BufReader<ChildStdout>,
+}
+
+impl Drop for ScriptedNode {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+pub(super) struct ScriptedCluster<'a> {
+    pub(super) server: &'static str,
+    pub(super) bug: Option<String>,
+    pub(super) config: String,
+    pub(super) folder: &'a RunFolder,
+    pub(super) processes: BTreeMap<NodeId, ScriptedNode>,
+    pub(super) sent: Vec<SentMessage>,
+    pub(super) step: usize,
+}
+
+impl ScriptedCluster<'_> {
+    /// Lets a node take its turn, and compares it with the path.
+    pub(super) fn take_turn(&mut self, turn: &Transition) -> anyhow::Result<()> {
+        let node = turn.node;
+        let mut order = ScriptedInput {
+            turn: turn.clone(),
+            message: Vec::new(),
+        };
+        match &turn.event {
+            Event::Tick => return Ok(()),
+            Event::Halt => {
+                drop(self.processes.remove(&node));
+                return Ok(());
+            }
+            Event::Start => self.start(node)?,
+            Event::Crash { damaged, .. } => {
+                self.send_input(node, &order)?;
+                // The process is killed where it stands.
+                drop(self.processes.remove(&node));
+                if *damaged {
+                    self.damage(node)?;
+                }
+                self.start(node)?;
+                order.turn.event = Event::Start;
+            }
+            Event::Message {
+                from,
+                message,
+                copy,
+            } => order.message = self.deliver(*from, *message, *copy)?,
+            _ => {}
+        }
+        let done = self.send_input(node, &order);
+        if turn.state.is_none() {
+            let ended = self.processes.remove(&node).map(|mut it| it.child.wait());
+            let code = ended.transpose()?.and_then(|status| status.code());
+            ensure!(
+                done.is_err() && code == Some(EXIT_PANIC.into()),
+                "{node} does not panic"
+            );
+            return Ok(());
+        }
+        let done = done?;
+        let left: Vec<Fingerprint> = done.left.iter().map(|left| left.id).collect();
+        for SentOutput { id, said, message } in done.left {
+            if let Some((to, message)) = message {
+                self.sent.push(SentMessage {
+                    from: node,
+                    to,
+                    message: said,
+                    sent: self.step,
+                    arrived: None,
+                    copy: false,
+                    id,
+                    bytes: message,
+                });
+            }
+        }
+        ensure!(
+            Some(done.state) == turn.state,
+            "{node} is in another state than on the path"
+        );
+        ensure!(
+            done.disk == turn.disk,
+            "{node} has other data on its disk than on the path"
+        );
+        ensure!(
+            left == turn.left,
+            "{node} sends other messages or answers than on the path"
+        );
+        Ok(())
+    }
+
+    /// Takes a message from the network, unless a copy stays.
+    fn deliver(&mut self, from: NodeId, id: Fingerprint, copy: bool) -> anyhow::Result<Vec<u8>> {
+        let is_it = |it: &&mut SentMessage| it.from == from && it.id == id && it.arrived.is_none();
+        let found = self.sent.iter_mut().find(is_it);
+        let found = found.context("no process has sent the message that arrives")?;
+        let stays = copy.then(|| SentMessage {
+            copy,
+            ..found.clone()
+        });
+        found.arrived = Some(self.step);
+        let bytes = found.bytes.clone();
+        self.sent.extend(stays);
+        Ok(bytes)
+    }
+
+    fn start(&mut self, node: NodeId) -> anyhow::Result<()> {
+        let folder = self.folder.node(node.0);
+        fs::create_dir_all(&folder)?;
+        let log = File::options()
+            .create(true)
+            .append(true)
+            .open(folder.join("log"))?;
+        let mut command = Command::new(std::env::current_exe()?);
+        command
+            .args(["node", self.server, "--node", &node.0.to_string()])
+            .args(["--listen", "127.0.0.1:0", "--client", "127.0.0.1:0"])
+            .args(["--led", &self.config, "--data"])
+            .arg(folder.join("data"))
+            .args(self.bug.iter().flat_map(|bug| ["--bug", bug.as_str()]))
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(log);
+        let mut child = command.spawn().context("start a node")?;
+        let (orders, answers) = (child.stdin.take(), child.stdout.take());
+        let process = ScriptedNode {
+            orders: orders.expect("it is piped"),
+            answers: BufReader::new(answers.expect("it is piped")),
+            child,
+        };
+        self.processes.insert(node, process);
+        Ok(())
+    }
+
+    fn send_input(
+        &mut self,
+        node: NodeId,
+        order: &ScriptedInput,
+    ) -> anyhow::Result<ScriptedResult> {
+        let process = self.processes.get_mut(&node);
+        let process = process.with_context(|| format!("{node} does not run"))?;
+        let log = self.folder.node(node.0).join("log");
+        let ended = || format!("{node} has ended; see {}", log.display());
+        let line = serde_json::to_string(order)? + "\n";
+        let written = process.orders.write_all(line.as_bytes());
+        written.with_context(ended)?;
+        let mut answer = String::new();
+        process.answers.read_line(&mut answer)?;
+        ensure!(!answer.is_empty(), ended());
+        Ok(serde_json::from_str(&answer)?)
+    }
+
+    /// Damages the data outside the journal, as [`Bulk::damage`](tribunal_runtime::Bulk) does.
+    fn damage(&self, node: NodeId) -> anyhow::Result<()> {
+        for file in fs::read_dir(self.folder.node(node.0).join("data"))? {
+            let file = file?;
+            if file.file_name().to_string_lossy().starts_with(BULK) {
+                let mut bytes = fs::read(file.path())?;
+                for byte in &mut bytes {
+                    *byte = byte.wrapping_add(1);
+                }
+                fs::write(file.path(), bytes)?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn count_kinds(&self) -> BTreeMap<String, usize> {
+        let mut kinds = BTreeMap::new();
+        for message in self.sent.iter().filter(|it| !it.copy) {
+            let end = message.message.find(|c: char| !c.is_alphanumeric());
+            let kind = &message.message[..end.unwrap_or(message.message.len())];
+            *kinds.entry(kind.to_owned()).or_default() += 1;
+        }
+        kinds
+    }
+}

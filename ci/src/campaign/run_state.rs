@@ -1,0 +1,212 @@
+//! The shared state of a run, and how its clients perform and record operations.
+
+use std::io;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::{Duration, Instant};
+
+use anyhow::Context;
+use tribunal_checker::transactions::TXN;
+use tribunal_histories::{Kind, Recorder, Value};
+use tribunal_nemesis::{Edge, Notice, node_name};
+use tribunal_runtime::adapter::{Client, ClientOptions, Completion, Invocation, NodePlan, System};
+
+use super::Campaign;
+use super::fault_exposure::FaultExposure;
+use super::fd_limit;
+use super::folder::RunFolder;
+use super::meter::{LoadMeter, OpSample};
+use super::online::LiveChecker;
+use super::progress::RunProgress;
+use super::quiet_period::ClientGate;
+use super::report::PhaseReport;
+use super::sync::lock;
+use crate::workload::{SCAN, Workload, WorkloadInfo};
+
+/// How long to wait for a client after its own timeout before it counts as stuck.
+const CLIENT_GRACE: Duration = Duration::from_secs(2);
+
+/// The condition without any fault.
+pub const NO_FAULT: &str = "no fault";
+
+pub struct RunState {
+    pub system: Arc<dyn System>,
+    pub plans: Arc<[NodePlan]>,
+    pub options: ClientOptions,
+    pub recorder: Recorder,
+    /// The online checker, if the workload needs a valid order.
+    pub online: Option<LiveChecker>,
+    pub progress: Arc<RunProgress>,
+    pub entry: &'static WorkloadInfo,
+    pub gate: Arc<ClientGate>,
+    workload: Mutex<Box<dyn Workload>>,
+    meter: Mutex<LoadMeter>,
+    /// With the begin of each.
+    phases: Mutex<Vec<(&'static str, Instant)>>,
+    exposure: Mutex<FaultExposure>,
+    next_process: AtomicU64,
+}
+
+impl RunState {
+    /// Begins the history of a run whose nodes were started at `began`.
+    pub fn begin(
+        system: Arc<dyn System>,
+        plans: Arc<[NodePlan]>,
+        campaign: &Campaign,
+        folder: &RunFolder,
+        progress: &Arc<RunProgress>,
+        began: Instant,
+    ) -> anyhow::Result<RunState> {
+        let entry = campaign.workload();
+        let workload = (entry.make)(campaign.load_params());
+        let header = entry.header(workload.initial());
+        let recorder = Recorder::create(&folder.history(), &header)
+            .with_context(|| format!("write {}", folder.history().display()))?;
+        Ok(RunState {
+            system,
+            plans,
+            options: ClientOptions {
+                timeout: campaign.timeout.0,
+                retry: campaign.retry,
+            },
+            online: LiveChecker::spawn(campaign.judge(), &header, &recorder),
+            recorder,
+            progress: Arc::clone(progress),
+            entry,
+            gate: Arc::default(),
+            workload: Mutex::new(workload),
+            meter: Mutex::default(),
+            phases: Mutex::new(vec![("start", began)]),
+            exposure: Mutex::default(),
+            next_process: AtomicU64::new(0),
+        })
+    }
+
+    /// Waits until the online checker finds a violation.
+    pub async fn await_violation(&self) {
+        match &self.online {
+            Some(online) => online.await_violation().await,
+            None => std::future::pending().await,
+        }
+    }
+
+    /// A client for the node at `place` in the list, with the number of a new process.
+    pub fn client(&self, index: usize) -> (u64, Box<dyn Client>) {
+        let plan = &self.plans[index % self.plans.len()];
+        let client = self.system.client(plan, &self.plans, &self.options);
+        (self.next_process.fetch_add(1, Ordering::Relaxed), client)
+    }
+
+    /// Performs an operation, and records its invocation and completion. An error is a harness
+    /// failure: the history could not be written, or there were too few file descriptors.
+    pub async fn perform(
+        &self,
+        process: u64,
+        client: &mut dyn Client,
+        invocation: &Invocation,
+    ) -> anyhow::Result<Completion> {
+        let mut conditions = self.exposure().active_kinds();
+        if conditions.is_empty() {
+            conditions.push(NO_FAULT.to_owned());
+        }
+        let node = node_name(client.node());
+        let mut faults = self.exposure().faults_at(&node);
+        let Invocation { f, key, value } = invocation;
+        // Operations on several keys have them in their value.
+        let key = Some(key).filter(|key| **key != Value::Null);
+        let recorded = if f == SCAN { TXN } else { f.as_str() };
+        let invoked = (self.recorder).invoke(process, recorded, key, value, Some(&node));
+        let invoked = invoked.map_err(history_error)?;
+        let began = Instant::now();
+        let limit = self.options.timeout + CLIENT_GRACE;
+        let answered = tokio::time::timeout(limit, client.invoke(invocation)).await;
+        let completion = answered.unwrap_or_else(|_| {
+            Completion::Info(format!("the client gave no answer within {limit:?}"))
+        });
+        let latency = began.elapsed();
+        fd_limit::check()?;
+        let (kind, value, error) = match &completion {
+            Completion::Ok(seen) => (Kind::Ok, self.entry.recorded_value(invocation, seen), None),
+            Completion::Fail(why) | Completion::Refused(why) => (Kind::Fail, value, Some(&**why)),
+            Completion::Info(why) => (Kind::Info, value, Some(&**why)),
+        };
+        let answered = node_name(client.node());
+        self.recorder
+            .complete(invoked, kind, value, error, Some(&answered))
+            .map_err(history_error)?;
+        // Another node may have answered after a redirect.
+        if answered != node {
+            faults.extend(self.exposure().faults_at(&answered));
+        }
+        let at = self.recorder.started().elapsed();
+        self.exposure().record_operation(&faults, &completion, at);
+        let phase = lock(&self.phases).last().copied();
+        let (phase, _) = phase.expect("the first phase is there");
+        self.meter().record(&OpSample {
+            f,
+            refusable: self.entry.refusable.contains(&f.as_str())
+                || matches!(completion, Completion::Refused(_)),
+            phase,
+            conditions: &conditions,
+            at,
+            latency,
+            completion: &completion,
+        });
+        Ok(completion)
+    }
+
+    /// Records an event of the nemesis, and tracks active faults.
+    pub fn record_notice(&self, notice: &Notice) -> anyhow::Result<()> {
+        let (fault, kind) = (notice.fault, notice.kind);
+        let recorded = self.recorder.nemesis(fault, kind.name(), &notice.value);
+        recorded.map_err(history_error)?;
+        let shown = format!("{kind} {}", notice.report.targets.join(" "));
+        match notice.edge {
+            Edge::Begin => self.progress.add_fault(fault, shown),
+            Edge::End => self.progress.remove_fault(fault),
+        }
+        self.exposure().on_notice(notice);
+        Ok(())
+    }
+
+    pub fn enter_phase(&self, phase: &'static str) {
+        lock(&self.phases).push((phase, Instant::now()));
+        self.progress.set_phase(phase);
+    }
+
+    /// The phases so far. The last one has not ended.
+    pub fn phases(&self) -> Vec<PhaseReport> {
+        let (phases, meter) = (lock(&self.phases), self.meter());
+        let ends = phases.iter().skip(1).map(|(_, began)| *began);
+        let times = phases.iter().zip(ends.chain([Instant::now()]));
+        let phase = |(&(phase, began), end): (&(&'static str, Instant), Instant)| {
+            let tally = meter.phase(phase);
+            PhaseReport {
+                phase,
+                seconds: (end - began).as_secs_f64(),
+                counts: tally.counts,
+                availability: tally.availability(),
+            }
+        };
+        times.map(phase).collect()
+    }
+
+    pub fn workload(&self) -> MutexGuard<'_, Box<dyn Workload>> {
+        lock(&self.workload)
+    }
+
+    /// Which operations met which faults.
+    pub fn exposure(&self) -> MutexGuard<'_, FaultExposure> {
+        lock(&self.exposure)
+    }
+
+    pub fn meter(&self) -> MutexGuard<'_, LoadMeter> {
+        lock(&self.meter)
+    }
+}
+
+/// The error if the history cannot be written, with what to do next.
+fn history_error(error: io::Error) -> anyhow::Error {
+    let judged = "what was recorded is kept, and `tribunal verify` checks the run's folder";
+    anyhow::Error::new(error).context(format!("write the history ({judged})"))
+}

@@ -1,0 +1,200 @@
+//! Shrinks the fastest failing run of each entry with `tribunal shrink`. The searches run one after
+//! the other whatever `--jobs` says, because other load on the machine changes how often a campaign
+//! fails.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Duration;
+
+use serde::Serialize;
+
+use super::runner::EntryResult;
+use crate::campaign::folder::{self, CAMPAIGN};
+use crate::child::{self, ChildOutput};
+use crate::interrupt::Interrupt;
+use crate::output::shell_path;
+use crate::program;
+use crate::units::{Time, plural};
+
+/// How long a search may take after its time limit to judge its last run.
+const EXIT_GRACE: Duration = Duration::from_secs(600);
+
+#[derive(Clone, Debug)]
+pub struct FailingRun {
+    pub run: PathBuf,
+    /// Whether the folder is kept after shrinking.
+    pub is_kept: bool,
+}
+
+#[derive(Clone, Debug, Serialize)]
+#[serde(untagged)]
+pub enum ShrinkResult {
+    /// The smallest campaign that still fails.
+    Smallest {
+        faults: u64,
+        nodes: u64,
+        /// How often it failed in the final runs.
+        fails: u64,
+        runs: u64,
+        campaign: PathBuf,
+        /// The command that runs it.
+        again: String,
+    },
+    Unknown {
+        reason: String,
+        /// The original run, which is kept.
+        run: PathBuf,
+    },
+}
+
+impl ShrinkResult {
+    fn new(output: ChildOutput, run: &Path) -> ShrinkResult {
+        let smallest = || {
+            let shrunk = &output.object["shrunk"];
+            Some(ShrinkResult::Smallest {
+                faults: shrunk["after"]["faults"].as_u64()?,
+                nodes: shrunk["after"]["nodes"].as_u64()?,
+                fails: shrunk["fails"].as_u64()?,
+                runs: shrunk["runs"].as_u64()?,
+                campaign: output.run.as_ref()?.join(CAMPAIGN),
+                again: shrunk["again"].as_str()?.to_owned(),
+            })
+        };
+        smallest().unwrap_or_else(|| {
+            let said = output.why.filter(|why| !why.is_empty());
+            let reason = said.unwrap_or_else(|| "the search ended without an answer".to_owned());
+            ShrinkResult::unknown(reason, run)
+        })
+    }
+
+    fn unknown(reason: String, run: &Path) -> ShrinkResult {
+        let run = run.to_owned();
+        ShrinkResult::Unknown { reason, run }
+    }
+
+    /// The text with the command that runs the campaign.
+    pub fn full_text(&self) -> String {
+        match self {
+            ShrinkResult::Smallest { again, .. } => format!("still fails with {self}\n  {again}"),
+            ShrinkResult::Unknown { .. } => self.to_string(),
+        }
+    }
+
+    pub fn cell(&self) -> String {
+        match self {
+            ShrinkResult::Smallest { .. } => self.to_string(),
+            ShrinkResult::Unknown { .. } => "–".to_owned(),
+        }
+    }
+}
+
+impl fmt::Display for ShrinkResult {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            ShrinkResult::Smallest {
+                faults,
+                nodes,
+                fails,
+                runs,
+                ..
+            } => {
+                let (faults, nodes) = (plural(*faults, "fault"), plural(*nodes, "node"));
+                let runs = plural(*runs, "run");
+                write!(f, "{faults}, {nodes}; in {fails} of {runs}")
+            }
+            ShrinkResult::Unknown { reason, .. } => write!(f, "not shrunk: {reason}"),
+        }
+    }
+}
+
+/// Shrinks the failing run of each item, for at most `limit` each.
+pub async fn shrink_all(items: &mut [EntryResult], limit: Time, out: &Path, interrupt: &Interrupt) {
+    let count = items.iter().filter(|item| item.failing.is_some()).count();
+    if count == 0 {
+        eprintln!("nothing to shrink: no entry that expects `invalid` had a failing run");
+    }
+    let mut number = 0;
+    for item in items {
+        let Some(failing) = item.failing.take() else {
+            continue;
+        };
+        number += 1;
+        let name = &item.name;
+        if !interrupt.is_set() {
+            eprintln!("   Shrinking {name} ({number} of {count}, at most {limit})");
+        }
+        let shrunk = shrink_run(&failing.run, limit, interrupt).await;
+        let word = match shrunk {
+            ShrinkResult::Smallest { .. } => "Shrunk",
+            ShrinkResult::Unknown { .. } => "Not shrunk",
+        };
+        eprintln!("{word:>12} {name} ({shrunk})");
+        // Without a smaller campaign, the run is still needed.
+        if matches!(shrunk, ShrinkResult::Smallest { .. }) && !failing.is_kept {
+            folder::remove(out, &failing.run);
+        }
+        item.shrunk = Some(shrunk);
+    }
+}
+
+async fn shrink_run(run: &Path, limit: Time, interrupt: &Interrupt) -> ShrinkResult {
+    if interrupt.is_set() {
+        let again = format!("`{} shrink {}`", program::name(), shell_path(run));
+        return ShrinkResult::unknown(format!("interrupted; {again} starts the search again"), run);
+    }
+    let words = [
+        "shrink",
+        &run.to_string_lossy(),
+        "--time-limit",
+        &limit.to_string(),
+    ];
+    let words = words.map(str::to_owned);
+    let mut asked = interrupt.clone();
+    let limit = limit.0.saturating_add(EXIT_GRACE);
+    match child::run(&words, limit, asked.wait(), Stdio::inherit()).await {
+        Ok(output) => ShrinkResult::new(output, run),
+        Err(error) => ShrinkResult::unknown(format!("{error:#}"), run),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    #[test]
+    fn what_is_left_is_told_with_its_command_and_what_came_to_nothing_with_its_run() {
+        let output = |why: Option<&str>, object: Value| ChildOutput {
+            verdict: None,
+            why: why.map(str::to_owned),
+            run: Some("runs/raft-0009-seed1".into()),
+            object,
+        };
+        let after = json!({ "faults": 1, "nodes": 3, "seconds": 1.5 });
+        let again = "tribunal run --campaign runs/raft-0009-seed1/campaign.toml";
+        let shrunk = json!({ "after": after, "fails": 4, "runs": 5, "again": again });
+        let run = Path::new("runs/raft-0002-seed1");
+        for (output, said, cell) in [
+            (
+                output(Some("no order fits"), json!({ "shrunk": shrunk })),
+                format!("still fails with 1 fault, 3 nodes; in 4 of 5 runs\n  {again}"),
+                "1 fault, 3 nodes; in 4 of 5 runs",
+            ),
+            (
+                output(Some("no run fits into 1s"), json!({ "verdict": "unknown" })),
+                "not shrunk: no run fits into 1s".to_owned(),
+                "–",
+            ),
+            (
+                output(Some(""), Value::Null),
+                "not shrunk: the search ended without an answer".to_owned(),
+                "–",
+            ),
+        ] {
+            let shrunk = ShrinkResult::new(output, run);
+            assert_eq!((shrunk.full_text(), &*shrunk.cell()), (said, cell));
+        }
+    }
+}

@@ -1,0 +1,276 @@
+//! What a file is taken for that does not say it.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use tribunal_adapter::did_you_mean::did_you_mean;
+use tribunal_checker::Spec;
+use tribunal_checker::checkers::Checker;
+use tribunal_histories::formats::workload::CHOICES;
+use tribunal_histories::{Event, History, Kind, Process, Value, objects};
+
+use crate::exit::FileQuestion;
+use crate::output::{joined, shell_flag};
+use crate::workload::{self, Judge};
+
+/// What judges a history, by its header or what its operations show. `again` is the line
+/// that judges it once more, to which an answer is added.
+pub fn infer_judge(history: &mut History, path: &Path, again: &str) -> anyhow::Result<Judge> {
+    let workload = &*history.header.workload.clone();
+    let mut entries = workload::all().into_iter();
+    if let Some(entry) = entries.find(|entry| entry.name == workload) {
+        return Ok(entry.judge);
+    }
+    let spec = Spec::of_workload(workload).map(Checker::Order);
+    let by_name = |name: &str| {
+        let mut specs = Checker::SPECS.iter().copied();
+        specs.find(|spec| spec.name() == name)
+    };
+    if let Some(judge) = spec.or_else(|| by_name(workload)) {
+        return Ok(Judge::History(judge));
+    }
+    if let Some(choice) = CHOICES.iter().find(|choice| choice.workload == workload) {
+        let flags = choice.specs.iter().map(|spec| format!("--spec {spec}"));
+        return match choice.specs {
+            [only] => by_name(only).map(Judge::History),
+            _ => None,
+        }
+        .ok_or_else(|| ask_user(path, choice.question, again, flags));
+    }
+    let functions: BTreeSet<String> = client_events(history)
+        .map(|event| event.f.clone())
+        .collect();
+    let names = joined(&functions, ", ");
+    let has_tokens = client_events(history).any(|it| matches!(it.value, Value::Int(_)));
+    // Only some locks give out tokens, and a semaphore never does.
+    let is_lock = |oracle: &Checker| match oracle {
+        Checker::Order(Spec::FencedLock | Spec::Lease) => has_tokens,
+        Checker::Order(Spec::Semaphore) => !has_tokens,
+        _ => true,
+    };
+    let fits = |oracle: &&Checker| {
+        !functions.is_empty() && has_operations(oracle, &functions) && is_lock(oracle)
+    };
+    match Checker::SPECS.iter().filter(fits).collect::<Vec<_>>()[..] {
+        [] => {
+            let why = why_no_spec(workload, &functions);
+            refuse!("{}: {why}", path.display())
+        }
+        [only] => {
+            let because = format!("its operations are {names}");
+            history.because.get_or_insert(because);
+            Ok(Judge::History(*only))
+        }
+        ref several => {
+            let question = format!(
+                "several specifications have these operations ({names}); which one is meant?"
+            );
+            let flags = several.iter().map(|it| format!("--spec {}", it.name()));
+            Err(ask_user(path, &question, again, flags))
+        }
+    }
+}
+
+/// A question about a file; each answer is a flag.
+pub fn ask_user(
+    path: &Path,
+    question: &str,
+    again: &str,
+    flags: impl IntoIterator<Item = String>,
+) -> anyhow::Error {
+    anyhow::Error::new(FileQuestion {
+        text: format!("{}: {question}", path.display()),
+        again: again.to_owned(),
+        flags: flags.into_iter().collect(),
+    })
+}
+
+/// Whether an object has all these operations.
+fn has_operations(oracle: &Checker, functions: &BTreeSet<String>) -> bool {
+    functions.iter().all(|f| match oracle {
+        Checker::Order(spec) => spec.allows(f),
+        Checker::Drained => matches!(&**f, "enqueue" | "dequeue"),
+        _ => false,
+    })
+}
+
+/// Asks who did each operation, where the verdict depends on that and nothing is known to say
+/// it.
+pub fn require_clients(
+    judge: Judge,
+    history: &History,
+    path: &Path,
+    again: &str,
+) -> anyhow::Result<()> {
+    let (Judge::History(oracle), Some(fields)) = (judge, &history.may_be_clients) else {
+        return Ok(());
+    };
+    if !oracle.goes_by_clients() {
+        return Ok(());
+    }
+    let name = oracle.name();
+    let why =
+        format!("{name} needs the client of each operation, and no field is known to name it");
+    if fields.is_empty() {
+        refuse!("{}: {why}; call it `client`", path.display());
+    }
+    let clients = fields.iter().take(4).map(|name| (name, "client"));
+    let keys = fields.iter();
+    let keys = keys.filter(|name| history.may_be_keys.contains(name));
+    let all = clients.chain(keys.take(4).map(|name| (name, "key")));
+    let flags = all.map(|(name, what)| shell_flag("--field", format!("{name}={what}")));
+    Err(ask_user(
+        path,
+        &format!("{why}; which one does?"),
+        again,
+        flags,
+    ))
+}
+
+/// Why no specification fits.
+fn why_no_spec(workload: &str, functions: &BTreeSet<String>) -> String {
+    let objects = Spec::ALL.iter().flat_map(|spec| spec.functions());
+    let known: Vec<&str> = objects.copied().chain(["transfer"]).collect();
+    let unknown = || functions.iter().filter(|f| !objects::is_known(f));
+    if let Some((f, near)) = unknown().find_map(|f| Some((f, did_you_mean(f, &known)?))) {
+        return format!("no specification has the operation `{f}`; did you mean `{near}`?");
+    }
+    let is_some_known = unknown().count() < functions.len();
+    if let Some(f) = unknown().next().filter(|_| is_some_known) {
+        let flag = |meaning: &str| shell_flag("--op", format!("{f}={meaning}"));
+        return format!(
+            "no specification has the operation `{f}`; {} says what it does, such as read, and {} \
+             leaves it out",
+            flag("NAME"),
+            flag("none")
+        );
+    }
+    let names = joined(Checker::SPECS.iter().map(|oracle| oracle.name()), ", ");
+    format!(
+        "there is no check for the workload `{workload}`; choose a specification with --spec: \
+         {names}; or, for transactions, a level with --level, such as serializable"
+    )
+}
+
+pub fn client_events(history: &History) -> impl Iterator<Item = &Event> {
+    let events = history.events.iter();
+    events.filter(|event| event.process != Process::Nemesis)
+}
+
+/// Calls operations as what judges them does: `put` is `enqueue` to a queue.
+pub fn rename_operations(judge: Judge, history: &mut History) {
+    let object = match judge {
+        Judge::History(Checker::Order(spec)) => spec.functions(),
+        Judge::History(Checker::Drained) => objects::DRAINED,
+        Judge::History(Checker::Bank { .. }) => objects::BANK,
+        _ => &[],
+    };
+    let is_allowed = |f: &str| match judge {
+        Judge::History(Checker::Order(spec)) => spec.allows(f),
+        _ => object.contains(&f),
+    };
+    for event in &mut history.events {
+        if event.process != Process::Nemesis && !is_allowed(&event.f) {
+            objects::canonicalize(event, object);
+        }
+    }
+    // An increment is by one; one that is asked for by how much is an `add`.
+    let by_how_much = |event: &Event| {
+        event.kind == Kind::Invoke && event.f == "increment" && matches!(event.value, Value::Int(_))
+    };
+    let is_counter = judge == Judge::History(Checker::Order(Spec::Counter));
+    if is_counter && client_events(history).any(by_how_much) {
+        for event in &mut history.events {
+            if event.f == "increment" {
+                event.f = "add".to_owned();
+            }
+        }
+    }
+}
+
+/// Puts the events into the order that is asked for; asks where it is in doubt.
+pub fn order_events(
+    history: &mut History,
+    order: Option<&str>,
+    path: &Path,
+    again: &str,
+) -> anyhow::Result<()> {
+    match (order, &history.doubt) {
+        (Some("time"), _) => history.order_by_time(),
+        (Some(_), _) | (None, None) => {}
+        (None, Some(doubt)) => {
+            let question = format!(
+                "{doubt}; is the order of the lines right (file), or that of the times (time)?"
+            );
+            let flags = ["--order file", "--order time"].map(str::to_owned);
+            return Err(ask_user(path, &question, again, flags));
+        }
+    }
+    Ok(())
+}
+
+/// Takes texts for the numbers that they are, if that is asked for. Otherwise says
+/// where a number stands beside a text that looks the same.
+pub fn unify_numbers(history: &mut History, as_numbers: bool) -> Option<String> {
+    if as_numbers {
+        for event in &mut history.events {
+            event.key.iter_mut().for_each(make_number);
+            make_number(&mut event.value);
+        }
+        return None;
+    }
+    // Keys with keys, values with values.
+    let both = [true, false].into_iter().find_map(|of_keys| {
+        let values = || {
+            client_events(history).filter_map(move |event| match of_keys {
+                true => event.key.as_ref(),
+                false => Some(&event.value),
+            })
+        };
+        let mut texts = BTreeSet::new();
+        values().for_each(|value| {
+            visit_leaves(value, &mut |leaf| {
+                if let Value::Text(text) = leaf {
+                    texts.extend(text.parse::<i64>().ok());
+                }
+            })
+        });
+        let mut both = None;
+        if !texts.is_empty() {
+            values().for_each(|value| {
+                visit_leaves(value, &mut |leaf| match leaf {
+                    Value::Int(number) if texts.contains(number) => both = Some(*number),
+                    _ => {}
+                })
+            });
+        }
+        both
+    });
+    both.map(|number| {
+        format!(
+            "{number} and \"{number}\" both occur and count as different values; with --as-numbers, \
+             they are the same"
+        )
+    })
+}
+
+fn visit_leaves<'a>(value: &'a Value, visit: &mut impl FnMut(&'a Value)) {
+    match value {
+        Value::List(all) => all.iter().for_each(|one| visit_leaves(one, visit)),
+        Value::Map(all) => all.values().for_each(|one| visit_leaves(one, visit)),
+        leaf => visit(leaf),
+    }
+}
+
+fn make_number(value: &mut Value) {
+    match value {
+        Value::Text(text) => {
+            if let Ok(number) = text.parse() {
+                *value = Value::Int(number);
+            }
+        }
+        Value::List(all) => all.iter_mut().for_each(make_number),
+        Value::Map(all) => all.values_mut().for_each(make_number),
+        _ => {}
+    }
+}

@@ -1,0 +1,317 @@
+//! What keys held at first, where a file begins in the middle: a store that was in use before, or a
+//! part of a long log.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::str::FromStr;
+
+use tribunal_checker::Spec;
+use tribunal_checker::checkers::Checker;
+use tribunal_histories::{Event, History, Kind, Nil, Process, Value};
+
+use super::infer_spec::client_events;
+use crate::output::shell_flag;
+
+/// What was said of it.
+#[derive(Clone, Debug, PartialEq)]
+pub enum InitialArg {
+    /// One value for all keys, or one for each.
+    Value(Value),
+    /// What the first reads find before anybody has written it.
+    Unknown,
+}
+
+impl FromStr for InitialArg {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        if text == "unknown" {
+            return Ok(InitialArg::Unknown);
+        }
+        let value = serde_json::from_str(text).map_err(|error| {
+            format!("expected JSON such as 0, null, \"x\" or {{\"key\":3}}, or unknown: {error}")
+        })?;
+        Ok(InitialArg::Value(value))
+    }
+}
+
+impl std::fmt::Display for InitialArg {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            InitialArg::Value(value) => value.fmt(f),
+            InitialArg::Unknown => f.write_str("unknown"),
+        }
+    }
+}
+
+/// Flags for what the keys may have held; none if all that was found was written before.
+pub fn candidate_flags(history: &History, oracle: Checker) -> Option<Vec<String>> {
+    let mut first = InitialScan::new(history);
+    if oracle == Checker::Order(Spec::Counter) {
+        first.held.retain(|_, value| *value != Value::Int(0));
+    }
+    // Where nobody writes, nothing would be left to check.
+    if first.held.is_empty() || first.written.is_empty() && first.added.is_empty() {
+        return None;
+    }
+    let flag = |initial: InitialArg| shell_flag("--initial", initial.to_string());
+    let mut ways = Vec::new();
+    let values: BTreeSet<&Value> = first.held.values().collect();
+    if let [value] = values.into_iter().collect::<Vec<_>>()[..] {
+        ways.push(flag(InitialArg::Value(value.clone())));
+    }
+    if write_operation(oracle).is_some() {
+        let each = first.held.iter();
+        let named = each.map(|(key, value)| Some((key_name(key.as_ref()?), value.clone())));
+        let named: Option<BTreeMap<String, Value>> = named.collect();
+        if let Some(named) = named.filter(|named| ways.is_empty() && named.len() <= 4) {
+            ways.push(flag(InitialArg::Value(Value::Map(named))));
+        }
+        ways.push(flag(InitialArg::Unknown));
+    }
+    Some(ways)
+}
+
+/// How a key is written in an object with one value for each.
+fn key_name(key: &Value) -> String {
+    match key {
+        Value::Text(name) => name.clone(),
+        other => other.to_string(),
+    }
+}
+
+/// What lets a key of such an object hold a value.
+fn write_operation(oracle: Checker) -> Option<&'static str> {
+    let spec = match oracle {
+        Checker::Order(spec) => spec,
+        Checker::Weaker { .. } => Spec::Register,
+        Checker::Level(_) => return Some("txn"),
+        _ => return None,
+    };
+    let mut writes = ["write", "put", "add", "txn"].into_iter();
+    // One that counts its writes would count this one.
+    let holds_one = spec.has_unknown_values() && spec != Spec::VersionedRegister;
+    writes.find(|f| holds_one && spec.functions().contains(f))
+}
+
+/// What was found of each key before anybody wrote it.
+#[derive(Default)]
+struct InitialScan {
+    held: BTreeMap<Option<Value>, Value>,
+    written: BTreeSet<(Option<Value>, Value)>,
+    added: BTreeMap<Option<Value>, AddedSums>,
+    /// What each client adds.
+    adding: BTreeMap<Process, i64>,
+    /// Keys that were written, or held nothing, and clients that began to look after that.
+    is_over: BTreeSet<Option<Value>>,
+    late: BTreeSet<Process>,
+}
+
+/// What was added to a key: by operations that ended, and all that was tried.
+#[derive(Default)]
+struct AddedSums {
+    ended: i64,
+    tried: i64,
+}
+
+impl InitialScan {
+    fn new(history: &History) -> InitialScan {
+        let mut first = InitialScan::default();
+        client_events(history).for_each(|event| first.on_event(event));
+        first
+    }
+
+    fn on_event(&mut self, event: &Event) {
+        let key = &event.key;
+        match event.kind {
+            // What it finds was not there at first.
+            Kind::Invoke if self.is_over.contains(key) => {
+                self.late.insert(event.process);
+            }
+            Kind::Ok if self.late.remove(&event.process) => return,
+            Kind::Ok if matches!(&*event.f, "write" | "put") => {
+                self.is_over.insert(key.clone());
+            }
+            _ => {}
+        }
+        match (&*event.f, event.kind, &event.value) {
+            (_, Kind::Fail | Kind::Info, _) => {}
+            ("read" | "get", Kind::Ok, Value::Null) => {
+                self.held.remove(key);
+                self.is_over.insert(key.clone());
+            }
+            ("read" | "get", Kind::Ok, value) => self.on_read(key, value),
+            ("cas", kind, Value::List(both)) if both.len() == 2 => match kind {
+                Kind::Ok => self.on_read(key, &both[0]),
+                _ => self.on_write(key, &both[1]),
+            },
+            ("txn", kind, Value::List(micros)) => {
+                for micro in micros {
+                    let Value::List(parts) = micro else { continue };
+                    match (kind, &parts[..]) {
+                        (Kind::Ok, [Value::Text(f), key, value]) if f == "r" => {
+                            if matches!(value, Value::Int(_) | Value::Text(_)) {
+                                self.on_read(&Some(key.clone()), value);
+                            }
+                        }
+                        (Kind::Invoke, [Value::Text(f), key, value]) if f != "r" => {
+                            self.on_write(&Some(key.clone()), value);
+                        }
+                        _ => {}
+                    }
+                }
+            }
+            ("add" | "increment" | "decrement" | "add-and-get" | "get-and-add", kind, value) => {
+                self.on_add(event, kind == Kind::Ok, value);
+            }
+            (_, Kind::Invoke, value) if *value != Value::Null => self.on_write(key, value),
+            _ => {}
+        }
+    }
+
+    fn on_add(&mut self, event: &Event, has_ended: bool, value: &Value) {
+        let by = match (value, &*event.f) {
+            (Value::Int(by), "add" | "add-and-get" | "get-and-add") => *by,
+            (_, "decrement") => -1,
+            _ => 1,
+        };
+        if !has_ended {
+            self.adding.insert(event.process, by);
+            let added = self.added.entry(event.key.clone()).or_default();
+            added.tried = added.tried.saturating_add(by.saturating_abs());
+            return;
+        }
+        let by = self.adding.remove(&event.process).unwrap_or(by);
+        match (value, &*event.f) {
+            (Value::Int(returned), "get-and-add") => {
+                self.on_read(&event.key, &Value::Int(*returned))
+            }
+            (Value::Int(returned), "add-and-get" | "increment" | "decrement") => {
+                self.on_read(&event.key, &Value::Int(returned.saturating_sub(by)));
+            }
+            _ => {}
+        }
+        let added = self.added.entry(event.key.clone()).or_default();
+        added.ended = added.ended.saturating_add(by);
+    }
+
+    fn on_write(&mut self, key: &Option<Value>, value: &Value) {
+        self.written.insert((key.clone(), value.clone()));
+    }
+
+    fn on_read(&mut self, key: &Option<Value>, value: &Value) {
+        let mut value = value.clone();
+        if let (Value::Int(number), Some(added)) = (&mut value, self.added.get(key)) {
+            *number = number.saturating_sub(added.ended);
+            // A lost or a repeated addition is no other beginning.
+            if added.ended != 0 && number.saturating_abs() <= added.tried {
+                return;
+            }
+        }
+        if value == Value::Null || self.written.contains(&(key.clone(), value.clone())) {
+            return;
+        }
+        let held = self.held.entry(key.clone());
+        let held = held.or_insert_with(|| value.clone());
+        // Of additions at the same time, one was first.
+        if self.added.contains_key(key) && value < *held {
+            *held = value;
+        }
+    }
+}
+
+/// Lets reads of a counter that found nothing have found what it held at first, where a read of nil
+/// says that.
+pub fn fill_nil_counts(history: &mut History) {
+    if history.header.nil != Nil::Initial || history.because.is_none() {
+        return;
+    }
+    let initial = match history.header.initial {
+        Value::Int(initial) => initial,
+        _ => 0,
+    };
+    let found = |event: &&mut Event| event.kind == Kind::Ok && event.f == "read";
+    for event in history.events.iter_mut().filter(found) {
+        if event.value == Value::Null {
+            event.value = Value::Int(initial);
+        }
+    }
+}
+
+/// All keys of a history.
+fn all_keys(history: &History) -> BTreeSet<Value> {
+    let of = |event: &Event| match &event.value {
+        Value::List(micros) if event.f == "txn" => {
+            let key = |micro: &Value| match micro {
+                Value::List(parts) => parts.get(1).cloned(),
+                _ => None,
+            };
+            micros.iter().filter_map(key).collect()
+        }
+        _ => Vec::from_iter(event.key.clone()),
+    };
+    client_events(history).flat_map(of).collect()
+}
+
+/// Lets the keys hold what was said. One value is that of every key; else each is written before
+/// all that the file has.
+pub fn apply(history: &mut History, initial: &InitialArg, oracle: Checker) -> Result<(), String> {
+    let held = match initial {
+        InitialArg::Unknown => InitialScan::new(history).held,
+        InitialArg::Value(Value::Map(each))
+            if write_operation(oracle).is_some() && !each.is_empty() =>
+        {
+            let keys = all_keys(history);
+            let mut held = BTreeMap::new();
+            for (named, value) in each {
+                let same = keys.iter().filter(|key| key_name(key) == *named);
+                let before = held.len();
+                held.extend(same.map(|key| (Some(key.clone()), value.clone())));
+                if held.len() == before {
+                    return Err(format!("--initial: there is no key {named}"));
+                }
+            }
+            held
+        }
+        InitialArg::Value(value) => {
+            history.header.initial = value.clone();
+            return Ok(());
+        }
+    };
+    let Some(f) = write_operation(oracle) else {
+        return Err(format!(
+            "--initial unknown is about keys that hold one value, but the history is checked as {}",
+            oracle.name()
+        ));
+    };
+    let clients = history.events.iter().map(|event| event.process);
+    let number = clients.filter_map(|process| match process {
+        Process::Client(number) => Some(number),
+        Process::Nemesis => None,
+    });
+    let number = number.max().map_or(0, |most| most.saturating_add(1));
+    history.clients.insert(number, "client at first".to_owned());
+    let both = |(key, value): (Option<Value>, Value)| {
+        [Kind::Invoke, Kind::Ok].map(|kind| Event {
+            key: key.clone(),
+            ..Event::new(Process::Client(number), kind, f, value.clone())
+        })
+    };
+    let writes = match f {
+        "txn" => {
+            let micro = |(key, value): (Option<Value>, Value)| {
+                let key = key.unwrap_or_default();
+                let (f, all) = match value {
+                    Value::List(all) => ("append", all),
+                    one => ("w", vec![one]),
+                };
+                all.into_iter()
+                    .map(move |one| Value::List(vec![f.into(), key.clone(), one]))
+            };
+            let micros = held.into_iter().flat_map(micro).collect();
+            both((None, Value::List(micros))).into()
+        }
+        _ => held.into_iter().flat_map(both).collect(),
+    };
+    history.begin_with(writes);
+    Ok(())
+}

@@ -1,0 +1,58 @@
+//! Shows progress during a check. After Ctrl-C, files that are not decided yet are unknown.
+
+use std::path::Path;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use tribunal_checker::interrupt;
+
+use crate::interrupt::Interrupt;
+use crate::progress::ProgressLine;
+use crate::units::HumanTime;
+
+/// Shorter checks show no progress.
+const PROGRESS_DELAY: Duration = Duration::from_millis(300);
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// `work` keeps the index of its current file in the counter.
+pub fn show_during<T>(files: &[&Path], work: impl FnOnce(&AtomicUsize) -> T) -> T {
+    let current = AtomicUsize::new(0);
+    let (over, is_over) = channel();
+    thread::scope(|scope| {
+        let current = &current;
+        scope.spawn(move || show_progress(files, current, &is_over));
+        let done = work(current);
+        drop::<std::sync::mpsc::Sender<()>>(over);
+        done
+    })
+}
+
+fn show_progress(files: &[&Path], current: &AtomicUsize, is_over: &Receiver<()>) {
+    let lasts = |time| is_over.recv_timeout(time) == Err(RecvTimeoutError::Timeout);
+    if !lasts(PROGRESS_DELAY) {
+        return;
+    }
+    let said = "printing the results so far";
+    let Ok((interrupted, _runtime)) = Interrupt::listen_blocking(said) else {
+        return;
+    };
+    let (began, mut line) = (Instant::now(), ProgressLine::new());
+    while lasts(POLL_INTERVAL) {
+        line.show(|| {
+            let at = current.load(Ordering::Relaxed).min(files.len() - 1);
+            let time = HumanTime(began.elapsed());
+            let of = match files.len() {
+                1 => String::new(),
+                all => format!(", {} of {all}", at + 1),
+            };
+            format!("checking {}{of}: {time}", files[at].display())
+        });
+        if interrupted.is_set() {
+            interrupt::request();
+        }
+    }
+    line.finish();
+}

@@ -1,0 +1,49 @@
+//! Files that contain only transactions. They can have millions, so no history is built.
+
+use std::path::Path;
+
+use tribunal_checker::checkers::Checker;
+use tribunal_histories::transactions;
+use tribunal_histories::{Format, History};
+
+use super::{LoadedFile, VerifyArgs, judge_for};
+use crate::input::read_error;
+use crate::workload::Judge;
+
+/// Returns none if the check needs a history, or if flags say how to read the file.
+pub fn read(
+    file: &Path,
+    path: &Path,
+    args: &VerifyArgs,
+    oracle: Option<Checker>,
+    again: &str,
+) -> anyhow::Result<Option<LoadedFile>> {
+    let has_flags = !args.said.to_flags().is_empty()
+        || args.order.is_some()
+        || args.as_numbers
+        || args.initial.is_some()
+        || args.engine.is_some();
+    let is_level = |oracle: &Checker| matches!(oracle, Checker::Level(_));
+    if has_flags || !path.is_file() || !oracle.iter().all(is_level) {
+        return Ok(None);
+    }
+    let read = transactions::read(path, args.from, &args.read_options()).map_err(read_error)?;
+    let Some(transactions::TransactionFile {
+        header,
+        format,
+        transactions,
+    }) = read.filter(|plain| !plain.transactions.txns.is_empty())
+    else {
+        return Ok(None);
+    };
+    let mut history = History::new(header, Vec::new());
+    if format != Format::Jsonl {
+        history.because = Some("its operations are lists of micro-operations".to_owned());
+    }
+    let judge = judge_for(oracle, &mut history, path, again)?;
+    let is_level = matches!(judge, Judge::History(Checker::Level(_)));
+    Ok(is_level.then(|| LoadedFile {
+        transactions: Some(transactions),
+        ..LoadedFile::new(file, history, format, judge)
+    }))
+}

@@ -1,0 +1,77 @@
+//! Histories as people bring them, one of each kind, with the exit codes that are
+//! right: `user_histories.json`.
+
+use std::fs;
+use std::io::Write;
+
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use serde::Deserialize;
+
+use crate::support::tribunal;
+
+#[derive(Deserialize)]
+struct Case {
+    name: String,
+    /// What it is called; with a folder, that is given.
+    file: String,
+    text: String,
+    args: Vec<String>,
+    codes: Vec<i32>,
+    why: String,
+    /// What must stand in the answer.
+    #[serde(default)]
+    says: Vec<String>,
+    /// What must not stand there.
+    #[serde(default)]
+    hides: Vec<String>,
+}
+
+/// The bytes of a file, as its name or its beginning say.
+fn bytes(case: &Case) -> Vec<u8> {
+    if let Some(text) = case.text.strip_prefix("utf-16:") {
+        let units = text.encode_utf16().flat_map(u16::to_le_bytes);
+        return [0xff, 0xfe].into_iter().chain(units).collect();
+    }
+    // Western Europe's page has these letters where Unicode has them.
+    if let Some(text) = case.text.strip_prefix("windows:") {
+        return text.chars().map(|letter| letter as u8).collect();
+    }
+    if !case.file.ends_with(".gz") {
+        return case.text.clone().into_bytes();
+    }
+    let mut packed = GzEncoder::new(Vec::new(), Compression::fast());
+    packed.write_all(case.text.as_bytes()).unwrap();
+    packed.finish().unwrap()
+}
+
+#[test]
+fn every_kind_of_history_gets_the_right_verdict() {
+    let cases: Vec<Case> = serde_json::from_str(include_str!("user_histories.json")).unwrap();
+    let mut wrong = Vec::new();
+    for case in &cases {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join(&case.file);
+        let inner = path.parent().unwrap();
+        fs::create_dir_all(inner).unwrap();
+        fs::write(&path, bytes(case)).unwrap();
+        let given = if case.file.contains('/') {
+            inner
+        } else {
+            &path
+        };
+        let mut words = vec!["verify", given.to_str().unwrap()];
+        words.extend(case.args.iter().map(String::as_str));
+        let done = tribunal(&words);
+        let said = done.stdout + &done.stderr;
+        let is_said = case.says.iter().all(|it| said.contains(it));
+        let is_hidden = !case.hides.iter().any(|it| said.contains(it));
+        if !case.codes.contains(&done.code) || !is_said || !is_hidden {
+            wrong.push(format!(
+                "{} ({}): {}: {said}",
+                case.name, case.why, done.code
+            ));
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}

@@ -1,0 +1,355 @@
+//! Decompresses files, and converts them to UTF-8. The first bytes determine the compression,
+//! whatever the name of the file. Every source is read only once, so it can be a pipe.
+
+use std::cell::Cell;
+use std::fs::File;
+use std::io::{self, Cursor, Read, Seek, SeekFrom};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use flate2::read::{DeflateDecoder, MultiGzDecoder};
+use rawzip::{CompressionMethod, RECOMMENDED_BUFFER_SIZE, ZipArchive};
+
+use crate::formats::etcd_robustness;
+use crate::limits::read_pipe;
+
+/// A source that can be read only once.
+pub(crate) type ByteStream = Box<dyn Read + Send>;
+
+/// For example, `history.edn.gz` in a zip file has two levels.
+const DEPTH_MAX: usize = 3;
+
+/// Files that contain no text, by their first bytes, with the error for each.
+const NOT_TEXT: &[(&[u8], &str)] = &[
+    (
+        b"JEPSEN",
+        "is Jepsen's binary format; history.edn in the same folder has the history as text",
+    ),
+    (
+        b"\x28\xb5\x2f\xfd",
+        "is compressed with zstd; unpack it first: zstd -d",
+    ),
+    (
+        b"\xfd7zXZ\0",
+        "is compressed with xz; unpack it first: xz -d",
+    ),
+    (
+        b"BZh",
+        "is compressed with bzip2; unpack it first: bzip2 -d",
+    ),
+    (b"7z\xbc\xaf\x27\x1c", "is a 7-Zip archive; unpack it first"),
+    (b"SQLite format 3\0", "is a SQLite database, not a history"),
+    (b"%PDF", "is a PDF document, not a history"),
+    (b"\x89PNG", "is an image, not a history"),
+    (b"\x7fELF", "is a program, not a history"),
+];
+
+const STDIN: [&str; 2] = ["-", "/dev/stdin"];
+
+/// Practically forever.
+const NO_TIMEOUT: Duration = Duration::from_secs(1 << 30);
+
+/// Opens a file, a pipe or standard input. A pipe has a time limit. For a folder of etcd's
+/// robustness tests, reads the operations of all clients.
+pub(crate) fn open(path: &Path, begun: Instant, time: Option<Duration>) -> io::Result<ByteStream> {
+    let time = time.unwrap_or(NO_TIMEOUT);
+    if STDIN.iter().any(|name| path == Path::new(name)) {
+        return open_pipe(read_pipe(io::stdin(), begun, time));
+    }
+    let clients = etcd_robustness::clients(path);
+    if !clients.is_empty() {
+        let mut all: ByteStream = Box::new(io::empty());
+        for client in clients {
+            all = Box::new(all.chain(File::open(client)?));
+        }
+        return Ok(all);
+    }
+    let mut file = File::open(path)?;
+    if !file.metadata()?.is_file() {
+        return open_pipe(read_pipe(file, begun, time));
+    }
+    let prefix = read_prefix(&mut file, 4)?;
+    file.seek(SeekFrom::Start(0))?;
+    match &prefix[..] {
+        ZIP => unpack(from_zip(file)?, 1),
+        _ => unpack(Box::new(file), 0),
+    }
+}
+
+const ZIP: &[u8] = b"PK\x03\x04";
+
+/// Reads a pipe. A zip file must be read completely first, because its index is at the end.
+fn open_pipe(mut pipe: impl Read + Send + 'static) -> io::Result<ByteStream> {
+    let mut prefix = read_prefix(&mut pipe, 4)?;
+    if prefix == ZIP {
+        pipe.read_to_end(&mut prefix)?;
+        return unpack(from_zip(Cursor::new(prefix))?, 1);
+    }
+    unpack(Box::new(Cursor::new(prefix).chain(pipe)), 0)
+}
+
+fn unpack(mut bytes: ByteStream, depth: usize) -> io::Result<ByteStream> {
+    let prefix = read_prefix(&mut bytes, 16)?;
+    if let Some((_, what)) = NOT_TEXT.iter().find(|(magic, _)| prefix.starts_with(magic)) {
+        return Err(io::Error::other(format!("it {what}")));
+    }
+    let is_gzip = prefix.starts_with(b"\x1f\x8b");
+    let utf_16 = is_utf_16(&prefix);
+    let whole = Cursor::new(prefix).chain(bytes);
+    match utf_16 {
+        _ if is_gzip && depth < DEPTH_MAX => {
+            unpack(Box::new(MultiGzDecoder::new(whole)), depth + 1)
+        }
+        Some(is_little) => Ok(Box::new(decode_utf_16(whole, is_little))),
+        None => Ok(Box::new(whole)),
+    }
+}
+
+/// Reads this many bytes, or all if there are fewer.
+pub(crate) fn read_prefix(source: &mut impl Read, count: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    source.take(count).read_to_end(&mut bytes)?;
+    Ok(bytes)
+}
+
+/// The history in a zip file: its only file, or the best one with that name.
+fn from_zip(file: impl Read + Seek + Send + 'static) -> io::Result<ByteStream> {
+    let mut buffer = vec![0; RECOMMENDED_BUFFER_SIZE];
+    let archive = ZipArchive::from_seekable(file, &mut buffer).map_err(io::Error::other)?;
+    let mut entries = archive.entries(&mut buffer);
+    let mut files = Vec::new();
+    while let Some(entry) = entries.next_entry().map_err(io::Error::other)? {
+        let name = String::from_utf8_lossy(entry.file_path().as_ref()).into_owned();
+        if !name.ends_with('/') && !name.starts_with("__MACOSX/") {
+            files.push((name, entry.wayfinder(), entry.compression_method()));
+        }
+    }
+    let is_history = |name: &str| {
+        name.rsplit('/')
+            .next()
+            .unwrap_or(name)
+            .starts_with("history.")
+    };
+    let histories = files.iter().filter(|(name, ..)| is_history(name));
+    let best = histories.min_by_key(|(name, ..)| format_rank(name));
+    let names = files.iter().map(|(name, ..)| name.as_str());
+    let &(_, entry, method) = match (&files[..], best) {
+        ([chosen], _) | (_, Some(chosen)) => chosen,
+        _ if names.clone().any(|name| name.starts_with("xl/")) => {
+            let why = "it is an Excel workbook; save it as CSV";
+            return Err(io::Error::other(why));
+        }
+        _ => {
+            let names = names.take(8).collect::<Vec<_>>();
+            return Err(io::Error::other(format!(
+                "it is a zip file with several files, and none is called history: {}; unpack the \
+                    right one",
+                names.join(", ")
+            )));
+        }
+    };
+    let entry = archive.get_entry(entry).map_err(io::Error::other)?;
+    let (prefix, ends) = entry.compressed_data_range();
+    let mut file = archive.into_inner().into_inner();
+    file.seek(SeekFrom::Start(prefix))?;
+    let bytes = file.take(ends.saturating_sub(prefix));
+    match method {
+        CompressionMethod::STORE => Ok(Box::new(bytes)),
+        CompressionMethod::DEFLATE => Ok(Box::new(DeflateDecoder::new(bytes))),
+        other => Err(io::Error::other(format!(
+            "it is a zip file with an unsupported compression ({other}); unpack it first"
+        ))),
+    }
+}
+
+/// Ranks several history files of one run. The most detailed format comes first.
+pub(crate) fn format_rank(name: &str) -> usize {
+    let endings = [".jsonl", ".edn", ".json", ".txt"];
+    let place = endings.iter().position(|ending| name.contains(ending));
+    place.unwrap_or(endings.len())
+}
+
+/// Reads the chunks that `next` returns, until it returns `None`.
+pub(crate) fn read_chunks(next: impl FnMut() -> io::Result<Option<Vec<u8>>>) -> impl Read {
+    let chunk = Cursor::default();
+    ChunkReader { next, chunk }
+}
+
+struct ChunkReader<F> {
+    next: F,
+    chunk: Cursor<Vec<u8>>,
+}
+
+impl<F: FnMut() -> io::Result<Option<Vec<u8>>>> Read for ChunkReader<F> {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        loop {
+            let count = self.chunk.read(into)?;
+            if count > 0 || into.is_empty() {
+                return Ok(count);
+            }
+            match (self.next)()? {
+                Some(chunk) => self.chunk = Cursor::new(chunk),
+                None => return Ok(0),
+            }
+        }
+    }
+}
+
+/// Detects UTF-16 by its byte order mark, or by the zero bytes of ASCII text. Returns whether it is
+/// little-endian.
+fn is_utf_16(prefix: &[u8]) -> Option<bool> {
+    match prefix {
+        [0xff, 0xfe, ..] => Some(true),
+        [0xfe, 0xff, ..] => Some(false),
+        [first, 0, second, 0, ..] if *first > 0 && *second > 0 => Some(true),
+        [0, first, 0, second, ..] if *first > 0 && *second > 0 => Some(false),
+        _ => None,
+    }
+}
+
+/// Converts UTF-16 to UTF-8.
+fn decode_utf_16(mut source: impl Read, is_little: bool) -> impl Read {
+    // The first half of a surrogate pair.
+    let mut high = None;
+    read_chunks(move || {
+        let bytes = read_prefix(&mut source, 1 << 12)?;
+        let units = bytes.chunks(2).map(|pair| match (pair, is_little) {
+            ([one, other], true) => u16::from_le_bytes([*one, *other]),
+            ([one, other], false) => u16::from_be_bytes([*one, *other]),
+            // An odd byte at the end is invalid.
+            _ => 0xfffd,
+        });
+        let mut units: Vec<u16> = high.take().into_iter().chain(units).collect();
+        if !bytes.is_empty() {
+            high = units.pop_if(|last| (0xd800..0xdc00).contains(last));
+        }
+        let text = String::from_utf16_lossy(&units);
+        let text = text.strip_prefix('\u{feff}').unwrap_or(&text);
+        Ok((!bytes.is_empty() || !text.is_empty()).then(|| text.into()))
+    })
+}
+
+/// Windows-1252 from 0x80, where it differs from Unicode.
+const WINDOWS: [char; 32] = [
+    '€', '\u{81}', '‚', 'ƒ', '„', '…', '†', '‡', 'ˆ', '‰', 'Š', '‹', 'Œ', '\u{8d}', 'Ž', '\u{8f}',
+    '\u{90}', '‘', '’', '“', '”', '•', '–', '—', '˜', '™', 'š', '›', 'œ', '\u{9d}', 'ž', 'Ÿ',
+];
+
+/// Converts line ends to newlines, and bytes that are not UTF-8 from a Windows code page, as
+/// spreadsheets write them. The wrong code page would only change how values look, because each
+/// byte still becomes its own character. The first such byte sets `was_needed`.
+pub(crate) fn decode_code_page(mut source: impl Read, was_needed: &Cell<bool>) -> impl Read {
+    // The beginning of an incomplete character.
+    let mut rest = Vec::new();
+    // Whether lines end with a carriage return only, as on old Macs. The first chunk decides.
+    let mut ends_with_returns = None;
+    read_chunks(move || {
+        let mut bytes = std::mem::take(&mut rest);
+        let held = bytes.len();
+        bytes.resize(held + (1 << 16), 0);
+        let count = source.read(&mut bytes[held..])?;
+        bytes.truncate(held + count);
+        let has_returns = || bytes.contains(&b'\r') && !bytes.contains(&b'\n');
+        if *ends_with_returns.get_or_insert_with(has_returns) {
+            for byte in bytes.iter_mut().filter(|byte| **byte == b'\r') {
+                *byte = b'\n';
+            }
+        }
+        let is_last = count == 0;
+        let mut text = Vec::new();
+        let mut left = &bytes[..];
+        while let Err(error) = std::str::from_utf8(left) {
+            let (good, bad) = left.split_at(error.valid_up_to());
+            text.extend_from_slice(good);
+            if error.error_len().is_none() && !is_last {
+                rest = bad.to_vec();
+                left = &[];
+                break;
+            }
+            let character = match bad[0] {
+                byte @ 0x80..0xa0 => WINDOWS[usize::from(byte - 0x80)],
+                byte => char::from(byte),
+            };
+            text.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes());
+            was_needed.set(true);
+            left = &bad[1..];
+        }
+        Ok(match text.is_empty() && left.len() == bytes.len() {
+            true => (!is_last).then_some(bytes),
+            false => Some([&text, left].concat()),
+        })
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write;
+
+    use super::*;
+
+    fn read(bytes: &[u8]) -> Result<String, String> {
+        let mut file = tempfile::NamedTempFile::new().unwrap();
+        file.write_all(bytes).unwrap();
+        let mut text = String::new();
+        let open = open(file.path(), Instant::now(), None);
+        let read = open.and_then(|mut bytes| bytes.read_to_string(&mut text));
+        read.map(|_| text).map_err(|error| error.to_string())
+    }
+
+    fn gzip(bytes: &[u8]) -> Vec<u8> {
+        let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        gzip.write_all(bytes).unwrap();
+        gzip.finish().unwrap()
+    }
+
+    #[test]
+    fn text_is_text_however_it_is_packed() {
+        let text = "{:f :read} ‰ 𝄞".repeat(3_000);
+        assert_eq!(read(text.as_bytes()).as_ref(), Ok(&text));
+        assert_eq!(read(&gzip(&gzip(text.as_bytes()))).as_ref(), Ok(&text));
+        let little = text
+            .encode_utf16()
+            .flat_map(u16::to_le_bytes)
+            .collect::<Vec<u8>>();
+        assert_eq!(read(&little).as_ref(), Ok(&text));
+        let marked = [
+            &b"\xfe\xff"[..],
+            &text
+                .encode_utf16()
+                .flat_map(u16::to_be_bytes)
+                .collect::<Vec<u8>>(),
+        ];
+        assert_eq!(read(&gzip(&marked.concat())).as_ref(), Ok(&text));
+    }
+
+    #[test]
+    fn what_is_no_utf_8_is_of_a_code_page() {
+        let read = |bytes: &[u8]| {
+            let was_needed = Cell::new(false);
+            let mut page = decode_code_page(bytes, &was_needed);
+            let mut text = String::new();
+            page.read_to_string(&mut text).expect("UTF-8");
+            (text, was_needed.get())
+        };
+        assert_eq!(
+            read("größer\r\n‰".as_bytes()),
+            ("größer\r\n‰".to_owned(), false)
+        );
+        assert_eq!(read(b"an old\rMac"), ("an old\nMac".to_owned(), false));
+        assert_eq!(
+            read(b"gr\xf6\xdfer \x89 \xc3"),
+            ("größer ‰ Ã".to_owned(), true)
+        );
+    }
+
+    #[test]
+    fn what_is_no_text_is_named_with_the_mend() {
+        let error = read(b"JEPSEN\0\0\0\x01").unwrap_err();
+        assert!(error.contains("history.edn"), "{error}");
+        assert!(
+            read(b"\x28\xb5\x2f\xfd1234")
+                .unwrap_err()
+                .contains("zstd -d")
+        );
+    }
+}

@@ -1,0 +1,776 @@
+//! Pass 2: what each field is, by its name, and what a record says by them.
+//!
+//! Jepsen's own names come first. Where one of them is missing, a field counts that scripts call
+//! by another name (`words.txt`); `clientId`, `client_id` and `Client ID` are the same.
+
+mod accounts;
+mod keys;
+mod record;
+mod unmapped;
+
+use std::collections::{BTreeMap, HashMap};
+
+use serde::Deserialize;
+use serde::de::IntoDeserializer;
+use serde::de::value::StrDeserializer;
+
+use self::record::RowFields;
+pub(super) use self::record::{is_cas, is_transaction, micro_name};
+pub(super) use self::unmapped::UnmappedFields;
+use super::ambiguity;
+use super::outcome::{Meaning, StatusField, StatusKind, Vocabulary};
+use super::rows::RawRow;
+use super::source::{ParseError, ParseResult, Position};
+use super::times::{self, DateOrder, RawDuration};
+use crate::objects::{is_known, is_read_only};
+use crate::{Kind, Process, Value, synonyms};
+
+/// What a field is, by the lists of `words.txt`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum FieldKind {
+    Client,
+    /// Which end of an operation it is, or how it ended.
+    Type,
+    Op,
+    Key,
+    /// Which object it is, where there is no key.
+    Name,
+    /// In what the key is one of many.
+    Within,
+    Value,
+    /// A value, or an operation with parts of its own.
+    Input,
+    /// A value where no other field has it.
+    Content,
+    /// The same, unless there is a value beside it: then it may be the key.
+    Item,
+    Result,
+    /// Where a message stands in its log.
+    Offset,
+    /// Which part of a log it is.
+    Partition,
+    /// What a lock gives out.
+    Token,
+    Start,
+    End,
+    Old,
+    New,
+    From,
+    To,
+    Amount,
+    Duration,
+    /// When it was, of which nobody says whether it began or ended then.
+    Time,
+    /// Which one it is of those in a table.
+    Id,
+    /// The same for a request and its retries.
+    Request,
+    /// The key and the values in a row, as they were given to a function.
+    Args,
+    /// The steps of a transaction, or its id.
+    Parts,
+    Node,
+    Index,
+    /// It is known, and says nothing.
+    Aside,
+    /// How it ended.
+    #[serde(skip)]
+    Says(StatusKind),
+}
+
+impl FieldKind {
+    /// What a field is that stands in this list of `words.txt`.
+    fn of_list(list: &str) -> Option<FieldKind> {
+        let list: StrDeserializer<'_, serde::de::value::Error> = list.into_deserializer();
+        let role = FieldKind::deserialize(list);
+        role.or_else(|_| StatusKind::deserialize(list).map(FieldKind::Says))
+            .ok()
+    }
+
+    /// What a field of this name is, if it is known.
+    pub(super) fn named(name: &str) -> Option<FieldKind> {
+        let plain = synonyms::normalize(name);
+        let known = |name: &str| synonyms::meaning("field", name).and_then(FieldKind::of_list);
+        // `finished_at`, `tStart` and `start_nanos` are times, as `end` is.
+        let is_end = |role: &FieldKind| matches!(role, FieldKind::Start | FieldKind::End);
+        let endings = synonyms::words_in("ending").chain(synonyms::words_in("unit"));
+        let endings = endings.filter_map(|(_, end)| plain.strip_suffix(end));
+        let beginnings =
+            synonyms::words_in("beginning").filter_map(|(_, begin)| plain.strip_prefix(begin));
+        let mut both = endings.chain(beginnings);
+        let of_time = || both.find_map(|name| known(name).filter(is_end));
+        let with_unit = || {
+            let mut names = times::without_unit(&plain);
+            names.find_map(|(name, scale)| match known(name) {
+                Some(FieldKind::Duration) => Some(FieldKind::Duration),
+                Some(FieldKind::Time) if scale < 1.0 => Some(FieldKind::Time),
+                _ => None,
+            })
+        };
+        known(&plain).or_else(of_time).or_else(with_unit)
+    }
+
+    /// Whether what is no value is refused here, and not left out.
+    fn is_strict(self) -> bool {
+        use FieldKind::{Amount, Args, Input, Key, New, Old, Parts, Result, Type, Value};
+        matches!(
+            self,
+            Key | Value | Input | Result | Old | New | Args | Amount | Parts | Type
+        )
+    }
+}
+
+/// Whether a field of this name may hold the operations of a run, or of a client.
+pub(super) fn is_list(name: &str) -> bool {
+    matches!(FieldKind::named(name), Some(FieldKind::Parts))
+}
+
+/// Whether a field of this name says who did it.
+pub(super) fn is_client(name: &str) -> bool {
+    FieldKind::named(name) == Some(FieldKind::Client)
+}
+
+/// The same of one beside a list of operations.
+pub(super) fn may_be_client(name: &str) -> bool {
+    matches!(
+        FieldKind::named(name),
+        Some(FieldKind::Client | FieldKind::Id)
+    )
+}
+
+/// Which part of an operation a record is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum RecordPart {
+    Begin,
+    End,
+    Whole,
+}
+
+/// What a record says.
+#[derive(Debug)]
+pub(super) struct OpRecord {
+    pub(super) place: Position,
+    pub(super) client: Option<Process>,
+    pub(super) part: RecordPart,
+    /// How it ended, if `type` says more than that it did.
+    pub(super) kind: Option<Kind>,
+    pub(super) f: String,
+    pub(super) key: Option<Value>,
+    /// What was asked; what an end says.
+    pub(super) value: Option<Value>,
+    /// What a whole operation was answered.
+    pub(super) answer: Option<Value>,
+    pub(super) begin: Option<u64>,
+    pub(super) end: Option<u64>,
+    pub(super) extras: Option<Box<RecordExtras>>,
+}
+
+/// What few records say.
+#[derive(Debug, Default)]
+pub(super) struct RecordExtras {
+    /// All that says how it ended.
+    pub(super) statuses: Vec<StatusField>,
+    pub(super) error: Option<String>,
+    pub(super) node: Option<String>,
+    pub(super) duration: Option<RawDuration>,
+    /// The same for a request and its retries.
+    pub(super) request: Option<Value>,
+    /// Whether it was done before, and the answer only repeated.
+    pub(super) replayed: Option<bool>,
+    /// The id of the transaction of which this is a step.
+    pub(super) transaction: Option<Value>,
+    /// Numbers that may be the balances of accounts, by their fields.
+    pub(super) columns: BTreeMap<String, Value>,
+}
+
+impl OpRecord {
+    pub(super) fn is_nemesis(&self) -> bool {
+        self.client == Some(Process::Nemesis)
+    }
+
+    /// The number of its client.
+    pub(super) fn client_number(&self) -> Option<u64> {
+        match self.client {
+            Some(Process::Client(number)) => Some(number),
+            _ => None,
+        }
+    }
+
+    pub(super) fn extras_mut(&mut self) -> &mut RecordExtras {
+        self.extras.get_or_insert_default()
+    }
+}
+
+/// What the records of a file say, and what was seen of all of them.
+#[derive(Default)]
+pub(super) struct RecordSet {
+    /// What each field is, by its number.
+    kinds: Vec<Option<FieldKind>>,
+    pub(super) words: Vocabulary,
+    pub(super) records: Vec<OpRecord>,
+    /// The numbers of clients that have names.
+    pub(super) clients: HashMap<String, u64>,
+    pub(super) unknown: UnmappedFields,
+    dates: DateOrder,
+    /// Records that are no operations, and what was expected of the first.
+    others: usize,
+    other: Option<ParseError>,
+    pub(super) is_indexed: bool,
+    /// Whether keys are numbers of rows.
+    pub(super) has_rows: bool,
+    /// Whether some are there for a time only.
+    pub(super) expire: bool,
+    /// Which kind of object it is, if a field is called so.
+    pub(super) named: Option<&'static str>,
+    /// The field with the ids of requests, and the one with the answers.
+    pub(super) request: Option<String>,
+    pub(super) result: Option<String>,
+    /// Names of operations that say nothing, and where the first stands.
+    unclear: Vec<String>,
+    first_unclear: Option<Position>,
+}
+
+/// Above every number that a client has in a file that mixes both.
+pub(super) const FIRST_NAMED: u64 = 1 << 40;
+
+/// What `type` says.
+#[derive(Default)]
+struct TypeField {
+    part: Option<RecordPart>,
+    kind: Option<Kind>,
+    /// A word that says neither, and where it stands.
+    word: Option<(Position, String)>,
+}
+
+/// That an operation should have a field.
+pub(super) fn missing_field(place: Position, field: &str, shown: &str) -> ParseError {
+    ParseError::At(
+        place,
+        format!("an operation with a field `{field}`: {shown}"),
+    )
+}
+
+impl RecordSet {
+    pub(super) fn new(words: Vocabulary) -> Self {
+        RecordSet {
+            words,
+            ..RecordSet::default()
+        }
+    }
+
+    /// Reads a row, whose fields have these names.
+    pub(super) fn add_row(&mut self, row: RawRow, names: &[String]) -> ParseResult<()> {
+        let paired = |name: &String| synonyms::meaning("paired", &synonyms::normalize(name));
+        let are_paired = || names.iter().any(|name| paired(name) == Some("start"));
+        for name in &names[self.kinds.len()..] {
+            self.kinds
+                .push(match (self.words.field_meaning(name), paired(name)) {
+                    (Some(known), _) => FieldKind::named(known).or(Some(FieldKind::Aside)),
+                    (None, Some("start")) => Some(FieldKind::Start),
+                    (None, Some(_)) if are_paired() => Some(FieldKind::End),
+                    _ => FieldKind::named(name),
+                });
+        }
+        if self.unknown.first.is_empty() {
+            self.unknown.first = names.to_vec();
+        }
+        let place = row.place;
+        let (mut fields, mut typed) = (RowFields::default(), TypeField::default());
+        let (mut client, mut invalid, mut unknown) = (None, None, Vec::new());
+        for field in row.fields {
+            let name = &names[field.name];
+            let Some(role) = self.kinds[field.name] else {
+                unknown.push((name.as_str(), field.value));
+                continue;
+            };
+            if role.is_strict() {
+                invalid = invalid.or(field.invalid);
+            }
+            match role {
+                FieldKind::Client if client.is_none() || name == "process" => {
+                    client = self
+                        .parse_client(field.place, field.value, name)?
+                        .or(client);
+                }
+                FieldKind::Client => {}
+                FieldKind::Type
+                    if name == "type" || typed.part.is_none() && typed.word.is_none() =>
+                {
+                    match field.value {
+                        Value::Null => {}
+                        Value::Text(word) => typed = self.parse_type(field.place, word),
+                        // As Porcupine has it for events.
+                        Value::Int(end @ (0 | 1)) if name == "Kind" => {
+                            typed.part = Some(if end == 0 {
+                                RecordPart::Begin
+                            } else {
+                                RecordPart::End
+                            });
+                        }
+                        // It may be the operation, by its number.
+                        number @ (Value::Int(_) | Value::Bool(_)) => {
+                            fields.add(FieldKind::Op, name, number)
+                        }
+                        _ => {
+                            let expected = "a type: invoke, ok, fail or info".to_owned();
+                            return Err(ParseError::At(field.place, expected));
+                        }
+                    }
+                }
+                FieldKind::Type => {}
+                // The unit may be in what it was said to be.
+                FieldKind::Duration => {
+                    let name = self.words.field_meaning(name).unwrap_or(name);
+                    fields.add(role, name, field.value);
+                }
+                FieldKind::Request | FieldKind::Result => {
+                    let known = match role {
+                        FieldKind::Request => &mut self.request,
+                        _ => &mut self.result,
+                    };
+                    if self.words.field_meaning(name).is_none() {
+                        known.get_or_insert_with(|| name.clone());
+                    }
+                    fields.add(role, name, field.value);
+                }
+                _ => fields.add(role, name, field.value),
+            }
+        }
+        let is_nemesis = client == Some(Process::Nemesis);
+        if let Some((place, expected)) = invalid.filter(|_| !is_nemesis) {
+            return Err(ParseError::At(place, expected));
+        }
+        self.is_indexed |= fields.has(FieldKind::Index);
+        let names_it = fields.has_some(FieldKind::Op, |f| *f != Value::Null);
+        let f = self.operation_name(&mut fields, &mut typed, place);
+        self.expire |= fields.expires;
+        if f.as_deref() == Some("none") {
+            return Ok(());
+        }
+        if let Some((place, word)) = typed.word.filter(|_| !is_nemesis) {
+            return ambiguity::ask_outcome(place, "`type` is", &word);
+        }
+        fields.detect_times();
+        let (begins, ends) = (fields.has(FieldKind::Start), fields.has(FieldKind::End));
+        let part = match typed.part {
+            None if begins || ends => Some(RecordPart::Whole),
+            Some(RecordPart::End) if begins && (ends || fields.has(FieldKind::Duration)) => {
+                Some(RecordPart::Whole)
+            }
+            part => part,
+        };
+        let mut record = OpRecord {
+            place,
+            client,
+            part: part.unwrap_or(RecordPart::Whole),
+            kind: typed.kind,
+            f: f.unwrap_or_default(),
+            key: None,
+            value: None,
+            answer: None,
+            begin: None,
+            end: None,
+            extras: None,
+        };
+        if part.is_none() && !is_known(&record.f) {
+            // A phase of the run, a fault or a line of a log.
+            unknown.clear();
+        }
+        self.fill_values(&mut record, &mut fields, unknown);
+        // What a write expected, say.
+        if let Some(old) = fields.take_some(FieldKind::Old) {
+            let at = self
+                .kinds
+                .iter()
+                .position(|role| *role == Some(FieldKind::Old));
+            let name = at.map_or("old", |at| &names[at]);
+            self.unknown.observe(name, old, &record.f, false);
+        }
+        let is_named = !record.f.is_empty() || record.part == RecordPart::End && client.is_some();
+        let (fault, is_operation) = match part {
+            Some(_) if is_named => {
+                self.fill_times(&mut record, &mut fields)?;
+                self.records.push(record);
+                return Ok(());
+            }
+            Some(_) => {
+                let asked = self.unknown.ask_for_function(place);
+                let missing = || missing_field(place, "f", "what is done, such as read");
+                (asked.err().unwrap_or_else(missing), client.is_some())
+            }
+            None => {
+                let asked = self.unknown.ask_for_times(place, fields.time.as_deref());
+                let missing = || {
+                    let shown = "invoke, ok, fail or info; or with its times, `start` and `end`";
+                    missing_field(place, "type", shown)
+                };
+                // TiPocket ends its files with a `dump`.
+                let is_clients = matches!(client, Some(Process::Client(_))) && record.f != "dump";
+                let is_operation = record.f == "txn" || is_known(&record.f);
+                let is_operation = is_operation || is_clients && names_it;
+                (asked.err().unwrap_or_else(missing), is_operation)
+            }
+        };
+        if is_operation {
+            return Err(fault);
+        }
+        self.others += 1;
+        self.other.get_or_insert(fault);
+        Ok(())
+    }
+
+    /// Who did it, by a number or a name.
+    fn parse_client(
+        &mut self,
+        place: Position,
+        value: Value,
+        field: &str,
+    ) -> ParseResult<Option<Process>> {
+        Ok(match value {
+            Value::Int(number) if number >= 0 => Some(Process::Client(number as u64)),
+            // Those of ours are above what values hold.
+            Value::Text(name) => Some(match name.parse() {
+                _ if synonyms::means("nemesis", "client", &synonyms::normalize(&name)) => {
+                    Process::Nemesis
+                }
+                Ok(number) if number > i64::MAX as u64 => Process::Client(number),
+                _ => {
+                    let next = FIRST_NAMED + self.clients.len() as u64;
+                    Process::Client(*self.clients.entry(name).or_insert(next))
+                }
+            }),
+            Value::Null => None,
+            _ if field != "process" => None,
+            _ => {
+                let expected = "a process: a whole number, a name, or nemesis";
+                return Err(ParseError::At(place, expected.to_owned()));
+            }
+        })
+    }
+
+    fn parse_type(&mut self, place: Position, word: String) -> TypeField {
+        let is = |part, kind| TypeField {
+            part: Some(part),
+            kind,
+            word: None,
+        };
+        let end = match &*word {
+            "invoke" => Some("invoke"),
+            "ok" => return is(RecordPart::End, Some(Kind::Ok)),
+            _ if self.words.user_outcome(&word).is_some() => None,
+            _ => synonyms::meaning("end", &synonyms::normalize(&word)),
+        };
+        match end {
+            Some("invoke") => is(RecordPart::Begin, None),
+            Some(_) => is(RecordPart::End, None),
+            None => match self.words.classify(&word) {
+                Meaning::Outcome(kind) | Meaning::Wrong(kind) => is(RecordPart::End, Some(kind)),
+                Meaning::Absent => is(RecordPart::End, Some(Kind::Fail)),
+                Meaning::Nothing => TypeField::default(),
+                Meaning::Unknown => TypeField {
+                    word: Some((place, word)),
+                    ..TypeField::default()
+                },
+            },
+        }
+    }
+
+    /// What is done: by a field of its own, in the object that is the argument, or by a `type`
+    /// that says nothing else.
+    fn operation_name(
+        &mut self,
+        fields: &mut RowFields,
+        typed: &mut TypeField,
+        place: Position,
+    ) -> Option<String> {
+        let mut f = fields.take_operation();
+        let is_silent = typed.part.is_none() && typed.word.is_none();
+        let end = match &f {
+            Some(Value::Text(word)) if is_silent => match word.as_str() {
+                "call" => Some(RecordPart::Begin),
+                "return" => Some(RecordPart::End),
+                _ => None,
+            },
+            _ => None,
+        };
+        if end.is_some() {
+            // As TiPocket writes its histories.
+            typed.part = end;
+            f = fields.take_some(FieldKind::Op);
+            if let Some(Value::Int(number)) = f {
+                let name = |number| synonyms::words_in("tipocket").nth(number);
+                let name = usize::try_from(number).ok().and_then(name);
+                f = name.map(|(_, name)| name.into()).or(f);
+            }
+        }
+        let f = f.or_else(|| Some(Value::Text(typed.word.take()?.1)))?;
+        let (name, is_clear) = match f {
+            Value::Text(name) => (name, true),
+            other => (other.to_string(), false),
+        };
+        if let Some(known) = self.words.operation(&name) {
+            return Some(known.to_owned());
+        }
+        if !is_clear && !self.unclear.contains(&name) && self.unclear.len() < 4 {
+            self.first_unclear.get_or_insert(place);
+            self.unclear.push(name.clone());
+        }
+        Some(name)
+    }
+
+    /// Fills in what was asked and answered of which object.
+    fn fill_values(
+        &mut self,
+        record: &mut OpRecord,
+        fields: &mut RowFields,
+        mut unknown: Vec<(&str, Value)>,
+    ) {
+        let f = &record.f;
+        self.named = self.named.or(fields.named);
+        fields.retain_statuses(f);
+        let mut value = fields.take_value(f);
+        record.key = fields.take_key();
+        self.has_rows |= fields.is_row;
+        let is_answered = fields.has(FieldKind::Result) && is_read_only(f);
+        if value.is_none() && !fields.has(FieldKind::Input) && !is_answered {
+            value = fields.take(FieldKind::Content);
+            value = value.or_else(|| fields.take(FieldKind::Item));
+        }
+        let mut value = value.or_else(|| fields.take(FieldKind::Input));
+        let mut answer = fields.take(FieldKind::Result);
+        let plain = match fields.has_extras() {
+            true => synonyms::normalize(f),
+            false => String::new(),
+        };
+        if let Some(token) = fields.take_some(FieldKind::Token) {
+            match synonyms::means("call", "acquire", &plain) || plain == "acquire" {
+                true => answer = Some(token),
+                false => unknown.push(("token", token)),
+            }
+        }
+        if let Some(part) = fields.take_some(FieldKind::Partition) {
+            let is_log = matches!(&*plain, "send" | "produce" | "append" | "poll" | "consume");
+            match record.key.take() {
+                Some(key) if is_log => record.key = Some(Value::List(vec![key, part])),
+                None if is_log => record.key = Some(part),
+                key => {
+                    record.key = key;
+                    unknown.push(("partition", part));
+                }
+            }
+        }
+        if let Some(offset) = fields.take_some(FieldKind::Offset) {
+            match (&*plain, &value) {
+                ("append", Some(entry)) => {
+                    answer = Some(Value::List(vec![offset, entry.clone()]));
+                }
+                ("send" | "produce", _) => answer = Some(offset),
+                ("poll" | "consume", _) if record.part != RecordPart::Begin => {
+                    let entry = answer.take().or_else(|| value.take());
+                    let entry = vec![offset, entry.unwrap_or_default()];
+                    answer = Some(Value::List(vec![Value::List(entry)]));
+                }
+                _ => unknown.push(("offset", offset)),
+            }
+        }
+        if record.f.is_empty() && value.as_ref().is_some_and(is_transaction) {
+            record.f = "txn".to_owned();
+        }
+        unknown.extend(fields.take(FieldKind::Id).map(|value| ("id", value)));
+        unknown.extend(
+            fields
+                .take_some(FieldKind::Item)
+                .map(|value| ("item", value)),
+        );
+        let is_row = record.f == "read" && value.is_none() && answer.is_none();
+        if is_row && unknown.len() > 1 {
+            // They may be the balances of accounts.
+            let numbers = unknown
+                .iter()
+                .filter(|(_, value)| matches!(value, Value::Int(_)));
+            let numbers = numbers.map(|(name, value)| ((*name).to_owned(), value.clone()));
+            record.extras_mut().columns = numbers.collect();
+        }
+        if !record.is_nemesis() {
+            for (name, value) in unknown {
+                self.unknown
+                    .observe(name, value, &record.f, record.part != RecordPart::End);
+            }
+        }
+        (record.value, record.answer) = match record.part {
+            RecordPart::Begin => (value, None),
+            RecordPart::End => (value.or(answer), None),
+            RecordPart::Whole => (value, answer),
+        };
+        match &mut record.answer {
+            // Redis' sets answer how many elements are new, and Java's maps what was there before.
+            Some(answer @ Value::Int(0 | 1))
+                if record.f.starts_with(['s', 'S'])
+                    && matches!(&*synonyms::normalize(&record.f), "sadd" | "srem") =>
+            {
+                self.named = Some("set");
+                *answer = Value::Bool(*answer == Value::Int(1));
+            }
+            Some(answer)
+                if record.f.len() > 10
+                    && !matches!(answer, Value::Bool(_))
+                    && synonyms::normalize(&record.f) == "putifabsent" =>
+            {
+                *answer = Value::Bool(*answer == Value::Null);
+            }
+            _ => {}
+        }
+        let is_refused = match record.answer {
+            Some(Value::Null) => record.f == "setxx",
+            Some(Value::Bool(false)) => {
+                matches!(&*synonyms::normalize(&record.f), "withdraw" | "deposit")
+            }
+            _ => false,
+        };
+        if is_refused {
+            fields.statuses.push(StatusField {
+                kind: StatusKind::Ok,
+                name: "result".to_owned(),
+                value: Value::Bool(false),
+            });
+        }
+        let ended = std::mem::take(&mut fields.statuses);
+        let request = fields.take_some(FieldKind::Request);
+        let transaction = fields
+            .take_some(FieldKind::Parts)
+            .filter(|_| record.part == RecordPart::Whole);
+        let node = fields.take_some(FieldKind::Node);
+        if !ended.is_empty() || request.is_some() || transaction.is_some() || node.is_some() {
+            let more = record.extras_mut();
+            more.error = ended.iter().find_map(StatusField::error);
+            more.replayed = ended.iter().find_map(StatusField::replayed);
+            more.node = node.and_then(|node| match node {
+                Value::Text(node) => Some(node),
+                _ => None,
+            });
+            (more.statuses, more.request, more.transaction) = (ended, request, transaction);
+        }
+        let mut value = record.value.take();
+        let is_there = value.is_some();
+        let mut inner = value.take().unwrap_or_default();
+        record::generalize(&mut record.f, &mut inner, record.part == RecordPart::End);
+        record.value = Some(inner).filter(|inner| is_there || *inner != Value::Null);
+    }
+
+    /// Fills in when it was.
+    fn fill_times(&mut self, record: &mut OpRecord, fields: &mut RowFields) -> ParseResult<()> {
+        if record.part != RecordPart::Whole {
+            record.begin = fields
+                .take(FieldKind::Time)
+                .and_then(|time| times::parse_time(&time));
+            return Ok(());
+        }
+        let place = record.place;
+        let dates = &mut self.dates;
+        let mut time = |role, name| match fields.take_some(role) {
+            None => Ok(None),
+            Some(Value::Text(text)) if super::outcome::is_nothing(&text) => Ok(None),
+            Some(value) => {
+                let Some(time) = times::parse_time(&value) else {
+                    let expected = format!(
+                        "`{name}` to be a number or a time such as 2026-12-20T03:14:51.2Z, found \
+                         {value}"
+                    );
+                    return Err(ParseError::At(place, expected));
+                };
+                if let Value::Text(text) = &value {
+                    dates.check(text, place)?;
+                }
+                Ok(Some(time))
+            }
+        };
+        (record.begin, record.end) = (
+            time(FieldKind::Start, "start")?,
+            time(FieldKind::End, "end")?,
+        );
+        match (record.begin, record.end) {
+            (None, None) => return Err(missing_field(place, "start", "a number")),
+            (Some(begin), Some(end)) if times::is_before(end, begin) => {
+                let expected = "an end that is not before the start";
+                return Err(ParseError::At(place, expected.to_owned()));
+            }
+            (Some(_), Some(_)) => {}
+            _ => {
+                let name = fields.duration_field.take().unwrap_or_default();
+                let value = fields.take_some(FieldKind::Duration);
+                let time = value.as_ref().and_then(times::parse_time);
+                // A `responseTime` may be the time of the response.
+                let is_end = |time: &u64| {
+                    record
+                        .begin
+                        .is_some_and(|it| times::is_timestamp(it, *time))
+                };
+                if let Some(end) = time.filter(is_end) {
+                    record.end = Some(end);
+                } else if let Some(value) = value {
+                    let lasts = RawDuration::new(&value, &name, fields.scale);
+                    let expected =
+                        || format!("`{name}` to be a duration such as 5ms, found {value}");
+                    let lasts = lasts.ok_or_else(|| ParseError::At(place, expected()))?;
+                    record.extras_mut().duration = Some(lasts);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Settles what all records say together; notes on that.
+    pub(super) fn finish(&mut self) -> ParseResult<Vec<String>> {
+        if let Some(place) = self.first_unclear {
+            self.unclear.sort_unstable();
+            return ambiguity::ask_operations(place, &self.unclear);
+        }
+        let nobodys = self.records.iter().filter(|it| it.client.is_none()).count();
+        if nobodys > 0 && nobodys < self.records.len() {
+            let all = self.records.len();
+            self.records
+                .retain(|it| it.client.is_some() || it.f == "txn" || is_known(&it.f));
+            self.others += all - self.records.len();
+            if let Some(nobodys) = self.records.iter().find(|it| it.client.is_none()) {
+                let shown = "a whole number, a name or nemesis";
+                return Err(missing_field(nobodys.place, "process", shown));
+            }
+        }
+        if self.records.is_empty()
+            && let Some(fault) = self.other.take()
+        {
+            return Err(fault);
+        }
+        accounts::fill_balances(&mut self.records, &mut self.unknown);
+        keys::split_tuples(&mut self.records);
+        let others = match self.others {
+            0 => None,
+            1 => Some("1 record is no operation, and was ignored".to_owned()),
+            count => Some(format!(
+                "{count} records are no operations, and were ignored"
+            )),
+        };
+        Ok(others.into_iter().collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_field_has_many_names() {
+        for (name, expected) in [
+            ("clientId", Some(FieldKind::Client)),
+            ("Client ID", Some(FieldKind::Client)),
+            ("start_time", Some(FieldKind::Start)),
+            ("return", Some(FieldKind::End)),
+            ("HTTP-Status", Some(FieldKind::Says(StatusKind::Http))),
+            ("ts_ms", Some(FieldKind::Time)),
+            ("flood", None),
+        ] {
+            assert_eq!(FieldKind::named(name), expected, "{name}");
+        }
+    }
+}

@@ -1,0 +1,536 @@
+//! What the fields of one record say, and the operation that they make.
+//!
+//! The parts of an operation stand in fields of their own, in an object that is one field, such as
+//! Porcupine's `Input`, in the variant of an enum, or in one text such as `SET x 1`.
+
+use std::collections::BTreeMap;
+
+use super::FieldKind;
+use crate::Value;
+use crate::formats::outcome::{self, StatusField, StatusKind};
+use crate::formats::times;
+use crate::objects::{self, ArgumentChange, is_known};
+use crate::synonyms;
+
+/// What the fields of a record say.
+#[derive(Debug, Default)]
+pub(super) struct RowFields {
+    fields: Vec<(FieldKind, Value)>,
+    /// All that says how it ended.
+    pub(super) statuses: Vec<StatusField>,
+    /// Which kind of object it is, if a field is called so.
+    pub(super) named: Option<&'static str>,
+    /// The field that says how long it took.
+    pub(super) duration_field: Option<String>,
+    /// In how many seconds its times are counted, if a name says it.
+    pub(super) scale: Option<f64>,
+    /// The field that tells a time of which nobody says whether it is the begin.
+    pub(super) time: Option<String>,
+    /// Whether the key is the number of a row.
+    pub(super) is_row: bool,
+    /// Whether the key is there for a time only.
+    pub(super) expires: bool,
+}
+
+impl RowFields {
+    /// Keeps a field. Jepsen's own name outranks others for the same; else the first counts.
+    pub(super) fn add(&mut self, role: FieldKind, name: &str, value: Value) {
+        match role {
+            FieldKind::Says(says) => {
+                self.statuses.push(StatusField {
+                    kind: says,
+                    name: name.to_owned(),
+                    value,
+                });
+                return;
+            }
+            FieldKind::Name => {
+                let plain = synonyms::normalize(name);
+                self.named = ["queue", "stack"].into_iter().find(|kind| *kind == plain);
+                // Each node may have its own address for the same object.
+                let path = match &value {
+                    Value::Text(url) => {
+                        url.split_once("://").and_then(|(_, it)| it.split_once('/'))
+                    }
+                    _ => None,
+                };
+                if let Some((_, path)) = path {
+                    let path = Value::Text(format!("/{path}"));
+                    return self.put(role, false, path);
+                }
+            }
+            FieldKind::Duration => self.duration_field = Some(name.to_owned()),
+            FieldKind::Time => self.time = Some(name.to_owned()),
+            FieldKind::Start | FieldKind::End => {
+                self.scale = self.scale.or_else(|| times::unit_of_field(name))
+            }
+            _ => {}
+        }
+        let is_jepsens = matches!(name, "process" | "type" | "f" | "key" | "value" | "time");
+        self.put(role, is_jepsens, value);
+    }
+
+    fn put(&mut self, role: FieldKind, is_jepsens: bool, value: Value) {
+        match self.fields.iter_mut().find(|(known, _)| *known == role) {
+            Some((_, kept)) if is_jepsens || *kept == Value::Null => *kept = value,
+            Some(_) => {}
+            None => self.fields.push((role, value)),
+        }
+    }
+
+    pub(super) fn has(&self, role: FieldKind) -> bool {
+        self.fields.iter().any(|(known, _)| *known == role)
+    }
+
+    /// Whether a field is there, and as it should be.
+    pub(super) fn has_some(&self, role: FieldKind, is: impl Fn(&Value) -> bool) -> bool {
+        let mut fields = self.fields.iter();
+        fields.any(|(known, value)| *known == role && is(value))
+    }
+
+    /// Takes a `timestamp` for the start, where a later `responseTime` is beside it.
+    pub(super) fn detect_times(&mut self) {
+        let time = |role| {
+            let mut fields = self.fields.iter();
+            times::parse_time(&fields.find(|(known, _)| *known == role)?.1)
+        };
+        if self.has(FieldKind::Start) || self.has(FieldKind::End) || !self.has(FieldKind::Duration)
+        {
+            return;
+        }
+        let (Some(begin), Some(end)) = (time(FieldKind::Time), time(FieldKind::Duration)) else {
+            return;
+        };
+        if times::is_timestamp(begin, end) {
+            for (role, _) in &mut self.fields {
+                match role {
+                    FieldKind::Time => *role = FieldKind::Start,
+                    FieldKind::Duration => *role = FieldKind::End,
+                    _ => {}
+                }
+            }
+        }
+    }
+
+    /// Whether a field says more of an answer: an offset, a partition or a token.
+    pub(super) fn has_extras(&self) -> bool {
+        let mut fields = self.fields.iter();
+        fields.any(|(role, _)| {
+            matches!(
+                role,
+                FieldKind::Offset | FieldKind::Partition | FieldKind::Token
+            )
+        })
+    }
+
+    pub(super) fn take(&mut self, role: FieldKind) -> Option<Value> {
+        self.take_if(role, |_| true)
+    }
+
+    /// Takes a field if it is as it should be.
+    pub(super) fn take_if(
+        &mut self,
+        role: FieldKind,
+        is: impl Fn(&Value) -> bool,
+    ) -> Option<Value> {
+        let is_it = |(known, value): &(FieldKind, Value)| *known == role && is(value);
+        let at = self.fields.iter().position(is_it)?;
+        Some(self.fields.swap_remove(at).1)
+    }
+
+    /// The same of one that is there.
+    pub(super) fn take_some(&mut self, role: FieldKind) -> Option<Value> {
+        self.take_if(role, |value| *value != Value::Null)
+    }
+
+    /// Takes in the fields of an object that stands in the record.
+    fn add_nested(&mut self, fields: BTreeMap<String, Value>) {
+        for (name, value) in fields {
+            if let Some(role) = FieldKind::named(&name)
+                && !self.has(role)
+            {
+                self.add(role, &name, value);
+            }
+        }
+    }
+
+    /// Takes apart what names an operation and holds its parts, such as `{"Put":{"key":1}}` or
+    /// `{"type":"put","key":1}`; its name.
+    fn open_operation(&mut self, fields: BTreeMap<String, Value>) -> Option<Value> {
+        let names_it = |name: &String| {
+            matches!(
+                FieldKind::named(name),
+                Some(FieldKind::Op | FieldKind::Type)
+            )
+        };
+        if fields.keys().any(names_it) {
+            self.add_nested(fields);
+            return self
+                .take(FieldKind::Op)
+                .or_else(|| self.take(FieldKind::Type));
+        }
+        let mut fields = fields.into_iter();
+        let (Some((name, inner)), None) = (fields.next(), fields.next()) else {
+            return None;
+        };
+        match inner {
+            Value::Null => {}
+            Value::Map(inner) => self.add_nested(inner),
+            Value::List(_) => self.add(FieldKind::Args, "args", inner),
+            one => self.add(FieldKind::Args, "args", Value::List(vec![one])),
+        }
+        Some(Value::Text(name))
+    }
+
+    /// What is done, by a field of its own or in one of the others.
+    pub(super) fn take_operation(&mut self) -> Option<Value> {
+        let mut f = self.take_some(FieldKind::Op);
+        match f {
+            Some(Value::Map(inner)) => f = self.open_operation(inner),
+            // As Redis' clients hand it over: `["SET", "x", "1"]`.
+            Some(Value::List(mut all)) if matches!(all.first(), Some(Value::Text(_))) => {
+                let mut rest = all.split_off(1);
+                if let Some(Value::Text(name)) = all.first_mut() {
+                    self.take_options(name, &mut rest);
+                }
+                self.add(FieldKind::Args, "args", Value::List(rest));
+                f = all.pop();
+            }
+            _ => {}
+        }
+        let others = if f.is_none() {
+            &[FieldKind::Input, FieldKind::Content, FieldKind::Value][..]
+        } else {
+            &[FieldKind::Input, FieldKind::Content]
+        };
+        for &role in others {
+            if f.is_none()
+                && let Some(Value::Map(inner)) = self.take_if(role, is_variant)
+            {
+                f = self.open_operation(inner);
+            }
+            while let Some(Value::Map(inner)) =
+                self.take_if(role, |value| is_operation(value, f.is_some()))
+            {
+                self.add_nested(inner);
+                f = f.or_else(|| {
+                    self.take(FieldKind::Op)
+                        .or_else(|| self.take(FieldKind::Type))
+                });
+            }
+        }
+        match f {
+            Some(Value::Text(text)) => Some(Value::Text(match parse_call(&text) {
+                Some((name, mut all)) => {
+                    let mut name = name.to_owned();
+                    self.take_options(&mut name, &mut all);
+                    self.add(FieldKind::Args, "args", Value::List(all));
+                    name
+                }
+                None => text,
+            })),
+            f => f,
+        }
+    }
+
+    /// Takes the options of Redis' `SET` that stand behind the value. Three of them change what it
+    /// does.
+    fn take_options(&mut self, name: &mut String, all: &mut Vec<Value>) {
+        if !name.eq_ignore_ascii_case("set") || all.len() < 3 {
+            return;
+        }
+        for option in all.split_off(2) {
+            let Value::Text(option) = option else {
+                continue;
+            };
+            match &*option.to_ascii_lowercase() {
+                "nx" => *name = "setnx".to_owned(),
+                "xx" => *name = "setxx".to_owned(),
+                "get" => *name = "getset".to_owned(),
+                "ex" | "px" | "exat" | "pxat" => self.expires = true,
+                _ => {}
+            }
+        }
+    }
+
+    /// What names the object: its key, with that in which it is one of many.
+    pub(super) fn take_key(&mut self) -> Option<Value> {
+        let is_name = |value: &Value| matches!(value, Value::Text(_) | Value::Int(_));
+        let is_text = |value: &Value| matches!(value, Value::Text(_));
+        let key = self.take_some(FieldKind::Key);
+        let key = key.or_else(|| self.take_if(FieldKind::Name, is_text));
+        let within = self.take_if(FieldKind::Within, is_name);
+        // A number of a row says nothing without its table.
+        let key = match within {
+            Some(_) if key.is_none() => {
+                let row = self.take_if(FieldKind::Id, is_name);
+                self.is_row = row.is_some();
+                row
+            }
+            _ => key,
+        };
+        match (within, key) {
+            (Some(within), Some(key)) => Some(Value::List(vec![within, key])),
+            (within, key) => key.or(within),
+        }
+    }
+
+    /// The value of `f`, which may stand in parts, or with the key as arguments.
+    pub(super) fn take_value(&mut self, f: &str) -> Option<Value> {
+        let mut value = self.take(FieldKind::Value);
+        if let Some(steps) = self.take_if(FieldKind::Parts, |steps| matches!(steps, Value::List(_)))
+        {
+            value = value.or(parse_steps(&steps).or(Some(steps)));
+        } else if let Some(steps) = value.as_ref().and_then(parse_steps) {
+            value = Some(steps);
+        }
+        match self.take(FieldKind::Args) {
+            Some(Value::List(all)) if all.is_empty() || !are_micros(&all) => {
+                let (key, rest) = split_arguments(f, all);
+                if let Some(key) = key.filter(|_| !self.has(FieldKind::Key)) {
+                    self.fields.push((FieldKind::Key, key));
+                }
+                value = value.or(Some(rest));
+            }
+            // With names.
+            Some(Value::Map(all)) => {
+                self.add_nested(all);
+                value = value.or_else(|| self.take(FieldKind::Value));
+            }
+            other => value = value.or(other),
+        }
+        // A cas may have its new value beside the one that it expects.
+        let is_scalar = matches!(value, Some(Value::Int(_) | Value::Text(_) | Value::Bool(_)));
+        if is_scalar && is_cas(f) && self.has(FieldKind::Old) && !self.has(FieldKind::New) {
+            self.fields
+                .extend(value.take().map(|new| (FieldKind::New, new)));
+        }
+        if value.as_ref().is_none_or(|value| *value == Value::Null)
+            && let Some(parts) = self.take_parts(f)
+        {
+            value = Some(parts);
+        }
+        value
+    }
+
+    /// The argument of an operation whose parts stand in fields of their own.
+    fn take_parts(&mut self, f: &str) -> Option<Value> {
+        if f.eq_ignore_ascii_case("transfer") {
+            let parts = [
+                ("from", FieldKind::From),
+                ("to", FieldKind::To),
+                ("amount", FieldKind::Amount),
+            ];
+            let parts = parts.map(|(name, role)| Some((name.to_owned(), self.take_some(role)?)));
+            let parts: Option<BTreeMap<String, Value>> = parts.into_iter().collect();
+            return parts.map(Value::Map);
+        }
+        match (is_cas(f), self.take_some(FieldKind::New)) {
+            // It may expect that there is nothing.
+            (true, Some(new)) => {
+                let old = self.take_some(FieldKind::Old).unwrap_or_default();
+                Some(Value::List(vec![old, new]))
+            }
+            (true, None) => {
+                let (from, to) = (
+                    self.take_some(FieldKind::From)?,
+                    self.take_some(FieldKind::To)?,
+                );
+                Some(Value::List(vec![from, to]))
+            }
+            // A column of a table that is there for the cas alone, or what a counter adds.
+            (false, new) => new.or_else(|| self.take_some(FieldKind::Amount)),
+        }
+    }
+
+    /// Leaves of all that says how it ended what is about `f`. Whether there was something
+    /// counts for reads, and answers whether a set has an element.
+    pub(super) fn retain_statuses(&mut self, f: &str) {
+        self.statuses
+            .retain(|ended| outcome::is_about(&ended.name, f));
+        let is_found = |ended: &StatusField| ended.kind == StatusKind::Found;
+        if !self.statuses.iter().any(is_found) || objects::is_read_only(f) {
+            return;
+        }
+        let has_element = objects::canonical_name(objects::SET, f) == Some("contains");
+        for found in self.statuses.extract_if(.., |ended| is_found(ended)) {
+            if has_element
+                && !self
+                    .fields
+                    .iter()
+                    .any(|(role, _)| *role == FieldKind::Result)
+            {
+                self.fields.push((FieldKind::Result, found.value));
+            }
+        }
+    }
+}
+
+/// Whether an operation writes on a condition.
+pub(in crate::formats) fn is_cas(f: &str) -> bool {
+    // Most are called so that their first letter tells it.
+    f.starts_with(['c', 'C', 't', 'T']) && {
+        let plain = synonyms::normalize(f);
+        plain == "cas" || synonyms::means("call", "cas", &plain)
+    }
+}
+
+/// Whether an object holds an operation with parts of its own; one that is named already has a
+/// key in there.
+fn is_operation(value: &Value, is_named: bool) -> bool {
+    let Value::Map(fields) = value else {
+        return false;
+    };
+    let mut roles = fields.keys().map(|name| FieldKind::named(name));
+    let is_part = |role| {
+        use FieldKind::{Key, New, Old, Op, Type, Value};
+        matches!(role, Some(Key | Value | Old | New | Op | Type))
+    };
+    match is_named {
+        true => roles.clone().any(|role| role == Some(FieldKind::Key)) && roles.all(is_part),
+        false => roles.any(|role| matches!(role, Some(FieldKind::Op | FieldKind::Type))),
+    }
+}
+
+/// Whether an object is the variant of an enum that is an operation.
+fn is_variant(value: &Value) -> bool {
+    let Value::Map(fields) = value else {
+        return false;
+    };
+    let is_one = |(name, inner): (&String, &Value)| {
+        is_known(name) && matches!(inner, Value::Map(_) | Value::List(_))
+    };
+    fields.len() == 1 && fields.iter().all(is_one)
+}
+
+/// The key, if there is one, and the value in the arguments of `f`.
+fn split_arguments(f: &str, mut all: Vec<Value>) -> (Option<Value>, Value) {
+    let takes = objects::argument_count(f);
+    let has_pair = takes == 2 && all.len() == 2 && matches!(all[1], Value::List(_));
+    let has_more = takes == 0 && all.len() == 2 && !objects::is_read_only(f);
+    let has_key = all.len() == takes + 1 || has_pair || has_more;
+    let key = has_key.then(|| all.remove(0));
+    if let ("transfer", [from, to, amount]) = (&*synonyms::normalize(f), &all[..]) {
+        let parts = [("from", from), ("to", to), ("amount", amount)];
+        let parts = parts.map(|(name, part)| (name.to_owned(), part.clone()));
+        return (key, Value::Map(parts.into()));
+    }
+    let value = match all.len() {
+        0 => Value::Null,
+        1 => all.remove(0),
+        _ => Value::List(all),
+    };
+    (key, value)
+}
+
+/// Takes apart a call that is written as one text, such as `SET x 1` or `enqueue(5)`: its name
+/// and its arguments.
+pub(super) fn parse_call(text: &str) -> Option<(&str, Vec<Value>)> {
+    let (name, rest) = text.split_once([' ', '('])?;
+    if !is_known(name) {
+        return None;
+    }
+    let mut rest = rest.trim_end().trim_end_matches(')');
+    let mut all = Vec::new();
+    loop {
+        rest = rest.trim_start_matches([' ', ',']);
+        let quote = rest.chars().next()?;
+        let inner = rest[quote.len_utf8()..].split_once(quote);
+        let (argument, more) = match inner.filter(|_| matches!(quote, '"' | '\'')) {
+            Some((quoted, more)) => (quoted.into(), more),
+            None => {
+                let end = rest.find([' ', ',']).unwrap_or(rest.len());
+                let (word, more) = rest.split_at(end);
+                (word.parse().map_or_else(|_| word.into(), Value::Int), more)
+            }
+        };
+        all.push(argument);
+        rest = more;
+        if rest.is_empty() {
+            return Some((name, all));
+        }
+    }
+}
+
+pub(in crate::formats) fn is_transaction(value: &Value) -> bool {
+    matches!(value, Value::List(micros) if are_micros(micros))
+}
+
+fn are_micros(all: &[Value]) -> bool {
+    all.iter().all(|micro| match micro {
+        Value::List(parts) => matches!(parts.first(), Some(Value::Text(_))),
+        _ => false,
+    })
+}
+
+/// The micro-operations of a transaction whose steps are objects, if they are.
+fn parse_steps(steps: &Value) -> Option<Value> {
+    let Value::List(steps) = steps else {
+        return None;
+    };
+    let has_objects = steps.iter().any(|step| matches!(step, Value::Map(_)));
+    let steps = has_objects.then(|| {
+        steps
+            .iter()
+            .map(parse_micro)
+            .collect::<Option<Vec<Value>>>()
+    })?;
+    steps.map(Value::List)
+}
+
+fn parse_micro(step: &Value) -> Option<Value> {
+    let fields = match step {
+        Value::Map(fields) => fields.clone(),
+        Value::List(_) => return Some(step.clone()),
+        _ => return None,
+    };
+    let mut row = RowFields::default();
+    let Some(Value::Text(f)) = row.open_operation(fields) else {
+        return None;
+    };
+    let f = micro_name(&f)?;
+    let all = [
+        FieldKind::Result,
+        FieldKind::Value,
+        FieldKind::Input,
+        FieldKind::New,
+        FieldKind::Content,
+    ];
+    let mut value = all.into_iter().find_map(|role| row.take_some(role));
+    let mut key = row.take_key();
+    if let Some(Value::List(all)) = row.take(FieldKind::Args) {
+        let (first, rest) = split_arguments(f, all);
+        (key, value) = (key.or(first), Some(rest));
+    }
+    Some(Value::List(vec![f.into(), key?, value.unwrap_or_default()]))
+}
+
+/// What Elle calls a micro-operation that is called `f`.
+pub(in crate::formats) fn micro_name(f: &str) -> Option<&'static str> {
+    synonyms::meaning("micro", &synonyms::normalize(f))
+}
+
+/// Calls an operation by its usual name that is [another](objects::another) with a value of its
+/// own. `kind` is which end of it this is, if it is not the whole.
+pub(super) fn generalize(f: &mut String, value: &mut Value, is_end: bool) {
+    let is_usual = matches!(&**f, "read" | "write" | "get" | "put" | "cas" | "txn");
+    let another = if is_usual {
+        None
+    } else {
+        objects::general_form(f)
+    };
+    let Some((name, argument)) = another else {
+        return;
+    };
+    *f = name.to_owned();
+    match argument {
+        ArgumentChange::Times(by) if !is_end => match value {
+            Value::Int(number) => *number = number.saturating_mul(by),
+            _ => *value = Value::Int(by),
+        },
+        ArgumentChange::IfAbsent if !matches!(value, Value::Bool(_) | Value::List(_)) => {
+            *value = Value::List(vec![Value::Null, std::mem::take(value)]);
+        }
+        _ => {}
+    }
+}

@@ -1,0 +1,230 @@
+//! A file of others, in four passes that never go back: [rows](super::rows),
+//! [names](super::names), [pairs](super::pairs) and [outcomes](super::outcome). Then its operations
+//! become a history.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use super::calls::{self, TimedOp};
+use super::fields::{FIRST_NAMED, OpRecord, RecordPart, RecordSet};
+use super::outcome::{self, Vocabulary};
+use super::rows::{RecordReader, RowReader};
+use super::source::{ParseError, ParseResult, Position};
+use super::{ambiguity, merge_records, pairs, workload};
+use crate::escape::in_line;
+use crate::{Event, Header, History, Kind, Nil, Process, Truncated};
+
+/// So many names are told with their numbers.
+const NAMES_SHOWN: usize = 8;
+
+/// Reads records in any notation.
+pub(super) fn read(notation: impl RecordReader, words: Vocabulary) -> ParseResult<History> {
+    let mut rows = RowReader::new(notation);
+    let mut names = RecordSet::new(words);
+    let mut truncated = None;
+    loop {
+        match rows.next() {
+            Ok(Some(row)) => names.add_row(row, &rows.names)?,
+            Ok(None) => break,
+            // Whoever wrote it was killed: the rest is whole.
+            Err(ParseError::At(place, _))
+                if !names.records.is_empty() && rows.notation.is_at_end() =>
+            {
+                truncated = Some(Truncated {
+                    line: place.line,
+                    bytes: place.column - 1,
+                });
+                break;
+            }
+            Err(fault) => return Err(fault),
+        }
+    }
+    let unused = names.words.unused_note(&rows.names);
+    let mut history = build_history(names)?;
+    history.truncated = truncated;
+    history.notes.extend(unused);
+    history.notes.extend(rows.notation.note());
+    Ok(history)
+}
+
+/// Makes a history of what all rows say.
+pub(super) fn build_history(mut names: RecordSet) -> ParseResult<History> {
+    let mut history = History::new(Header::new("register"), Vec::new());
+    history.notes = names.finish()?;
+    let mut pairs = pairs::pair_records(&mut names)?;
+    history.says_nothing = outcome::resolve_outcomes(&mut pairs, &mut names)?;
+    history.notes.extend(pairs.notes);
+    history.doubt = pairs.doubt;
+    let (records, are_whole) = (pairs.records, pairs.are_whole);
+    let sessions = match are_whole {
+        true => add_timed(&mut history, records, names.request.take())?,
+        false => add_events(&mut history, merge_records::without_repeats(records)),
+    };
+    if !names.clients.is_empty() {
+        number_names(&mut history, &names.clients, &sessions);
+    }
+    workload::guess(&mut history, names.named);
+    if names.expire {
+        history.header.nil = Nil::Unknown;
+        let note = "keys expire; since that is not checked, a read of nil says nothing";
+        history.notes.push(note.to_owned());
+    }
+    if names.has_rows {
+        ask_for_rows(&history)?;
+    }
+    history.numbers = names.result;
+    history.left_out = names.unknown.names();
+    let mut events = history.events.iter();
+    if events.all(|event| event.key.is_none() && event.f != "txn") {
+        history.may_be_keys = names.unknown.key_fields(are_whole);
+    }
+    history.may_be_clients = pairs.has_made_up.then(|| names.unknown.client_fields());
+    Ok(history)
+}
+
+/// Processes that are a later session of another one.
+type SessionMap = BTreeMap<u64, u64>;
+
+/// Adds whole operations, in the order of their times.
+fn add_timed(
+    history: &mut History,
+    mut records: Vec<OpRecord>,
+    request: Option<String>,
+) -> ParseResult<SessionMap> {
+    let faults: Vec<OpRecord> = records.extract_if(.., |it| it.is_nemesis()).collect();
+    let (retries, are_known) = merge_records::merge_retries(&mut records);
+    if retries > 0 {
+        let times = if retries == 1 { "retry" } else { "retries" };
+        let note = format!("requests with the same id count once: {retries} {times}");
+        history.notes.push(note);
+        history.request = request.filter(|_| !are_known);
+    }
+    history
+        .notes
+        .extend(merge_records::merge_steps(&mut records)?);
+    let sessions = calls::add_operations(history, records.into_iter().map(to_timed_op).collect());
+    if !faults.is_empty() {
+        for fault in faults {
+            let line = fault.place.line;
+            history.push(to_event(fault), line);
+        }
+        history.order_by_time();
+    }
+    Ok(sessions)
+}
+
+fn to_timed_op(record: OpRecord) -> TimedOp {
+    let process = record.client_number();
+    let more = record.extras.unwrap_or_default();
+    let outcome = record.kind.unwrap_or(Kind::Ok);
+    let begin = record.begin.unwrap_or(0);
+    let asked = record.value.unwrap_or_default();
+    TimedOp {
+        process,
+        argument: pairs::argument_of(&record.f, &asked),
+        result: record.answer.unwrap_or_default(),
+        f: record.f,
+        key: record.key,
+        outcome,
+        error: more.error.filter(|_| outcome != Kind::Ok),
+        begin,
+        // What never happened is over, whenever that was known.
+        end: record.end.or((outcome == Kind::Fail).then_some(begin)),
+        line: record.place.line,
+    }
+}
+
+/// Adds the ends of operations as they stand in the file. A client that goes on after an operation
+/// of unknown outcome begins a new session: the operation may still take effect.
+fn add_events(history: &mut History, records: Vec<OpRecord>) -> SessionMap {
+    let numbers = records.iter().filter_map(OpRecord::client_number);
+    let mut next = numbers.max().map_or(0, |most| most.saturating_add(1));
+    // Under which number a client goes on, and whether it is to get another.
+    let mut current: HashMap<u64, (u64, bool)> = HashMap::new();
+    let mut sessions = SessionMap::new();
+    for record in records {
+        let line = record.place.line;
+        let mut event = to_event(record);
+        if let Process::Client(client) = event.process {
+            let session = current.entry(client).or_insert((client, false));
+            if event.kind == Kind::Invoke && session.1 {
+                *session = (next, false);
+                sessions.insert(next, client);
+                next = next.saturating_add(1);
+            }
+            session.1 |= event.kind == Kind::Info;
+            event.process = Process::Client(session.0);
+        }
+        event.index = history.events.len() as u64;
+        history.push(event, line);
+    }
+    history.notes.extend(calls::sessions_note(sessions.len()));
+    sessions
+}
+
+fn to_event(record: OpRecord) -> Event {
+    let more = record.extras.unwrap_or_default();
+    Event {
+        index: 0,
+        time: record.begin.unwrap_or(0),
+        process: record.client.unwrap_or(Process::Client(0)),
+        kind: match record.part {
+            RecordPart::Begin => Kind::Invoke,
+            _ if record.client == Some(Process::Nemesis) => record.kind.unwrap_or(Kind::Info),
+            _ => record.kind.unwrap_or(Kind::Ok),
+        },
+        f: record.f,
+        key: record.key,
+        value: record.value.unwrap_or_default(),
+        error: more.error,
+        node: more.node,
+        fault: None,
+    }
+}
+
+/// Keeps what clients are called. Each with a name gets a small number, where none has a number of
+/// its own.
+fn number_names(history: &mut History, names: &HashMap<String, u64>, sessions: &SessionMap) {
+    let named: BTreeMap<u64, String> = names.iter().map(|(name, at)| (*at, name.clone())).collect();
+    let later = sessions.iter();
+    let later = later.filter_map(|(later, first)| Some((*later, named.get(first)?.clone())));
+    history.clients = later.chain(named.clone()).collect();
+    let has_number = |event: &Event| matches!(event.process, Process::Client(..FIRST_NAMED));
+    if history.events.iter().any(has_number) {
+        return;
+    }
+    let clients = std::mem::take(&mut history.clients).into_iter();
+    history.clients = clients
+        .map(|(number, name)| (number - FIRST_NAMED, name))
+        .collect();
+    for event in &mut history.events {
+        if let Process::Client(number) = &mut event.process {
+            *number -= FIRST_NAMED;
+        }
+    }
+    let shown = named.iter().take(NAMES_SHOWN);
+    let shown = shown.map(|(at, name)| format!("{} is {}", at - FIRST_NAMED, in_line(name)));
+    let more = if names.len() > NAMES_SHOWN {
+        ", …"
+    } else {
+        ""
+    };
+    let shown: Vec<String> = shown.collect();
+    history
+        .notes
+        .push(format!("processes by number: {}{more}", shown.join(", ")));
+}
+
+/// Asks whether ids are those of rows, where none comes again: they may be those of the records.
+fn ask_for_rows(history: &History) -> ParseResult<()> {
+    let events = history.events.iter();
+    let begins = events.filter(|event| event.kind == Kind::Invoke);
+    let keys: BTreeSet<_> = begins.clone().map(|event| &event.key).collect();
+    if keys.len() < 2 || keys.len() < begins.count() {
+        return Ok(());
+    }
+    let place = Position::of_line(history.lines[0]);
+    let question = "no two operations have the same id; is it their key, or only the number of the \
+                    record (none)?";
+    let answers = [vec![("id", "key")], vec![("id", "none")]];
+    ambiguity::ask_fields(place, question.to_owned(), &answers)
+}

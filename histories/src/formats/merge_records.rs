@@ -1,0 +1,237 @@
+//! Operations of which several records are one: the steps of a transaction, and a request with its
+//! retries.
+
+use std::collections::HashMap;
+
+use super::fields::{OpRecord, RecordPart, micro_name};
+use super::source::{ParseError, ParseResult};
+use crate::objects::is_read_only;
+use crate::synonyms::normalize;
+use crate::{Kind, Process, Value};
+
+/// What a record does to its transaction.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum TxnAction {
+    Begin,
+    Commit,
+    Rollback,
+    Step,
+}
+
+fn txn_action(record: &OpRecord) -> TxnAction {
+    match &*normalize(&record.f) {
+        "begin" | "begintransaction" | "starttransaction" => TxnAction::Begin,
+        "commit" => TxnAction::Commit,
+        "rollback" | "abort" => TxnAction::Rollback,
+        _ => TxnAction::Step,
+    }
+}
+
+/// Makes one record of the steps of each transaction, if there are some: they have an id in common,
+/// or stand between a begin and a commit or rollback of one client. How that was done, in words.
+pub(super) fn merge_steps(records: &mut Vec<OpRecord>) -> ParseResult<Option<String>> {
+    // Each client may count its own.
+    let id =
+        |record: &OpRecord| Some((record.client, record.extras.as_ref()?.transaction.clone()?));
+    let mut ids: HashMap<_, usize> = HashMap::new();
+    let known = records.iter().filter_map(id);
+    known.for_each(|id| *ids.entry(id).or_default() += 1);
+    let is_end =
+        |record: &OpRecord| matches!(txn_action(record), TxnAction::Commit | TxnAction::Rollback);
+    let has_ends = records.iter().any(is_end);
+    // Ids that never repeat are those of single operations.
+    if !has_ends && ids.values().all(|count| *count == 1) {
+        return Ok(None);
+    }
+    // In the order of their times, so that each client's steps follow its begin.
+    let mut all = std::mem::take(records);
+    all.sort_by_key(|it| it.begin);
+    let mut open: HashMap<Option<Process>, usize> = HashMap::new();
+    let mut by_id: HashMap<_, usize> = HashMap::new();
+    let mut transactions: Vec<Vec<OpRecord>> = Vec::new();
+    for record in all {
+        let (id, action, client) = (id(&record), txn_action(&record), record.client);
+        let known = match &id {
+            Some(id) => by_id.get(id).copied(),
+            None if action == TxnAction::Begin => None,
+            None => open.get(&client).copied(),
+        };
+        let at = known.unwrap_or_else(|| {
+            transactions.push(Vec::new());
+            transactions.len() - 1
+        });
+        transactions[at].push(record);
+        match (id, action) {
+            (Some(id), _) => drop(by_id.insert(id, at)),
+            (None, TxnAction::Begin) => drop(open.insert(client, at)),
+            (None, TxnAction::Commit | TxnAction::Rollback) => drop(open.remove(&client)),
+            _ => {}
+        }
+    }
+    let count = transactions.len();
+    for steps in transactions {
+        records.push(merge_txn(steps, has_ends)?);
+    }
+    Ok(Some(format!(
+        "the records were combined into {count} transactions"
+    )))
+}
+
+/// The transaction of these steps.
+fn merge_txn(steps: Vec<OpRecord>, has_ends: bool) -> ParseResult<OpRecord> {
+    let mut micros = Vec::new();
+    for step in &steps {
+        // What failed did nothing, whatever became of the rest.
+        if txn_action(step) != TxnAction::Step || step.kind == Some(Kind::Fail) {
+            continue;
+        }
+        let (Some(name), Some(key)) = (micro_name(&step.f), &step.key) else {
+            let expected = format!(
+                "a step of a transaction: a read, write or append with a key, found {}",
+                step.f
+            );
+            return Err(ParseError::At(step.place, expected));
+        };
+        let value = if name == "r" {
+            &step.answer
+        } else {
+            &step.value
+        };
+        let value = value.clone().unwrap_or_default();
+        micros.push(Value::List(vec![name.into(), key.clone(), value]));
+    }
+    let end = steps
+        .iter()
+        .find(|it| matches!(txn_action(it), TxnAction::Commit | TxnAction::Rollback));
+    let kind = match (end, &*steps) {
+        (Some(end), _) if txn_action(end) == TxnAction::Rollback => Some(Kind::Fail),
+        (Some(end), _) => end.kind,
+        // What stands alone was committed alone, unless others say when they were.
+        (None, [_, _, ..]) if has_ends => Some(Kind::Info),
+        (None, [one]) => one.kind,
+        (None, all) if all.iter().all(|it| it.kind == Some(Kind::Ok)) => Some(Kind::Ok),
+        _ => Some(Kind::Info),
+    };
+    let ended = match end {
+        Some(end) => end.end,
+        None if steps.iter().any(|it| it.end.is_none()) => None,
+        None => steps.iter().filter_map(|it| it.end).max(),
+    };
+    let mut all = steps.into_iter();
+    let Some(first) = all.next() else {
+        unreachable!("a transaction has a first step");
+    };
+    Ok(OpRecord {
+        f: "txn".to_owned(),
+        key: None,
+        answer: Some(Value::List(micros.clone())),
+        value: Some(Value::List(micros)),
+        part: RecordPart::Whole,
+        kind,
+        end: ended,
+        ..first
+    })
+}
+
+/// Makes one operation of a request and its retries: those of one client that have an id in common
+/// and ask for the same. How many retries there were, and whether the answers say that they are
+/// known.
+pub(super) fn merge_retries(records: &mut Vec<OpRecord>) -> (usize, bool) {
+    let mut first: HashMap<_, usize> = HashMap::new();
+    let mut left_out = vec![false; records.len()];
+    let are_known = records.iter().any(|it| {
+        it.extras
+            .as_ref()
+            .is_some_and(|more| more.replayed.is_some())
+    });
+    for place in 0..records.len() {
+        let (before, rest) = records.split_at_mut(place);
+        let record = &mut rest[0];
+        let more = record.extras.as_deref();
+        let is_replayed = more.and_then(|more| more.replayed);
+        let Some(id) = more.and_then(|more| more.request.clone()) else {
+            continue;
+        };
+        if id == Value::from("") {
+            continue;
+        }
+        let request = (
+            record.client,
+            id,
+            record.f.clone(),
+            record.key.clone(),
+            record.value.clone(),
+        );
+        // What was read again is another answer, unless somebody says that it was kept.
+        let is_another =
+            is_replayed == Some(false) || is_replayed.is_none() && is_read_only(&record.f);
+        let earlier = first.get(&request).filter(|_| !is_another);
+        let Some(&earlier) = earlier else {
+            first.insert(request, place);
+            continue;
+        };
+        let begun = &mut before[earlier];
+        left_out[place] = true;
+        match (begun.kind, record.kind) {
+            (Some(Kind::Ok), _) => {}
+            // It had no effect before.
+            (Some(Kind::Fail), _) => {
+                left_out[earlier] = true;
+                left_out[place] = false;
+                first.insert(request, place);
+            }
+            (_, Some(Kind::Ok)) => {
+                begun.kind = record.kind;
+                begun.answer = record.answer.take();
+                begun.end = record.end;
+            }
+            _ => begun.end = begun.end.max(record.end),
+        }
+    }
+    let mut left_out = left_out.into_iter();
+    let all = records.len();
+    records.retain(|_| !left_out.next().unwrap_or(false));
+    (all - records.len(), are_known)
+}
+
+/// Leaves out the begins and ends of requests that were only answered once more. If nobody knew what
+/// became of the first, it ended with that answer.
+pub(super) fn without_repeats(mut records: Vec<OpRecord>) -> Vec<OpRecord> {
+    let is_replayed = |it: &OpRecord| {
+        it.extras
+            .as_ref()
+            .is_some_and(|it| it.replayed == Some(true))
+    };
+    if !records.iter().any(is_replayed) {
+        return records;
+    }
+    let id = |record: &OpRecord| record.extras.as_ref()?.request.clone();
+    let mut left_out = vec![false; records.len()];
+    // Where each client's operation began, and where the first with an id ended.
+    let mut begun: HashMap<Option<Process>, usize> = HashMap::new();
+    let mut ended: HashMap<_, usize> = HashMap::new();
+    for (place, record) in records.iter().enumerate() {
+        if record.part == RecordPart::Begin {
+            begun.insert(record.client, place);
+            continue;
+        }
+        let Some(begin) = begun.remove(&record.client) else {
+            continue;
+        };
+        let Some(id) = id(record).or_else(|| id(&records[begin])) else {
+            continue;
+        };
+        let id = (record.client, id);
+        match ended.get(&id) {
+            Some(&first) if is_replayed(record) => {
+                left_out[begin] = true;
+                let is_known = records[first].kind == Some(Kind::Ok);
+                left_out[if is_known { place } else { first }] = true;
+            }
+            _ => drop(ended.insert(id, place)),
+        }
+    }
+    let mut left_out = left_out.into_iter();
+    records.retain(|_| !left_out.next().unwrap_or(false));
+    records
+}

@@ -1,0 +1,420 @@
+//! A fast reader for files that contain only transactions: one operation per line in Jepsen's EDN
+//! or as JSON, or Plume's format.
+//!
+//! The general readers understand the same files and more. This one has no errors of its own: it
+//! gives up on any unusual line, and leaves the file to them.
+
+use std::io::{self, BufRead};
+
+use super::atoms::Atom;
+use super::builder::TxnBuilder;
+use super::{KeyType, TXN, Transactions, sessions};
+use crate::operation::{ProcessState, ProcessStates};
+use crate::{Format, Header, Kind, Value, formats};
+
+/// Leaves files with higher numbers to the general readers.
+const PROCESSES_MAX: u64 = 1 << 20;
+
+/// The header and the transactions; `None` for an unusual file.
+pub(super) fn read(
+    mut source: impl BufRead,
+    format: Format,
+) -> io::Result<Option<(Header, Transactions)>> {
+    let mut line = Vec::new();
+    let header = match format {
+        Format::Jsonl => {
+            source.read_until(b'\n', &mut line)?;
+            match serde_json::from_slice::<Header>(&line) {
+                Ok(header) if header.validate().is_ok() => Some(header),
+                _ => return Ok(None),
+            }
+        }
+        Format::Edn | Format::Json => None,
+        Format::Plume => {
+            let all = formats::read_plume(source)?;
+            return Ok(all.map(|all| (sessions::header(), all)));
+        }
+        _ => return Ok(None),
+    };
+    let has_indices = header.is_some();
+    let mut header = header.unwrap_or_else(|| Header::new("rw-register"));
+    let mut reader = FastReader {
+        builder: TxnBuilder::new(&header),
+        has_indices,
+        index_next: 0,
+        time_last: i64::MIN,
+        clients: ProcessStates::default(),
+        appends: false,
+    };
+    loop {
+        // Most lines are complete in the buffer.
+        let buffer = source.fill_buf()?;
+        if let Some(end) = memchr::memchr(b'\n', buffer) {
+            if reader.read_line(&buffer[..=end]).is_none() {
+                return Ok(None);
+            }
+            source.consume(end + 1);
+            continue;
+        }
+        line.clear();
+        if source.read_until(b'\n', &mut line)? == 0 {
+            break;
+        }
+        // A line without a newline may have been cut off.
+        if !line.ends_with(b"\n") || reader.read_line(&line).is_none() {
+            return Ok(None);
+        }
+    }
+    if !has_indices && reader.appends {
+        header.workload = "list-append".to_owned();
+    }
+    let all = reader.builder.finish();
+    Ok(all.ok().map(|all| (header, all)))
+}
+
+struct FastReader {
+    builder: TxnBuilder,
+    /// Whether events have an index; otherwise it is their position.
+    has_indices: bool,
+    index_next: u64,
+    time_last: i64,
+    clients: ProcessStates,
+    appends: bool,
+}
+
+/// The fields of a line, without the value.
+#[derive(Default)]
+struct LineFields {
+    process: Option<Option<u64>>,
+    kind: Option<Kind>,
+    is_txn: bool,
+    index: Option<i64>,
+    time: Option<i64>,
+}
+
+impl FastReader {
+    fn read_line(&mut self, line: &[u8]) -> Option<()> {
+        let mut text = LineCursor { bytes: line, at: 0 };
+        if text.peek() == b'\n' {
+            return Some(());
+        }
+        // One of Jepsen's records has its name before the brace.
+        if text.peek() == b'#' {
+            let name = line[text.at..].iter().position(|&byte| byte == b'{')?;
+            text.at += name;
+        }
+        text.expect(b'{')?;
+        let mut fields = LineFields::default();
+        let mut value = None;
+        let mut is_done = false;
+        while text.peek() != b'}' {
+            match text.name()? {
+                b"process" => fields.process = Some(text.process()?),
+                b"type" => {
+                    fields.kind = Some(match text.name()? {
+                        b"invoke" => Kind::Invoke,
+                        b"ok" => Kind::Ok,
+                        b"fail" => Kind::Fail,
+                        b"info" => Kind::Info,
+                        _ => return None,
+                    });
+                }
+                b"f" => fields.is_txn = text.name()? == TXN.as_bytes(),
+                b"index" => fields.index = Some(text.int()?),
+                b"time" => fields.time = Some(text.int()?),
+                b"value" => {
+                    let is_known =
+                        fields.process.is_some() && fields.kind.is_some() && fields.is_txn;
+                    is_done = is_known && (fields.index.is_some() || !self.has_indices);
+                    match is_done {
+                        true => self.read_operation(&fields, &mut text)?,
+                        false => {
+                            value = Some(text.at);
+                            text.skip_value()?;
+                        }
+                    }
+                }
+                b"error" | b"node" | b"fault" | b"exception" | b"clock-offsets" => {
+                    text.skip_value()?
+                }
+                _ => return None,
+            }
+        }
+        text.at += 1;
+        if text.peek() != b'\n' {
+            return None;
+        }
+        if !is_done {
+            text.at = value?;
+            self.read_operation(&fields, &mut text)?;
+        }
+        let time = fields.time.unwrap_or(self.time_last);
+        let is_later = time >= self.time_last;
+        self.time_last = time;
+        is_later.then_some(())
+    }
+
+    fn read_operation(&mut self, fields: &LineFields, text: &mut LineCursor<'_>) -> Option<()> {
+        let index = match self.has_indices {
+            true => u64::try_from(fields.index?).ok()?,
+            false => self.index_next,
+        };
+        // Indices must increase.
+        if index < self.index_next {
+            return None;
+        }
+        self.index_next = index + 1;
+        let Some(process) = fields.process? else {
+            return text.skip_value();
+        };
+        if !fields.is_txn || process > PROCESSES_MAX {
+            return None;
+        }
+        let client = self.clients.get_mut(process);
+        match (fields.kind?, *client) {
+            (Kind::Invoke, ProcessState::Idle) => {
+                *client = ProcessState::Open(self.builder.begin(process, index));
+                self.read_invocation(text)
+            }
+            (Kind::Invoke, _) | (_, ProcessState::Idle | ProcessState::Retired(_)) => None,
+            (kind, ProcessState::Open(txn)) => {
+                self.builder.end(txn, kind, index);
+                *client = match kind {
+                    Kind::Info => ProcessState::Retired(index as u32),
+                    _ => ProcessState::Idle,
+                };
+                match kind {
+                    Kind::Ok => self.read_completion(txn, text),
+                    _ => text.skip_value(),
+                }
+            }
+        }
+    }
+
+    /// Parses the micro-operations of an invocation.
+    fn read_invocation(&mut self, text: &mut LineCursor<'_>) -> Option<()> {
+        text.expect(b'[')?;
+        while text.peek() != b']' {
+            text.expect(b'[')?;
+            let f = text.name()?;
+            let name = text.atom(&mut self.builder)?;
+            let value = text.atom(&mut self.builder)?;
+            text.expect(b']')?;
+            let key = self.builder.intern_key(name);
+            let holds = match f {
+                b"r" => {
+                    self.builder.add_read(key);
+                    if value != Atom::NIL {
+                        return None;
+                    }
+                    continue;
+                }
+                b"append" => KeyType::List,
+                b"w" => KeyType::Register,
+                _ => return None,
+            };
+            self.appends |= holds == KeyType::List;
+            self.builder.add_write(key, value, holds).ok()?;
+        }
+        text.at += 1;
+        Some(())
+    }
+
+    /// Parses the micro-operations of a completion, with the results of reads.
+    fn read_completion(&mut self, txn: u32, text: &mut LineCursor<'_>) -> Option<()> {
+        text.expect(b'[')?;
+        let mut places = self.builder.all.micros_of(txn);
+        while text.peek() != b']' {
+            let place = places.next()?;
+            text.expect(b'[')?;
+            let f = text.name()?;
+            let name = text.atom(&mut self.builder)?;
+            let asked = self.builder.all.micros[place as usize];
+            if self.builder.all.keys[asked.key as usize].name != name {
+                return None;
+            }
+            match asked.written() {
+                Some(written) => {
+                    let is_same = f != b"r" && text.atom(&mut self.builder)? == written;
+                    is_same.then_some(())?;
+                }
+                None if f != b"r" => return None,
+                None if text.peek() == b'[' => {
+                    text.at += 1;
+                    let mut list = self.builder.start_list(asked.key);
+                    while text.peek() != b']' {
+                        let atom = text.atom(&mut self.builder)?;
+                        self.builder.push_element(&mut list, atom);
+                    }
+                    text.at += 1;
+                    self.builder.saw_list(place, list);
+                }
+                None => {
+                    let value = text.atom(&mut self.builder)?;
+                    self.builder.saw_value(place, value);
+                }
+            }
+            text.expect(b']')?;
+        }
+        text.at += 1;
+        places.is_empty().then_some(())
+    }
+}
+
+/// The bytes that can be part of a keyword.
+const IS_PART: [bool; 256] = {
+    let mut is_part = [false; 256];
+    let mut byte = 0;
+    while byte < 256 {
+        let it = byte as u8;
+        is_part[byte] = it.is_ascii_alphanumeric() || matches!(it, b'-' | b'_');
+        byte += 1;
+    }
+    is_part
+};
+
+/// The rest of a line, including its newline.
+struct LineCursor<'a> {
+    bytes: &'a [u8],
+    at: usize,
+}
+
+impl<'a> LineCursor<'a> {
+    /// The next byte that is not blank. Commas are blank, as in EDN, and colons after names in
+    /// JSON.
+    #[inline]
+    fn peek(&mut self) -> u8 {
+        while let b' ' | b',' | b'\t' | b'\r' = self.bytes[self.at] {
+            self.at += 1;
+        }
+        self.bytes[self.at]
+    }
+
+    #[inline]
+    fn expect(&mut self, byte: u8) -> Option<()> {
+        (self.peek() == byte).then(|| self.at += 1)
+    }
+
+    /// A keyword, or a quoted name with an optional colon.
+    #[inline]
+    fn name(&mut self) -> Option<&'a [u8]> {
+        if self.peek() == b'"' {
+            let name = self.quoted()?;
+            if self.peek() == b':' {
+                self.at += 1;
+            }
+            return Some(name);
+        }
+        self.expect(b':')?;
+        let begin = self.at;
+        while IS_PART[self.bytes[self.at] as usize] {
+            self.at += 1;
+        }
+        self.is_over().then_some(&self.bytes[begin..self.at])
+    }
+
+    /// A string without a backslash.
+    fn quoted(&mut self) -> Option<&'a [u8]> {
+        self.expect(b'"')?;
+        let rest = &self.bytes[self.at..];
+        let length = rest.iter().position(|byte| matches!(byte, b'"' | b'\\'))?;
+        self.at += length + 1;
+        (rest[length] == b'"').then_some(&rest[..length])
+    }
+
+    /// Whether a word or number ends here.
+    #[inline]
+    fn is_over(&self) -> bool {
+        matches!(
+            self.bytes[self.at],
+            b' ' | b',' | b']' | b'}' | b'\t' | b'\r' | b'\n'
+        )
+    }
+
+    #[inline]
+    fn int(&mut self) -> Option<i64> {
+        let is_negative = self.peek() == b'-';
+        self.at += usize::from(is_negative);
+        let begin = self.at;
+        let mut number = 0_i64;
+        while let digit @ b'0'..=b'9' = self.bytes[self.at] {
+            number = number
+                .wrapping_mul(10)
+                .wrapping_add(i64::from(digit - b'0'));
+            self.at += 1;
+        }
+        // Up to 18 digits always fit.
+        let is_plain = (1..=18).contains(&(self.at - begin)) && self.is_over();
+        is_plain.then_some(if is_negative { -number } else { number })
+    }
+
+    fn process(&mut self) -> Option<Option<u64>> {
+        if self.peek().is_ascii_digit() {
+            return Some(u64::try_from(self.int()?).ok());
+        }
+        (self.name()? == b"nemesis").then_some(None)
+    }
+
+    /// Null, a number, a string or a keyword.
+    #[inline]
+    fn atom(&mut self, builder: &mut TxnBuilder) -> Option<Atom> {
+        match self.peek() {
+            b'0'..=b'9' | b'-' => {
+                let number = self.int()?;
+                Some(Atom::of_int(number).unwrap_or_else(|| builder.atom(&number.into())))
+            }
+            b'n' => {
+                let length = match &self.bytes[self.at..] {
+                    [b'n', b'i', b'l', ..] => 3,
+                    [b'n', b'u', b'l', b'l', ..] => 4,
+                    _ => return None,
+                };
+                self.at += length;
+                self.is_over().then_some(Atom::NIL)
+            }
+            b'"' => self.text_atom(LineCursor::quoted, builder),
+            b':' => self.text_atom(LineCursor::name, builder),
+            _ => None,
+        }
+    }
+
+    fn text_atom(
+        &mut self,
+        read: fn(&mut Self) -> Option<&'a [u8]>,
+        builder: &mut TxnBuilder,
+    ) -> Option<Atom> {
+        let text = std::str::from_utf8(read(self)?).ok()?;
+        // Strings with a number need a warning, which the general readers give.
+        if text.parse::<i64>().is_ok() {
+            return None;
+        }
+        Some(builder.atom(&Value::from(text)))
+    }
+
+    /// Skips a value.
+    fn skip_value(&mut self) -> Option<()> {
+        let mut depth = 0;
+        loop {
+            match self.peek() {
+                b'[' | b'{' | b'(' => {
+                    depth += 1;
+                    self.at += 1;
+                }
+                b']' | b'}' | b')' if depth > 0 => {
+                    depth -= 1;
+                    self.at += 1;
+                }
+                b'"' => drop(self.quoted()?),
+                b'\n' | b']' | b'}' | b')' | b'#' | b'\\' | b';' => return None,
+                _ => {
+                    let rest = &self.bytes[self.at..];
+                    let is_end = |byte: &u8| b" ,\t\r\n[](){}\"#\\;".contains(byte);
+                    self.at += rest.iter().position(is_end)?;
+                }
+            }
+            if depth == 0 {
+                return Some(());
+            }
+        }
+    }
+}

@@ -1,0 +1,41 @@
+//! Detects whether the harness itself ran out of open files.
+//!
+//! Every connection and every started process needs some. If a client cannot connect for this
+//! reason, that says nothing about the node. So pass the result of opening a file or connection
+//! through [`track_fds`], and call [`ran_out`] before drawing conclusions.
+
+use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// The limit applies to the whole process.
+static RAN_OUT: AtomicBool = AtomicBool::new(false);
+
+/// Returns `opened`, and remembers whether it failed because too many files were open.
+pub fn track_fds<T>(opened: io::Result<T>) -> io::Result<T> {
+    if opened.as_ref().is_err_and(is_out_of_fds) {
+        RAN_OUT.store(true, Ordering::Relaxed);
+    }
+    opened
+}
+
+/// Whether this process ever had too many open files.
+pub fn ran_out() -> bool {
+    RAN_OUT.load(Ordering::Relaxed)
+}
+
+/// Whether an error means that this process or the machine has too many open files.
+pub fn is_out_of_fds(error: &io::Error) -> bool {
+    error
+        .raw_os_error()
+        .is_some_and(|code| FD_ERRORS.contains(&code))
+}
+
+#[cfg(unix)]
+const FD_ERRORS: [i32; 2] = [libc::EMFILE, libc::ENFILE];
+
+/// ERROR_TOO_MANY_OPEN_FILES, and WSAEMFILE for sockets, from winerror.h.
+#[cfg(windows)]
+const FD_ERRORS: [i32; 2] = [4, 10024];
+
+#[doc(hidden)] // former names
+pub use self::{is_out_of_fds as is_shortage, track_fds as noted};

@@ -1,0 +1,644 @@
+//! The tables and fields of a manifest.
+//!
+//! Nodes run on this machine or elsewhere. The harness starts and stops programs on this machine.
+//! For nodes that run elsewhere, it has their addresses, and commands that control them.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::{Deserialize, Deserializer};
+
+use crate::contract::Contract;
+use crate::readiness::NodeProbe;
+use crate::settings::Settings;
+use crate::span::parse_span;
+use crate::system::NodeNumber;
+use crate::template::Template;
+
+mod client;
+
+pub use client::ClientTable;
+
+/// A whole manifest.
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ManifestSchema {
+    /// The version of the format.
+    pub version: u32,
+    /// The system's name: letters, digits and hyphens.
+    pub name: Name,
+    /// A description in one sentence.
+    #[serde(default)]
+    pub about: String,
+    /// The operations that the driver performs. The default for a built-in driver is all.
+    #[serde(default)]
+    pub operations: Vec<String>,
+    /// The number of nodes, or their addresses.
+    #[serde(default)]
+    pub nodes: Nodes,
+    /// How a node runs.
+    pub node: NodeTable,
+    /// The client.
+    pub client: ClientTable,
+    /// The isolation level that it promises for transactions.
+    pub level: Option<String>,
+    /// Time limits.
+    #[serde(default)]
+    pub limits: LimitsTable,
+    /// The faults that it promises to survive.
+    #[serde(default)]
+    pub contract: Contract,
+    /// The settings, with their chosen values.
+    #[serde(default)]
+    pub settings: Settings,
+    /// Its own faults, by name.
+    #[serde(default, rename = "fault")]
+    pub faults: BTreeMap<Name, FaultTable>,
+}
+
+/// The number of nodes, or their addresses.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Nodes {
+    /// The default number of nodes.
+    Count(u8),
+    /// The nodes run elsewhere, at these addresses, beginning with `n1`.
+    Elsewhere(Vec<NodeAddress>),
+}
+
+/// The address of a node that runs elsewhere: `10.0.0.1`, `db1.example.org` or `localhost:7001`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NodeAddress {
+    /// The text in the manifest, which also replaces `{address}`.
+    pub text: String,
+    /// The address without its port.
+    pub host: String,
+    /// The port, if there is one.
+    pub port: Option<u16>,
+}
+
+/// How a node runs.
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[serde(try_from = "NodeFields")]
+pub struct NodeTable {
+    /// The ports for clients and peers; the clients' port comes first.
+    pub ports: Vec<u16>,
+    /// The check for whether it is ready.
+    pub ready: NodeProbe,
+    /// The check for whether it leads.
+    pub leader: Option<NodeProbe>,
+    /// The command that installs missing programs.
+    pub needs: String,
+    /// Where and how it runs.
+    pub runs: Deployment,
+}
+
+/// Where nodes run.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Deployment {
+    /// On this machine, as processes of the harness.
+    Here(Box<Program>),
+    /// Elsewhere, controlled by commands.
+    Elsewhere(Box<Commands>),
+}
+
+/// A node's process.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Program {
+    /// The program and its arguments.
+    pub command: Command<Template>,
+    /// Whether nodes tell each other their own addresses, which rules out a proxy between them.
+    pub advertises: bool,
+    /// Whether every message between nodes is a line, so that single ones can be lost.
+    pub sends_lines: bool,
+    /// Additional environment variables.
+    pub environment: BTreeMap<String, Template>,
+    /// Files to write into its folder before it starts, by name.
+    pub files: BTreeMap<FileName, Template>,
+    /// The user that it sees instead of root.
+    pub user: Option<String>,
+    /// The signal that shuts it down.
+    pub stop: Option<StopSignal>,
+    /// When it is restarted after it has ended by itself.
+    pub restarts: Option<Restarts>,
+    /// Log files, in addition to its output.
+    pub logs: Vec<Template>,
+    /// Files in its data folder that it can do without.
+    pub damage: Vec<FilePattern>,
+    /// Other programs that the command starts.
+    pub programs: Vec<String>,
+    /// Folders that are searched for programs first.
+    pub path: Vec<String>,
+}
+
+/// When a supervisor restarts a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Restarts {
+    /// After every end but an exit with 0.
+    OnFailure,
+}
+
+/// The commands that control a node that runs elsewhere.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Commands {
+    /// Starts it with its existing data.
+    pub start: Option<Command<Template>>,
+    /// Shuts it down.
+    pub stop: Option<Command<Template>>,
+    /// Kills it.
+    pub kill: Option<Command<Template>>,
+    /// Pauses it.
+    pub pause: Option<Command<Template>>,
+    /// Continues it.
+    pub resume: Option<Command<Template>>,
+    /// Prints its log.
+    pub logs: Option<Command<Template>>,
+}
+
+/// A fault that the manifest defines.
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct FaultTable {
+    /// Installs the fault.
+    pub install: Command<Template>,
+    /// Heals the fault.
+    pub heal: Command<Template>,
+}
+
+impl FaultTable {
+    /// Whether its commands name a node. If so, they run for each target.
+    pub fn is_of_nodes(&self) -> bool {
+        let words = self.install.0.iter().chain(&self.heal.0);
+        words.into_iter().any(Template::is_for_one)
+    }
+}
+
+/// Time limits, where they differ from the defaults.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct LimitsTable {
+    /// The start of all nodes, until the cluster serves.
+    pub start: Option<Limit>,
+    /// The restart of one node, until it is ready.
+    pub restart: Option<Limit>,
+    /// One check for whether a node is ready, or leads.
+    pub probe: Option<Limit>,
+}
+
+/// Declares a type with a check, and a text for what it expects.
+macro_rules! checked {
+    ($(#[$about:meta])* $name:ident($inner:ty), $fits:expr, $expected:literal) => {
+        $(#[$about])*
+        #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub struct $name(pub $inner);
+
+        impl $name {
+            /// Checks a value. The error describes what was expected.
+            pub fn new(given: $inner) -> Result<Self, String> {
+                let fits: fn(&$inner) -> bool = $fits;
+                match fits(&given) {
+                    true => Ok($name(given)),
+                    false => Err(format!(concat!("expected ", $expected, ", not {:?}"), given)),
+                }
+            }
+        }
+
+        impl<'de> Deserialize<'de> for $name {
+            fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                $name::new(<$inner>::deserialize(deserializer)?).map_err(serde::de::Error::custom)
+            }
+        }
+    };
+}
+
+checked! {
+    /// A name for command lines and folders.
+    Name(String),
+    |name| {
+        let fits = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
+        !name.is_empty() && name.len() <= 40 && name.chars().all(fits)
+    },
+    "a name of at most 40 letters, digits and hyphens"
+}
+
+checked! {
+    /// The ports of a node.
+    Ports(Vec<u16>),
+    |ports| !ports.is_empty() && !ports.contains(&0),
+    "at least one port, each from 1"
+}
+
+checked! {
+    /// The number of drivers.
+    Processes(u16),
+    |count| (1..=64).contains(count),
+    "from 1 to 64 processes"
+}
+
+checked! {
+    /// The name of a file in a node's folder.
+    FileName(String),
+    |name| !name.is_empty() && !name.starts_with('/') && !name.split('/').any(|part| part == ".."),
+    "a file's name within the node's folder"
+}
+
+checked! {
+    /// A pattern for files in a node's data folder.
+    FilePattern(String),
+    |files| FileName::new(files.clone()).is_ok() && glob::Pattern::new(files).is_ok(),
+    "files within the node's data folder, as in \"*.wal\""
+}
+
+checked! {
+    /// A signal that shuts down a process.
+    StopSignal(String),
+    |name| ["SIGTERM", "SIGINT", "SIGQUIT", "SIGHUP", "SIGUSR1", "SIGUSR2", "SIGKILL"].contains(&&**name),
+    "a signal such as \"SIGINT\""
+}
+
+/// A time limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Limit(pub Duration);
+
+impl<'de> Deserialize<'de> for Limit {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let text = String::deserialize(deserializer)?;
+        let given = parse_span(&text).filter(|given| !given.is_zero());
+        given.map(Limit).ok_or_else(|| {
+            serde::de::Error::custom(format!("expected a time such as \"90s\", not {text:?}"))
+        })
+    }
+}
+
+/// A program and its arguments.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Command<T>(pub Vec<T>);
+
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for Command<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let words = Vec::deserialize(deserializer)?;
+        match words.is_empty() {
+            false => Ok(Command(words)),
+            true => Err(serde::de::Error::custom(
+                "expected a program and its arguments, such as [\"python3\", \"{here}/server.py\"]",
+            )),
+        }
+    }
+}
+
+impl Default for Nodes {
+    fn default() -> Nodes {
+        Nodes::Count(3)
+    }
+}
+
+impl Nodes {
+    /// The number of nodes.
+    pub fn count(&self) -> u8 {
+        match self {
+            Nodes::Count(count) => *count,
+            Nodes::Elsewhere(places) => places.len() as u8,
+        }
+    }
+
+    /// The address of a node that runs elsewhere.
+    pub fn place(&self, node: NodeNumber) -> Option<&NodeAddress> {
+        match self {
+            Nodes::Count(_) => None,
+            Nodes::Elsewhere(places) => places.get(usize::from(node).checked_sub(1)?),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for Nodes {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct Visitor;
+        impl<'de> serde::de::Visitor<'de> for Visitor {
+            type Value = Nodes;
+
+            fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                f.write_str("a number of nodes, or a table such as n1 = \"10.0.0.1\"")
+            }
+
+            fn visit_i64<E: serde::de::Error>(self, count: i64) -> Result<Nodes, E> {
+                let known = u8::try_from(count).ok().filter(|count| *count > 0);
+                known
+                    .map(Nodes::Count)
+                    .ok_or_else(|| E::custom(format!("expected from 1 to 64 nodes, not {count}")))
+            }
+
+            fn visit_map<A: serde::de::MapAccess<'de>>(
+                self,
+                mut fields: A,
+            ) -> Result<Nodes, A::Error> {
+                let mut places = BTreeMap::new();
+                while let Some((NodeName(node), place)) =
+                    fields.next_entry::<NodeName, NodeAddress>()?
+                {
+                    places.insert(node, place);
+                }
+                let missing =
+                    (1..=places.len().max(1) as u8).find(|node| !places.contains_key(node));
+                match missing {
+                    None => Ok(Nodes::Elsewhere(places.into_values().collect())),
+                    Some(node) => Err(serde::de::Error::custom(format!(
+                        "expected an address for n{node}: nodes are numbered n1, n2 and so on"
+                    ))),
+                }
+            }
+        }
+        deserializer.deserialize_any(Visitor)
+    }
+}
+
+/// `n1` and the like.
+struct NodeName(NodeNumber);
+
+impl<'de> Deserialize<'de> for NodeName {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let text = String::deserialize(deserializer)?;
+        let digits = text
+            .strip_prefix('n')
+            .filter(|digits| !digits.starts_with(['0', '+']));
+        let node = digits.and_then(|digits| digits.parse().ok());
+        let in_range = node.filter(|node| (1..=64).contains(node));
+        in_range.map(NodeName).ok_or_else(|| {
+            serde::de::Error::custom(format!("expected a node from n1 to n64, not {text:?}"))
+        })
+    }
+}
+
+impl<'de> Deserialize<'de> for NodeAddress {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let text = String::deserialize(deserializer)?;
+        NodeAddress::parse(&text).ok_or_else(|| {
+            serde::de::Error::custom(format!(
+                "expected an address such as \"10.0.0.1\" or \"localhost:7001\", not {text:?}"
+            ))
+        })
+    }
+}
+
+impl NodeAddress {
+    /// Parses an address.
+    pub(crate) fn parse(text: &str) -> Option<NodeAddress> {
+        let (host, port) = match (text.strip_prefix('['), text.split_once(':')) {
+            (Some(rest), _) => {
+                let (host, behind) = rest.split_once(']')?;
+                (host, Some(behind).filter(|behind| !behind.is_empty()))
+            }
+            // An IPv6 address without brackets has no port.
+            (None, Some((host, port))) if !port.contains(':') => (host, Some(port)),
+            _ => (text, None),
+        };
+        let port = port.map(|port| port.trim_start_matches(':').parse());
+        let fits = |c: char| c.is_ascii_alphanumeric() || ".:-_%".contains(c);
+        (!host.is_empty() && host.chars().all(fits)).then_some(())?;
+        Some(NodeAddress {
+            text: text.to_owned(),
+            host: host.to_owned(),
+            port: port.transpose().ok()?.filter(|port| *port > 0),
+        })
+    }
+}
+
+/// How to tell the messages between nodes apart.
+#[derive(Clone, Copy, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum MessageFraming {
+    Lines,
+}
+
+/// All fields of `[node]`, for every kind of node.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct NodeFields {
+    ports: Option<Ports>,
+    ready: Option<NodeProbe>,
+    leader: Option<NodeProbe>,
+    #[serde(default)]
+    needs: String,
+    command: Option<Command<Template>>,
+    advertises: Option<bool>,
+    messages: Option<MessageFraming>,
+    environment: Option<BTreeMap<String, Template>>,
+    files: Option<BTreeMap<FileName, Template>>,
+    user: Option<String>,
+    damage: Option<Vec<FilePattern>>,
+    programs: Option<Vec<String>>,
+    path: Option<Vec<String>>,
+    restarts: Option<Restarts>,
+    /// A signal here, a command elsewhere.
+    stop: Option<StopField>,
+    /// Files here, a command elsewhere.
+    logs: Option<Vec<Template>>,
+    start: Option<Command<Template>>,
+    kill: Option<Command<Template>>,
+    pause: Option<Command<Template>>,
+    resume: Option<Command<Template>>,
+}
+
+enum StopField {
+    Signal(StopSignal),
+    Command(Command<Template>),
+}
+
+impl<'de> Deserialize<'de> for StopField {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct Visitor;
+        impl<'de> serde::de::Visitor<'de> for Visitor {
+            type Value = StopField;
+
+            fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                f.write_str("a signal, or a command if nodes run elsewhere")
+            }
+
+            fn visit_str<E: serde::de::Error>(self, text: &str) -> Result<StopField, E> {
+                let signal = StopSignal::new(text.to_owned());
+                signal.map(StopField::Signal).map_err(E::custom)
+            }
+
+            fn visit_seq<A: serde::de::SeqAccess<'de>>(
+                self,
+                words: A,
+            ) -> Result<StopField, A::Error> {
+                let words = serde::de::value::SeqAccessDeserializer::new(words);
+                Command::deserialize(words).map(StopField::Command)
+            }
+        }
+        deserializer.deserialize_any(Visitor)
+    }
+}
+
+impl TryFrom<NodeFields> for NodeTable {
+    type Error = String;
+
+    fn try_from(fields: NodeFields) -> Result<NodeTable, String> {
+        let is_here = fields.command.is_some();
+        let of_here = [
+            ("advertises", fields.advertises.is_some()),
+            ("messages", fields.messages.is_some()),
+            ("environment", fields.environment.is_some()),
+            ("files", fields.files.is_some()),
+            ("user", fields.user.is_some()),
+            ("damage", fields.damage.is_some()),
+            ("programs", fields.programs.is_some()),
+            ("path", fields.path.is_some()),
+            ("restarts", fields.restarts.is_some()),
+        ];
+        let of_elsewhere = [
+            ("start", fields.start.is_some()),
+            ("kill", fields.kill.is_some()),
+            ("pause", fields.pause.is_some()),
+            ("resume", fields.resume.is_some()),
+        ];
+        let given = |names: &[(&'static str, bool)]| {
+            let mut names = names.iter().filter(|(_, given)| *given);
+            names.next().map(|(name, _)| *name)
+        };
+        match (is_here, given(&of_here), given(&of_elsewhere)) {
+            (true, _, Some(name)) => {
+                return Err(format!(
+                    "expected no `{name}` next to `command`: it is for nodes that run elsewhere, \
+                        with their addresses in [nodes]"
+                ));
+            }
+            (false, Some(name), _) => {
+                return Err(format!(
+                    "missing field `command`, which starts a node here; `{name}` needs it"
+                ));
+            }
+            _ => {}
+        }
+        for (one, other) in [("pause", "resume"), ("resume", "pause"), ("kill", "start")] {
+            let has = |name| of_elsewhere.contains(&(name, true));
+            if has(one) && !has(other) {
+                return Err(format!("missing field `{other}`, which undoes `{one}`"));
+            }
+        }
+        let ports = fields.ports.map_or_else(Vec::new, |ports| ports.0);
+        let runs = match fields.command {
+            Some(_) if ports.is_empty() => return Err("missing field `ports`".to_owned()),
+            Some(command) => Deployment::Here(Box::new(Program {
+                command,
+                advertises: fields.advertises.unwrap_or(false),
+                sends_lines: fields.messages.is_some(),
+                environment: fields.environment.unwrap_or_default(),
+                files: fields.files.unwrap_or_default(),
+                user: fields.user,
+                stop: match fields.stop {
+                    Some(StopField::Command(_)) => {
+                        return Err("expected `stop` to be a signal such as \"SIGINT\"".to_owned());
+                    }
+                    Some(StopField::Signal(signal)) => Some(signal),
+                    None => None,
+                },
+                logs: fields.logs.unwrap_or_default(),
+                damage: fields.damage.unwrap_or_default(),
+                programs: fields.programs.unwrap_or_default(),
+                path: fields.path.unwrap_or_default(),
+                restarts: fields.restarts,
+            })),
+            None => Deployment::Elsewhere(Box::new(Commands {
+                start: fields.start,
+                stop: match fields.stop {
+                    Some(StopField::Signal(_)) => {
+                        return Err(
+                            "expected `stop` to be a command, because the nodes run elsewhere; \
+                                    or is `command` missing, which starts a node here?"
+                                .to_owned(),
+                        );
+                    }
+                    Some(StopField::Command(words)) => Some(words),
+                    None => None,
+                },
+                kill: fields.kill,
+                pause: fields.pause,
+                resume: fields.resume,
+                logs: fields.logs.filter(|words| !words.is_empty()).map(Command),
+            })),
+        };
+        Ok(NodeTable {
+            ports,
+            ready: fields.ready.unwrap_or(NodeProbe::Tcp(None)),
+            leader: fields.leader,
+            needs: fields.needs,
+            runs,
+        })
+    }
+}
+
+impl ManifestSchema {
+    /// Finds fields that contradict each other. Returns one of them, and how to correct it.
+    pub(crate) fn check(&self) -> Result<(), (&'static str, String)> {
+        let places = match (&self.nodes, &self.node.runs) {
+            (Nodes::Count(_), Deployment::Here(_)) => return Ok(()),
+            (Nodes::Count(_), Deployment::Elsewhere(_)) => {
+                return Err((
+                    "node",
+                    "missing field `command`, which starts a node; if nodes run elsewhere, list \
+                        their addresses in [nodes]"
+                        .to_owned(),
+                ));
+            }
+            (Nodes::Elsewhere(_), Deployment::Here(_)) => {
+                return Err((
+                    "nodes",
+                    "expected no addresses: nodes that `command` starts here get their own; for \
+                        nodes that run elsewhere, use `start`, `kill` and so on instead"
+                        .to_owned(),
+                ));
+            }
+            (Nodes::Elsewhere(places), Deployment::Elsewhere(_)) => places,
+        };
+        let has_port = |place: &NodeAddress| place.port.is_some() || !self.node.ports.is_empty();
+        match (&self.node.ready, places.iter().find(|place| !has_port(place))) {
+            (NodeProbe::Tcp(None) | NodeProbe::Http(None, _), Some(place)) => Err((
+                "node",
+                format!(
+                    "expected `ports`, or a port in the address (\"{}:7000\"), to see when a node is ready",
+                    place.text
+                ),
+            )),
+            (NodeProbe::Log(_), _) => Err((
+                "node",
+                "expected `ready` to be tcp, http or command: nodes that run elsewhere have no log here"
+                    .to_owned(),
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    /// All commands except the driver's.
+    pub(crate) fn commands(&self) -> Vec<&Command<Template>> {
+        let of_node = match &self.node.runs {
+            Deployment::Here(program) => vec![&program.command],
+            Deployment::Elsewhere(it) => {
+                let all = [
+                    &it.start, &it.stop, &it.kill, &it.pause, &it.resume, &it.logs,
+                ];
+                all.into_iter().flatten().collect()
+            }
+        };
+        let of_faults = self.faults.values();
+        let of_faults = of_faults.flat_map(|fault| [&fault.install, &fault.heal]);
+        of_node.into_iter().chain(of_faults).collect()
+    }
+
+    /// The fault that the manifest defines with this name.
+    pub fn fault(&self, name: &str) -> Option<&FaultTable> {
+        let mut all = self.faults.iter();
+        all.find(|(own, _)| own.0 == name).map(|(_, fault)| fault)
+    }
+
+    /// The program that the harness starts for each node, if it does.
+    pub fn program(&self) -> Option<&Program> {
+        match &self.node.runs {
+            Deployment::Here(program) => Some(program),
+            Deployment::Elsewhere(_) => None,
+        }
+    }
+}
+
+#[doc(hidden)] // former names
+pub use self::{Deployment as Runs, ManifestSchema as Says, NodeAddress as Place};

@@ -1,0 +1,156 @@
+//! `[client]`: a driver, or a known protocol.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Deserializer};
+
+use super::{Command, ManifestSchema, Processes};
+use crate::shipped::protocols::{self, Access, ClientProtocol, Isolation};
+use crate::template::GlobalTemplate;
+
+/// The client of a system.
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[serde(try_from = "ClientFields")]
+pub struct ClientTable {
+    /// The driver and its arguments.
+    pub command: Command<GlobalTemplate>,
+    /// The protocol and the login, if the driver is built in.
+    pub speaks: Option<Access>,
+    /// Additional environment variables.
+    pub environment: BTreeMap<String, GlobalTemplate>,
+    /// The number of driver processes. Clients are distributed over them.
+    pub processes: Processes,
+    /// The command that installs a missing program.
+    pub needs: String,
+}
+
+impl ClientTable {
+    /// The isolation level that transactions must have, if it is known.
+    pub fn promises(&self) -> Option<&'static str> {
+        let access = self.speaks.as_ref()?;
+        let takes = protocols::protocol(&access.speaks).ok()?.takes;
+        let is_asked = takes.contains(&"isolation");
+        is_asked.then(|| access.isolation.promises())
+    }
+}
+
+/// All fields of `[client]`, for every kind of driver.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ClientFields {
+    command: Option<Command<GlobalTemplate>>,
+    speaks: Option<ProtocolName>,
+    user: Option<String>,
+    password: Option<String>,
+    database: Option<String>,
+    isolation: Option<Isolation>,
+    #[serde(default)]
+    environment: BTreeMap<String, GlobalTemplate>,
+    processes: Option<Processes>,
+    #[serde(default)]
+    needs: String,
+}
+
+/// The name of a protocol that this program speaks.
+struct ProtocolName(&'static ClientProtocol);
+
+impl<'de> Deserialize<'de> for ProtocolName {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let name = String::deserialize(deserializer)?;
+        let known = protocols::protocol(&name).map(ProtocolName);
+        known.map_err(serde::de::Error::custom)
+    }
+}
+
+impl TryFrom<ClientFields> for ClientTable {
+    type Error = String;
+
+    fn try_from(fields: ClientFields) -> Result<ClientTable, String> {
+        let given = [
+            ("user", fields.user.is_some()),
+            ("password", fields.password.is_some()),
+            ("database", fields.database.is_some()),
+            ("isolation", fields.isolation.is_some()),
+        ];
+        let takes = fields.speaks.as_ref().map_or(&[][..], |it| it.0.takes);
+        let is_unused = |(name, given): &&(&str, bool)| *given && !takes.contains(name);
+        if let Some((name, _)) = given.iter().find(is_unused) {
+            return Err(match &fields.speaks {
+                Some(ProtocolName(known)) => {
+                    format!(
+                        "expected no `{name}`: the client for {} does not use it",
+                        known.name
+                    )
+                }
+                None => {
+                    format!("expected `speaks` next to `{name}`; your own driver does not use it")
+                }
+            });
+        }
+        let (command, speaks) = match (fields.command, fields.speaks) {
+            (Some(command), None) => (command, None),
+            (None, Some(ProtocolName(known))) => {
+                let words = ["{tribunal}", "driver", known.name].map(GlobalTemplate::parse);
+                let access = Access {
+                    speaks: known.name.to_owned(),
+                    port: None,
+                    user: fields.user,
+                    password: fields.password,
+                    database: fields.database,
+                    isolation: fields.isolation.unwrap_or_default(),
+                };
+                let words: Result<_, String> = words.into_iter().collect();
+                (Command(words?), Some(access))
+            }
+            (Some(_), Some(_)) => {
+                return Err("expected `command` or `speaks`, not both".to_owned());
+            }
+            (None, None) => {
+                return Err(
+                    "missing field `command`, which starts a driver, or `speaks`, which names a \
+                        known protocol, as in speaks = \"postgres\""
+                        .to_owned(),
+                );
+            }
+        };
+        Ok(ClientTable {
+            command,
+            speaks,
+            environment: fields.environment,
+            processes: fields.processes.unwrap_or(Processes(1)),
+            needs: fields.needs,
+        })
+    }
+}
+
+impl ManifestSchema {
+    /// Adds the operations of a built-in driver if none are given, and checks those that are.
+    pub(crate) fn check_operations(&mut self) -> Result<(), (&'static str, String)> {
+        let speaks = self.client.speaks.as_ref();
+        let Some(protocol) = speaks.and_then(|access| protocols::protocol(&access.speaks).ok())
+        else {
+            return match self.operations.is_empty() {
+                true => Err((
+                    "operations",
+                    "missing field `operations`, which the driver performs".to_owned(),
+                )),
+                false => Ok(()),
+            };
+        };
+        let known = protocol.operations;
+        if self.operations.is_empty() {
+            self.operations = known.iter().map(|f| (*f).to_owned()).collect();
+        }
+        let unknown = self
+            .operations
+            .iter()
+            .find(|f| !known.contains(&f.as_str()));
+        unknown.map_or(Ok(()), |f| {
+            let (name, known) = (protocol.name, known.join(", "));
+            Err((
+                "operations",
+                format!("the client for {name} does not support {f:?}; it supports {known}"),
+            ))
+        })
+    }
+}

@@ -1,0 +1,410 @@
+//! Implements the traits for the system of a manifest.
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+
+use serde_json::json;
+use tokio::time::timeout;
+
+use crate::command;
+use crate::driver::{Driver, DriverClient, lock};
+use crate::manifest::Manifest;
+use crate::manifest_schema::{Command, Commands, Deployment, FaultTable, Program};
+use crate::readiness::NodeProbe;
+use crate::shipped::protocols::{Access, VARIABLE};
+use crate::span::Seconds;
+use crate::system::{
+    AdminCommand, BoxFuture, Capability, Client, ClientError, ClientOptions, CommandLine,
+    Completion, Invocation, NodeNumber, NodePlan, NodeStatus, NodeTimeouts, ProcessOptions, System,
+};
+use crate::template::{Template, TemplateContext};
+
+const DRIVER_LOG: &str = "driver.log";
+
+/// A third-party system.
+#[derive(Debug)]
+pub struct ManifestSystem {
+    manifest: Arc<Manifest>,
+    driver: PathBuf,
+    /// Set when a run has a folder.
+    running: OnceLock<Arc<Driver>>,
+    /// The last answer to `leader`, or the first yes.
+    leader_probe: Mutex<Option<Result<(), String>>>,
+}
+
+impl ManifestSystem {
+    /// Creates the system of a manifest. For a missing program, the error says how to install it.
+    pub fn new(manifest: Arc<Manifest>) -> Result<ManifestSystem, String> {
+        let schema = &manifest.says;
+        for command in schema.commands() {
+            program_path(&manifest, command)?;
+        }
+        for name in schema.program().iter().flat_map(|node| &node.programs) {
+            manifest.program(name, &schema.node.needs)?;
+        }
+        let driver = schema.client.command.0[0].fill(&manifest.here);
+        Ok(ManifestSystem {
+            driver: manifest.program(&driver, &schema.client.needs)?,
+            running: OnceLock::new(),
+            leader_probe: Mutex::default(),
+            manifest,
+        })
+    }
+
+    fn context<'a>(&'a self, plan: &'a NodePlan) -> TemplateContext<'a> {
+        TemplateContext {
+            plan: Some(plan),
+            here: &self.manifest.here,
+            nodes: Some(&self.manifest.says.nodes),
+        }
+    }
+
+    fn command_line(&self, command: &Command<Template>, plan: &NodePlan) -> CommandLine {
+        let context = self.context(plan);
+        let arguments = command.0[1..].iter();
+        CommandLine {
+            // `new` has checked that the program exists.
+            program: program_path(&self.manifest, command).unwrap_or_default(),
+            arguments: arguments.map(|word| word.fill(context)).collect(),
+            environment: [].into(),
+        }
+    }
+
+    fn write_files(&self, program: &Program, plan: &NodePlan) -> Result<(), String> {
+        let folder = plan.data.parent().unwrap_or(&plan.data);
+        let wrote = std::fs::create_dir_all(&plan.data);
+        wrote.map_err(|error| format!("cannot create {}: {error}", plan.data.display()))?;
+        for (name, text) in &program.files {
+            let path = folder.join(&name.0);
+            let parent = path.parent().unwrap_or(folder);
+            let wrote = std::fs::create_dir_all(parent)
+                .and_then(|()| std::fs::write(&path, text.fill(self.context(plan))));
+            wrote.map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+        }
+        Ok(())
+    }
+
+    /// The time limit of a single probe. Connections are fast, but a program such as `rabbitmqctl`
+    /// takes a while to start.
+    fn probe_timeout(&self, probe: &NodeProbe) -> Duration {
+        let default = match probe {
+            NodeProbe::Tcp(_) | NodeProbe::Line(..) => Duration::from_secs(1),
+            _ => Duration::from_secs(5),
+        };
+        let given = self.manifest.says.limits.probe;
+        given.map_or(default, |limit| limit.0)
+    }
+
+    async fn run_probe(
+        &self,
+        probe: &NodeProbe,
+        context: TemplateContext<'_>,
+    ) -> Result<(), String> {
+        let limit = self.probe_timeout(probe);
+        let answer = timeout(limit, probe.ask(context)).await;
+        answer.unwrap_or_else(|_| {
+            let file = self.manifest.path.display();
+            Err(format!(
+                "its probe took more than {}; to allow more time, set `probe` under [limits] in {file}",
+                Seconds(limit)
+            ))
+        })
+    }
+
+    /// The address of a node for the driver.
+    fn address(&self, plan: &NodePlan) -> String {
+        let place = self.manifest.says.nodes.place(plan.node);
+        let own = || plan.client_listen.ip().to_string();
+        place.map_or_else(own, |place| place.text.clone())
+    }
+
+    fn commands(&self) -> Option<&Commands> {
+        match &self.manifest.says.node.runs {
+            Deployment::Elsewhere(commands) => Some(commands),
+            Deployment::Here(_) => None,
+        }
+    }
+}
+
+/// The path of a command's program, which may only depend on the manifest's folder.
+fn program_path(manifest: &Manifest, command: &Command<Template>) -> Result<PathBuf, String> {
+    let name = command.0[0].fill_without_node(&manifest.here);
+    manifest.program(&name, &manifest.says.node.needs)
+}
+
+impl System for ManifestSystem {
+    fn name(&self) -> &str {
+        &self.manifest.says.name.0
+    }
+
+    fn command(&self, plan: &NodePlan) -> CommandLine {
+        let context = self.context(plan);
+        let Some(program) = self.manifest.says.program() else {
+            unreachable!("nodes that run elsewhere are started by a deed")
+        };
+        let variables = program.environment.iter();
+        let variables = variables.map(|(name, value)| (name.clone(), value.fill(context)));
+        let folders = (!program.path.is_empty()).then(|| self.manifest.path());
+        let path = folders.and_then(|folders| std::env::join_paths(folders).ok());
+        let path = path.map(|path| ("PATH".to_owned(), path.to_string_lossy().into_owned()));
+        CommandLine {
+            environment: path.into_iter().chain(variables).collect(),
+            ..self.command_line(&program.command, plan)
+        }
+    }
+
+    fn programs(&self) -> Vec<PathBuf> {
+        let Some(node) = self.manifest.says.program() else {
+            return Vec::new();
+        };
+        let needs = &self.manifest.says.node.needs;
+        let others = node.programs.iter();
+        let others = others.map(|name| self.manifest.program(name, needs));
+        let all = [program_path(&self.manifest, &node.command)]
+            .into_iter()
+            .chain(others);
+        all.flatten().collect()
+    }
+
+    fn status<'a>(&'a self, plan: &'a NodePlan) -> BoxFuture<'a, Result<NodeStatus, ClientError>> {
+        Box::pin(async move {
+            let context = self.context(plan);
+            let node = &self.manifest.says.node;
+            self.run_probe(&node.ready, context)
+                .await
+                .map_err(ClientError::NotReady)?;
+            let mut leads = false;
+            if let Some(leader) = &node.leader {
+                let answer = self.run_probe(leader, context).await;
+                leads = answer.is_ok();
+                let mut last = lock(&self.leader_probe);
+                if *last != Some(Ok(())) {
+                    *last = Some(answer.map_err(|why| format!("n{}: {why}", plan.node)));
+                }
+            }
+            Ok(NodeStatus {
+                leads,
+                ..NodeStatus::default()
+            })
+        })
+    }
+
+    fn capabilities(&self) -> &[Capability] {
+        self.manifest.capabilities()
+    }
+
+    fn ports(&self) -> &[u16] {
+        &self.manifest.says.node.ports
+    }
+
+    fn described_in(&self) -> Option<&Path> {
+        Some(&self.manifest.path)
+    }
+
+    fn manners(&self, plan: &NodePlan) -> ProcessOptions {
+        let context = self.context(plan);
+        let options = |program: &Program| ProcessOptions {
+            stop: program.stop.as_ref().map(|signal| signal.0.clone()),
+            user: program.user.clone(),
+            logs: program
+                .logs
+                .iter()
+                .map(|log| log.fill(context).into())
+                .collect(),
+            restarts: program.restarts.is_some(),
+        };
+        self.manifest
+            .says
+            .program()
+            .map(options)
+            .unwrap_or_default()
+    }
+
+    fn patience(&self) -> NodeTimeouts {
+        let default = NodeTimeouts::default();
+        let restart = match self.is_elsewhere() {
+            true => command::LIMIT,
+            false => default.start,
+        };
+        let (schema, node) = (&self.manifest.says.limits, &self.manifest.says.node);
+        let questions = [Some(&node.ready), node.leader.as_ref()];
+        let probes = questions.into_iter().flatten();
+        NodeTimeouts {
+            start: schema.start.map_or(default.start, |limit| limit.0),
+            restart: schema.restart.map_or(restart, |limit| limit.0),
+            // Each probe reports its own timeout, so this one must be longer.
+            status: default.status
+                + probes
+                    .map(|asked| self.probe_timeout(asked))
+                    .sum::<Duration>(),
+        }
+    }
+
+    fn is_elsewhere(&self) -> bool {
+        self.commands().is_some()
+    }
+
+    fn damageable(&self) -> Vec<String> {
+        let program = self.manifest.says.program();
+        let files = program.map_or(&[][..], |program| &program.damage);
+        files.iter().map(|file| file.0.clone()).collect()
+    }
+
+    fn deed(&self, deed: AdminCommand<'_>, plan: &NodePlan) -> Option<CommandLine> {
+        let schema = &self.manifest.says;
+        let command = match deed {
+            AdminCommand::Install(name) => Some(&schema.fault(name)?.install),
+            AdminCommand::Heal(name) => Some(&schema.fault(name)?.heal),
+            AdminCommand::Start => self.commands()?.start.as_ref(),
+            AdminCommand::Stop => self.commands()?.stop.as_ref(),
+            AdminCommand::Kill => self.commands()?.kill.as_ref(),
+            AdminCommand::Pause => self.commands()?.pause.as_ref(),
+            AdminCommand::Resume => self.commands()?.resume.as_ref(),
+            AdminCommand::Logs => self.commands()?.logs.as_ref(),
+        };
+        command.map(|command| self.command_line(command, plan))
+    }
+
+    fn is_of_nodes(&self, fault: &str) -> bool {
+        let fault = self.manifest.says.fault(fault);
+        fault.is_some_and(FaultTable::is_of_nodes)
+    }
+
+    fn prepare<'a>(
+        &'a self,
+        plans: &'a [NodePlan],
+        folder: &'a Path,
+    ) -> BoxFuture<'a, Result<(), String>> {
+        Box::pin(async move {
+            if let Some(program) = self.manifest.says.program() {
+                for plan in plans {
+                    self.write_files(program, plan)?;
+                }
+            }
+            let table = &self.manifest.says.client;
+            let here = &self.manifest.here;
+            let arguments = table.command.0[1..].iter();
+            let environment = table.environment.iter();
+            let access = table.speaks.as_ref().map(|access| Access {
+                port: self.manifest.says.node.ports.first().copied(),
+                ..access.clone()
+            });
+            let access = access.map(|access| (VARIABLE.to_owned(), json!(access).to_string()));
+            let command = CommandLine {
+                program: self.driver.clone(),
+                arguments: arguments.map(|word| word.fill(here)).collect(),
+                environment: environment
+                    .map(|(name, value)| (name.clone(), value.fill(here)))
+                    .chain(access)
+                    .collect(),
+            };
+            let places = (folder.to_owned(), folder.join(DRIVER_LOG));
+            let nodes = plans.iter().map(|plan| (plan.node, self.address(plan)));
+            let driver = Arc::new(Driver::new(
+                command,
+                places,
+                nodes.collect(),
+                table.processes.0,
+            ));
+            driver.begin().await?;
+            let _ = self.running.set(driver);
+            Ok(())
+        })
+    }
+
+    fn troubles(&self) -> Vec<String> {
+        let driver = self.running.get().and_then(|driver| driver.troubles());
+        let leaderless = lock(&self.leader_probe).clone().and_then(Result::err);
+        let leaderless = leaderless.map(|why| format!("no node reported that it leads: {why}"));
+        driver.into_iter().chain(leaderless).collect()
+    }
+
+    fn gives_up(&self) -> Option<String> {
+        self.running.get()?.gives_up()
+    }
+
+    fn client(
+        &self,
+        plan: &NodePlan,
+        _plans: &[NodePlan],
+        options: &ClientOptions,
+    ) -> Box<dyn Client> {
+        match self.running.get() {
+            Some(driver) => {
+                let (driver, at) = (Arc::clone(driver), (plan.node, self.address(plan)));
+                Box::new(DriverClient::new(driver, at, options.timeout))
+            }
+            None => Box::new(UnpreparedClient(plan.node)),
+        }
+    }
+}
+
+/// The client of a system that was never prepared.
+struct UnpreparedClient(NodeNumber);
+
+impl Client for UnpreparedClient {
+    fn invoke<'a>(&'a mut self, _: &'a Invocation) -> BoxFuture<'a, Completion> {
+        Box::pin(async { Completion::Fail("the driver was not started".to_owned()) })
+    }
+
+    fn node(&self) -> NodeNumber {
+        self.0
+    }
+}
+
+#[doc(hidden)] // former names
+pub use self::ManifestSystem as Foreign;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SLOW: &str = r#"
+version = 1
+name = "slow"
+operations = ["read", "write"]
+
+[node]
+command = ["sh"]
+ports = [7000]
+ready = { command = ["sh", "-c", "sleep 0.7"] }
+
+[client]
+command = ["sh"]
+"#;
+
+    /// What a node says of itself, and how long it may take to.
+    async fn status(text: &str) -> (Result<(), String>, NodeTimeouts) {
+        let folder = tempfile::tempdir().unwrap();
+        std::fs::write(folder.path().join("system.toml"), text).unwrap();
+        let manifest = Manifest::read(folder.path()).unwrap();
+        let system = ManifestSystem::new(Arc::new(manifest)).unwrap();
+        let plan = NodePlan {
+            node: 1,
+            peer_listen: "127.0.0.1:1".parse().unwrap(),
+            client_listen: "127.0.0.1:1".parse().unwrap(),
+            peers: [].into(),
+            data: folder.path().join("data"),
+            cluster: "blue".into(),
+            trace: None,
+        };
+        let status = system.status(&plan).await;
+        let status = status.map(drop).map_err(|why| why.to_string());
+        (status, system.patience())
+    }
+
+    #[tokio::test]
+    async fn a_probe_has_seconds_or_what_the_file_says() {
+        assert_eq!(status(SLOW).await.0, Ok(()));
+        let short = "[limits]\nstart = \"2m\"\nprobe = \"20ms\"\n";
+        let (status, patience) = status(&(SLOW.replace("0.7", "100") + short)).await;
+        let why = status.unwrap_err();
+        assert!(
+            why.contains("more than 0.02s; to allow more time, set `probe` under [limits]"),
+            "{why}"
+        );
+        assert_eq!(patience.start, Duration::from_secs(120));
+        assert!(patience.status > Duration::from_millis(20));
+    }
+}

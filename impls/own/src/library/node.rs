@@ -1,0 +1,228 @@
+//! A node of a library, the object that follows its log, and the clients that wait for it.
+
+use std::collections::BTreeSet;
+use std::fmt::{self, Debug};
+use std::hash::Hash;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use tribunal_machine::machine::{NodeId, RequestId};
+
+use super::{Call, Command, Library, Output, OutputEvent, Packet};
+use crate::host::Host;
+use crate::library::HostedNode;
+use crate::object::Object;
+use crate::protocol::{Disk, Setup};
+
+pub(super) type ObjectState<L> = <<L as Library>::Object as Object>::State;
+
+/// Something that happened to a node since its start.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) enum LibraryInput<C> {
+    Tick,
+    Timeout,
+    Message(NodeId, Vec<u8>),
+    Request(RequestId, C),
+    Link(NodeId, bool),
+}
+
+/// All inputs so far, the last first. States share those that they have in common.
+pub(super) struct InputChain<C> {
+    pub(super) last: LibraryInput<C>,
+    pub(super) before: Option<Arc<InputChain<C>>>,
+}
+
+/// Drops one input after the other: thousands inside each other would overflow the stack.
+impl<C> Drop for InputChain<C> {
+    fn drop(&mut self) {
+        let mut next = self.before.take();
+        while let Some(mut past) = next.and_then(Arc::into_inner) {
+            next = past.before.take();
+        }
+    }
+}
+
+/// An action of a node.
+pub(super) enum NodeAction<L: Library> {
+    Save(LibraryRecord<<L::Disk as Disk>::Saved>),
+    Send(NodeId, Packet<L>),
+    Answer(RequestId, <L::Object as Object>::Return),
+    Redirect(RequestId, NodeId),
+    Refuse(RequestId, String),
+    Doubt(RequestId),
+}
+
+impl<L: Library> Debug for NodeAction<L> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            NodeAction::Save(saved) => write!(f, "save {saved:?}"),
+            NodeAction::Send(to, packet) => write!(f, "send {to} {packet:?}"),
+            NodeAction::Answer(request, returned) => write!(f, "answer {request:?} {returned:?}"),
+            NodeAction::Redirect(request, to) => write!(f, "redirect {request:?} to {to}"),
+            NodeAction::Refuse(request, why) => write!(f, "refuse {request:?}: {why}"),
+            NodeAction::Doubt(request) => write!(f, "doubt {request:?}"),
+        }
+    }
+}
+
+impl<L: Library> NodeAction<L> {
+    pub(super) fn perform(self, host: &mut Host<'_, HostedNode<L>>) {
+        match self {
+            NodeAction::Save(saved) => host.save(saved),
+            NodeAction::Send(to, packet) => host.send(to, packet),
+            NodeAction::Answer(request, returned) => host.answer(request, returned),
+            NodeAction::Redirect(request, to) => host.redirect(request, to),
+            NodeAction::Refuse(request, why) => host.refuse(request, &why),
+            NodeAction::Doubt(request) => {
+                host.doubt(request, "a snapshot replaced this part of the log")
+            }
+        }
+    }
+}
+
+/// Whether a request had no effect, so that its client asks another node.
+pub(super) fn are_refusals<L: Library>(actions: &[NodeAction<L>]) -> bool {
+    let refuses =
+        |act: &NodeAction<L>| matches!(act, NodeAction::Redirect(..) | NodeAction::Refuse(..));
+    !actions.is_empty() && actions.iter().all(refuses)
+}
+
+pub(super) struct LiveNode<L: Library> {
+    pub(super) library: L,
+    pub(super) object: ObjectState<L>,
+    pub(super) decided: u64,
+    waiting: BTreeSet<RequestId>,
+    /// The number of this start, and whether it is saved. It tells requests from those before a
+    /// crash, so it matters only once there is a request.
+    start: u64,
+    is_start_saved: bool,
+}
+
+impl<L: Library> LiveNode<L> {
+    pub(super) fn start(disk: &LibraryDisk<L::Disk>, setup: &Setup) -> (Self, Vec<NodeAction<L>>) {
+        let mut out = Output(Vec::new());
+        let mut live = LiveNode {
+            library: L::start(&disk.disk, setup, &mut out),
+            object: ObjectState::<L>::default(),
+            decided: 0,
+            waiting: BTreeSet::new(),
+            start: disk.starts + 1,
+            is_start_saved: false,
+        };
+        let actions = live.apply_output(out, setup);
+        (live, actions)
+    }
+
+    /// Everything that determines how the node will react, if the library knows its part.
+    pub(super) fn fingerprint(&self) -> Option<impl Hash + Debug + '_> {
+        let own = (&self.object, self.decided, &self.waiting);
+        let start = (self.start, self.is_start_saved);
+        Some((self.library.fingerprint()?, own, start))
+    }
+
+    pub(super) fn handle_input(
+        &mut self,
+        input: &LibraryInput<Call<L>>,
+        setup: &Setup,
+    ) -> Vec<NodeAction<L>> {
+        let mut out = Output(Vec::new());
+        match input {
+            LibraryInput::Tick => self.library.on_tick(&mut out),
+            LibraryInput::Timeout => self.library.on_timeout(&mut out),
+            LibraryInput::Message(from, bytes) => {
+                self.library.on_message(*from, L::read(bytes), &mut out);
+            }
+            LibraryInput::Link(peer, up) => self.library.on_link(*peer, *up, &mut out),
+            LibraryInput::Request(request, call) => {
+                self.waiting.insert(*request);
+                let command = Command {
+                    by: setup.id,
+                    start: self.start,
+                    request: *request,
+                    call: call.clone(),
+                };
+                self.library.on_command(command, &mut out);
+            }
+        }
+        let mut actions = self.apply_output(out, setup);
+        if matches!(input, LibraryInput::Request(..))
+            && !self.is_start_saved
+            && !are_refusals(&actions)
+        {
+            self.is_start_saved = true;
+            actions.insert(0, NodeAction::Save(LibraryRecord::Start(self.start)));
+        }
+        actions
+    }
+
+    /// Performs what was decided, and turns the rest into actions.
+    fn apply_output(&mut self, out: Output<L>, setup: &Setup) -> Vec<NodeAction<L>> {
+        let mut actions = Vec::new();
+        for event in out.0 {
+            match event {
+                OutputEvent::Save(saved) => {
+                    actions.push(NodeAction::Save(LibraryRecord::Disk(saved)))
+                }
+                OutputEvent::Send(to, message) => {
+                    actions.push(NodeAction::Send(to, Packet::encode(&message)))
+                }
+                OutputEvent::Decided(index, command) => {
+                    let returned = L::Object::perform_at(&mut self.object, &command.call, setup);
+                    self.decided = index;
+                    let is_own = (command.by, command.start) == (setup.id, self.start);
+                    if is_own && self.waiting.remove(&command.request) {
+                        actions.push(NodeAction::Answer(command.request, returned));
+                    }
+                }
+                OutputEvent::Restored(index, commands) => {
+                    (self.object, self.decided) = (ObjectState::<L>::default(), index);
+                    for command in commands {
+                        L::Object::perform_at(&mut self.object, &command.call, setup);
+                    }
+                    // The snapshot does not tell which of these took effect, or what they returned.
+                    actions.extend(
+                        std::mem::take(&mut self.waiting)
+                            .into_iter()
+                            .map(NodeAction::Doubt),
+                    );
+                }
+                OutputEvent::Redirect(request, to) => {
+                    self.waiting.remove(&request);
+                    actions.push(NodeAction::Redirect(request, to));
+                }
+                OutputEvent::Refuse(request, why) => {
+                    self.waiting.remove(&request);
+                    actions.push(NodeAction::Refuse(request, why));
+                }
+            }
+        }
+        actions
+    }
+}
+
+/// The library's data on disk, and the number of starts in which there was a request.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct LibraryDisk<D> {
+    starts: u64,
+    disk: D,
+}
+
+/// A record of a node.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub enum LibraryRecord<S> {
+    /// The number of a start.
+    Start(u64),
+    /// A record of the library.
+    Disk(S),
+}
+
+impl<D: Disk> Disk for LibraryDisk<D> {
+    type Saved = LibraryRecord<D::Saved>;
+
+    fn save(&mut self, saved: &Self::Saved) {
+        match saved {
+            LibraryRecord::Start(number) => self.starts = *number,
+            LibraryRecord::Disk(saved) => self.disk.save(saved),
+        }
+    }
+}

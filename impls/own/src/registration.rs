@@ -1,0 +1,56 @@
+use tribunal_checker::Spec;
+use tribunal_runtime::systems::BuiltIn;
+use tribunal_search::registry::{System, erased};
+
+use crate::model::Model;
+use crate::object::{EncodedCall, Object};
+use crate::protocol::Protocol;
+use crate::server::leak_server;
+
+/// A protocol for the command line.
+#[derive(Clone, Copy)]
+#[non_exhaustive]
+pub struct Registration {
+    /// Its name.
+    pub name: &'static str,
+    /// Creates the model for `check` and `simulate`.
+    pub model: fn() -> Box<dyn System>,
+    /// The server for `run`.
+    pub server: &'static BuiltIn,
+    /// The operations of clients.
+    pub asks: ClientCalls,
+}
+
+/// The operations of clients on an object, in the format of histories.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct ClientCalls {
+    /// Returns the call with this number, which changes something.
+    pub change: fn(u64) -> EncodedCall,
+    /// Returns the call that only reads, if there is one.
+    pub read: fn() -> Option<EncodedCall>,
+    /// Whether there are keys, each with a separate object.
+    pub has_keys: bool,
+    /// Whether clients use transactions.
+    pub has_transactions: bool,
+    /// The specification that checks the answers.
+    pub specification: Spec,
+}
+
+impl Registration {
+    /// Adds the protocol `P`. Call this only once, because its descriptions are never freed.
+    pub fn new<P: Protocol>() -> Registration {
+        Registration {
+            name: P::NAME,
+            model: erased::<Model<P>>,
+            server: leak_server::<P>(),
+            asks: ClientCalls {
+                change: |number| P::Object::say(&P::Object::change(number)),
+                read: || P::Object::read().map(|call| P::Object::say(&call)),
+                has_keys: P::Object::HAS_KEYS,
+                has_transactions: P::Object::HAS_TRANSACTIONS,
+                specification: P::Object::specification(P::NAME, P::ABOUT),
+            },
+        }
+    }
+}

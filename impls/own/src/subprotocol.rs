@@ -1,0 +1,143 @@
+//! A protocol inside another one.
+
+use std::fmt;
+use std::ops::Deref;
+
+use tribunal_machine::machine::{
+    Channel, Context, Input, Machine, NodeId, Outcome, Output, Outputs, RequestId,
+};
+
+use crate::host::Host;
+use crate::machine::Node;
+use crate::protocol::{CallOf, Protocol, ReturnOf};
+
+/// For a protocol that contains another machine: wraps its messages, timers and records.
+///
+/// If the part is a [`Protocol`], `M` is its [`Node`]. If both have the same types, each function
+/// returns its argument.
+pub trait Embeds<M: Machine>: Protocol {
+    /// Wraps a message of the part.
+    fn message(message: M::Message) -> Self::Message;
+    /// Wraps a timer of the part.
+    fn timer(timer: M::Timer) -> Self::Timer;
+    /// Wraps a record that the part saves.
+    fn saved(saved: M::Record) -> <Self::Disk as crate::protocol::Disk>::Saved;
+}
+
+/// The answers of a part to the protocol around it.
+pub type Outcomes<R> = Vec<(RequestId, Outcome<R>)>;
+
+/// A protocol inside another one. The outer protocol passes messages and timers to it, and sends it
+/// requests like a client. It dereferences to the inner protocol.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub struct Subprotocol<Q>(Node<Q>);
+
+impl<Q: fmt::Debug> fmt::Debug for Subprotocol<Q> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+impl<Q> Deref for Subprotocol<Q> {
+    type Target = Q;
+    fn deref(&self) -> &Q {
+        &self.0
+    }
+}
+
+impl<Q: Protocol> Subprotocol<Q> {
+    /// Starts the part together with its node. A part cannot use sessions ([`Channel::Fifo`]).
+    pub fn start<P: Embeds<Node<Q>>>(disk: &Q::Disk, host: &mut Host<'_, P>) -> Self {
+        const { assert!(matches!(Q::CHANNEL, Channel::Unordered)) };
+        Subprotocol(start_machine(host.setup, disk, host))
+    }
+
+    /// Sends a request. This function or a later one returns the answer, with the same number.
+    pub fn on_request<P: Embeds<Node<Q>>>(
+        &mut self,
+        id: RequestId,
+        call: CallOf<Q>,
+        host: &mut Host<'_, P>,
+    ) -> Outcomes<ReturnOf<Q>> {
+        let input = Input::Request { id, request: call };
+        step_machine(&mut self.0, host.setup, input, host)
+    }
+
+    /// Passes on a message.
+    pub fn on_message<P: Embeds<Node<Q>>>(
+        &mut self,
+        from: NodeId,
+        message: Q::Message,
+        host: &mut Host<'_, P>,
+    ) -> Outcomes<ReturnOf<Q>> {
+        let input = Input::Message { from, message };
+        step_machine(&mut self.0, host.setup, input, host)
+    }
+
+    /// Passes on an expired timer.
+    pub fn on_timer<P: Embeds<Node<Q>>>(
+        &mut self,
+        timer: Q::Timer,
+        host: &mut Host<'_, P>,
+    ) -> Outcomes<ReturnOf<Q>> {
+        step_machine(&mut self.0, host.setup, Input::Timer(timer), host)
+    }
+}
+
+pub(crate) fn start_machine<P: Embeds<M>, M: Machine>(
+    config: &M::Config,
+    durable: &M::Durable,
+    host: &mut Host<'_, P>,
+) -> M {
+    let mut outputs = Outputs::new();
+    let clock = host.clock;
+    let mut machine = M::recover(Context { config, clock }, durable, &mut outputs);
+    forward_outputs(&mut machine, config, outputs, host);
+    machine
+}
+
+/// Gives a machine an input, performs its outputs, and returns its answers.
+pub(crate) fn step_machine<P: Embeds<M>, M: Machine>(
+    machine: &mut M,
+    config: &M::Config,
+    input: Input<M>,
+    host: &mut Host<'_, P>,
+) -> Outcomes<M::Response> {
+    let mut outputs = Outputs::new();
+    let clock = host.clock;
+    machine.step(Context { config, clock }, input, &mut outputs);
+    forward_outputs(machine, config, outputs, host)
+}
+
+/// All outputs of the part wait for the disk, whatever their gates. So its records count as saved
+/// at once: nothing can leave before they really are.
+fn forward_outputs<P: Embeds<M>, M: Machine>(
+    machine: &mut M,
+    config: &M::Config,
+    mut outputs: Outputs<M>,
+    host: &mut Host<'_, P>,
+) -> Outcomes<M::Response> {
+    let mut outcomes = Vec::new();
+    let clock = host.clock;
+    loop {
+        let mut persists = 0;
+        for output in outputs.take() {
+            match output {
+                Output::Persist(records) => {
+                    persists += 1;
+                    let records = records.into_iter().map(P::saved).collect();
+                    host.outputs.persist(records);
+                }
+                Output::Send { to, message, .. } => host.send(to, P::message(message)),
+                Output::Answer { id, outcome, .. } => outcomes.push((id, outcome)),
+                Output::SetTimer { timer, span } => host.set_timer(P::timer(timer), span),
+                Output::CancelTimer(timer) => host.cancel_timer(P::timer(timer)),
+            }
+        }
+        if persists == 0 {
+            return outcomes;
+        }
+        let saved = Input::Persisted(persists);
+        machine.step(Context { config, clock }, saved, &mut outputs);
+    }
+}

@@ -1,0 +1,45 @@
+//! A failure detector for machines without a clock.
+
+use std::collections::BTreeSet;
+
+use crate::machine::NodeId;
+
+/// The peers that were heard since the last call. A machine calls it whenever one of its timers
+/// expires, and suspects all peers that are missing. So it always suspects stopped nodes in the
+/// end, and other nodes by mistake while messages take longer than this timer.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct ActivityTracker {
+    heard: BTreeSet<NodeId>,
+}
+
+impl ActivityTracker {
+    /// Notes that a peer was heard.
+    pub fn hear(&mut self, from: NodeId) {
+        self.heard.insert(from);
+    }
+
+    /// Returns the peers that were heard since the last call, and starts again.
+    pub fn call(&mut self) -> BTreeSet<NodeId> {
+        std::mem::take(&mut self.heard)
+    }
+}
+
+#[doc(hidden)] // former names
+pub use self::ActivityTracker as RollCall;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn who_is_silent_from_one_call_to_the_next_does_not_answer() {
+        let mut roll = ActivityTracker::default();
+        roll.hear(NodeId(2));
+        roll.hear(NodeId(3));
+        roll.hear(NodeId(2));
+        assert_eq!(roll.call(), [NodeId(2), NodeId(3)].into());
+        roll.hear(NodeId(3));
+        assert_eq!(roll.call(), [NodeId(3)].into());
+        assert!(roll.call().is_empty());
+    }
+}

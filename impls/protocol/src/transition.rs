@@ -1,0 +1,61 @@
+//! What happens to a node, in terms that another process understands.
+//!
+//! Processes share no memory. So messages, timers and states are identified by their fingerprints,
+//! and requests of clients are bytes.
+
+use serde::{Deserialize, Serialize};
+
+use crate::NodeId;
+use crate::fingerprint::Fingerprint;
+
+/// An event at a node, and the node afterwards.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Transition {
+    /// The node.
+    pub node: NodeId,
+    /// The event.
+    pub event: Event,
+    /// The node's clock.
+    pub clock: u64,
+    /// The machine. `None` if it panics, or stops for good.
+    pub state: Option<Fingerprint>,
+    /// The durable data.
+    pub disk: Fingerprint,
+    /// The number of persists that are not complete.
+    pub pending: usize,
+    /// The messages and answers that left, in order.
+    pub left: Vec<Fingerprint>,
+}
+
+/// An event at a node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[expect(missing_docs, reason = "the fields are those of `Input`")]
+pub enum Event {
+    /// Its first start.
+    Start,
+    /// A message arrives. With `copy`, it can arrive again.
+    Message {
+        from: NodeId,
+        message: Fingerprint,
+        copy: bool,
+    },
+    /// A timer expires.
+    Timer(Fingerprint),
+    /// A client asks.
+    Request { id: u64, request: Vec<u8> },
+    /// A session begins or breaks.
+    Link { peer: NodeId, up: bool },
+    /// This many of the oldest persists complete.
+    Persist(usize),
+    /// A crash that keeps this many persists, and a recovery. With `damaged`, data outside the
+    /// journal is damaged before.
+    Crash { kept: usize, damaged: bool },
+    /// The clock advances.
+    Tick,
+    /// The node stops for good.
+    Halt,
+}
+
+#[doc(hidden)] // former names
+pub use self::Transition as Turn;

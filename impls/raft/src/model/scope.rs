@@ -1,0 +1,216 @@
+//! The two systems to check: all of Raft, or only its elections.
+//!
+//! Both run the same [`Raft`](crate) as a server. An election needs the logs and the membership,
+//! and the first appends announce its result. But checks of elections have no clients, which leaves
+//! room for more elections: logs differ only by the entries with which leaders begin.
+
+use std::fmt::Debug;
+
+use crate::{BUGS, ELECTION_BUGS, Raft};
+use tribunal_machine::bugs::Bug;
+use tribunal_machine::quorum::majority;
+use tribunal_machine::{Machine, NodeId};
+
+use super::{PRE_VOTE, RaftModel, RaftSystem, profiles, properties, steps};
+use tribunal_search::bounds::{Bounds, Limit, Profile};
+use tribunal_search::cluster::Cluster;
+use tribunal_search::system::{Check, Goal, ModelSystem as _, Property, Recovery};
+
+/// The part of Raft that is checked.
+pub trait Scope: Clone + Debug + Send + Sync + Sized + 'static {
+    /// The name of the system.
+    const NAME: &'static str;
+    /// A description in one sentence.
+    const ABOUT: &'static str;
+    /// The system of which this is a part, if any.
+    const PART_OF: Option<&'static str>;
+    /// The wrong versions that this part can reveal.
+    const BUGS: &'static [Bug];
+    /// Whether the history contains each node's votes.
+    const JUDGES_VOTES: bool;
+
+    /// The default bounds.
+    fn default_bounds() -> Bounds;
+
+    /// Wider bounds, for a check that may take minutes.
+    fn wide_bounds() -> Bounds;
+
+    /// The searches that make a check.
+    fn profiles() -> Vec<Profile>;
+
+    /// The properties.
+    fn properties() -> Vec<Property<RaftModel<Self>>>;
+
+    /// The goals.
+    fn goals() -> Vec<Goal<RaftModel<Self>>>;
+}
+
+/// All of Raft.
+#[derive(Clone, Copy, Debug)]
+pub struct Whole;
+
+impl Scope for Whole {
+    const NAME: &'static str = Raft::NAME;
+    const ABOUT: &'static str = Raft::ABOUT;
+    const PART_OF: Option<&'static str> = None;
+    const BUGS: &'static [Bug] = BUGS;
+    const JUDGES_VOTES: bool = false;
+
+    fn default_bounds() -> Bounds {
+        Bounds::of(3)
+            .with(Limit::Elections, 2)
+            .with(Limit::Operations, 1)
+            .with(Limit::Crashes, 2)
+    }
+
+    fn wide_bounds() -> Bounds {
+        Self::default_bounds().with(Limit::Compactions, 1)
+    }
+
+    fn profiles() -> Vec<Profile> {
+        profiles::whole()
+    }
+
+    fn properties() -> Vec<Property<RaftSystem>> {
+        properties::properties()
+    }
+
+    fn goals() -> Vec<Goal<RaftSystem>> {
+        properties::goals()
+    }
+}
+
+/// Raft's elections.
+#[derive(Clone, Copy, Debug)]
+pub struct Elections;
+
+impl Scope for Elections {
+    const NAME: &'static str = "raft-election";
+    const ABOUT: &'static str = "only the elections of `raft`: one leader per term, and always a \
+                                 path to one (Ongaro & Ousterhout 2014, §5.2; Ongaro 2014, §9.6)";
+    const PART_OF: Option<&'static str> = Some(Whole::NAME);
+    const BUGS: &'static [Bug] = ELECTION_BUGS;
+    const JUDGES_VOTES: bool = true;
+
+    fn default_bounds() -> Bounds {
+        Bounds::of(3)
+            .with(Limit::Elections, 2)
+            .with(Limit::Crashes, 2)
+    }
+
+    /// One more election, and no crash.
+    fn wide_bounds() -> Bounds {
+        Bounds::of(3).with(Limit::Elections, 3)
+    }
+
+    fn profiles() -> Vec<Profile> {
+        profiles::elections()
+    }
+
+    // Both are inline, so that they are compiled only where they are used.
+    #[inline]
+    fn properties() -> Vec<Property<RaftModel<Self>>> {
+        election_properties()
+    }
+
+    #[inline]
+    fn goals() -> Vec<Goal<RaftModel<Self>>> {
+        election_goals()
+    }
+}
+
+pub(super) fn election_properties<A: Scope>() -> Vec<Property<RaftModel<A>>> {
+    let own = [
+        properties::election_safety(),
+        Property::observed(
+            "One Vote a Term",
+            "a node never votes for two candidates in the same term (§5.2)",
+        ),
+        properties::completeness(),
+        Property {
+            name: "Termination",
+            about: "once all faults have ended, a leader can be elected that a majority \
+                        follows",
+            check: Check::Recoverable(Recovery {
+                from: has_founding_membership,
+                to: has_followed_leader,
+                goal: "a leader that a majority follows",
+                grant: election_bounds,
+                repairs: false,
+                exists: true,
+            }),
+        },
+    ];
+    own.into_iter().chain(steps::properties(true)).collect()
+}
+
+pub(super) fn election_goals<A: Scope>() -> Vec<Goal<RaftModel<A>>> {
+    vec![
+        properties::elected(),
+        Goal {
+            name: "a second leader is elected",
+            about: "leaders were elected in two terms",
+            needs: &[(Limit::Elections, 2)],
+            reached: |_, cluster| cluster.ghost().leaders.len() > 1,
+        },
+        Goal {
+            name: "two stand in one term",
+            about: "two nodes voted for themselves in the same term",
+            needs: &[(Limit::Elections, 2)],
+            reached: |_, cluster| {
+                let votes = &cluster.ghost().votes;
+                let own = votes.iter().filter(|((_, node), voted)| node == *voted);
+                let terms: Vec<u64> = own.map(|((term, _), _)| *term).collect();
+                terms.windows(2).any(|pair| pair[0] == pair[1])
+            },
+        },
+        properties::transferred(),
+    ]
+}
+
+/// Elections do not check membership changes.
+pub(super) fn has_founding_membership<A: Scope>(
+    system: &RaftModel<A>,
+    cluster: &Cluster<RaftModel<A>>,
+) -> bool {
+    let founding = system.first_voters();
+    let mut nodes = cluster.nodes();
+    nodes.all(|node| cluster.believed(node).membership().voters == founding)
+}
+
+/// Whether a majority, with the leader, is in the leader's term and knows the leader.
+fn has_followed_leader<A: Scope>(system: &RaftModel<A>, cluster: &Cluster<RaftModel<A>>) -> bool {
+    let founding = system.first_voters();
+    let follows = |node: &NodeId, leader: NodeId, term| {
+        let shown = cluster.shown(*node);
+        shown.is_some_and(|node| node.term() == term && node.leader() == Some(leader))
+    };
+    let leads = |node| cluster.shown(node).filter(|node: &&Raft| node.leads());
+    cluster.nodes().any(|leader| {
+        leads(leader).is_some_and(|raft| {
+            let followers = founding.iter();
+            let count = followers.filter(|node| follows(node, leader, raft.term()));
+            count.count() >= majority(founding.len())
+        })
+    })
+}
+
+/// The number of events that a healed core needs to elect a leader.
+///
+/// Without pre-votes, one election spreads the latest term; then the node with the best log wins
+/// another. With pre-votes, only nodes that ask learn of a later term, and nodes that know a leader
+/// refuse. So first, each leader sends one heartbeat: the others follow the latest, and earlier
+/// ones step down. If there is no leader, the node with the best log asks, to learn of later terms.
+/// Then the others time out and forget their leader, and it asks again and stands for election.
+pub(super) fn election_bounds(bounds: Bounds) -> Bounds {
+    // If only the stopped node knew the latest term, two leaders need a heartbeat to notice.
+    let unheard = u8::from(bounds.get(Limit::Halts) > 0);
+    match bounds.setting(RaftSystem::settings(), PRE_VOTE.name) {
+        0 => bounds
+            .with(Limit::Elections, 2 + unheard)
+            .with(Limit::Timers, unheard),
+        _ => bounds
+            .with(Limit::Elections, bounds.nodes + 1)
+            .with(Limit::Timers, bounds.nodes),
+    }
+}

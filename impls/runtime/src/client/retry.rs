@@ -1,0 +1,112 @@
+//! Sends a request to the nodes of a cluster until its outcome is known. The rules are in
+//! [`outcome`](super::outcome).
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep, timeout_at};
+use tribunal_histories::escape::error_chain;
+
+use super::connection::{Connection, IdlePool};
+use super::outcome::{Attempt, NextAttempt, OpOutcome, RetryState};
+use super::parse_reply;
+use crate::adapter::{ClientOptions, NodeNumber};
+use crate::service::Body;
+
+/// The pause between two attempts.
+const RETRY_PAUSE: Duration = Duration::from_millis(25);
+
+/// The time after which another node is asked, unless retries are disabled.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(1000);
+
+#[derive(Debug)]
+pub(super) struct Requester {
+    home: NodeNumber,
+    nodes: BTreeMap<NodeNumber, SocketAddr>,
+    pub(super) options: ClientOptions,
+    connections: IdlePool,
+    pub(super) last_node: NodeNumber,
+}
+
+impl Requester {
+    /// `nodes` are the client addresses of all nodes. `home` is asked first.
+    pub(super) fn new(
+        home: NodeNumber,
+        nodes: BTreeMap<NodeNumber, SocketAddr>,
+        options: ClientOptions,
+    ) -> Requester {
+        Requester {
+            home,
+            nodes,
+            options,
+            connections: IdlePool::default(),
+            last_node: home,
+        }
+    }
+
+    /// Repeats attempts until the operation has an outcome, or until `deadline`.
+    pub(super) async fn send(
+        &mut self,
+        mut retry: RetryState,
+        body: &Body,
+        deadline: Instant,
+    ) -> OpOutcome<Body> {
+        let mut node = self.home;
+        loop {
+            let attempt = self.attempt(node, body, deadline).await;
+            match retry.after(attempt) {
+                NextAttempt::End(verdict) => return verdict,
+                NextAttempt::Ask(leader) if self.nodes.contains_key(&leader) => node = leader,
+                NextAttempt::Ask(_) | NextAttempt::AskAgain => {
+                    if Instant::now() + RETRY_PAUSE >= deadline {
+                        return retry.give_up();
+                    }
+                    sleep(RETRY_PAUSE).await;
+                    node = self.node_after(node);
+                }
+            }
+            if Instant::now() >= deadline {
+                return retry.give_up();
+            }
+        }
+    }
+
+    async fn attempt(&mut self, node: NodeNumber, body: &Body, deadline: Instant) -> Attempt<Body> {
+        self.last_node = node;
+        let limit = match self.options.retry {
+            true => deadline.min(Instant::now() + ATTEMPT_TIMEOUT),
+            false => deadline,
+        };
+        let Some(address) = self.nodes.get(&node) else {
+            return Attempt::NotSent(format!("n{node} is not a node of the cluster"));
+        };
+        let kept = self.connections.remove(&node);
+        let mut connection = match Connection::kept_or_new(kept, node, *address, limit).await {
+            Ok(connection) => connection,
+            Err(why) => return Attempt::NotSent(why),
+        };
+        let dest = format!("n{node}");
+        match timeout_at(limit, connection.ask(&dest, body.clone())).await {
+            Ok(Ok(reply)) => {
+                // A connection with an open request is not reused.
+                self.connections.insert(node, connection);
+                parse_reply(body, reply)
+            }
+            Ok(Err(error)) => Attempt::Lost(error_chain(&error)),
+            Err(_) => Attempt::Lost(format!("no answer from n{node} in time")),
+        }
+    }
+
+    /// The next node in circular order.
+    fn node_after(&self, node: NodeNumber) -> NodeNumber {
+        let next = self.nodes.range(node.saturating_add(1)..).next();
+        next.or_else(|| self.nodes.iter().next())
+            .map_or(node, |(node, _)| *node)
+    }
+
+    /// The number of redirects that a client follows without a pause.
+    pub(super) fn redirects_max(&self) -> u32 {
+        self.nodes.len() as u32
+    }
+}

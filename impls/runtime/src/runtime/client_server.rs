@@ -1,0 +1,257 @@
+//! The client port: lines of JSON in both directions.
+//!
+//! Requests of one connection may be answered in any order, with the request's number in
+//! `in_reply_to`. A client that closes only its own direction still gets every answer.
+//! [`crate::service`] defines the format. `init`, `status` and `crash_at` are answered here.
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::future::pending;
+use std::io;
+use std::sync::Arc;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use serde::Deserialize;
+use serde_json::{Value as Json, json};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
+use tokio::net::tcp::OwnedReadHalf;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::mpsc;
+use tribunal_machine::{Members, NodeId, Transactions, View};
+
+use super::accept::{self, BoxTask};
+use super::crash::{CrashAfter, CrashPoint};
+use super::event::{ClientCall, HostEvent};
+use super::outbox::{Outbox, WhenFull};
+use crate::service::{Body, Code, Refusal, one_field};
+use crate::untyped::{MachineType, ServiceType};
+
+const LINE_MAX: u64 = 1 << 20;
+
+/// The connection and the request of an answer.
+#[derive(Debug)]
+pub(super) struct ReplyTo {
+    pub(super) outbox: Arc<Outbox>,
+    node: NodeId,
+    client: Option<String>,
+    msg_id: Option<Json>,
+    /// The type of the request's body.
+    pub(super) kind: String,
+    _unanswered: ReplyGuard,
+}
+
+/// Held by every request that waits for its answer.
+type ReplyGuard = mpsc::Sender<Infallible>;
+
+impl ReplyTo {
+    /// Answers with the fields of an `…_ok`, or with an error.
+    pub(super) fn reply(self, result: Result<Body, Refusal>) {
+        let mut body = match result {
+            Ok(mut body) => {
+                body.insert("type".into(), format!("{}_ok", self.kind).into());
+                body
+            }
+            Err(refusal) => refusal.into_body(),
+        };
+        if let Some(message) = self.msg_id {
+            body.insert("in_reply_to".into(), message);
+        }
+        let mut envelope = one_field("body", body);
+        envelope.insert("src".into(), self.node.to_string().into());
+        envelope.extend(self.client.map(|client| ("dest".into(), client.into())));
+        let line = Json::from(envelope).to_string() + "\n";
+        self.outbox.push(None, line.into_bytes());
+    }
+}
+
+/// The node's status: the fields of its [`View`]. The members are included only if they can change,
+/// and transactions only if the protocol has them.
+pub(super) fn status_body(view: &View, repairs: bool, incarnation: u64) -> Body {
+    let mut body = Body::new();
+    body.insert("epoch".into(), view.epoch.into());
+    body.insert("leads".into(), view.leads.into());
+    body.insert("committed".into(), view.committed.into());
+    body.insert("applied".into(), view.applied.into());
+    body.insert("digest".into(), view.digest.into());
+    body.insert("compacted".into(), view.compacted.into());
+    if let Some(members) = &view.members {
+        body.insert("members".into(), members_json(members));
+    }
+    if let Some(transactions) = &view.transactions {
+        body.insert("transactions".into(), transactions_json(transactions));
+    }
+    if repairs {
+        body.insert("repairs".into(), true.into());
+    }
+    body.insert("incarnation".into(), incarnation.into());
+    body.insert("time_of_day_ms".into(), time_of_day_ms().into());
+    body
+}
+
+/// The clock that can be set. Only a harness that changes it needs this.
+fn time_of_day_ms() -> u64 {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH);
+    now.unwrap_or_default().as_millis() as u64
+}
+
+fn members_json(members: &Members) -> Json {
+    let names =
+        |nodes: &BTreeSet<NodeId>| Json::from_iter(nodes.iter().map(|node| node.to_string()));
+    json!({
+        "voters": names(&members.voters),
+        "learners": names(&members.learners),
+        "changing": members.is_changing,
+    })
+}
+
+fn transactions_json(transactions: &Transactions) -> Json {
+    let mut in_doubt = Body::new();
+    for (name, coordinator) in &transactions.in_doubt {
+        in_doubt.insert(name.clone(), coordinator.to_string().into());
+    }
+    json!({
+        "undecided": transactions.undecided,
+        "in_doubt": in_doubt,
+    })
+}
+
+/// The data that all client connections of a node share.
+#[derive(Clone)]
+pub(super) struct ClientServer {
+    pub(super) node: NodeId,
+    pub(super) served: &'static ServiceType,
+    pub(super) events: mpsc::Sender<HostEvent>,
+    pub(super) crashable: bool,
+}
+
+pub(super) fn serve(server: ClientServer, listener: TcpListener) -> BoxTask {
+    let serve = move |stream| -> BoxTask { Box::pin(serve_client(server.clone(), stream)) };
+    Box::pin(accept::serve_all(listener, "client", Box::new(serve)))
+}
+
+async fn serve_client(server: ClientServer, stream: TcpStream) {
+    let outbox = Arc::new(Outbox::new(WhenFull::Breaks));
+    let _ = stream.set_nodelay(true);
+    let (reader, mut writer) = stream.into_split();
+    let reader = BufReader::new(reader);
+    let (unanswered, mut all_answered) = mpsc::channel(1);
+    let reading = async {
+        read_requests(&server, reader, &outbox, unanswered).await?;
+        all_answered.recv().await;
+        outbox.finish();
+        pending::<io::Result<Infallible>>().await
+    };
+    let error = tokio::select! {
+        error = outbox.write_to(&mut writer) => error,
+        Err(error) = reading => error,
+    };
+    tracing::debug!(%error, "a client's connection ended");
+}
+
+async fn read_requests(
+    server: &ClientServer,
+    mut reader: BufReader<OwnedReadHalf>,
+    outbox: &Arc<Outbox>,
+    unanswered: ReplyGuard,
+) -> io::Result<()> {
+    let mut line = Vec::new();
+    loop {
+        line.clear();
+        (&mut reader)
+            .take(LINE_MAX)
+            .read_until(b'\n', &mut line)
+            .await?;
+        if line.last() != Some(&b'\n') {
+            return match line.len() as u64 {
+                LINE_MAX => Err(io::Error::other("a line is longer than any request")),
+                _ => Ok(()),
+            };
+        }
+        let mut origin = ReplyTo {
+            outbox: outbox.clone(),
+            node: server.node,
+            client: None,
+            msg_id: None,
+            kind: String::new(),
+            _unanswered: unanswered.clone(),
+        };
+        match parse_call(server, &line, &mut origin) {
+            Ok(Some(call)) => {
+                let event = HostEvent::Client { origin, call };
+                if server.events.send(event).await.is_err() {
+                    return Ok(());
+                }
+            }
+            Ok(None) => origin.reply(Ok(Body::new())),
+            Err(refusal) => origin.reply(Err(refusal)),
+        }
+    }
+}
+
+#[derive(Deserialize)]
+struct RequestEnvelope {
+    src: Option<String>,
+    dest: Option<String>,
+    body: Body,
+}
+
+/// Parses a line, and adds the destination of its answer to `origin`. Returns `None` for `init`,
+/// which needs no work.
+fn parse_call(
+    server: &ClientServer,
+    line: &[u8],
+    origin: &mut ReplyTo,
+) -> Result<Option<ClientCall>, Refusal> {
+    let RequestEnvelope { src, dest, body } = serde_json::from_slice(line).map_err(|error| {
+        let why = format!("expected a line of JSON with a `body`: {error}");
+        Refusal::new(Code::MALFORMED_REQUEST, why)
+    })?;
+    origin.client = src;
+    origin.msg_id = body.get("msg_id").cloned();
+    let Some(Json::String(kind)) = body.get("type") else {
+        return Err(Refusal::malformed("a name", "type"));
+    };
+    origin.kind.clone_from(kind);
+    if let Some(dest) = dest.filter(|dest| *dest != server.node.to_string()) {
+        let why = format!("this is {}, not {dest}", server.node);
+        return Err(Refusal::new(Code::NODE_NOT_FOUND, why));
+    }
+    Ok(Some(match kind.as_str() {
+        "init" => return Ok(None),
+        "status" => ClientCall::Status,
+        "crash_at" => {
+            let point = crash_point(server.served.kind, &body)?;
+            if !server.crashable {
+                let why = "`crash_at` is for nodes that were started with --crashable";
+                return Err(Refusal::new(Code::NOT_SUPPORTED, why));
+            }
+            ClientCall::CrashAt(point)
+        }
+        kind => ClientCall::Request((server.served.request)(kind, &body)?),
+    }))
+}
+
+/// The place where the node should crash: `after` which output, `of` which kind if given, and its
+/// `ordinal` from now on. `None` without `after`.
+fn crash_point(machine: &MachineType, body: &Body) -> Result<Option<CrashPoint>, Refusal> {
+    let Some(after) = body.get("after") else {
+        return Ok(None);
+    };
+    let after: CrashAfter = after
+        .as_str()
+        .unwrap_or_default()
+        .parse()
+        .map_err(|expected: String| Refusal::malformed(&expected, "after"))?;
+    let ordinal = body.get("ordinal").and_then(Json::as_u64);
+    let ordinal = ordinal.filter(|ordinal| *ordinal > 0);
+    let ordinal = ordinal.ok_or_else(|| Refusal::malformed("a number from 1", "ordinal"))?;
+    let point = CrashPoint::new(after, ordinal);
+    let Some(of) = body.get("of") else {
+        return Ok(Some(point));
+    };
+    let point = point.with_kind(of.as_str().unwrap_or_default(), machine);
+    point.map(Some).map_err(|known| match known.is_empty() {
+        true => Refusal::malformed(&format!("nothing: {after} has no kinds"), "of"),
+        false => Refusal::malformed(&format!("one of {}", known.join(", ")), "of"),
+    })
+}

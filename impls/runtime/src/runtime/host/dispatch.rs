@@ -1,0 +1,205 @@
+//! Outputs that leave the node: recorded, delivered, and counted for a requested crash.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::timeout;
+use tribunal_machine::{NodeId, Outcome, RequestId};
+
+use super::MachineHost;
+use crate::options::Mutant;
+use crate::runtime::crash::{CrashAfter, CrashPoint};
+use crate::runtime::framing::FrameError;
+use crate::runtime::gate::ReleasedOutput;
+use crate::runtime::outbox::Outbox;
+use crate::runtime::{NodeError, client_server, framing, process};
+use crate::service::{Code, Refusal};
+use crate::trace::line::{self, Fingerprint};
+use crate::untyped::{AnyValue, BoxValue, DynInput};
+
+/// The maximum time that a crashing node waits for its last output to reach the kernel.
+const LAST_OUTPUT_LIMIT: Duration = Duration::from_millis(100);
+
+pub(super) enum Outgoing {
+    Send {
+        to: NodeId,
+        message: BoxValue,
+        /// The session at the time of the output.
+        session: Option<u64>,
+    },
+    Answer {
+        id: RequestId,
+        outcome: Outcome<BoxValue>,
+    },
+}
+
+impl Outgoing {
+    pub(super) fn fingerprint(&self) -> Fingerprint {
+        match self {
+            Outgoing::Send { to, message, .. } => line::message_to(*to, &**message),
+            Outgoing::Answer { id, outcome } => line::answer_to(id.0, outcome),
+        }
+    }
+}
+
+/// A node that has reached the place of its crash.
+pub(super) struct PendingCrash {
+    place: CrashPoint,
+    /// The queue of the last answer, if the last output was one.
+    last: Option<Arc<Outbox>>,
+}
+
+impl MachineHost {
+    pub(super) fn flush_outputs(&mut self) -> Result<(), NodeError> {
+        loop {
+            let leaving = self.release_outputs()?;
+            let is_idle = leaving.is_empty();
+            for ReleasedOutput { output, early } in leaving {
+                self.dispatch(output, early);
+            }
+            if self.crashing.is_some() {
+                return Ok(());
+            }
+            match self.to_self.pop_front() {
+                Some(message) => {
+                    let from = self.node;
+                    self.step(DynInput::Message { from, message });
+                }
+                None if is_idle => break,
+                None => {}
+            }
+        }
+        while let Some(request) = self
+            .status_queue
+            .pop_front_if(|i| self.gate.has_passed(i.after))
+        {
+            let mut status =
+                client_server::status_body(&request.view, request.repairs, self.incarnation);
+            if let Some(since) = request.led_since {
+                status.insert("led_ms".into(), (since.elapsed().as_millis() as u64).into());
+            }
+            request.origin.reply(Ok(status));
+        }
+        Ok(())
+    }
+
+    fn dispatch(&mut self, output: Outgoing, early: bool) {
+        if self.capture(&output) {
+            return;
+        }
+        match output {
+            Outgoing::Send { to, message, .. } if to == self.node => {
+                self.to_self.push_back(message)
+            }
+            Outgoing::Send {
+                to,
+                message,
+                session,
+            } => {
+                self.send(to, &*message, session);
+                if self.crash.as_ref().is_some_and(|it| it.matches(&message)) {
+                    self.count_output(CrashAfter::Send, early, None);
+                }
+            }
+            Outgoing::Answer { id, outcome } => {
+                let promises = matches!(outcome, Outcome::Ok(_));
+                let last = self.answer(id, outcome);
+                if promises {
+                    self.count_output(CrashAfter::Answer, early, last);
+                }
+            }
+        }
+    }
+
+    /// Notes an output. Returns whether the node should crash now.
+    pub(super) fn count_output(
+        &mut self,
+        output: CrashAfter,
+        early: bool,
+        last: Option<Arc<Outbox>>,
+    ) -> bool {
+        let Some(place) = &mut self.crash else {
+            return false;
+        };
+        if !place.count(output, early) {
+            return false;
+        }
+        let place = place.clone();
+        self.crashing = Some(PendingCrash { place, last });
+        true
+    }
+
+    /// Whether a frame has a record of the kind that counts for a crash.
+    pub(super) fn is_of_kind(&self, frame: &[BoxValue]) -> bool {
+        let records = frame.iter();
+        let mut records = records.flat_map(|persist| (self.served.kind.records_of)(&**persist));
+        let place = self.crash.as_ref();
+        place.is_some_and(|place| records.any(|record| place.matches(record)))
+    }
+
+    /// Ends the process like a crash, once the kernel has the messages to peers and the last
+    /// answer. A receiver that reads nothing delays this only briefly.
+    pub(super) async fn crash_now(&self, crash: PendingCrash) -> ! {
+        self.writer.halt();
+        let drained = async {
+            if let Some(last) = crash.last {
+                last.drained().await;
+            }
+            self.peers.drained().await;
+        };
+        let _ = timeout(LAST_OUTPUT_LIMIT, drained).await;
+        let mark = format!(
+            "{} crashes after {}, as it was asked",
+            self.node, crash.place
+        );
+        // The end of the trace may be missing, as after any crash.
+        let _ = self.recorder.crash(&mark);
+        process::crash(&mark)
+    }
+
+    /// The next outputs, in order, after their trace has reached the kernel. A node with a
+    /// requested crash gets them one at a time.
+    fn release_outputs(&mut self) -> Result<Vec<ReleasedOutput<Outgoing>>, NodeError> {
+        let count_max = if self.crash.is_some() { 1 } else { usize::MAX };
+        let leaving = std::iter::from_fn(|| self.gate.pop()).take(count_max);
+        let mut leaving: Vec<_> = leaving.collect();
+        if leaving.is_empty() {
+            return Ok(leaving);
+        }
+        if self.mutant == Some(Mutant::OutputsReordered) {
+            leaving.reverse();
+        }
+        let outputs = leaving.iter().map(|left| left.output.fingerprint());
+        self.recorder.leaves(outputs);
+        self.recorder.flush()?;
+        Ok(leaving)
+    }
+
+    fn send(&self, to: NodeId, message: &dyn AnyValue, session: Option<u64>) {
+        let frame = message.write(framing::open());
+        match frame.map_err(FrameError::from).and_then(framing::seal) {
+            Ok(frame) => self.peers.send(to, session, frame),
+            Err(error) => tracing::error!(%to, %error, "a message could not be sent"),
+        }
+    }
+
+    /// Returns the queue with the answer.
+    fn answer(&mut self, id: RequestId, outcome: Outcome<BoxValue>) -> Option<Arc<Outbox>> {
+        let Some(origin) = self.waiting.remove(&id) else {
+            tracing::error!(
+                ?id,
+                "the machine answers a request twice, or one that nobody made"
+            );
+            return None;
+        };
+        let outbox = Arc::clone(&origin.outbox);
+        let result = match outcome {
+            Outcome::Ok(response) => (self.served.reply)(&origin.kind, response),
+            Outcome::Never(why) => Err((self.served.refusal)(why)),
+            Outcome::Unknown(why) => Err(Refusal::new(Code::CRASH, why)),
+            Outcome::Redirect(leader) => Err(Refusal::redirect(leader)),
+        };
+        origin.reply(result);
+        Some(outbox)
+    }
+}

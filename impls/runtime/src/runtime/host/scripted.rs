@@ -1,0 +1,172 @@
+//! A node whose inputs come from a harness, one at a time, so that it can follow a path of the
+//! model checker. Its timers never expire by themselves, nothing reaches its disk before the harness
+//! says so, and its messages go to the harness instead of its peers. All else is as usual.
+
+use std::io::{self, BufRead, Write};
+
+use serde::{Deserialize, Serialize};
+use tribunal_machine::fingerprint::{Fingerprint, hash_of};
+use tribunal_machine::transition::{Event, Transition};
+use tribunal_machine::{Clock, NodeId, RequestId};
+
+use super::{MachineHost, Outgoing};
+use crate::runtime::NodeError;
+use crate::untyped::{DynDurable, DynInput};
+
+/// One line from the harness.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ScriptedInput {
+    /// What happens to the node. Persists that are to be complete afterwards complete one by one.
+    pub turn: Transition,
+    /// The message that arrives, if one does.
+    pub message: Vec<u8>,
+}
+
+/// The answer to an order.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ScriptedResult {
+    /// The machine.
+    pub state: Fingerprint,
+    /// The data on its disk.
+    pub disk: Fingerprint,
+    /// The messages and answers that left, in order.
+    pub left: Vec<SentOutput>,
+}
+
+/// A message or an answer that left a node.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct SentOutput {
+    /// It is identified by this.
+    pub id: Fingerprint,
+    /// A description.
+    pub said: String,
+    /// The receiver of a message, and its bytes.
+    pub message: Option<(NodeId, Vec<u8>)>,
+}
+
+/// The next order, or `None` if the harness is gone.
+pub(in crate::runtime) fn read_input() -> io::Result<Option<ScriptedInput>> {
+    let mut line = String::new();
+    match io::stdin().lock().read_line(&mut line)? {
+        0 => Ok(None),
+        _ => Ok(Some(serde_json::from_str(&line)?)),
+    }
+}
+
+impl MachineHost {
+    /// Follows orders until there are no more, or until the disk fails. The node has just started,
+    /// and found the data of `disk`.
+    pub(in crate::runtime) async fn follow(
+        mut self,
+        first: ScriptedInput,
+        mut disk: Box<dyn DynDurable>,
+    ) -> Result<(), NodeError> {
+        self.captured = Some(Vec::new());
+        let mut order = Some(first);
+        while let Some(ScriptedInput { turn, message }) = order {
+            self.clock.set(Clock(turn.clock));
+            let goes_on = !matches!(turn.event, Event::Crash { .. });
+            self.apply_event(turn.event, &message, &mut *disk).await?;
+            while goes_on && self.gate.waiting() > turn.pending {
+                self.complete_frame(1, &mut *disk).await?;
+            }
+            self.flush_outputs()?;
+            let done = ScriptedResult {
+                state: self.machine.state_hash(),
+                disk: hash_of(disk.durable()),
+                left: self.captured.replace(Vec::new()).unwrap_or_default(),
+            };
+            let mut line = serde_json::to_vec(&done).map_err(io::Error::from)?;
+            line.push(b'\n');
+            io::stdout().write_all(&line)?;
+            order = read_input()?;
+        }
+        self.writer.stop();
+        Ok(())
+    }
+
+    async fn apply_event(
+        &mut self,
+        event: Event,
+        message: &[u8],
+        disk: &mut dyn DynDurable,
+    ) -> Result<(), NodeError> {
+        let unknown = |error: postcard::Error| io::Error::other(error);
+        match event {
+            Event::Start | Event::Tick | Event::Halt => {}
+            Event::Message { from, .. } => {
+                let message = (self.served.kind.read_message)(message).map_err(unknown)?;
+                self.step(DynInput::Message { from, message });
+            }
+            Event::Link { peer, up } => {
+                self.request_next += 1;
+                let session = up.then_some(self.request_next);
+                self.on_event(super::HostEvent::Link { peer, session });
+            }
+            Event::Timer(timer) => {
+                let set = self.timers.take(|set| hash_of(set) == timer);
+                let unset = || io::Error::other("a timer expires that is not set");
+                self.step(DynInput::Timer(set.ok_or_else(unset)?));
+            }
+            Event::Request { id, request } => {
+                let (id, request) = (RequestId(id), (self.served.kind.read_request)(&request));
+                let request = request.map_err(unknown)?;
+                self.step(DynInput::Request { id, request });
+            }
+            Event::Persist(count) => self.complete_frame(count, disk).await?,
+            // The harness kills the node next, which does not hear of these.
+            Event::Crash { kept, .. } => self.write_frame(kept, disk).await?,
+        }
+        Ok(())
+    }
+
+    async fn write_frame(
+        &mut self,
+        count: usize,
+        disk: &mut dyn DynDurable,
+    ) -> Result<(), NodeError> {
+        if count > 0
+            && let Some(frame) = self.gate.take_frame(count)
+        {
+            for persist in &frame {
+                disk.apply(&**persist);
+            }
+            self.writer.write(frame);
+            self.writer.done().await?;
+        }
+        Ok(())
+    }
+
+    async fn complete_frame(
+        &mut self,
+        count: usize,
+        disk: &mut dyn DynDurable,
+    ) -> Result<(), NodeError> {
+        self.write_frame(count, disk).await?;
+        let count = self.gate.frame_durable();
+        self.step(DynInput::Persisted(count));
+        Ok(())
+    }
+
+    /// Keeps an output for the harness. Messages of an earlier session are lost.
+    pub(super) fn capture(&mut self, output: &Outgoing) -> bool {
+        let Some(captured) = &mut self.captured else {
+            return false;
+        };
+        let (said, message) = match output {
+            Outgoing::Send { to, session, .. }
+                if session.is_some() && self.sessions.get(to) != session.as_ref() =>
+            {
+                return true;
+            }
+            Outgoing::Send { to, message, .. } => {
+                let bytes = message.write(Vec::new()).expect("a message can be written");
+                (format!("{message:?}"), Some((*to, bytes)))
+            }
+            Outgoing::Answer { outcome, .. } => (format!("{outcome:?}"), None),
+        };
+        let id = output.fingerprint();
+        captured.push(SentOutput { id, said, message });
+        true
+    }
+}

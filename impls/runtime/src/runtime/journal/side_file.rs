@@ -1,0 +1,85 @@
+//! The file beside a journal, for [`Bulk`](crate::Bulk) data, which may be damaged.
+//!
+//! It begins with the data of the checkpoint, followed by that of each frame, which is durable
+//! before the frame is written. Only the journal knows its structure. A start accepts any content,
+//! and treats a missing file as an empty one.
+
+use super::disk::DiskFile;
+use super::folder::DataFolder;
+use super::recovery::FolderListing;
+use super::{BULK, JournalError, file_name};
+
+pub(super) struct SideFile {
+    name: String,
+    /// `None` while it is empty.
+    file: Option<Box<dyn DiskFile>>,
+    pub(super) length: u64,
+}
+
+impl SideFile {
+    fn empty(generation: u64) -> Self {
+        SideFile {
+            name: file_name(BULK, generation),
+            file: None,
+            length: 0,
+        }
+    }
+
+    /// Opens the existing file, and returns its content.
+    pub(super) fn open(
+        folder: &DataFolder,
+        generations: &FolderListing,
+    ) -> Result<(Self, Vec<u8>), JournalError> {
+        let generation = generations.newest();
+        let mut side = SideFile::empty(generation);
+        let mut bytes = Vec::new();
+        if generations
+            .generations(BULK)
+            .any(|found| found == generation)
+        {
+            bytes = folder.read(&side.name)?;
+            side.file = Some(folder.append(&side.name)?);
+            side.length = bytes.len() as u64;
+        }
+        Ok((side, bytes))
+    }
+
+    /// Creates the file of the next generation, with this content.
+    pub(super) fn create(
+        folder: &DataFolder,
+        generation: u64,
+        bytes: &[u8],
+    ) -> Result<Self, JournalError> {
+        let mut side = SideFile::empty(generation);
+        side.append(folder, bytes)?;
+        Ok(side)
+    }
+
+    /// Appends bytes, and syncs them.
+    pub(super) fn append(&mut self, folder: &DataFolder, bytes: &[u8]) -> Result<(), JournalError> {
+        if bytes.is_empty() {
+            return Ok(());
+        }
+        let path = folder.path(&self.name);
+        match &mut self.file {
+            Some(file) => {
+                let written = file.write(bytes);
+                written.map_err(JournalError::io("write", &path))?;
+                file.sync().map_err(JournalError::io("sync", &path))?;
+            }
+            None => {
+                folder.replace(&self.name, bytes)?;
+                self.file = Some(folder.append(&self.name)?);
+            }
+        }
+        self.length += bytes.len() as u64;
+        Ok(())
+    }
+
+    pub(super) fn remove(self, folder: &DataFolder) -> Result<(), JournalError> {
+        match self.file {
+            Some(_) => folder.remove(&self.name),
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,81 @@
+//! The durable data of a machine.
+
+use std::any::Any;
+
+use tribunal_machine::{Clock, Context, Machine, Outputs};
+
+use super::actor::{DynMachine, StartRecord, TypedMachine};
+use super::value::{AnyValue, downcast, downcast_ref};
+
+pub(crate) type DynConfig = Box<dyn Any + Send>;
+
+/// The fold of a machine's records.
+pub(crate) trait DynDurable: Send {
+    fn durable(&self) -> &dyn AnyValue;
+
+    fn apply(&mut self, persist: &dyn AnyValue);
+
+    /// Adds persists in the format of a journal.
+    fn read_persists(&mut self, bytes: &[u8]) -> postcard::Result<()>;
+
+    /// Replaces the data with that of a checkpoint.
+    fn read_durable(&mut self, bytes: &[u8]) -> postcard::Result<()>;
+
+    /// Recovers the machine from the data.
+    fn recover(
+        &self,
+        config: DynConfig,
+        clock: Clock,
+        start: StartRecord<'_>,
+    ) -> Box<dyn DynMachine>;
+}
+
+pub(super) struct TypedDurable<M: Machine>(pub M::Durable);
+
+impl<M: Machine> DynDurable for TypedDurable<M> {
+    fn durable(&self) -> &dyn AnyValue {
+        &self.0
+    }
+
+    fn apply(&mut self, persist: &dyn AnyValue) {
+        for record in downcast_ref::<Vec<M::Record>>(persist as &dyn Any) {
+            M::apply(&mut self.0, record);
+        }
+    }
+
+    fn read_persists(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        let persists: Vec<Vec<M::Record>> = postcard::from_bytes(bytes)?;
+        for records in persists {
+            self.apply(&records);
+        }
+        Ok(())
+    }
+
+    fn read_durable(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        self.0 = postcard::from_bytes(bytes)?;
+        Ok(())
+    }
+
+    fn recover(
+        &self,
+        config: DynConfig,
+        clock: Clock,
+        start: StartRecord<'_>,
+    ) -> Box<dyn DynMachine> {
+        let config: M::Config = downcast(config);
+        let mut outputs = Outputs::new();
+        let context = Context {
+            config: &config,
+            clock,
+        };
+        let machine = M::recover(context, &self.0, &mut outputs);
+        let made = (&machine, outputs.as_slice());
+        let (recorder, role, incarnation) = start;
+        recorder.start(|| role.clone(), incarnation, &self.0, clock, made);
+        Box::new(TypedMachine {
+            config,
+            machine,
+            outputs,
+        })
+    }
+}

@@ -1,0 +1,182 @@
+//! The two systems to check: all of Zab, or only its elections.
+//!
+//! Both run the same [`Zab`] as a server. Its election machine promises nothing: two nodes may
+//! settle for different leaders in one round. Discovery decides who leads an epoch, because a
+//! quorum promises it durably, and synchronization lets the leader continue. So an election ends
+//! when a leader is established.
+//!
+//! Checks of elections have no clients, which leaves room for more elections. So only the whole
+//! system checks that a leader has all deliveries.
+
+use std::fmt::Debug;
+
+use crate::{BUGS, ELECTION_BUGS, Zab};
+use tribunal_machine::bugs::Bug;
+use tribunal_machine::{Machine, NodeId};
+
+use super::{ROUNDS, ZabModel, ZabSystem, profiles, properties};
+use tribunal_search::bounds::{Bounds, Limit, Profile};
+use tribunal_search::cluster::Cluster;
+use tribunal_search::system::{Check, Goal, ModelSystem as _, Property, Recovery};
+
+/// The part of Zab that is checked.
+pub trait Scope: Clone + Debug + Send + Sync + Sized + 'static {
+    /// The name of the system.
+    const NAME: &'static str;
+    /// A description in one sentence.
+    const ABOUT: &'static str;
+    /// The system of which this is a part, if any.
+    const PART_OF: Option<&'static str>;
+    /// The wrong versions that this part can reveal.
+    const BUGS: &'static [Bug];
+    /// Whether a check begins with an established leader by default.
+    const BEGINS_BEHIND_ELECTION: bool;
+
+    /// The default bounds.
+    fn default_bounds() -> Bounds;
+
+    /// Wider bounds, for a check that may take minutes.
+    fn wide_bounds() -> Bounds {
+        Self::default_bounds()
+    }
+
+    /// The searches that make a check.
+    fn profiles() -> Vec<Profile>;
+
+    /// The properties.
+    fn properties() -> Vec<Property<ZabModel<Self>>>;
+
+    /// The goals.
+    fn goals() -> Vec<Goal<ZabModel<Self>>>;
+}
+
+/// All of Zab.
+#[derive(Clone, Copy, Debug)]
+pub struct Whole;
+
+impl Scope for Whole {
+    const NAME: &'static str = Zab::NAME;
+    const ABOUT: &'static str = Zab::ABOUT;
+    const PART_OF: Option<&'static str> = None;
+    const BUGS: &'static [Bug] = BUGS;
+    const BEGINS_BEHIND_ELECTION: bool = true;
+
+    fn default_bounds() -> Bounds {
+        Bounds::of(3)
+            .with(Limit::Operations, 2)
+            .with(Limit::Crashes, 1)
+    }
+
+    fn wide_bounds() -> Bounds {
+        Self::default_bounds().with(Limit::Breaks, 1)
+    }
+
+    fn profiles() -> Vec<Profile> {
+        profiles::whole()
+    }
+
+    fn properties() -> Vec<Property<ZabSystem>> {
+        properties::properties()
+    }
+
+    fn goals() -> Vec<Goal<ZabSystem>> {
+        properties::goals()
+    }
+}
+
+/// Zab's elections.
+#[derive(Clone, Copy, Debug)]
+pub struct Elections;
+
+impl Scope for Elections {
+    const NAME: &'static str = "zab-election";
+    const ABOUT: &'static str = "only the elections of `zab`, until a leader is established: one \
+                                 per epoch, and always a path to one (Medeiros 2012, §4.2)";
+    const PART_OF: Option<&'static str> = Some(Whole::NAME);
+    const BUGS: &'static [Bug] = ELECTION_BUGS;
+    const BEGINS_BEHIND_ELECTION: bool = false;
+
+    fn default_bounds() -> Bounds {
+        Bounds::of(3)
+            .with(Limit::Crashes, 1)
+            .with_setting(ZabSystem::settings(), ROUNDS.name, 0)
+    }
+
+    fn profiles() -> Vec<Profile> {
+        profiles::elections()
+    }
+
+    // Both are inline, so that they are compiled only where they are used.
+    #[inline]
+    fn properties() -> Vec<Property<ZabModel<Self>>> {
+        election_properties()
+    }
+
+    #[inline]
+    fn goals() -> Vec<Goal<ZabModel<Self>>> {
+        election_goals()
+    }
+}
+
+pub(super) fn election_properties<A: Scope>() -> Vec<Property<ZabModel<A>>> {
+    vec![
+        properties::leadership(),
+        Property {
+            name: "Termination",
+            about: "once all faults have ended, a leader can be established that a quorum \
+                        follows",
+            check: Check::Recoverable(Recovery {
+                from: |_, _| true,
+                to: has_followed_leader,
+                goal: "an established leader that a quorum follows",
+                grant: election_bounds,
+                repairs: false,
+                exists: true,
+            }),
+        },
+    ]
+}
+
+pub(super) fn election_goals<A: Scope>() -> Vec<Goal<ZabModel<A>>> {
+    vec![properties::established(), properties::second_epoch()]
+}
+
+/// Whether a quorum, with the leader, follows an established leader in its epoch.
+pub(super) fn has_followed_leader<A: Scope>(
+    system: &ZabModel<A>,
+    cluster: &Cluster<ZabModel<A>>,
+) -> bool {
+    let leads = |node| {
+        cluster
+            .shown(node)
+            .filter(|zab: &&Zab| zab.is_established())
+    };
+    let follows = |node: NodeId, leader: NodeId, zab: &Zab| {
+        let shown = cluster.shown(node);
+        let follower = shown.is_some_and(|shown| {
+            shown.leader() == Some(leader) && shown.current() == zab.current()
+        });
+        node == leader || follower
+    };
+    cluster.nodes().any(|leader| {
+        leads(leader).is_some_and(|zab| {
+            system.is_quorum(cluster.nodes().filter(|node| follows(*node, leader, zab)))
+        })
+    })
+}
+
+/// The events that an election needs. Usually, only a leader without a quorum needs a timeout: a
+/// node that follows a non-leader is told, and it notices a broken session. But a single node hears
+/// from no other, and a stopped node tells nothing. Of four nodes, two may follow a third that then
+/// votes for the fourth, which two nodes alone cannot elect.
+pub(super) fn election_bounds(bounds: Bounds) -> Bounds {
+    let waits_in_vain = !(2..=3).contains(&bounds.nodes) || bounds.get(Limit::Halts) > 0;
+    let elections = if waits_in_vain { bounds.nodes } else { 0 };
+    bounds
+        .with(Limit::Elections, elections)
+        .with(Limit::Timers, bounds.nodes)
+        .with_setting(ZabSystem::settings(), ROUNDS.name, RECOVERY_ROUNDS)
+}
+
+/// A leader that steps down begins a second round, and may still meet an earlier one.
+const RECOVERY_ROUNDS: u8 = 3;

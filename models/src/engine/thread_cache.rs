@@ -1,0 +1,77 @@
+//! A thread's cache of recent results.
+
+use super::pages::alloc_table;
+use super::prefetch;
+
+/// Values by hash, assuming that hashes do not collide. Each hash has one place, and the latest
+/// value stays. A depth-first search soon repeats its latest questions, so a few thousand places
+/// are enough.
+pub(crate) struct DirectCache<V> {
+    slots: Box<[Option<(u64, V)>]>,
+    slots_max: usize,
+    /// The number of values that were replaced by others.
+    replaced: usize,
+}
+
+/// Most searches are small, and end before a large cache would be filled.
+const SLOTS_MIN: usize = 1 << 9;
+
+impl<V> DirectCache<V> {
+    /// `places_max` must be a power of two.
+    pub(crate) fn new(slots_max: usize) -> Self {
+        Self::with_slots(SLOTS_MIN.min(slots_max), slots_max)
+    }
+
+    fn with_slots(slots: usize, slots_max: usize) -> Self {
+        DirectCache {
+            slots: alloc_table(slots, || None),
+            slots_max,
+            replaced: 0,
+        }
+    }
+
+    pub(super) fn prefetch(&self, hash: u64) {
+        prefetch(&self.slots[self.slot(hash)]);
+    }
+
+    pub(crate) fn get(&mut self, hash: u64, compute: impl FnOnce() -> V) -> &V {
+        let mut slot = self.slot(hash);
+        let known = &mut self.slots[slot];
+        if known.as_ref().is_some_and(|(of, _)| *of != hash) {
+            *known = None;
+            self.replaced += 1;
+            if self.replaced > self.slots.len() && self.slots.len() < self.slots_max {
+                *self = Self::with_slots(self.slots_max, self.slots_max);
+                slot = self.slot(hash);
+            }
+        }
+        let (_, value) = self.slots[slot].get_or_insert_with(|| (hash, compute()));
+        value
+    }
+
+    pub(super) fn remove(&mut self, hash: u64) {
+        let slot = self.slot(hash);
+        self.slots[slot] = None;
+    }
+
+    fn slot(&self, hash: u64) -> usize {
+        hash as usize & (self.slots.len() - 1)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_latest_stays_and_is_never_taken_for_another() {
+        let mut recent = DirectCache::new(4);
+        let other = 7 + 4;
+        assert_eq!(recent.get(7, || "one"), &"one");
+        assert_eq!(recent.get(7, || "one more"), &"one");
+        assert_eq!(recent.get(other, || "other"), &"other");
+        assert_eq!(recent.get(7, || "one again"), &"one again");
+        recent.remove(7);
+        assert_eq!(recent.get(7, || "last"), &"last");
+    }
+}

@@ -1,0 +1,95 @@
+//! Ends a search that takes too much time or memory.
+//!
+//! With one thread, stateright ignores its own time-out, and afterwards it calls the search done.
+//! So this module watches from outside and makes the model stop offering actions.
+
+mod resident;
+
+use std::time::{Duration, Instant};
+
+pub(crate) use self::resident::installed;
+pub use self::resident::resident;
+
+/// The limits of a search.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Limits {
+    /// The time at which the search must end.
+    pub deadline: Option<Instant>,
+    /// The most memory of the process, in bytes.
+    pub memory: Option<u64>,
+}
+
+/// The reason why a search was stopped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stop {
+    /// The deadline passed.
+    Time,
+    /// The process used too much memory.
+    Memory,
+    /// The observer of its progress stopped it.
+    Asked,
+    /// Paths became longer than a finite state space allows.
+    Depth,
+}
+
+#[derive(Debug)]
+pub(crate) struct LimitMonitor {
+    limits: Limits,
+    pub(crate) memory_peak: Option<u64>,
+    pause: Duration,
+}
+
+const PAUSE_MIN: Duration = Duration::from_micros(500);
+const PAUSE_MAX: Duration = Duration::from_millis(20);
+
+impl LimitMonitor {
+    pub(crate) fn new(limits: Limits) -> Self {
+        LimitMonitor {
+            limits,
+            memory_peak: resident(),
+            pause: PAUSE_MIN,
+        }
+    }
+
+    /// Pauses for a moment, longer each time, and then checks. Nobody waits for the pause to end.
+    pub(crate) fn poll(&mut self) -> Option<Stop> {
+        std::thread::sleep(self.pause);
+        self.pause = (self.pause * 2).min(PAUSE_MAX);
+        self.check()
+    }
+
+    pub(crate) fn check(&mut self) -> Option<Stop> {
+        let memory = resident();
+        self.memory_peak = self.memory_peak.max(memory);
+        if self
+            .limits
+            .deadline
+            .is_some_and(|deadline| Instant::now() >= deadline)
+        {
+            return Some(Stop::Time);
+        }
+        let over = |limit| memory.is_some_and(|memory| memory > limit);
+        self.limits.memory.is_some_and(over).then_some(Stop::Memory)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_limit_is_noticed() {
+        let passed = Limits {
+            deadline: Some(Instant::now()),
+            memory: None,
+        };
+        assert_eq!(LimitMonitor::new(passed).check(), Some(Stop::Time));
+        let tight = Limits {
+            deadline: None,
+            memory: Some(1),
+        };
+        let mut watch = LimitMonitor::new(tight);
+        assert_eq!(watch.check(), resident().map(|_| Stop::Memory));
+        assert_eq!(LimitMonitor::new(Limits::default()).check(), None);
+    }
+}

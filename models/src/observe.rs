@@ -1,0 +1,117 @@
+//! Updates the ghost and the clients' history after an action.
+
+use crate::action::{Action, ModelStep};
+use crate::cluster::AnyCluster;
+use crate::delta::CoreDelta;
+use crate::dyn_system::{ClientEvents, FirstBroken};
+use crate::labels::AnyHistory;
+use crate::memo::{FirstViolation, ObservedValue};
+use crate::model::AnyModel;
+use crate::opaque::AnyValue;
+
+impl AnyModel {
+    pub(crate) fn observe_action(
+        &self,
+        state: &AnyCluster,
+        effect: &mut CoreDelta,
+        action: &Action,
+    ) {
+        let observed = self.next_ghost(state, action).and_then(|next| {
+            effect.ghost = Some(next.now).filter(|now| *now != state.ghost);
+            next.broken
+        });
+        let heard = self.next_history(state, action).and_then(|next| {
+            effect.history = Some(next.now);
+            next.broken
+        });
+        // Report the earliest violation; for the same event, the ghost's.
+        let first = match (observed, heard) {
+            (Some(ghost), Some(history)) if history.0 < ghost.0 => Some(history),
+            (ghost, history) => ghost.or(history),
+        };
+        if let (Some(first), None) = (first, &effect.broken) {
+            effect.broken = Some(first.1);
+        }
+    }
+
+    fn next_ghost(&self, state: &AnyCluster, action: &Action) -> Option<ObservedValue<AnyValue>> {
+        let (reaction, outcome) = (action.reaction.as_ref()?, action.outcome()?);
+        let compute = || {
+            let is_crash = matches!(action.step, ModelStep::Crash { .. });
+            let before = (!is_crash).then_some(&**state.node(outcome.id));
+            let (other, broken) = self
+                .system
+                .observe(&state.ghost, before, &outcome, self.only);
+            ObservedValue {
+                now: other.map_or_else(
+                    || state.ghost.clone(),
+                    |other| self.intern(|it| &it.ghosts, other),
+                ),
+                broken: box_violation(broken),
+            }
+        };
+        Some(match &self.cache {
+            Some(cache) => {
+                let key = (state.ghost.number(), reaction.number(), self.only.is_some());
+                cache.ghost_steps.get(key, compute)
+            }
+            None => compute(),
+        })
+    }
+
+    fn next_history(
+        &self,
+        state: &AnyCluster,
+        action: &Action,
+    ) -> Option<ObservedValue<AnyHistory>> {
+        let request = match action.step {
+            ModelStep::Request { operation, .. } => Some(operation),
+            _ => None,
+        };
+        let node = action.node()?;
+        let forgot = matches!(
+            action.step,
+            ModelStep::Crash { .. } | ModelStep::Halt { .. }
+        ) && state.op_progress().iter().any(|each| each.is_owed_by(node));
+        if request.is_none() && !action.has_answers() && !forgot {
+            return None;
+        }
+        let compute = || {
+            let events = ClientEvents {
+                node,
+                forgot,
+                request: request.map(usize::from),
+                outputs: action.outputs(),
+                answer_lost: action.answer_lost,
+            };
+            let (history, broken) = self
+                .system
+                .update_history(&state.history, &events, self.only);
+            ObservedValue {
+                now: self.intern(|it| &it.histories, history),
+                broken: box_violation(broken),
+            }
+        };
+        // The key identifies node and event by their reaction, but all of them share `Nothing`.
+        let reaction = action.reaction.as_ref().filter(|_| !action.is_no_op());
+        Some(match (&self.cache, reaction) {
+            (Some(cache), Some(reaction)) => {
+                let history = state.history.number();
+                let alone = self.only.is_some();
+                let key = (
+                    history,
+                    request,
+                    reaction.number(),
+                    action.answer_lost,
+                    alone,
+                );
+                cache.history_steps.get(key, compute)
+            }
+            _ => compute(),
+        })
+    }
+}
+
+fn box_violation(broken: FirstBroken) -> FirstViolation {
+    broken.map(|(place, broken)| Box::new((place, broken.into())))
+}

@@ -1,0 +1,323 @@
+//! Faults and their effects until they are healed.
+//!
+//! A crashed node is modelled as one that pauses first and crashes when it returns, since it would
+//! lose everything in between anyway. Messages to it are lost, while messages to a paused node
+//! wait.
+
+use std::collections::BTreeSet;
+
+use tribunal_machine::NodeId;
+use tribunal_machine::quorum::majority;
+
+use crate::action::{ModelStep, ReplayStep};
+
+use super::event_queue::SimEvent;
+use super::phase::SimPhase;
+use super::swarm::Fault;
+use super::world::SharedEnvelope;
+
+pub(super) struct ActiveFaults {
+    outages: Vec<Option<NodeOutage>>,
+    cut: BTreeSet<(NodeId, NodeId)>,
+    /// Events held by the cut links; `None` if these drop them.
+    held: Option<Vec<SimEvent>>,
+    had_effect: bool,
+}
+
+enum NodeOutage {
+    Down { damaged: bool },
+    Paused(Vec<SimEvent>),
+    Gone,
+}
+
+impl ActiveFaults {
+    pub(super) fn none(nodes: usize) -> Self {
+        ActiveFaults {
+            outages: (0..nodes).map(|_| None).collect(),
+            cut: BTreeSet::new(),
+            held: None,
+            had_effect: false,
+        }
+    }
+
+    fn outage(&mut self, node: NodeId) -> &mut Option<NodeOutage> {
+        &mut self.outages[usize::from(node.0) - 1]
+    }
+
+    pub(super) fn is_out(&self, node: NodeId) -> bool {
+        self.outages[usize::from(node.0) - 1].is_some()
+    }
+
+    pub(super) fn remove(&mut self, node: NodeId) {
+        *self.outage(node) = Some(NodeOutage::Gone);
+    }
+}
+
+impl SimPhase {
+    pub(super) fn apply_faults(&mut self, event: SimEvent) -> Option<SimEvent> {
+        let Some(node) = event.node() else {
+            return Some(event);
+        };
+        match self.faults.outage(node) {
+            Some(NodeOutage::Paused(waiting)) => {
+                waiting.push(event);
+                return None;
+            }
+            Some(NodeOutage::Down { .. } | NodeOutage::Gone) => {
+                self.drop_event(event);
+                return None;
+            }
+            None => {}
+        }
+        let link = event.link();
+        if link.is_some_and(|link| self.faults.cut.contains(&link)) {
+            self.block_event(event);
+            return None;
+        }
+        Some(event)
+    }
+
+    fn drop_event(&mut self, event: SimEvent) {
+        match event {
+            SimEvent::Arrive(envelope) => {
+                self.take(ReplayStep::Lose(envelope));
+            }
+            SimEvent::Link(node, peer, up) => _ = self.link_events.remove(&(node, peer, up)),
+            SimEvent::Disk(node) => _ = self.writing.remove(&node),
+            _ => {}
+        }
+    }
+
+    fn block_event(&mut self, event: SimEvent) {
+        if !std::mem::replace(&mut self.faults.had_effect, true) {
+            self.counts.count_effect(Fault::Partition);
+        }
+        match (&mut self.faults.held, event) {
+            (Some(held), event) => held.push(event),
+            (None, SimEvent::Arrive(envelope)) => {
+                self.take(ReplayStep::Lose(envelope));
+            }
+            // A stream that loses data is closed.
+            (None, SimEvent::Lane { from, to }) => self.break_session(from, to),
+            (None, _) => {}
+        }
+    }
+
+    pub(super) fn inject_fault(&mut self) {
+        let fault = self.rng.one_of(&self.conditions.faults);
+        match fault {
+            Fault::Kill | Fault::Pause | Fault::Damage => {
+                for node in self.draw_targets() {
+                    self.stop_node(node, fault);
+                }
+            }
+            Fault::Partition => self.partition(),
+            Fault::Halt => {
+                let running: Vec<_> = self.world.state.running().collect();
+                if let Some(node) = self.rng.pick(&running).copied() {
+                    self.counts.count_fault(fault);
+                    self.take(ReplayStep::Step(ModelStep::Halt { node }));
+                    self.counts.count_effect(fault);
+                }
+            }
+            Fault::Break => {
+                let pairs: Vec<_> = self.world.state.network.breakable().collect();
+                if let Some((a, b)) = self.rng.pick(&pairs).copied() {
+                    self.counts.count_fault(fault);
+                    self.take(ReplayStep::Step(ModelStep::Break { a, b }));
+                    self.counts.count_effect(fault);
+                }
+            }
+        }
+    }
+
+    /// Sometimes crashes a node before its latest changes are durable.
+    pub(super) fn crash_amid_writes(&mut self, node: NodeId) {
+        let may = self.conditions.faults.contains(&Fault::Kill);
+        let writes = self.world.state.node(node).outstanding > 0;
+        if may && writes && self.rng.chance(self.conditions.amid_writes) {
+            self.stop_node(node, Fault::Kill);
+        }
+    }
+
+    /// Sometimes crashes a node between the messages of one step, as a host sends them singly.
+    pub(super) fn crash_amid_sends(&mut self, node: NodeId, sent: &[SharedEnvelope]) {
+        let may = self.conditions.faults.contains(&Fault::Kill) && !self.world.is_lossless();
+        if !may || sent.len() < 2 || !self.rng.chance(self.conditions.amid_sends) {
+            return;
+        }
+        self.stop_node(node, Fault::Kill);
+        let left = self.rng.between(0, sent.len() as u64 - 1) as usize;
+        for unsent in &sent[left..] {
+            if self.world.is_bag() {
+                self.take(ReplayStep::Lose(unsent.clone()));
+            } else if !self.faults.is_out(unsent.to) {
+                self.break_session(node, unsent.to);
+                self.take(ReplayStep::Step(ModelStep::Tell {
+                    node: unsent.to,
+                    peer: node,
+                    up: false,
+                }));
+            }
+        }
+    }
+
+    fn break_session(&mut self, one: NodeId, other: NodeId) {
+        self.take(ReplayStep::Step(ModelStep::break_between(one, other)));
+    }
+
+    fn stop_node(&mut self, node: NodeId, fault: Fault) {
+        if self.faults.is_out(node) {
+            return;
+        }
+        self.counts.count_fault(fault);
+        *self.faults.outage(node) = Some(match fault {
+            Fault::Pause => NodeOutage::Paused(Vec::new()),
+            fault => NodeOutage::Down {
+                damaged: fault == Fault::Damage,
+            },
+        });
+        // Some processes return before anybody notices.
+        let at_once = fault != Fault::Pause && self.rng.chance(300);
+        let lasts = if at_once {
+            0
+        } else {
+            self.conditions.fault_lasts
+        };
+        let until = self.now + self.rng.between(0, lasts);
+        self.events.push(until, SimEvent::Resume(node));
+        // Peers notice a dead process by its sessions, but not a dead machine.
+        if fault != Fault::Pause && !self.world.is_bag() && self.rng.chance(700) {
+            let nodes = self.world.state.nodes();
+            for peer in nodes.filter(|peer| *peer != node) {
+                self.break_session(node, peer);
+            }
+        }
+    }
+
+    pub(super) fn resume_node(&mut self, node: NodeId) {
+        match self.faults.outage(node).take() {
+            Some(NodeOutage::Down { damaged }) => {
+                let outstanding = self.world.state.node(node).outstanding as u64;
+                let kept = self.rng.between(0, outstanding) as u8;
+                self.writing.remove(&node);
+                let crash = |damaged| ReplayStep::Step(ModelStep::crash(node, kept, damaged));
+                if damaged && self.take(crash(true)) {
+                    self.counts.count_effect(Fault::Damage);
+                } else if self.take(crash(false)) && !damaged {
+                    self.counts.count_effect(Fault::Kill);
+                }
+            }
+            Some(NodeOutage::Paused(waiting)) => {
+                if !waiting.is_empty() {
+                    self.counts.count_effect(Fault::Pause);
+                }
+                for event in waiting {
+                    let soon = self.now + self.delay();
+                    self.events.push(soon, event);
+                }
+            }
+            Some(NodeOutage::Gone) => self.faults.remove(node),
+            None => {}
+        }
+    }
+
+    /// Draws the targets of a fault: a leader, one node, a minority, a majority or all.
+    fn draw_targets(&mut self) -> Vec<NodeId> {
+        let all: Vec<NodeId> = self.world.state.nodes().collect();
+        if self.rng.chance(self.conditions.at_leader) {
+            return self.leaders().into_iter().take(1).collect();
+        }
+        let minority = all.len() - majority(all.len());
+        let count = match self.rng.between(1, 10) {
+            1..=6 => 1,
+            7..=8 => minority.max(1),
+            9 => majority(all.len()),
+            _ => all.len(),
+        };
+        self.rng.sample(all, count)
+    }
+
+    pub(super) fn leaders(&mut self) -> Vec<NodeId> {
+        let nodes = self.world.state.nodes();
+        let leaders: Vec<NodeId> = nodes.filter(|node| self.world.leads(*node)).collect();
+        let first = self.rng.pick(&leaders).copied();
+        let rest = leaders.into_iter().filter(|node| Some(*node) != first);
+        first.into_iter().chain(rest).collect()
+    }
+
+    fn partition(&mut self) {
+        let all: Vec<NodeId> = self.world.state.nodes().collect();
+        if !self.faults.cut.is_empty() || all.len() < 2 {
+            return;
+        }
+        self.counts.count_fault(Fault::Partition);
+        let side = match self.leaders().first() {
+            Some(leader) if self.rng.chance(self.conditions.at_leader) => vec![*leader],
+            _ => {
+                let size = self.rng.between(1, all.len() as u64 / 2) as usize;
+                self.rng.sample(all.clone(), size)
+            }
+        };
+        let (outward, inward) = match self.rng.between(1, 6) {
+            1 => (true, false),
+            2 => (false, true),
+            _ => (true, true),
+        };
+        for a in &side {
+            for b in all.iter().filter(|b| !side.contains(b)) {
+                self.faults.cut.extend(outward.then_some((*a, *b)));
+                self.faults.cut.extend(inward.then_some((*b, *a)));
+            }
+        }
+        self.faults.had_effect = false;
+        let holds = self.rng.chance(500) || self.world.is_lossless();
+        self.faults.held = holds.then(Vec::new);
+        let lasts = self.conditions.fault_lasts;
+        let until = self.now + self.rng.between(lasts / 4, lasts);
+        self.events.push(until, SimEvent::Heal);
+    }
+
+    pub(super) fn heal_partition(&mut self) {
+        self.faults.cut.clear();
+        for event in self.faults.held.take().unwrap_or_default() {
+            let soon = self.now + self.delay();
+            self.events.push(soon, event);
+        }
+    }
+
+    pub(super) fn heal(&mut self, nodes: &[NodeId]) {
+        self.heal_partition();
+        for node in nodes {
+            self.resume_node(*node);
+        }
+    }
+}
+
+impl SimEvent {
+    fn node(&self) -> Option<NodeId> {
+        match self {
+            SimEvent::Arrive(envelope) => Some(envelope.to),
+            SimEvent::Lane { to, .. } => Some(*to),
+            SimEvent::Link(node, ..) | SimEvent::Expire(node, ..) | SimEvent::Disk(node) => {
+                Some(*node)
+            }
+            // Clocks tick whatever their nodes do.
+            SimEvent::Tick(_)
+            | SimEvent::Lose(_)
+            | SimEvent::Request
+            | SimEvent::Administer
+            | SimEvent::Fault
+            | SimEvent::Resume(_)
+            | SimEvent::Heal => None,
+        }
+    }
+
+    fn link(&self) -> Option<(NodeId, NodeId)> {
+        match self {
+            SimEvent::Arrive(envelope) => Some((envelope.from, envelope.to)),
+            SimEvent::Lane { from, to } => Some((*from, *to)),
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,368 @@
+//! One phase of a run: takes events from the agenda and plans their consequences.
+//!
+//! | event | time |
+//! |---|---|
+//! | a message arrives or is lost | after a random delay |
+//! | a timer expires | after its span, with jitter; setting it again replaces that |
+//! | a persist completes | after a random delay of the disk, several together |
+//! | a client or an operator sends a request, a fault strikes | at random intervals |
+//! | a clock ticks | at roughly equal intervals, within the drift |
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use tribunal_machine::Span;
+use tribunal_machine::machine::{ClockUse, NodeId};
+
+use crate::action::{Action, ModelStep, ReplayStep};
+use crate::labels::TimerName;
+use crate::shared::content_hash;
+
+use super::counts::Counts;
+use super::event_queue::{EventQueue, SimEvent};
+use super::faults::ActiveFaults;
+use super::rng::SimRng;
+use super::swarm::{Micros, SwarmConfig};
+use super::world::{ReadyAction, SharedEnvelope, SimChoice, SimCluster};
+
+pub(super) struct SimPhase {
+    pub(super) world: SimCluster,
+    pub(super) conditions: SwarmConfig,
+    pub(super) rng: SimRng,
+    pub(super) now: Micros,
+    pub(super) events: EventQueue,
+    pub(super) faults: ActiveFaults,
+    pub(super) load: ClientLoad,
+    /// The latest setting of each timer, as a number.
+    timer_ids: BTreeMap<(NodeId, TimerName), u64>,
+    timers_set: u64,
+    pub(super) writing: BTreeSet<NodeId>,
+    /// Pending session reports: the node, its peer, and whether the session is up.
+    pub(super) link_events: BTreeSet<(NodeId, NodeId, bool)>,
+    pub(super) taken: Vec<SimChoice>,
+    pub(super) counts: Counts,
+    /// A digest of every action's time, its kind and the resulting node.
+    pub(super) digest: u64,
+    pub(super) lines: Option<Vec<String>>,
+}
+
+pub(super) enum ClientLoad {
+    /// All operations except the last `reserved` writes, in any order.
+    Drawn { reserved: usize },
+    /// Any operation that is requested and answered in this phase, reserved ones first.
+    One {
+        reserved: usize,
+        asked: BTreeSet<usize>,
+        at: Micros,
+    },
+}
+
+impl SimPhase {
+    /// Continues from the state of `world`, and plans everything in progress again.
+    pub(super) fn new(
+        world: SimCluster,
+        conditions: SwarmConfig,
+        rng: SimRng,
+        load: ClientLoad,
+    ) -> Self {
+        let nodes = world.state.size();
+        let mut run = SimPhase {
+            world,
+            conditions,
+            rng,
+            now: 0,
+            events: EventQueue::default(),
+            faults: ActiveFaults::none(nodes),
+            load,
+            timer_ids: BTreeMap::new(),
+            timers_set: 0,
+            writing: BTreeSet::new(),
+            link_events: BTreeSet::new(),
+            taken: Vec::new(),
+            counts: Counts::default(),
+            digest: 0,
+            lines: None,
+        };
+        run.plan_everything();
+        run
+    }
+
+    fn plan_everything(&mut self) {
+        let nodes: Vec<NodeId> = self.world.state.nodes().collect();
+        for node in nodes {
+            let timers = self.world.state.node(node).timers.clone();
+            for timer in timers.iter().map(|timer| timer.name) {
+                let span = self.world.spans.get(&(node, timer)).copied();
+                self.set_timer(node, timer, Some(span.unwrap_or(Span::Election)));
+            }
+            self.plan_disk(node);
+            if matches!(self.world.model.clock, ClockUse::BoundedDrift { .. }) {
+                self.plan_tick(node);
+            }
+        }
+        let in_flight: Vec<SharedEnvelope> = self.world.state.network.handles().cloned().collect();
+        for envelope in in_flight {
+            self.plan_message(envelope);
+        }
+        self.plan_link_events();
+        self.events.push(self.now, SimEvent::Request);
+        if self.conditions.administered > 0 {
+            self.events.push(self.now, SimEvent::Administer);
+        }
+        if !self.conditions.faults.is_empty() {
+            // The first fault may strike immediately, since much is decided early.
+            let first = self.rng.between(0, self.conditions.fault_every);
+            self.events.push(self.now + first, SimEvent::Fault);
+        }
+    }
+
+    /// Runs until the phase ends. Returns false if `stopped`.
+    pub(super) fn run_to_end(&mut self, stopped: &dyn Fn() -> bool) -> bool {
+        while self.world.broken.is_none()
+            && self.counts.steps < self.conditions.steps
+            && !self.is_done()
+        {
+            if self.counts.steps.is_multiple_of(64) && stopped() {
+                return false;
+            }
+            match self.events.pop() {
+                Some((at, event)) if at <= self.conditions.duration => {
+                    self.now = at;
+                    self.handle_event(event);
+                }
+                _ => break,
+            }
+        }
+        self.counts.virtual_micros += self.now;
+        true
+    }
+
+    fn handle_event(&mut self, event: SimEvent) {
+        let Some(event) = self.apply_faults(event) else {
+            return;
+        };
+        match event {
+            SimEvent::Arrive(envelope) => self.arrive(envelope),
+            SimEvent::Lose(envelope) => {
+                self.take(ReplayStep::Lose(envelope));
+            }
+            SimEvent::Lane { from, to } => self.arrive_in_order(from, to),
+            SimEvent::Link(node, peer, up) => {
+                self.link_events.remove(&(node, peer, up));
+                self.take(ReplayStep::Step(ModelStep::Tell { node, peer, up }));
+            }
+            SimEvent::Expire(node, timer, id) => {
+                if self.timer_ids.get(&(node, timer)) == Some(&id) {
+                    self.expire(node, timer, id);
+                }
+            }
+            SimEvent::Disk(node) => self.complete_write(node),
+            SimEvent::Tick(node) => {
+                self.plan_tick(node);
+                self.take(ReplayStep::Step(ModelStep::Tick { node }));
+            }
+            SimEvent::Request => self.send_request(),
+            SimEvent::Administer => self.administer(),
+            SimEvent::Fault => {
+                self.plan_fault();
+                self.inject_fault();
+            }
+            SimEvent::Resume(node) => self.resume_node(node),
+            SimEvent::Heal => self.heal_partition(),
+        }
+    }
+
+    /// Takes an action if possible and plans its consequences. Returns whether a node noticed.
+    pub(super) fn take(&mut self, step: ReplayStep) -> bool {
+        if self.world.broken.is_some() {
+            return false;
+        }
+        let choice = (step, false);
+        let Some(mut ready) = self.world.prepare(&choice) else {
+            return false;
+        };
+        let is_lost = self.conditions.answer_loss > 0
+            && self.world.may_lose_answer(&ready.action)
+            && self.rng.chance(self.conditions.answer_loss);
+        ready.action.answer_lost = is_lost;
+        let before = self.world.take(&ready);
+        if let Some(lines) = &mut self.lines {
+            let text = self.world.model.describe_action(&before, &ready.action);
+            lines.push(format!("{:?}: {text}", Duration::from_micros(self.now)));
+        }
+        self.taken.push((choice.0, is_lost));
+        self.counts.count_action(&ready.action, &self.world);
+        let state = &self.world.state;
+        let node = ready.action.node().map(|node| state.node(node));
+        let seen = (self.now, ready.action.kind() as u8, node);
+        self.digest = content_hash(self.digest, &seen);
+        self.plan_consequences(&ready);
+        !ready.action.is_no_op()
+    }
+
+    fn plan_consequences(&mut self, ready: &ReadyAction) {
+        if let Some(node) = ready.action.node() {
+            if matches!(ready.action.step, ModelStep::Crash { .. }) {
+                self.timer_ids.retain(|(other, _), _| *other != node);
+            }
+            for (timer, span) in &ready.timers {
+                self.set_timer(node, *timer, *span);
+            }
+            self.plan_disk(node);
+            self.crash_amid_writes(node);
+        }
+        let sent: Vec<SharedEnvelope> = ready.sent().cloned().collect();
+        for envelope in &sent {
+            self.plan_message(envelope.clone());
+        }
+        if touches_sessions(&ready.action) {
+            self.plan_link_events();
+        }
+        if let Some(node) = ready.action.node() {
+            self.crash_amid_sends(node, &sent);
+        }
+    }
+
+    fn expire(&mut self, node: NodeId, timer: TimerName, id: u64) {
+        let SimCluster { model, state, .. } = &self.world;
+        if !model.may_expire(state, node, timer) {
+            let soon = self.now + self.conditions.tick / 4 + 1;
+            self.events.push(soon, SimEvent::Expire(node, timer, id));
+            return;
+        }
+        let set = state.node(node);
+        let limit = set.place_of(timer).map(|place| set.timers[place].limit);
+        self.timer_ids.remove(&(node, timer));
+        if let Some(limit) = limit {
+            self.take(ReplayStep::Step(ModelStep::Expire { node, timer, limit }));
+        }
+    }
+
+    fn set_timer(&mut self, node: NodeId, timer: TimerName, span: Option<Span>) {
+        let Some(span) = span else {
+            self.timer_ids.remove(&(node, timer));
+            return;
+        };
+        self.timers_set += 1;
+        let id = self.timers_set;
+        self.timer_ids.insert((node, timer), id);
+        let length = self.timer_length(span);
+        self.events
+            .push(self.now + length, SimEvent::Expire(node, timer, id));
+    }
+
+    /// The time until a timer expires. Any time is possible, but most are realistic.
+    fn timer_length(&mut self, span: Span) -> Micros {
+        let conditions = &self.conditions;
+        let (least, most) = match span {
+            Span::Heartbeat => (conditions.heartbeat, conditions.heartbeat),
+            Span::Election => (conditions.election, 2 * conditions.election),
+            Span::Retry => (conditions.election / 2, conditions.election),
+        };
+        if self.rng.chance(self.conditions.early) {
+            return self.rng.between(1, most);
+        }
+        self.rng.between(least, most)
+    }
+
+    fn plan_message(&mut self, envelope: SharedEnvelope) {
+        let delay = self.delay();
+        if !self.world.is_bag() {
+            let (from, to) = (envelope.from, envelope.to);
+            self.events
+                .push(self.now + delay, SimEvent::Lane { from, to });
+        } else if self.rng.chance(self.conditions.lost) {
+            self.events.push(self.now + delay, SimEvent::Lose(envelope));
+        } else {
+            self.events
+                .push(self.now + delay, SimEvent::Arrive(envelope));
+        }
+    }
+
+    pub(super) fn delay(&mut self) -> Micros {
+        let longest = if self.rng.chance(self.conditions.slow) {
+            5 * self.conditions.election
+        } else {
+            self.conditions.delay
+        };
+        self.rng.between(longest / 10, longest) + 1
+    }
+
+    fn arrive(&mut self, envelope: SharedEnvelope) {
+        if !self.rng.chance(self.conditions.copied) {
+            self.take(ReplayStep::Deliver(envelope, false));
+            return;
+        }
+        self.take(ReplayStep::Deliver(envelope.clone(), true));
+        let later = self.now + self.delay() + self.rng.between(0, self.conditions.election);
+        self.events.push(later, SimEvent::Arrive(envelope));
+    }
+
+    fn arrive_in_order(&mut self, from: NodeId, to: NodeId) {
+        let network = &self.world.state.network;
+        let mut heads = network.deliverable();
+        let head = heads.find(|(_, head)| (head.from, head.to) == (from, to));
+        let head = head.map(|(_, head)| head.clone());
+        drop(heads);
+        match head {
+            Some(head) => {
+                self.take(ReplayStep::Deliver(head, false));
+            }
+            None if network.messages().any(|it| (it.from, it.to) == (from, to)) => {
+                // The receiver does not know of the session yet.
+                let later = self.now + self.delay();
+                self.events.push(later, SimEvent::Lane { from, to });
+            }
+            None => {}
+        }
+    }
+
+    fn plan_disk(&mut self, node: NodeId) {
+        if self.world.state.node(node).outstanding > 0 && self.writing.insert(node) {
+            let delay = self.rng.between(1, self.conditions.disk);
+            self.events.push(self.now + delay, SimEvent::Disk(node));
+        }
+    }
+
+    /// Completes a write: usually all outstanding persists, sometimes only the oldest.
+    fn complete_write(&mut self, node: NodeId) {
+        self.writing.remove(&node);
+        let outstanding = self.world.state.node(node).outstanding as u64;
+        let count = match self.rng.chance(500) {
+            true => outstanding,
+            false => self.rng.between(1, outstanding),
+        };
+        let count = count as u8;
+        self.take(ReplayStep::Step(ModelStep::Persist { node, count }));
+    }
+
+    fn plan_tick(&mut self, node: NodeId) {
+        let tick = self.conditions.tick;
+        let period = self.rng.between(tick * 3 / 4, tick * 5 / 4);
+        self.events.push(self.now + period, SimEvent::Tick(node));
+    }
+
+    fn plan_link_events(&mut self) {
+        let all: Vec<_> = self.world.state.network.link_events().collect();
+        for (node, peer, up) in all {
+            if self.link_events.insert((node, peer, up)) {
+                let delay = self.delay();
+                self.events
+                    .push(self.now + delay, SimEvent::Link(node, peer, up));
+            }
+        }
+    }
+
+    fn plan_fault(&mut self) {
+        let every = self.conditions.fault_every;
+        let next = self.now + self.rng.between(every / 2, every * 3 / 2);
+        self.events.push(next, SimEvent::Fault);
+    }
+}
+
+fn touches_sessions(action: &Action) -> bool {
+    matches!(
+        action.step,
+        ModelStep::Tell { .. } | ModelStep::Break { .. } | ModelStep::Crash { .. }
+    )
+}

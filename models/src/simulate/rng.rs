@@ -1,0 +1,55 @@
+//! Random choices of a seed.
+
+use rand::seq::IndexedRandom;
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+
+pub(super) struct SimRng(ChaCha8Rng);
+
+/// Each part of a run has its own random stream, so that they do not affect each other.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum RngStream {
+    Conditions,
+    Safety,
+    Core,
+    Liveness,
+}
+
+impl SimRng {
+    pub(super) fn new(seed: u64, stream: RngStream) -> Self {
+        let mut random = ChaCha8Rng::seed_from_u64(seed);
+        random.set_stream(stream as u64);
+        SimRng(random)
+    }
+
+    pub(super) fn between(&mut self, least: u64, most: u64) -> u64 {
+        self.0.random_range(least..=most.max(least))
+    }
+
+    /// True with a probability of `permille` in a thousand.
+    pub(super) fn chance(&mut self, permille: u64) -> bool {
+        permille > 0 && self.between(1, 1000) <= permille
+    }
+
+    pub(super) fn pick<'a, T>(&mut self, from: &'a [T]) -> Option<&'a T> {
+        from.choose(&mut self.0)
+    }
+
+    pub(super) fn one_of<T: Copy>(&mut self, from: &[T]) -> T {
+        *self.pick(from).expect("there is something to draw from")
+    }
+
+    /// One of `from`, with a probability of `permille` in a thousand or `certainly`; otherwise 0.
+    pub(super) fn one_or_zero(&mut self, from: &[u64], permille: u64, certainly: bool) -> u64 {
+        let (is_there, one) = (self.chance(permille), self.one_of(from));
+        if is_there || certainly { one } else { 0 }
+    }
+
+    pub(super) fn sample<T>(&mut self, mut from: Vec<T>, count: usize) -> Vec<T> {
+        while from.len() > count {
+            let gone = self.between(0, from.len() as u64 - 1);
+            from.remove(gone as usize);
+        }
+        from
+    }
+}

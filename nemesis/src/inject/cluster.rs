@@ -1,0 +1,127 @@
+//! Requests to the cluster, which are repeated until the status of its nodes shows their effect.
+
+use std::collections::BTreeMap;
+use std::future::Future;
+use std::time::{Duration, Instant};
+
+use super::{RetryUntil, join_all, within};
+use crate::cluster::{Administration, Leader, Members, Standing};
+use crate::nemesis::NemesisCore;
+use crate::process::ProcessState;
+use crate::vocabulary::{FaultKind, Node};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+impl NemesisCore {
+    pub(crate) async fn retry<T, F: Future<Output = Result<T, String>>>(
+        &self,
+        until: RetryUntil,
+        mut attempt: impl FnMut() -> F,
+    ) -> Result<T, String> {
+        let (deadline, heeds_stop) = match until {
+            RetryUntil::Install(deadline) => (deadline, true),
+            RetryUntil::Heal(deadline) => (deadline, false),
+        };
+        let mut why = "there was no time left".to_owned();
+        while Instant::now() < deadline && !(heeds_stop && self.is_stopping()) {
+            let left = deadline.saturating_duration_since(Instant::now());
+            match within(left, attempt()).await {
+                Some(Ok(done)) => return Ok(done),
+                Some(Err(reason)) => why = reason,
+                None => return Err(why),
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        Err(why)
+    }
+
+    pub(crate) async fn leader_status(
+        &self,
+        cluster: &dyn Administration,
+    ) -> Result<(Leader, Standing), String> {
+        let statuses = self.statuses(cluster).await?;
+        let leaders = statuses.into_iter().filter(|(_, status)| status.leads);
+        let (node, status) = leaders
+            .max_by_key(|(_, status)| status.epoch)
+            .ok_or("no node reports that it leads")?;
+        let epoch = status.epoch;
+        Ok((Leader { node, epoch }, status))
+    }
+
+    pub(crate) async fn members(
+        &self,
+        cluster: &dyn Administration,
+    ) -> Result<(Leader, Members), String> {
+        let (leader, status) = self.leader_status(cluster).await?;
+        let members = status.members.ok_or("the leader reports no members")?;
+        Ok((leader, members))
+    }
+
+    pub(crate) async fn statuses(
+        &self,
+        cluster: &dyn Administration,
+    ) -> Result<BTreeMap<Node, Standing>, String> {
+        let reply = within(self.limits.leader, cluster.standings()).await;
+        reply.ok_or("no node reported its status in time".to_owned())
+    }
+
+    pub(crate) async fn await_reply(
+        &self,
+        request: impl Future<Output = Result<(), String>>,
+    ) -> Result<(), String> {
+        let answer = within(self.limits.administration, request).await;
+        answer.unwrap_or_else(|| Err("no answer in time".to_owned()))
+    }
+
+    /// Adds a node again until it is a voter.
+    pub(crate) async fn rejoin(
+        &self,
+        cluster: &dyn Administration,
+        node: Node,
+    ) -> Result<(), String> {
+        let limit = Instant::now() + self.limits.rejoin;
+        let attempt = || async move {
+            let (leader, members) = self.members(cluster).await?;
+            if members.voters.contains(&node) && !members.is_changing {
+                return Ok(());
+            }
+            self.await_reply(cluster.add(leader.node, node)).await?;
+            Err("it is not a voter yet".to_owned())
+        };
+        self.retry(RetryUntil::Heal(limit), attempt).await
+    }
+
+    /// Adds every missing member again, and returns those for which that failed.
+    pub(crate) async fn sweep_members(&self) -> Vec<(Node, String)> {
+        let expelled = self.lock().removed.clone();
+        let Some(cluster) = self.cluster.administration() else {
+            return Vec::new();
+        };
+        let rejoining = expelled.into_iter().map(|node| async move {
+            let left = self.rejoin(cluster, node).await.err()?;
+            Some((node, format!("it is not a voter again: {left}")))
+        });
+        join_all(rejoining).await.into_iter().flatten().collect()
+    }
+
+    /// Whether a node runs and no fault on processes has claimed it.
+    pub(crate) fn is_healthy(&self, node: Node) -> bool {
+        let state = self.lock();
+        let untouched = !state.claims.contains_key(&node) && !state.killed.contains(&node);
+        untouched && self.is_running(node)
+    }
+
+    /// Whether a node runs now, even if it is about to crash at a chosen place.
+    pub(crate) fn is_up(&self, node: Node) -> bool {
+        let claim = self.lock().claims.get(&node).map(|(_, fault)| *fault);
+        match claim.is_some_and(|fault: FaultKind| fault.has("crash")) {
+            true => self.is_running(node),
+            false => self.is_healthy(node),
+        }
+    }
+
+    fn is_running(&self, node: Node) -> bool {
+        let state = self.cluster.processes().state(node);
+        matches!(state, ProcessState::Running { .. })
+    }
+}

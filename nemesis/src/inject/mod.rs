@@ -1,0 +1,204 @@
+//! The common course of a fault, and what several faults do.
+//!
+//! ```text
+//!   claim its nodes ──> begin ── install ── evidence ──┐
+//!         |                                        its time
+//!         '-- nobody to hit: skipped, and why          │
+//!                            end <── verify ── heal <──┘
+//! ```
+//!
+//! | module | holds |
+//! |---|---|
+//! | `processes` | ends, pauses and restarts nodes |
+//! | `cluster` | requests to the cluster, and the status of its nodes |
+//! | `deadlines` | time limits, stopping early |
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use tribunal_histories::Value;
+
+use crate::cluster::{Administration, Cluster, Processes};
+use crate::disk::{CallFilter, FaultyDisk};
+pub(crate) use crate::mechanisms::join::{first, join_all};
+use crate::nemesis::NemesisCore;
+use crate::report::{FaultReport, Outcome};
+use crate::schedule::{ScheduledFault, Targets};
+use crate::vocabulary::{Edge, FaultKind, Node, node_name};
+
+mod cluster;
+mod deadlines;
+mod processes;
+
+pub(crate) use deadlines::{FaultTiming, RetryUntil, within};
+pub(crate) use processes::RestartInfo;
+
+/// Nodes with their disks.
+pub(crate) type NodeDisks = Vec<(Node, Arc<FaultyDisk>)>;
+
+/// Whether the heal of a fault was verified, or why the fault was skipped before it began.
+pub(crate) type HealResult = Result<bool, String>;
+
+/// A fault that is being carried out.
+pub(crate) struct Injection<'a> {
+    pub shared: &'a NemesisCore,
+    pub plan: ScheduledFault,
+    pub report: FaultReport,
+    pub timing: FaultTiming,
+    pub heal_at: Instant,
+    /// Reads of the last acknowledged writes, which continue after the heal.
+    pub reads: Vec<tokio::task::JoinHandle<()>>,
+}
+
+impl<'a> Injection<'a> {
+    pub fn new(shared: &'a NemesisCore, id: u64, plan: ScheduledFault) -> Self {
+        let now = Instant::now();
+        Injection {
+            report: FaultReport::new(id, &plan, shared.now_ns()),
+            shared,
+            plan,
+            timing: FaultTiming {
+                end: now,
+                last_call: now,
+                in_place_for: Duration::ZERO,
+            },
+            heal_at: now,
+            reads: Vec::new(),
+        }
+    }
+
+    /// A fault whose heal failed, to be healed again.
+    pub fn from_report(shared: &'a NemesisCore, report: FaultReport) -> Self {
+        let plan = ScheduledFault::new(report.fault, Duration::ZERO, Duration::ZERO, Targets::All);
+        Injection {
+            report,
+            ..Injection::new(shared, 0, plan)
+        }
+    }
+
+    pub fn cluster(&self) -> &'a dyn Cluster {
+        &*self.shared.cluster
+    }
+
+    pub fn processes(&self) -> &'a dyn Processes {
+        self.shared.cluster.processes()
+    }
+
+    pub fn administration(&self) -> Result<&'a dyn Administration, &'static str> {
+        let cluster = self.cluster().administration();
+        cluster.ok_or("the cluster does not support such requests")
+    }
+
+    /// The calls on files that the fault affects.
+    pub fn calls(&self) -> CallFilter {
+        (self.plan.fault.def().calls)(&self.plan).unwrap_or_default()
+    }
+
+    /// Adds an observation for people.
+    pub fn say(&mut self, clause: impl AsRef<str>) {
+        self.report.evidence.say(clause);
+    }
+
+    /// Adds an observation for programs.
+    pub fn fact(&mut self, name: &str, value: impl Into<Value>) {
+        self.report.evidence.fact(name, value);
+    }
+
+    /// Says why something did not go as planned.
+    pub fn because(&mut self, reason: impl AsRef<str>) {
+        self.report.because(reason);
+    }
+
+    /// The fault may be in place only in part.
+    pub fn mark_unsure(&mut self, reason: impl AsRef<str>) {
+        self.report.outcome = Outcome::Indeterminate;
+        self.because(reason);
+    }
+
+    /// Begins on those of `nodes` that run and are under no other fault. Without any, the fault is
+    /// skipped.
+    pub fn claim(&mut self, nodes: &[Node]) -> Result<Vec<Node>, &'static str> {
+        let claimed = self.claim_running(nodes);
+        if claimed.is_empty() {
+            return Err("no target was available");
+        }
+        self.begin(&claimed);
+        Ok(claimed)
+    }
+
+    /// The same for nodes whose syncs and writes the harness intercepts.
+    pub fn claim_disks(&mut self, nodes: &[Node]) -> Result<(Vec<Node>, NodeDisks), &'static str> {
+        let disk = |node: &Node| Some((*node, self.processes().disk(*node)?));
+        let disks: Option<NodeDisks> = nodes.iter().map(disk).collect();
+        let mut disks = disks.ok_or("the harness cannot intercept the syncs of a target")?;
+        let claimed = self.claim(nodes)?;
+        disks.retain(|(node, _)| claimed.contains(node));
+        Ok((claimed, disks))
+    }
+
+    pub fn skip(&mut self, reason: impl AsRef<str>) {
+        self.report.outcome = Outcome::Skipped;
+        self.because(reason);
+        self.shared.announce(&self.report, Edge::Begin);
+        self.shared.announce(&self.report, Edge::End);
+    }
+
+    /// Announces that the fault is about to be installed on these nodes. Its time counts from now.
+    pub fn begin(&mut self, nodes: &[Node]) {
+        self.report.targets = nodes.iter().copied().map(node_name).collect();
+        self.report.times.began_ns = self.shared.now_ns();
+        self.heal_at = self.timing.heal_at();
+        self.shared.announce(&self.report, Edge::Begin);
+    }
+
+    /// Notes whether the fault was seen to have an effect.
+    pub fn took_effect(&mut self, effective: bool) {
+        self.report.effective = effective;
+        self.report.times.effective_ns = effective.then(|| self.shared.now_ns());
+        self.shared.save_report(&self.report);
+    }
+
+    /// Waits until the fault's time is over, and begins its heal.
+    pub async fn await_heal(&mut self) {
+        self.shared.until(self.heal_at).await;
+        self.begin_heal();
+    }
+
+    /// Restarts the nodes that it has ended when its time is over. Returns whether all are ready.
+    pub async fn restart_later(&mut self, nodes: &[Node]) -> bool {
+        self.await_heal().await;
+        self.restart(nodes).await
+    }
+
+    pub fn begin_heal(&mut self) {
+        self.report.times.heal_began_ns = Some(self.shared.now_ns());
+    }
+
+    /// Looks until something has happened or the fault's time is over.
+    pub async fn poll_until(&self, every: Duration, mut happened: impl FnMut() -> bool) {
+        while !happened() && Instant::now() < self.heal_at {
+            let next = self.heal_at.min(Instant::now() + every);
+            if !self.shared.until(next).await {
+                break;
+            }
+        }
+    }
+
+    /// Reports whether the fault is healed, and releases its nodes.
+    pub fn end(&mut self, healed: bool) {
+        self.set_healed(healed);
+        let of_others = |_: &Node, (id, _): &mut (u64, FaultKind)| *id != self.report.id;
+        self.shared.lock().claims.retain(of_others);
+        self.shared.announce(&self.report, Edge::End);
+    }
+
+    pub fn set_healed(&mut self, healed: bool) {
+        self.report.healed = healed;
+        self.report.times.healed_ns = healed.then(|| self.shared.now_ns());
+    }
+
+    /// A seed for what the fault draws while it is carried out.
+    pub fn seed(&self) -> u64 {
+        self.shared.lock().seed ^ self.plan.at.as_nanos() as u64
+    }
+}

@@ -1,0 +1,372 @@
+//! Ends, pauses and restarts nodes.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use tribunal_histories::Value;
+use tribunal_histories::escape::error_chain;
+
+use super::{HealResult, Injection, join_all, within};
+use crate::cluster::{BoxFuture, QuietPeriod};
+use crate::nemesis::NemesisCore;
+use crate::process::{KillInfo, PauseInfo, ProcessError, ProcessState, ResumeInfo};
+use crate::report::AFTER_ACKNOWLEDGED;
+use crate::schedule::Targets;
+use crate::vocabulary::{Node, node_name};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// How long after the last error a node may still end because of it.
+const ENDS_WITHIN: Duration = Duration::from_millis(500);
+
+pub(crate) struct RestartInfo {
+    pub pid: u32,
+    pub ready_after: Duration,
+}
+
+type SignalResult = Result<(u32, String), String>;
+
+/// Ends nodes, and returns those that died.
+pub(crate) type EndNodes =
+    for<'a> fn(&'a mut Injection<'_>, &'a [Node]) -> BoxFuture<'a, Vec<Node>>;
+
+impl Injection<'_> {
+    /// Claims nodes, ends them, and restarts them when the fault's time is over. A rolling fault
+    /// takes one after the other, and restarts each at once.
+    pub async fn end_and_restart(&mut self, nodes: &[Node], end: EndNodes) -> HealResult {
+        let nodes = self.claim(nodes)?;
+        let is_rolling = self.plan.targets == Targets::Rolling;
+        let together = if is_rolling { 1 } else { nodes.len() };
+        let mut healed = true;
+        for nodes in nodes.chunks(together) {
+            if is_rolling && (self.shared.is_stopping() || !healed) {
+                let name = node_name(nodes[0]);
+                self.because(format!("{name} and the nodes after it were not hit"));
+                let hit = self.report.targets.iter().position(|it| *it == name);
+                self.report.targets.truncate(hit.unwrap_or(0));
+                break;
+            }
+            let quiet = match self.plan.quiet {
+                true => self.cluster().quiet_period(nodes).await,
+                false => None,
+            };
+            let hit = end(self, nodes).await;
+            let read_back = quiet.map(|quiet| self.end_quiet_period(quiet, &hit));
+            if !self.report.effective {
+                self.took_effect(!hit.is_empty());
+            }
+            match is_rolling {
+                true => self.begin_heal(),
+                false => self.await_heal().await,
+            }
+            healed = self.restart(nodes).await;
+            self.reads.extend(read_back.map(tokio::spawn));
+            // Other faults need not wait for the rest.
+            self.shared
+                .lock()
+                .claims
+                .retain(|node, _| !nodes.contains(node));
+        }
+        Ok(healed)
+    }
+
+    /// Lets clients go on, and returns the read of what was written last.
+    fn end_quiet_period(&mut self, quiet: QuietPeriod, hit: &[Node]) -> BoxFuture<'static, ()> {
+        if quiet.is_acknowledged {
+            let names = hit.iter().map(|node| node_name(*node).as_str().into());
+            self.fact(AFTER_ACKNOWLEDGED, Value::List(names.collect()));
+        }
+        quiet.read_back
+    }
+
+    /// Claims the running nodes that are under no other fault, and reports the others.
+    pub(super) fn claim_running(&mut self, nodes: &[Node]) -> Vec<Node> {
+        let mut taken = Vec::new();
+        for node in nodes.iter().copied() {
+            let name = node_name(node);
+            let mut state = self.shared.lock();
+            let why = match (state.claims.get(&node), self.processes().state(node)) {
+                (Some((id, fault)), _) => format!("{name} is under fault {id} ({fault})"),
+                (None, ProcessState::Running { .. }) => {
+                    state
+                        .claims
+                        .insert(node, (self.report.id, self.report.fault));
+                    taken.push(node);
+                    continue;
+                }
+                (None, ProcessState::Stopped { .. }) => {
+                    format!("{name} is stopped, but not by a fault")
+                }
+                (None, ProcessState::Exited { exit, .. }) => format!("{name} was down: it {exit}"),
+                (None, ProcessState::Absent) => format!("{name} was never started"),
+            };
+            drop(state);
+            self.because(why);
+        }
+        taken
+    }
+
+    /// A call that the fault has waited for must not complete before the signal arrives.
+    fn extend_holds(&self, nodes: &[Node]) {
+        let disks = nodes.iter().filter_map(|node| self.processes().disk(*node));
+        disks.for_each(|disk| disk.expect_signal());
+    }
+
+    /// Kills nodes, and returns those that died.
+    pub async fn kill(&mut self, nodes: &[Node]) -> Vec<Node> {
+        self.extend_holds(nodes);
+        let (processes, is_main) = (self.processes(), self.plan.main_process);
+        let kill = |node| match is_main {
+            true => processes.kill_main(node),
+            false => processes.kill(node),
+        };
+        self.end_each("killed", nodes, kill).await
+    }
+
+    /// Ends nodes, and returns those that died. `fact` names them in the report.
+    pub async fn end_each<'p>(
+        &mut self,
+        fact: &str,
+        nodes: &[Node],
+        end: impl Fn(Node) -> BoxFuture<'p, Result<KillInfo, ProcessError>>,
+    ) -> Vec<Node> {
+        self.shared.lock().killed.extend(nodes);
+        let tries = nodes.iter().map(|node| self.shared.timed(end(*node)));
+        let results = join_all(tries).await.into_iter();
+        let results = results.map(|result| result.map(|it| (it.pid, it.exit.to_string())));
+        self.report_signals(fact, nodes.iter().copied().zip(results).collect())
+    }
+
+    /// Reports what a signal did to each node, and returns the nodes that it hit. A result has the
+    /// process id, and the effect in words.
+    fn report_signals(&mut self, fact: &str, results: Vec<(Node, SignalResult)>) -> Vec<Node> {
+        let mut pids = BTreeMap::new();
+        for (node, result) in results {
+            let name = node_name(node);
+            match result {
+                Ok((pid, effect)) => {
+                    self.say(match self.processes().commanded(node) {
+                        None => format!("{name} (pid {pid}) {effect}"),
+                        Some(done) => format!("{name}: {done}"),
+                    });
+                    pids.insert(node, self.pid_or_command(node, pid));
+                }
+                Err(why) => self.mark_unsure(why),
+            }
+        }
+        let hit = pids.keys().copied().collect();
+        self.fact(fact, by_name(pids));
+        hit
+    }
+
+    fn pid_or_command(&self, node: Node, pid: u32) -> Value {
+        let command = self.processes().commanded(node);
+        command.map_or(Value::Int(pid.into()), Value::Text)
+    }
+
+    /// Restarts nodes, and returns whether all of them are ready again.
+    pub async fn restart(&mut self, nodes: &[Node]) -> bool {
+        let tries = nodes.iter().map(|node| self.shared.restart_node(*node));
+        let tried = nodes.iter().copied().zip(join_all(tries).await);
+        self.report_restarts(tried.collect())
+    }
+
+    pub fn report_restarts(&mut self, tried: Vec<(Node, Result<RestartInfo, String>)>) -> bool {
+        let nodes = tried.len();
+        let mut pids = BTreeMap::new();
+        let mut ready_after = BTreeMap::new();
+        for (node, result) in tried {
+            let name = node_name(node);
+            match result {
+                Ok(restarted) => {
+                    let ms = restarted.ready_after.as_millis();
+                    self.say(format!("{name} ready again after {ms} ms"));
+                    pids.insert(node, self.pid_or_command(node, restarted.pid));
+                    ready_after.insert(node, Value::Int(ms as i64));
+                }
+                Err(why) => self.because(format!("{name}: {why}")),
+            }
+        }
+        let all = pids.len() == nodes;
+        self.fact("restarted", by_name(pids));
+        self.fact("ready_after_ms", by_name(ready_after));
+        all
+    }
+
+    /// Stops nodes, and returns those that stand still.
+    pub async fn pause(&mut self, nodes: &[Node]) -> Vec<Node> {
+        self.extend_holds(nodes);
+        let processes = self.processes();
+        let tries = nodes
+            .iter()
+            .map(|node| self.shared.timed(processes.pause(*node)));
+        let results = join_all(tries).await;
+        let stopped: usize = results.iter().flatten().map(|it| it.threads).sum();
+        let describe = |it: PauseInfo| (it.pid, format!("stopped with all {} threads", it.threads));
+        let results = results.into_iter().map(|result| result.map(describe));
+        let hit = self.report_signals("paused", nodes.iter().copied().zip(results).collect());
+        self.fact("threads_stopped", stopped as i64);
+        hit
+    }
+
+    /// Continues nodes, and returns whether all of them run again.
+    pub async fn resume(&mut self, nodes: &[Node]) -> bool {
+        let tries = nodes.iter().map(|node| self.shared.resume_node(*node));
+        let (mut resumed, mut running) = (0, 0);
+        for (node, result) in nodes.iter().copied().zip(join_all(tries).await) {
+            let name = node_name(node);
+            match result {
+                Ok(process) => {
+                    resumed += 1;
+                    running += process.threads;
+                    if !process.was_stopped {
+                        self.because(format!(
+                            "{name} was already running again: something else had continued it"
+                        ));
+                    }
+                }
+                Err(why) => self.because(format!("{name}: {why}")),
+            }
+        }
+        self.say(format!("{resumed} of {} nodes run again", nodes.len()));
+        self.fact("threads_running_again", running as i64);
+        resumed == nodes.len()
+    }
+
+    /// Allows nodes to end because of the fault. If one ended just before, it is restarted too.
+    pub fn may_end(&self, nodes: &[Node]) {
+        for node in nodes {
+            let _ = self.processes().may_end(*node);
+            self.shared.lock().killed.insert(*node);
+        }
+    }
+
+    /// Restarts nodes that ended because of the fault. Some first live on without answering.
+    pub async fn restart_ended(&mut self, nodes: &[Node]) -> bool {
+        let processes = self.processes();
+        let (shared, id) = (self.shared, self.report.id);
+        let goes_on = nodes.iter().map(|node| async move {
+            let ended = within(ENDS_WITHIN, processes.ended(*node)).await;
+            let limit = shared.limits.ready;
+            ended.is_none() && shared.answers_again(id, *node, limit).await.is_ok()
+        });
+        let goes_on = join_all(goes_on).await;
+        shared.lock().answering.remove(&id);
+        let mut ended = Vec::new();
+        for (node, goes_on) in nodes.iter().zip(goes_on) {
+            let name = node_name(*node);
+            // From now on, an exit is unexpected again.
+            if processes.expect_exit(*node, None).is_ok() {
+                shared.lock().killed.remove(node);
+                // The fault is over, even if the node does not recover from it.
+                if !goes_on {
+                    self.say(format!("{name} does not answer after the heal"));
+                }
+                continue;
+            }
+            if let ProcessState::Exited { exit, .. } = processes.state(*node) {
+                self.say(format!("{name} {exit}"));
+            }
+            ended.push(*node);
+        }
+        ended.is_empty() || self.restart(&ended).await
+    }
+}
+
+impl NemesisCore {
+    pub(crate) async fn resume_node(&self, node: Node) -> Result<ResumeInfo, String> {
+        self.timed(self.cluster.processes().resume(node)).await
+    }
+
+    pub(crate) async fn restart_node(&self, node: Node) -> Result<RestartInfo, String> {
+        let begin = Instant::now();
+        let processes = self.cluster.processes();
+        let pid = match processes.state(node) {
+            // The kill failed, or an earlier restart was only too slow.
+            ProcessState::Running { pid } => pid,
+            _ => self.timed(processes.restart(node)).await?,
+        };
+        self.await_ready(node).await?;
+        self.lock().killed.remove(&node);
+        Ok(RestartInfo {
+            pid,
+            ready_after: begin.elapsed(),
+        })
+    }
+
+    pub(crate) async fn await_ready(&self, node: Node) -> Result<(), String> {
+        let ask = || self.cluster.ready(node);
+        let ready = self.poll_node(node, self.limits.ready, ask, || false).await;
+        ready.map_err(|why| format!("{why} after its restart"))
+    }
+
+    /// Waits until a node answers. Time during other faults does not count.
+    pub(crate) async fn answers_again(
+        &self,
+        id: u64,
+        node: Node,
+        limit: Duration,
+    ) -> Result<(), String> {
+        self.lock().answering.insert(id);
+        let ask = || self.cluster.answers(node);
+        self.poll_node(node, limit, ask, || self.has_other_faults())
+            .await
+    }
+
+    /// Asks a node until it agrees or ends, for at most `limit`, not counting the time in which it
+    /// is excused.
+    async fn poll_node<'a>(
+        &self,
+        node: Node,
+        limit: Duration,
+        ask: impl Fn() -> BoxFuture<'a, Result<(), String>>,
+        is_excused: impl Fn() -> bool,
+    ) -> Result<(), String> {
+        let mut deadline = Instant::now() + limit;
+        loop {
+            if let ProcessState::Exited { exit, .. } = self.cluster.processes().state(node) {
+                return Err(exit.to_string());
+            }
+            let left = deadline.saturating_duration_since(Instant::now());
+            let why = match within(left, ask()).await {
+                Some(Ok(())) => return Ok(()),
+                Some(Err(why)) => why,
+                None => "no answer".to_owned(),
+            };
+            if is_excused() {
+                deadline = Instant::now() + limit;
+            }
+            if Instant::now() + POLL_INTERVAL >= deadline {
+                return Err(why);
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Whether a fault is installed whose nodes are not being waited for here: two such faults
+    /// would wait for each other.
+    fn has_other_faults(&self) -> bool {
+        let state = self.lock();
+        !state.open.is_subset(&state.answering)
+    }
+
+    pub(crate) async fn timed<T>(
+        &self,
+        action: impl Future<Output = Result<T, ProcessError>>,
+    ) -> Result<T, String> {
+        match within(self.limits.process, action).await {
+            Some(Ok(done)) => Ok(done),
+            Some(Err(error)) => Err(error_chain(&error)),
+            None => Err(format!(
+                "no effect was seen within {} s",
+                self.limits.process.as_secs()
+            )),
+        }
+    }
+}
+
+fn by_name(values: BTreeMap<Node, Value>) -> Value {
+    let named = values.into_iter();
+    let named = named.map(|(node, value)| (node_name(node), value));
+    Value::Map(named.collect())
+}

@@ -1,0 +1,314 @@
+//! Changes the time of day for a single node on this machine, without root.
+//!
+//! Every process of the node loads a library before the C library, which answers requests for the
+//! time. The offset is on a memory page that all these processes share, so a change is effective at
+//! once. On the same page they count how often they read the time, and how often it was wrong. That
+//! is the evidence.
+//!
+//! ```text
+//!   harness ── set ──> page <── how far off? ── library <── what time is it? ── node
+//!           <── seen ──     <── told, moved ──
+//! ```
+//!
+//! | file | holds |
+//! |---|---|
+//! | `preload.rs` | the library; `build.rs` compiles it separately from this crate |
+//! | `page.rs` | the layout of the page |
+//! | `reach.rs` | detects programs that do not load the library |
+//!
+//! Monotonic clocks are untouched.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::sync::OnceLock;
+
+use nix::time::{ClockId, clock_gettime};
+
+use crate::vocabulary::ClockChange;
+
+// Only the library uses the words of a process.
+#[allow(dead_code)]
+mod page;
+mod preload_support;
+
+use preload_support::why_no_preload;
+
+/// The library; empty if it could not be built.
+static LIBRARY: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/clock.so"));
+
+/// The reason why there is no library, or an empty string.
+const NO_LIBRARY: &str = env!("TRIBUNAL_NO_CLOCK");
+
+const PAGE_VARIABLE: &str = "TRIBUNAL_CLOCK";
+
+const PRELOAD: &str = "LD_PRELOAD";
+
+/// The clock of one node. It is correct until it is [set](Clock::set).
+#[derive(Debug)]
+pub struct FakeClock {
+    library: PathBuf,
+    path: PathBuf,
+    page: File,
+}
+
+/// How often the processes of a node have read the time.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ClockReads {
+    /// The number of reads.
+    pub told: u64,
+    /// The number of reads that returned a wrong time.
+    pub moved: u64,
+    /// The number of wrong reads by process id.
+    pub by: BTreeMap<u32, u64>,
+}
+
+impl ClockReads {
+    /// The difference to an earlier count.
+    pub fn since(mut self, before: &ClockReads) -> ClockReads {
+        self.told = self.told.saturating_sub(before.told);
+        self.moved = self.moved.saturating_sub(before.moved);
+        for (process, count) in &mut self.by {
+            *count = count.saturating_sub(before.by.get(process).copied().unwrap_or(0));
+        }
+        self.by.retain(|_, count| *count > 0);
+        self
+    }
+}
+
+impl FakeClock {
+    /// Creates a clock, which keeps its files in `folder` until it is dropped.
+    ///
+    /// # Errors
+    ///
+    /// If clocks cannot be changed here.
+    pub fn new(folder: &Path) -> Result<FakeClock, String> {
+        if LIBRARY.is_empty() {
+            return Err(format!("this program cannot change clocks: {NO_LIBRARY}"));
+        }
+        let (library, path) = (folder.join("clock.so"), folder.join("clock"));
+        // Both characters separate libraries.
+        if library.to_string_lossy().contains([' ', ':']) {
+            return Err(format!(
+                "expected a folder without spaces and colons, because LD_PRELOAD cannot contain \
+                 them, found {}",
+                folder.display()
+            ));
+        }
+        let made = || -> io::Result<File> {
+            fs::write(&library, LIBRARY)?;
+            fs::write(&path, [0; page::BYTES])?;
+            File::options().read(true).write(true).open(&path)
+        };
+        let page = made().map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+        Ok(FakeClock {
+            library,
+            path,
+            page,
+        })
+    }
+
+    /// Gives this clock to a command and to all processes that it starts.
+    pub fn give_to(&self, command: &mut Command) {
+        let given = command.get_envs().find(|(name, _)| *name == PRELOAD);
+        let given = given.map(|(_, value)| value.map(OsString::from));
+        let before = given.unwrap_or_else(|| std::env::var_os(PRELOAD));
+        let mut all = OsString::from(&self.library);
+        if let Some(before) = before.filter(|before| !before.is_empty()) {
+            all.push(":");
+            all.push(before);
+        }
+        command.env(PRELOAD, all).env(PAGE_VARIABLE, &self.path);
+    }
+
+    /// Changes the clock, or makes it correct again.
+    pub fn set(&self, change: Option<ClockChange>) -> io::Result<()> {
+        const MS: i64 = 1_000_000;
+        let (ahead, gain, sway) = match change {
+            None => (0, 0, 0),
+            Some(ClockChange::Jump(ms)) => (ms * MS, 0, 0),
+            Some(ClockChange::Drift(percent)) => (0, i64::from(percent) * 10_000, 0),
+            Some(ClockChange::Strobe(ms)) => (0, 0, i64::from(ms) * MS),
+        };
+        let now = clock_gettime(ClockId::CLOCK_MONOTONIC)?;
+        let since = now.tv_sec() * 1_000 * MS + now.tv_nsec();
+        let version = self.read_word(page::TURN)?;
+        self.write_word(page::TURN, version + 1)?;
+        for (place, value) in [
+            (page::AHEAD, ahead),
+            (page::GAIN, gain),
+            (page::SWAY, sway),
+            (page::SINCE, since),
+        ] {
+            self.write_word(place, value as u64)?;
+        }
+        self.write_word(page::TURN, version + 2)
+    }
+
+    /// How often the node's processes have read the time so far.
+    pub fn seen(&self) -> io::Result<ClockReads> {
+        let mut bytes = [0; page::BYTES];
+        self.page.read_exact_at(&mut bytes, 0)?;
+        let words = bytes.as_chunks().0.iter();
+        let words: Vec<u64> = words.map(|word| u64::from_ne_bytes(*word)).collect();
+        let readers = words[page::READERS..].chunks_exact(3);
+        let mut seen = ClockReads::default();
+        for reader in readers.take(page::READERS_MAX) {
+            let moved = reader[page::MOVED];
+            seen.told += reader[page::TOLD];
+            seen.moved += moved;
+            if moved > 0 {
+                seen.by.insert(reader[page::PID] as u32, moved);
+            }
+        }
+        Ok(seen)
+    }
+
+    fn read_word(&self, place: usize) -> io::Result<u64> {
+        let mut word = [0; 8];
+        self.page.read_exact_at(&mut word, 8 * place as u64)?;
+        Ok(u64::from_ne_bytes(word))
+    }
+
+    fn write_word(&self, place: usize, word: u64) -> io::Result<()> {
+        self.page
+            .write_all_at(&word.to_ne_bytes(), 8 * place as u64)
+    }
+}
+
+impl Drop for FakeClock {
+    fn drop(&mut self) {
+        for path in [&self.library, &self.path] {
+            let _ = fs::remove_file(path);
+        }
+    }
+}
+
+/// Returns why the clocks of these programs cannot be changed, or `None` if they can.
+pub fn lacking(programs: &[PathBuf]) -> Option<String> {
+    // The answer is the same for the whole run.
+    static LACKING: OnceLock<Option<String>> = OnceLock::new();
+    let reached = || {
+        let folder = std::env::temp_dir().join(format!("tribunal-clock-{}", std::process::id()));
+        let made = fs::create_dir(&folder);
+        made.map_err(|error| format!("cannot create {}: {error}", folder.display()))?;
+        let tried = probe(&folder);
+        let _ = fs::remove_dir(&folder);
+        tried
+    };
+    let unreachable = programs.iter().find_map(|program| why_no_preload(program));
+    unreachable.or_else(|| LACKING.get_or_init(|| reached().err()).clone())
+}
+
+/// Changes the clock of `date` as a test, and returns the problem if that fails.
+fn probe(folder: &Path) -> Result<(), String> {
+    let clock = FakeClock::new(folder)?;
+    let mut date = Command::new("date");
+    clock.give_to(&mut date);
+    let hour = ClockChange::Jump(3_600_000);
+    let result = clock
+        .set(Some(hour))
+        .and_then(|()| date.stdout(Stdio::null()).stderr(Stdio::piped()).output())
+        .and_then(|done| Ok((clock.seen()?.moved, done)));
+    match result {
+        Ok((0, done)) => {
+            let stderr = String::from_utf8_lossy(&done.stderr);
+            let stderr = stderr.lines().next().unwrap_or("it printed no error");
+            Err(format!("`date` still showed the true time: {stderr}"))
+        }
+        Ok(_) => Ok(()),
+        Err(error) => Err(format!("`date` did not run: {error}")),
+    }
+}
+
+#[doc(hidden)] // former names
+pub use self::{ClockReads as Seen, FakeClock as Clock};
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use std::time::{SystemTime, UNIX_EPOCH};
+
+    use super::*;
+
+    fn ahead(clock: &FakeClock, change: Option<&str>) -> f64 {
+        clock.set(change.map(|it| it.parse().unwrap())).unwrap();
+        let mut date = Command::new("date");
+        clock.give_to(&mut date);
+        let said = date.arg("+%s.%N").output().unwrap();
+        let said: f64 = String::from_utf8(said.stdout)
+            .unwrap()
+            .trim()
+            .parse()
+            .unwrap();
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
+        said - now.as_secs_f64()
+    }
+
+    #[test]
+    fn a_program_is_told_what_the_clock_is_set_to() {
+        let folder = tempfile::tempdir().unwrap();
+        let clock = FakeClock::new(folder.path()).unwrap();
+        let is_near = |one: f64, other: f64| (one - other).abs() < 60.0;
+        assert!(is_near(ahead(&clock, None), 0.0));
+        assert_eq!(clock.seen().unwrap().moved, 0);
+        assert!(is_near(ahead(&clock, Some("jump +2h")), 7_200.0));
+        assert!(is_near(ahead(&clock, Some("jump -1000s")), -1_000.0));
+        let seen = clock.seen().unwrap();
+        assert!(seen.moved >= 2 && seen.told > seen.moved, "{seen:?}");
+        assert!(is_near(ahead(&clock, None), 0.0));
+        assert_eq!(clock.seen().unwrap().moved, seen.moved);
+        drop(clock);
+        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 0);
+    }
+
+    /// C++ waits for a `future` by this call.
+    fn wait_until(at: nix::libc::timespec) {
+        const BY_TIME_OF_DAY: i32 = nix::libc::FUTEX_WAIT_BITSET | nix::libc::FUTEX_CLOCK_REALTIME;
+        let number = nix::libc::SYS_futex;
+        let (word, none) = (0_u32, 0_u64);
+        // SAFETY: the word and the time outlive the call.
+        unsafe { nix::libc::syscall(number, &word, BY_TIME_OF_DAY, 0, &at, none, -1_i64) };
+    }
+
+    /// Runs itself once more, as a node.
+    #[test]
+    fn a_wait_until_a_time_of_day_takes_as_long_as_on_a_true_clock() {
+        if std::env::var_os("TRIBUNAL_CLOCK").is_some() {
+            let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
+            return wait_until(nix::libc::timespec {
+                tv_sec: now.as_secs() as i64 + 1,
+                tv_nsec: 0,
+            });
+        }
+        let folder = tempfile::tempdir().unwrap();
+        let clock = FakeClock::new(folder.path()).unwrap();
+        clock.set(Some("jump +1h".parse().unwrap())).unwrap();
+        let mut again = Command::new(std::env::current_exe().unwrap());
+        clock.give_to(&mut again);
+        again.args(["a_wait_until_a_time_of_day", "--quiet"]);
+        let mut again = again.stdout(Stdio::null()).spawn().unwrap();
+        let began = std::time::Instant::now();
+        while again.try_wait().unwrap().is_none() {
+            if began.elapsed().as_secs() > 60 {
+                again.kill().unwrap();
+                again.wait().unwrap();
+                panic!("it waits by the wrong clock");
+            }
+            std::thread::sleep(std::time::Duration::from_millis(5));
+        }
+        assert!(clock.seen().unwrap().moved > 0);
+    }
+
+    #[test]
+    fn a_clock_gains_and_sways_as_it_is_told() {
+        let second = 1_000_000_000;
+        let at = |now| page::ahead(0, -500_000, 0, second, now);
+        assert_eq!([at(0), at(second), at(3 * second)], [0, 0, -second]);
+        let at = |beats| page::ahead(5, 0, 7, second, second + beats * page::BEAT_NS);
+        assert_eq!([at(0), at(1), at(2)], [12, 5, 12]);
+    }
+}

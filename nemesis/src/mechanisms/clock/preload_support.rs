@@ -1,0 +1,114 @@
+//! Detects programs that cannot load a library, by their files (ELF, see `man 5 elf`).
+
+use std::fs::{self, File};
+use std::io::{self, BufRead, BufReader};
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+
+/// Marks Go programs that contain their build information.
+const BUILT_BY_GO: &[u8] = b"\xff Go buildinf:";
+
+const INTERPRETER: u32 = 3;
+
+/// The reason why a program's clock cannot be changed, as far as its file shows.
+pub(super) fn why_no_preload(program: &Path) -> Option<String> {
+    let name = program.file_name().unwrap_or_default().to_string_lossy();
+    // Missing or unreadable files are reported elsewhere.
+    let why = match find_loader(program).ok()? {
+        None => "is linked statically, so it loads no library",
+        Some(loader) if loader.contains("musl") => "uses a different C library from tribunal",
+        Some(_) if is_by_go(program).unwrap_or(false) => {
+            "is written in Go, which gets the time directly from the kernel"
+        }
+        Some(_) if has_privileges(program) => {
+            "has privileges of its own, so it loads no library of others"
+        }
+        Some(_) => return None,
+    };
+    Some(format!("{name} {why} ({})", program.display()))
+}
+
+/// The loader of a program, or `None` if it needs none. A script uses the loader of its shell.
+fn find_loader(program: &Path) -> io::Result<Option<String>> {
+    let file = File::open(program)?;
+    let mut begin = [0; 64];
+    if file.read_exact_at(&mut begin, 0).is_err() || !begin.starts_with(b"\x7fELF") {
+        return match shebang(&file)? {
+            Some(shell) if shell != program => find_loader(&shell),
+            _ => Err(io::ErrorKind::InvalidData.into()),
+        };
+    }
+    let add = |sum, byte: &u8| sum << 8 | u64::from(*byte);
+    let number = |bytes: &[u8]| bytes.iter().rfold(0, add);
+    let (first, size) = (number(&begin[32..40]), number(&begin[54..56]));
+    for place in 0..number(&begin[56..58]) {
+        let mut segment = [0; 56];
+        file.read_exact_at(&mut segment, first + place * size)?;
+        if number(&segment[..4]) != u64::from(INTERPRETER) {
+            continue;
+        }
+        let mut name = vec![0; number(&segment[32..40]).min(4096) as usize];
+        file.read_exact_at(&mut name, number(&segment[8..16]))?;
+        return Ok(Some(String::from_utf8_lossy(&name).into_owned()));
+    }
+    Ok(None)
+}
+
+fn shebang(file: &File) -> io::Result<Option<PathBuf>> {
+    let mut line = Vec::new();
+    BufReader::new(file).read_until(b'\n', &mut line)?;
+    let line = String::from_utf8_lossy(&line).into_owned();
+    let words = line.strip_prefix("#!").unwrap_or_default();
+    Ok(words.split_whitespace().next().map(PathBuf::from))
+}
+
+/// Whether a program gets rights from its file that its user lacks (`AT_SECURE` in `man 3 getauxval`).
+#[cfg(target_os = "linux")]
+fn has_privileges(program: &Path) -> bool {
+    use std::os::unix::ffi::OsStrExt;
+    use std::os::unix::fs::MetadataExt;
+    let gets_id = fs::metadata(program).is_ok_and(|about| about.mode() & 0o6000 != 0);
+    let path = std::ffi::CString::new(program.as_os_str().as_bytes()).unwrap_or_default();
+    let name = c"security.capability";
+    // SAFETY: both names end with a zero, and nothing is written to an empty buffer.
+    let capabilities =
+        unsafe { nix::libc::getxattr(path.as_ptr(), name.as_ptr(), std::ptr::null_mut(), 0) };
+    !nix::unistd::geteuid().is_root() && (gets_id || capabilities > 0)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn has_privileges(_: &Path) -> bool {
+    false
+}
+
+fn is_by_go(program: &Path) -> io::Result<bool> {
+    let bytes = fs::read(program)?;
+    // The mark is aligned to 16 bytes.
+    let mut places = bytes.chunks(16);
+    Ok(places.any(|chunk| chunk.starts_with(BUILT_BY_GO)))
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_program_is_reached_unless_it_loads_nothing() {
+        let folder = tempfile::tempdir().unwrap();
+        let with = |name: &str, bytes: &[u8]| {
+            let path = folder.path().join(name);
+            fs::write(&path, bytes).unwrap();
+            path
+        };
+        assert_eq!(why_no_preload(Path::new("/bin/sh")), None);
+        assert_eq!(why_no_preload(&with("script", b"#!/bin/sh\ntrue\n")), None);
+        assert_eq!(why_no_preload(Path::new("/no/such/program")), None);
+        let why = why_no_preload(&with("static", &[b"\x7fELF", &[0; 60][..]].concat()));
+        assert!(why.unwrap().starts_with("static is linked statically"));
+        let mut shell = fs::read("/bin/sh").unwrap();
+        shell.resize(shell.len().next_multiple_of(16), 0);
+        let go = [&shell[..], BUILT_BY_GO].concat();
+        let why = why_no_preload(&with("gone", &go)).unwrap();
+        assert!(why.starts_with("gone is written in Go"), "{why}");
+    }
+}

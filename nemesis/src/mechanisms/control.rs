@@ -1,0 +1,153 @@
+//! Control of processes and links. They have separate traits, so the same nemesis can control nodes
+//! on other machines. [`Supervisor`](super::process::Supervisor) and [`Links`](super::links::Links)
+//! implement them for local nodes.
+
+use std::future::ready;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::BoxFuture;
+use super::clock::FakeClock;
+use super::disk::FaultyDisk;
+use super::links::{Counters, DrainResult, Link, LinkError, Probe};
+use super::process::{Exit, KillInfo, PauseInfo, ProcessError, ProcessState, ResumeInfo};
+use crate::vocabulary::{Cut, FaultKind, Node, Strength};
+
+/// Control of node processes.
+pub trait Processes: Send + Sync {
+    /// The state of the node's process.
+    fn state(&self, node: Node) -> ProcessState;
+
+    /// Kills it with SIGKILL, and returns when its wait status is known.
+    fn kill(&self, node: Node) -> BoxFuture<'_, Result<KillInfo, ProcessError>>;
+
+    /// Kills only its main process with SIGKILL. The others have a moment to end by themselves, and
+    /// are then killed, too.
+    fn kill_main(&self, node: Node) -> BoxFuture<'_, Result<KillInfo, ProcessError>> {
+        self.kill(node)
+    }
+
+    /// Asks it to shut down, and kills it if it still runs after `grace`.
+    fn terminate(
+        &self,
+        node: Node,
+        _grace: Duration,
+    ) -> BoxFuture<'_, Result<KillInfo, ProcessError>> {
+        unsupported(node, "terminate")
+    }
+
+    /// Its own clock, if it has one.
+    fn clock(&self, _node: Node) -> Option<Arc<FakeClock>> {
+        None
+    }
+
+    /// Its disk, if its syncs are intercepted.
+    fn disk(&self, _node: Node) -> Option<Arc<FaultyDisk>> {
+        None
+    }
+
+    /// Lets a stopped node run for this time, stops it again, and returns how long it ran.
+    fn run_for(
+        &self,
+        node: Node,
+        _time: Duration,
+    ) -> BoxFuture<'_, Result<Duration, ProcessError>> {
+        unsupported(node, "starve")
+    }
+
+    /// The CPU time that its processes have used so far, if that is known.
+    fn cpu_time(&self, _node: Node) -> Option<Duration> {
+        None
+    }
+
+    /// Prevents its processes from opening more files, and returns how many they have open. Or
+    /// restores their old limits, and checks them.
+    fn limit_files(
+        &self,
+        node: Node,
+        _is_limited: bool,
+    ) -> BoxFuture<'_, Result<usize, ProcessError>> {
+        unsupported(node, "limit the open files of")
+    }
+
+    /// Expects that it may end in any way, until [`Processes::expect_exit`] is called.
+    fn may_end(&self, node: Node) -> Result<(), ProcessError> {
+        self.expect_exit(node, None)
+    }
+
+    /// Waits until it is dead.
+    fn ended(&self, node: Node) -> BoxFuture<'_, Exit>;
+
+    /// Starts it again with the same command, and returns the new process id.
+    fn restart(&self, node: Node) -> BoxFuture<'_, Result<u32, ProcessError>>;
+
+    /// Like [`Processes::restart`], with data that it may refuse. It may end in any way, until
+    /// [`Processes::expect_exit`] is called.
+    fn restart_in_doubt(&self, node: Node) -> BoxFuture<'_, Result<u32, ProcessError>> {
+        self.restart(node)
+    }
+
+    /// Expects that it ends with this exit code. With `None`, expects that it keeps running.
+    fn expect_exit(&self, node: Node, code: Option<i32>) -> Result<(), ProcessError>;
+
+    /// Stops it with SIGSTOP, and returns when every thread has stopped.
+    fn pause(&self, node: Node) -> BoxFuture<'_, Result<PauseInfo, ProcessError>>;
+
+    /// Continues it with SIGCONT, and returns when it runs.
+    fn resume(&self, node: Node) -> BoxFuture<'_, Result<ResumeInfo, ProcessError>>;
+
+    /// The latest command for a node with its result, if commands control the nodes instead of
+    /// signals.
+    fn commanded(&self, _node: Node) -> Option<String> {
+        None
+    }
+}
+
+fn unsupported<T: Send + 'static>(
+    node: Node,
+    what: &'static str,
+) -> BoxFuture<'static, Result<T, ProcessError>> {
+    let done = "not supported here".to_owned();
+    Box::pin(ready(Err(ProcessError::Command { node, what, done })))
+}
+
+/// Control of the links between nodes. Cuts are counted: a link carries data again when every cut
+/// is healed.
+pub trait Network: Send + Sync {
+    /// Cuts a link. After it returns, no new data passes.
+    fn cut(&self, link: Link, how: Cut) -> Result<(), LinkError>;
+
+    /// Heals one [`Network::cut`] of the same kind.
+    fn heal(&self, link: Link, how: Cut) -> Result<(), LinkError>;
+
+    /// Heals every fault on every link.
+    fn heal_all(&self);
+
+    /// Begins or ends a fault on the packets of a link. Returns an error if the network does not
+    /// see packets.
+    fn treat(
+        &self,
+        link: Link,
+        _how: FaultKind,
+        _strength: Option<Strength>,
+    ) -> Result<(), LinkError> {
+        Err(LinkError::NotPossible { link })
+    }
+
+    /// The number of affected packets on a link so far.
+    fn treated(&self, _link: Link) -> u64 {
+        0
+    }
+
+    /// The present cut of a link, if there is one; `reset` outranks `hold`.
+    fn cut_of(&self, link: Link) -> Option<Cut>;
+
+    /// The traffic that a link has carried and stopped so far.
+    fn counters(&self, link: Link) -> Counters;
+
+    /// Sends a probe through a link. Returns within `limit`.
+    fn probe(&self, link: Link, limit: Duration) -> BoxFuture<'_, Probe>;
+
+    /// Waits until all held data is delivered, for at most `limit`.
+    fn settled(&self, link: Link, limit: Duration) -> BoxFuture<'_, DrainResult>;
+}

@@ -1,0 +1,239 @@
+//! Damages and repairs a file of a node that is down.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+
+use crate::rng::{FaultRng, stream};
+use crate::vocabulary::Damage;
+
+/// Flips at most one bit per this many bytes, and at most this many bits in total.
+const SPACING: u64 = 64;
+const BITS_MAX: u64 = 4096;
+const END_MAX: u64 = 16 << 20;
+
+/// The files of a node that can be damaged.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DamageTargets {
+    /// The data folder of the node.
+    pub folder: PathBuf,
+    /// Patterns for files in that folder, such as `wal/*`.
+    pub files: Vec<String>,
+}
+
+impl DamageTargets {
+    /// The existing files that are not empty, in order.
+    pub fn found(&self) -> Result<Vec<PathBuf>, String> {
+        let folder = glob::Pattern::escape(&self.folder.to_string_lossy());
+        let mut found = BTreeSet::new();
+        for pattern in &self.files {
+            let all = glob::glob(&format!("{folder}/{pattern}"));
+            let all = all.map_err(|error| format!("`{pattern}`: {error}"))?;
+            found.extend(all.flatten().filter(|path| {
+                let about = fs::symlink_metadata(path);
+                about.is_ok_and(|about| about.is_file() && about.len() > 0)
+            }));
+        }
+        Ok(found.into_iter().collect())
+    }
+}
+
+pub(crate) struct DamagedFile {
+    file: PathBuf,
+    undo: DamageUndo,
+}
+
+enum DamageUndo {
+    /// The old and new values of changed bytes, by position.
+    Bytes(BTreeMap<u64, (u8, u8)>),
+    /// The new length, and the removed bytes.
+    End(u64, Vec<u8>),
+    Aside(PathBuf),
+}
+
+impl DamagedFile {
+    /// Repairs the file, unless it was written since: then nobody knows its right content.
+    pub(crate) fn repair(&self) -> Result<(), String> {
+        let is_left = match &self.undo {
+            DamageUndo::Bytes(bytes) => File::open(&self.file).is_ok_and(|file| {
+                bytes
+                    .iter()
+                    .all(|(at, (_, left))| byte_at(&file, *at).is_ok_and(|now| now == *left))
+            }),
+            DamageUndo::End(left, _) => {
+                fs::metadata(&self.file).is_ok_and(|now| now.len() == *left)
+            }
+            // The node may have created an empty one.
+            DamageUndo::Aside(_) => fs::metadata(&self.file).map_or(true, |now| now.len() == 0),
+        };
+        let file = self.file.display();
+        if !is_left {
+            return Err(format!("{file} has changed since, so it stays as it is"));
+        }
+        let repaired = match &self.undo {
+            DamageUndo::Bytes(bytes) => {
+                write_bytes(&self.file, bytes.iter().map(|(at, (was, _))| (*at, *was)))
+            }
+            DamageUndo::End(left, bytes) => {
+                let file = File::options().write(true).open(&self.file);
+                file.and_then(|file| file.write_all_at(bytes, *left))
+            }
+            DamageUndo::Aside(aside) => fs::rename(aside, &self.file),
+        };
+        repaired.map_err(|error| format!("{file} could not be restored: {error}"))
+    }
+}
+
+impl Drop for DamagedFile {
+    fn drop(&mut self) {
+        if let DamageUndo::Aside(aside) = &self.undo {
+            let _ = fs::remove_file(aside);
+        }
+    }
+}
+
+pub(crate) fn damage(
+    of: &DamageTargets,
+    how: Damage,
+    seed: u64,
+) -> Result<(DamagedFile, String), String> {
+    let mut rng = FaultRng(stream(seed, "damage"));
+    let files = of.found()?;
+    if files.is_empty() {
+        return Err(format!("no file has content: {}", of.files.join(", ")));
+    }
+    let file = &files[rng.below(files.len() as u64) as usize];
+    let name = file
+        .strip_prefix(&of.folder)
+        .unwrap_or(file)
+        .display()
+        .to_string();
+    let (undo, done) = apply_damage(of, file, how, &mut rng)
+        .map_err(|error| format!("{name} could not be damaged: {error}"))?;
+    let file = file.clone();
+    let damaged = DamagedFile { file, undo };
+    Ok((damaged, format!("{name} {done}")))
+}
+
+fn apply_damage(
+    of: &DamageTargets,
+    file: &Path,
+    how: Damage,
+    rng: &mut FaultRng,
+) -> io::Result<(DamageUndo, String)> {
+    let length = fs::metadata(file)?.len();
+    Ok(match how {
+        Damage::Flip => {
+            let most = (length / SPACING).clamp(1, BITS_MAX);
+            // One flip is as likely as thousands.
+            let count = 1_u64 << rng.between(0, most.ilog2().into());
+            let bits: BTreeSet<u64> = (0..count).map(|_| rng.below(length * 8)).collect();
+            let opened = File::open(file)?;
+            let mut bytes = BTreeMap::new();
+            for bit in &bits {
+                let was = byte_at(&opened, bit / 8)?;
+                let (_, now) = bytes.entry(bit / 8).or_insert((was, was));
+                *now ^= 1 << (bit % 8);
+            }
+            write_bytes(file, bytes.iter().map(|(at, (_, now))| (*at, *now)))?;
+            let first = bits.first().map_or(0, |bit| bit / 8);
+            let done = match bits.len() {
+                1 => format!("has a flipped bit in byte {first}"),
+                count => format!("has {count} flipped bits, the first in byte {first}"),
+            };
+            (DamageUndo::Bytes(bytes), done)
+        }
+        Damage::Cut => {
+            let lost = 1 + rng.below(length.min(END_MAX));
+            let left = length - lost;
+            let mut end = vec![0; lost as usize];
+            let opened = File::options().read(true).write(true).open(file)?;
+            opened.read_exact_at(&mut end, left)?;
+            opened.set_len(left)?;
+            let done = format!("was cut to {left} of {length} bytes");
+            (DamageUndo::End(left, end), done)
+        }
+        Damage::Delete => {
+            let name = of.folder.file_name().unwrap_or_default();
+            let aside = format!("{}-deleted", name.to_string_lossy());
+            let aside = of.folder.with_file_name(aside);
+            fs::rename(file, &aside)?;
+            (
+                DamageUndo::Aside(aside),
+                format!("was deleted ({length} bytes)"),
+            )
+        }
+    })
+}
+
+fn byte_at(file: &File, at: u64) -> io::Result<u8> {
+    let mut byte = [0];
+    file.read_exact_at(&mut byte, at).map(|()| byte[0])
+}
+
+fn write_bytes(file: &Path, bytes: impl Iterator<Item = (u64, u8)>) -> io::Result<()> {
+    let file = File::options().write(true).open(file)?;
+    for (at, byte) in bytes {
+        file.write_all_at(&[byte], at)?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A folder with data, and what of it may be damaged.
+    fn data() -> (tempfile::TempDir, DamageTargets) {
+        let folder = tempfile::tempdir().unwrap();
+        let data = folder.path().join("data");
+        fs::create_dir_all(data.join("wal")).unwrap();
+        fs::write(data.join("wal/1"), [7; 1000]).unwrap();
+        fs::write(data.join("wal/2"), "").unwrap();
+        fs::write(data.join("lock"), "mine").unwrap();
+        let files = vec!["wal/*".to_owned()];
+        let of = DamageTargets {
+            folder: data,
+            files,
+        };
+        (folder, of)
+    }
+
+    #[test]
+    fn only_what_is_named_is_damaged_and_can_be_mended() {
+        for how in Damage::ALL {
+            let (folder, of) = data();
+            let file = of.folder.join("wal/1");
+            let (damaged, done) = damage(&of, *how, 3).unwrap();
+            assert!(done.starts_with("wal/1 "), "{done}");
+            assert_ne!(fs::read(&file).ok(), Some(vec![7; 1000]), "{done}");
+            assert_eq!(fs::read(of.folder.join("lock")).unwrap(), b"mine");
+            damaged.repair().unwrap();
+            drop(damaged);
+            assert_eq!(fs::read(&file).unwrap(), [7; 1000]);
+            assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
+        }
+    }
+
+    #[test]
+    fn what_was_written_since_stays() {
+        for how in Damage::ALL {
+            let (_folder, of) = data();
+            let (damaged, _) = damage(&of, *how, 3).unwrap();
+            fs::write(of.folder.join("wal/1"), "new").unwrap();
+            let why = damaged.repair().unwrap_err();
+            assert!(why.contains("has changed since"), "{why}");
+            assert_eq!(fs::read(of.folder.join("wal/1")).unwrap(), b"new");
+        }
+    }
+
+    #[test]
+    fn nothing_to_damage_is_said() {
+        let (_folder, mut of) = data();
+        of.files = vec!["*.db".to_owned()];
+        let error = damage(&of, Damage::Cut, 1).err().unwrap();
+        assert_eq!(error, "no file has content: *.db");
+    }
+}

@@ -1,0 +1,33 @@
+//! Other systems cannot intercept the syncs of a process.
+
+use std::io;
+
+use super::calls::FileCall;
+use super::{CallPhase, CallReply};
+use crate::vocabulary::DiskCall;
+
+#[derive(Debug)]
+pub(crate) enum SeccompFilter {}
+
+#[derive(Debug)]
+pub(crate) enum SeccompServer {}
+
+impl SeccompFilter {
+    pub fn new(_: DiskCall) -> io::Result<(SeccompFilter, SeccompServer)> {
+        Err(io::Error::other("that needs Linux"))
+    }
+
+    pub fn begin(&self) -> io::Result<()> {
+        match *self {}
+    }
+}
+
+impl SeccompServer {
+    pub fn serve(self, _: &(dyn Fn(FileCall, CallPhase) -> CallReply + Sync)) {
+        match self {}
+    }
+}
+
+pub(super) fn probe() -> io::Result<()> {
+    SeccompFilter::new(DiskCall::Sync).map(drop)
+}

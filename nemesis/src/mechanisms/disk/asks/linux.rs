@@ -1,0 +1,487 @@
+//! Intercepts syncs and writes of processes with seccomp's user notification (`man 2
+//! seccomp_unotify`).
+//!
+//! ```text
+//!   child    filter ── listener ──> harness        between fork and exec
+//!   node     fsync … waits ── notice ──> answer    from then on, with all its children
+//! ```
+//!
+//! The filter only stops calls that sync, so all others cost next to nothing. Writes are frequent
+//! and include sockets, so it stops them only if a fault needs it.
+
+use std::ffi::OsStr;
+use std::fs::{self, File};
+use std::io;
+use std::mem::{size_of, size_of_val, zeroed};
+use std::os::fd::{AsFd, AsRawFd, FromRawFd, OwnedFd};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+use std::sync::mpsc;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use nix::errno::Errno;
+use nix::libc::{self, c_int, c_long, c_void, sock_filter};
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use nix::sys::prctl;
+
+use super::calls::{FileCall, OpenFile, WriteCall};
+use super::{CallPhase, CallReply};
+use crate::vocabulary::DiskCall;
+
+/// The kernel's name for this architecture: system call numbers depend on it.
+#[cfg(target_arch = "x86_64")]
+const AUDIT_ARCH: u32 = 0xc000_003e;
+#[cfg(not(target_arch = "x86_64"))]
+const AUDIT_ARCH: u32 = 0xc000_00b7;
+
+const IO_URING: &str = "it writes through io_uring, whose syncs cannot be intercepted";
+const BY_FLAG: &str = "it has files open that sync at every write";
+
+const SYNCS_AT_ONCE: c_int = libc::RWF_DSYNC | libc::RWF_SYNC;
+
+/// A system call. If only some uses matter, the argument and the bits that identify them.
+struct WatchedCall(c_long, Option<(u32, c_int)>);
+
+#[cfg(target_arch = "x86_64")]
+const OPEN: c_long = libc::SYS_open;
+/// There is only `openat`.
+#[cfg(not(target_arch = "x86_64"))]
+const OPEN: c_long = libc::SYS_openat;
+
+const OPENS: c_int = libc::O_DSYNC | libc::O_TRUNC;
+
+/// Calls that sync, and those that cut off a file.
+const SYNCS: [WatchedCall; 13] = [
+    WatchedCall(libc::SYS_fsync, None),
+    WatchedCall(libc::SYS_fdatasync, None),
+    WatchedCall(libc::SYS_sync, None),
+    WatchedCall(libc::SYS_syncfs, None),
+    WatchedCall(libc::SYS_msync, Some((2, libc::MS_SYNC))),
+    WatchedCall(libc::SYS_openat, Some((2, OPENS))),
+    WatchedCall(OPEN, Some((1, OPENS))),
+    WatchedCall(libc::SYS_ftruncate, None),
+    WatchedCall(libc::SYS_truncate, None),
+    WatchedCall(libc::SYS_openat2, None),
+    WatchedCall(libc::SYS_io_submit, None),
+    WatchedCall(libc::SYS_pwritev2, Some((5, SYNCS_AT_ONCE))),
+    WatchedCall(libc::SYS_io_uring_setup, None),
+];
+
+const WRITES: [WatchedCall; 9] = [
+    WatchedCall(libc::SYS_sendfile, None),
+    WatchedCall(libc::SYS_copy_file_range, None),
+    WatchedCall(libc::SYS_splice, None),
+    WatchedCall(libc::SYS_write, None),
+    WatchedCall(libc::SYS_pwrite64, None),
+    WatchedCall(libc::SYS_writev, None),
+    WatchedCall(libc::SYS_pwritev, None),
+    WatchedCall(libc::SYS_pwritev2, None),
+    WatchedCall(libc::SYS_fallocate, None),
+];
+
+/// The child's side of the interception.
+#[derive(Debug)]
+pub(crate) struct SeccompFilter {
+    filter: Vec<sock_filter>,
+    harness: UnixStream,
+}
+
+/// The harness's side. It must listen first: the child may write before its program runs.
+#[derive(Debug)]
+pub(crate) struct SeccompServer(UnixStream);
+
+struct NotifyFd(OwnedFd);
+
+impl SeccompFilter {
+    pub fn new(asks: DiskCall) -> io::Result<(SeccompFilter, SeccompServer)> {
+        let (harness, child) = UnixStream::pair()?;
+        let filter = SeccompFilter {
+            filter: build_filter(asks),
+            harness,
+        };
+        Ok((filter, SeccompServer(child)))
+    }
+
+    /// Intercepts calls of this process and its children. Safe between fork and exec.
+    pub fn install(&self) -> io::Result<()> {
+        // Without root, a filter requires this.
+        prctl::set_no_new_privs()?;
+        let program = libc::sock_fprog {
+            len: self.filter.len() as u16,
+            filter: self.filter.as_ptr().cast_mut(),
+        };
+        let install = |flags: libc::c_ulong| {
+            // SAFETY: the filter outlives the call, and its length is correct.
+            let listener = unsafe {
+                let mode = libc::SECCOMP_SET_MODE_FILTER;
+                libc::syscall(libc::SYS_seccomp, mode, flags, &program)
+            };
+            Errno::result(listener)
+        };
+        let flags = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER;
+        // Otherwise a signal makes a waiting process repeat its call. Kernels before 5.19 cannot
+        // prevent that.
+        let patiently = flags | libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV;
+        let listener = install(patiently).or_else(|_| install(flags))?;
+        // SAFETY: the descriptor is new and has no other owner.
+        let listener = unsafe { OwnedFd::from_raw_fd(listener as c_int) };
+        self.send(&listener)
+    }
+
+    fn send(&self, listener: &OwnedFd) -> io::Result<()> {
+        with_fd_message(|message| {
+            // SAFETY: the buffer has room for one header with one descriptor.
+            unsafe {
+                let header = libc::CMSG_FIRSTHDR(message);
+                (*header).cmsg_level = libc::SOL_SOCKET;
+                (*header).cmsg_type = libc::SCM_RIGHTS;
+                (*header).cmsg_len = libc::CMSG_LEN(size_of::<c_int>() as u32) as usize;
+                let number = libc::CMSG_DATA(header).cast::<c_int>();
+                number.write_unaligned(listener.as_raw_fd());
+                let sent = libc::sendmsg(self.harness.as_raw_fd(), message, 0);
+                Errno::result(sent).map(drop)
+            }
+        })
+    }
+}
+
+impl SeccompServer {
+    /// Answers until no process is left that could ask, or returns at once if none ever could.
+    pub fn serve(self, answer: &(dyn Fn(FileCall, CallPhase) -> CallReply + Sync)) {
+        if let Ok(listener) = self.listener() {
+            listener.serve(answer);
+        }
+    }
+
+    fn listener(&self) -> io::Result<NotifyFd> {
+        with_fd_message(|message| {
+            // SAFETY: as above; the kernel reports the received length.
+            unsafe {
+                let came = libc::recvmsg(self.0.as_raw_fd(), message, libc::MSG_CMSG_CLOEXEC);
+                Errno::result(came)?;
+                let header = libc::CMSG_FIRSTHDR(message);
+                if header.is_null() || (*header).cmsg_type != libc::SCM_RIGHTS {
+                    return Err(Errno::ENOMSG);
+                }
+                let number = libc::CMSG_DATA(header).cast::<c_int>().read_unaligned();
+                Ok(NotifyFd(OwnedFd::from_raw_fd(number)))
+            }
+        })
+    }
+}
+
+fn with_fd_message<T>(then: impl FnOnce(&mut libc::msghdr) -> Result<T, Errno>) -> io::Result<T> {
+    let (mut byte, mut parcel) = ([0_u8], [0_u64; 3]);
+    let mut part = libc::iovec {
+        iov_base: byte.as_mut_ptr().cast::<c_void>(),
+        iov_len: 1,
+    };
+    // SAFETY: an all-zero header is an empty message.
+    let mut message: libc::msghdr = unsafe { zeroed() };
+    message.msg_iov = &mut part;
+    message.msg_iovlen = 1;
+    message.msg_control = parcel.as_mut_ptr().cast();
+    message.msg_controllen = size_of_val(&parcel);
+    Ok(then(&mut message)?)
+}
+
+fn build_filter(asks: DiskCall) -> Vec<sock_filter> {
+    let step = |code: u32, k: u32, jt: u8, jf: u8| sock_filter {
+        code: code as u16,
+        jt,
+        jf,
+        k,
+    };
+    let load = |at: u32| step(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, at, 0, 0);
+    let end = |action: u32| step(libc::BPF_RET | libc::BPF_K, action, 0, 0);
+    let is = |k: u32, jt, jf| step(libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K, k, jt, jf);
+    let (ask, pass) = (libc::SECCOMP_RET_USER_NOTIF, libc::SECCOMP_RET_ALLOW);
+    // Offsets in `seccomp_data`.
+    const NUMBER: u32 = 0;
+    const MACHINE_OF: u32 = 4;
+    const ARGUMENTS: u32 = 16;
+    let mut steps = vec![
+        load(MACHINE_OF),
+        is(AUDIT_ARCH, 1, 0),
+        end(pass),
+        load(NUMBER),
+    ];
+    // Intercepted writes come first, because their flags no longer matter then.
+    let writes = WRITES.into_iter().filter(|_| asks == DiskCall::Write);
+    for WatchedCall(number, flag) in writes.chain(SYNCS) {
+        match flag {
+            None => steps.extend([is(number as u32, 0, 1), end(ask)]),
+            Some((argument, bits)) => steps.extend([
+                is(number as u32, 0, 4),
+                load(ARGUMENTS + 8 * argument),
+                step(
+                    libc::BPF_JMP | libc::BPF_JSET | libc::BPF_K,
+                    bits as u32,
+                    0,
+                    1,
+                ),
+                end(ask),
+                end(pass),
+            ]),
+        }
+    }
+    steps.push(end(pass));
+    steps
+}
+
+impl NotifyFd {
+    /// Syncs get their own thread: files may be read before their answers, and writes must not wait
+    /// for that. A call that is delayed waits in a thread of its own.
+    fn serve(&self, answer: &(dyn Fn(FileCall, CallPhase) -> CallReply + Sync)) {
+        let (syncs, asked_for) = mpsc::channel::<(libc::seccomp_notif, FileCall)>();
+        thread::scope(|threads| {
+            let take = move |notice: libc::seccomp_notif, call| match answer(call, CallPhase::First)
+            {
+                CallReply::Wait(turn) => {
+                    threads.spawn(move || self.respond(&notice, answer(call, turn)));
+                }
+                reply => self.respond(&notice, reply),
+            };
+            threads.spawn(move || {
+                for (notice, call) in asked_for {
+                    take(notice, call);
+                }
+            });
+            self.for_each_notice(|notice| match call_of(&notice) {
+                FileCall::Other => self.respond(&notice, CallReply::Continue),
+                call @ (FileCall::Write(_) | FileCall::Truncate(..)) => take(notice, call),
+                // The receiver lives as long as the sender.
+                call => drop(syncs.send((notice, call))),
+            });
+            drop(syncs);
+        });
+    }
+
+    fn for_each_notice(&self, mut then: impl FnMut(libc::seccomp_notif)) {
+        loop {
+            let mut asked = [PollFd::new(self.0.as_fd(), PollFlags::POLLIN)];
+            match poll(&mut asked, PollTimeout::NONE) {
+                Err(Errno::EINTR) => continue,
+                Err(_) => return,
+                Ok(_) => {}
+            }
+            let came = asked[0].revents().unwrap_or(PollFlags::empty());
+            if !came.contains(PollFlags::POLLIN) {
+                return;
+            }
+            // The process may have died in the meantime.
+            self.receive().into_iter().for_each(&mut then);
+        }
+    }
+
+    fn receive(&self) -> Option<libc::seccomp_notif> {
+        // SAFETY: the kernel expects zeros and overwrites them with a notice.
+        unsafe {
+            let mut notice: libc::seccomp_notif = zeroed();
+            let came = libc::ioctl(
+                self.0.as_raw_fd(),
+                libc::SECCOMP_IOCTL_NOTIF_RECV,
+                &mut notice,
+            );
+            (came == 0).then_some(notice)
+        }
+    }
+
+    fn respond(&self, notice: &libc::seccomp_notif, answer: CallReply) {
+        let (error, flags) = match answer {
+            CallReply::Continue => (0, libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32),
+            CallReply::Fail(error) => (-error, 0),
+            CallReply::Hang | CallReply::Wait(_) => return,
+        };
+        let mut response = libc::seccomp_notif_resp {
+            id: notice.id,
+            val: 0,
+            error,
+            flags,
+        };
+        // SAFETY: the kernel reads a response. An error is harmless if nobody waits any more, but
+        // an interrupted call must be repeated, or the process would wait forever.
+        let mut tell = || unsafe {
+            let number = libc::SECCOMP_IOCTL_NOTIF_SEND;
+            Errno::result(libc::ioctl(self.0.as_raw_fd(), number, &mut response))
+        };
+        while tell() == Err(Errno::EINTR) {}
+    }
+}
+
+fn call_of(notice: &libc::seccomp_notif) -> FileCall {
+    let arguments = notice.data.args;
+    // The first descriptor of these two calls is the source.
+    let number = match c_long::from(notice.data.nr) {
+        libc::SYS_copy_file_range | libc::SYS_splice => arguments[2],
+        _ => arguments[0],
+    };
+    let open = OpenFile {
+        process: notice.pid,
+        number: number as i32,
+    };
+    let write = |at, length, bytes| {
+        FileCall::Write(WriteCall {
+            open,
+            at,
+            length,
+            bytes,
+        })
+    };
+    match c_long::from(notice.data.nr) {
+        libc::SYS_fsync | libc::SYS_fdatasync => FileCall::Sync(Some(open)),
+        libc::SYS_io_uring_setup => FileCall::Unseen(IO_URING),
+        libc::SYS_io_submit => aio_call(notice.pid, arguments[2], arguments[1]),
+        // Its flags come first in a structure.
+        libc::SYS_openat2 => match read_memory::<8>(notice.pid, arguments[2]) {
+            Some(flags) if u64::from_ne_bytes(flags) & libc::O_DSYNC as u64 == 0 => {
+                let folder = Some(arguments[0] as i32);
+                match u64::from_ne_bytes(flags) & libc::O_TRUNC as u64 {
+                    0 => FileCall::Other,
+                    _ => truncation(path_in(notice.pid, folder, arguments[1]), 0),
+                }
+            }
+            _ => FileCall::Unseen(BY_FLAG),
+        },
+        libc::SYS_ftruncate => truncation(open.proc_link(), arguments[1]),
+        libc::SYS_truncate => truncation(path_in(notice.pid, None, arguments[0]), arguments[1]),
+        number if number == libc::SYS_openat || number == OPEN => {
+            let (folder, path, flags) = match number {
+                libc::SYS_openat => (Some(arguments[0] as i32), arguments[1], arguments[2]),
+                _ => (None, arguments[0], arguments[1]),
+            };
+            match flags as i32 & libc::O_DSYNC {
+                0 => truncation(path_in(notice.pid, folder, path), 0),
+                _ => FileCall::Unseen(BY_FLAG),
+            }
+        }
+        libc::SYS_pwritev2 if arguments[5] as i32 & SYNCS_AT_ONCE != 0 => FileCall::Unseen(BY_FLAG),
+        libc::SYS_write => write(None, arguments[2], Some(arguments[1])),
+        libc::SYS_pwrite64 => write(Some(arguments[3]), arguments[2], Some(arguments[1])),
+        libc::SYS_sendfile => write(None, arguments[3], None),
+        libc::SYS_copy_file_range | libc::SYS_splice => write(None, arguments[4], None),
+        // The length is in the memory of the process; at least one byte.
+        libc::SYS_writev => write(None, 1, None),
+        libc::SYS_pwritev | libc::SYS_pwritev2 => write(Some(arguments[3]), 1, None),
+        libc::SYS_fallocate => match arguments[1] as i32 & !libc::FALLOC_FL_KEEP_SIZE {
+            0 => write(Some(arguments[2]), arguments[3], None),
+            _ => write(Some(0), 0, None),
+        },
+        _ => FileCall::Sync(None),
+    }
+}
+
+/// The call that cuts off this file, if it is longer.
+fn truncation(path: PathBuf, length: u64) -> FileCall {
+    match fs::metadata(path) {
+        Ok(about) if about.is_file() && about.len() > length => {
+            FileCall::Truncate(about.dev(), about.ino(), length)
+        }
+        _ => FileCall::Other,
+    }
+}
+
+/// The path in the memory of a process, which begins in the folder with this descriptor.
+fn path_in(process: u32, folder: Option<i32>, at: u64) -> PathBuf {
+    let folder = match folder {
+        Some(number @ 0..) => OpenFile { process, number }.proc_link(),
+        _ => PathBuf::from(format!("/proc/{process}/cwd")),
+    };
+    let mut text = [0; libc::PATH_MAX as usize];
+    let memory = File::open(format!("/proc/{process}/mem"));
+    let _ = memory.and_then(|memory| memory.read_at(&mut text, at));
+    let length = text.iter().position(|byte| *byte == 0);
+    folder.join(OsStr::from_bytes(&text[..length.unwrap_or(0)]))
+}
+
+/// What a process has in its memory there.
+fn read_memory<const N: usize>(process: u32, at: u64) -> Option<[u8; N]> {
+    let mut bytes = [0; N];
+    let memory = File::open(format!("/proc/{process}/mem")).ok()?;
+    memory.read_exact_at(&mut bytes, at).ok()?;
+    Some(bytes)
+}
+
+/// The sync among operations that are submitted together (`struct iocb` in `linux/aio_abi.h`).
+fn aio_call(process: u32, list: u64, count: u64) -> FileCall {
+    const FSYNC: u16 = 2;
+    const FDSYNC: u16 = 3;
+    let mut found = FileCall::Other;
+    for place in 0..count {
+        let operation = read_memory::<8>(process, list + 8 * place);
+        let operation = operation.and_then(|at| read_memory::<24>(process, u64::from_ne_bytes(at)));
+        let Some(operation) = operation else {
+            return FileCall::Sync(None);
+        };
+        let number = |at: usize| {
+            let bytes = operation[at..at + 4].try_into().unwrap_or_default();
+            u32::from_ne_bytes(bytes)
+        };
+        let (flags, code, open) = (number(12), number(16) as u16, number(20));
+        found = match (code, found) {
+            (FSYNC | FDSYNC, FileCall::Other) => FileCall::Sync(Some(OpenFile {
+                process,
+                number: open as i32,
+            })),
+            (FSYNC | FDSYNC, _) => FileCall::Sync(None),
+            _ if flags as i32 & SYNCS_AT_ONCE != 0 => return FileCall::Unseen(BY_FLAG),
+            (_, found) => found,
+        };
+    }
+    found
+}
+
+/// Longer than any sync of a folder takes, and than the kernel needs to tell of an end.
+const PROBE_MAX: Duration = Duration::from_secs(10);
+
+/// Tries what faults need: that a sync can fail, that it can go on, and that the end of a node is
+/// noticed. Linux does the last two since 5.5 and 5.8.
+pub(super) fn probe() -> io::Result<()> {
+    for reply in [CallReply::Fail(libc::EIO), CallReply::Continue] {
+        let (filter, server) = SeccompFilter::new(DiskCall::Sync)?;
+        let mut sync = Command::new("sync");
+        sync.arg("/").stdout(Stdio::null()).stderr(Stdio::null());
+        // SAFETY: a few system calls without allocation.
+        unsafe { sync.pre_exec(move || filter.install()) };
+        let (asked, was_asked) = mpsc::channel();
+        let (over, is_over) = mpsc::channel();
+        thread::spawn(move || {
+            server.serve(&|_, _| {
+                let _ = asked.send(());
+                reply
+            });
+            let _ = over.send(());
+        });
+        let mut child = sync.spawn()?;
+        // Closes the descriptor that the other thread waits for.
+        drop(sync);
+        let began = Instant::now();
+        let status = loop {
+            match child.try_wait()? {
+                Some(status) => break status,
+                None if began.elapsed() > PROBE_MAX => {
+                    child.kill()?;
+                    break child.wait()?;
+                }
+                None => thread::sleep(Duration::from_millis(1)),
+            }
+        };
+        if was_asked.try_recv().is_err() {
+            return Err(io::Error::other("`sync` was not stopped before it synced"));
+        }
+        if status.success() != (reply == CallReply::Continue) {
+            let why = format!("`sync` did not do as it was told ({status}); Linux 5.8 is needed");
+            return Err(io::Error::other(why));
+        }
+        if is_over.recv_timeout(PROBE_MAX).is_err() {
+            let why = "the kernel does not tell when a node has ended; Linux 5.8 is needed";
+            return Err(io::Error::other(why));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,188 @@
+//! Intercepted calls and their files.
+
+use std::fs::{self, Metadata};
+use std::path::{Path, PathBuf};
+
+use glob::Pattern;
+
+use crate::vocabulary::DiskCall;
+
+#[derive(Clone, Copy, Debug)]
+#[cfg_attr(not(target_os = "linux"), allow(dead_code))]
+pub(crate) enum FileCall {
+    /// A sync of one file, or of unknown files.
+    Sync(Option<OpenFile>),
+    Write(WriteCall),
+    /// The file with this device and inode is about to be cut off at this length.
+    Truncate(u64, u64, u64),
+    /// No call: from now on the process can sync without being intercepted.
+    Unseen(&'static str),
+    /// One that neither syncs nor writes.
+    Other,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct OpenFile {
+    pub process: u32,
+    pub number: i32,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct WriteCall {
+    pub open: OpenFile,
+    /// The offset, or `None` for the current position of the descriptor.
+    pub at: Option<u64>,
+    /// The number of bytes, or a lower bound.
+    pub length: u64,
+    /// The address of the data in the process, if it is contiguous.
+    pub bytes: Option<u64>,
+}
+
+/// The calls that a fault affects, on files in the node's data folder.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct CallFilter {
+    /// The kind of call.
+    pub call: DiskCall,
+    /// Only calls that make a file longer.
+    pub only_longer: bool,
+    /// The files; all if not given.
+    pub file: Option<Pattern>,
+}
+
+impl OpenFile {
+    /// The link to it in `/proc`.
+    pub fn proc_link(self) -> PathBuf {
+        format!("/proc/{}/fd/{}", self.process, self.number).into()
+    }
+
+    /// What the kernel knows of it.
+    pub fn metadata(self) -> Option<Metadata> {
+        fs::metadata(self.proc_link()).ok()
+    }
+
+    /// Where it is.
+    pub fn path(self) -> Option<PathBuf> {
+        fs::read_link(self.proc_link()).ok()
+    }
+
+    /// Whether a part of this range has no room on the disk yet.
+    #[cfg(target_os = "linux")]
+    fn has_hole(self, about: &Metadata, from: u64, to: u64) -> bool {
+        use std::os::unix::fs::MetadataExt;
+
+        use nix::unistd::{Whence, lseek};
+
+        // What `fallocate` has reserved counts as a hole too, and has its room.
+        if about.blocks() * 512 >= about.len() {
+            return false;
+        }
+        let file = fs::File::open(self.proc_link());
+        file.is_ok_and(|file| {
+            let hole = lseek(&file, from as i64, Whence::SeekHole);
+            hole.is_ok_and(|hole| (hole as u64) < to)
+        })
+    }
+
+    #[cfg(not(target_os = "linux"))]
+    fn has_hole(self, _: &Metadata, _: u64, _: u64) -> bool {
+        false
+    }
+
+    /// The current position, or `None` in append mode.
+    fn offset(self) -> Option<u64> {
+        const APPENDS: u32 = 0o2000;
+        let about = format!("/proc/{}/fdinfo/{}", self.process, self.number);
+        let about = fs::read_to_string(about).ok()?;
+        let field = |name: &str| about.lines().find_map(|line| line.strip_prefix(name));
+        let flags = u32::from_str_radix(field("flags:")?.trim(), 8).ok()?;
+        let place = field("pos:")?.trim().parse().ok()?;
+        (flags & APPENDS == 0).then_some(place)
+    }
+}
+
+impl WriteCall {
+    /// Where it begins in the file.
+    pub fn offset(self) -> Option<u64> {
+        let place = self.at.or_else(|| self.open.offset());
+        place.or_else(|| Some(self.open.metadata()?.len()))
+    }
+
+    fn needs_room(self) -> bool {
+        let (Some(about), Some(place)) = (self.open.metadata(), self.offset()) else {
+            return false;
+        };
+        let end = place.saturating_add(self.length);
+        self.length > 0 && (end > about.len() || self.open.has_hole(&about, place, end))
+    }
+}
+
+impl CallFilter {
+    /// The least number of syncs before the one that matters, given the number of matching calls.
+    pub(super) fn syncs_left(&self, left: u64) -> u64 {
+        match self.are_any_syncs() {
+            true => left,
+            false => left.max(1),
+        }
+    }
+
+    fn are_any_syncs(&self) -> bool {
+        *self == CallFilter::default()
+    }
+
+    pub(super) fn matches(&self, call: FileCall, folder: &Path) -> bool {
+        let open = match (self.call, call) {
+            // It may be a sync of any file.
+            (DiskCall::Sync, FileCall::Sync(None)) => return true,
+            (DiskCall::Sync, FileCall::Sync(Some(open))) => open,
+            (DiskCall::Write, FileCall::Write(write))
+                if !self.only_longer || write.needs_room() =>
+            {
+                write.open
+            }
+            _ => return false,
+        };
+        if self.are_any_syncs() {
+            return true;
+        }
+        let path = open.path().unwrap_or_default();
+        let Ok(name) = path.strip_prefix(folder) else {
+            return false;
+        };
+        // The file name is enough, unless several files share it.
+        let last = Path::new(name.file_name().unwrap_or_default());
+        let is_meant = |it: &Pattern| it.matches_path(name) || it.matches_path(last);
+        self.file.as_ref().is_none_or(is_meant)
+    }
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use std::os::fd::AsRawFd;
+    use std::os::unix::fs::FileExt;
+
+    use super::*;
+
+    #[test]
+    fn a_write_into_a_hole_needs_room_like_one_at_the_end() {
+        let file = tempfile::tempfile().unwrap();
+        file.write_all_at(&[1; 8192], 0).unwrap();
+        file.set_len(1 << 20).unwrap();
+        let open = OpenFile {
+            process: std::process::id(),
+            number: file.as_raw_fd(),
+        };
+        let needs_room = |at, length| {
+            let (at, bytes) = (Some(at), None);
+            let write = WriteCall {
+                open,
+                at,
+                length,
+                bytes,
+            };
+            write.needs_room()
+        };
+        assert!(!needs_room(0, 8192));
+        assert!(needs_room(65_536, 100));
+        assert!(needs_room(1 << 20, 1));
+    }
+}

@@ -1,0 +1,390 @@
+//! Disk faults for nodes on this machine.
+//!
+//! Every process of the node stops before each sync and asks the harness (`asks`). If a fault needs
+//! it, it also stops before each write. So a call can fail, be delayed, or be the moment of a power
+//! loss: then the node is killed, and its files lose everything written since the last sync
+//! (`safe`).
+//!
+//! ```text
+//!   node ── fsync? ──> Disk ── by its rule ──> go on │ fail │ later │ never
+//!                        │
+//!                        '── what files hold then is safe
+//! ```
+//!
+//! Files keep their names, and some keep unsynced data. So a node finds a possible result of a
+//! power loss, but not every possible one.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Condvar, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::thread;
+use std::time::Duration;
+
+use tokio::sync::watch;
+
+#[cfg_attr(target_os = "linux", path = "asks/linux.rs")]
+#[cfg_attr(not(target_os = "linux"), path = "asks/elsewhere.rs")]
+mod asks;
+mod calls;
+mod pages;
+mod synced;
+mod torn;
+
+pub(crate) use asks::SeccompFilter;
+pub use calls::CallFilter;
+use calls::FileCall;
+pub use synced::LostData;
+use synced::SyncedData;
+use torn::TornWrite;
+
+use crate::rng::FaultRng;
+use crate::vocabulary::DiskCall;
+
+/// What happens to the calls of a node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum DiskRule {
+    /// They work normally.
+    #[default]
+    Done,
+    /// After this many calls, no other one begins, because the node will be killed there.
+    Never(u64),
+    /// They fail.
+    Fail {
+        /// The error number, as in `errno`.
+        error: i32,
+        /// Whether only the first call fails.
+        once: bool,
+    },
+    /// They are delayed by this time.
+    Late(Duration),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum CallReply {
+    Continue,
+    Fail(i32),
+    /// None: the caller waits until it is killed.
+    Hang,
+    /// None yet: another thread will answer, because it can wait.
+    Wait(CallPhase),
+}
+
+/// When an answer is asked for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum CallPhase {
+    /// As soon as the call comes.
+    First,
+    /// Where it can wait for the fault that holds it back.
+    Held,
+    /// Where it can be late.
+    Late,
+}
+
+/// The disk of one node.
+#[derive(Debug)]
+pub struct FaultyDisk {
+    data: PathBuf,
+    intercepts: DiskCall,
+    state: Mutex<DiskState>,
+    changed: Condvar,
+    /// Whether a process has reached the call that must never begin.
+    reached: watch::Sender<bool>,
+}
+
+/// A call that is held back until this is dropped, or for [`HELD_MAX`].
+#[derive(Debug)]
+pub(crate) struct HeldCall {
+    disk: Arc<FaultyDisk>,
+    number: u64,
+    reached: watch::Receiver<bool>,
+}
+
+/// The longest time that a call waits for its fault.
+const HELD_MAX: Duration = Duration::from_secs(1);
+/// The additional time for a signal that is on its way, which can take long on a busy machine.
+const SIGNAL_MAX: Duration = Duration::from_secs(10);
+
+#[derive(Debug, Default)]
+struct DiskState {
+    rule: DiskRule,
+    calls: CallFilter,
+    /// The number of affected calls since the rule was set.
+    matched: u64,
+    affected: u64,
+    /// The synced content of its files, if a power loss needs it.
+    synced: SyncedData,
+    torn: Option<TornWrite>,
+    unseen: Option<&'static str>,
+    /// Calls to hold back, by the number of the fault that waits for them.
+    awaited: BTreeMap<u64, AwaitedCall>,
+    last_hold: u64,
+    is_held: bool,
+    /// Whether the node of the held call is about to be killed or stopped.
+    is_signal_due: bool,
+    /// The synced content before the next held call, where the power may fail.
+    synced_before: SyncedData,
+}
+
+#[derive(Debug)]
+struct AwaitedCall {
+    calls: CallFilter,
+    /// The number of calls until the one to hold back, including it.
+    left: u64,
+    reached: watch::Sender<bool>,
+}
+
+impl FaultyDisk {
+    /// The disk of a node with this data folder. With `asks` for writes, the node also asks before
+    /// syncs, and a busy node becomes slower.
+    pub fn new(data: PathBuf, intercepts: DiskCall) -> FaultyDisk {
+        FaultyDisk {
+            data,
+            intercepts,
+            state: Mutex::default(),
+            changed: Condvar::new(),
+            reached: watch::Sender::new(false),
+        }
+    }
+
+    /// Answers the node's calls until all its processes have ended.
+    pub(crate) fn serve(self: &Arc<Self>) -> io::Result<SeccompFilter> {
+        let (filter, server) = SeccompFilter::new(self.intercepts)?;
+        let disk = Arc::clone(self);
+        let serve = move || server.serve(&|call, phase| disk.answer(call, phase));
+        let thread = thread::Builder::new().name("answer-calls".to_owned());
+        thread.spawn(serve)?;
+        Ok(filter)
+    }
+
+    /// Applies a rule to the node's calls from now on. The present content of its files counts as
+    /// safe.
+    pub fn set(&self, rule: DiskRule, calls: CallFilter) {
+        // Calls must wait here: one that completes after the files were read would not count.
+        let mut state = self.lock();
+        // The held call now follows this rule.
+        let is_at_call = std::mem::take(&mut state.is_held);
+        let synced = match rule {
+            DiskRule::Never(0) if is_at_call => std::mem::take(&mut state.synced_before),
+            DiskRule::Never(0) => SyncedData::all(&self.data),
+            DiskRule::Never(_) => SyncedData::lengths(&self.data),
+            _ => SyncedData::default(),
+        };
+        (state.rule, state.calls, state.synced) = (rule, calls, synced);
+        (state.matched, state.affected, state.torn) = (0, 0, None);
+        self.reached.send_replace(false);
+        self.changed.notify_all();
+    }
+
+    /// Lets all calls work normally again.
+    pub fn heal(&self) {
+        self.set(DiskRule::Done, CallFilter::default());
+    }
+
+    /// The number of calls that the present rule has affected.
+    pub fn treated(&self) -> u64 {
+        self.lock().affected
+    }
+
+    /// Returns why the harness cannot tell which data is synced, or `None` if it can.
+    pub fn unseen(&self) -> Option<&'static str> {
+        self.lock().unseen
+    }
+
+    /// Waits until a process has reached the call that must not begin.
+    pub async fn reached(&self) {
+        let mut reached = self.reached.subscribe();
+        let _ = reached.wait_for(|reached| *reached).await;
+    }
+
+    /// Holds back the `count`-th of these calls from now on. Reads files, which may take a moment.
+    pub(crate) fn hold(self: &Arc<Self>, calls: CallFilter, count: u64) -> HeldCall {
+        let mut state = self.lock();
+        if count == 1 {
+            state.synced_before = SyncedData::all(&self.data);
+        } else if state.awaited.is_empty() {
+            state.synced_before = SyncedData::lengths(&self.data);
+        }
+        state.last_hold += 1;
+        let number = state.last_hold;
+        let (sender, reached) = watch::channel(false);
+        let awaited = AwaitedCall {
+            calls,
+            left: count,
+            reached: sender,
+        };
+        state.awaited.insert(number, awaited);
+        HeldCall {
+            disk: Arc::clone(self),
+            number,
+            reached,
+        }
+    }
+
+    /// Holds a call back for longer, because its node is about to be killed or stopped.
+    pub(crate) fn expect_signal(&self) {
+        let mut state = self.lock();
+        state.is_signal_due = state.is_held;
+    }
+
+    pub(crate) fn release(&self) {
+        self.lock().is_held = false;
+        self.changed.notify_all();
+    }
+
+    /// Removes unsynced data from a dead node's files, in some only partly, and ends the fault.
+    pub(crate) fn drop_unsynced(&self, rng: &mut FaultRng) -> io::Result<Vec<LostData>> {
+        let mut state = self.lock();
+        let (synced, torn) = (std::mem::take(&mut state.synced), state.torn.take());
+        drop(state);
+        self.heal();
+        let mut lost = synced.drop_unsynced(&self.data, rng)?;
+        if let Some(torn) = torn {
+            lost.extend(torn.write_prefix(&self.data, rng)?);
+        }
+        Ok(lost)
+    }
+
+    fn answer(&self, call: FileCall, phase: CallPhase) -> CallReply {
+        let mut state = self.lock();
+        if let FileCall::Unseen(why) = call {
+            state.unseen = Some(why);
+            return CallReply::Continue;
+        }
+        if let FileCall::Truncate(device, inode, length) = call {
+            if matches!(state.rule, DiskRule::Never(_)) {
+                state.synced.before_truncate((device, inode), length);
+            }
+            if !state.awaited.is_empty() {
+                state.synced_before.before_truncate((device, inode), length);
+            }
+            return CallReply::Continue;
+        }
+        if phase == CallPhase::First {
+            if state.count_call(call, &self.data) {
+                return CallReply::Wait(CallPhase::Held);
+            }
+            if matches!(state.rule, DiskRule::Late(_)) && state.calls.matches(call, &self.data) {
+                return CallReply::Wait(CallPhase::Late);
+            }
+        }
+        if phase == CallPhase::Held {
+            let is_held = |state: &mut DiskState| state.is_held;
+            let waited = self.changed.wait_timeout_while(state, HELD_MAX, is_held);
+            (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
+            let is_kept = |state: &mut DiskState| state.is_held && state.is_signal_due;
+            let waited = self.changed.wait_timeout_while(state, SIGNAL_MAX, is_kept);
+            (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
+            // After the time limit, a held call is done like any other.
+            (state.is_held, state.is_signal_due) = (false, false);
+        }
+        if let FileCall::Sync(open) = call
+            && let Some(left) = state.awaited.values().map(AwaitedCall::syncs_left).min()
+        {
+            state.synced_before.before_sync(&self.data, open, left);
+        }
+        if state.rule != DiskRule::Done && state.calls.matches(call, &self.data) {
+            state.matched += 1;
+            return self.apply_rule(state, call);
+        }
+        if let (DiskRule::Never(_), FileCall::Sync(open)) = (state.rule, call) {
+            state.synced.before_sync(&self.data, open, 1);
+        }
+        CallReply::Continue
+    }
+
+    fn apply_rule(&self, mut state: MutexGuard<'_, DiskState>, call: FileCall) -> CallReply {
+        match state.rule {
+            DiskRule::Never(after) if state.matched > after => {
+                state.affected += 1;
+                if let FileCall::Write(write) = call
+                    && state.torn.is_none()
+                {
+                    state.torn = TornWrite::capture(write);
+                }
+                self.reached.send_replace(true);
+                CallReply::Hang
+            }
+            DiskRule::Never(after) => {
+                if let FileCall::Sync(open) = call {
+                    let left = state.calls.syncs_left(after - state.matched);
+                    state.synced.before_sync(&self.data, open, left);
+                }
+                CallReply::Continue
+            }
+            DiskRule::Fail { error, once } if !once || state.affected == 0 => {
+                state.affected += 1;
+                CallReply::Fail(error)
+            }
+            DiskRule::Late(by) => {
+                state.affected += 1;
+                let is_late = |state: &mut DiskState| state.rule == DiskRule::Late(by);
+                drop(self.changed.wait_timeout_while(state, by, is_late));
+                CallReply::Continue
+            }
+            DiskRule::Fail { .. } | DiskRule::Done => CallReply::Continue,
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, DiskState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl DiskState {
+    /// Counts a call for every waiting fault, and returns whether one of them waited for it.
+    fn count_call(&mut self, call: FileCall, data: &Path) -> bool {
+        let mut is_it = false;
+        for awaited in self.awaited.values_mut() {
+            if awaited.left > 0 && awaited.calls.matches(call, data) {
+                awaited.left -= 1;
+                if awaited.left == 0 {
+                    awaited.reached.send_replace(true);
+                    is_it = true;
+                }
+            }
+        }
+        self.is_held |= is_it;
+        is_it
+    }
+}
+
+impl AwaitedCall {
+    /// The least number of syncs before it. While it is held, others continue.
+    fn syncs_left(&self) -> u64 {
+        let left = self.left.checked_sub(1);
+        left.map_or(1, |left| self.calls.syncs_left(left))
+    }
+}
+
+impl HeldCall {
+    pub(crate) async fn reached(&self) {
+        let mut reached = self.reached.clone();
+        let _ = reached.wait_for(|reached| *reached).await;
+    }
+}
+
+impl Drop for HeldCall {
+    fn drop(&mut self) {
+        let mut state = self.disk.lock();
+        let awaited = state.awaited.remove(&self.number);
+        if awaited.is_some_and(|it| it.left == 0) {
+            state.is_held = false;
+        }
+        if state.awaited.is_empty() {
+            state.synced_before = SyncedData::default();
+        }
+        self.disk.changed.notify_all();
+    }
+}
+
+/// Returns why syncs cannot be intercepted on this machine, or `None` if they can.
+pub fn lacking() -> Option<String> {
+    // The answer is the same for the whole run.
+    static LACKING: LazyLock<Option<String>> =
+        LazyLock::new(|| Some(asks::probe().err()?.to_string()));
+    LACKING.clone()
+}
+
+#[doc(hidden)] // former names
+pub use self::{CallFilter as Calls, DiskRule as Rule, FaultyDisk as Disk, LostData as Lost};

@@ -1,0 +1,203 @@
+//! The gate of a link: cuts it, and counts the data it holds back.
+//!
+//! Cuts are counted, so several faults can cut the same link and heal it separately. Writers hold
+//! the lock of the cuts for reading ([`LinkGate::pass`]) and new cuts take it for writing, so no write
+//! is in progress when a cut returns.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::{oneshot, watch};
+use tokio::time::timeout;
+
+use super::messages::MessageLink;
+use super::{Counters, DrainResult, Probe};
+use crate::mechanisms::packet_faults::Netem;
+use crate::vocabulary::Cut;
+
+/// How long a healthy node may take to read its data.
+const READ_TIMEOUT: Duration = Duration::from_millis(100);
+
+#[derive(Debug, Default)]
+pub(super) struct LinkGate {
+    pub cuts: watch::Sender<CutCounts>,
+    pub counters: watch::Sender<Counters>,
+    pub probes: Mutex<HashMap<u16, oneshot::Sender<Probe>>>,
+    /// If they are known, the link carries messages, and not bytes.
+    pub messages: Option<MessageLink>,
+}
+
+/// The present cuts of a link.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(in crate::mechanisms) struct CutCounts {
+    holds: u32,
+    resets: u32,
+    mutes: u32,
+    /// The number of reset cuts so far. Connections from before one must end even after its heal.
+    pub resets_ever: u64,
+}
+
+impl CutCounts {
+    /// The strongest cut.
+    pub fn strongest(&self) -> Option<Cut> {
+        match (self.resets, self.holds, self.mutes) {
+            (1.., ..) => Some(Cut::Reset),
+            (0, 1.., _) => Some(Cut::Hold),
+            (0, 0, 1..) => Some(Cut::Mute),
+            (0, 0, 0) => None,
+        }
+    }
+
+    pub fn add(&mut self, how: Cut) {
+        *self.count(how) += 1;
+        self.resets_ever += u64::from(how == Cut::Reset);
+    }
+
+    /// Ends one cut of this kind, or returns false if there is none.
+    pub fn heal(&mut self, how: Cut) -> bool {
+        let count = self.count(how);
+        let is_cut = *count > 0;
+        *count -= u32::from(is_cut);
+        is_cut
+    }
+
+    pub fn heal_all(&mut self) {
+        (self.holds, self.resets, self.mutes) = (0, 0, 0);
+    }
+
+    fn count(&mut self, how: Cut) -> &mut u32 {
+        match how {
+            Cut::Hold | Cut::Out | Cut::In => &mut self.holds,
+            Cut::Reset => &mut self.resets,
+            Cut::Mute | Cut::Deaf => &mut self.mutes,
+        }
+    }
+}
+
+impl LinkGate {
+    /// The faults on single messages, if these are known.
+    pub fn netem(&self) -> Option<MutexGuard<'_, Netem>> {
+        let messages = self.messages.as_ref()?;
+        let netem = messages.netem.lock();
+        Some(netem.unwrap_or_else(PoisonError::into_inner))
+    }
+
+    pub fn cut(&self) -> Option<Cut> {
+        self.cuts.borrow().strongest()
+    }
+
+    /// Calls `write` if the link is open. It must not block, because cuts wait for it.
+    pub fn pass<T>(&self, write: impl FnOnce() -> T) -> Option<T> {
+        let cuts = self.cuts.borrow();
+        cuts.strongest().is_none().then(write)
+    }
+
+    pub async fn until(&self, wanted: impl FnMut(&CutCounts) -> bool) {
+        let _ = self.cuts.subscribe().wait_for(wanted).await;
+    }
+
+    pub async fn opened(&self) {
+        self.until(|cuts| cuts.strongest().is_none()).await;
+    }
+
+    pub async fn closed(&self) {
+        self.until(|cuts| cuts.strongest().is_some()).await;
+    }
+
+    /// The probe that came from this port, if its sender still waits.
+    pub fn take_probe(&self, port: u16) -> Option<oneshot::Sender<Probe>> {
+        let mut probes = self.probes.lock().unwrap_or_else(PoisonError::into_inner);
+        probes.remove(&port).filter(|answer| !answer.is_closed())
+    }
+
+    pub async fn settled(&self, limit: Duration) -> DrainResult {
+        let mut counters = self.counters.subscribe();
+        let empty = async {
+            tokio::select! {
+                _ = counters.wait_for(|now| now.bytes_held_now == 0) => {}
+                () = self.closed() => {}
+            }
+        };
+        let late = timeout(limit, empty).await.is_err();
+        if let Some(cut) = self.cut() {
+            return DrainResult::StillCut(cut);
+        }
+        if late {
+            let bytes = self.counters.borrow().bytes_held_now;
+            return DrainResult::Late { bytes };
+        }
+        let taken = counters.wait_for(|now| now.bytes_blocked_now == 0);
+        if timeout(limit.min(READ_TIMEOUT), taken).await.is_ok() {
+            return DrainResult::Delivered;
+        }
+        let bytes = self.counters.borrow().bytes_blocked_now;
+        DrainResult::WaitsForNode { bytes }
+    }
+}
+
+/// The held bytes of one buffer. They no longer count once the buffer is dropped.
+#[derive(Debug)]
+pub(super) struct HeldBytes {
+    gate: Arc<LinkGate>,
+    held: u64,
+    blocked: u64,
+    /// Whether the stream waits for a heal, even without data.
+    waits: bool,
+}
+
+impl HeldBytes {
+    pub fn new(gate: &Arc<LinkGate>) -> Self {
+        HeldBytes {
+            gate: Arc::clone(gate),
+            held: 0,
+            blocked: 0,
+            waits: false,
+        }
+    }
+
+    pub fn hold(&mut self, bytes: usize) {
+        let (held, was_held) = (bytes as u64, self.held);
+        let begins = !std::mem::replace(&mut self.waits, true);
+        self.set(held, 0, |counters| {
+            counters.streams_held += u64::from(begins);
+            counters.bytes_held += held.saturating_sub(was_held);
+        });
+    }
+
+    /// The link is open, and held bytes now wait for the receiver.
+    pub fn block(&mut self) {
+        self.waits = false;
+        self.set(0, self.held + self.blocked, |_| {});
+    }
+
+    pub fn forward(&mut self, bytes: usize) {
+        self.waits = false;
+        let left = (self.held + self.blocked).saturating_sub(bytes as u64);
+        let (held, blocked) = match self.held {
+            0 => (0, left),
+            _ => (left, 0),
+        };
+        self.set(held, blocked, |counters| {
+            counters.bytes_forwarded += bytes as u64;
+        });
+    }
+
+    fn set(&mut self, held: u64, blocked: u64, count: impl FnOnce(&mut Counters)) {
+        let before = (self.held, self.blocked);
+        (self.held, self.blocked) = (held, blocked);
+        self.gate.counters.send_if_modified(|counters| {
+            count(counters);
+            counters.bytes_held_now = counters.bytes_held_now - before.0 + held;
+            counters.bytes_blocked_now = counters.bytes_blocked_now - before.1 + blocked;
+            // Nobody waits for the other counters.
+            before != (held, blocked)
+        });
+    }
+}
+
+impl Drop for HeldBytes {
+    fn drop(&mut self) {
+        self.set(0, 0, |_| {});
+    }
+}

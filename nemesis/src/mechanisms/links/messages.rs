@@ -1,0 +1,218 @@
+//! Carries the messages of a link one by one. Each is a line. It may be lost, late, repeated or
+//! overtaken by others, and the run's journal contains all of them.
+//!
+//! A cut never stops the sender: its messages are read, and then wait or are lost.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+use std::fs::File;
+use std::io::ErrorKind::WouldBlock;
+use std::io::Write;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use rand_chacha::ChaCha8Rng;
+use rand_chacha::rand_core::SeedableRng;
+use serde::de::IgnoredAny;
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::net::TcpStream;
+use tokio::time::{sleep_until, timeout};
+
+use super::Link;
+use super::gate::{HeldBytes, LinkGate};
+use crate::mechanisms::packet_faults::Netem;
+use crate::vocabulary::Cut;
+
+const DIAL_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The most messages that wait. Beyond it, the sender waits.
+const WAITING_MAX: usize = 10_000;
+
+/// The file with all messages between nodes, one per line.
+#[derive(Debug)]
+pub struct MessageLog {
+    began: Instant,
+    /// The same time since 1970.
+    began_unix: Duration,
+    file: File,
+    seed: u64,
+}
+
+impl MessageLog {
+    /// Creates the file. The seed decides which messages a fault affects.
+    ///
+    /// # Errors
+    ///
+    /// If that is not possible.
+    pub fn create(path: &Path, seed: u64) -> std::io::Result<MessageLog> {
+        Ok(MessageLog {
+            began: Instant::now(),
+            began_unix: SystemTime::now()
+                .duration_since(UNIX_EPOCH)
+                .unwrap_or_default(),
+            file: File::create(path)?,
+            seed,
+        })
+    }
+
+    fn record(&self, link: Link, queued: &QueuedMessage, arrives: bool) {
+        let ms = |at: Instant| {
+            let since = self.began_unix + at.saturating_duration_since(self.began);
+            since.as_secs_f64() * 1e3
+        };
+        let arrived = match arrives {
+            true => format!("{:.3}", ms(Instant::now())),
+            false => "null".to_owned(),
+        };
+        let text = String::from_utf8_lossy(&queued.bytes);
+        let message = match serde_json::from_str::<IgnoredAny>(&text) {
+            Ok(_) => text.trim().to_owned(),
+            Err(_) => serde_json::Value::from(text.trim_end()).to_string(),
+        };
+        let (from, to, sent) = (link.from, link.to, ms(queued.sent));
+        let copy = if queued.is_copy { "\"copy\":true," } else { "" };
+        let line = format!(
+            "{{\"from\":\"n{from}\",\"to\":\"n{to}\",\"sent\":{sent:.3},\"arrived\":{arrived},{copy}\"message\":{message}}}\n"
+        );
+        // A full disk is noticed elsewhere.
+        let _ = (&self.file).write_all(line.as_bytes());
+    }
+}
+
+/// The messages of a link.
+#[derive(Debug)]
+pub(super) struct MessageLink {
+    link: Link,
+    journal: Arc<MessageLog>,
+    pub netem: Mutex<Netem>,
+    rng: Mutex<ChaCha8Rng>,
+}
+
+/// A message that waits until it is due. Those that are due at the same time keep their order.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct QueuedMessage {
+    due: Instant,
+    number: u64,
+    sent: Instant,
+    is_copy: bool,
+    bytes: Vec<u8>,
+}
+
+impl MessageLink {
+    pub fn new(link: Link, journal: &Arc<MessageLog>) -> Self {
+        let seed = journal.seed ^ u64::from(link.from) << 8 ^ u64::from(link.to);
+        MessageLink {
+            link,
+            journal: Arc::clone(journal),
+            netem: Mutex::default(),
+            rng: Mutex::new(ChaCha8Rng::seed_from_u64(seed)),
+        }
+    }
+
+    /// Carries the messages of one connection, until the sender closes it.
+    pub async fn carry(&self, client: TcpStream, target: SocketAddr, gate: &Arc<LinkGate>) {
+        let mut lines = BufReader::new(client);
+        let mut line = Vec::new();
+        let mut waiting: BinaryHeap<Reverse<QueuedMessage>> = BinaryHeap::new();
+        let (mut number, mut is_open) = (0, true);
+        let mut ledger = HeldBytes::new(gate);
+        let mut server = None;
+        while is_open || !waiting.is_empty() {
+            let is_held = gate.cut() == Some(Cut::Hold) && !waiting.is_empty();
+            if is_held {
+                ledger.hold(waiting.iter().map(|Reverse(it)| it.bytes.len()).sum());
+            }
+            let due = waiting.peek().map(|Reverse(it)| it.due);
+            let is_due = async {
+                // The timer would add a millisecond to what is due already.
+                if let Some(due) = due.filter(|due| *due > Instant::now()) {
+                    sleep_until(due.into()).await;
+                }
+            };
+            tokio::select! {
+                biased;
+                () = gate.until(|cuts| cuts.strongest() != Some(Cut::Hold)), if is_held => ledger.block(),
+                () = is_due, if !is_held && due.is_some() => {
+                    let Some(Reverse(queued)) = waiting.pop() else { continue };
+                    let arrives = deliver(&mut server, target, gate, &queued.bytes).await;
+                    if !arrives && gate.cut() == Some(Cut::Hold) {
+                        waiting.push(Reverse(queued));
+                        continue;
+                    }
+                    ledger.forward(queued.bytes.len());
+                    if !arrives && gate.cut().is_some() {
+                        // It counts as stopped, but does not wait.
+                        HeldBytes::new(gate).hold(queued.bytes.len());
+                    }
+                    self.journal.record(self.link, &queued, arrives);
+                }
+                // What was read before another branch is ready stays in `line`.
+                read = lines.read_until(b'\n', &mut line), if is_open && waiting.len() < WAITING_MAX => {
+                    is_open = read.is_ok() && line.ends_with(b"\n");
+                    let bytes = std::mem::take(&mut line);
+                    if is_open {
+                        self.enqueue(bytes, &mut number, &mut waiting);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Decides how often a message arrives, and when.
+    fn enqueue(
+        &self,
+        bytes: Vec<u8>,
+        number: &mut u64,
+        waiting: &mut BinaryHeap<Reverse<QueuedMessage>>,
+    ) {
+        let mut rng = self.rng.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut netem = self.netem.lock().unwrap_or_else(PoisonError::into_inner);
+        let (times, due) = netem.decide(bytes.len(), &mut rng);
+        let sent = Instant::now();
+        let queued = |number, is_copy| QueuedMessage {
+            due: due.unwrap_or(sent),
+            number,
+            sent,
+            is_copy,
+            bytes: bytes.clone(),
+        };
+        if times == 0 {
+            self.journal.record(self.link, &queued(0, false), false);
+        }
+        for copy in 0..times {
+            *number += 1;
+            waiting.push(Reverse(queued(*number, copy > 0)));
+        }
+    }
+}
+
+/// Delivers a message, unless the link is cut or the receiver is down.
+async fn deliver(
+    server: &mut Option<TcpStream>,
+    target: SocketAddr,
+    gate: &LinkGate,
+    message: &[u8],
+) -> bool {
+    // Nothing comes back but the end of the connection, as when the receiver was killed.
+    let is_over =
+        |to: &TcpStream| !matches!(to.try_read(&mut [0]), Err(error) if error.kind() == WouldBlock);
+    if server.as_ref().is_none_or(is_over) {
+        let dialled = timeout(DIAL_TIMEOUT, TcpStream::connect(target)).await;
+        *server = dialled.ok().and_then(Result::ok);
+        let _ = server.as_ref().map(|server| server.set_nodelay(true));
+    }
+    let Some(to) = server else { return false };
+    // Once its first byte has passed, a message is complete, whatever happens to the link.
+    let written = match gate.pass(|| to.try_write(message)) {
+        None => return false,
+        Some(Ok(written)) => to.write_all(&message[written..]).await,
+        Some(Err(error)) if error.kind() == WouldBlock => to.write_all(message).await,
+        Some(Err(error)) => Err(error),
+    };
+    if written.is_err() {
+        *server = None;
+    }
+    written.is_ok()
+}

@@ -1,0 +1,362 @@
+//! Links between nodes, with a stream proxy for every ordered pair.
+//!
+//! To reach node `to`, node `from` connects to the proxy of the link `from -> to`. Both directions
+//! of such a connection belong to that link. Connections from `to` have another proxy.
+//!
+//! ```text
+//!   n1 ──dials──> [n1->n2] ──> n2        open:  bytes pass
+//!   n1 <── [n2->n1] <──dials── n2        hold:  bytes wait, none is lost
+//!                                        reset: connections are reset
+//! ```
+//!
+//! Invariants:
+//! - No byte is ever missing from a stream: it passes, waits, or its whole connection ends.
+//! - After a cut has returned, no byte passes until the heal, because writes need the gate's lock.
+//! - A held stream fills at most one buffer per direction. Then the kernel blocks the sender.
+//!
+//! Packet filters would be worse. If they drop packets in one direction, a TCP connection also
+//! stops in the other one, and after the heal the kernel's retransmission timer keeps the stream
+//! silent for another half of the cut's length.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::net::TcpListener;
+use tokio::task::JoinSet;
+
+use crate::mechanisms::{BoxFuture, Network};
+use crate::vocabulary::{Cut, FaultKind, Node, Strength};
+
+pub(super) mod gate;
+mod messages;
+mod probe;
+mod proxy;
+
+use gate::{CutCounts, LinkGate};
+use messages::MessageLink;
+pub use messages::MessageLog;
+
+/// An ordered pair of nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Link {
+    /// The node that connects.
+    pub from: Node,
+    /// The node that accepts the connection.
+    pub to: Node,
+}
+
+impl Link {
+    /// Every ordered pair of these nodes.
+    pub fn among(nodes: &[Node]) -> impl Iterator<Item = Link> + '_ {
+        let to_all = move |&from| nodes.iter().map(move |&to| Link { from, to });
+        let all = nodes.iter().flat_map(to_all);
+        all.filter(|link| link.from != link.to)
+    }
+}
+
+impl fmt::Display for Link {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "n{}->n{}", self.from, self.to)
+    }
+}
+
+/// The traffic that a link has carried and stopped.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Counters {
+    /// Bytes forwarded in both directions.
+    pub bytes_forwarded: u64,
+    /// Bytes that waited for a heal.
+    pub bytes_held: u64,
+    /// The number of streams that waited for a heal: new connections, and directions of existing
+    /// ones that had data.
+    pub streams_held: u64,
+    /// Connections reset by a cut.
+    pub connections_reset: u64,
+    /// Bytes that are waiting for a heal now.
+    pub bytes_held_now: u64,
+    /// Bytes that are waiting now for a receiving node that does not read.
+    pub bytes_blocked_now: u64,
+}
+
+/// The outcome of a probe through a link.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Probe {
+    /// The link carried it to the node and back.
+    Passed,
+    /// The link held it.
+    Held,
+    /// The link reset it.
+    Reset,
+    /// The link carried it, but the node is down.
+    NodeDown,
+    /// The link carried it, but the node does not accept connections.
+    NodeSilent,
+    /// The proxy did not answer in time.
+    Lost,
+}
+
+impl Probe {
+    /// Whether the link behaved like an open one, regardless of the node.
+    pub fn carried(self) -> bool {
+        matches!(self, Probe::Passed | Probe::NodeDown | Probe::NodeSilent)
+    }
+
+    /// Whether the link behaved like a cut one.
+    pub fn stopped(self) -> bool {
+        matches!(self, Probe::Held | Probe::Reset)
+    }
+}
+
+impl fmt::Display for Probe {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            Probe::Passed => "passed",
+            Probe::Held => "held",
+            Probe::Reset => "reset",
+            Probe::NodeDown => "carried to a node that is down",
+            Probe::NodeSilent => "carried to a node that does not answer",
+            Probe::Lost => "lost",
+        })
+    }
+}
+
+/// What happened to the bytes that a link had held.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DrainResult {
+    /// All were delivered, or their connection ended.
+    Delivered,
+    /// The link has released them, but the node does not read.
+    WaitsForNode {
+        /// How many.
+        bytes: u64,
+    },
+    /// The link is still cut by another fault.
+    StillCut(Cut),
+    /// The link is open, but did not release them in time.
+    Late {
+        /// How many.
+        bytes: u64,
+    },
+}
+
+/// An error from an operation on a link.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum LinkError {
+    /// There is no such link.
+    #[error("there is no link {link}")]
+    NoSuchLink {
+        /// Which link.
+        link: Link,
+    },
+    /// The link is healed more often than it was cut.
+    #[error("cannot heal the link {link}: it is not cut by {how}")]
+    NotCut {
+        /// Which link.
+        link: Link,
+        /// The cut that does not exist.
+        how: Cut,
+    },
+    /// The network does not support this fault.
+    #[error("cannot affect packets on the link {link}: proxies do not see packets")]
+    NotPossible {
+        /// Which link.
+        link: Link,
+    },
+    /// Its proxy could not listen.
+    #[error("cannot listen for the link {link}")]
+    Listen {
+        /// Which link.
+        link: Link,
+        /// The error of the operating system.
+        source: io::Error,
+    },
+}
+
+/// A port of a node, and the proxy through which another node reaches it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ProxyRoute {
+    /// The link.
+    pub link: Link,
+    /// The address of the proxy; port 0 selects any free port.
+    pub listen: SocketAddr,
+    /// The address of the node.
+    pub target: SocketAddr,
+}
+
+/// The proxies of one cluster. They stop when this is dropped.
+pub struct Links {
+    proxies: BTreeMap<Link, LinkProxy>,
+    _tasks: JoinSet<()>,
+}
+
+struct LinkProxy {
+    address: SocketAddr,
+    gate: Arc<LinkGate>,
+}
+
+impl Links {
+    /// Starts a proxy for every ordered pair of `nodes`, each given with its address for peers.
+    /// Must be called within a tokio runtime.
+    pub fn open(nodes: &BTreeMap<Node, SocketAddr>) -> BoxFuture<'_, Result<Self, LinkError>> {
+        let anywhere = (Ipv4Addr::LOCALHOST, 0).into();
+        let all: Vec<Node> = nodes.keys().copied().collect();
+        let routes = Link::among(&all).map(|link| ProxyRoute {
+            link,
+            listen: anywhere,
+            target: nodes[&link.to],
+        });
+        Self::along(routes.collect())
+    }
+
+    /// Starts a proxy for every road. A link can have several, which are cut together. Must be
+    /// called within a tokio runtime.
+    pub fn along(routes: Vec<ProxyRoute>) -> BoxFuture<'static, Result<Self, LinkError>> {
+        Self::open_all(routes, None)
+    }
+
+    /// Like [`Links::along`], for nodes whose messages are lines: faults affect single messages, and
+    /// the journal contains all of them.
+    pub fn of_messages(
+        routes: Vec<ProxyRoute>,
+        journal: MessageLog,
+    ) -> BoxFuture<'static, Result<Self, LinkError>> {
+        Self::open_all(routes, Some(Arc::new(journal)))
+    }
+
+    fn open_all(
+        routes: Vec<ProxyRoute>,
+        journal: Option<Arc<MessageLog>>,
+    ) -> BoxFuture<'static, Result<Self, LinkError>> {
+        Box::pin(async move {
+            let mut proxies: BTreeMap<Link, LinkProxy> = BTreeMap::new();
+            let mut tasks = JoinSet::new();
+            for route in routes {
+                let link = route.link;
+                let failed = |source| LinkError::Listen { link, source };
+                let listener = TcpListener::bind(route.listen).await.map_err(failed)?;
+                let address = listener.local_addr().map_err(failed)?;
+                let messages = journal
+                    .as_ref()
+                    .map(|journal| MessageLink::new(link, journal));
+                let gate = Arc::new(LinkGate {
+                    messages,
+                    ..LinkGate::default()
+                });
+                let proxy = proxies.entry(link).or_insert(LinkProxy { address, gate });
+                let serve = proxy::serve(listener, route.target, Arc::clone(&proxy.gate));
+                tasks.spawn(Box::pin(serve) as BoxFuture<'static, ()>);
+            }
+            Ok(Links {
+                proxies,
+                _tasks: tasks,
+            })
+        })
+    }
+
+    /// The address at which `from` reaches `to`.
+    pub fn address(&self, from: Node, to: Node) -> Option<SocketAddr> {
+        Some(self.proxies.get(&Link { from, to })?.address)
+    }
+
+    /// The addresses at which `from` reaches the other nodes.
+    pub fn peers(&self, from: Node) -> BTreeMap<Node, SocketAddr> {
+        let own = self.proxies.iter().filter(|(link, _)| link.from == from);
+        own.map(|(link, proxy)| (link.to, proxy.address)).collect()
+    }
+
+    /// Every link, in order.
+    pub fn links(&self) -> impl Iterator<Item = Link> + '_ {
+        self.proxies.keys().copied()
+    }
+
+    fn gate(&self, link: Link) -> Result<&Arc<LinkGate>, LinkError> {
+        let proxy = self.proxies.get(&link);
+        let gate = proxy.map(|proxy| &proxy.gate);
+        gate.ok_or(LinkError::NoSuchLink { link })
+    }
+}
+
+impl Network for Links {
+    fn cut(&self, link: Link, how: Cut) -> Result<(), LinkError> {
+        let gate = self.gate(link)?;
+        if !Cut::USUAL.contains(&how) && gate.messages.is_none() {
+            return Err(LinkError::NotPossible { link });
+        }
+        gate.cuts.send_modify(|cuts| cuts.add(how));
+        Ok(())
+    }
+
+    fn heal(&self, link: Link, how: Cut) -> Result<(), LinkError> {
+        let cuts = &self.gate(link)?.cuts;
+        let healed = cuts.send_if_modified(|cuts| cuts.heal(how));
+        healed.then_some(()).ok_or(LinkError::NotCut { link, how })
+    }
+
+    fn heal_all(&self) {
+        for proxy in self.proxies.values() {
+            proxy.gate.cuts.send_modify(CutCounts::heal_all);
+            if let Some(mut netem) = proxy.gate.netem() {
+                netem.heal();
+            }
+        }
+    }
+
+    fn treat(
+        &self,
+        link: Link,
+        how: FaultKind,
+        strength: Option<Strength>,
+    ) -> Result<(), LinkError> {
+        match self.gate(link)?.netem() {
+            Some(mut netem) if how != FaultKind::Corrupt => {
+                netem.set(how, strength);
+                Ok(())
+            }
+            _ => Err(LinkError::NotPossible { link }),
+        }
+    }
+
+    fn treated(&self, link: Link) -> u64 {
+        let gate = self.gate(link).ok();
+        let netem = gate.and_then(|gate| gate.netem());
+        netem.map_or(0, |netem| netem.affected)
+    }
+
+    fn cut_of(&self, link: Link) -> Option<Cut> {
+        self.gate(link).ok()?.cut()
+    }
+
+    fn counters(&self, link: Link) -> Counters {
+        let counters = self.gate(link).map(|gate| *gate.counters.borrow());
+        counters.unwrap_or_default()
+    }
+
+    fn probe(&self, link: Link, limit: Duration) -> BoxFuture<'_, Probe> {
+        Box::pin(async move {
+            match self.proxies.get(&link) {
+                Some(proxy) => probe::send(&proxy.gate, proxy.address, limit).await,
+                None => Probe::Lost,
+            }
+        })
+    }
+
+    fn settled(&self, link: Link, limit: Duration) -> BoxFuture<'_, DrainResult> {
+        Box::pin(async move {
+            match self.gate(link) {
+                Ok(gate) => gate.settled(limit).await,
+                Err(_) => DrainResult::Delivered,
+            }
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests;
+
+#[doc(hidden)] // former names
+pub use self::{DrainResult as Settled, MessageLog as Journal, ProxyRoute as Road};

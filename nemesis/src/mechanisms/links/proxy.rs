@@ -1,0 +1,213 @@
+//! The proxy of one link: accepts connections and forwards data while the gate is open.
+//!
+//! ```text
+//!   accepted --open--> dialled --> both directions pumped --> both ended
+//!      |  held: waits; a dialler that gives up meanwhile is forgotten,
+//!      |        as if its connection had never been made
+//!      '--reset, at any point: both sides see a reset
+//! ```
+
+use std::future::pending;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::tcp::{ReadHalf, WriteHalf};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinSet;
+use tribunal_adapter::fd_exhaustion::track_fds;
+
+use super::gate::{CutCounts, HeldBytes, LinkGate};
+use super::probe;
+use crate::mechanisms::BoxFuture;
+use crate::vocabulary::Cut;
+
+const BUFFER_BYTES: usize = 64 * 1024;
+
+/// Accepts connections until this task is aborted, which also ends them.
+pub(super) async fn serve(listener: TcpListener, target: SocketAddr, gate: Arc<LinkGate>) {
+    let mut connections = JoinSet::new();
+    loop {
+        tokio::select! {
+            accepted = listener.accept() => match track_fds(accepted) {
+                Ok((client, from)) => {
+                    let carry = serve_connection(client, from, target, Arc::clone(&gate));
+                    connections.spawn(Box::pin(carry) as BoxFuture<'static, ()>);
+                }
+                Err(error) => {
+                    tracing::warn!(%error, "a link's proxy cannot accept");
+                    // Probably out of file descriptors: an immediate retry would only spin.
+                    tokio::time::sleep(Duration::from_millis(20)).await;
+                }
+            },
+            Some(_) = connections.join_next() => {}
+        }
+    }
+}
+
+async fn serve_connection(
+    mut client: TcpStream,
+    from: SocketAddr,
+    target: SocketAddr,
+    gate: Arc<LinkGate>,
+) {
+    if let Some(answer) = gate.take_probe(from.port()) {
+        return probe::answer(client, target, &gate, answer).await;
+    }
+    if let Some(messages) = &gate.messages {
+        return messages.carry(client, target, &gate).await;
+    }
+    let resets = gate.cuts.borrow().resets_ever;
+    let is_reset =
+        |cuts: &CutCounts| cuts.strongest() == Some(Cut::Reset) || cuts.resets_ever != resets;
+    let mut server = None;
+    let ended = tokio::select! {
+        biased;
+        () = gate.until(is_reset) => {
+            gate.counters.send_modify(|counters| counters.connections_reset += 1);
+            Err(io::ErrorKind::ConnectionReset.into())
+        }
+        ended = connect_and_pump(&mut client, &mut server, target, &gate) => ended,
+    };
+    if ended.is_err() {
+        reset(&client);
+        server.iter().for_each(reset);
+    }
+}
+
+/// Makes dropping the stream reset the connection.
+fn reset(stream: &TcpStream) {
+    // If this fails, the peer sees an orderly end, and nothing more can be done.
+    let _ = stream.set_zero_linger();
+}
+
+async fn connect_and_pump(
+    client: &mut TcpStream,
+    server: &mut Option<TcpStream>,
+    target: SocketAddr,
+    gate: &Arc<LinkGate>,
+) -> io::Result<()> {
+    let mut early = PumpBuffer::new(gate);
+    let server = server.insert(dial(client, &mut early, target, gate).await?);
+    client.set_nodelay(true)?;
+    server.set_nodelay(true)?;
+    let (client_out, client_in) = client.split();
+    let (server_out, server_in) = server.split();
+    let pumped = tokio::try_join!(
+        pump(client_out, server_in, early, gate),
+        pump(server_out, client_in, PumpBuffer::new(gate), gate),
+    );
+    if pumped.is_err() {
+        // The end of a connection is information too, and must not cross a cut.
+        gate.opened().await;
+    }
+    pumped.map(|((), ())| ())
+}
+
+async fn dial(
+    client: &mut TcpStream,
+    early: &mut PumpBuffer,
+    target: SocketAddr,
+    gate: &LinkGate,
+) -> io::Result<TcpStream> {
+    loop {
+        if gate.cut().is_some() {
+            early.ledger.hold(early.filled().len());
+            tokio::select! {
+                biased;
+                () = gate.opened() => {}
+                given_up = early.fill(client) => return Err(given_up),
+            }
+            // From here on, only the node can delay these bytes.
+            early.ledger.block();
+        }
+        tokio::select! {
+            biased;
+            () = gate.closed() => {}
+            dialled = TcpStream::connect(target) => return track_fds(dialled),
+        }
+    }
+}
+
+async fn pump(
+    mut from: ReadHalf<'_>,
+    mut to: WriteHalf<'_>,
+    mut buffer: PumpBuffer,
+    gate: &LinkGate,
+) -> io::Result<()> {
+    loop {
+        if buffer.is_empty() && !buffer.read(&mut from).await? {
+            break;
+        }
+        match gate.pass(|| to.try_write(buffer.filled())) {
+            Some(Ok(written)) => buffer.written(written),
+            Some(Err(error)) if error.kind() == io::ErrorKind::WouldBlock => {
+                buffer.ledger.block();
+                tokio::select! {
+                    ready = to.writable() => ready?,
+                    () = gate.closed() => {}
+                }
+            }
+            Some(Err(error)) => return Err(error),
+            None => {
+                buffer.ledger.hold(buffer.filled().len());
+                gate.opened().await;
+            }
+        }
+    }
+    gate.opened().await;
+    to.shutdown().await
+}
+
+struct PumpBuffer {
+    bytes: Box<[u8]>,
+    start: usize,
+    end: usize,
+    ledger: HeldBytes,
+}
+
+impl PumpBuffer {
+    fn new(gate: &Arc<LinkGate>) -> Self {
+        PumpBuffer {
+            bytes: vec![0; BUFFER_BYTES].into_boxed_slice(),
+            start: 0,
+            end: 0,
+            ledger: HeldBytes::new(gate),
+        }
+    }
+
+    fn is_empty(&self) -> bool {
+        self.start == self.end
+    }
+
+    fn filled(&self) -> &[u8] {
+        &self.bytes[self.start..self.end]
+    }
+
+    fn written(&mut self, count: usize) {
+        self.start += count;
+        self.ledger.forward(count);
+    }
+
+    /// Refills the buffer, or returns false at the end of the stream.
+    async fn read(&mut self, from: &mut ReadHalf<'_>) -> io::Result<bool> {
+        let count = from.read(&mut self.bytes).await?;
+        (self.start, self.end) = (0, count);
+        Ok(count > 0)
+    }
+
+    /// Buffers data of a waiting connection as held. Returns only when the client gives up.
+    async fn fill(&mut self, client: &mut TcpStream) -> io::Error {
+        while self.end < self.bytes.len() {
+            match client.read(&mut self.bytes[self.end..]).await {
+                Ok(0) => return io::ErrorKind::UnexpectedEof.into(),
+                Ok(count) => self.end += count,
+                Err(error) => return error,
+            }
+            self.ledger.hold(self.filled().len());
+        }
+        pending().await
+    }
+}

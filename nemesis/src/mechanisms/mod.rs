@@ -1,0 +1,49 @@
+//! How things are done to nodes and links, whatever fault asks for it. These modules know only the
+//! [words](crate::words), random numbers and each other.
+
+#[cfg(unix)]
+#[cfg_attr(target_os = "linux", path = "claim/names.rs")]
+#[cfg_attr(not(target_os = "linux"), path = "claim/datagrams.rs")]
+mod claim;
+#[cfg(unix)]
+pub mod clock;
+#[cfg(unix)]
+pub mod commands;
+#[cfg(unix)]
+mod control;
+#[cfg(unix)]
+pub(crate) mod corrupt_file;
+#[cfg(unix)]
+pub mod disk;
+#[cfg(unix)]
+pub mod hangup;
+#[cfg(unix)]
+pub(crate) mod join;
+#[cfg(unix)]
+pub mod links;
+#[cfg(unix)]
+pub mod loopback;
+pub mod netns;
+#[cfg(unix)]
+mod packet_faults;
+#[cfg(unix)]
+pub mod ports;
+#[cfg(unix)]
+pub mod process;
+#[cfg(target_os = "linux")]
+pub mod switch;
+
+#[cfg(unix)]
+pub use control::{Network, Processes};
+
+/// A future that a trait object can return.
+///
+/// Other slow functions return one too, so that their code is not compiled again for each caller.
+#[cfg(unix)]
+pub use tribunal_adapter::BoxFuture;
+
+#[doc(hidden)] // former names
+pub use self::netns as inside;
+#[cfg(unix)]
+#[doc(hidden)] // former names
+pub use self::{BoxFuture as Pending, commands as deeds};

@@ -1,0 +1,35 @@
+//! For systems without network namespaces.
+
+use std::ffi::OsString;
+
+use super::{Kind, NetnsError};
+
+/// Whether this process runs in its own namespaces: never here.
+pub fn is_inside() -> bool {
+    false
+}
+
+/// Tests whether this machine allows own namespaces: never here.
+///
+/// # Errors
+///
+/// Always.
+pub fn probe() -> Result<Kind, NetnsError> {
+    Err(NetnsError {
+        step: "have a network of its own".to_owned(),
+        error: "that needs Linux".to_owned(),
+    })
+}
+
+/// Fails, because this system has no namespaces.
+///
+/// # Errors
+///
+/// Always.
+pub fn run_again(_: Vec<OsString>) -> Result<i32, NetnsError> {
+    probe().map(|_| 0)
+}
+
+pub(super) fn mend() -> &'static str {
+    "run the same command on Linux, in a virtual machine or a container"
+}

@@ -1,0 +1,245 @@
+//! Gives a program its own network on Linux, without root.
+//!
+//! ```text
+//!   this process ── waits, passes signals on
+//!     └─ init      ── process 1 inside: reaps what servers leave behind
+//!          └─ the same program, with the same arguments
+//! ```
+//!
+//! When this process dies for any reason, the kernel kills process 1 and everything else inside,
+//! and removes the namespaces.
+
+use std::ffi::OsString;
+use std::fs;
+use std::io::{self, Read, Write as _};
+use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+
+use nix::errno::Errno;
+use nix::mount::{MsFlags, mount};
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use nix::sched::{CloneFlags, unshare};
+use nix::sys::prctl::set_pdeathsig;
+use nix::sys::signal::{SigSet, Signal, kill};
+use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
+use nix::unistd::{ForkResult, Pid, fork, geteuid, getppid, pipe, setpgid, write};
+
+use super::{Kind, NetnsError, ON_UBUNTU};
+use crate::mechanisms::hangup;
+use crate::mechanisms::process::FakeUser;
+use crate::mechanisms::switch::device;
+
+const INSIDE: &str = "TRIBUNAL_INSIDE";
+
+/// The command that would allow it. A container must be started differently instead.
+pub(super) fn mend() -> &'static str {
+    let is_there = |path| fs::exists(path).unwrap_or(false);
+    if is_there("/.dockerenv") || is_there("/run/.containerenv") {
+        return "docker run --cap-add SYS_ADMIN --cap-add NET_ADMIN --cap-add SETFCAP --security-opt seccomp=unconfined --security-opt apparmor=unconfined …";
+    }
+    if geteuid().is_root() {
+        return "start it with the capabilities SYS_ADMIN, NET_ADMIN and SETFCAP, which root lacks here";
+    }
+    let is = |name: &str, value: &str| {
+        let path = format!("/proc/sys/{name}");
+        fs::read_to_string(path).is_ok_and(|text| text.trim() == value)
+    };
+    if is("kernel/apparmor_restrict_unprivileged_userns", "1") {
+        ON_UBUNTU
+    } else if is("kernel/unprivileged_userns_clone", "0") {
+        "sudo sysctl -w kernel.unprivileged_userns_clone=1"
+    } else if is("user/max_user_namespaces", "0") {
+        "sudo sysctl -w user.max_user_namespaces=10000"
+    } else {
+        "run it as root"
+    }
+}
+
+/// Names the step in which an error came.
+fn in_step<E: Into<io::Error>>(step: &str) -> impl Fn(E) -> NetnsError + '_ {
+    move |error| NetnsError {
+        step: step.to_owned(),
+        error: error.into().to_string(),
+    }
+}
+
+/// Whether this process runs in its own namespaces.
+pub fn is_inside() -> bool {
+    std::env::var_os(INSIDE).is_some() && getppid() == Pid::from_raw(1)
+}
+
+/// Tests whether this machine allows own namespaces, and which kind of device works. The test runs
+/// in a temporary process.
+///
+/// # Errors
+///
+/// The first step that failed.
+pub fn probe() -> Result<Kind, NetnsError> {
+    let (reader, writer) = pipe().map_err(in_step("start a process"))?;
+    let say = |found: Result<Kind, NetnsError>| {
+        let text = match found {
+            Ok(kind) => kind.name().to_owned(),
+            Err(NetnsError { step, error }) => format!("{step}\n{error}"),
+        };
+        let _ = write(&writer, text.as_bytes());
+    };
+    let usable = || {
+        mount_proc().map_err(in_step("see only its own processes"))?;
+        device::usable().map_err(in_step("make a network device"))
+    };
+    in_child(|| {
+        // Only the new process 1 can test the rest: this one can no longer even start a thread.
+        let inside = own_namespaces().and_then(|()| in_child(|| say(usable())));
+        if let Err(obstacle) = inside {
+            say(Err(obstacle));
+        }
+    })?;
+    drop(writer);
+    let mut text = String::new();
+    let read = fs::File::from(reader).read_to_string(&mut text);
+    read.map_err(in_step("start a process"))?;
+    let kind = Kind::named(&text);
+    let (step, error) = text.split_once('\n').unwrap_or_default();
+    kind.ok_or_else(|| NetnsError {
+        step: step.to_owned(),
+        error: error.to_owned(),
+    })
+}
+
+/// Does this in a child process, and waits for its end.
+fn in_child(work: impl FnOnce()) -> Result<(), NetnsError> {
+    // SAFETY: the child only has this thread, and ends here.
+    match unsafe { fork() }.map_err(in_step("start a process"))? {
+        ForkResult::Child => {
+            work();
+            // `exit` would run the parent's exit handlers. SAFETY: `_exit` only ends the process.
+            unsafe { libc::_exit(0) }
+        }
+        ForkResult::Parent { child } => {
+            let _ = waitpid(child, None);
+            Ok(())
+        }
+    }
+}
+
+/// Makes `/proc` show the processes of these namespaces.
+fn mount_proc() -> nix::Result<()> {
+    let proc = Some("proc");
+    mount(proc, "/proc", proc, MsFlags::empty(), None::<&str>)
+}
+
+/// Runs this program again in its own namespaces with these arguments, passes signals on to it, and
+/// returns its exit code. The calling process must have only one thread.
+///
+/// # Errors
+///
+/// If this machine does not allow it; see [`probe`].
+pub fn run_again(arguments: Vec<OsString>) -> Result<i32, NetnsError> {
+    let signals = forwarded_signals();
+    signals.thread_block().map_err(in_step("block signals"))?;
+    own_namespaces()?;
+    let (alive, keep) = pipe().map_err(in_step("start a process inside"))?;
+    // SAFETY: this process has only one thread, so its copy is complete.
+    match unsafe { fork() }.map_err(in_step("start a process inside"))? {
+        ForkResult::Child => {
+            drop(keep);
+            let code = init(&alive, arguments).unwrap_or_else(|error| {
+                // The exit code shows the failure even if nobody reads this.
+                let _ = writeln!(
+                    io::stderr(),
+                    "harness failure: cannot start in its own namespaces: {error}"
+                );
+                255
+            });
+            std::process::exit(code)
+        }
+        ForkResult::Parent { child } => {
+            drop(alive);
+            let code = forward_signals(&signals, child);
+            drop(keep);
+            code.map_err(in_step("wait for it"))
+        }
+    }
+}
+
+/// Creates the namespaces. The next child will be process 1 in them.
+fn own_namespaces() -> Result<(), NetnsError> {
+    let rest = CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWPID | CloneFlags::CLONE_NEWNS;
+    // Root keeps the machine's users.
+    if geteuid().is_root() && unshare(rest).is_ok() {
+        return own_mounts();
+    }
+    let root = FakeUser::new(0, 0);
+    unshare(CloneFlags::CLONE_NEWUSER).map_err(in_step("have users of its own"))?;
+    root.map_users().map_err(in_step("map its users"))?;
+    unshare(rest).map_err(in_step("have a network of its own"))?;
+    own_mounts()
+}
+
+/// Hides new mounts from the outside.
+fn own_mounts() -> Result<(), NetnsError> {
+    let none = None::<&str>;
+    let slave = MsFlags::MS_REC | MsFlags::MS_SLAVE;
+    mount(none, "/", none, slave, none).map_err(in_step("have mounts of its own"))
+}
+
+/// Process 1: starts the program, and reaps orphaned processes.
+fn init(alive: &OwnedFd, arguments: Vec<OsString>) -> io::Result<i32> {
+    set_pdeathsig(Signal::SIGKILL)?;
+    // The parent may have died before that call. Then the other end is closed.
+    let mut ends = [PollFd::new(alive.as_fd(), PollFlags::POLLIN)];
+    if poll(&mut ends, PollTimeout::ZERO)? > 0 {
+        return Ok(255);
+    }
+    // In its own process group, it receives Ctrl-C only once, from its parent.
+    setpgid(Pid::from_raw(0), Pid::from_raw(0))?;
+    let program = std::env::current_exe()?;
+    mount_proc()?;
+    let mut again = Command::new(program);
+    if let Some(typed) = std::env::args_os().next() {
+        again.arg0(typed);
+    }
+    again.args(arguments).env(INSIDE, "1");
+    let signals = forwarded_signals();
+    // SAFETY: one system call, without allocation.
+    unsafe { again.pre_exec(move || Ok(signals.thread_unblock()?)) };
+    let child = again.spawn()?;
+    let pid = Pid::from_raw(child.id() as i32);
+    Ok(forward_signals(&signals, pid)?)
+}
+
+/// The signals to forward, except ignored ones: once blocked, those would arrive anyway.
+fn forwarded_signals() -> SigSet {
+    let always = [
+        Signal::SIGINT,
+        Signal::SIGTERM,
+        Signal::SIGQUIT,
+        Signal::SIGCHLD,
+    ];
+    let hangup = (!hangup::is_ignored()).then_some(Signal::SIGHUP);
+    always.into_iter().chain(hangup).collect()
+}
+
+fn forward_signals(signals: &SigSet, child: Pid) -> Result<i32, Errno> {
+    loop {
+        match signals.wait()? {
+            Signal::SIGCHLD => {
+                // One signal can announce several exits.
+                while let Ok(status) = waitpid(None, Some(WaitPidFlag::WNOHANG)) {
+                    match status {
+                        WaitStatus::StillAlive => break,
+                        WaitStatus::Exited(pid, code) if pid == child => return Ok(code),
+                        WaitStatus::Signaled(pid, signal, _) if pid == child => {
+                            return Ok(128 + signal as i32);
+                        }
+                        _ => {}
+                    }
+                }
+            }
+            signal => {
+                let _ = kill(child, signal);
+            }
+        }
+    }
+}

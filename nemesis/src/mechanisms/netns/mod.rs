@@ -1,0 +1,47 @@
+//! Runs this program again in its own namespaces, so that it has a network to itself. This needs
+//! Linux.
+
+#[cfg_attr(target_os = "linux", path = "linux.rs")]
+#[cfg_attr(not(target_os = "linux"), path = "elsewhere.rs")]
+mod system;
+
+pub use self::system::{is_inside, probe, run_again};
+
+/// Why this machine does not allow own namespaces, and how to change that.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("this machine does not allow it to {step}: {error}")]
+pub struct NetnsError {
+    /// The step that failed.
+    pub step: String,
+    /// The kernel's error.
+    pub error: String,
+}
+
+impl NetnsError {
+    /// The command that would allow it, or a hint.
+    pub fn mend(&self) -> &'static str {
+        mend()
+    }
+}
+
+/// The command that would allow own namespaces on this machine, or a hint.
+pub fn mend() -> &'static str {
+    system::mend()
+}
+
+/// The command that lets programs without root create networks on Ubuntu, such as GitHub's runners.
+pub const ON_UBUNTU: &str = "sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0";
+
+tribunal_histories::named_enum! {
+    /// The kind of device that connects a node to the switch. The better one comes first.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum Kind {
+        /// A TUN device.
+        Tun = "tun",
+        /// An AF_PACKET socket.
+        Packet = "packet",
+    }
+}
+
+#[doc(hidden)] // former names
+pub use self::NetnsError as Obstacle;

@@ -1,0 +1,300 @@
+//! One node process: a thread that waits for it, and signals that cannot hit another process.
+//!
+//! A process id can be reused as soon as its process is reaped. Signals and reaping therefore take
+//! the same lock.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::ChildStdin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use nix::errno::Errno;
+use nix::sys::signal::{Signal, kill, killpg};
+use nix::unistd::Pid;
+use tokio::sync::mpsc::UnboundedSender;
+use tokio::sync::watch;
+use tribunal_adapter::log_tail::{lines_from, log_tail};
+
+use super::guardian::Guardian;
+use super::inspect::ProcessTree;
+use super::spawn::SpawnedNode;
+use super::wait::{self, WaitEvent};
+use super::{Exit, ExitEvent, ExitRequest, ProcessState};
+use crate::vocabulary::Node;
+
+const LAST_LINES: usize = 20;
+
+/// How long the other processes of a node may live when only its main process was killed.
+const OUTLIVES_MAX: Duration = Duration::from_millis(500);
+
+#[derive(Debug)]
+pub(super) struct NodeProcess {
+    pub node: Node,
+    pub pid: u32,
+    pub tree: Arc<ProcessTree>,
+    log: PathBuf,
+    log_start: u64,
+    state: watch::Sender<ProcessState>,
+    inner: Mutex<ProcessControl>,
+    reaped: Mutex<mpsc::Receiver<()>>,
+}
+
+#[derive(Debug)]
+struct ProcessControl {
+    /// Whether the process id still belongs to this process.
+    owned: bool,
+    asked: ExitRequest,
+    /// Whether only the main process was killed.
+    is_only_main_killed: bool,
+    /// Dropping it closes the node's input. That happens when the node or the harness is dead.
+    _stdin: Option<ChildStdin>,
+}
+
+impl NodeProcess {
+    /// Sends an event if the process ends unexpectedly.
+    pub fn watch(
+        node: Node,
+        log: PathBuf,
+        mut spawned: SpawnedNode,
+        events: UnboundedSender<ExitEvent>,
+        guardian: Option<Arc<Guardian>>,
+        asked: ExitRequest,
+    ) -> io::Result<Arc<Self>> {
+        let pid = spawned.child.id();
+        let (until_reaped, reaped) = mpsc::channel::<()>();
+        let child = Arc::new(NodeProcess {
+            node,
+            pid,
+            tree: Arc::new(spawned.tree),
+            log,
+            log_start: spawned.log_start,
+            state: watch::Sender::new(ProcessState::Running { pid }),
+            inner: Mutex::new(ProcessControl {
+                owned: true,
+                asked,
+                is_only_main_killed: false,
+                _stdin: spawned.child.stdin.take(),
+            }),
+            reaped: Mutex::new(reaped),
+        });
+        let watched = Arc::clone(&child);
+        let wait = move || {
+            let exit = watched.wait();
+            guardian.iter().for_each(|guardian| guardian.release(pid));
+            if let Some(event) = watched.unexpected_exit(exit) {
+                // Without a listener, nobody needs the event.
+                let _ = events.send(event);
+            }
+            let state = ProcessState::Exited { pid, exit };
+            watched.state.send_replace(state);
+            drop(until_reaped);
+        };
+        let waiting = thread::Builder::new()
+            .name(format!("wait-n{node}"))
+            .spawn(wait);
+        if let Err(error) = waiting {
+            let _ = spawned.child.kill();
+            let _ = spawned.child.wait();
+            return Err(error);
+        }
+        Ok(child)
+    }
+
+    pub fn state(&self) -> ProcessState {
+        *self.state.borrow()
+    }
+
+    /// Signals that a process can handle go to its group, others to all its descendants.
+    pub fn signal(&self, signal: Signal, asked: Option<ExitRequest>) -> Result<(), Errno> {
+        let mut inner = self.lock();
+        if !inner.owned {
+            return Err(Errno::ESRCH);
+        }
+        if let Some(asked) = asked {
+            inner.asked = match (inner.asked, asked) {
+                // It may have crashed at its chosen place just before.
+                (ExitRequest::Crash(code), ExitRequest::Kill) => ExitRequest::CrashOrKill(code),
+                (_, asked) => asked,
+            };
+        }
+        match signal {
+            Signal::SIGSTOP => self.tree.send(signal),
+            // Stopped processes start no others that would be missed, and do not notice the end of
+            // others.
+            Signal::SIGKILL => self.tree.send(Signal::SIGSTOP),
+            Signal::SIGCONT => self.tree.resume(),
+            _ => self.tree.scan(),
+        }
+        match killpg(self.group(), signal) {
+            // macOS returns EPERM for a group whose dead leader was not reaped; Linux succeeds.
+            Err(Errno::EPERM) if cfg!(target_os = "macos") => Ok(()),
+            sent => sent,
+        }
+    }
+
+    /// Kills the main process, and leaves the others a moment.
+    pub fn kill_main(&self) -> Result<(), Errno> {
+        let mut inner = self.lock();
+        if !inner.owned {
+            return Err(Errno::ESRCH);
+        }
+        (inner.asked, inner.is_only_main_killed) = (ExitRequest::Kill, true);
+        self.tree.scan();
+        kill(self.group(), Signal::SIGKILL)
+    }
+
+    pub fn expect(&self, asked: ExitRequest) {
+        self.lock().asked = asked;
+    }
+
+    pub async fn until(
+        &self,
+        limit: Duration,
+        wanted: impl FnMut(&ProcessState) -> bool,
+    ) -> Option<ProcessState> {
+        let mut seen = self.state.subscribe();
+        let reached = tokio::time::timeout(limit, seen.wait_for(wanted)).await;
+        reached.ok()?.ok().map(|state| *state)
+    }
+
+    pub async fn ended(&self) -> Exit {
+        let mut seen = self.state.subscribe();
+        let dead = |state: &ProcessState| matches!(state, ProcessState::Exited { .. });
+        match seen.wait_for(dead).await.map(|state| *state) {
+            Ok(ProcessState::Exited { exit, .. }) => exit,
+            _ => Exit::Unknown,
+        }
+    }
+
+    pub fn join(&self, limit: Duration) {
+        let reaped = self.reaped.lock().unwrap_or_else(PoisonError::into_inner);
+        let _ = reaped.recv_timeout(limit);
+    }
+
+    pub fn last_lines(&self) -> Vec<String> {
+        last_lines_of(&self.log, self.log_start)
+    }
+
+    fn group(&self) -> Pid {
+        Pid::from_raw(self.pid as i32)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, ProcessControl> {
+        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn wait(&self) -> Exit {
+        let pid = self.pid;
+        loop {
+            let is_stopped = matches!(self.state(), ProcessState::Stopped { .. });
+            match wait::peek(self.group(), is_stopped && !wait::WAKES) {
+                Ok(WaitEvent::Stopped | WaitEvent::Continued) => {
+                    // This consumes the kernel's report. If a newer one has replaced it, that is the
+                    // current state.
+                    let state = match wait::take_stop_or_continue(self.group()) {
+                        Some(WaitEvent::Stopped) => ProcessState::Stopped { pid },
+                        Some(WaitEvent::Continued) => ProcessState::Running { pid },
+                        _ => continue,
+                    };
+                    self.state.send_replace(state);
+                }
+                Ok(WaitEvent::Ended(_)) => {
+                    let until = Instant::now() + OUTLIVES_MAX;
+                    let is_only_main_killed = self.lock().is_only_main_killed;
+                    while is_only_main_killed
+                        && self.tree.census().processes > 0
+                        && Instant::now() < until
+                    {
+                        thread::sleep(Duration::from_millis(2));
+                    }
+                    return self.reap();
+                }
+                Err(_) => {
+                    self.lock().owned = false;
+                    return Exit::Unknown;
+                }
+            }
+        }
+    }
+
+    fn reap(&self) -> Exit {
+        let mut inner = self.lock();
+        // The dead leader still reserves the group's number, so this only reaches the processes
+        // that it left.
+        let _ = killpg(self.group(), Signal::SIGKILL);
+        self.tree.send(Signal::SIGKILL);
+        let exit = wait::reap(self.group());
+        self.tree.release();
+        inner.owned = false;
+        inner._stdin = None;
+        exit
+    }
+
+    fn unexpected_exit(&self, exit: Exit) -> Option<ExitEvent> {
+        let (asked, at) = (self.lock().asked, Instant::now());
+        (!is_expected(asked, exit)).then(|| ExitEvent {
+            node: self.node,
+            pid: self.pid,
+            exit,
+            asked,
+            last_lines: self.last_lines(),
+            log: self.log.clone(),
+            at,
+        })
+    }
+}
+
+fn is_expected(asked: ExitRequest, exit: Exit) -> bool {
+    match (asked, exit) {
+        (ExitRequest::Nothing, _) => false,
+        (ExitRequest::Try, _) => true,
+        (ExitRequest::Kill, exit) => exit.by_kill() || exit.in_order(),
+        (ExitRequest::Crash(code), exit) => exit == Exit::Code(code),
+        (ExitRequest::CrashOrKill(code), exit) => exit == Exit::Code(code) || exit.by_kill(),
+        // A kill ends the grace period.
+        (ExitRequest::Stop, exit) => exit.in_order() || exit.from_outside(),
+    }
+}
+
+pub(super) fn last_lines_of(log: &Path, start: u64) -> Vec<String> {
+    log_tail(lines_from(log, start), LAST_LINES)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_end_is_explained_only_by_what_was_asked() {
+        assert!(!is_expected(ExitRequest::Nothing, Exit::Code(0)));
+        assert!(is_expected(ExitRequest::Kill, Exit::Signal(9)));
+        assert!(!is_expected(ExitRequest::Kill, Exit::Code(101)));
+        assert!(is_expected(ExitRequest::Crash(86), Exit::Code(86)));
+        assert!(!is_expected(ExitRequest::Crash(86), Exit::Code(101)));
+        assert!(!is_expected(ExitRequest::Crash(86), Exit::Signal(9)));
+        // As nats-server and Java say that they were asked to end.
+        for code in [0, 1, 2, 143] {
+            assert!(is_expected(ExitRequest::Stop, Exit::Code(code)), "{code}");
+        }
+        assert!(is_expected(ExitRequest::Kill, Exit::Code(1)));
+        assert!(is_expected(ExitRequest::Stop, Exit::Signal(15)));
+        for crash in [Exit::Code(101), Exit::Code(139), Exit::Signal(6)] {
+            assert!(!is_expected(ExitRequest::Stop, crash), "{crash}");
+        }
+    }
+
+    #[test]
+    fn a_tail_holds_whole_lines_of_this_process_alone() {
+        let folder = tempfile::tempdir().unwrap();
+        let log = folder.path().join("log");
+        std::fs::write(&log, "before\nmine 1\nmine 2\n").unwrap();
+        assert_eq!(last_lines_of(&log, 7), ["mine 1", "mine 2"]);
+        let long: String = (0..5_000).map(|i| format!("line {i}\n")).collect();
+        std::fs::write(&log, long).unwrap();
+        let lines = last_lines_of(&log, 0);
+        assert_eq!(lines.len(), LAST_LINES);
+        assert_eq!(lines[0], "line 4980");
+    }
+}

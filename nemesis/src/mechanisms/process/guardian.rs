@@ -1,0 +1,191 @@
+//! Kills the processes that a killed harness leaves behind.
+//!
+//! When the harness dies, the kernel kills the nodes but not their children, such as the database
+//! behind a shell wrapper. The guardian is a shell that knows every node's process group. Its input
+//! ends when the harness dies for any reason. It then kills the remaining groups and all processes
+//! with the mark of a node (`mark`). It has its own group, so that no signal to the harness ends it
+//! first.
+//!
+//! A node announces itself (`?`) before it runs its program, so it never starts anything unguarded.
+//! The harness then confirms it (`+`), or withdraws it (`!`) if the program could not run.
+//!
+//! It is a shell because a fork of a multi-threaded program may not even allocate.
+
+use std::io::{self, Write};
+use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::process::CommandExt;
+use std::process::{Child, ChildStdin, Command, Stdio};
+use std::sync::{Mutex, PoisonError};
+
+use nix::sys::signal::{SigHandler, Signal, signal};
+
+const SCRIPT: &str = r#"
+groups=' ' announced=
+while read -r sign group; do
+    case $sign in
+        '?') announced=$group ;;
+        !) announced= ;;
+        +) groups="$groups$group " announced= ;;
+        -) case $groups in *" $group "*) groups="${groups%% $group *} ${groups#* $group }" ;; esac ;;
+    esac
+done
+for group in $groups $announced; do kill -s KILL -- "-$group"; done
+# Who stands still starts nobody that would be missed.
+for signal in STOP STOP KILL; do
+    for file in $(grep -lsFe "$0" /proc/[0-9]*/environ); do
+        process=${file#/proc/}
+        kill -s "$signal" "${process%/environ}"
+    done
+done
+"#;
+
+#[derive(Debug)]
+pub(super) struct Guardian {
+    shell: Child,
+    pipe: Mutex<Option<ChildStdin>>,
+}
+
+impl Guardian {
+    pub fn new(mark: &str) -> io::Result<Self> {
+        let mut shell = Command::new("/bin/sh")
+            .args(["-c", SCRIPT, mark])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .current_dir("/")
+            .process_group(0)
+            .spawn()?;
+        let pipe = Mutex::new(shell.stdin.take());
+        Ok(Guardian { shell, pipe })
+    }
+
+    pub fn announcer(&self) -> Option<GuardianPipe> {
+        let pipe = self.pipe.lock().unwrap_or_else(PoisonError::into_inner);
+        Some(GuardianPipe(
+            pipe.as_ref()?.as_fd().try_clone_to_owned().ok()?,
+        ))
+    }
+
+    pub fn guard(&self, group: u32) {
+        self.send('+', group);
+    }
+
+    pub fn forget(&self) {
+        self.send('!', 0);
+    }
+
+    /// The group is gone, and its number may be reused.
+    pub fn release(&self, group: u32) {
+        self.send('-', group);
+    }
+
+    fn send(&self, sign: char, group: u32) {
+        let mut pipe = self.pipe.lock().unwrap_or_else(PoisonError::into_inner);
+        let sent = pipe.as_mut().map(|pipe| writeln!(pipe, "{sign} {group}"));
+        if let Some(Err(error)) = sent {
+            tracing::warn!(group, %error, "the guardian is gone; processes that nodes start may outlive a killed harness");
+        }
+    }
+}
+
+pub(super) struct GuardianPipe(OwnedFd);
+
+impl GuardianPipe {
+    /// Announces the group of the calling process. Safe between fork and exec.
+    pub fn announce(&self, group: u32) -> io::Result<()> {
+        let mut line = *b"?           \n";
+        // This does not allocate, and the shell ignores the spaces that stay.
+        write!(&mut line[2..12], "{group}")?;
+        // If the guardian is gone, SIGPIPE would kill this process, which would look like the
+        // node's own exit. SAFETY: this installs no handler function.
+        let before = unsafe { signal(Signal::SIGPIPE, SigHandler::SigIgn) }?;
+        let sent = nix::unistd::write(&self.0, &line);
+        // SAFETY: as above; it restores the previous action.
+        unsafe { signal(Signal::SIGPIPE, before) }?;
+        Ok(sent.map(drop)?)
+    }
+}
+
+impl Drop for Guardian {
+    fn drop(&mut self) {
+        let pipe = self.pipe.get_mut().unwrap_or_else(PoisonError::into_inner);
+        pipe.take();
+        let _ = self.shell.wait();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::process::ExitStatusExt;
+
+    use super::*;
+
+    /// Nobody's.
+    const MARK: &str = "TRIBUNAL_NODE=none-";
+
+    fn sleeper() -> Child {
+        Command::new("sleep")
+            .arg("1000")
+            .process_group(0)
+            .spawn()
+            .unwrap()
+    }
+
+    #[test]
+    fn what_has_announced_itself_dies_unless_it_is_taken_back() {
+        for taken_back in [false, true] {
+            let mut sleeper = sleeper();
+            let guardian = Guardian::new(MARK).unwrap();
+            let announced = guardian.announcer().unwrap().announce(sleeper.id());
+            announced.unwrap();
+            if taken_back {
+                guardian.forget();
+            }
+            drop(guardian);
+            if taken_back {
+                assert!(sleeper.try_wait().unwrap().is_none());
+                sleeper.kill().unwrap();
+            }
+            assert_eq!(sleeper.wait().unwrap().signal(), Some(9));
+        }
+    }
+
+    #[test]
+    fn a_guardian_that_is_gone_takes_nobody_with_it() {
+        let mut guardian = Guardian::new(MARK).unwrap();
+        let announcer = guardian.announcer().unwrap();
+        guardian.shell.kill().unwrap();
+        guardian.shell.wait().unwrap();
+        // What another test starts has the other end, too, until it runs its program.
+        while announcer.announce(1).is_ok() {
+            std::thread::yield_now();
+        }
+        let mut program = Command::new("true");
+        let announce = move || {
+            let error = announcer.announce(1).unwrap_err();
+            assert_eq!(error.kind(), io::ErrorKind::BrokenPipe);
+            Ok(())
+        };
+        // SAFETY: a few system calls.
+        unsafe { program.pre_exec(announce) };
+        assert!(program.status().unwrap().success());
+    }
+
+    #[test]
+    fn what_is_guarded_dies_when_the_pipe_closes_and_what_was_released_lives() {
+        let mut sleepers: Vec<Child> = (0..4).map(|_| sleeper()).collect();
+        let guardian = Guardian::new(MARK).unwrap();
+        for sleeper in &sleepers {
+            guardian.guard(sleeper.id());
+        }
+        guardian.release(sleepers[1].id());
+        guardian.release(sleepers[1].id());
+        drop(guardian);
+        for at in [0, 2, 3] {
+            assert_eq!(sleepers[at].wait().unwrap().signal(), Some(9), "{at}");
+        }
+        assert!(sleepers[1].try_wait().unwrap().is_none());
+        sleepers[1].kill().unwrap();
+        sleepers[1].wait().unwrap();
+    }
+}

@@ -1,0 +1,410 @@
+//! Finds the processes of a node in `/proc`.
+//!
+//! A node consists of all descendants of its command, whatever their group or session: PostgreSQL
+//! gives each of its processes a separate one. The node's first process adopts orphans (`place`),
+//! so parents lead to it while it lives. Processes with the node's mark in their environment, or in
+//! its own network namespace, belong to it too.
+//!
+//! Process ids are reused. So a process is identified by its id and start time, and signalled
+//! through a pidfd.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::io;
+use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
+use std::os::unix::fs::MetadataExt;
+use std::ptr;
+use std::sync::{Mutex, PoisonError};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use nix::errno::Errno;
+use nix::libc;
+use nix::sys::signal::Signal;
+use nix::sys::stat::fstat;
+use nix::unistd::{SysconfVar, sysconf};
+
+use super::ThreadCounts;
+use crate::mechanisms::process::mark::VARIABLE;
+
+#[derive(Debug)]
+pub(in crate::process) struct ProcessTree {
+    first: u32,
+    /// When the first process started. Older ones do not belong to the node.
+    since: u64,
+    namespace: Option<u64>,
+    mark: Vec<u8>,
+    state: Mutex<TreeState>,
+}
+
+#[derive(Debug, Default)]
+struct TreeState {
+    /// All processes ever found, by id and start time.
+    members: BTreeSet<(u32, u64)>,
+    /// Whether the first process was reaped, so that its id may be reused.
+    released: bool,
+    /// The previous limits on open files, while the node is limited.
+    files: BTreeMap<(u32, u64), u64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct ProcStat {
+    pid: u32,
+    state: char,
+    parent: u32,
+    group: u32,
+    started: u64,
+    /// The processor time of the process and of its reaped children.
+    ticks: u64,
+}
+
+impl ProcessTree {
+    pub fn new(first: u32, namespace: Option<&OwnedFd>, mark: String) -> ProcessTree {
+        let process = ProcStat::read(&format!("/proc/{first}"));
+        ProcessTree {
+            first,
+            since: process.map_or(0, |process| process.started),
+            mark: format!("{VARIABLE}={mark}").into_bytes(),
+            namespace: namespace.and_then(|open| Some(fstat(open).ok()?.st_ino)),
+            state: Mutex::default(),
+        }
+    }
+
+    pub fn release(&self) {
+        self.lock().released = true;
+    }
+
+    /// Records all present processes, so that they are known once the first one is gone.
+    pub fn scan(&self) {
+        self.living();
+    }
+
+    /// Sends a signal to all processes, including new ones. Only for signals after which no process
+    /// can start another.
+    pub fn send(&self, signal: Signal) {
+        let mut reached = BTreeSet::new();
+        loop {
+            let mut new = self.living();
+            new.retain(|process| reached.insert(process.identity()));
+            if new.is_empty() {
+                return;
+            }
+            new.iter().for_each(|process| process.send(signal));
+        }
+    }
+
+    pub fn resume(&self) {
+        let has_stopped = |process: &ProcStat| process.threads().any(|it| is_stopped(it.state));
+        let stopped = self.living().into_iter().filter(has_stopped);
+        stopped.for_each(|process| process.send(Signal::SIGCONT));
+    }
+
+    pub fn census(&self) -> ThreadCounts {
+        let mut census = ThreadCounts::default();
+        for process in self.living() {
+            census.processes += 1;
+            for thread in process.threads() {
+                census.threads += 1;
+                census.stopped += usize::from(is_stopped(thread.state));
+            }
+        }
+        census
+    }
+
+    /// Lets stopped processes run for about `time`, and returns the actual time.
+    pub fn run_for(&self, time: Duration) -> Duration {
+        // Finding them takes longer than some may run.
+        let known = self.living();
+        let began = Instant::now();
+        known.iter().for_each(|it| it.send(Signal::SIGCONT));
+        thread::sleep(time);
+        known.iter().for_each(|it| it.send(Signal::SIGSTOP));
+        let ran = began.elapsed();
+        self.send(Signal::SIGSTOP);
+        ran
+    }
+
+    pub fn cpu_time(&self) -> Option<Duration> {
+        let second = sysconf(SysconfVar::CLK_TCK).ok()??;
+        let ticks: u64 = self.living().iter().map(|process| process.ticks).sum();
+        Some(Duration::from_secs(ticks) / second as u32)
+    }
+
+    /// Prevents all processes from opening more files, and returns how many they have open.
+    pub fn limit_files(&self) -> io::Result<usize> {
+        let living = self.living();
+        let mut tree = self.lock();
+        if tree.files.is_empty() {
+            // Record limits first, because a limited process passes its limit on to its children.
+            for process in &living {
+                if let Some(limit) = process.unless_ended(process.prlimit(None))? {
+                    tree.files.insert(process.identity(), limit.rlim_cur);
+                }
+            }
+        }
+        let mut open = 0;
+        for process in &living {
+            open += process.unless_ended(process.limit_files())?.unwrap_or(0);
+        }
+        Ok(open)
+    }
+
+    /// Restores the previous limits, repeatedly, since new processes may have inherited a limit.
+    pub fn free_files(&self) -> io::Result<()> {
+        let mut is_any_limited = true;
+        while is_any_limited {
+            is_any_limited = false;
+            for process in self.living() {
+                if let Some(before) = self.lock().old_limit(&process) {
+                    let freed = process.unless_ended(process.free_files(before))?;
+                    is_any_limited |= freed == Some(true);
+                }
+            }
+        }
+        self.lock().files.clear();
+        Ok(())
+    }
+
+    fn living(&self) -> Vec<ProcStat> {
+        let folders = fs::read_dir("/proc").into_iter().flatten().flatten();
+        let pids = folders.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
+        let all = pids.filter_map(|pid| ProcStat::read(&format!("/proc/{pid}")));
+        let all: Vec<ProcStat> = all.collect();
+        let mut tree = self.lock();
+        let is_inside =
+            |process: &ProcStat| self.shares_network(process.pid) || self.has_marked(process);
+        let mut found = select_members(&all, self.first, &tree, is_inside);
+        tree.members.extend(found.iter().map(ProcStat::identity));
+        found.retain(ProcStat::is_alive);
+        found
+    }
+
+    fn shares_network(&self, pid: u32) -> bool {
+        let Some(namespace) = self.namespace else {
+            return false;
+        };
+        let own = fs::metadata(format!("/proc/{pid}/ns/net"));
+        own.is_ok_and(|own| own.ino() == namespace)
+    }
+
+    fn has_marked(&self, process: &ProcStat) -> bool {
+        let environment = || fs::read(format!("/proc/{}/environ", process.pid));
+        process.started >= self.since
+            && environment().is_ok_and(|all| all.split(|byte| *byte == 0).any(|it| it == self.mark))
+    }
+
+    fn lock(&self) -> std::sync::MutexGuard<'_, TreeState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl TreeState {
+    /// A process's previous limit. For newer processes, the highest limit in the node.
+    fn old_limit(&self, process: &ProcStat) -> Option<u64> {
+        let own = self.files.get(&process.identity());
+        own.or_else(|| self.files.values().max()).copied()
+    }
+}
+
+/// Selects the node's processes by descent, group, mark or namespace.
+fn select_members(
+    all: &[ProcStat],
+    first: u32,
+    tree: &TreeState,
+    is_inside: impl Fn(&ProcStat) -> bool,
+) -> Vec<ProcStat> {
+    let is_ours = |process: &ProcStat| {
+        tree.members.contains(&process.identity())
+            || !tree.released && process.group == first
+            || is_inside(process)
+    };
+    let (mut found, mut others): (Vec<ProcStat>, Vec<ProcStat>) =
+        all.iter().partition(|it| is_ours(it));
+    let mut parents: BTreeSet<u32> = found.iter().map(|process| process.pid).collect();
+    loop {
+        let (children, rest): (Vec<ProcStat>, Vec<ProcStat>) = others
+            .into_iter()
+            .partition(|process| parents.contains(&process.parent));
+        if children.is_empty() {
+            return found;
+        }
+        parents.extend(children.iter().map(|process| process.pid));
+        found.extend(children);
+        others = rest;
+    }
+}
+
+impl ProcStat {
+    /// Reads the folder of a process or thread in `/proc`.
+    fn read(folder: &str) -> Option<ProcStat> {
+        ProcStat::parse(&fs::read_to_string(format!("{folder}/stat")).ok()?)
+    }
+
+    /// Its present state, or `None` if it has ended, even if its id was reused.
+    fn reread(&self) -> Option<ProcStat> {
+        let now = ProcStat::read(&format!("/proc/{}", self.pid));
+        now.filter(|now| now.identity() == self.identity())
+    }
+
+    /// The command's name may contain any character, so only the last parenthesis ends it.
+    fn parse(text: &str) -> Option<ProcStat> {
+        let (pid, _) = text.split_once(' ')?;
+        let fields = text.get(text.rfind(')')? + 1..)?;
+        let fields: Vec<&str> = fields.split_ascii_whitespace().collect();
+        Some(ProcStat {
+            pid: pid.parse().ok()?,
+            state: fields.first()?.chars().next()?,
+            parent: fields.get(1)?.parse().ok()?,
+            group: fields.get(2)?.parse().ok()?,
+            started: fields.get(19)?.parse().ok()?,
+            ticks: fields
+                .get(11..15)?
+                .iter()
+                .flat_map(|it| it.parse::<u64>())
+                .sum(),
+        })
+    }
+
+    fn threads(&self) -> impl Iterator<Item = ProcStat> + use<> {
+        let tasks = fs::read_dir(format!("/proc/{}/task", self.pid));
+        let tasks = tasks.into_iter().flatten().flatten();
+        let threads = tasks.filter_map(|task| ProcStat::read(task.path().to_str()?));
+        threads.filter(|thread| !is_dead(thread.state))
+    }
+
+    /// The `stat` file only shows the first thread, which may end before the others.
+    fn is_alive(&self) -> bool {
+        !is_dead(self.state) || self.threads().next().is_some()
+    }
+
+    fn limit_files(&self) -> io::Result<usize> {
+        let open = fs::read_dir(format!("/proc/{}/fd", self.pid))?.flatten();
+        let numbers = open.filter_map(|file| file.file_name().to_str()?.parse().ok());
+        let (files, now): (BTreeSet<u64>, _) = (numbers.collect(), self.prlimit(None)?);
+        // The kernel always uses the lowest free number.
+        let free = (0..).find(|number| !files.contains(number)).unwrap_or(0);
+        self.prlimit(Some(libc::rlimit {
+            rlim_cur: free.min(now.rlim_cur),
+            ..now
+        }))?;
+        Ok(files.len())
+    }
+
+    fn free_files(&self, before: u64) -> io::Result<bool> {
+        let now = self.prlimit(None)?;
+        // The process may have lowered its hard limit, which cannot be undone.
+        let most = before.min(now.rlim_max);
+        let is_limited = now.rlim_cur < most;
+        if is_limited {
+            self.prlimit(Some(libc::rlimit {
+                rlim_cur: most,
+                ..now
+            }))?;
+        }
+        Ok(is_limited)
+    }
+
+    fn unless_ended<T>(&self, done: io::Result<T>) -> io::Result<Option<T>> {
+        match done {
+            Err(_) if !self.reread().is_some_and(|now| now.is_alive()) => Ok(None),
+            done => done.map(Some),
+        }
+    }
+
+    fn prlimit(&self, now: Option<libc::rlimit>) -> io::Result<libc::rlimit> {
+        let mut before = libc::rlimit {
+            rlim_cur: 0,
+            rlim_max: 0,
+        };
+        let now = now.as_ref().map_or(ptr::null(), ptr::from_ref);
+        // SAFETY: the call reads one limit, unless it is null, and writes the other.
+        let done =
+            unsafe { libc::prlimit(self.pid as i32, libc::RLIMIT_NOFILE, now, &raw mut before) };
+        Errno::result(done)?;
+        Ok(before)
+    }
+
+    fn identity(&self) -> (u32, u64) {
+        (self.pid, self.started)
+    }
+
+    /// Sends a signal unless the process has ended and its id was reused.
+    fn send(&self, signal: Signal) {
+        // SAFETY: the call takes numbers and returns a new descriptor.
+        let opened = unsafe { libc::syscall(libc::SYS_pidfd_open, self.pid, 0) };
+        let Ok(opened) = Errno::result(opened) else {
+            return;
+        };
+        // SAFETY: the descriptor has no other owner.
+        let held = unsafe { OwnedFd::from_raw_fd(opened as i32) };
+        if self.reread().is_some() {
+            let nothing = ptr::null::<libc::siginfo_t>();
+            // SAFETY: with a null pointer, the kernel fills in the sender as for `kill`.
+            unsafe {
+                libc::syscall(
+                    libc::SYS_pidfd_send_signal,
+                    held.as_raw_fd(),
+                    signal as i32,
+                    nothing,
+                    0,
+                );
+            }
+        }
+    }
+}
+
+fn is_dead(state: char) -> bool {
+    matches!(state, 'Z' | 'X' | 'x')
+}
+
+fn is_stopped(state: char) -> bool {
+    // `t` is a thread stopped by a debugger.
+    matches!(state, 'T' | 't')
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn process(pid: u32, parent: u32, group: u32) -> ProcStat {
+        let started = u64::from(pid) * 10;
+        let text = format!(
+            "{pid} (a) R (b)) T {parent} {group} {group} 0 -1 0 0 0 0 0 7 5 2 1 20 0 1 0 {started} 0"
+        );
+        ProcStat::parse(&text).unwrap()
+    }
+
+    #[test]
+    fn a_name_with_parentheses_does_not_confuse() {
+        let found = process(12, 1, 34);
+        assert_eq!((found.state, found.group, found.started), ('T', 34, 120));
+        assert_eq!(found.ticks, 15);
+        assert_eq!(ProcStat::parse(""), None);
+    }
+
+    #[test]
+    fn descent_tells_who_is_of_a_node_and_a_number_that_is_used_again_does_not() {
+        let all = [
+            process(1, 0, 1),
+            process(12, 11, 12),
+            process(11, 10, 11),
+            process(10, 1, 10),
+            process(13, 1, 10),
+            process(14, 1, 14),
+        ];
+        let found = |tree: &TreeState| {
+            let found = select_members(&all, 10, tree, |process| process.pid == 14);
+            found.iter().map(|it| it.pid).collect::<BTreeSet<u32>>()
+        };
+        assert_eq!(
+            found(&TreeState::default()),
+            BTreeSet::from([10, 11, 12, 13, 14])
+        );
+        let after = TreeState {
+            members: BTreeSet::from([(11, 110), (13, 1)]),
+            released: true,
+            ..TreeState::default()
+        };
+        assert_eq!(found(&after), BTreeSet::from([11, 12, 14]));
+    }
+}

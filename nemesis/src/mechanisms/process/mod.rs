@@ -1,0 +1,332 @@
+//! Starts, kills, pauses, continues, stops and watches node processes.
+//!
+//! | module | holds |
+//! |---|---|
+//! | `supervisor` | controls the nodes on this machine |
+//! | `remote` | controls nodes that run elsewhere, with commands |
+//! | `spawn` | the thread that starts all nodes |
+//! | `place` | the namespaces and the user of a node |
+//! | `child` | one process: its wait status, and signals that cannot hit another process |
+//! | `wait` | reads a wait status |
+//! | `inspect` | finds all processes and threads of a node, and sends them signals |
+//! | `mark` | an environment variable that identifies the processes of a node |
+//! | `guardian` | kills all remaining processes if the harness is killed |
+//!
+//! No node outlives the harness, even if the harness is killed with SIGKILL:
+//!
+//! - On Linux, the kernel kills each node when the thread that started it ends
+//!   (`PR_SET_PDEATHSIG`). So one long-lived thread starts all nodes.
+//! - The standard input of a node is a pipe whose other end only the harness has.
+//! - Processes that a node starts have its process group, or at least its mark. The guardian kills
+//!   both when its pipe to the harness closes.
+//!
+//! If the harness is killed, a process survives only if it has left its group (`setsid`),
+//! overwritten its environment and ignores the end of its standard input. macOS does not show
+//! marks: there, leaving the group is enough, even if the node crashes by itself, and all nodes
+//! survive if the guardian is killed before the harness.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::io;
+use std::os::fd::OwnedFd;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use nix::errno::Errno;
+use nix::sys::signal::Signal;
+
+use crate::mechanisms::clock::FakeClock;
+use crate::mechanisms::disk::FaultyDisk;
+use crate::mechanisms::{BoxFuture, Processes};
+use crate::vocabulary::{Node, node_name};
+
+mod child;
+mod guardian;
+mod inspect;
+mod mark;
+#[cfg_attr(target_os = "linux", path = "place/linux.rs")]
+#[cfg_attr(target_os = "macos", path = "place/macos.rs")]
+mod place;
+mod remote;
+mod spawn;
+mod supervisor;
+mod wait;
+
+#[cfg(target_os = "linux")]
+pub(super) use place::FakeUser;
+pub use place::{end_with_parent, try_user};
+pub use remote::RemoteNodes;
+pub use supervisor::Supervisor;
+
+/// Controls all nodes of a cluster.
+pub trait NodeHost: Processes {
+    /// Shuts down every node, and kills those that still run after `grace`.
+    fn stop_all(&self, grace: Duration) -> BoxFuture<'_, Vec<(Node, Result<Exit, ProcessError>)>>;
+
+    /// The last lines of a node's output, if they are known.
+    fn last_lines(&self, node: Node) -> Vec<String>;
+
+    /// Fetches a node's log if a command is needed for that.
+    fn fetch_log(&self, _node: Node) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
+}
+
+/// The command that starts a node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NodeCommand {
+    /// The program.
+    pub program: PathBuf,
+    /// Its arguments.
+    pub arguments: Vec<String>,
+    /// Environment variables, in addition to those of the harness.
+    pub environment: BTreeMap<String, String>,
+    /// Its working directory.
+    pub directory: PathBuf,
+    /// The file for its standard output and standard error.
+    pub log: PathBuf,
+}
+
+/// Other properties of a node's process.
+#[derive(Clone, Debug, Default)]
+pub struct NodeSetup {
+    /// Its network namespace, if that is not the harness's.
+    pub namespace: Option<Arc<OwnedFd>>,
+    /// Whether a line in its log marks each restart.
+    pub marks_log: bool,
+    /// The signal for an orderly shutdown; SIGTERM if there is none.
+    pub stop: Option<Signal>,
+    /// The user that it sees instead of root.
+    pub user: Option<String>,
+    /// Log files, in addition to its output.
+    pub logs: Vec<PathBuf>,
+    /// Its own clock, if it has one.
+    pub clock: Option<Arc<FakeClock>>,
+    /// Its disk, if its syncs are intercepted.
+    pub disk: Option<Arc<FaultyDisk>>,
+}
+
+/// The way in which a process ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Exit {
+    /// It exited with this code.
+    Code(i32),
+    /// This signal killed it.
+    Signal(i32),
+    /// Its wait status was lost.
+    Unknown,
+}
+
+impl Exit {
+    /// Whether SIGKILL killed it.
+    pub fn by_kill(self) -> bool {
+        self == Exit::Signal(Signal::SIGKILL as i32)
+    }
+
+    /// The signal that killed it, or that it reports with an exit code of 128 plus the signal's
+    /// number, as shells and Java do.
+    pub fn signal(self) -> Option<Signal> {
+        match self {
+            Exit::Signal(number) => Signal::try_from(number).ok(),
+            Exit::Code(code) => Signal::try_from(code.checked_sub(128)?).ok(),
+            Exit::Unknown => None,
+        }
+    }
+
+    /// Whether the exit code is possible for a shutdown on request: any code except those of a Rust
+    /// panic and of a crash signal.
+    pub fn in_order(self) -> bool {
+        const PANIC: i32 = 101;
+        let is_code = matches!(self, Exit::Code(code) if code != PANIC);
+        is_code && (self.signal().is_none() || self.from_outside())
+    }
+
+    /// Whether it was killed by a signal from outside, such as one from another process, or from
+    /// the kernel when memory ran out.
+    pub fn from_outside(self) -> bool {
+        use Signal::{SIGHUP, SIGINT, SIGKILL, SIGQUIT, SIGTERM};
+        let signal = self.signal();
+        matches!(signal, Some(SIGHUP | SIGINT | SIGQUIT | SIGTERM | SIGKILL))
+    }
+}
+
+impl fmt::Display for Exit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Exit::Code(code) => write!(f, "exited with code {code}"),
+            Exit::Signal(number) => match Signal::try_from(*number) {
+                Ok(signal) => write!(f, "was killed by {}", signal.as_str()),
+                Err(_) => write!(f, "was killed by signal {number}"),
+            },
+            Exit::Unknown => f.write_str("ended with an unknown status"),
+        }
+    }
+}
+
+/// The state of a node's process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ProcessState {
+    /// It was never started.
+    Absent,
+    /// It runs.
+    Running {
+        /// Its process id.
+        pid: u32,
+    },
+    /// It is stopped by a signal.
+    Stopped {
+        /// Its process id.
+        pid: u32,
+    },
+    /// It is dead.
+    Exited {
+        /// The process id that it had.
+        pid: u32,
+        /// How it ended.
+        exit: Exit,
+    },
+}
+
+/// What the harness had requested from a process before it ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ExitRequest {
+    /// To run.
+    Nothing,
+    /// To die at once.
+    Kill,
+    /// To crash itself, which shows by this exit code.
+    Crash(i32),
+    /// To crash itself, and to die at once before it had.
+    CrashOrKill(i32),
+    /// To end in its own time.
+    Stop,
+    /// To run, if it can over what it finds.
+    Try,
+}
+
+/// The unexpected end of a node process: without a request, or with a status that does not match
+/// it.
+#[derive(Clone, Debug)]
+pub struct ExitEvent {
+    /// The node.
+    pub node: Node,
+    /// Its former process id.
+    pub pid: u32,
+    /// How it ended.
+    pub exit: Exit,
+    /// The last request to it.
+    pub asked: ExitRequest,
+    /// The last lines of its output since its start.
+    pub last_lines: Vec<String>,
+    /// The file with the whole output.
+    pub log: PathBuf,
+    /// The time at which its end was observed.
+    pub at: Instant,
+}
+
+/// A process that was killed, according to its wait status.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct KillInfo {
+    /// The process id that it had.
+    pub pid: u32,
+    /// Its wait status.
+    pub exit: Exit,
+}
+
+/// A node whose threads are all stopped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PauseInfo {
+    /// Its process id.
+    pub pid: u32,
+    /// The number of its processes.
+    pub processes: usize,
+    /// The number of its threads.
+    pub threads: usize,
+}
+
+/// A node that runs again after a pause.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ResumeInfo {
+    /// Its process id.
+    pub pid: u32,
+    /// The number of threads that run again.
+    pub threads: usize,
+    /// Whether it was still stopped when it was continued.
+    pub was_stopped: bool,
+}
+
+/// An error from an operation on a node's process.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ProcessError {
+    /// The supervisor's own threads could not be started.
+    #[error("cannot start the supervisor")]
+    Supervisor(#[source] io::Error),
+    /// The process could not be started.
+    #[error("cannot start {} as {}", program.display(), node_name(*node))]
+    Start {
+        /// Which node.
+        node: Node,
+        /// Which program.
+        program: PathBuf,
+        /// What the system said.
+        source: io::Error,
+    },
+    /// It runs already.
+    #[error("{} is already running (pid {pid})", node_name(*node))]
+    Running {
+        /// Which node.
+        node: Node,
+        /// Its process id.
+        pid: u32,
+    },
+    /// It was never started.
+    #[error("{} was never started", node_name(*node))]
+    Absent {
+        /// Which node.
+        node: Node,
+    },
+    /// It was dead already.
+    #[error("{} is down: it {exit}", node_name(*node))]
+    Dead {
+        /// Which node.
+        node: Node,
+        /// How it had ended.
+        exit: Exit,
+    },
+    /// The kernel refused the signal.
+    #[error("cannot send a signal to {}", node_name(*node))]
+    Signal {
+        /// Which node.
+        node: Node,
+        /// What the kernel said.
+        source: Errno,
+    },
+    /// The command that was to do it did not end well, or there is none.
+    #[error("cannot {what} {}: {done}", node_name(*node))]
+    Command {
+        /// Which node.
+        node: Node,
+        /// What was to be done.
+        what: &'static str,
+        /// The command, and what came of it.
+        done: String,
+    },
+    /// The signal was sent and nothing was seen to come of it.
+    #[error("{} was not seen to be {expected} within {limit_ms} ms", node_name(*node))]
+    Unconfirmed {
+        /// Which node.
+        node: Node,
+        /// What was expected to be seen.
+        expected: &'static str,
+        /// How long was waited.
+        limit_ms: u64,
+    },
+}
+
+#[doc(hidden)] // former names
+pub use self::{
+    ExitRequest as Asked, KillInfo as Killed, NodeHost as Host, NodeSetup as Home,
+    PauseInfo as Paused, RemoteNodes as Elsewhere, ResumeInfo as Resumed,
+};

@@ -1,0 +1,140 @@
+//! The environment of a node on Linux: namespaces, and a signal when its parent ends.
+
+use std::io;
+use std::os::fd::OwnedFd;
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+use std::sync::Arc;
+
+use nix::errno::Errno;
+use nix::fcntl::{OFlag, open};
+use nix::sched::{CloneFlags, setns, unshare};
+use nix::sys::prctl;
+use nix::sys::signal::{SigHandler, Signal, signal};
+use nix::sys::stat::Mode;
+use nix::unistd::{Pid, User, getegid, geteuid, getpid, getppid, write};
+
+use crate::mechanisms::process::NodeSetup;
+
+/// Whether nodes die with the thread that started them, even without the guardian.
+pub(in crate::mechanisms::process) const ENDS_WITH_PARENT: bool = true;
+
+const NOBODY: u32 = 65534;
+
+pub(in crate::mechanisms::process) struct Sandbox {
+    harness: Pid,
+    namespace: Option<Arc<OwnedFd>>,
+    user: Option<FakeUser>,
+}
+
+impl Sandbox {
+    pub fn new(setup: &NodeSetup) -> io::Result<Sandbox> {
+        let fake = setup.user.as_deref().map(FakeUser::named).transpose()?;
+        Ok(Sandbox {
+            harness: getpid(),
+            namespace: setup.namespace.clone(),
+            user: fake.flatten(),
+        })
+    }
+
+    /// Moves the calling process there. Only makes system calls, so it is safe between fork and
+    /// exec.
+    pub fn enter(&self) -> io::Result<()> {
+        if let Some(namespace) = &self.namespace {
+            setns(&**namespace, CloneFlags::CLONE_NEWNET)?;
+        }
+        if let Some(fake) = &self.user {
+            fake.enter()?;
+        }
+        // It adopts orphans, like the first process of a container, so that all its descendants can
+        // be found.
+        prctl::set_child_subreaper(true)?;
+        die_with(self.harness, Signal::SIGKILL)
+    }
+}
+
+/// Makes the kernel send SIGHUP to a command when the thread that started it ends, so that the
+/// command can clean up. The kernel may send it several times, once for each dying thread of the
+/// parent.
+pub fn end_with_parent(command: &mut Command) {
+    let parent = getpid();
+    let end = move || {
+        // SAFETY: this installs no handler function. Under `nohup`, children would otherwise ignore
+        // the signal.
+        unsafe { signal(Signal::SIGHUP, SigHandler::SigDfl) }?;
+        die_with(parent, Signal::SIGHUP)
+    };
+    // SAFETY: a few system calls without allocation.
+    unsafe { command.pre_exec(end) };
+}
+
+/// Tests whether a node can run as another user, with a program that does nothing.
+///
+/// # Errors
+///
+/// The kernel's error.
+pub fn try_user() -> io::Result<()> {
+    if !geteuid().is_root() {
+        return Ok(());
+    }
+    let fake = FakeUser::new(NOBODY, NOBODY);
+    let mut command = Command::new("true");
+    // SAFETY: a few system calls without allocation.
+    unsafe { command.pre_exec(move || fake.enter()) };
+    command.status().map(drop)
+}
+
+fn die_with(parent: Pid, signal: Signal) -> io::Result<()> {
+    prctl::set_pdeathsig(signal)?;
+    // If the parent died before the request, nobody would ever kill this process.
+    if getppid() != parent {
+        return Err(Errno::ESRCH.into());
+    }
+    Ok(())
+}
+
+/// Makes a process believe that it runs as another user. The kernel still treats it as the
+/// harness's user, so programs that refuse to run as root work, and no file needs another owner.
+pub(in crate::mechanisms) struct FakeUser {
+    users: String,
+    groups: String,
+}
+
+impl FakeUser {
+    /// `None` if the process would not see root anyway.
+    fn named(name: &str) -> io::Result<Option<FakeUser>> {
+        if !geteuid().is_root() {
+            return Ok(None);
+        }
+        let known = User::from_name(name)?;
+        let known =
+            known.ok_or_else(|| io::Error::other(format!("this machine has no user {name}")))?;
+        Ok(Some(FakeUser::new(known.uid.as_raw(), known.gid.as_raw())))
+    }
+
+    pub fn new(user: u32, group: u32) -> FakeUser {
+        FakeUser {
+            users: format!("{user} {} 1", geteuid()),
+            groups: format!("{group} {} 1", getegid()),
+        }
+    }
+
+    fn enter(&self) -> io::Result<()> {
+        unshare(CloneFlags::CLONE_NEWUSER)?;
+        self.map_users()
+    }
+
+    /// Does the rest, in a process that has just left the harness's users.
+    pub fn map_users(&self) -> io::Result<()> {
+        // The kernel requires this order.
+        for (file, text) in [
+            (c"/proc/self/setgroups", "deny"),
+            (c"/proc/self/uid_map", &self.users),
+            (c"/proc/self/gid_map", &self.groups),
+        ] {
+            let file = open(file, OFlag::O_WRONLY, Mode::empty())?;
+            write(&file, text.as_bytes())?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,304 @@
+//! Nodes that run elsewhere: in containers, on other machines, or under another supervisor. The
+//! commands in the system's description control them.
+//!
+//! A command that exits with 0 has succeeded, except for a kill: if the node stays ready, it was
+//! not killed.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::pin::pin;
+use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
+
+use tokio::runtime::Builder;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+use tribunal_adapter::command::CommandResult;
+use tribunal_adapter::{AdminCommand, NodePlan, System};
+
+use super::child::last_lines_of;
+use super::{Exit, KillInfo, NodeHost, PauseInfo, ProcessError, ProcessState, ResumeInfo};
+use crate::mechanisms::commands;
+use crate::mechanisms::join::join_all;
+use crate::mechanisms::{BoxFuture, Processes};
+use crate::vocabulary::{Node, node_name};
+
+/// How long a killed node may still seem ready.
+const KILL_TIMEOUT: Duration = Duration::from_secs(10);
+
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// The nodes of a cluster that runs elsewhere.
+pub struct RemoteNodes {
+    system: Arc<dyn System>,
+    plans: Arc<[NodePlan]>,
+    nodes: watch::Sender<BTreeMap<Node, RemoteState>>,
+    /// The nodes that it has started and must stop.
+    ours: watch::Sender<Vec<Node>>,
+}
+
+/// The known facts about a node. Its process id is always 0.
+#[derive(Clone, Debug)]
+struct RemoteState {
+    state: ProcessState,
+    last: String,
+}
+
+const LOG: &str = "log";
+
+const RUNNING: ProcessState = ProcessState::Running { pid: 0 };
+
+const KILLED: Exit = Exit::Signal(9);
+
+impl RemoteNodes {
+    /// Starts all nodes that are not ready, if there is a command for that.
+    ///
+    /// # Errors
+    ///
+    /// If such a command fails.
+    pub async fn start(
+        system: Arc<dyn System>,
+        plans: Arc<[NodePlan]>,
+    ) -> Result<RemoteNodes, ProcessError> {
+        let remote = RemoteNodes {
+            system,
+            plans,
+            nodes: watch::Sender::default(),
+            ours: watch::Sender::default(),
+        };
+        let started = join_all(remote.plans.iter().map(|plan| remote.adopt(plan))).await;
+        started.into_iter().collect::<Result<Vec<()>, _>>()?;
+        Ok(remote)
+    }
+
+    async fn adopt(&self, plan: &NodePlan) -> Result<(), ProcessError> {
+        let mut last = "was already running".to_owned();
+        let has = |action| self.system.deed(action, plan).is_some();
+        if !self.is_ready(plan).await && has(AdminCommand::Start) {
+            let done = self
+                .run_action(plan.node, AdminCommand::Start, "start")
+                .await?;
+            last = done.to_string();
+            let ours = has(AdminCommand::Stop).then_some(plan.node);
+            self.ours.send_modify(|all| all.extend(ours));
+        }
+        self.set_state(plan.node, RUNNING, last);
+        Ok(())
+    }
+
+    async fn is_ready(&self, plan: &NodePlan) -> bool {
+        let limit = self.system.patience().status;
+        matches!(timeout(limit, self.system.status(plan)).await, Ok(Ok(_)))
+    }
+
+    fn plan(&self, node: Node) -> Result<&NodePlan, ProcessError> {
+        let plan = self.plans.iter().find(|plan| plan.node == node);
+        plan.ok_or(ProcessError::Absent { node })
+    }
+
+    async fn run_action(
+        &self,
+        node: Node,
+        action: AdminCommand<'_>,
+        what: &'static str,
+    ) -> Result<CommandResult, ProcessError> {
+        let plan = self.plan(node)?;
+        let done =
+            commands::run_action(&*self.system, action, plan, &self.output(plan, what)).await;
+        let failed = |done| ProcessError::Command { node, what, done };
+        match done {
+            Some(done) if done.is_well => Ok(done),
+            Some(done) => Err(failed(done.to_string())),
+            None => Err(failed("system.toml has no command for it".to_owned())),
+        }
+    }
+
+    fn output(&self, plan: &NodePlan, what: &str) -> PathBuf {
+        match what {
+            LOG => plan.data.with_file_name(LOG),
+            what => commands::output(plan, what),
+        }
+    }
+
+    fn set_state(&self, node: Node, state: ProcessState, last: String) {
+        let known = RemoteState { state, last };
+        self.nodes
+            .send_modify(|nodes| drop(nodes.insert(node, known)));
+    }
+
+    /// Runs a command, and notes the state that it leads to.
+    async fn transition(
+        &self,
+        node: Node,
+        action: AdminCommand<'_>,
+        what: &'static str,
+        state: ProcessState,
+    ) -> Result<(), ProcessError> {
+        let done = self.run_action(node, action, what).await?;
+        self.set_state(node, state, done.to_string());
+        Ok(())
+    }
+}
+
+impl Drop for RemoteNodes {
+    /// Stops the nodes that it started, in case an error or Ctrl-C kept the caller from doing so.
+    fn drop(&mut self) {
+        if self.ours.borrow().is_empty() {
+            return;
+        }
+        let stop = || -> std::io::Result<_> {
+            let runtime = Builder::new_current_thread().enable_all().build()?;
+            Ok(runtime.block_on(self.stop_all(Duration::ZERO)))
+        };
+        // This thread may belong to a runtime, which cannot run another one.
+        let stopped = thread::scope(|scope| scope.spawn(stop).join());
+        let ends = stopped.into_iter().flatten().flatten();
+        for error in ends.filter_map(|(_, end)| end.err()) {
+            tracing::warn!(%error, "a node could not be stopped");
+        }
+    }
+}
+
+impl NodeHost for RemoteNodes {
+    fn stop_all(&self, _: Duration) -> BoxFuture<'_, Vec<(Node, Result<Exit, ProcessError>)>> {
+        Box::pin(async move {
+            let ours = self.ours.send_replace(Vec::new());
+            join_all(self.plans.iter().map(|plan| self.fetch_log(plan.node))).await;
+            let stopped = ours.into_iter().map(|node| async move {
+                if matches!(self.state(node), ProcessState::Stopped { .. }) {
+                    // If this fails, the node cannot shut down, and `stop` fails too.
+                    let _ = self.resume(node).await;
+                }
+                let done = self.run_action(node, AdminCommand::Stop, "stop").await;
+                (node, done.map(|_| Exit::Code(0)))
+            });
+            join_all(stopped).await
+        })
+    }
+
+    fn last_lines(&self, node: Node) -> Vec<String> {
+        let outputs = ["start", LOG].into_iter();
+        let lines = outputs.filter_map(|what| Some(self.output(self.plan(node).ok()?, what)));
+        lines.flat_map(|log| last_lines_of(&log, 0)).collect()
+    }
+
+    fn fetch_log(&self, node: Node) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let Ok(plan) = self.plan(node) else { return };
+            if self.system.deed(AdminCommand::Logs, plan).is_none() {
+                return;
+            }
+            // The command always prints the whole log.
+            let _ = std::fs::remove_file(self.output(plan, LOG));
+            if let Err(error) = self.run_action(node, AdminCommand::Logs, LOG).await {
+                tracing::warn!(%error, "a node's log could not be saved");
+            }
+        })
+    }
+}
+
+impl Processes for RemoteNodes {
+    fn state(&self, node: Node) -> ProcessState {
+        let nodes = self.nodes.borrow();
+        let known = nodes.get(&node);
+        known.map_or(ProcessState::Absent, |known| known.state)
+    }
+
+    fn kill(&self, node: Node) -> BoxFuture<'_, Result<KillInfo, ProcessError>> {
+        Box::pin(async move {
+            let plan = self.plan(node)?;
+            // Another supervisor may restart the node at once, so watch it from the start.
+            let mut down = pin!(async {
+                while self.is_ready(plan).await {
+                    sleep(POLL_INTERVAL).await;
+                }
+            });
+            let mut order = pin!(self.run_action(node, AdminCommand::Kill, "kill"));
+            let (done, was_down) = tokio::select! {
+                done = &mut order => (done?, false),
+                () = &mut down => (order.await?, true),
+            };
+            if !was_down && timeout(KILL_TIMEOUT, down).await.is_err() {
+                return Err(ProcessError::Command {
+                    node,
+                    what: "kill",
+                    done: format!("{done}, but {} never stopped being ready", node_name(node)),
+                });
+            }
+            let (pid, exit) = (0, KILLED);
+            self.set_state(node, ProcessState::Exited { pid, exit }, done.to_string());
+            Ok(KillInfo { pid, exit })
+        })
+    }
+
+    fn terminate(&self, node: Node, _: Duration) -> BoxFuture<'_, Result<KillInfo, ProcessError>> {
+        Box::pin(async move {
+            let (pid, exit) = (0, Exit::Code(0));
+            let state = ProcessState::Exited { pid, exit };
+            self.transition(node, AdminCommand::Stop, "stop", state)
+                .await?;
+            Ok(KillInfo { pid, exit })
+        })
+    }
+
+    fn ended(&self, node: Node) -> BoxFuture<'_, Exit> {
+        Box::pin(async move {
+            let mut seen = self.nodes.subscribe();
+            let is_dead = |nodes: &BTreeMap<Node, RemoteState>| {
+                let state = nodes.get(&node).map(|known| known.state);
+                matches!(state, Some(ProcessState::Exited { .. }))
+            };
+            match seen.wait_for(is_dead).await {
+                Ok(_) => KILLED,
+                Err(_) => Exit::Unknown,
+            }
+        })
+    }
+
+    fn restart(&self, node: Node) -> BoxFuture<'_, Result<u32, ProcessError>> {
+        Box::pin(async move {
+            self.transition(node, AdminCommand::Start, "start", RUNNING)
+                .await?;
+            Ok(0)
+        })
+    }
+
+    /// Unexpected exits are not observed here.
+    fn expect_exit(&self, node: Node, _: Option<i32>) -> Result<(), ProcessError> {
+        self.plan(node).map(drop)
+    }
+
+    fn pause(&self, node: Node) -> BoxFuture<'_, Result<PauseInfo, ProcessError>> {
+        Box::pin(async move {
+            let state = ProcessState::Stopped { pid: 0 };
+            self.transition(node, AdminCommand::Pause, "pause", state)
+                .await?;
+            Ok(PauseInfo {
+                pid: 0,
+                processes: 0,
+                threads: 0,
+            })
+        })
+    }
+
+    fn resume(&self, node: Node) -> BoxFuture<'_, Result<ResumeInfo, ProcessError>> {
+        Box::pin(async move {
+            let was_stopped = matches!(self.state(node), ProcessState::Stopped { .. });
+            self.transition(node, AdminCommand::Resume, "resume", RUNNING)
+                .await?;
+            Ok(ResumeInfo {
+                pid: 0,
+                threads: 0,
+                was_stopped,
+            })
+        })
+    }
+
+    fn commanded(&self, node: Node) -> Option<String> {
+        self.nodes
+            .borrow()
+            .get(&node)
+            .map(|known| known.last.clone())
+    }
+}

@@ -1,0 +1,181 @@
+//! The thread that starts all node processes.
+//!
+//! On Linux, `PR_SET_PDEATHSIG` fires when the starting *thread* ends, not its process. A thread of
+//! an async runtime's pool would take its nodes with it, so one long-lived thread starts them all.
+
+use std::fs::OpenOptions;
+use std::io::{self, Write};
+use std::os::unix::process::CommandExt;
+use std::process::{Child, Command, Stdio};
+use std::sync::{Arc, mpsc};
+use std::thread::{self, JoinHandle};
+
+use nix::unistd::getpid;
+use tokio::sync::oneshot;
+use tribunal_adapter::fd_exhaustion::track_fds;
+use tribunal_adapter::readiness::START_MARKER;
+
+use super::guardian::{Guardian, GuardianPipe};
+use super::inspect::ProcessTree;
+use super::mark;
+use super::place::{ENDS_WITH_PARENT, Sandbox};
+use super::{NodeCommand, NodeSetup};
+
+pub(super) struct SpawnedNode {
+    pub child: Child,
+    pub tree: ProcessTree,
+    pub log_start: u64,
+}
+
+struct SpawnRequest {
+    command: NodeCommand,
+    setup: NodeSetup,
+    answer: oneshot::Sender<io::Result<SpawnedNode>>,
+}
+
+#[derive(Debug)]
+pub(super) struct Spawner {
+    requests: Option<mpsc::Sender<SpawnRequest>>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl Spawner {
+    pub fn new(guardian: Option<Arc<Guardian>>, mark_prefix: String) -> io::Result<Self> {
+        let (requests, inbox) = mpsc::channel::<SpawnRequest>();
+        let serve = move || {
+            for (number, request) in (1_u64..).zip(inbox) {
+                let mark = format!("{mark_prefix}{number}");
+                let spawned = spawn(&request, guardian.as_deref(), mark);
+                if let Err(Ok(mut unwanted)) = request.answer.send(spawned) {
+                    // The requester is gone, so nobody would ever stop the process.
+                    let _ = unwanted.child.kill();
+                    let _ = unwanted.child.wait();
+                }
+            }
+        };
+        let thread = thread::Builder::new()
+            .name("spawn-nodes".to_owned())
+            .spawn(serve)?;
+        Ok(Spawner {
+            requests: Some(requests),
+            thread: Some(thread),
+        })
+    }
+
+    pub async fn spawn(&self, command: NodeCommand, setup: NodeSetup) -> io::Result<SpawnedNode> {
+        let ended = || io::Error::other("the thread that starts nodes has ended");
+        let (answer, answered) = oneshot::channel();
+        let requests = self.requests.as_ref().ok_or_else(ended)?;
+        requests
+            .send(SpawnRequest {
+                command,
+                setup,
+                answer,
+            })
+            .map_err(|_| ended())?;
+        answered.await.map_err(|_| ended())?
+    }
+}
+
+impl Drop for Spawner {
+    fn drop(&mut self) {
+        self.requests = None;
+        if let Some(thread) = self.thread.take() {
+            let _ = thread.join();
+        }
+    }
+}
+
+fn spawn(
+    request: &SpawnRequest,
+    guardian: Option<&Guardian>,
+    mark: String,
+) -> io::Result<SpawnedNode> {
+    let command = &request.command;
+    let log = OpenOptions::new()
+        .create(true)
+        .append(true)
+        .open(&command.log)?;
+    if request.setup.marks_log && log.metadata()?.len() > 0 {
+        // Output after this line belongs to this start of the node.
+        writeln!(&log, "{START_MARKER}")?;
+    }
+    let log_start = log.metadata()?.len();
+    let mut builder = Command::new(&command.program);
+    builder
+        .args(&command.arguments)
+        .envs(&command.environment)
+        .env(mark::VARIABLE, &mark)
+        .current_dir(&command.directory)
+        .stdin(Stdio::piped())
+        .stdout(log.try_clone()?)
+        .stderr(log)
+        // In its own group, the node does not receive Ctrl-C from the terminal, and signals reach
+        // all its children.
+        .process_group(0);
+    if let Some(clock) = &request.setup.clock {
+        clock.give_to(&mut builder);
+    }
+    let announcer = guardian.and_then(Guardian::announcer);
+    if announcer.is_none() && !ENDS_WITH_PARENT {
+        return Err(io::Error::other("it could outlive the harness"));
+    }
+    let sandbox = Sandbox::new(&request.setup)?;
+    let disk = request.setup.disk.as_ref();
+    let filter = disk.map(|disk| disk.serve()).transpose()?;
+    // SAFETY: only async-signal-safe functions may run between fork and exec. These make a few
+    // system calls and do not allocate.
+    unsafe {
+        builder.pre_exec(move || {
+            sandbox.enter()?;
+            filter.as_ref().map_or(Ok(()), |filter| filter.install())?;
+            let announce = |announcer: &GuardianPipe| announcer.announce(getpid().as_raw() as u32);
+            match announcer.as_ref().map_or(Ok(()), announce) {
+                // The node may run unguarded, because it dies with the harness anyway.
+                Err(_) if ENDS_WITH_PARENT => Ok(()),
+                announced => announced,
+            }
+        });
+    }
+    let child = track_fds(builder.spawn());
+    if let Some(guardian) = guardian {
+        match &child {
+            Ok(child) => guardian.guard(child.id()),
+            Err(_) => guardian.forget(),
+        }
+    }
+    let child = child?;
+    Ok(SpawnedNode {
+        tree: ProcessTree::new(child.id(), request.setup.namespace.as_deref(), mark),
+        child,
+        log_start,
+    })
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use std::collections::BTreeMap;
+    use std::os::unix::process::ExitStatusExt;
+
+    use nix::sys::signal::Signal;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_process_dies_with_the_thread_that_started_it() {
+        let folder = tempfile::tempdir().unwrap();
+        let spawner = Spawner::new(None, mark::new_prefix()).unwrap();
+        let command = NodeCommand {
+            program: "sleep".into(),
+            arguments: vec!["1000".to_owned()],
+            environment: BTreeMap::new(),
+            directory: folder.path().to_owned(),
+            log: folder.path().join("log"),
+        };
+        let mut spawned = spawner.spawn(command, NodeSetup::default()).await.unwrap();
+        assert!(spawned.child.try_wait().unwrap().is_none());
+        drop(spawner);
+        let status = spawned.child.wait().unwrap();
+        assert_eq!(status.signal(), Some(Signal::SIGKILL as i32));
+    }
+}

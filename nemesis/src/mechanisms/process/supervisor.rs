@@ -1,0 +1,468 @@
+//! Controls the nodes on this machine.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use nix::errno::Errno;
+use nix::sys::signal::Signal;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::child::{NodeProcess, last_lines_of};
+use super::guardian::Guardian;
+use super::inspect::{ProcessTree, ThreadCounts};
+use super::mark;
+use super::place::ENDS_WITH_PARENT;
+use super::spawn::Spawner;
+use super::{
+    Exit, ExitEvent, ExitRequest, KillInfo, NodeCommand, NodeHost, NodeSetup, PauseInfo,
+    ProcessError, ProcessState, ResumeInfo,
+};
+use crate::mechanisms::clock::FakeClock;
+use crate::mechanisms::disk::FaultyDisk;
+use crate::mechanisms::join::join_all;
+use crate::mechanisms::{BoxFuture, Processes};
+use crate::vocabulary::Node;
+
+/// How long a signal may take. A thread in a slow fsync neither stops nor dies before it returns.
+const CONFIRM_MS: u64 = 10_000;
+const CONFIRM: Duration = Duration::from_millis(CONFIRM_MS);
+
+/// The longest time until a node is stopped again, and the longest time that its stopped processes
+/// may run before that.
+const STOP_WAIT_MAX: Duration = Duration::from_millis(800);
+const RUN_TIME_MAX: Duration = Duration::from_millis(64);
+
+/// Starts and controls the node processes of one cluster.
+///
+/// All processes are killed when it is dropped, or when the harness dies. Must be used within a
+/// tokio runtime.
+pub struct Supervisor {
+    nodes: Mutex<BTreeMap<Node, NodeEntry>>,
+    events: mpsc::UnboundedSender<ExitEvent>,
+    guardian: Option<Arc<Guardian>>,
+    /// Allows one start at a time, so that no node starts twice.
+    starting: tokio::sync::Mutex<()>,
+    /// The last field: its thread must end after all nodes were killed, because they die with it.
+    spawner: Spawner,
+}
+
+struct NodeEntry {
+    command: NodeCommand,
+    setup: NodeSetup,
+    child: Arc<NodeProcess>,
+}
+
+impl Supervisor {
+    /// Creates a supervisor without nodes, and a channel for unexpected ends of processes.
+    pub fn new() -> Result<(Self, mpsc::UnboundedReceiver<ExitEvent>), ProcessError> {
+        let (events, announced) = mpsc::unbounded_channel();
+        let prefix = mark::new_prefix();
+        let guardian = match Guardian::new(&format!("{}={prefix}", mark::VARIABLE)) {
+            Ok(guardian) => Some(Arc::new(guardian)),
+            Err(error) if !ENDS_WITH_PARENT => return Err(ProcessError::Supervisor(error)),
+            Err(error) => {
+                tracing::warn!(%error, "no guardian: processes that nodes start may outlive a killed harness");
+                None
+            }
+        };
+        let supervisor = Supervisor {
+            nodes: Mutex::default(),
+            events,
+            guardian: guardian.clone(),
+            starting: tokio::sync::Mutex::default(),
+            spawner: Spawner::new(guardian, prefix).map_err(ProcessError::Supervisor)?,
+        };
+        Ok((supervisor, announced))
+    }
+
+    /// Starts a node and returns its process id. [`Processes::restart`] uses the same command.
+    pub fn start(
+        &self,
+        node: Node,
+        command: NodeCommand,
+    ) -> BoxFuture<'_, Result<u32, ProcessError>> {
+        self.start_at(node, command, NodeSetup::default())
+    }
+
+    /// Like [`Supervisor::start`], with other properties, which restarts also use.
+    pub fn start_at(
+        &self,
+        node: Node,
+        command: NodeCommand,
+        setup: NodeSetup,
+    ) -> BoxFuture<'_, Result<u32, ProcessError>> {
+        Box::pin(self.start_one(node, command, setup, ExitRequest::Nothing))
+    }
+
+    async fn start_one(
+        &self,
+        node: Node,
+        command: NodeCommand,
+        setup: NodeSetup,
+        asked: ExitRequest,
+    ) -> Result<u32, ProcessError> {
+        let _one_at_a_time = self.starting.lock().await;
+        if let ProcessState::Running { pid } | ProcessState::Stopped { pid } = self.state(node) {
+            return Err(ProcessError::Running { node, pid });
+        }
+        let failed = |source| ProcessError::Start {
+            node,
+            program: command.program.clone(),
+            source,
+        };
+        let spawned = self.spawner.spawn(command.clone(), setup.clone());
+        let spawned = spawned.await.map_err(failed)?;
+        let (log, events) = (command.log.clone(), self.events.clone());
+        let guardian = self.guardian.clone();
+        let child =
+            NodeProcess::watch(node, log, spawned, events, guardian, asked).map_err(failed)?;
+        let pid = child.pid;
+        let entry = NodeEntry {
+            command,
+            setup,
+            child,
+        };
+        self.lock().insert(node, entry);
+        Ok(pid)
+    }
+
+    /// Shuts down a node: with SIGTERM, and after `grace` with SIGKILL. Continues a paused node
+    /// first. Does nothing if the node is already dead.
+    pub fn stop(&self, node: Node, grace: Duration) -> BoxFuture<'_, Result<Exit, ProcessError>> {
+        Box::pin(self.stop_by(self.stop_signal(node), node, grace))
+    }
+
+    async fn stop_by(
+        &self,
+        signal: Signal,
+        node: Node,
+        grace: Duration,
+    ) -> Result<Exit, ProcessError> {
+        let child = self.child(node)?;
+        for signal in [signal, Signal::SIGCONT] {
+            match child.signal(signal, Some(ExitRequest::Stop)) {
+                Ok(()) | Err(Errno::ESRCH) => {}
+                Err(source) => return Err(ProcessError::Signal { node, source }),
+            }
+        }
+        if let Ok(exit) = timeout(grace, child.ended()).await {
+            return Ok(exit);
+        }
+        let _ = child.signal(Signal::SIGKILL, Some(ExitRequest::Stop));
+        exit_of(&child).await
+    }
+
+    /// Shuts down all nodes at the same time, as [`Supervisor::stop`] does.
+    pub fn stop_all(
+        &self,
+        grace: Duration,
+    ) -> BoxFuture<'_, Vec<(Node, Result<Exit, ProcessError>)>> {
+        let nodes: Vec<Node> = self.lock().keys().copied().collect();
+        let stop = move |node| async move { (node, self.stop(node, grace).await) };
+        join_all(nodes.into_iter().map(stop))
+    }
+
+    /// The last lines of output from the node's latest process.
+    pub fn last_lines(&self, node: Node) -> Vec<String> {
+        let logs = self.lock().get(&node).map(|entry| entry.setup.logs.clone());
+        let beside = logs.into_iter().flatten();
+        let beside = beside.flat_map(|log| last_lines_of(&log, 0));
+        let own = self.child(node).map(|child| child.last_lines());
+        beside.chain(own.unwrap_or_default()).collect()
+    }
+
+    fn stop_signal(&self, node: Node) -> Signal {
+        let nodes = self.lock();
+        let own = nodes.get(&node).and_then(|entry| entry.setup.stop);
+        own.unwrap_or(Signal::SIGTERM)
+    }
+
+    async fn restart(&self, node: Node, asked: ExitRequest) -> Result<u32, ProcessError> {
+        let known = |entry: &NodeEntry| (entry.command.clone(), entry.setup.clone());
+        let known = self.lock().get(&node).map(known);
+        let (command, setup) = known.ok_or(ProcessError::Absent { node })?;
+        self.start_one(node, command, setup, asked).await
+    }
+
+    async fn send(
+        &self,
+        child: &NodeProcess,
+        signal: Signal,
+        asked: Option<ExitRequest>,
+    ) -> Result<(), ProcessError> {
+        let node = child.node;
+        match child.signal(signal, asked) {
+            // It has just ended, and its exit status will follow.
+            Err(Errno::ESRCH) => Err(ProcessError::Dead {
+                node,
+                exit: exit_of(child).await?,
+            }),
+            sent => sent.map_err(|source| ProcessError::Signal { node, source }),
+        }
+    }
+
+    fn child(&self, node: Node) -> Result<Arc<NodeProcess>, ProcessError> {
+        let child = self.lock().get(&node).map(|entry| Arc::clone(&entry.child));
+        child.ok_or(ProcessError::Absent { node })
+    }
+
+    fn living(&self, node: Node) -> Result<Arc<NodeProcess>, ProcessError> {
+        let child = self.child(node)?;
+        match child.state() {
+            ProcessState::Exited { exit, .. } => Err(ProcessError::Dead { node, exit }),
+            _ => Ok(child),
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Node, NodeEntry>> {
+        self.nodes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl NodeHost for Supervisor {
+    fn stop_all(&self, grace: Duration) -> BoxFuture<'_, Vec<(Node, Result<Exit, ProcessError>)>> {
+        Supervisor::stop_all(self, grace)
+    }
+
+    fn last_lines(&self, node: Node) -> Vec<String> {
+        Supervisor::last_lines(self, node)
+    }
+}
+
+impl Processes for Supervisor {
+    fn state(&self, node: Node) -> ProcessState {
+        self.child(node)
+            .map_or(ProcessState::Absent, |child| child.state())
+    }
+
+    fn kill(&self, node: Node) -> BoxFuture<'_, Result<KillInfo, ProcessError>> {
+        Box::pin(async move {
+            let child = self.living(node)?;
+            self.send(&child, Signal::SIGKILL, Some(ExitRequest::Kill))
+                .await?;
+            until_dead(&child).await
+        })
+    }
+
+    fn kill_main(&self, node: Node) -> BoxFuture<'_, Result<KillInfo, ProcessError>> {
+        Box::pin(async move {
+            let child = self.living(node)?;
+            let sent = child.kill_main();
+            sent.map_err(|source| ProcessError::Signal { node, source })?;
+            until_dead(&child).await
+        })
+    }
+
+    fn terminate(
+        &self,
+        node: Node,
+        grace: Duration,
+    ) -> BoxFuture<'_, Result<KillInfo, ProcessError>> {
+        Box::pin(async move {
+            let pid = self.living(node)?.pid;
+            // Nodes that must be killed to stop all of them can still shut down one by one.
+            let signal = match self.stop_signal(node) {
+                Signal::SIGKILL => Signal::SIGTERM,
+                own => own,
+            };
+            let exit = self.stop_by(signal, node, grace).await?;
+            Ok(KillInfo { pid, exit })
+        })
+    }
+
+    fn clock(&self, node: Node) -> Option<Arc<FakeClock>> {
+        self.lock().get(&node)?.setup.clock.clone()
+    }
+
+    fn disk(&self, node: Node) -> Option<Arc<FaultyDisk>> {
+        self.lock().get(&node)?.setup.disk.clone()
+    }
+
+    fn run_for(&self, node: Node, time: Duration) -> BoxFuture<'_, Result<Duration, ProcessError>> {
+        Box::pin(async move {
+            let tree = Arc::clone(&self.living(node)?.tree);
+            let ran = tokio::task::spawn_blocking(move || tree.run_for(time)).await;
+            ran.map_err(|error| ProcessError::Supervisor(error.into()))
+        })
+    }
+
+    fn cpu_time(&self, node: Node) -> Option<Duration> {
+        self.child(node).ok()?.tree.cpu_time()
+    }
+
+    fn limit_files(
+        &self,
+        node: Node,
+        is_limited: bool,
+    ) -> BoxFuture<'_, Result<usize, ProcessError>> {
+        Box::pin(async move {
+            let tree = Arc::clone(&self.living(node)?.tree);
+            let limit = move || match is_limited {
+                true => tree.limit_files(),
+                false => tree.free_files().map(|()| 0),
+            };
+            let limited = tokio::task::spawn_blocking(limit).await;
+            let limited = limited.unwrap_or_else(|error| Err(error.into()));
+            limited.map_err(|error| ProcessError::Command {
+                node,
+                what: "limit the open files of",
+                done: error.to_string(),
+            })
+        })
+    }
+
+    fn may_end(&self, node: Node) -> Result<(), ProcessError> {
+        self.living(node)
+            .map(|child| child.expect(ExitRequest::Try))
+    }
+
+    fn ended(&self, node: Node) -> BoxFuture<'_, Exit> {
+        Box::pin(async move {
+            match self.child(node) {
+                Ok(child) => child.ended().await,
+                // A node that was never started never ends.
+                Err(_) => std::future::pending().await,
+            }
+        })
+    }
+
+    fn restart(&self, node: Node) -> BoxFuture<'_, Result<u32, ProcessError>> {
+        Box::pin(self.restart(node, ExitRequest::Nothing))
+    }
+
+    fn restart_in_doubt(&self, node: Node) -> BoxFuture<'_, Result<u32, ProcessError>> {
+        Box::pin(self.restart(node, ExitRequest::Try))
+    }
+
+    fn expect_exit(&self, node: Node, code: Option<i32>) -> Result<(), ProcessError> {
+        let asked = code.map_or(ExitRequest::Nothing, ExitRequest::Crash);
+        self.living(node).map(|child| child.expect(asked))
+    }
+
+    fn pause(&self, node: Node) -> BoxFuture<'_, Result<PauseInfo, ProcessError>> {
+        Box::pin(async move {
+            let child = self.living(node)?;
+            let deadline = Instant::now() + CONFIRM;
+            let mut stop_wait = Duration::from_millis(50);
+            let mut run_time = Duration::from_millis(2);
+            loop {
+                self.send(&child, Signal::SIGSTOP, None).await?;
+                // A process that waits for the answer to a sync stops only after it.
+                self.disk(node).iter().for_each(|disk| disk.release());
+                if let Some(seen) = until_stopped(&child, stop_wait).await {
+                    return Ok(PauseInfo {
+                        pid: child.pid,
+                        processes: seen.processes,
+                        threads: seen.threads,
+                    });
+                }
+                if let ProcessState::Exited { exit, .. } = child.state() {
+                    return Err(ProcessError::Dead { node, exit });
+                }
+                if Instant::now() >= deadline {
+                    return Err(unconfirmed(node, "stopped"));
+                }
+                // Between vfork and exec, a process blocks its parent. If it is stopped there, the
+                // parent never stops. So stopped processes continue briefly, and the parent stops as
+                // soon as it can.
+                child.tree.resume();
+                sleep(run_time).await;
+                run_time = (run_time * 2).min(RUN_TIME_MAX);
+                stop_wait = (stop_wait * 2).min(STOP_WAIT_MAX);
+            }
+        })
+    }
+
+    fn resume(&self, node: Node) -> BoxFuture<'_, Result<ResumeInfo, ProcessError>> {
+        Box::pin(async move {
+            let child = self.living(node)?;
+            let late = || unconfirmed(node, "running");
+            let was_stopped = matches!(child.state(), ProcessState::Stopped { .. });
+            self.send(&child, Signal::SIGCONT, None).await?;
+            let continued = |state: &ProcessState| !matches!(state, ProcessState::Stopped { .. });
+            let state = child.until(CONFIRM, continued).await;
+            if let ProcessState::Exited { exit, .. } = state.ok_or_else(late)? {
+                return Err(ProcessError::Dead { node, exit });
+            }
+            let run = |seen: &ThreadCounts| seen.threads > 0 && seen.stopped == 0;
+            let all = until_counts(&child.tree, CONFIRM, run).await;
+            Ok(ResumeInfo {
+                pid: child.pid,
+                threads: all.ok_or_else(late)?.threads,
+                was_stopped,
+            })
+        })
+    }
+}
+
+impl Drop for Supervisor {
+    fn drop(&mut self) {
+        let nodes = std::mem::take(&mut *self.lock());
+        for entry in nodes.values() {
+            let _ = entry.child.signal(Signal::SIGKILL, Some(ExitRequest::Kill));
+        }
+        for entry in nodes.values() {
+            entry.child.join(CONFIRM);
+        }
+    }
+}
+
+fn unconfirmed(node: Node, expected: &'static str) -> ProcessError {
+    ProcessError::Unconfirmed {
+        node,
+        expected,
+        limit_ms: CONFIRM_MS,
+    }
+}
+
+/// Waits until all processes of a node that got SIGKILL are dead.
+async fn until_dead(child: &NodeProcess) -> Result<KillInfo, ProcessError> {
+    let (node, pid) = (child.node, child.pid);
+    let exit = exit_of(child).await?;
+    let gone = until_counts(&child.tree, CONFIRM, |seen| seen.processes == 0);
+    gone.await.ok_or_else(|| unconfirmed(node, "dead"))?;
+    match exit.by_kill() || exit.in_order() {
+        true => Ok(KillInfo { pid, exit }),
+        // It ended by itself just before.
+        false => Err(ProcessError::Dead { node, exit }),
+    }
+}
+
+async fn exit_of(child: &NodeProcess) -> Result<Exit, ProcessError> {
+    let exit = timeout(CONFIRM, child.ended()).await;
+    exit.map_err(|_| unconfirmed(child.node, "dead"))
+}
+
+async fn until_stopped(child: &NodeProcess, limit: Duration) -> Option<ThreadCounts> {
+    let is_stopped = |state: &ProcessState| matches!(state, ProcessState::Stopped { .. });
+    let settled = |state: &ProcessState| !matches!(state, ProcessState::Running { .. });
+    child.until(limit, settled).await.filter(is_stopped)?;
+    let all = until_counts(&child.tree, limit, |seen| {
+        seen.threads > 0 && seen.stopped == seen.threads
+    });
+    all.await.filter(|_| is_stopped(&child.state()))
+}
+
+/// Polls a node's threads until they match: the kernel only reports its first process.
+async fn until_counts(
+    tree: &Arc<ProcessTree>,
+    limit: Duration,
+    wanted: impl Fn(&ThreadCounts) -> bool,
+) -> Option<ThreadCounts> {
+    let deadline = Instant::now() + limit;
+    loop {
+        let tree = Arc::clone(tree);
+        let seen = tokio::task::spawn_blocking(move || tree.census())
+            .await
+            .ok()?;
+        if wanted(&seen) {
+            return Some(seen);
+        }
+        if Instant::now() >= deadline {
+            return None;
+        }
+        sleep(Duration::from_millis(1)).await;
+    }
+}

@@ -1,0 +1,302 @@
+//! Creates network devices whose other end belongs to this process.
+//!
+//! There are two kinds of ports. Both carry a `virtio_net_hdr` followed by an IP packet.
+//!
+//! - `tun`: a TUN device. It needs access to /dev/net/tun.
+//! - `packet`: a pair of virtual Ethernet devices, the far one read through an AF_PACKET socket. It
+//!   needs no device file. All devices have the same Ethernet address, so all Ethernet headers are
+//!   the same, and only [`Port`] sees them.
+
+use std::fs::{File, OpenOptions};
+use std::io::{Error, IoSlice, IoSliceMut, Read, Result, Write};
+use std::mem;
+use std::net::Ipv4Addr;
+use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
+use std::os::unix::fs::OpenOptionsExt;
+use std::thread;
+
+use nix::errno::Errno;
+use nix::sched::{CloneFlags, setns, unshare};
+
+pub use crate::mechanisms::netns::Kind;
+
+const DEVICE: &str = "net0";
+
+const MAC: [u8; 6] = [2, 0, 0, 0, 0, 1];
+
+pub(super) const HEADER: usize = 10;
+
+// From linux/if_packet.h and linux/veth.h; missing in libc.
+const PACKET_VNET_HDR: i32 = 15;
+const PACKET_IGNORE_OUTGOING: i32 = 23;
+const VETH_INFO_PEER: u16 = 1;
+// From linux/ethtool.h.
+const ETHTOOL_STSO: u32 = 0x1f;
+
+/// The Ethernet header of every packet: both addresses are the same, and the type is IPv4.
+const ETHERNET: [u8; 14] = [2, 0, 0, 0, 0, 1, 2, 0, 0, 0, 0, 1, 8, 0];
+
+/// Returns the first kind of port that works in this thread's namespaces.
+pub fn usable() -> Result<Kind> {
+    let try_one = |kind| {
+        in_thread(move || {
+            unshare(CloneFlags::CLONE_NEWNET)?;
+            let far_side = far_side(kind)?;
+            Port::open(kind, Ipv4Addr::new(10, 77, 0, 1), &far_side, false)?;
+            Ok(kind)
+        })
+    };
+    try_one(Kind::Tun).or_else(|_| try_one(Kind::Packet))
+}
+
+/// Runs `work` in its own thread, because every thread can have other namespaces.
+fn in_thread<T: Send>(work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
+    let done = thread::scope(|scope| scope.spawn(work).join());
+    done.unwrap_or_else(|_| Err(Error::other("a thread panicked")))
+}
+
+/// The network namespace of the calling thread. It exists as long as this is open.
+pub fn here() -> Result<OwnedFd> {
+    Ok(File::open("/proc/thread-self/ns/net")?.into())
+}
+
+/// Runs `work` in a namespace. Sockets that it opens stay in that namespace.
+pub fn within<T: Send>(namespace: &OwnedFd, work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
+    in_thread(|| {
+        setns(namespace, CloneFlags::CLONE_NEWNET)?;
+        work()
+    })
+}
+
+/// The namespace for the far ends of devices. Nothing listens there, because the kernel would
+/// answer packets, too.
+pub fn far_side(kind: Kind) -> Result<OwnedFd> {
+    if kind == Kind::Tun {
+        return here();
+    }
+    in_thread(|| {
+        unshare(CloneFlags::CLONE_NEWNET)?;
+        // Otherwise it would send packets of its own.
+        let _ = std::fs::write("/proc/sys/net/ipv6/conf/default/disable_ipv6", "1");
+        here()
+    })
+}
+
+/// This process's end of a device.
+#[derive(Debug)]
+pub struct Port {
+    pub(super) data: File,
+    control: OwnedFd,
+    /// The Ethernet header, or nothing.
+    ethernet: &'static [u8],
+}
+
+impl Port {
+    /// Creates a device with this address in the calling thread's namespace. With `stays`, it
+    /// exists until the namespace is removed, which takes the kernel less time.
+    pub fn open(kind: Kind, address: Ipv4Addr, far_side: &OwnedFd, stays: bool) -> Result<Port> {
+        let (data, ethernet) = match kind {
+            Kind::Tun => (open_tun(stays)?, &[][..]),
+            Kind::Packet => (open_packet(address.octets()[3], far_side)?, &ETHERNET[..]),
+        };
+        set_up("lo", 0)?;
+        set_up(DEVICE, libc::IFF_NOARP)?;
+        let control = socket(libc::AF_INET, libc::SOCK_DGRAM)?;
+        give_address(&control, address)?;
+        Ok(Port {
+            data,
+            control,
+            ethernet,
+        })
+    }
+
+    /// Allows TCP segments of up to 64 KiB, unless a fault must select single packets.
+    pub(super) fn pass_segments(&self, whole: bool) -> Result<()> {
+        let mut value = [ETHTOOL_STSO, u32::from(whole)];
+        let mut request = if_request(DEVICE);
+        request.ifr_ifru.ifru_data = value.as_mut_ptr().cast();
+        ioctl(&self.control, libc::SIOCETHTOOL as _, &mut request)
+    }
+
+    /// Reads a packet without its Ethernet header.
+    pub(super) fn read(&self, buffer: &mut [u8]) -> Option<usize> {
+        let (header, packet) = buffer.split_at_mut(HEADER);
+        let mut ethernet = ETHERNET;
+        let ethernet = &mut ethernet[..self.ethernet.len()];
+        let mut parts = [header, ethernet, packet].map(IoSliceMut::new);
+        let size = (&self.data).read_vectored(&mut parts).ok()?;
+        size.checked_sub(self.ethernet.len())
+    }
+
+    /// Writes a packet. A full device drops it, like a real one.
+    pub(super) fn write(&self, packet: &[u8]) {
+        let (header, packet) = packet.split_at(HEADER);
+        let parts = [header, self.ethernet, packet].map(IoSlice::new);
+        let _ = (&self.data).write_vectored(&parts);
+    }
+}
+
+/// Removes the device from the calling thread's namespace, if there is one.
+pub fn remove() {
+    let name = attribute(libc::IFLA_IFNAME, &c_string(DEVICE));
+    let _ = netlink(libc::RTM_DELLINK, 0, &name);
+}
+
+/// The device belongs to the namespace of the thread that opens the file.
+fn open_tun(stays: bool) -> Result<File> {
+    let mut options = OpenOptions::new();
+    options
+        .read(true)
+        .write(true)
+        .custom_flags(libc::O_NONBLOCK);
+    let tun = options.open("/dev/net/tun")?;
+    let mut request = if_request(DEVICE);
+    request.ifr_ifru.ifru_flags =
+        (libc::IFF_TUN | libc::IFF_NO_PI | libc::IFF_VNET_HDR) as libc::c_short;
+    ioctl(&tun, libc::TUNSETIFF as _, &mut request)?;
+    // Allow TCP segments of up to 64 KiB with unfinished checksums.
+    let offload = libc::TUN_F_CSUM | libc::TUN_F_TSO4;
+    for (call, number) in [
+        (libc::TUNSETOFFLOAD, offload as libc::c_ulong),
+        (libc::TUNSETPERSIST, stays.into()),
+    ] {
+        // SAFETY: both calls take a number.
+        Errno::result(unsafe { libc::ioctl(tun.as_raw_fd(), call as _, number) })?;
+    }
+    Ok(tun)
+}
+
+fn open_packet(number: u8, far_side: &OwnedFd) -> Result<File> {
+    let far_name = format!("port{number}");
+    remove();
+    create_veth(DEVICE, &far_name, far_side)?;
+    within(far_side, || {
+        set_up(&far_name, libc::IFF_NOARP)?;
+        // Without a protocol until it is bound: otherwise packets of all devices would queue up.
+        let socket = socket(libc::AF_PACKET, libc::SOCK_RAW | libc::SOCK_NONBLOCK)?;
+        set_option(&socket, libc::SOL_PACKET, PACKET_VNET_HDR, 1)?;
+        set_option(&socket, libc::SOL_PACKET, PACKET_IGNORE_OUTGOING, 1)?;
+        // Room for several of the largest segments. Only root can get all of it.
+        let room = 8 << 20;
+        set_option(&socket, libc::SOL_SOCKET, libc::SO_RCVBUFFORCE, room)
+            .or_else(|_| set_option(&socket, libc::SOL_SOCKET, libc::SO_RCVBUF, room))?;
+        // SAFETY: an all-zero address is valid, the name ends with a zero, and the size is that of
+        // the address.
+        Errno::result(unsafe {
+            let mut to: libc::sockaddr_ll = mem::zeroed();
+            to.sll_family = libc::AF_PACKET as u16;
+            to.sll_protocol = (libc::ETH_P_IP as u16).to_be();
+            to.sll_ifindex = libc::if_nametoindex(c_string(&far_name).as_ptr().cast()) as i32;
+            let size = mem::size_of_val(&to) as libc::socklen_t;
+            libc::bind(socket.as_raw_fd(), (&raw const to).cast(), size)
+        })?;
+        Ok(socket.into())
+    })
+}
+
+fn create_veth(name: &str, peer: &str, far_side: &OwnedFd) -> Result<()> {
+    let in_namespace = far_side.as_raw_fd().to_ne_bytes();
+    let peer = [
+        vec![0; 16], // struct ifinfomsg
+        attribute(libc::IFLA_IFNAME, &c_string(peer)),
+        attribute(libc::IFLA_ADDRESS, &MAC),
+        attribute(libc::IFLA_NET_NS_FD, &in_namespace),
+    ];
+    let data = attribute(VETH_INFO_PEER, &peer.concat());
+    let info = [
+        attribute(libc::IFLA_INFO_KIND, b"veth"),
+        attribute(libc::IFLA_INFO_DATA, &data),
+    ];
+    let body = [
+        attribute(libc::IFLA_IFNAME, &c_string(name)),
+        attribute(libc::IFLA_ADDRESS, &MAC),
+        attribute(libc::IFLA_LINKINFO, &info.concat()),
+    ];
+    let flags = libc::NLM_F_CREATE | libc::NLM_F_EXCL;
+    netlink(libc::RTM_NEWLINK, flags, &body.concat())
+}
+
+fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {
+    let mut bytes = ((value.len() + 4) as u16).to_ne_bytes().to_vec();
+    bytes.extend(kind.to_ne_bytes());
+    bytes.extend(value);
+    bytes.resize(bytes.len().next_multiple_of(4), 0);
+    bytes
+}
+
+fn c_string(name: &str) -> Vec<u8> {
+    [name.as_bytes(), &[0]].concat()
+}
+
+fn netlink(what: u16, flags: i32, attributes: &[u8]) -> Result<()> {
+    let flags = (libc::NLM_F_REQUEST | libc::NLM_F_ACK | flags) as u16;
+    let length = 16 + 16 + attributes.len() as u32;
+    let mut message = length.to_ne_bytes().to_vec();
+    message.extend(what.to_ne_bytes());
+    message.extend(flags.to_ne_bytes());
+    message.extend([0; 8 + 16]); // number and port; struct ifinfomsg
+    message.extend(attributes);
+    let mut netlink = File::from(socket(libc::AF_NETLINK, libc::SOCK_RAW)?);
+    let mut answer = [0_u8; 1024];
+    netlink.write_all(&message)?;
+    let _ = netlink.read(&mut answer)?;
+    match i32::from_ne_bytes([answer[16], answer[17], answer[18], answer[19]]) {
+        0 => Ok(()),
+        error => Err(Error::from_raw_os_error(-error)),
+    }
+}
+
+fn set_up(device: &str, flags: i32) -> Result<()> {
+    let mut request = if_request(device);
+    request.ifr_ifru.ifru_flags = (libc::IFF_UP | flags) as libc::c_short;
+    let handle = socket(libc::AF_INET, libc::SOCK_DGRAM)?;
+    ioctl(&handle, libc::SIOCSIFFLAGS as _, &mut request)
+}
+
+fn give_address(handle: &OwnedFd, address: Ipv4Addr) -> Result<()> {
+    let mask = Ipv4Addr::new(255, 255, 255, 0);
+    for (call, given) in [(libc::SIOCSIFADDR, address), (libc::SIOCSIFNETMASK, mask)] {
+        let mut request = if_request(DEVICE);
+        // SAFETY: both are plain data, and the union has room for an address.
+        unsafe {
+            let mut address: libc::sockaddr_in = mem::zeroed();
+            address.sin_family = libc::AF_INET as u16;
+            address.sin_addr.s_addr = u32::from_ne_bytes(given.octets());
+            request.ifr_ifru.ifru_addr =
+                mem::transmute::<libc::sockaddr_in, libc::sockaddr>(address);
+        }
+        ioctl(handle, call as _, &mut request)?;
+    }
+    Ok(())
+}
+
+fn if_request(device: &str) -> libc::ifreq {
+    // SAFETY: an all-zero request is valid.
+    let mut request: libc::ifreq = unsafe { mem::zeroed() };
+    for (to, from) in request.ifr_name.iter_mut().zip(device.bytes()) {
+        *to = from as libc::c_char;
+    }
+    request
+}
+
+fn ioctl(file: &impl AsRawFd, call: libc::Ioctl, argument: &mut libc::ifreq) -> Result<()> {
+    // SAFETY: every call made here takes such a request.
+    Errno::result(unsafe { libc::ioctl(file.as_raw_fd(), call, argument) })?;
+    Ok(())
+}
+
+fn socket(family: i32, kind: i32) -> Result<OwnedFd> {
+    // SAFETY: the descriptor is new and has no other owner.
+    unsafe {
+        let socket = libc::socket(family, kind | libc::SOCK_CLOEXEC, 0);
+        Ok(OwnedFd::from_raw_fd(Errno::result(socket)?))
+    }
+}
+
+fn set_option(socket: &OwnedFd, level: i32, option: i32, value: i32) -> Result<()> {
+    let size = mem::size_of::<i32>() as libc::socklen_t;
+    let value = (&raw const value).cast();
+    // SAFETY: the size is that of the value.
+    Errno::result(unsafe { libc::setsockopt(socket.as_raw_fd(), level, option, value, size) })?;
+    Ok(())
+}

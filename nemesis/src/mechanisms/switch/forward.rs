@@ -1,0 +1,229 @@
+//! The thread that forwards packets.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BinaryHeap};
+use std::io;
+use std::os::fd::AsFd;
+use std::os::unix::net::UnixStream;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread::{self, JoinHandle};
+use std::time::Instant;
+
+use nix::poll::{PollFd, PollFlags, ppoll};
+use rand_chacha::ChaCha8Rng;
+use rand_chacha::rand_core::SeedableRng;
+
+use super::PROBE_PORT;
+use super::device::{HEADER, Port};
+use super::packet;
+use super::rules::{LinkRules, PacketFate};
+use crate::mechanisms::links::{Link, LinkError, Probe};
+use crate::vocabulary::{Cut, Node};
+
+/// The number of packets from one port before the others get a turn.
+const BURST: usize = 16;
+
+/// The ports of all nodes, and the state of the links between them.
+pub(super) struct SwitchFabric {
+    ports: BTreeMap<Node, Port>,
+    state: Mutex<FabricState>,
+}
+
+pub(super) struct FabricState {
+    links: BTreeMap<Link, LinkRules>,
+    /// The probes that have ended, by number.
+    pub probes: BTreeMap<u64, Probe>,
+}
+
+/// The thread that forwards packets. It ends when this is dropped.
+pub(super) struct Forwarder {
+    stop: Option<UnixStream>,
+    thread: Option<JoinHandle<()>>,
+}
+
+struct DelayQueue {
+    rng: ChaCha8Rng,
+    waiting: BinaryHeap<DelayedPacket>,
+    count: u64,
+}
+
+/// A delayed packet: its time, an order for equal times, its link and its bytes.
+type DelayedPacket = Reverse<(Instant, u64, Link, Vec<u8>)>;
+
+impl Forwarder {
+    pub fn start(fabric: Arc<SwitchFabric>) -> io::Result<Forwarder> {
+        let (stop, stopped) = UnixStream::pair()?;
+        let thread = thread::Builder::new()
+            .name("switch".to_owned())
+            .spawn(move || fabric.forward(&stopped))?;
+        Ok(Forwarder {
+            stop: Some(stop),
+            thread: Some(thread),
+        })
+    }
+}
+
+impl Drop for Forwarder {
+    fn drop(&mut self) {
+        self.stop = None;
+        if let Some(thread) = self.thread.take() {
+            let _ = thread.join();
+        }
+    }
+}
+
+impl SwitchFabric {
+    pub fn new(ports: BTreeMap<Node, Port>) -> SwitchFabric {
+        let nodes: Vec<Node> = ports.keys().copied().collect();
+        let links = Link::among(&nodes).map(|link| (link, LinkRules::default()));
+        let state = FabricState {
+            links: links.collect(),
+            probes: BTreeMap::new(),
+        };
+        SwitchFabric {
+            ports,
+            state: Mutex::new(state),
+        }
+    }
+
+    /// Reads or changes the rules of a link. After it returns, no packet follows the old ones.
+    pub fn with_rules<T>(
+        &self,
+        link: Link,
+        then: impl FnOnce(&mut LinkRules) -> T,
+    ) -> Result<T, LinkError> {
+        let mut state = self.lock();
+        let rules = state.links.get_mut(&link);
+        let rules = rules.ok_or(LinkError::NoSuchLink { link })?;
+        let done = then(rules);
+        self.flush_held(link.to, rules);
+        Ok(done)
+    }
+
+    pub fn heal_all(&self) {
+        for (link, rules) in &mut self.lock().links {
+            rules.heal();
+            self.flush_held(link.to, rules);
+        }
+        self.ports.keys().for_each(|node| self.pass_segments(*node));
+    }
+
+    fn forward(&self, stopped: &UnixStream) {
+        let mut buffer = vec![0; HEADER + 65_536];
+        let waits = |file| PollFd::new(file, PollFlags::POLLIN);
+        let ports = self.ports.values().map(|port| waits(port.data.as_fd()));
+        let mut polled: Vec<PollFd<'_>> = ports.chain([waits(stopped.as_fd())]).collect();
+        let mut queue = DelayQueue {
+            rng: ChaCha8Rng::seed_from_u64(0),
+            waiting: BinaryHeap::new(),
+            count: 0,
+        };
+        loop {
+            let next = queue.waiting.peek().map(|Reverse(next)| next.0);
+            let pause = next.map(|due| due.saturating_duration_since(Instant::now()).into());
+            // Interrupted or not, check every port.
+            let _ = ppoll(&mut polled, pause, None);
+            self.deliver_due(&mut queue);
+            let is_ready = |polled: &PollFd<'_>| polled.any() == Some(true);
+            if polled.last().is_some_and(is_ready) {
+                return;
+            }
+            for ((from, port), polled) in self.ports.iter().zip(&polled) {
+                let burst = if is_ready(polled) { BURST } else { 0 };
+                for _ in 0..burst {
+                    let Some(size) = port.read(&mut buffer) else {
+                        break;
+                    };
+                    self.route(*from, &mut buffer[..size], &mut queue);
+                }
+            }
+        }
+    }
+
+    fn route(&self, from: Node, packet: &mut [u8], queue: &mut DelayQueue) {
+        // Drops multicast and similar packets.
+        let Some(to) = packet::destination(packet) else {
+            return;
+        };
+        let link = Link { from, to };
+        let mut state = self.lock();
+        let Some(rules) = state.links.get_mut(&link) else {
+            return;
+        };
+        match rules.decide(packet, &mut queue.rng) {
+            PacketFate::Passes(times, None) => {
+                drop(state);
+                (0..times).for_each(|_| self.write(to, packet));
+                return;
+            }
+            PacketFate::Passes(times, Some(due)) => {
+                for _ in 0..times {
+                    queue.count += 1;
+                    let waits = (due, queue.count, link, packet.to_vec());
+                    queue.waiting.push(Reverse(waits));
+                }
+                return;
+            }
+            PacketFate::Replaced(other) => self.write(to, &other),
+            PacketFate::Reset(answer, ended) => {
+                self.write(from, &answer);
+                ended.iter().for_each(|ended| self.write(to, ended));
+            }
+            PacketFate::Dropped => {}
+        }
+        if let Some(probe) = packet::datagram(packet, PROBE_PORT)
+            && let Ok(number) = probe.try_into()
+            && let Some(cut) = rules.cuts.strongest()
+        {
+            let ended = match cut {
+                Cut::Reset => Probe::Reset,
+                _ => Probe::Held,
+            };
+            state.probes.insert(u64::from_be_bytes(number), ended);
+        }
+    }
+
+    /// Delivers packets whose delay is over, unless the link was cut in the meantime.
+    fn deliver_due(&self, queue: &mut DelayQueue) {
+        let is_due = |waits: &DelayedPacket| waits.0.0 <= Instant::now();
+        while queue.waiting.peek().is_some_and(is_due) {
+            let Some(Reverse((_, _, link, packet))) = queue.waiting.pop() else {
+                return;
+            };
+            if let Ok(None) = self.with_rules(link, |rules| rules.cuts.strongest()) {
+                self.write(link.to, &packet);
+            }
+        }
+    }
+
+    /// Allows large segments from a node unless a fault on one of its links selects single packets.
+    pub fn pass_segments(&self, from: Node) {
+        let Some(port) = self.ports.get(&from) else {
+            return;
+        };
+        let state = self.lock();
+        let mut own = state.links.iter().filter(|(link, _)| link.from == from);
+        let whole = !own.any(|(_, rules)| rules.needs_packets());
+        if let Err(error) = port.pass_segments(whole) {
+            tracing::warn!(%error, "packets of n{from} are picked by segments of up to 64 KiB");
+        }
+    }
+
+    fn write(&self, to: Node, packet: &[u8]) {
+        if let Some(port) = self.ports.get(&to) {
+            port.write(packet);
+        }
+    }
+
+    /// Delivers the packets that a link has kept, if it is open.
+    fn flush_held(&self, to: Node, rules: &mut LinkRules) {
+        if rules.cuts.strongest().is_none() {
+            rules.take_held().for_each(|packet| self.write(to, &packet));
+        }
+    }
+
+    pub fn lock(&self) -> MutexGuard<'_, FabricState> {
+        // A panic cannot leave the data half written, so poisoning is ignored.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,237 @@
+//! A packet switch in the harness. Every node has its own network namespace, and one thread
+//! forwards all packets between them.
+//!
+//! ```text
+//!   n1 [net0] ── port ─┐
+//!   n2 [net0] ── port ─┼─ switch ── port ── [net0] clients and drivers
+//!   n3 [net0] ── port ─┘
+//! ```
+//!
+//! Third-party servers advertise one address to all others, so there can be no proxy between two of
+//! them. Here, a cut is a rule for a directed link, and nodes cannot bypass it. Node N has the
+//! address 10.77.0.N, and the harness has 10.77.0.254.
+//!
+//! The harness keeps its namespace when a run is over, and its kernel keeps repeating what clients
+//! had sent. So the network of the next run has other addresses, such as 10.77.1.N: otherwise a
+//! request of one run could reach a node of another.
+//!
+//! | module | holds |
+//! |---|---|
+//! | [`device`] | network devices |
+//! | `forward` | the thread, and the state of the links |
+//! | `rules` | decides what happens to the packets of a link |
+//! | `packet` | reads and writes packets |
+//!
+//! The harness must run in its own namespaces: see [`inside`](crate::inside).
+//!
+//! After a cut, TCP stays silent until its next retransmission, for another third of the cut's
+//! length. To avoid that, the switch keeps the first missing packet of every stopped connection and
+//! delivers it at the heal. The answer to it restarts the connection at once.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::{Ipv4Addr, UdpSocket};
+use std::os::fd::OwnedFd;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::thread;
+use std::time::Duration;
+
+use nix::sched::{CloneFlags, unshare};
+use tokio::time::{Instant, sleep};
+
+use crate::mechanisms::links::{Counters, DrainResult, Link, LinkError, Probe};
+use crate::mechanisms::{BoxFuture, Network};
+use crate::vocabulary::{Cut, FaultKind, Node, Strength};
+
+pub mod device;
+mod forward;
+mod packet;
+mod rules;
+
+use device::{Kind, Port};
+use forward::{Forwarder, SwitchFabric};
+
+const HARNESS: Node = 254;
+
+/// The port for probes. Nothing else uses it in these namespaces.
+const PROBE_PORT: u16 = 9;
+
+/// The network of one cluster. It is removed when this is dropped.
+pub struct Switch {
+    fabric: Arc<SwitchFabric>,
+    _forwarder: Forwarder,
+    probes_sent: AtomicU64,
+    network: u16,
+    netns: BTreeMap<Node, NodeNetns>,
+}
+
+struct NodeNetns {
+    namespace: Arc<OwnedFd>,
+    probes: UdpSocket,
+}
+
+/// The address of a node in the network with the number 0.
+pub fn address(node: Node) -> Ipv4Addr {
+    address_in(0, node)
+}
+
+fn address_in(network: u16, node: Node) -> Ipv4Addr {
+    let [high, low] = network.to_be_bytes();
+    Ipv4Addr::new(10, 77_u8.wrapping_add(high), low, node)
+}
+
+impl Switch {
+    /// Creates the network with the number 0. The process must run in its own namespaces; see
+    /// [`inside`](crate::inside).
+    ///
+    /// # Errors
+    ///
+    /// If the kernel refuses a step.
+    pub fn lay(nodes: &[Node]) -> io::Result<Switch> {
+        Switch::lay_numbered(0, nodes)
+    }
+
+    /// Like [`Switch::lay`]. Networks with different numbers have different addresses.
+    pub fn lay_numbered(network: u16, nodes: &[Node]) -> io::Result<Switch> {
+        let kind = device::usable()?;
+        let far_side = device::far_side(kind)?;
+        device::remove();
+        let own = Port::open(kind, address_in(network, HARNESS), &far_side, false)?;
+        let made = thread::scope(|scope| {
+            let make = |node: &Node| {
+                let (node, far_side) = (*node, &far_side);
+                scope.spawn(move || create_netns(address_in(network, node), kind, far_side))
+            };
+            let making: Vec<_> = nodes.iter().map(make).collect();
+            let made = making.into_iter().map(|room| {
+                let panicked = |_| Err(io::Error::other("a thread panicked"));
+                room.join().unwrap_or_else(panicked)
+            });
+            made.collect::<io::Result<Vec<_>>>()
+        })?;
+        let mut ports = BTreeMap::from([(HARNESS, own)]);
+        let mut netns = BTreeMap::new();
+        for (node, (room, port)) in nodes.iter().zip(made) {
+            ports.insert(*node, port);
+            netns.insert(*node, room);
+        }
+        let fabric = Arc::new(SwitchFabric::new(ports));
+        Ok(Switch {
+            _forwarder: Forwarder::start(Arc::clone(&fabric))?,
+            fabric,
+            probes_sent: AtomicU64::new(0),
+            network,
+            netns,
+        })
+    }
+
+    /// The address of a node.
+    pub fn address(&self, node: Node) -> Ipv4Addr {
+        address_in(self.network, node)
+    }
+
+    /// The network namespace of a node.
+    pub fn namespace(&self, node: Node) -> Option<Arc<OwnedFd>> {
+        let room = self.netns.get(&node)?;
+        Some(Arc::clone(&room.namespace))
+    }
+
+    async fn send_probe(&self, link: Link, limit: Duration) -> Probe {
+        let (Some(from), Some(to)) = (self.netns.get(&link.from), self.netns.get(&link.to)) else {
+            return Probe::Lost;
+        };
+        let number = self.probes_sent.fetch_add(1, Ordering::Relaxed);
+        let at = (self.address(link.to), PROBE_PORT);
+        if from.probes.send_to(&number.to_be_bytes(), at).is_err() {
+            return Probe::Lost;
+        }
+        let deadline = Instant::now() + limit;
+        loop {
+            let mut bytes = [0; 8];
+            while matches!(to.probes.recv(&mut bytes), Ok(8)) {
+                let number = u64::from_be_bytes(bytes);
+                self.fabric.lock().probes.insert(number, Probe::Passed);
+            }
+            let ended = self.fabric.lock().probes.remove(&number);
+            if let Some(probe) = ended {
+                return probe;
+            }
+            if Instant::now() >= deadline {
+                return Probe::Lost;
+            }
+            sleep(Duration::from_millis(1)).await;
+        }
+    }
+}
+
+fn create_netns(
+    address: Ipv4Addr,
+    kind: Kind,
+    far_side: &OwnedFd,
+) -> io::Result<(NodeNetns, Port)> {
+    unshare(CloneFlags::CLONE_NEWNET)?;
+    let port = Port::open(kind, address, far_side, true)?;
+    let probes = UdpSocket::bind((address, PROBE_PORT))?;
+    probes.set_nonblocking(true)?;
+    let namespace = Arc::new(device::here()?);
+    Ok((NodeNetns { namespace, probes }, port))
+}
+
+impl Network for Switch {
+    fn cut(&self, link: Link, how: Cut) -> Result<(), LinkError> {
+        self.fabric.with_rules(link, |rules| rules.cuts.add(how))
+    }
+
+    fn heal(&self, link: Link, how: Cut) -> Result<(), LinkError> {
+        match self.fabric.with_rules(link, |rules| rules.cuts.heal(how)) {
+            Ok(true) => Ok(()),
+            _ => Err(LinkError::NotCut { link, how }),
+        }
+    }
+
+    fn heal_all(&self) {
+        self.fabric.heal_all();
+    }
+
+    fn treat(
+        &self,
+        link: Link,
+        how: FaultKind,
+        strength: Option<Strength>,
+    ) -> Result<(), LinkError> {
+        self.fabric
+            .with_rules(link, |rules| rules.netem.set(how, strength))?;
+        self.fabric.pass_segments(link.from);
+        Ok(())
+    }
+
+    fn treated(&self, link: Link) -> u64 {
+        let treated = self.fabric.with_rules(link, |rules| rules.netem.affected);
+        treated.unwrap_or_default()
+    }
+
+    fn cut_of(&self, link: Link) -> Option<Cut> {
+        let cut = self.fabric.with_rules(link, |rules| rules.cuts.strongest());
+        cut.unwrap_or_default()
+    }
+
+    fn counters(&self, link: Link) -> Counters {
+        let counters = self.fabric.with_rules(link, |rules| rules.counters);
+        counters.unwrap_or_default()
+    }
+
+    fn probe(&self, link: Link, limit: Duration) -> BoxFuture<'_, Probe> {
+        Box::pin(self.send_probe(link, limit))
+    }
+
+    /// The senders repeat lost packets, so nothing is held.
+    fn settled(&self, link: Link, _limit: Duration) -> BoxFuture<'_, DrainResult> {
+        Box::pin(async move {
+            match self.cut_of(link) {
+                Some(cut) => DrainResult::StillCut(cut),
+                None => DrainResult::Delivered,
+            }
+        })
+    }
+}

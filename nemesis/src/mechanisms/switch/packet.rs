@@ -1,0 +1,255 @@
+//! Reads and writes IPv4 and TCP packets, as far as cuts need it.
+//!
+//! See RFC 9293, sections 3.1 (header) and 3.5.2 (resets).
+
+use super::device::HEADER;
+
+/// Where the IP packet begins.
+const IP: usize = HEADER;
+
+const TCP: u8 = 6;
+const UDP: u8 = 17;
+
+const FIN: u8 = 1;
+const SYN: u8 = 2;
+const RST: u8 = 4;
+const ACK: u8 = 16;
+
+/// Set in the first byte of a `virtio_net_hdr`: the sender leaves the checksum to the device, and
+/// the receiver trusts the packet.
+const NEEDS_CHECKSUM: u8 = 1;
+
+/// The two ports of a connection, in the direction of the packet.
+pub type PortPair = [u8; 4];
+
+/// The last byte of the destination address, if it is in such a network. A node drops what is for
+/// another network.
+pub fn destination(packet: &[u8]) -> Option<u8> {
+    match packet.get(IP..IP + 20)? {
+        [version, .., 10, _, _, last] if version >> 4 == 4 => Some(*last),
+        _ => None,
+    }
+}
+
+pub fn datagram(packet: &[u8], port: u16) -> Option<&[u8]> {
+    let start = after_ip(packet)?;
+    let to = packet.get(start + 2..start + 4)?;
+    let is_it = packet[IP + 9] == UDP && to == port.to_be_bytes();
+    is_it.then(|| packet.get(start + 8..)).flatten()
+}
+
+fn after_ip(packet: &[u8]) -> Option<usize> {
+    Some(IP + usize::from(packet.get(IP)? & 15) * 4)
+}
+
+#[derive(Clone, Copy)]
+pub struct TcpSegment {
+    start: usize,
+    payload: usize,
+}
+
+impl TcpSegment {
+    pub fn parse(packet: &[u8]) -> Option<TcpSegment> {
+        let start = after_ip(packet)?;
+        let payload = start + usize::from(packet.get(start + 12)? >> 4) * 4;
+        let is_whole = packet[IP + 9] == TCP && payload <= packet.len();
+        is_whole.then_some(TcpSegment { start, payload })
+    }
+
+    pub fn connection(self, packet: &[u8]) -> PortPair {
+        let ports = &packet[self.start..self.start + 4];
+        [ports[0], ports[1], ports[2], ports[3]]
+    }
+
+    fn flags(self, packet: &[u8]) -> u8 {
+        packet[self.start + 13]
+    }
+
+    fn number(self, packet: &[u8], at: usize) -> u32 {
+        let bytes = &packet[self.start + at..self.start + at + 4];
+        u32::from_be_bytes([bytes[0], bytes[1], bytes[2], bytes[3]])
+    }
+
+    /// Whether it carries more than an acknowledgement.
+    pub fn has_content(self, packet: &[u8]) -> bool {
+        let flags = self.flags(packet);
+        packet.len() > self.payload || flags & (FIN | RST) != 0 || flags & (SYN | ACK) == SYN
+    }
+
+    /// Whether the receiver needs it before an older packet of the same connection.
+    pub fn is_missed_before(self, packet: &[u8], older: &[u8]) -> bool {
+        let Some(other) = TcpSegment::parse(older) else {
+            return true;
+        };
+        match (self.has_content(packet), other.has_content(older)) {
+            (true, true) => {
+                let ahead = self.number(packet, 4).wrapping_sub(other.number(older, 4));
+                ahead as i32 <= 0
+            }
+            (speaks, spoke) => speaks || !spoke,
+        }
+    }
+
+    /// Copies the newer acknowledgement to an older packet, which would be refused otherwise.
+    pub fn copy_ack(self, older: &mut [u8], packet: &[u8]) {
+        let Some(other) = TcpSegment::parse(older) else {
+            return;
+        };
+        let acknowledged = &packet[self.start + 8..self.start + 12];
+        older[other.start + 8..other.start + 12].copy_from_slice(acknowledged);
+        if older[0] & NEEDS_CHECKSUM == 0 {
+            other.fill_checksums(older);
+        }
+    }
+
+    /// A copy with only the acknowledgement, or `None` if there is none.
+    pub fn ack_only(self, packet: &[u8]) -> Option<Vec<u8>> {
+        let flags = self.flags(packet);
+        if flags & ACK == 0 || flags & RST != 0 {
+            return None;
+        }
+        let mut ack = packet[..self.payload].to_vec();
+        ack[self.start + 13] &= !FIN;
+        let length = (self.payload - IP) as u16;
+        ack[IP + 2..IP + 4].copy_from_slice(&length.to_be_bytes());
+        self.fill_checksums(&mut ack);
+        Some(ack)
+    }
+
+    /// Flips a bit of the payload, if there is one, so that the checksum is wrong.
+    pub fn corrupt(self, packet: &mut [u8], random: u32) -> bool {
+        let length = packet.len() - self.payload;
+        if length == 0 {
+            return false;
+        }
+        if packet[0] & NEEDS_CHECKSUM != 0 {
+            self.fill_checksums(packet);
+        }
+        packet[self.payload + random as usize / 8 % length] ^= 1 << (random % 8);
+        true
+    }
+
+    /// The reset that a closed port would send as an answer. `None` for a reset.
+    pub fn reset(self, packet: &[u8]) -> Option<Vec<u8>> {
+        let flags = self.flags(packet);
+        if flags & RST != 0 {
+            return None;
+        }
+        let (number, acknowledged, answer) = match flags & ACK {
+            0 => {
+                let length = packet.len() - self.payload + usize::from(flags & SYN != 0);
+                let heard = self.number(packet, 4).wrapping_add(length as u32);
+                (0, heard, RST | ACK)
+            }
+            _ => (self.number(packet, 8), 0, RST),
+        };
+        let (from, to) = (&packet[IP + 12..IP + 16], &packet[IP + 16..IP + 20]);
+        let mut reset = vec![0; HEADER];
+        reset.extend([0x45, 0, 0, 40, 0, 0, 0, 0, 64, TCP, 0, 0]);
+        reset.extend(to);
+        reset.extend(from);
+        let ports = self.connection(packet);
+        reset.extend([ports[2], ports[3], ports[0], ports[1]]);
+        reset.extend(number.to_be_bytes());
+        reset.extend(acknowledged.to_be_bytes());
+        reset.extend([0x50, answer, 0, 0, 0, 0, 0, 0]);
+        let (start, payload) = (IP + 20, IP + 40);
+        TcpSegment { start, payload }.fill_checksums(&mut reset);
+        Some(reset)
+    }
+
+    /// A reset to the receiver in place of this packet. `None` if it would open the connection.
+    pub fn forward_reset(self, packet: &[u8]) -> Option<Vec<u8>> {
+        let mut ended = self.ack_only(packet)?;
+        ended[self.start + 13] = RST | ACK;
+        self.fill_checksums(&mut ended);
+        Some(ended)
+    }
+
+    /// Writes both checksums.
+    fn fill_checksums(self, packet: &mut [u8]) {
+        packet[..HEADER].fill(0);
+        packet[IP + 10..IP + 12].fill(0);
+        let checksum = !fold(sum(&packet[IP..self.start]));
+        packet[IP + 10..IP + 12].copy_from_slice(&checksum.to_be_bytes());
+        packet[self.start + 16..self.start + 18].fill(0);
+        let length = (packet.len() - self.start) as u64;
+        let addresses = sum(&packet[IP + 12..IP + 20]);
+        let total = addresses + u64::from(TCP) + length + sum(&packet[self.start..]);
+        let checksum = !fold(total);
+        packet[self.start + 16..self.start + 18].copy_from_slice(&checksum.to_be_bytes());
+    }
+}
+
+/// The sum of 16-bit words for the Internet checksum (RFC 1071).
+fn sum(bytes: &[u8]) -> u64 {
+    let words = bytes.chunks(2);
+    let word = |pair: &[u8]| u64::from(pair[0]) << 8 | u64::from(*pair.get(1).unwrap_or(&0));
+    words.map(word).sum()
+}
+
+fn fold(mut sum: u64) -> u16 {
+    while sum > 0xffff {
+        sum = (sum & 0xffff) + (sum >> 16);
+    }
+    sum as u16
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+
+    pub fn segment(flags: u8, number: u32, payload: &[u8]) -> Vec<u8> {
+        let mut packet = vec![0; HEADER];
+        let length = 40 + payload.len() as u8;
+        packet.extend([0x45, 0, 0, length, 0, 0, 0, 0, 64, TCP, 0, 0]);
+        packet.extend([10, 77, 0, 1, 10, 77, 0, 2, 3, 232, 27, 88]);
+        packet.extend(number.to_be_bytes());
+        packet.extend(77_u32.to_be_bytes());
+        packet.extend([0x50, flags, 0, 0, 0, 0, 0, 0]);
+        packet.extend(payload);
+        packet
+    }
+
+    #[test]
+    fn a_reset_is_what_its_receiver_expects_next() {
+        let said = segment(ACK, 5, b"abc");
+        assert_eq!(destination(&said), Some(2));
+        let tcp = TcpSegment::parse(&said).unwrap();
+        let reset = tcp.reset(&said).unwrap();
+        assert_eq!(destination(&reset), Some(1));
+        let answer = TcpSegment::parse(&reset).unwrap();
+        assert_eq!((answer.flags(&reset), answer.number(&reset, 4)), (RST, 77));
+        // A sum over a header with its checksum is all ones.
+        assert_eq!(fold(sum(&reset[HEADER..HEADER + 20])), 0xffff);
+        assert!(answer.reset(&reset).is_none());
+        let ended = tcp.forward_reset(&said).unwrap();
+        assert_eq!(destination(&ended), Some(2));
+        let told = TcpSegment::parse(&ended).unwrap();
+        assert_eq!((told.flags(&ended), told.number(&ended, 4)), (RST | ACK, 5));
+        assert_eq!(fold(sum(&ended[HEADER..HEADER + 20])), 0xffff);
+        let first = segment(SYN, 5, b"");
+        let tcp = TcpSegment::parse(&first).unwrap();
+        let reset = tcp.reset(&first).unwrap();
+        let answer = TcpSegment::parse(&reset).unwrap();
+        assert_eq!(
+            (answer.flags(&reset), answer.number(&reset, 8)),
+            (RST | ACK, 6)
+        );
+    }
+
+    #[test]
+    fn what_is_missed_first_is_the_oldest_that_says_something() {
+        let missed = |packet: &[u8], older: &[u8]| {
+            let tcp = TcpSegment::parse(packet).unwrap();
+            tcp.is_missed_before(packet, older)
+        };
+        let (one, two, heard) = (
+            segment(ACK, 5, b"a"),
+            segment(ACK, 6, b"b"),
+            segment(ACK, 5, b""),
+        );
+        assert!(missed(&one, &two) && !missed(&two, &one));
+        assert!(missed(&two, &heard) && !missed(&heard, &two));
+    }
+}

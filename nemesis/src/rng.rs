@@ -1,0 +1,57 @@
+//! Random numbers that do not change with the version of a library.
+
+use rand_chacha::ChaCha8Rng;
+use rand_chacha::rand_core::{Rng, SeedableRng};
+
+use crate::vocabulary::Node;
+
+/// A random number generator for one component of a run. It is independent of all other components,
+/// and the same for the same seed and name.
+pub fn stream(seed: u64, component: &str) -> ChaCha8Rng {
+    // FNV-1a: the same on every build and platform.
+    let number = component
+        .bytes()
+        .fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
+            (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3)
+        });
+    let mut rng = ChaCha8Rng::seed_from_u64(seed);
+    rng.set_stream(number);
+    rng
+}
+
+pub(crate) struct FaultRng(pub ChaCha8Rng);
+
+impl FaultRng {
+    /// `limit` must not be 0.
+    pub fn below(&mut self, limit: u64) -> u64 {
+        ((u128::from(self.0.next_u64()) * u128::from(limit)) >> 64) as u64
+    }
+
+    pub fn between(&mut self, least: u64, most: u64) -> u64 {
+        least + self.below(most.saturating_sub(least) + 1)
+    }
+
+    pub fn one_of<T: Copy>(&mut self, all: &[T]) -> T {
+        all[self.below(all.len() as u64) as usize]
+    }
+
+    /// The index of one of `weights`, which must not all be 0.
+    pub fn weighted(&mut self, weights: impl Iterator<Item = u64> + Clone) -> usize {
+        let mut left = self.below(weights.clone().sum());
+        for (place, weight) in weights.enumerate() {
+            match left.checked_sub(weight) {
+                Some(rest) => left = rest,
+                None => return place,
+            }
+        }
+        unreachable!("less was drawn than the sum of the weights")
+    }
+
+    pub fn subset(&mut self, mut nodes: Vec<Node>, size: usize) -> Vec<Node> {
+        while nodes.len() > size {
+            let gone = self.below(nodes.len() as u64) as usize;
+            nodes.remove(gone);
+        }
+        nodes
+    }
+}

@@ -1,0 +1,149 @@
+//! The words for nodes, faults and their options. They are the same in flags, campaign files,
+//! schedules, histories and reports.
+
+/// The number of a node: 1 is `n1`.
+pub type Node = u8;
+
+/// The name of a node in histories and reports.
+pub fn node_name(node: Node) -> String {
+    format!("n{node}")
+}
+
+/// Parses the name of a node, such as `n1`.
+pub fn parse_node(name: &str) -> Option<Node> {
+    let digits = name.strip_prefix('n')?;
+    let plain = digits.bytes().all(|byte| byte.is_ascii_digit()) && !digits.starts_with('0');
+    digits.parse().ok().filter(|_| plain)
+}
+
+/// The start or the end of a fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Edge {
+    /// The fault is about to be installed, or is skipped.
+    Begin,
+    /// The fault is over.
+    End,
+}
+
+/// An unknown word.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("expected {what}, one of {}; found {found:?}{}", known.join(", "), did_you_mean(nearest))]
+pub struct UnknownWord {
+    /// The expected kind of word, such as `a fault` or `a shape`.
+    pub what: &'static str,
+    /// The word that was found.
+    pub found: String,
+    /// All known words.
+    pub known: Vec<&'static str>,
+    /// The known word that was probably meant.
+    pub nearest: Option<&'static str>,
+}
+
+impl UnknownWord {
+    fn new(what: &'static str, found: &str, known: Vec<&'static str>) -> UnknownWord {
+        let nearest = tribunal_adapter::did_you_mean::did_you_mean(found, &known);
+        let found = found.to_owned();
+        UnknownWord {
+            what,
+            found,
+            known,
+            nearest,
+        }
+    }
+}
+
+fn did_you_mean(nearest: &Option<&'static str>) -> String {
+    nearest.map_or_else(String::new, |word| format!(" (did you mean {word}?)"))
+}
+
+/// Serializes types as text, through `Display` and `FromStr`.
+#[macro_export]
+macro_rules! as_typed {
+    ($($name:ident),+) => { $(
+        impl ::serde::Serialize for $name {
+            fn serialize<S: ::serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+                serializer.collect_str(self)
+            }
+        }
+
+        impl<'de> ::serde::Deserialize<'de> for $name {
+            fn deserialize<D: ::serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                let text = <String as ::serde::Deserialize>::deserialize(deserializer)?;
+                text.parse().map_err(::serde::de::Error::custom)
+            }
+        }
+    )+ };
+}
+
+/// Declares an enum with one word per variant, and after `and` a variant for run-time words.
+macro_rules! words {
+    (
+        $(#[$about:meta])* $name:ident, $what:literal, { $($(#[$doc:meta])* $variant:ident = $word:literal,)+ }
+        $(and $(#[$found_doc:meta])* $found_out:ident($inner:ident))?
+    ) => {
+        $(#[$about])*
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        pub enum $name { $($(#[$doc])* $variant,)+ $($(#[$found_doc])* $found_out($inner),)? }
+
+        impl $name {
+            /// All built-in words, in the order of lists.
+            pub const ALL: &'static [$name] = &[$($name::$variant,)+];
+
+            /// The word.
+            pub const fn name(self) -> &'static str {
+                match self { $($name::$variant => $word,)+ $($name::$found_out(word) => word.name(),)? }
+            }
+        }
+
+        impl std::fmt::Display for $name {
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                f.pad(self.name())
+            }
+        }
+
+        impl std::str::FromStr for $name {
+            type Err = $crate::vocabulary::UnknownWord;
+            fn from_str(text: &str) -> Result<Self, Self::Err> {
+                let found = Self::ALL.iter().copied().find(|word| word.name() == text);
+                $(let found = found.or_else(|| $inner::find(text).map($name::$found_out));)?
+                found.ok_or_else(|| {
+                    let known: Vec<&'static str> = Self::ALL.iter().map(|word| word.name()).collect();
+                    $(let known = [known, $inner::names()].concat();)?
+                    $crate::vocabulary::UnknownWord::new($what, text, known)
+                })
+            }
+        }
+
+        $crate::as_typed!($name);
+    };
+}
+
+// They use the macro above.
+mod clock;
+mod crash;
+mod disk;
+mod fault_kind;
+mod strength;
+mod targets;
+
+pub use self::clock::ClockChange;
+pub use self::crash::{Carrier, CrashAfter, CrashChoice, CrashOutput, CrashPlace};
+pub use self::disk::{Damage, DiskCall, DiskError};
+pub use self::fault_kind::{FaultKind, OwnFault};
+pub use self::strength::Strength;
+pub use self::targets::{Cut, Role, Shape, Target};
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn node_names_are_read_as_they_are_written() {
+        for node in 1..=Node::MAX {
+            assert_eq!(parse_node(&node_name(node)), Some(node));
+        }
+        for wrong in ["", "n", "n0", "n01", "n256", "n-1", "n+1", "3", "m3"] {
+            assert_eq!(parse_node(wrong), None, "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,186 @@
+//! The nodes that a fault hits, and the links that a partition cuts.
+
+words! {
+    /// A role that a node reports. A fault on a role hits the node that has it when the fault is
+    /// installed.
+    Role, "a role", {
+        /// The leader; if there are several, the one with the highest epoch.
+        Leader = "leader",
+        /// A node that coordinates an open transaction; if there are several, the one with the
+        /// most.
+        Coordinator = "coordinator",
+        /// A node that has prepared a transaction and does not know its outcome; if there are
+        /// several, the one with the most.
+        Prepared = "prepared",
+    }
+}
+
+impl Role {
+    fn named(name: &str) -> Option<Role> {
+        Role::ALL.iter().copied().find(|role| role.name() == name)
+    }
+
+    /// Whether the needed role, if any, is one of the `known` ones.
+    pub fn is_had(needed: Option<Role>, known: &[Role]) -> bool {
+        needed.is_none_or(|role| known.contains(&role))
+    }
+
+    pub(crate) fn predicate(self) -> &'static str {
+        match self {
+            Role::Leader => "leads",
+            Role::Coordinator => "coordinates an open transaction",
+            Role::Prepared => "has prepared a transaction and does not know its outcome",
+        }
+    }
+}
+
+words! {
+    /// The nodes that a fault hits. Partitions have a [`Shape`] instead.
+    Target, "a target", {
+        /// One node.
+        One = "one",
+        /// Fewer than half of the nodes.
+        Minority = "minority",
+        /// More than half of the nodes.
+        Majority = "majority",
+        /// The node with [`Role::Leader`] when the fault is installed.
+        Leader = "leader",
+        /// The node with [`Role::Coordinator`] when the fault is installed.
+        Coordinator = "coordinator",
+        /// The node with [`Role::Prepared`] when the fault is installed.
+        Prepared = "prepared",
+        /// Every node.
+        All = "all",
+        /// Every node, one after the other.
+        Rolling = "rolling",
+    }
+}
+
+words! {
+    /// The way in which a partition divides the cluster.
+    Shape, "a shape", {
+        /// One node on one side.
+        IsolateOne = "isolate-one",
+        /// The leader on one side.
+        IsolateLeader = "isolate-leader",
+        /// The coordinator of an open transaction on one side.
+        IsolateCoordinator = "isolate-coordinator",
+        /// Fewer than half of the nodes on one side, more than half on the other.
+        MajorityMinority = "majority-minority",
+        /// Half of the nodes on each side; with an odd number, one side has one more.
+        Halves = "halves",
+        /// One node keeps all its links. The others are cut into halves, in the order of their
+        /// names.
+        Bridge = "bridge",
+    }
+}
+
+words! {
+    /// The way in which a link is cut.
+    Cut, "a cut", {
+        /// Nothing passes. Data waits, and is delivered after the heal.
+        Hold = "hold",
+        /// Connections are reset, and so are new ones.
+        Reset = "reset",
+        /// The others do not hear one side. Its acknowledgements pass, so it still hears them.
+        Mute = "mute",
+        /// One side does not hear the others, which still hear it.
+        Deaf = "deaf",
+        /// No packet leaves one side. TCP soon stops in the other direction, too.
+        Out = "out",
+        /// No packet reaches one side. TCP soon stops in the other direction, too.
+        In = "in",
+    }
+}
+
+impl Cut {
+    /// The cuts that every network supports.
+    pub const USUAL: &'static [Cut] = &[Cut::Hold, Cut::Reset];
+
+    /// Whether links from the named side are cut, and whether links to it are.
+    pub fn ways(self) -> (bool, bool) {
+        match self {
+            Cut::Hold | Cut::Reset => (true, true),
+            Cut::Mute | Cut::Out => (true, false),
+            Cut::Deaf | Cut::In => (false, true),
+        }
+    }
+}
+
+impl Shape {
+    /// The role that determines the node on one side, if there is one.
+    pub fn role(self) -> Option<Role> {
+        Role::named(self.name().strip_prefix("isolate-")?)
+    }
+
+    /// The possible sizes of the smaller side, or `None` if there are too few nodes.
+    pub fn side_sizes(self, nodes: usize) -> Option<std::ops::RangeInclusive<usize>> {
+        match self {
+            Shape::IsolateOne | Shape::IsolateLeader | Shape::IsolateCoordinator if nodes >= 2 => {
+                Some(1..=1)
+            }
+            Shape::Bridge if nodes >= 3 => Some(1..=1),
+            Shape::MajorityMinority if nodes >= 3 => Some(1..=(nodes - 1) / 2),
+            Shape::Halves if nodes >= 2 => Some(nodes / 2..=nodes / 2),
+            _ => None,
+        }
+    }
+}
+
+impl Target {
+    /// The targets that are hit at the same time.
+    pub const AT_ONCE: &'static [Target] = &[
+        Target::One,
+        Target::Minority,
+        Target::Majority,
+        Target::Leader,
+        Target::Coordinator,
+        Target::Prepared,
+        Target::All,
+    ];
+
+    /// The role that determines the node, if there is one.
+    pub fn role(self) -> Option<Role> {
+        Role::named(self.name())
+    }
+
+    /// The possible numbers of nodes that are hit, or `None` if there are too few nodes.
+    pub fn sizes(self, nodes: usize) -> Option<std::ops::RangeInclusive<usize>> {
+        match self {
+            Target::One | Target::Leader | Target::Coordinator | Target::Prepared if nodes >= 1 => {
+                Some(1..=1)
+            }
+            Target::Minority if nodes >= 3 => Some(1..=(nodes - 1) / 2),
+            // `all` is a separate target, except where no smaller majority exists.
+            Target::Majority if nodes >= 3 => Some(nodes / 2 + 1..=nodes - 1),
+            Target::Rolling if nodes >= 2 => Some(nodes..=nodes),
+            Target::Majority | Target::All if nodes >= 1 => Some(nodes..=nodes),
+            _ => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_role_is_a_target_by_its_own_name() {
+        let of_targets: Vec<Role> = Target::ALL.iter().filter_map(|t| t.role()).collect();
+        assert_eq!(of_targets, Role::ALL);
+        let of_shapes: Vec<Role> = Shape::ALL.iter().filter_map(|s| s.role()).collect();
+        assert_eq!(of_shapes, [Role::Leader, Role::Coordinator]);
+    }
+
+    #[test]
+    fn sides_and_targets_are_what_their_names_say() {
+        assert_eq!(Shape::MajorityMinority.side_sizes(5), Some(1..=2));
+        assert_eq!(Shape::Halves.side_sizes(5), Some(2..=2));
+        assert_eq!(Shape::Halves.side_sizes(4), Some(2..=2));
+        assert_eq!(Shape::IsolateOne.side_sizes(1), None);
+        assert_eq!(Target::Minority.sizes(4), Some(1..=1));
+        assert_eq!(Target::Minority.sizes(2), None);
+        assert_eq!(Target::Majority.sizes(5), Some(3..=4));
+        assert_eq!(Target::Majority.sizes(1), Some(1..=1));
+    }
+}
