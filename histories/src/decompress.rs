@@ -124,12 +124,8 @@ fn from_zip(file: impl Read + Seek + Send + 'static) -> io::Result<ByteStream> {
             files.push((name, entry.wayfinder(), entry.compression_method()));
         }
     }
-    let is_history = |name: &str| {
-        name.rsplit('/')
-            .next()
-            .unwrap_or(name)
-            .starts_with("history.")
-    };
+    let is_history =
+        |name: &str| name[name.rfind('/').map_or(0, |at| at + 1)..].starts_with("history.");
     let histories = files.iter().filter(|(name, ..)| is_history(name));
     let best = histories.min_by_key(|(name, ..)| format_rank(name));
     let names = files.iter().map(|(name, ..)| name.as_str());

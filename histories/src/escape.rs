@@ -60,11 +60,7 @@ pub fn brief(value: &Value) -> String {
         return text;
     }
     let left = CHARACTERS_MAX - 2;
-    let begin = if matches!(value, Value::Text(_)) {
-        left / 2
-    } else {
-        0
-    };
+    let begin = value.as_text().map_or(0, |_| left / 2);
     let letters = |from: usize, many: usize| text.chars().skip(from).take(many).collect::<String>();
     let end = left - begin;
     format!("{}..{}", letters(0, begin), letters(count - end, end))

@@ -55,10 +55,8 @@ fn numbered_span<'a>(events: &[&'a Event]) -> Option<FaultSpan<'a>> {
     if of_last("outcome") == Some(&Value::Text("skipped".to_owned())) {
         return None;
     }
-    let targets = match first.field("targets").or(of_last("targets")) {
-        Some(Value::List(targets)) => &targets[..],
-        _ => &[],
-    };
+    let targets = first.field("targets").or(of_last("targets"));
+    let targets = targets.and_then(Value::as_list).unwrap_or_default();
     let shape = first.field("shape").into_iter();
     Some(FaultSpan {
         first,

@@ -23,7 +23,7 @@
 //! | pass | module | makes |
 //! |---|---|---|
 //! | 1 | `rows` | records with named fields, whatever they are written in |
-//! | 2 | `names` | what each field is: client, operation, key, value, answer, times, id |
+//! | 2 | `fields` | what each field is: client, operation, key, value, answer, times, id |
 //! | 3 | `pairs` | operations: each begin with its end |
 //! | 4 | [`outcome`] | ok, fail or info, and the answer |
 //!
@@ -119,19 +119,14 @@ impl Format {
     /// `jsonl`. The guess is never `knossos`, which looks like `edn`.
     pub fn guess(prefix: &[u8], path: &Path) -> Format {
         let prefix = String::from_utf8_lossy(prefix);
-        let lines = || {
-            prefix
-                .split(['\n', '\r'])
-                .map(str::trim)
-                .filter(|line| !line.is_empty())
-        };
+        let mut lines = prefix.split(['\n', '\r']).map(str::trim);
         if dbcop::is_dbcop(&prefix) {
             return Format::Dbcop;
         }
         if etcd_robustness::is_report(&prefix) {
             return Format::EtcdRobustness;
         }
-        if let Some(format) = lines().find_map(detect_format) {
+        if let Some(format) = lines.find_map(detect_format) {
             return format;
         }
         let unpacked = path.file_stem().map(Path::new);
@@ -308,7 +303,7 @@ fn read_with(
         Format::Limo => limo::read(BufReader::new(source)),
         Format::Polylin => polylin::read(BufReader::new(source)),
     };
-    let mut history = history.map_err(|fault| error_in(path, fault))?;
+    let mut history = history.map_err(|error| error_in(path, error))?;
     history.path = Some(path.to_owned());
     if format == Format::Knossos {
         // Whatever the file says to others.
@@ -317,13 +312,13 @@ fn read_with(
     if has_code_page.get() {
         let note = "not UTF-8, so it was read in a Windows code page; some letters may look wrong, \
             but that does not change the verdict";
-        history.notes.push(note.to_owned());
+        history.add_note(note);
     }
     Ok(history)
 }
 
-fn error_in(path: &Path, fault: ParseError) -> HistoryError {
-    match fault {
+fn error_in(path: &Path, error: ParseError) -> HistoryError {
+    match error {
         ParseError::Io(source) => HistoryError::of_io(path, source),
         ParseError::Ambiguous(place, question, answers) => HistoryError::Unclear {
             path: path.to_owned(),

@@ -158,6 +158,10 @@ impl History {
         self.lines.push(line);
     }
 
+    pub(crate) fn add_note(&mut self, note: impl Into<String>) {
+        self.notes.push(note.into());
+    }
+
     /// Sorts the events by time.
     pub fn order_by_time(&mut self) {
         let events = std::mem::take(&mut self.events).into_iter();

@@ -7,7 +7,7 @@
 //! | [`history`] | a whole history, and the errors of its file |
 //! | [`operation`] | operations: each invocation with its completion |
 //! | [`faults`] | the faults of a history, each with its start and end |
-//! | [`objects`] | the names of operations |
+//! | [`objects`] | the names and signatures of operations |
 //! | [`recorder`] | records a history while it happens |
 //! | [`transactions`] | transactions in flat arrays, for histories with millions of them |
 //! | [`escape`] | makes untrusted text safe for terminals and shells |

@@ -1,5 +1,10 @@
-//! The names of the operations of each object: the standard ones, and common alternatives.
+//! The operations of each object: their standard names, common alternatives, and signatures.
 
+use std::sync::LazyLock;
+
+use rustc_hash::FxHashMap;
+
+use self::AnswerKind::{Ack, Optional, Required};
 use crate::Event;
 use crate::synonyms::{self, normalize};
 
@@ -127,23 +132,69 @@ pub fn canonicalize(event: &mut Event, object: &[&'static str]) {
     }
 }
 
-/// Whether an operation only reads, so that the single value of a call is its answer.
-pub(crate) fn is_read_only(f: &str) -> bool {
-    match f {
-        "read" | "get" => true,
-        "write" | "cas" | "txn" | "put" | "append" | "delete" => false,
-        _ => synonyms::meaning("takes", &normalize(f)) == Some("asks"),
+/// What an operation takes and returns. Readers of files, drivers and campaigns all go by this.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Signature {
+    /// The number of arguments besides the key, in a file that lists them.
+    pub arguments: usize,
+    /// Whether it reads or removes, so that a single value in its record is the answer.
+    pub is_query: bool,
+    /// What its answer is worth.
+    pub answer: AnswerKind,
+}
+
+/// What the answer of an operation is worth.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AnswerKind {
+    /// It only acknowledges. The history has the argument, whatever a driver returned.
+    Ack,
+    /// The history has the answer, or the argument if the answer is nil.
+    Optional,
+    /// The history has the answer, even if it is nil.
+    Required,
+}
+
+/// Arguments, `is_query`, the answer, and the operations that have them, as `normalize` spells them.
+const SIGNATURES: [(usize, bool, AnswerKind, &str); 8] = [
+    (1, false, Ack, "write put append add enqueue"),
+    (2, false, Ack, CAS_NAMES),
+    (3, false, Ack, "transfer"),
+    (1, false, Optional, "txn"),
+    (1, false, Required, "send echo"),
+    (0, true, Required, "poll"),
+    (0, true, Optional, QUERY_NAMES),
+    (0, false, Optional, NO_ARGUMENT_NAMES),
+];
+const CAS_NAMES: &str = "cas compareandset compareandswap compareexchange checkandset testandset";
+const QUERY_NAMES: &str = "generate read get r load fetch select value balance list members \
+    smembers size scard len length peek pop dequeue deq take receive consume shift lpop rpop \
+    popfront popback peekfront peekback pollmin peekmin drain";
+const NO_ARGUMENT_NAMES: &str = "delete del unset rm acquire lock trylock tryacquire \
+    tryacquirelock acquirelock release unlock releaselock renew guarded increment incr inc \
+    decrement decr dec getandincrement getanddecrement incrementandget decrementandget begin \
+    commit rollback rlock runlock readlock readunlock wlock wunlock writelock writeunlock \
+    lockshared unlockshared acquireread releaseread acquirewrite releasewrite";
+
+/// The signature of an operation. An unlisted one takes one argument, and its answer is kept.
+pub fn signature(f: &str) -> Signature {
+    static ROWS: LazyLock<FxHashMap<&str, (usize, bool, AnswerKind)>> = LazyLock::new(|| {
+        let rows = SIGNATURES.iter().flat_map(|&(count, query, kind, names)| {
+            names.split(' ').map(move |f| (f, (count, query, kind)))
+        });
+        rows.collect()
+    });
+    let row = ROWS.get(f).or_else(|| ROWS.get(&*normalize(f)));
+    let &(arguments, is_query, answer) = row.unwrap_or(&(1, false, Optional));
+    Signature {
+        arguments,
+        is_query,
+        answer,
     }
 }
 
-/// The number of arguments besides the key.
-pub(crate) fn argument_count(f: &str) -> usize {
-    match synonyms::meaning("takes", &normalize(f)) {
-        Some("asks" | "nothing") => 0,
-        Some("pair") => 2,
-        Some(_) => 3,
-        None => 1,
-    }
+/// Short for [`Signature::is_query`].
+pub(crate) fn is_query(f: &str) -> bool {
+    signature(f).is_query
 }
 
 /// Translates an operation that is a special case of another one, with the change to its value.
@@ -174,7 +225,7 @@ pub(crate) fn general_form(f: &str) -> Option<(&'static str, ArgumentChange)> {
     })
 }
 
-/// The change to the value of an operation that [another] one replaces.
+/// The change to the value of an operation that its [`general_form`] replaces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ArgumentChange {
     Same,

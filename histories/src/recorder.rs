@@ -118,16 +118,12 @@ impl Recorder {
             kind != Kind::Invoke,
             "an operation completes as ok, fail or info"
         );
+        let Invocation { process, f, key } = invoked;
         self.record(Event {
-            key: invoked.key,
+            key,
             error: error.map(str::to_owned),
             node: node.map(str::to_owned),
-            ..Event::new(
-                Process::Client(invoked.process),
-                kind,
-                &invoked.f,
-                value.clone(),
-            )
+            ..Event::new(Process::Client(process), kind, &f, value.clone())
         })
     }
 

@@ -58,6 +58,11 @@ pub(crate) fn means(list: &str, what: &str, word: &str) -> bool {
     lists.any(|(known, words)| *known == what && words.contains(&word))
 }
 
+/// Like [`means`], for a word in any spelling.
+pub(crate) fn matches(list: &str, what: &str, word: &str) -> bool {
+    means(list, what, &normalize(word))
+}
+
 /// A word in small letters, without what parts words.
 pub(crate) fn normalize(word: &str) -> String {
     let all = word.chars().filter(|letter| letter.is_alphanumeric());

@@ -51,12 +51,8 @@ pub fn read(
     format: Option<Format>,
     reading: &ReadOptions,
 ) -> Result<Option<TransactionFile>, HistoryError> {
-    let more = ReadOptions {
-        memory: reading
-            .memory
-            .map(|memory| memory.saturating_mul(MEMORY_FACTOR)),
-        ..reading.clone()
-    };
+    let mut more = reading.clone();
+    more.memory = more.memory.map(|it| it.saturating_mul(MEMORY_FACTOR));
     // Errors name the limit that the caller gave.
     let restore_limit = |mut error| {
         if let HistoryError::Ended { ended, .. } = &mut error
@@ -68,10 +64,8 @@ pub fn read(
     };
     let input = Input::open_within(path, more).map_err(restore_limit)?;
     let format = format.unwrap_or_else(|| input.guess());
-    let read = fast_reader::read(
-        BufReader::with_capacity(1 << 18, input.into_reader()),
-        format,
-    );
+    let source = BufReader::with_capacity(1 << 18, input.into_reader());
+    let read = fast_reader::read(source, format);
     let read = read.map_err(|source| restore_limit(HistoryError::of_io(path, source)))?;
     Ok(read.map(|(header, transactions)| TransactionFile {
         header,

@@ -27,20 +27,42 @@ pub enum Value {
 }
 
 impl Value {
-    /// The field with this name, if the value is a map.
-    pub(crate) fn field(&self, name: &str) -> Option<&Value> {
+    pub(crate) fn as_text(&self) -> Option<&str> {
         match self {
-            Value::Map(fields) => fields.get(name),
+            Value::Text(text) => Some(text),
             _ => None,
         }
     }
 
+    pub(crate) fn as_list(&self) -> Option<&[Value]> {
+        match self {
+            Value::List(all) => Some(all),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn as_map(&self) -> Option<&BTreeMap<String, Value>> {
+        match self {
+            Value::Map(fields) => Some(fields),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn as_u64(&self) -> Option<u64> {
+        match self {
+            Value::Int(number) => u64::try_from(*number).ok(),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn field(&self, name: &str) -> Option<&Value> {
+        self.as_map()?.get(name)
+    }
+
     /// A text without quotes, or any other value as JSON.
     pub(crate) fn to_text(&self) -> String {
-        match self {
-            Value::Text(text) => text.clone(),
-            other => other.to_string(),
-        }
+        self.as_text()
+            .map_or_else(|| self.to_string(), str::to_owned)
     }
 }
 

@@ -33,6 +33,7 @@ use tribunal_checker::transactions::{Level, TXN};
 use tribunal_checker::{
     Spec, local_reads as reads, offset_log, total_queue as queues, unique_ids as ids,
 };
+use tribunal_histories::objects::{AnswerKind, signature};
 use tribunal_histories::{Header, Value};
 use tribunal_runtime::adapter::{Capability, Completion, Invocation};
 use tribunal_runtime::client::SUSPECTS;
@@ -526,16 +527,16 @@ impl WorkloadInfo {
         }
     }
 
-    /// The answer as recorded in the history. Without an answer, that is usually the argument.
+    /// The answer as recorded in the history. A nil answer usually stands for the argument.
     pub fn recorded_value<'a>(&self, request: &'a Invocation, answer: &'a Value) -> &'a Value {
+        // Only the specification of an object of one's own knows what nil means.
+        let keeps_nil = self.is_own() || signature(&request.f).answer == AnswerKind::Required;
         match (answer, self.object) {
             (Value::Null, ObjectKind::Counters) if request.f == "read" => &Value::Int(0),
-            (Value::Null, ObjectKind::Logs) => answer,
             (Value::Bool(false), ObjectKind::Locks) => answer,
             // Some drivers return a token.
             (_, ObjectKind::Locks) => &Value::Bool(true),
-            // Of an object of one's own only that knows what nothing means.
-            (Value::Null, _) if !self.is_own() => &request.value,
+            (Value::Null, _) if !keeps_nil => &request.value,
             _ => answer,
         }
     }
@@ -591,6 +592,12 @@ pub const REST_AFTER_FAILURE: Duration = Duration::from_millis(50);
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+    use std::path::Path;
+
+    use tribunal_adapter::driver::{Driver, DriverClient};
+    use tribunal_adapter::system::{Client, CommandLine};
+
     use super::*;
 
     /// A shape as small as tests like it.
@@ -619,6 +626,53 @@ mod tests {
             // Whom nodes suspect is asked in turn, and ids are all alike.
             let is_drawn = !matches!(entry.object, ObjectKind::Detectors | ObjectKind::Ids);
             assert_eq!(drawn(7) != drawn(8), is_drawn, "{}", entry.name);
+        }
+    }
+
+    /// A driver that answers every operation with this value.
+    fn client_answering(folder: &Path, answer: &Value) -> DriverClient {
+        let script = r#"read -r l; echo '{"type":"hello_ok","version":1}'
+            read -r l; echo '{"type":"open_ok","client":1}'
+            id=1
+            while read -r l; do echo "{\"type\":\"ok\",\"id\":$id,\"value\":$0}"; id=$((id+1)); done"#;
+        let command = CommandLine {
+            program: "/bin/sh".into(),
+            arguments: vec!["-c".into(), script.into(), answer.to_string().into()],
+            environment: Default::default(),
+        };
+        let (node, paths) = ((1, String::new()), (folder.into(), folder.join("log")));
+        let driver = Driver::new(command, paths, [node.clone()].into(), 1);
+        DriverClient::new(driver.into(), node, Duration::from_secs(120))
+    }
+
+    #[tokio::test]
+    async fn the_answers_of_every_workload_pass_through_a_driver_into_the_history() {
+        let folder = tempfile::tempdir().unwrap();
+        for answer in [Value::Int(-77), Value::Null] {
+            let mut client = client_answering(folder.path(), &answer);
+            for entry in WORKLOADS {
+                let mut workload = (entry.make)(shape(1));
+                let drawn = (0..500).map(|at| workload.next(at % 4));
+                let mut requests: BTreeMap<_, _> = drawn.map(|it| (it.f.clone(), it)).collect();
+                if entry.object == ObjectKind::Locks {
+                    requests.insert(RELEASE.into(), op(RELEASE, 1, Value::Null));
+                }
+                for f in entry.operations {
+                    let request = &requests[*f];
+                    let Completion::Ok(returned) = client.invoke(request).await else {
+                        panic!("{}: {f} was not answered", entry.name);
+                    };
+                    let expected = match (*f, &answer) {
+                        (ACQUIRE | RELEASE, _) => &Value::Bool(true),
+                        ("write" | "cas" | "add" | "enqueue" | "transfer", _) => &request.value,
+                        ("read", Value::Null) if entry.name == "counter" => &Value::Int(0),
+                        ("txn" | "scan" | "read" | "set", Value::Null) => &request.value,
+                        _ => &answer,
+                    };
+                    let recorded = entry.recorded_value(request, &returned);
+                    assert_eq!(recorded, expected, "{}: {f} -> {answer}", entry.name);
+                }
+            }
         }
     }
 }

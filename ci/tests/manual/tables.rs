@@ -51,6 +51,21 @@ fn the_tables_say_what_the_catalogue_says() {
     assert_eq!(described, systems, "each system has one page");
 }
 
+#[test]
+fn every_workload_and_system_is_named_in_the_manual() {
+    let pages = pages();
+    for what in ["workloads", "systems"] {
+        let (_, list, _) = json(&["list", what]);
+        let items = list["items"].as_array().expect("items");
+        assert!(!items.is_empty(), "{what}");
+        for item in items {
+            let name = format!("`{}`", word(item, "name"));
+            let is_named = pages.iter().any(|(_, text)| text.contains(&name));
+            assert!(is_named, "no page in docs/ has {name}");
+        }
+    }
+}
+
 /// Which table a line asks for: its kind, and the systems that it is about.
 fn asked(line: &str) -> Option<Vec<&str>> {
     let asked = line.strip_prefix("<!-- ")?;

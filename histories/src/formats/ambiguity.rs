@@ -1,6 +1,7 @@
 //! Questions about a file, with the flags of each answer.
 
-use super::source::{ParseError, ParseResult, Position};
+use super::source::ParseError::Ambiguous;
+use super::source::{ParseResult, Position};
 use crate::escape::shell_flag;
 
 /// Longer texts are no words to ask for.
@@ -21,7 +22,7 @@ pub(super) fn ask_outcome<T>(place: Position, of: &str, word: &str) -> ParseResu
         "{of} `{brief}`; does this mean that the operation took effect (ok), that it never did \
          (fail), or that its outcome is unknown (info)?"
     );
-    Err(ParseError::Ambiguous(place, question, answers.into()))
+    Err(Ambiguous(place, question, answers.into()))
 }
 
 /// Asks what operations are that have numbers, or true and false, for names.
@@ -43,23 +44,25 @@ pub(super) fn ask_operations<T>(place: Position, names: &[String]) -> ParseResul
         "operations are called {}; what do they do? You can also give other names, such as enqueue",
         names.join(" and ")
     );
-    Err(ParseError::Ambiguous(
-        place,
-        question,
-        all.iter().map(answer).collect(),
-    ))
+    Err(Ambiguous(place, question, all.iter().map(answer).collect()))
 }
 
-/// Asks what fields are; each answer says it of some.
-pub(super) fn ask_fields<T>(
+/// Fields, each with what it would mean.
+type FieldFlags<'a> = Vec<(&'a str, &'a str)>;
+
+/// Asks what fields are, unless there is no answer to offer.
+pub(super) fn ask_fields(
     place: Position,
-    question: String,
-    answers: &[Vec<(&str, &str)>],
-) -> ParseResult<T> {
+    question: &str,
+    answers: &[FieldFlags<'_>],
+) -> ParseResult<()> {
+    if answers.is_empty() {
+        return Ok(());
+    }
     let flag = |(name, known): &(&str, &str)| shell_flag("--field", format!("{name}={known}"));
     let answers = answers.iter().map(|all| {
         let flags: Vec<String> = all.iter().map(flag).collect();
         flags.join(" ")
     });
-    Err(ParseError::Ambiguous(place, question, answers.collect()))
+    Err(Ambiguous(place, question.to_owned(), answers.collect()))
 }

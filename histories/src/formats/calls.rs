@@ -34,19 +34,16 @@ pub(super) fn add_operations(history: &mut History, mut calls: Vec<TimedOp>) -> 
     let [resumed, threads] = begin_sessions(&mut calls, &mut sessions);
     history.notes.extend(sessions_note(resumed));
     if threads > 0 {
-        history.notes.push(
+        history.add_note(
             "a client had several operations open at once, so it was treated as several clients, \
-                such as threads with one name"
-                .to_owned(),
+                such as threads with one name",
         );
     }
     let processes = assign_processes(&calls);
     for (place, kind) in order_events(&calls, &processes) {
         let call = &calls[place];
-        history.push(
-            call.to_event(history.events.len(), processes[place], kind),
-            call.line,
-        );
+        let event = call.to_event(history.events.len(), processes[place], kind);
+        history.push(event, call.line);
     }
     sessions
 }
@@ -116,13 +113,8 @@ fn assign_processes(calls: &[TimedOp]) -> Vec<u64> {
             busy.pop();
             idle.push(Reverse(process));
         }
-        let process = idle.pop().map_or_else(
-            || {
-                next += 1;
-                next - 1
-            },
-            |Reverse(process)| process,
-        );
+        let Reverse(process) = idle.pop().unwrap_or(Reverse(next));
+        next = next.max(process + 1);
         let free = call.end.filter(|_| !call.is_open());
         busy.push(Reverse((free.unwrap_or(u64::MAX), process)));
         process

@@ -47,7 +47,7 @@ fn read_json(source: impl Read) -> ParseResult<Transactions> {
     let mut json = JsonReader::new(ByteReader::new(source));
     let whole = json.next_value()?;
     if let Some((place, expected)) = json.invalid_mut().take() {
-        return Err(ParseError::At(place, expected));
+        return Err(place.expected(expected));
     }
     let sessions = match whole {
         Value::Map(mut fields) => fields.remove("data").unwrap_or_default(),
@@ -65,7 +65,7 @@ fn read_json(source: impl Read) -> ParseResult<Transactions> {
 fn shape_error() -> ParseError {
     let expected = "sessions of transactions, such as \
                     [[{\"events\":[{\"Write\":{\"variable\":0,\"version\":1}}],\"committed\":true}]]";
-    ParseError::At(Position::of_line(1), expected.to_owned())
+    Position::of_line(1).expected(expected)
 }
 
 fn expect_list(value: Value) -> ParseResult<Vec<Value>> {
@@ -83,27 +83,19 @@ struct DbcopEvent {
 
 /// Returns `None` if the value is not a transaction.
 fn add_transaction(all: &mut SessionBuilder, session: u64, value: Value) -> Option<()> {
-    let Value::Map(mut fields) = value else {
-        return None;
-    };
-    let Some(Value::List(events)) = fields.remove("events") else {
-        return None;
-    };
-    let committed = fields
-        .remove("committed")
-        .or_else(|| fields.remove("success"));
-    let Some(Value::Bool(is_committed)) = committed else {
+    let events = value.field("events")?.as_list()?;
+    let &Value::Bool(is_committed) = value.field("committed").or(value.field("success"))? else {
         return None;
     };
     all.begin(session, is_committed);
-    for event in events.into_iter().filter(|event| !is_failed(event)) {
+    for event in events.iter().filter(|event| !is_failed(event)) {
         DbcopEvent::parse(event)?.add_to(all);
     }
     Some(())
 }
 
 fn is_failed(event: &Value) -> bool {
-    matches!(event, Value::Map(fields) if fields.get("success") == Some(&Value::Bool(false)))
+    event.field("success") == Some(&Value::Bool(false))
 }
 
 impl DbcopEvent {
@@ -116,42 +108,30 @@ impl DbcopEvent {
         }
     }
 
-    fn parse(event: Value) -> Option<DbcopEvent> {
-        let (writes, variable, version) = match event {
-            Value::List(parts) => match <[Value; 3]>::try_from(parts).ok()? {
-                [Value::Text(name), variable, version] if name == "r" || name == "w" => {
-                    (name == "w", variable, version)
-                }
-                _ => return None,
-            },
-            Value::Map(mut fields) => match fields.remove("write") {
-                Some(Value::Bool(writes)) => {
-                    (writes, fields.remove("variable")?, fields.remove("value")?)
-                }
-                _ => {
-                    let (name, inner) = fields.into_iter().next()?;
-                    let Value::Map(mut inner) = inner else {
-                        return None;
-                    };
-                    let writes = match &*name {
-                        "Write" => true,
-                        "Read" => false,
-                        _ => return None,
-                    };
-                    (
-                        writes,
-                        inner.remove("variable")?,
-                        inner.remove("version").unwrap_or_default(),
-                    )
-                }
-            },
-            _ => return None,
+    fn parse(event: &Value) -> Option<DbcopEvent> {
+        let (writes, variable, version) = match (event.as_list(), event.field("write")) {
+            (Some([Value::Text(f), key, version]), _) if f == "r" || f == "w" => {
+                (f == "w", key, version)
+            }
+            (_, Some(Value::Bool(writes))) => {
+                (*writes, event.field("variable")?, event.field("value")?)
+            }
+            _ => {
+                let (name, inner) = event.as_map()?.first_key_value()?;
+                let writes = match &**name {
+                    "Write" => true,
+                    "Read" => false,
+                    _ => return None,
+                };
+                let version = inner.field("version").unwrap_or(&Value::Null);
+                (writes, inner.field("variable")?, version)
+            }
         };
         let is_plain = !matches!(version, Value::List(_) | Value::Map(_));
-        is_plain.then_some(DbcopEvent {
+        is_plain.then(|| DbcopEvent {
             writes,
-            variable,
-            version,
+            variable: variable.clone(),
+            version: version.clone(),
         })
     }
 }

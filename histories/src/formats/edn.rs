@@ -3,16 +3,14 @@
 //!
 //! A keyword becomes a text with its name, and a set becomes a sorted list. Fractions and large
 //! numbers are kept as texts. The keys of a map are texts, keywords and whole numbers. Characters,
-//! symbols and tagged literals are not values. The first of them is kept in `odd`, and the reader
+//! symbols and tagged literals are not values. The first of them is kept in `invalid`, and the reader
 //! of the field refuses or ignores it.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 
 use super::rows::RecordReader;
-use super::source::{
-    ByteReader, ParseError, ParseResult, Position, TEXT_MAX, TOKEN_MAX, into_string, utf8,
-};
+use super::source::{ByteReader, ParseResult, Position, TEXT_MAX, TOKEN_MAX, into_string, utf8};
 use crate::Value;
 
 pub(super) struct EdnReader<R> {
@@ -99,12 +97,9 @@ impl<R: Read> EdnReader<R> {
     }
 
     fn rest_of_token(&mut self) -> ParseResult<()> {
-        self.source.take_while(
-            &mut self.token,
-            TOKEN_MAX,
-            "a name or number",
-            is_token_byte,
-        )
+        let (token, what) = (&mut self.token, "a name or number");
+        self.source
+            .take_while(token, TOKEN_MAX, what, is_token_byte)
     }
 
     fn value_here(&mut self, first: u8) -> ParseResult<Value> {
@@ -133,12 +128,7 @@ impl<R: Read> EdnReader<R> {
                 Ok(Value::Null)
             }
             b'0'..=b'9' => self.read_number(),
-            b'+' | b'-'
-                if self
-                    .source
-                    .peek_second()?
-                    .is_some_and(|it| it.is_ascii_digit()) =>
-            {
+            b'+' | b'-' if matches!(self.source.peek_second()?, Some(b'0'..=b'9')) => {
                 self.read_number()
             }
             _ if is_delimiter(first) => Err(self.source.expected("a value")),
@@ -349,7 +339,7 @@ impl<R: Read> EdnReader<R> {
         if !self.token.ends_with(b".Op") {
             let expected = "an operation: a map such as {:process 0, :type :invoke, :f :read}, or \
                             a record #jepsen.history.Op{…}";
-            return Err(ParseError::At(place, expected.to_owned()));
+            return Err(place.expected(expected));
         }
         self.skip_blanks()
     }
@@ -524,6 +514,7 @@ pub(super) fn write_text(sink: &mut impl Write, text: &str) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use super::super::source::ParseError;
     use expect_test::expect;
     use proptest::prelude::*;
 

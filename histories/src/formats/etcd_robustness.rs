@@ -13,7 +13,7 @@ use std::path::{self, Path, PathBuf};
 use super::calls::{self, TimedOp};
 use super::json::JsonReader;
 use super::rows::RecordReader;
-use super::source::{ByteReader, ParseError, ParseResult};
+use super::source::{ByteReader, ParseResult};
 use super::without_blanks;
 use crate::{Header, History, Kind, Value};
 
@@ -71,35 +71,25 @@ pub(super) fn read(source: impl Read) -> ParseResult<History> {
         *json.invalid_mut() = None;
         let operation = EtcdOperation::parse(&fields).ok_or_else(|| {
             let expected = "an operation with ClientId, Input, Call, Output and Return";
-            ParseError::At(place, expected.to_owned())
+            place.expected(expected)
         })?;
         let effects = operation.effects(&mut leased);
         left_out += usize::from(effects.is_empty());
-        calls.extend(
-            effects
-                .into_iter()
-                .map(|(key, effects)| operation.to_timed_op(key, effects, place.line)),
-        );
+        for (key, effect) in effects {
+            calls.push(operation.to_timed_op(key, effect, place.line));
+        }
     }
     let all = calls.len();
-    calls.retain(
-        |call: &TimedOp| !matches!(&call.key, Some(Value::Text(key)) if leased.contains(key)),
-    );
+    calls.retain(|call| !matches!(&call.key, Some(Value::Text(key)) if leased.contains(key)));
     let mut history = History::new(Header::new("kv"), Vec::new());
     history.because = Some("it comes from etcd".to_owned());
-    history.notes.push(
-        "the keys of a transaction are checked separately, and its conditions are not".to_owned(),
-    );
+    history
+        .add_note("the keys of a transaction are checked separately, and its conditions are not");
     if left_out > 0 {
-        history
-            .notes
-            .push(format!("{left_out} requests ignored, such as range reads"));
+        history.add_note(format!("{left_out} requests ignored, such as range reads"));
     }
-    if all > calls.len() {
-        history.notes.push(format!(
-            "{} operations on keys with leases ignored",
-            all - calls.len()
-        ));
+    if let count @ 1.. = all - calls.len() {
+        history.add_note(format!("{count} operations on keys with leases ignored"));
     }
     calls::add_operations(&mut history, calls);
     Ok(history)
@@ -109,11 +99,12 @@ fn field<'a>(value: &'a Value, name: &str) -> Option<&'a Value> {
     value.field(name).filter(|value| **value != Value::Null)
 }
 
+fn is_set(value: &Value, name: &str) -> bool {
+    value.field(name) == Some(&Value::Bool(true))
+}
+
 fn text_field<'a>(value: &'a Value, name: &str) -> &'a str {
-    match field(value, name) {
-        Some(Value::Text(text)) => text,
-        _ => "",
-    }
+    field(value, name).and_then(Value::as_text).unwrap_or("")
 }
 
 fn int_field(value: &Value, name: &str) -> i64 {
@@ -124,10 +115,7 @@ fn int_field(value: &Value, name: &str) -> i64 {
 }
 
 fn list_field<'a>(value: &'a Value, name: &str) -> &'a [Value] {
-    match field(value, name) {
-        Some(Value::List(all)) => all,
-        _ => &[],
-    }
+    field(value, name).and_then(Value::as_list).unwrap_or(&[])
 }
 
 /// etcd records only the hash of a long text.
@@ -156,10 +144,7 @@ enum KeyEffect {
 
 impl<'a> EtcdOperation<'a> {
     fn parse(fields: &'a BTreeMap<String, Value>) -> Option<Self> {
-        let time = |name: &str| match fields.get(name) {
-            Some(Value::Int(time)) => u64::try_from(*time).ok(),
-            _ => None,
-        };
+        let time = |name: &str| fields.get(name)?.as_u64();
         Some(EtcdOperation {
             input: fields.get("Input")?,
             output: fields.get("Output")?,
@@ -168,11 +153,12 @@ impl<'a> EtcdOperation<'a> {
         })
     }
 
-    fn is_answered(&self) -> bool {
-        let is_partial = |name| field(self.output, name) == Some(&Value::Bool(true));
+    fn outcome(&self) -> Kind {
+        let is_partial = |name| is_set(self.output, name);
         let has_error = !text_field(self.output, "Error").is_empty()
             || !text_field(self.output, "ClientError").is_empty();
-        !has_error && !is_partial("PartialResponse") && !is_partial("Persisted")
+        let is_open = has_error || is_partial("PartialResponse") || is_partial("Persisted");
+        if is_open { Kind::Info } else { Kind::Ok }
     }
 
     fn effects(&self, leased: &mut BTreeSet<String>) -> Vec<(String, KeyEffect)> {
@@ -188,7 +174,7 @@ impl<'a> EtcdOperation<'a> {
             return Vec::new();
         };
         let answer = field(self.output, "Txn");
-        let failed = answer.map(|answer| field(answer, "Failure") == Some(&Value::Bool(true)));
+        let failed = answer.map(|answer| is_set(answer, "Failure"));
         let results = answer.map_or(&[][..], |answer| list_field(answer, "Results"));
         let branches = [
             (false, "OperationsOnSuccess"),
@@ -214,11 +200,7 @@ impl<'a> EtcdOperation<'a> {
             key: Some(Value::Text(key)),
             argument,
             result,
-            outcome: if self.is_answered() {
-                Kind::Ok
-            } else {
-                Kind::Info
-            },
+            outcome: self.outcome(),
             error: Some(text_field(self.output, "Error").to_owned())
                 .filter(|error| !error.is_empty()),
             begin: self.call,
@@ -246,10 +228,8 @@ fn branch_effects(
                 effects.insert(key, KeyEffect::Put(content(field(put, "Value"))));
             }
             "delete-operation" | "delete" => {
-                effects.insert(
-                    text_field(part("Delete"), "Key").to_owned(),
-                    KeyEffect::Delete,
-                );
+                let key = text_field(part("Delete"), "Key");
+                effects.insert(key.to_owned(), KeyEffect::Delete);
             }
             "range-operation" | "range" => {
                 let found = results
@@ -269,9 +249,7 @@ fn range_read(range: &Value, answer: &Value) -> Option<(String, KeyEffect)> {
         "" => text_field(range, "Key"),
         start => start,
     };
-    if !text_field(range, "End").is_empty()
-        || field(range, "WithPrefix") == Some(&Value::Bool(true))
-    {
+    if !text_field(range, "End").is_empty() || is_set(range, "WithPrefix") {
         return None;
     }
     let found = list_field(answer, "KVs").first();

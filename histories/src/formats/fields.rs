@@ -9,11 +9,13 @@ mod record;
 mod unmapped;
 
 use std::collections::{BTreeMap, HashMap};
+use std::sync::LazyLock;
 
 use serde::Deserialize;
 use serde::de::IntoDeserializer;
 use serde::de::value::StrDeserializer;
 
+use self::RecordPart::{Begin, End, Whole};
 use self::record::RowFields;
 pub(super) use self::record::{is_cas, is_transaction, micro_name};
 pub(super) use self::unmapped::UnmappedFields;
@@ -22,13 +24,14 @@ use super::outcome::{Meaning, StatusField, StatusKind, Vocabulary};
 use super::rows::RawRow;
 use super::source::{ParseError, ParseResult, Position};
 use super::times::{self, DateOrder, RawDuration};
-use crate::objects::{is_known, is_read_only};
+use crate::objects::{is_known, is_query};
+use crate::synonyms::normalize;
 use crate::{Kind, Process, Value, synonyms};
 
 /// What a field is, by the lists of `words.txt`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum FieldKind {
+pub(super) enum Field {
     Client,
     /// Which end of an operation it is, or how it ended.
     Type,
@@ -76,24 +79,24 @@ pub(super) enum FieldKind {
     Aside,
     /// How it ended.
     #[serde(skip)]
-    Says(StatusKind),
+    Status(StatusKind),
 }
 
-impl FieldKind {
+impl Field {
     /// What a field is that stands in this list of `words.txt`.
-    fn of_list(list: &str) -> Option<FieldKind> {
+    fn of_list(list: &str) -> Option<Field> {
         let list: StrDeserializer<'_, serde::de::value::Error> = list.into_deserializer();
-        let role = FieldKind::deserialize(list);
-        role.or_else(|_| StatusKind::deserialize(list).map(FieldKind::Says))
+        let role = Field::deserialize(list);
+        role.or_else(|_| StatusKind::deserialize(list).map(Field::Status))
             .ok()
     }
 
     /// What a field of this name is, if it is known.
-    pub(super) fn named(name: &str) -> Option<FieldKind> {
-        let plain = synonyms::normalize(name);
-        let known = |name: &str| synonyms::meaning("field", name).and_then(FieldKind::of_list);
+    pub(super) fn named(name: &str) -> Option<Field> {
+        let plain = normalize(name);
+        let known = |name: &str| synonyms::meaning("field", name).and_then(Field::of_list);
         // `finished_at`, `tStart` and `start_nanos` are times, as `end` is.
-        let is_end = |role: &FieldKind| matches!(role, FieldKind::Start | FieldKind::End);
+        let is_end = |role: &Field| matches!(role, Field::Start | Field::End);
         let endings = synonyms::words_in("ending").chain(synonyms::words_in("unit"));
         let endings = endings.filter_map(|(_, end)| plain.strip_suffix(end));
         let beginnings =
@@ -103,8 +106,8 @@ impl FieldKind {
         let with_unit = || {
             let mut names = times::without_unit(&plain);
             names.find_map(|(name, scale)| match known(name) {
-                Some(FieldKind::Duration) => Some(FieldKind::Duration),
-                Some(FieldKind::Time) if scale < 1.0 => Some(FieldKind::Time),
+                Some(Field::Duration) => Some(Field::Duration),
+                Some(Field::Time) if scale < 1.0 => Some(Field::Time),
                 _ => None,
             })
         };
@@ -113,7 +116,7 @@ impl FieldKind {
 
     /// Whether what is no value is refused here, and not left out.
     fn is_strict(self) -> bool {
-        use FieldKind::{Amount, Args, Input, Key, New, Old, Parts, Result, Type, Value};
+        use Field::{Amount, Args, Input, Key, New, Old, Parts, Result, Type, Value};
         matches!(
             self,
             Key | Value | Input | Result | Old | New | Args | Amount | Parts | Type
@@ -121,34 +124,17 @@ impl FieldKind {
     }
 }
 
-/// Whether a field of this name may hold the operations of a run, or of a client.
-pub(super) fn is_list(name: &str) -> bool {
-    matches!(FieldKind::named(name), Some(FieldKind::Parts))
-}
-
-/// Whether a field of this name says who did it.
-pub(super) fn is_client(name: &str) -> bool {
-    FieldKind::named(name) == Some(FieldKind::Client)
-}
-
-/// The same of one beside a list of operations.
-pub(super) fn may_be_client(name: &str) -> bool {
-    matches!(
-        FieldKind::named(name),
-        Some(FieldKind::Client | FieldKind::Id)
-    )
-}
-
 /// Which part of an operation a record is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum RecordPart {
     Begin,
     End,
+    #[default]
     Whole,
 }
 
 /// What a record says.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct OpRecord {
     pub(super) place: Position,
     pub(super) client: Option<Process>,
@@ -189,12 +175,16 @@ impl OpRecord {
         self.client == Some(Process::Nemesis)
     }
 
-    /// The number of its client.
     pub(super) fn client_number(&self) -> Option<u64> {
         match self.client {
             Some(Process::Client(number)) => Some(number),
             _ => None,
         }
+    }
+
+    pub(super) fn extras(&self) -> &RecordExtras {
+        static NONE: LazyLock<RecordExtras> = LazyLock::new(RecordExtras::default);
+        self.extras.as_deref().unwrap_or_else(|| &NONE)
     }
 
     pub(super) fn extras_mut(&mut self) -> &mut RecordExtras {
@@ -206,7 +196,7 @@ impl OpRecord {
 #[derive(Default)]
 pub(super) struct RecordSet {
     /// What each field is, by its number.
-    kinds: Vec<Option<FieldKind>>,
+    kinds: Vec<Option<Field>>,
     pub(super) words: Vocabulary,
     pub(super) records: Vec<OpRecord>,
     /// The numbers of clients that have names.
@@ -234,7 +224,6 @@ pub(super) struct RecordSet {
 /// Above every number that a client has in a file that mixes both.
 pub(super) const FIRST_NAMED: u64 = 1 << 40;
 
-/// What `type` says.
 #[derive(Default)]
 struct TypeField {
     part: Option<RecordPart>,
@@ -243,12 +232,8 @@ struct TypeField {
     word: Option<(Position, String)>,
 }
 
-/// That an operation should have a field.
 pub(super) fn missing_field(place: Position, field: &str, shown: &str) -> ParseError {
-    ParseError::At(
-        place,
-        format!("an operation with a field `{field}`: {shown}"),
-    )
+    place.expected(format!("an operation with a field `{field}`: {shown}"))
 }
 
 impl RecordSet {
@@ -261,15 +246,15 @@ impl RecordSet {
 
     /// Reads a row, whose fields have these names.
     pub(super) fn add_row(&mut self, row: RawRow, names: &[String]) -> ParseResult<()> {
-        let paired = |name: &String| synonyms::meaning("paired", &synonyms::normalize(name));
+        let paired = |name: &String| synonyms::meaning("paired", &normalize(name));
         let are_paired = || names.iter().any(|name| paired(name) == Some("start"));
         for name in &names[self.kinds.len()..] {
             self.kinds
                 .push(match (self.words.field_meaning(name), paired(name)) {
-                    (Some(known), _) => FieldKind::named(known).or(Some(FieldKind::Aside)),
-                    (None, Some("start")) => Some(FieldKind::Start),
-                    (None, Some(_)) if are_paired() => Some(FieldKind::End),
-                    _ => FieldKind::named(name),
+                    (Some(known), _) => Field::named(known).or(Some(Field::Aside)),
+                    (None, Some("start")) => Some(Field::Start),
+                    (None, Some(_)) if are_paired() => Some(Field::End),
+                    _ => Field::named(name),
                 });
         }
         if self.unknown.first.is_empty() {
@@ -288,45 +273,38 @@ impl RecordSet {
                 invalid = invalid.or(field.invalid);
             }
             match role {
-                FieldKind::Client if client.is_none() || name == "process" => {
-                    client = self
-                        .parse_client(field.place, field.value, name)?
-                        .or(client);
+                Field::Client if client.is_none() || name == "process" => {
+                    let parsed = self.parse_client(field.place, field.value, name)?;
+                    client = parsed.or(client);
                 }
-                FieldKind::Client => {}
-                FieldKind::Type
-                    if name == "type" || typed.part.is_none() && typed.word.is_none() =>
-                {
+                Field::Client => {}
+                Field::Type if name == "type" || typed.part.is_none() && typed.word.is_none() => {
                     match field.value {
                         Value::Null => {}
                         Value::Text(word) => typed = self.parse_type(field.place, word),
                         // As Porcupine has it for events.
                         Value::Int(end @ (0 | 1)) if name == "Kind" => {
-                            typed.part = Some(if end == 0 {
-                                RecordPart::Begin
-                            } else {
-                                RecordPart::End
-                            });
+                            typed.part = Some(if end == 0 { Begin } else { End });
                         }
                         // It may be the operation, by its number.
                         number @ (Value::Int(_) | Value::Bool(_)) => {
-                            fields.add(FieldKind::Op, name, number)
+                            fields.add(Field::Op, name, number)
                         }
                         _ => {
                             let expected = "a type: invoke, ok, fail or info".to_owned();
-                            return Err(ParseError::At(field.place, expected));
+                            return Err(field.place.expected(expected));
                         }
                     }
                 }
-                FieldKind::Type => {}
+                Field::Type => {}
                 // The unit may be in what it was said to be.
-                FieldKind::Duration => {
+                Field::Duration => {
                     let name = self.words.field_meaning(name).unwrap_or(name);
                     fields.add(role, name, field.value);
                 }
-                FieldKind::Request | FieldKind::Result => {
+                Field::Request | Field::Result => {
                     let known = match role {
-                        FieldKind::Request => &mut self.request,
+                        Field::Request => &mut self.request,
                         _ => &mut self.result,
                     };
                     if self.words.field_meaning(name).is_none() {
@@ -339,10 +317,10 @@ impl RecordSet {
         }
         let is_nemesis = client == Some(Process::Nemesis);
         if let Some((place, expected)) = invalid.filter(|_| !is_nemesis) {
-            return Err(ParseError::At(place, expected));
+            return Err(place.expected(expected));
         }
-        self.is_indexed |= fields.has(FieldKind::Index);
-        let names_it = fields.has_some(FieldKind::Op, |f| *f != Value::Null);
+        self.is_indexed |= fields.has(Field::Index);
+        let names_it = fields.has_some(Field::Op, |f| *f != Value::Null);
         let f = self.operation_name(&mut fields, &mut typed, place);
         self.expire |= fields.expires;
         if f.as_deref() == Some("none") {
@@ -352,26 +330,19 @@ impl RecordSet {
             return ambiguity::ask_outcome(place, "`type` is", &word);
         }
         fields.detect_times();
-        let (begins, ends) = (fields.has(FieldKind::Start), fields.has(FieldKind::End));
+        let (begins, ends) = (fields.has(Field::Start), fields.has(Field::End));
         let part = match typed.part {
-            None if begins || ends => Some(RecordPart::Whole),
-            Some(RecordPart::End) if begins && (ends || fields.has(FieldKind::Duration)) => {
-                Some(RecordPart::Whole)
-            }
+            None if begins || ends => Some(Whole),
+            Some(End) if begins && (ends || fields.has(Field::Duration)) => Some(Whole),
             part => part,
         };
         let mut record = OpRecord {
             place,
             client,
-            part: part.unwrap_or(RecordPart::Whole),
+            part: part.unwrap_or(Whole),
             kind: typed.kind,
             f: f.unwrap_or_default(),
-            key: None,
-            value: None,
-            answer: None,
-            begin: None,
-            end: None,
-            extras: None,
+            ..OpRecord::default()
         };
         if part.is_none() && !is_known(&record.f) {
             // A phase of the run, a fault or a line of a log.
@@ -379,28 +350,25 @@ impl RecordSet {
         }
         self.fill_values(&mut record, &mut fields, unknown);
         // What a write expected, say.
-        if let Some(old) = fields.take_some(FieldKind::Old) {
-            let at = self
-                .kinds
-                .iter()
-                .position(|role| *role == Some(FieldKind::Old));
+        if let Some(old) = fields.take_some(Field::Old) {
+            let at = self.kinds.iter().position(|it| *it == Some(Field::Old));
             let name = at.map_or("old", |at| &names[at]);
             self.unknown.observe(name, old, &record.f, false);
         }
-        let is_named = !record.f.is_empty() || record.part == RecordPart::End && client.is_some();
-        let (fault, is_operation) = match part {
+        let is_named = !record.f.is_empty() || record.part == End && client.is_some();
+        let (error, is_operation) = match part {
             Some(_) if is_named => {
                 self.fill_times(&mut record, &mut fields)?;
                 self.records.push(record);
                 return Ok(());
             }
             Some(_) => {
-                let asked = self.unknown.ask_for_function(place);
+                let question = self.unknown.ask_for_function(place);
                 let missing = || missing_field(place, "f", "what is done, such as read");
-                (asked.err().unwrap_or_else(missing), client.is_some())
+                (question.err().unwrap_or_else(missing), client.is_some())
             }
             None => {
-                let asked = self.unknown.ask_for_times(place, fields.time.as_deref());
+                let question = self.unknown.ask_for_times(place, fields.time.as_deref());
                 let missing = || {
                     let shown = "invoke, ok, fail or info; or with its times, `start` and `end`";
                     missing_field(place, "type", shown)
@@ -409,18 +377,17 @@ impl RecordSet {
                 let is_clients = matches!(client, Some(Process::Client(_))) && record.f != "dump";
                 let is_operation = record.f == "txn" || is_known(&record.f);
                 let is_operation = is_operation || is_clients && names_it;
-                (asked.err().unwrap_or_else(missing), is_operation)
+                (question.err().unwrap_or_else(missing), is_operation)
             }
         };
         if is_operation {
-            return Err(fault);
+            return Err(error);
         }
         self.others += 1;
-        self.other.get_or_insert(fault);
+        self.other.get_or_insert(error);
         Ok(())
     }
 
-    /// Who did it, by a number or a name.
     fn parse_client(
         &mut self,
         place: Position,
@@ -431,9 +398,7 @@ impl RecordSet {
             Value::Int(number) if number >= 0 => Some(Process::Client(number as u64)),
             // Those of ours are above what values hold.
             Value::Text(name) => Some(match name.parse() {
-                _ if synonyms::means("nemesis", "client", &synonyms::normalize(&name)) => {
-                    Process::Nemesis
-                }
+                _ if synonyms::matches("nemesis", "client", &name) => Process::Nemesis,
                 Ok(number) if number > i64::MAX as u64 => Process::Client(number),
                 _ => {
                     let next = FIRST_NAMED + self.clients.len() as u64;
@@ -444,7 +409,7 @@ impl RecordSet {
             _ if field != "process" => None,
             _ => {
                 let expected = "a process: a whole number, a name, or nemesis";
-                return Err(ParseError::At(place, expected.to_owned()));
+                return Err(place.expected(expected));
             }
         })
     }
@@ -457,16 +422,16 @@ impl RecordSet {
         };
         let end = match &*word {
             "invoke" => Some("invoke"),
-            "ok" => return is(RecordPart::End, Some(Kind::Ok)),
+            "ok" => return is(End, Some(Kind::Ok)),
             _ if self.words.user_outcome(&word).is_some() => None,
-            _ => synonyms::meaning("end", &synonyms::normalize(&word)),
+            _ => synonyms::meaning("end", &normalize(&word)),
         };
         match end {
-            Some("invoke") => is(RecordPart::Begin, None),
-            Some(_) => is(RecordPart::End, None),
+            Some("invoke") => is(Begin, None),
+            Some(_) => is(End, None),
             None => match self.words.classify(&word) {
-                Meaning::Outcome(kind) | Meaning::Wrong(kind) => is(RecordPart::End, Some(kind)),
-                Meaning::Absent => is(RecordPart::End, Some(Kind::Fail)),
+                Meaning::Outcome(kind) | Meaning::Wrong(kind) => is(End, Some(kind)),
+                Meaning::Absent => is(End, Some(Kind::Fail)),
                 Meaning::Nothing => TypeField::default(),
                 Meaning::Unknown => TypeField {
                     word: Some((place, word)),
@@ -486,18 +451,15 @@ impl RecordSet {
     ) -> Option<String> {
         let mut f = fields.take_operation();
         let is_silent = typed.part.is_none() && typed.word.is_none();
-        let end = match &f {
-            Some(Value::Text(word)) if is_silent => match word.as_str() {
-                "call" => Some(RecordPart::Begin),
-                "return" => Some(RecordPart::End),
-                _ => None,
-            },
+        let end = match f.as_ref().and_then(Value::as_text) {
+            Some("call") if is_silent => Some(Begin),
+            Some("return") if is_silent => Some(End),
             _ => None,
         };
         if end.is_some() {
             // As TiPocket writes its histories.
             typed.part = end;
-            f = fields.take_some(FieldKind::Op);
+            f = fields.take_some(Field::Op);
             if let Some(Value::Int(number)) = f {
                 let name = |number| synonyms::words_in("tipocket").nth(number);
                 let name = usize::try_from(number).ok().and_then(name);
@@ -532,24 +494,24 @@ impl RecordSet {
         let mut value = fields.take_value(f);
         record.key = fields.take_key();
         self.has_rows |= fields.is_row;
-        let is_answered = fields.has(FieldKind::Result) && is_read_only(f);
-        if value.is_none() && !fields.has(FieldKind::Input) && !is_answered {
-            value = fields.take(FieldKind::Content);
-            value = value.or_else(|| fields.take(FieldKind::Item));
+        let is_answered = fields.has(Field::Result) && is_query(f);
+        if value.is_none() && !fields.has(Field::Input) && !is_answered {
+            value = fields.take(Field::Content);
+            value = value.or_else(|| fields.take(Field::Item));
         }
-        let mut value = value.or_else(|| fields.take(FieldKind::Input));
-        let mut answer = fields.take(FieldKind::Result);
+        let mut value = value.or_else(|| fields.take(Field::Input));
+        let mut answer = fields.take(Field::Result);
         let plain = match fields.has_extras() {
-            true => synonyms::normalize(f),
+            true => normalize(f),
             false => String::new(),
         };
-        if let Some(token) = fields.take_some(FieldKind::Token) {
+        if let Some(token) = fields.take_some(Field::Token) {
             match synonyms::means("call", "acquire", &plain) || plain == "acquire" {
                 true => answer = Some(token),
                 false => unknown.push(("token", token)),
             }
         }
-        if let Some(part) = fields.take_some(FieldKind::Partition) {
+        if let Some(part) = fields.take_some(Field::Partition) {
             let is_log = matches!(&*plain, "send" | "produce" | "append" | "poll" | "consume");
             match record.key.take() {
                 Some(key) if is_log => record.key = Some(Value::List(vec![key, part])),
@@ -560,13 +522,13 @@ impl RecordSet {
                 }
             }
         }
-        if let Some(offset) = fields.take_some(FieldKind::Offset) {
+        if let Some(offset) = fields.take_some(Field::Offset) {
             match (&*plain, &value) {
                 ("append", Some(entry)) => {
                     answer = Some(Value::List(vec![offset, entry.clone()]));
                 }
                 ("send" | "produce", _) => answer = Some(offset),
-                ("poll" | "consume", _) if record.part != RecordPart::Begin => {
+                ("poll" | "consume", _) if record.part != Begin => {
                     let entry = answer.take().or_else(|| value.take());
                     let entry = vec![offset, entry.unwrap_or_default()];
                     answer = Some(Value::List(vec![Value::List(entry)]));
@@ -577,12 +539,8 @@ impl RecordSet {
         if record.f.is_empty() && value.as_ref().is_some_and(is_transaction) {
             record.f = "txn".to_owned();
         }
-        unknown.extend(fields.take(FieldKind::Id).map(|value| ("id", value)));
-        unknown.extend(
-            fields
-                .take_some(FieldKind::Item)
-                .map(|value| ("item", value)),
-        );
+        unknown.extend(fields.take(Field::Id).map(|value| ("id", value)));
+        unknown.extend(fields.take_some(Field::Item).map(|it| ("item", it)));
         let is_row = record.f == "read" && value.is_none() && answer.is_none();
         if is_row && unknown.len() > 1 {
             // They may be the balances of accounts.
@@ -595,19 +553,19 @@ impl RecordSet {
         if !record.is_nemesis() {
             for (name, value) in unknown {
                 self.unknown
-                    .observe(name, value, &record.f, record.part != RecordPart::End);
+                    .observe(name, value, &record.f, record.part != End);
             }
         }
         (record.value, record.answer) = match record.part {
-            RecordPart::Begin => (value, None),
-            RecordPart::End => (value.or(answer), None),
-            RecordPart::Whole => (value, answer),
+            Begin => (value, None),
+            End => (value.or(answer), None),
+            Whole => (value, answer),
         };
         match &mut record.answer {
             // Redis' sets answer how many elements are new, and Java's maps what was there before.
             Some(answer @ Value::Int(0 | 1))
                 if record.f.starts_with(['s', 'S'])
-                    && matches!(&*synonyms::normalize(&record.f), "sadd" | "srem") =>
+                    && matches!(&*normalize(&record.f), "sadd" | "srem") =>
             {
                 self.named = Some("set");
                 *answer = Value::Bool(*answer == Value::Int(1));
@@ -615,7 +573,7 @@ impl RecordSet {
             Some(answer)
                 if record.f.len() > 10
                     && !matches!(answer, Value::Bool(_))
-                    && synonyms::normalize(&record.f) == "putifabsent" =>
+                    && normalize(&record.f) == "putifabsent" =>
             {
                 *answer = Value::Bool(*answer == Value::Null);
             }
@@ -624,46 +582,37 @@ impl RecordSet {
         let is_refused = match record.answer {
             Some(Value::Null) => record.f == "setxx",
             Some(Value::Bool(false)) => {
-                matches!(&*synonyms::normalize(&record.f), "withdraw" | "deposit")
+                matches!(&*normalize(&record.f), "withdraw" | "deposit")
             }
             _ => false,
         };
         if is_refused {
-            fields.statuses.push(StatusField {
-                kind: StatusKind::Ok,
-                name: "result".to_owned(),
-                value: Value::Bool(false),
-            });
+            fields.add(Field::Status(StatusKind::Ok), "result", Value::Bool(false));
         }
-        let ended = std::mem::take(&mut fields.statuses);
-        let request = fields.take_some(FieldKind::Request);
+        let statuses = std::mem::take(&mut fields.statuses);
+        let request = fields.take_some(Field::Request);
         let transaction = fields
-            .take_some(FieldKind::Parts)
-            .filter(|_| record.part == RecordPart::Whole);
-        let node = fields.take_some(FieldKind::Node);
-        if !ended.is_empty() || request.is_some() || transaction.is_some() || node.is_some() {
-            let more = record.extras_mut();
-            more.error = ended.iter().find_map(StatusField::error);
-            more.replayed = ended.iter().find_map(StatusField::replayed);
-            more.node = node.and_then(|node| match node {
-                Value::Text(node) => Some(node),
-                _ => None,
-            });
-            (more.statuses, more.request, more.transaction) = (ended, request, transaction);
+            .take_some(Field::Parts)
+            .filter(|_| record.part == Whole);
+        let node = fields.take_some(Field::Node);
+        if !statuses.is_empty() || request.is_some() || transaction.is_some() || node.is_some() {
+            let extras = record.extras_mut();
+            extras.error = statuses.iter().find_map(StatusField::error);
+            extras.replayed = statuses.iter().find_map(StatusField::replayed);
+            extras.node = node.as_ref().and_then(Value::as_text).map(str::to_owned);
+            (extras.statuses, extras.request, extras.transaction) =
+                (statuses, request, transaction);
         }
-        let mut value = record.value.take();
-        let is_there = value.is_some();
-        let mut inner = value.take().unwrap_or_default();
-        record::generalize(&mut record.f, &mut inner, record.part == RecordPart::End);
+        let is_there = record.value.is_some();
+        let mut inner = record.value.take().unwrap_or_default();
+        record::generalize(&mut record.f, &mut inner, record.part == End);
         record.value = Some(inner).filter(|inner| is_there || *inner != Value::Null);
     }
 
-    /// Fills in when it was.
     fn fill_times(&mut self, record: &mut OpRecord, fields: &mut RowFields) -> ParseResult<()> {
-        if record.part != RecordPart::Whole {
-            record.begin = fields
-                .take(FieldKind::Time)
-                .and_then(|time| times::parse_time(&time));
+        if record.part != Whole {
+            let time = fields.take(Field::Time);
+            record.begin = time.as_ref().and_then(times::parse_time);
             return Ok(());
         }
         let place = record.place;
@@ -677,7 +626,7 @@ impl RecordSet {
                         "`{name}` to be a number or a time such as 2026-12-20T03:14:51.2Z, found \
                          {value}"
                     );
-                    return Err(ParseError::At(place, expected));
+                    return Err(place.expected(expected));
                 };
                 if let Value::Text(text) = &value {
                     dates.check(text, place)?;
@@ -685,35 +634,29 @@ impl RecordSet {
                 Ok(Some(time))
             }
         };
-        (record.begin, record.end) = (
-            time(FieldKind::Start, "start")?,
-            time(FieldKind::End, "end")?,
-        );
+        (record.begin, record.end) = (time(Field::Start, "start")?, time(Field::End, "end")?);
         match (record.begin, record.end) {
             (None, None) => return Err(missing_field(place, "start", "a number")),
             (Some(begin), Some(end)) if times::is_before(end, begin) => {
                 let expected = "an end that is not before the start";
-                return Err(ParseError::At(place, expected.to_owned()));
+                return Err(place.expected(expected));
             }
             (Some(_), Some(_)) => {}
             _ => {
                 let name = fields.duration_field.take().unwrap_or_default();
-                let value = fields.take_some(FieldKind::Duration);
+                let value = fields.take_some(Field::Duration);
                 let time = value.as_ref().and_then(times::parse_time);
                 // A `responseTime` may be the time of the response.
-                let is_end = |time: &u64| {
-                    record
-                        .begin
-                        .is_some_and(|it| times::is_timestamp(it, *time))
-                };
+                let begin = record.begin;
+                let is_end = |time: &u64| begin.is_some_and(|it| times::is_timestamp(it, *time));
                 if let Some(end) = time.filter(is_end) {
                     record.end = Some(end);
                 } else if let Some(value) = value {
-                    let lasts = RawDuration::new(&value, &name, fields.scale);
+                    let duration = RawDuration::new(&value, &name, fields.scale);
                     let expected =
                         || format!("`{name}` to be a duration such as 5ms, found {value}");
-                    let lasts = lasts.ok_or_else(|| ParseError::At(place, expected()))?;
-                    record.extras_mut().duration = Some(lasts);
+                    let duration = duration.ok_or_else(|| place.expected(expected()))?;
+                    record.extras_mut().duration = Some(duration);
                 }
             }
         }
@@ -738,20 +681,17 @@ impl RecordSet {
             }
         }
         if self.records.is_empty()
-            && let Some(fault) = self.other.take()
+            && let Some(error) = self.other.take()
         {
-            return Err(fault);
+            return Err(error);
         }
         accounts::fill_balances(&mut self.records, &mut self.unknown);
         keys::split_tuples(&mut self.records);
-        let others = match self.others {
-            0 => None,
-            1 => Some("1 record is no operation, and was ignored".to_owned()),
-            count => Some(format!(
-                "{count} records are no operations, and were ignored"
-            )),
-        };
-        Ok(others.into_iter().collect())
+        Ok(match self.others {
+            0 => vec![],
+            1 => vec!["1 record is no operation, and was ignored".to_owned()],
+            n => vec![format!("{n} records are no operations, and were ignored")],
+        })
     }
 }
 
@@ -762,15 +702,15 @@ mod tests {
     #[test]
     fn a_field_has_many_names() {
         for (name, expected) in [
-            ("clientId", Some(FieldKind::Client)),
-            ("Client ID", Some(FieldKind::Client)),
-            ("start_time", Some(FieldKind::Start)),
-            ("return", Some(FieldKind::End)),
-            ("HTTP-Status", Some(FieldKind::Says(StatusKind::Http))),
-            ("ts_ms", Some(FieldKind::Time)),
+            ("clientId", Some(Field::Client)),
+            ("Client ID", Some(Field::Client)),
+            ("start_time", Some(Field::Start)),
+            ("return", Some(Field::End)),
+            ("HTTP-Status", Some(Field::Status(StatusKind::Http))),
+            ("ts_ms", Some(Field::Time)),
             ("flood", None),
         ] {
-            assert_eq!(FieldKind::named(name), expected, "{name}");
+            assert_eq!(Field::named(name), expected, "{name}");
         }
     }
 }

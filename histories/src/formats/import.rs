@@ -1,11 +1,12 @@
 //! A file of others, in four passes that never go back: [rows](super::rows),
-//! [names](super::names), [pairs](super::pairs) and [outcomes](super::outcome). Then its operations
+//! [fields](super::fields), [pairs](super::pairs) and [outcomes](super::outcome). Then its operations
 //! become a history.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::calls::{self, TimedOp};
-use super::fields::{FIRST_NAMED, OpRecord, RecordPart, RecordSet};
+use super::fields::RecordPart::Begin;
+use super::fields::{FIRST_NAMED, OpRecord, RecordSet};
 use super::outcome::{self, Vocabulary};
 use super::rows::{RecordReader, RowReader};
 use super::source::{ParseError, ParseResult, Position};
@@ -19,15 +20,15 @@ const NAMES_SHOWN: usize = 8;
 /// Reads records in any notation.
 pub(super) fn read(notation: impl RecordReader, words: Vocabulary) -> ParseResult<History> {
     let mut rows = RowReader::new(notation);
-    let mut names = RecordSet::new(words);
+    let mut parsed = RecordSet::new(words);
     let mut truncated = None;
     loop {
         match rows.next() {
-            Ok(Some(row)) => names.add_row(row, &rows.names)?,
+            Ok(Some(row)) => parsed.add_row(row, &rows.names)?,
             Ok(None) => break,
             // Whoever wrote it was killed: the rest is whole.
             Err(ParseError::At(place, _))
-                if !names.records.is_empty() && rows.notation.is_at_end() =>
+                if !parsed.records.is_empty() && rows.notation.is_at_end() =>
             {
                 truncated = Some(Truncated {
                     line: place.line,
@@ -38,8 +39,8 @@ pub(super) fn read(notation: impl RecordReader, words: Vocabulary) -> ParseResul
             Err(fault) => return Err(fault),
         }
     }
-    let unused = names.words.unused_note(&rows.names);
-    let mut history = build_history(names)?;
+    let unused = parsed.words.unused_note(&rows.names);
+    let mut history = build_history(parsed)?;
     history.truncated = truncated;
     history.notes.extend(unused);
     history.notes.extend(rows.notation.note());
@@ -47,37 +48,37 @@ pub(super) fn read(notation: impl RecordReader, words: Vocabulary) -> ParseResul
 }
 
 /// Makes a history of what all rows say.
-pub(super) fn build_history(mut names: RecordSet) -> ParseResult<History> {
+pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
     let mut history = History::new(Header::new("register"), Vec::new());
-    history.notes = names.finish()?;
-    let mut pairs = pairs::pair_records(&mut names)?;
-    history.says_nothing = outcome::resolve_outcomes(&mut pairs, &mut names)?;
+    history.notes = parsed.finish()?;
+    let mut pairs = pairs::pair_records(&mut parsed)?;
+    history.says_nothing = outcome::resolve_outcomes(&mut pairs, &mut parsed)?;
     history.notes.extend(pairs.notes);
     history.doubt = pairs.doubt;
     let (records, are_whole) = (pairs.records, pairs.are_whole);
     let sessions = match are_whole {
-        true => add_timed(&mut history, records, names.request.take())?,
+        true => add_timed(&mut history, records, parsed.request.take())?,
         false => add_events(&mut history, merge_records::without_repeats(records)),
     };
-    if !names.clients.is_empty() {
-        number_names(&mut history, &names.clients, &sessions);
+    if !parsed.clients.is_empty() {
+        number_names(&mut history, &parsed.clients, &sessions);
     }
-    workload::guess(&mut history, names.named);
-    if names.expire {
+    workload::guess(&mut history, parsed.named);
+    if parsed.expire {
         history.header.nil = Nil::Unknown;
         let note = "keys expire; since that is not checked, a read of nil says nothing";
-        history.notes.push(note.to_owned());
+        history.add_note(note);
     }
-    if names.has_rows {
+    if parsed.has_rows {
         ask_for_rows(&history)?;
     }
-    history.numbers = names.result;
-    history.left_out = names.unknown.names();
+    history.numbers = parsed.result;
+    history.left_out = parsed.unknown.names();
     let mut events = history.events.iter();
     if events.all(|event| event.key.is_none() && event.f != "txn") {
-        history.may_be_keys = names.unknown.key_fields(are_whole);
+        history.may_be_keys = parsed.unknown.key_fields(are_whole);
     }
-    history.may_be_clients = pairs.has_made_up.then(|| names.unknown.client_fields());
+    history.may_be_clients = pairs.has_made_up.then(|| parsed.unknown.client_fields());
     Ok(history)
 }
 
@@ -95,7 +96,7 @@ fn add_timed(
     if retries > 0 {
         let times = if retries == 1 { "retry" } else { "retries" };
         let note = format!("requests with the same id count once: {retries} {times}");
-        history.notes.push(note);
+        history.add_note(note);
         history.request = request.filter(|_| !are_known);
     }
     history
@@ -114,18 +115,18 @@ fn add_timed(
 
 fn to_timed_op(record: OpRecord) -> TimedOp {
     let process = record.client_number();
-    let more = record.extras.unwrap_or_default();
+    let extras = record.extras.unwrap_or_default();
     let outcome = record.kind.unwrap_or(Kind::Ok);
     let begin = record.begin.unwrap_or(0);
-    let asked = record.value.unwrap_or_default();
+    let argument = record.value.unwrap_or_default();
     TimedOp {
         process,
-        argument: pairs::argument_of(&record.f, &asked),
+        argument: pairs::argument_of(&record.f, &argument),
         result: record.answer.unwrap_or_default(),
         f: record.f,
         key: record.key,
         outcome,
-        error: more.error.filter(|_| outcome != Kind::Ok),
+        error: extras.error.filter(|_| outcome != Kind::Ok),
         begin,
         // What never happened is over, whenever that was known.
         end: record.end.or((outcome == Kind::Fail).then_some(begin)),
@@ -162,21 +163,21 @@ fn add_events(history: &mut History, records: Vec<OpRecord>) -> SessionMap {
 }
 
 fn to_event(record: OpRecord) -> Event {
-    let more = record.extras.unwrap_or_default();
+    let extras = record.extras.unwrap_or_default();
     Event {
         index: 0,
         time: record.begin.unwrap_or(0),
         process: record.client.unwrap_or(Process::Client(0)),
         kind: match record.part {
-            RecordPart::Begin => Kind::Invoke,
+            Begin => Kind::Invoke,
             _ if record.client == Some(Process::Nemesis) => record.kind.unwrap_or(Kind::Info),
             _ => record.kind.unwrap_or(Kind::Ok),
         },
         f: record.f,
         key: record.key,
         value: record.value.unwrap_or_default(),
-        error: more.error,
-        node: more.node,
+        error: extras.error,
+        node: extras.node,
         fault: None,
     }
 }
@@ -203,15 +204,10 @@ fn number_names(history: &mut History, names: &HashMap<String, u64>, sessions: &
     }
     let shown = named.iter().take(NAMES_SHOWN);
     let shown = shown.map(|(at, name)| format!("{} is {}", at - FIRST_NAMED, in_line(name)));
-    let more = if names.len() > NAMES_SHOWN {
-        ", …"
-    } else {
-        ""
-    };
+    let has_more = names.len() > NAMES_SHOWN;
+    let more = if has_more { ", …" } else { "" };
     let shown: Vec<String> = shown.collect();
-    history
-        .notes
-        .push(format!("processes by number: {}{more}", shown.join(", ")));
+    history.add_note(format!("processes by number: {}{more}", shown.join(", ")));
 }
 
 /// Asks whether ids are those of rows, where none comes again: they may be those of the records.
@@ -226,5 +222,5 @@ fn ask_for_rows(history: &History) -> ParseResult<()> {
     let question = "no two operations have the same id; is it their key, or only the number of the \
                     record (none)?";
     let answers = [vec![("id", "key")], vec![("id", "none")]];
-    ambiguity::ask_fields(place, question.to_owned(), &answers)
+    ambiguity::ask_fields(place, question, &answers)
 }

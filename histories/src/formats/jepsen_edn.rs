@@ -13,7 +13,7 @@ use super::edn::{self, EdnReader};
 use super::import;
 use super::outcome::Vocabulary;
 use super::rows::{RawRow, RowReader};
-use super::source::{ByteReader, ParseError, ParseResult, Position};
+use super::source::{ByteReader, ParseResult, Position};
 use crate::{Event, Header, History, Kind, Process, Value};
 
 #[derive(Serialize, Deserialize)]
@@ -34,7 +34,7 @@ pub(super) fn read(source: impl Read, words: Vocabulary) -> ParseResult<History>
 }
 
 fn read_native(comment: &str, mut rows: RowReader<EdnReader<impl Read>>) -> ParseResult<History> {
-    let refuse = |expected: String| ParseError::At(Position::of_line(1), expected);
+    let refuse = |expected: String| Position::of_line(1).expected(expected);
     let comment: HeaderComment<Header> = serde_json::from_str(comment)
         .map_err(|error| refuse(format!("a header in the comment: {error}")))?;
     let checked = comment.header.validate();
@@ -63,13 +63,10 @@ fn native_event(row: RawRow, names: &[String]) -> ParseResult<Event> {
     for field in row.fields {
         let name = &*names[field.name];
         missing.retain(|it| *it != name);
-        let refuse = |expected: &str| ParseError::At(field.place, expected.to_owned());
+        let refuse = |expected: &str| field.place.expected(expected);
         // A number above `i64::MAX` is read as a text.
-        let number = match &field.value {
-            Value::Int(number) => u64::try_from(*number).ok(),
-            Value::Text(text) => text.parse().ok(),
-            _ => None,
-        };
+        let text = field.value.as_text();
+        let number = field.value.as_u64().or_else(|| text?.parse().ok());
         let whole = || number.ok_or_else(|| refuse("a whole number"));
         match (name, field.value) {
             ("process", Value::Text(name)) if name == "nemesis" => {}
@@ -98,10 +95,10 @@ fn native_event(row: RawRow, names: &[String]) -> ParseResult<Event> {
     }
     if let Some(name) = missing.first() {
         let expected = format!("an operation with a field `{name}`");
-        return Err(ParseError::At(row.place, expected));
+        return Err(row.place.expected(expected));
     }
     match invalid.filter(|_| event.process != Process::Nemesis) {
-        Some((place, expected)) => Err(ParseError::At(place, expected)),
+        Some((place, expected)) => Err(place.expected(expected)),
         None => Ok(event),
     }
 }

@@ -24,7 +24,7 @@ use super::import;
 use super::lines::LineReader;
 use super::outcome::Vocabulary;
 use super::rows::{RawField, RawRow, RecordReader};
-use super::source::{ByteReader, ParseError, ParseResult, Position};
+use super::source::{ByteReader, ParseResult, Position};
 use crate::{History, Value};
 
 const LOGGER: &str = "jepsen.util";
@@ -69,7 +69,7 @@ fn find_operation(line: &str) -> Option<usize> {
 
 pub(super) fn read(source: impl BufRead, words: Vocabulary) -> ParseResult<History> {
     let mut lines = LineReader::new(source);
-    let mut names = RecordSet::new(words);
+    let mut parsed = RecordSet::new(words);
     while lines.next()? {
         // The lines of other loggers need not be UTF-8.
         let line = String::from_utf8_lossy(&lines.line);
@@ -89,13 +89,13 @@ pub(super) fn read(source: impl BufRead, words: Vocabulary) -> ParseResult<Histo
             column: at + 1,
         };
         let edn = EdnReader::new(ByteReader::of_line(&line.as_bytes()[at..], place));
-        names.add_row(parse_row(edn, place)?, &COLUMNS.map(str::to_owned))?;
+        parsed.add_row(parse_row(edn, place)?, &COLUMNS.map(str::to_owned))?;
     }
-    if names.records.is_empty() {
+    if parsed.records.is_empty() {
         let expected = "a line such as `0 :invoke :read nil`".to_owned();
-        return Err(ParseError::At(Position::of_line(1), expected));
+        return Err(Position::of_line(1).expected(expected));
     }
-    import::build_history(names)
+    import::build_history(parsed)
 }
 
 const COLUMNS: [&str; 5] = ["process", "type", "f", "value", "error"];
@@ -109,10 +109,7 @@ fn parse_row(mut edn: EdnReader<std::io::Empty>, place: Position) -> ParseResult
         let (place, value) = (edn.place()?, edn.next_value()?);
         let invalid = edn.invalid_mut().take();
         if name == 2 && (invalid.is_some() || !matches!(value, Value::Text(_))) {
-            return Err(ParseError::At(
-                place,
-                "an operation such as :read".to_owned(),
-            ));
+            return Err(place.expected("an operation such as :read"));
         }
         let is = |at: usize, words: &[&str]| {
             let field = fields.get(at).map(|field: &RawField| &field.value);

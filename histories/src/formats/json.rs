@@ -8,14 +8,12 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::io::Read;
 
-use super::fields::FieldKind;
+use super::fields::Field;
 use super::rows::{RecordReader, are_records};
-use super::source::{
-    ByteReader, ParseError, ParseResult, Position, TEXT_MAX, TOKEN_MAX, into_string, utf8,
-};
+use super::source::{ByteReader, ParseResult, Position, TEXT_MAX, TOKEN_MAX, into_string, utf8};
 use super::times;
 use crate::Value;
-use crate::synonyms::{self, normalize};
+use crate::synonyms::{self};
 
 pub(super) struct JsonReader<R> {
     source: ByteReader<R>,
@@ -76,7 +74,7 @@ impl<R: Read> JsonReader<R> {
         }
     }
 
-    /// Reads an object's fields. At a list of operations, returns none, with the first in `held`.
+    /// Reads an object's fields. At a list of operations, returns none, with the first in `buffered`.
     fn scan_object(&mut self, depth: usize) -> ParseResult<Option<Vec<BufferedField>>> {
         self.source.check_depth(depth)?;
         let mut fields: Vec<BufferedField> = Vec::new();
@@ -87,14 +85,14 @@ impl<R: Read> JsonReader<R> {
             let place = self.source.place();
             // A list in an operation's own field, such as its value, is data.
             let is_own = |name: &[u8]| {
-                use FieldKind::{Client, Input, Key, Op, Result, Value};
+                use Field::{Client, Input, Key, Op, Result, Value};
                 matches!(
                     field_kind(name),
                     Some(Value | Input | Result | Key | Client | Op)
                 )
             };
             // An object with a start time may be a transaction, whose steps have no times.
-            let is_time = |name: &[u8]| field_kind(name) == Some(FieldKind::Start);
+            let is_time = |name: &[u8]| field_kind(name) == Some(Field::Start);
             let has_begin = fields.iter().any(|field| is_time(&field.name));
             let may_hold = !is_own(&name) && !fields.iter().any(|field| is_own(&field.name));
             let value = match next {
@@ -110,8 +108,11 @@ impl<R: Read> JsonReader<R> {
                     let Some(inner) = self.scan_object(depth + 1)? else {
                         return Ok(None);
                     };
-                    let named = |held: BufferedField| {
-                        (String::from_utf8_lossy(&held.name).into_owned(), held.value)
+                    let named = |field: BufferedField| {
+                        (
+                            String::from_utf8_lossy(&field.name).into_owned(),
+                            field.value,
+                        )
                     };
                     Value::Map(inner.into_iter().map(named).collect())
                 }
@@ -128,7 +129,7 @@ impl<R: Read> JsonReader<R> {
         Ok(Some(fields))
     }
 
-    /// Reads an array. If it contains operations, returns none, with the first in `held`.
+    /// Reads an array. If it contains operations, returns none, with the first in `buffered`.
     fn list_of_operations(&mut self, name: &[u8], has_begin: bool) -> ParseResult<Option<Value>> {
         self.enter()?;
         let mut values = Vec::new();
@@ -142,18 +143,18 @@ impl<R: Read> JsonReader<R> {
             {
                 self.depth -= 1;
                 let invalid = self.invalid.take();
-                let held = fields.iter().map(|(name, value)| BufferedField {
+                let queue = fields.iter().map(|(name, value)| BufferedField {
                     name: name.clone().into_bytes(),
                     place,
                     value: value.clone(),
                     invalid: invalid.clone().filter(|_| matches!(value, Value::Text(_))),
                 });
-                let mut held: VecDeque<BufferedField> = held.collect();
+                let mut queue: VecDeque<BufferedField> = queue.collect();
                 let name = String::from_utf8_lossy(name);
-                let is_client = !synonyms::means("list", "field", &normalize(&name));
+                let is_client = !synonyms::matches("list", "field", &name);
                 self.client = is_client.then(|| name.into_owned());
-                held.extend(self.client_field(place));
-                self.buffered = Some(held);
+                queue.extend(self.client_field(place));
+                self.buffered = Some(queue);
                 return Ok(None);
             }
             values.push(value);
@@ -193,7 +194,7 @@ impl<R: Read> JsonReader<R> {
                 {
                     let name = String::from_utf8_lossy(&name).into_owned();
                     let expected = format!("one list of operations, found another in `{name}`");
-                    return Err(ParseError::At(place, expected));
+                    return Err(place.expected(expected));
                 }
             }
         }
@@ -215,7 +216,7 @@ impl<R: Read> JsonReader<R> {
                     b"null" | b"NaN" => Ok(Value::Null),
                     b"true" => Ok(Value::Bool(true)),
                     b"false" => Ok(Value::Bool(false)),
-                    _ => Err(ParseError::At(place, "a JSON value".to_owned())),
+                    _ => Err(place.expected("a JSON value")),
                 }
             }
             _ => Err(self.source.expected("a JSON value")),
@@ -245,7 +246,7 @@ impl<R: Read> JsonReader<R> {
             return Ok(Value::Int(whole));
         }
         if serde_json::from_str::<serde_json::Number>(number).is_err() {
-            return Err(ParseError::At(place, format!("a number, found {number}")));
+            return Err(place.expected(format!("a number, found {number}")));
         }
         if self.invalid.is_none() && number.contains(['e', 'E']) {
             let expected = format!("a whole number of 64 bits, found {number}");
@@ -328,10 +329,7 @@ impl<R: Read> JsonReader<R> {
             let name = into_string(name, place)?;
             let value = self.next_value()?;
             if map.contains_key(&name) {
-                return Err(ParseError::At(
-                    place,
-                    format!("each field once, found {name} again"),
-                ));
+                return Err(place.expected(format!("each field once, found {name} again")));
             }
             map.insert(name, value);
         }
@@ -416,9 +414,9 @@ impl<R: Read> RecordReader for JsonReader<R> {
 
     fn next_field(&mut self, into: &mut Vec<u8>) -> ParseResult<bool> {
         into.clear();
-        if let Some(held) = &self.buffered {
-            into.extend(held.front().iter().flat_map(|held| &held.name));
-            return Ok(!held.is_empty());
+        if let Some(queue) = &self.buffered {
+            into.extend(queue.front().iter().flat_map(|field| &field.name));
+            return Ok(!queue.is_empty());
         }
         let Some(first) = self.next_element(b'}', !self.has_field)? else {
             if self.client.is_none() {
@@ -434,17 +432,17 @@ impl<R: Read> RecordReader for JsonReader<R> {
     }
 
     fn next_value(&mut self) -> ParseResult<Value> {
-        if let Some(held) = self.buffered.as_mut().and_then(VecDeque::pop_front) {
-            self.invalid = self.invalid.take().or(held.invalid);
-            return Ok(held.value);
+        if let Some(field) = self.buffered.as_mut().and_then(VecDeque::pop_front) {
+            self.invalid = self.invalid.take().or(field.invalid);
+            return Ok(field.value);
         }
         let first = self.skip_blanks()?;
         self.value_here(first)
     }
 
     fn place(&mut self) -> ParseResult<Position> {
-        if let Some(held) = self.buffered.as_ref().and_then(VecDeque::front) {
-            return Ok(held.place);
+        if let Some(field) = self.buffered.as_ref().and_then(VecDeque::front) {
+            return Ok(field.place);
         }
         self.skip_blanks()?;
         Ok(self.source.place())
@@ -461,26 +459,23 @@ impl<R: Read> RecordReader for JsonReader<R> {
 
 const EXAMPLE: &str = r#"an object such as {"process":0,"type":"invoke","f":"read","value":null}"#;
 
-fn field_kind(name: &[u8]) -> Option<FieldKind> {
-    FieldKind::named(&String::from_utf8_lossy(name))
+fn field_kind(name: &[u8]) -> Option<Field> {
+    Field::named(&String::from_utf8_lossy(name))
 }
 
 fn is_operation(fields: &BTreeMap<String, Value>) -> bool {
-    use FieldKind::{Client, Input, Key, Op, Result, Start, Type, Value};
+    use Field::{Client, Input, Key, Op, Result, Start, Type, Value};
     if fields.values().any(are_records) {
         return true;
     }
-    let has = |is: fn(FieldKind) -> bool| {
-        fields
-            .keys()
-            .any(|name| FieldKind::named(name).is_some_and(is))
-    };
+    let has = |is: fn(Field) -> bool| fields.keys().any(|name| Field::named(name).is_some_and(is));
     has(|role| matches!(role, Key | Value | Input | Result | Client))
         && has(|role| matches!(role, Op | Type | Start))
 }
 
 #[cfg(test)]
 mod tests {
+    use super::super::source::ParseError;
     use expect_test::expect;
     use proptest::prelude::*;
 

@@ -22,7 +22,7 @@ use super::lines::LineReader;
 use super::outcome::Vocabulary;
 use super::rows::{RawField, RawRow};
 use super::source::{ParseResult, Position};
-use crate::objects::is_read_only;
+use crate::objects::is_query;
 use crate::{Header, History, Value, objects};
 
 const OBJECTS: [(&str, &[&str]); 4] = [
@@ -32,13 +32,11 @@ const OBJECTS: [(&str, &[&str]); 4] = [
     ("register", objects::REGISTER),
 ];
 
-/// What stands on a line.
 const COLUMNS: [&str; 4] = ["process", "type", "f", "value"];
 
-/// Reads it.
 pub(super) fn read(source: impl BufRead) -> ParseResult<History> {
     let mut lines = LineReader::new(source);
-    let mut names = RecordSet::new(Vocabulary::default());
+    let mut parsed = RecordSet::new(Vocabulary::default());
     let mut workload = None;
     // What each thread called, with what stood there.
     let mut open: HashMap<String, (String, Value)> = HashMap::new();
@@ -81,7 +79,7 @@ pub(super) fn read(source: impl BufRead) -> ParseResult<History> {
                 let (f, argument) = rest.split_at(rest.find([' ', '(']).unwrap_or(rest.len()));
                 let called = (f.to_owned(), parse_argument(argument));
                 open.insert(thread.to_owned(), called.clone());
-                match is_read_only(f) {
+                match is_query(f) {
                     true => (called.0, Value::Null),
                     false => called,
                 }
@@ -99,12 +97,12 @@ pub(super) fn read(source: impl BufRead) -> ParseResult<History> {
         let values = [parse_scalar(thread), word.into(), Value::Text(f), value];
         let field = |(name, value)| RawField::new(name, place, value);
         let fields = values.into_iter().enumerate().map(field).collect();
-        names.add_row(RawRow { place, fields }, &COLUMNS.map(str::to_owned))?;
+        parsed.add_row(RawRow { place, fields }, &COLUMNS.map(str::to_owned))?;
     }
     let Some(&(workload, object)) = workload else {
         return Err(lines.expected(1, "a line `# @object stack`".to_owned()));
     };
-    let settled = import::build_history(names)?;
+    let settled = import::build_history(parsed)?;
     let mut history = History::new(Header::new(workload), settled.events);
     history.lines = settled.lines;
     for event in &mut history.events {

@@ -47,7 +47,7 @@ impl<R: BufRead> LineReader<R> {
 
     pub(super) fn expected(&self, column: usize, expected: String) -> ParseError {
         let line = self.number;
-        ParseError::At(Position { line, column }, expected)
+        Position { line, column }.expected(expected)
     }
 }
 

@@ -3,13 +3,13 @@
 
 use std::collections::HashMap;
 
-use super::fields::{OpRecord, RecordPart, micro_name};
-use super::source::{ParseError, ParseResult};
-use crate::objects::is_read_only;
+use super::fields::RecordPart::{Begin, Whole};
+use super::fields::{OpRecord, micro_name};
+use super::source::ParseResult;
+use crate::objects::is_query;
 use crate::synonyms::normalize;
 use crate::{Kind, Process, Value};
 
-/// What a record does to its transaction.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum TxnAction {
     Begin,
@@ -31,8 +31,7 @@ fn txn_action(record: &OpRecord) -> TxnAction {
 /// or stand between a begin and a commit or rollback of one client. How that was done, in words.
 pub(super) fn merge_steps(records: &mut Vec<OpRecord>) -> ParseResult<Option<String>> {
     // Each client may count its own.
-    let id =
-        |record: &OpRecord| Some((record.client, record.extras.as_ref()?.transaction.clone()?));
+    let id = |record: &OpRecord| Some((record.client, record.extras().transaction.clone()?));
     let mut ids: HashMap<_, usize> = HashMap::new();
     let known = records.iter().filter_map(id);
     known.for_each(|id| *ids.entry(id).or_default() += 1);
@@ -77,7 +76,6 @@ pub(super) fn merge_steps(records: &mut Vec<OpRecord>) -> ParseResult<Option<Str
     )))
 }
 
-/// The transaction of these steps.
 fn merge_txn(steps: Vec<OpRecord>, has_ends: bool) -> ParseResult<OpRecord> {
     let mut micros = Vec::new();
     for step in &steps {
@@ -90,14 +88,13 @@ fn merge_txn(steps: Vec<OpRecord>, has_ends: bool) -> ParseResult<OpRecord> {
                 "a step of a transaction: a read, write or append with a key, found {}",
                 step.f
             );
-            return Err(ParseError::At(step.place, expected));
+            return Err(step.place.expected(expected));
         };
-        let value = if name == "r" {
-            &step.answer
-        } else {
-            &step.value
+        let value = match name {
+            "r" => step.answer.clone(),
+            _ => step.value.clone(),
         };
-        let value = value.clone().unwrap_or_default();
+        let value = value.unwrap_or_default();
         micros.push(Value::List(vec![name.into(), key.clone(), value]));
     }
     let end = steps
@@ -117,16 +114,13 @@ fn merge_txn(steps: Vec<OpRecord>, has_ends: bool) -> ParseResult<OpRecord> {
         None if steps.iter().any(|it| it.end.is_none()) => None,
         None => steps.iter().filter_map(|it| it.end).max(),
     };
-    let mut all = steps.into_iter();
-    let Some(first) = all.next() else {
-        unreachable!("a transaction has a first step");
-    };
+    let first = steps.into_iter().next().expect("it has a first step");
     Ok(OpRecord {
         f: "txn".to_owned(),
         key: None,
         answer: Some(Value::List(micros.clone())),
         value: Some(Value::List(micros)),
-        part: RecordPart::Whole,
+        part: Whole,
         kind,
         end: ended,
         ..first
@@ -139,22 +133,15 @@ fn merge_txn(steps: Vec<OpRecord>, has_ends: bool) -> ParseResult<OpRecord> {
 pub(super) fn merge_retries(records: &mut Vec<OpRecord>) -> (usize, bool) {
     let mut first: HashMap<_, usize> = HashMap::new();
     let mut left_out = vec![false; records.len()];
-    let are_known = records.iter().any(|it| {
-        it.extras
-            .as_ref()
-            .is_some_and(|more| more.replayed.is_some())
-    });
+    let are_known = records.iter().any(|it| it.extras().replayed.is_some());
     for place in 0..records.len() {
         let (before, rest) = records.split_at_mut(place);
         let record = &mut rest[0];
-        let more = record.extras.as_deref();
-        let is_replayed = more.and_then(|more| more.replayed);
-        let Some(id) = more.and_then(|more| more.request.clone()) else {
+        let is_replayed = record.extras().replayed;
+        let id = record.extras().request.clone();
+        let Some(id) = id.filter(|id| id.as_text() != Some("")) else {
             continue;
         };
-        if id == Value::from("") {
-            continue;
-        }
         let request = (
             record.client,
             id,
@@ -163,8 +150,7 @@ pub(super) fn merge_retries(records: &mut Vec<OpRecord>) -> (usize, bool) {
             record.value.clone(),
         );
         // What was read again is another answer, unless somebody says that it was kept.
-        let is_another =
-            is_replayed == Some(false) || is_replayed.is_none() && is_read_only(&record.f);
+        let is_another = is_replayed == Some(false) || is_replayed.is_none() && is_query(&record.f);
         let earlier = first.get(&request).filter(|_| !is_another);
         let Some(&earlier) = earlier else {
             first.insert(request, place);
@@ -197,21 +183,17 @@ pub(super) fn merge_retries(records: &mut Vec<OpRecord>) -> (usize, bool) {
 /// Leaves out the begins and ends of requests that were only answered once more. If nobody knew what
 /// became of the first, it ended with that answer.
 pub(super) fn without_repeats(mut records: Vec<OpRecord>) -> Vec<OpRecord> {
-    let is_replayed = |it: &OpRecord| {
-        it.extras
-            .as_ref()
-            .is_some_and(|it| it.replayed == Some(true))
-    };
+    let is_replayed = |it: &OpRecord| it.extras().replayed == Some(true);
     if !records.iter().any(is_replayed) {
         return records;
     }
-    let id = |record: &OpRecord| record.extras.as_ref()?.request.clone();
+    let id = |record: &OpRecord| record.extras().request.clone();
     let mut left_out = vec![false; records.len()];
     // Where each client's operation began, and where the first with an id ended.
     let mut begun: HashMap<Option<Process>, usize> = HashMap::new();
     let mut ended: HashMap<_, usize> = HashMap::new();
     for (place, record) in records.iter().enumerate() {
-        if record.part == RecordPart::Begin {
+        if record.part == Begin {
             begun.insert(record.client, place);
             continue;
         }

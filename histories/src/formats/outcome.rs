@@ -14,10 +14,11 @@ pub(super) use self::status_words::{
     Meaning, StatusField, StatusKind, Vocabulary, is_about, is_nothing,
 };
 use super::ambiguity;
-use super::fields::{FieldKind, RecordPart, RecordSet};
+use super::fields::RecordPart::{Begin, Whole};
+use super::fields::{Field, RecordSet};
 use super::pairs::PairedRecords;
 use super::source::{ParseResult, Position};
-use crate::objects::{argument_count, is_read_only};
+use crate::objects::{is_query, signature};
 use crate::synonyms::normalize;
 use crate::{Kind, Value};
 
@@ -41,7 +42,7 @@ impl Meanings {
     /// The field `name` has the meaning of `known`, such as `value` or `start`; with `none`, it is
     /// ignored. Returns false if there is no field `known`.
     pub fn say_field(&mut self, name: &str, known: &str) -> bool {
-        let is_known = known == "none" || FieldKind::named(known).is_some();
+        let is_known = known == "none" || Field::named(known).is_some();
         if is_known {
             let known = if known == "none" { "" } else { known };
             self.fields.insert(normalize(name), known.to_owned());
@@ -59,42 +60,44 @@ impl Meanings {
 /// say so in as many words.
 pub(super) fn resolve_outcomes(
     pairs: &mut PairedRecords,
-    names: &mut RecordSet,
+    parsed: &mut RecordSet,
 ) -> ParseResult<bool> {
-    let mut evidence = AnswerStyle::infer(&pairs.records);
+    let mut style = AnswerStyle::infer(&pairs.records);
     let mut says_nothing = false;
     // Whether an operation of each name says what was asked or answered, and where the first stands.
     let mut has_data: BTreeMap<String, (Position, bool)> = BTreeMap::new();
     for place in 0..pairs.records.len() {
         let begun = pairs.begins[place];
         let record = &pairs.records[place];
-        if record.is_nemesis() || record.part == RecordPart::Begin {
+        if record.is_nemesis() || record.part == Begin {
             continue;
         }
-        let (is_whole, at) = (record.part == RecordPart::Whole, record.place);
+        let (is_whole, at) = (record.part == Whole, record.place);
         // An end need not repeat what is done.
         let f = match (&*record.f, begun) {
             ("", Some(begun)) => pairs.records[begun].f.clone(),
             _ => std::mem::take(&mut pairs.records[place].f),
         };
         let it = PendingAnswer {
-            is_read: is_read_only(&f),
+            is_read: is_query(&f),
             is_whole,
             argument: begun.and_then(|begun| pairs.records[begun].value.take()),
             place: at,
             f,
         };
         let record = &mut pairs.records[place];
-        let more = record.extras.as_mut();
-        let ended = more.map_or_else(Default::default, |more| std::mem::take(&mut more.statuses));
+        let extras = record.extras.as_mut();
+        let statuses = extras.map_or_else(Default::default, |extras| {
+            std::mem::take(&mut extras.statuses)
+        });
         let mut answer = match it.is_whole {
             true => record.answer.take(),
             false => record.value.take(),
         };
         let meaning = match record.kind {
-            Some(Kind::Ok) if it.is_read && names.words.is_absent(&ended) => Meaning::Absent,
+            Some(Kind::Ok) if it.is_read && parsed.words.is_absent(&statuses) => Meaning::Absent,
             Some(kind) => Meaning::Outcome(kind),
-            None => names.words.combine(&ended, it.place)?,
+            None => parsed.words.combine(&statuses, it.place)?,
         };
         let mut outcome = match meaning {
             Meaning::Outcome(kind) => kind,
@@ -120,8 +123,8 @@ pub(super) fn resolve_outcomes(
         }
         // A table may only have left it out.
         says_nothing |= it.is_read && it.is_whole && answer == Some(Value::Null);
-        let value = evidence.resolve_answer(&it, answer, &mut outcome, &mut names.words)?;
-        let sum = evidence.delta(&it, &value).filter(|_| outcome == Kind::Ok);
+        let value = style.resolve_answer(&it, answer, &mut outcome, &mut parsed.words)?;
+        let sum = style.delta(&it, &value).filter(|_| outcome == Kind::Ok);
         record.kind = Some(outcome);
         record.f = match sum {
             Some(_) => "add-and-get".to_owned(),
@@ -138,13 +141,13 @@ pub(super) fn resolve_outcomes(
     let mut has_data: Vec<_> = has_data.into_iter().collect();
     has_data.sort_by_key(|(_, (place, _))| place.line);
     for (f, (place, is_given)) in has_data {
-        if !is_given && (argument_count(&f) > 0 || is_read_only(&f)) {
-            names.unknown.ask_for_value(&f, place)?;
+        if !is_given && (signature(&f).arguments > 0 || is_query(&f)) {
+            parsed.unknown.ask_for_value(&f, place)?;
         }
     }
-    names.result.take_if(|_| !evidence.has_numbers());
-    pairs.notes.extend(evidence.notes());
-    pairs.notes.extend(names.words.summary());
+    parsed.result.take_if(|_| !style.has_numbers());
+    pairs.notes.extend(style.notes());
+    pairs.notes.extend(parsed.words.summary());
     Ok(says_nothing)
 }
 

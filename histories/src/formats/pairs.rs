@@ -6,10 +6,11 @@
 
 use std::collections::HashMap;
 
-use super::fields::{OpRecord, RecordPart, RecordSet, is_transaction, missing_field};
-use super::source::{ParseError, ParseResult, Position};
+use super::fields::RecordPart::{Begin, End, Whole};
+use super::fields::{OpRecord, RecordSet, is_transaction, missing_field};
+use super::source::{ParseResult, Position};
 use super::times::{self, TimeUnit};
-use crate::objects::is_read_only;
+use crate::objects::is_query;
 use crate::{Process, Value};
 
 /// The records of a file, and where each operation begins.
@@ -27,30 +28,27 @@ pub(super) struct PairedRecords {
 }
 
 /// Pairs what the records of a file say.
-pub(super) fn pair_records(names: &mut RecordSet) -> ParseResult<PairedRecords> {
+pub(super) fn pair_records(parsed: &mut RecordSet) -> ParseResult<PairedRecords> {
     let mut pairs = PairedRecords {
-        records: std::mem::take(&mut names.records),
+        records: std::mem::take(&mut parsed.records),
         ..PairedRecords::default()
     };
-    let is_whole = |record: &&OpRecord| record.part == RecordPart::Whole && !record.is_nemesis();
+    let is_whole = |record: &&OpRecord| record.part == Whole && !record.is_nemesis();
     let first = pairs.records.iter().find(is_whole);
-    let mut others = pairs
-        .records
-        .iter()
-        .filter(|it| it.part != RecordPart::Whole);
+    let mut others = pairs.records.iter().filter(|it| it.part != Whole);
     if let (Some(first), Some(other)) = (first, others.next()) {
         let place = Position::of_line(first.place.line.max(other.place.line));
         let expected = "a start and an end for every operation, or a type for every one";
-        return Err(ParseError::At(place, expected.to_owned()));
+        return Err(place.expected(expected));
     }
     pairs.are_whole = first.is_some();
     let is_nobodys = pairs.records.iter().any(|it| it.client.is_none());
     match pairs.are_whole {
         true => {
-            pairs.resolve_times(names)?;
+            pairs.resolve_times(parsed)?;
             pairs.has_made_up = is_nobodys;
         }
-        false => pairs.resolve_events(names, is_nobodys)?,
+        false => pairs.resolve_events(parsed, is_nobodys)?,
     }
     pairs.begins = find_begins(&pairs.records);
     // An end need not repeat what is done, if its begin says it.
@@ -67,16 +65,15 @@ pub(super) fn pair_records(names: &mut RecordSet) -> ParseResult<PairedRecords> 
     }
 }
 
-/// Where each operation begins.
 fn find_begins(records: &[OpRecord]) -> Vec<Option<usize>> {
     let mut open: HashMap<Option<Process>, usize> = HashMap::new();
     let begin = |(place, record): (usize, &OpRecord)| match record.part {
-        RecordPart::Whole => Some(place),
-        RecordPart::Begin => {
+        Whole => Some(place),
+        Begin => {
             open.insert(record.client, place);
             Some(place)
         }
-        RecordPart::End => open.remove(&record.client),
+        End => open.remove(&record.client),
     };
     records.iter().enumerate().map(begin).collect()
 }
@@ -88,7 +85,7 @@ impl PairedRecords {
 
     /// Gives the times of whole operations one unit, fills in those that are missing, and refuses
     /// those that cannot be meant.
-    fn resolve_times(&mut self, names: &RecordSet) -> ParseResult<()> {
+    fn resolve_times(&mut self, parsed: &RecordSet) -> ParseResult<()> {
         let records = &mut self.records;
         let unit_of_durations = times::apply_durations(records)?;
         let all = records.iter().flat_map(|it| [it.begin, it.end]);
@@ -100,13 +97,13 @@ impl PairedRecords {
                 .for_each(|time| unit.convert(time));
             if record.end.is_some_and(|end| Some(end) < record.begin) {
                 let expected = "an end that is not before the start";
-                return Err(ParseError::At(record.place, expected.to_owned()));
+                return Err(record.place.expected(expected));
             }
         }
         if let [first, _, ..] = &**records
             && records.iter().all(|it| it.end.is_none())
         {
-            names.unknown.ask_for_ends(first.place)?;
+            parsed.unknown.ask_for_ends(first.place)?;
         }
         let count = records.iter().filter(|it| !it.is_nemesis()).count();
         let filled = times::fill_missing(records);
@@ -117,19 +114,19 @@ impl PairedRecords {
     }
 
     /// Settles records of which each is one end of an operation.
-    fn resolve_events(&mut self, names: &RecordSet, is_nobodys: bool) -> ParseResult<()> {
+    fn resolve_events(&mut self, parsed: &RecordSet, is_nobodys: bool) -> ParseResult<()> {
         let records = &mut self.records;
         let is_untimed = records.iter().any(|it| it.begin.is_none());
         let unit = TimeUnit::infer(records.iter().filter_map(|it| it.begin));
         for time in records.iter_mut().filter_map(|it| it.begin.as_mut()) {
             unit.convert(time);
         }
-        let is_begin = |it: &OpRecord| it.part == RecordPart::Begin;
+        let is_begin = |it: &OpRecord| it.part == Begin;
         let have_begins = records.iter().any(is_begin);
         if is_nobodys {
             let mut both = records.windows(2);
             if let Some([_, second]) = both.find(|both| both.iter().all(is_begin)) {
-                names.unknown.ask_for_clients(second.place)?;
+                parsed.unknown.ask_for_clients(second.place)?;
             }
             for (number, record) in records.iter_mut().enumerate() {
                 let number = if have_begins { 0 } else { number as u64 };
@@ -142,7 +139,7 @@ impl PairedRecords {
         self.has_made_up = is_nobodys && !have_begins;
         if !have_begins && !self.records.is_empty() {
             self.begin_all(is_nobodys);
-        } else if !names.is_indexed && !is_untimed {
+        } else if !parsed.is_indexed && !is_untimed {
             self.order_joined();
         }
         Ok(())
@@ -229,22 +226,19 @@ fn begin_of(end: &OpRecord) -> OpRecord {
     OpRecord {
         place: end.place,
         client: end.client,
-        part: RecordPart::Begin,
-        kind: None,
+        part: Begin,
         f: end.f.clone(),
         key: end.key.clone(),
         value: end.value.as_ref().map(|result| argument_of(&end.f, result)),
-        answer: None,
         begin: end.begin,
-        end: None,
-        extras: None,
+        ..OpRecord::default()
     }
 }
 
 /// What was asked of what became of it.
 pub(super) fn argument_of(f: &str, result: &Value) -> Value {
     let is_read = |name: &Value| matches!(name, Value::Text(name) if name == "r" || name == "read");
-    let asked = |micro: &Value| match micro {
+    let invoked = |micro: &Value| match micro {
         Value::List(parts) if parts.first().is_some_and(is_read) => {
             Value::List(parts.iter().take(2).cloned().chain([Value::Null]).collect())
         }
@@ -252,9 +246,9 @@ pub(super) fn argument_of(f: &str, result: &Value) -> Value {
     };
     match result {
         Value::List(micros) if is_transaction(result) => {
-            Value::List(micros.iter().map(asked).collect())
+            Value::List(micros.iter().map(invoked).collect())
         }
-        _ if is_read_only(f) => Value::Null,
+        _ if is_query(f) => Value::Null,
         other => other.clone(),
     }
 }

@@ -80,11 +80,7 @@ pub(super) fn read(source: impl BufRead) -> ParseResult<History> {
 
 fn parse_line(line: &str, number: usize, workload: &str) -> Result<TimedOp, (usize, String)> {
     let words: Vec<(usize, &str)> = split_words(line).take(8).collect();
-    let is_number = |at: usize| {
-        words
-            .get(at)
-            .is_some_and(|(_, word)| parse_int(word).is_some())
-    };
+    let is_number = |at: usize| words.get(at).and_then(|it| parse_int(it.1)).is_some();
     let shown = || {
         let expected = "an operation: `push 3 1 4` (method, value, begin, end), with a result \
                         after the value for a set, or `0 1 4 PUSH 3`";
@@ -138,12 +134,7 @@ fn parse_line(line: &str, number: usize, workload: &str) -> Result<TimedOp, (usi
         "insert" if workload != "set" => puts("insert"),
         f @ ("insert" | "remove" | "contains") => tells(f)?,
         "incr" if value(0)? == 1 => ("release", Value::Null, Value::Bool(true), 1),
-        "incr" => {
-            return Err((
-                column,
-                "INCR 1: there is always room for a permit".to_owned(),
-            ));
-        }
+        "incr" => return Err((column, "INCR 1: there is always room for a permit".into())),
         "decr" => ("acquire", Value::Null, Value::Bool(first != 0), 1),
         "read_modify_write" => {
             let pair = Value::List(vec![first.into(), value(1)?.into()]);

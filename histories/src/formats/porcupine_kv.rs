@@ -10,7 +10,7 @@ use std::io::Read;
 use super::edn::EdnReader;
 use super::import;
 use super::outcome::Vocabulary;
-use super::source::{ByteReader, ParseError, ParseResult, Position};
+use super::source::{ByteReader, ParseResult, Position};
 use crate::{Header, History, Kind, Value};
 
 pub(super) fn is_line(line: &str) -> bool {
@@ -19,10 +19,8 @@ pub(super) fn is_line(line: &str) -> bool {
 }
 
 pub(super) fn read(source: impl Read) -> ParseResult<History> {
-    let mut history = import::read(
-        EdnReader::new(ByteReader::new(source)),
-        Vocabulary::default(),
-    )?;
+    let edn = EdnReader::new(ByteReader::new(source));
+    let mut history = import::read(edn, Vocabulary::default())?;
     for (event, &line) in history.events.iter_mut().zip(&history.lines) {
         // Here, an empty text is a value and not nil.
         if event.f == "get" && event.kind == Kind::Ok && event.value == Value::Null {
@@ -32,7 +30,7 @@ pub(super) fn read(source: impl Read) -> ParseResult<History> {
         let is_text = matches!(event.value, Value::Null | Value::Text(_));
         if !is_known || !is_text || event.key.is_none() {
             let expected = "get, put or append with a :key and a text as its :value";
-            return Err(ParseError::At(Position::of_line(line), expected.to_owned()));
+            return Err(Position::of_line(line).expected(expected));
         }
     }
     history.header = Header {

@@ -2,10 +2,11 @@
 //!
 //! A list of records that is a field of a record becomes rows of its own: those of one client.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
+use super::fields::Field;
 use super::source::{ParseResult, Position};
-use super::{fields, times};
+use super::times;
 use crate::Value;
 
 /// So many names of fields are told apart.
@@ -17,7 +18,6 @@ pub(super) trait RecordReader {
     fn next_record(&mut self) -> ParseResult<Option<Position>>;
     /// The name of the record's next field; false at its end.
     fn next_field(&mut self, into: &mut Vec<u8>) -> ParseResult<bool>;
-    /// The value that comes next.
     fn next_value(&mut self) -> ParseResult<Value>;
     /// Where the next value begins.
     fn place(&mut self) -> ParseResult<Position>;
@@ -37,13 +37,11 @@ pub(super) trait RecordReader {
     }
 }
 
-/// A record of a file.
 pub(super) struct RawRow {
     pub(super) place: Position,
     pub(super) fields: Vec<RawField>,
 }
 
-/// A field of a record.
 pub(super) struct RawField {
     /// The number of its name.
     pub(super) name: usize,
@@ -66,7 +64,6 @@ impl RawField {
     }
 }
 
-/// The rows of a file.
 pub(super) struct RowReader<N> {
     pub(super) notation: N,
     /// The names of all fields so far, as they are written.
@@ -111,9 +108,9 @@ impl<N: RecordReader> RowReader<N> {
 
     /// The row, or the first of the records in it.
     fn split(&mut self, row: RawRow) -> ParseResult<Option<RawRow>> {
-        let holds = |field: &RawField| {
-            are_records(&field.value) && fields::is_list(&self.names[field.name])
-        };
+        let kind = |field: &RawField| Field::named(&self.names[field.name]);
+        let holds =
+            |field: &RawField| are_records(&field.value) && kind(field) == Some(Field::Parts);
         let Some(at) = row.fields.iter().position(holds) else {
             return Ok(Some(row));
         };
@@ -121,11 +118,12 @@ impl<N: RecordReader> RowReader<N> {
         let Value::List(records) = fields.swap_remove(at).value else {
             return self.next();
         };
-        let client = |field: &&RawField| fields::may_be_client(&self.names[field.name]);
+        let client = |field: &&RawField| matches!(kind(field), Some(Field::Client | Field::Id));
         let client = fields.iter().find(client).map(|field| field.value.clone());
+        let is_client = |name: &str| Field::named(name) == Some(Field::Client);
         for record in records {
             let Value::Map(inner) = record else { continue };
-            let names_client = inner.keys().any(|name| fields::is_client(name));
+            let names_client = inner.keys().any(|name| is_client(name));
             let client = client.clone().filter(|_| !names_client);
             let client = client.map(|client| ("client".to_owned(), client));
             let mut fields = Vec::new();
@@ -155,9 +153,7 @@ fn intern_name(names: &mut Vec<String>, name: &[u8], probable: usize) -> usize {
 
 /// Whether a list holds records: the steps of a transaction have no times.
 pub(super) fn are_records(list: &Value) -> bool {
-    let is_record = |one: &Value| match one {
-        Value::Map(fields) => fields.keys().any(|name| times::is_time_field(name)),
-        _ => false,
-    };
+    let is_timed = |fields: &BTreeMap<String, _>| fields.keys().any(|it| times::is_time_field(it));
+    let is_record = |one: &Value| one.as_map().is_some_and(is_timed);
     matches!(list, Value::List(all) if !all.is_empty() && all.iter().all(is_record))
 }

@@ -10,7 +10,7 @@ pub(super) const TOKEN_MAX: usize = 1 << 10;
 const BUFFER: usize = 1 << 16;
 
 /// Lines and columns count from 1, and columns count bytes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Position {
     pub line: usize,
     pub column: usize,
@@ -20,6 +20,11 @@ impl Position {
     /// The start of a line.
     pub(super) fn of_line(line: usize) -> Position {
         Position { line, column: 1 }
+    }
+
+    /// The error for something else at this position.
+    pub(super) fn expected(self, expected: impl Into<String>) -> ParseError {
+        ParseError::At(self, expected.into())
     }
 }
 
@@ -143,7 +148,7 @@ impl<R: Read> ByteReader<R> {
     }
 
     pub(super) fn expected(&self, expected: impl Into<String>) -> ParseError {
-        ParseError::At(self.place(), expected.into())
+        self.place().expected(expected)
     }
 
     fn fill(&mut self) -> ParseResult<bool> {
@@ -185,7 +190,7 @@ impl<R: Read> ByteReader<R> {
             Some(b'u') => return self.escaped_unicode(),
             _ => {
                 let expected = format!("one of n t r b f u \" \\ {slash}after the backslash");
-                return Err(ParseError::At(place, expected));
+                return Err(place.expected(expected));
             }
         })
     }
@@ -205,8 +210,7 @@ impl<R: Read> ByteReader<R> {
             }
             _ => first,
         };
-        char::from_u32(code)
-            .ok_or_else(|| ParseError::At(place, "a character after \\u".to_owned()))
+        char::from_u32(code).ok_or_else(|| place.expected("a character after \\u"))
     }
 
     fn read_hex(&mut self) -> ParseResult<u32> {
@@ -222,9 +226,9 @@ impl<R: Read> ByteReader<R> {
 }
 
 pub(super) fn utf8(bytes: &[u8], place: Position) -> ParseResult<&str> {
-    std::str::from_utf8(bytes).map_err(|_| ParseError::At(place, "text in UTF-8".to_owned()))
+    std::str::from_utf8(bytes).map_err(|_| place.expected("text in UTF-8"))
 }
 
 pub(super) fn into_string(bytes: Vec<u8>, place: Position) -> ParseResult<String> {
-    String::from_utf8(bytes).map_err(|_| ParseError::At(place, "text in UTF-8".to_owned()))
+    String::from_utf8(bytes).map_err(|_| place.expected("text in UTF-8"))
 }

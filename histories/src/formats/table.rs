@@ -4,7 +4,7 @@
 
 use std::io::{self, BufRead, BufReader, Chain, Cursor, Read};
 
-use super::fields::FieldKind;
+use super::fields::Field;
 use super::json::JsonReader;
 use super::outcome::{Vocabulary, is_nothing};
 use super::rows::RecordReader;
@@ -67,7 +67,7 @@ fn take_line(source: &mut impl BufRead, line: &mut Vec<u8>) -> ParseResult<bool>
 }
 
 pub(super) fn find_separator(line: &str) -> Option<u8> {
-    separator_of(line, |name| FieldKind::named(name).is_some())
+    separator_of(line, |name| Field::named(name).is_some())
 }
 
 fn separator_of(line: &str, is_name: impl Fn(&str) -> bool) -> Option<u8> {
@@ -158,7 +158,7 @@ impl<R: Read> TableReader<R> {
 }
 
 fn expected(line: usize, column: usize, what: &str) -> ParseError {
-    ParseError::At(Position { line, column }, what.to_owned())
+    Position { line, column }.expected(what)
 }
 
 fn csv_error(error: csv::Error, above: usize) -> ParseError {

@@ -4,12 +4,11 @@
 //! is taken so wide that it may have been at any time that was possible: then no order is excluded
 //! that there was.
 
-use std::cmp::Ordering::Equal;
 use std::collections::HashMap;
 
 use super::ambiguity;
-use super::fields::{FieldKind, OpRecord};
-use super::source::{ParseError, ParseResult, Position};
+use super::fields::{Field, OpRecord};
+use super::source::{ParseResult, Position};
 use crate::synonyms::{self, normalize};
 use crate::{Value, datetime};
 
@@ -34,25 +33,19 @@ pub(super) fn without_unit(plain: &str) -> impl Iterator<Item = (&str, f64)> {
 /// How many seconds a number in a field of this name is a multiple of, if it says so.
 pub(super) fn unit_of_field(name: &str) -> Option<f64> {
     let plain = normalize(&name.replace(['µ', 'μ'], "u"));
-    let is_time = |name| {
-        matches!(
-            synonyms::meaning("field", name),
-            Some("duration" | "start" | "end")
-        )
-    };
+    let meaning = |name| synonyms::meaning("field", name);
+    let is_time = |name| matches!(meaning(name), Some("duration" | "start" | "end"));
     let mut names = without_unit(&plain);
     names.find_map(|(name, scale)| is_time(name).then_some(scale))
 }
 
-/// Whether a field of this name tells a time.
 pub(super) fn is_time_field(name: &str) -> bool {
     matches!(
-        FieldKind::named(name),
-        Some(FieldKind::Start | FieldKind::End | FieldKind::Time)
+        Field::named(name),
+        Some(Field::Start | Field::End | Field::Time)
     )
 }
 
-/// A time as it is written.
 pub(super) fn parse_time(value: &Value) -> Option<u64> {
     match value {
         Value::Int(number) => Some(u64::try_from(*number).unwrap_or(0)),
@@ -88,10 +81,7 @@ pub(super) fn parse_time(value: &Value) -> Option<u64> {
             }
             let number = |begins: &str| {
                 let found = fields.iter().find(|(name, _)| name.starts_with(begins));
-                match found {
-                    Some((_, Value::Int(number))) => u64::try_from(*number).ok(),
-                    _ => None,
-                }
+                found?.1.as_u64()
             };
             let seconds = number("sec")?;
             let nanos = number("nano").unwrap_or(0);
@@ -126,7 +116,6 @@ pub(super) enum TimeUnit {
 }
 
 impl TimeUnit {
-    /// The unit of all these times.
     pub(super) fn infer(times: impl Iterator<Item = u64>) -> TimeUnit {
         let (mut has_fraction, mut most) = (false, 0);
         for time in times {
@@ -147,15 +136,15 @@ impl TimeUnit {
 
     /// A time in the unit of its file.
     pub(super) fn convert(self, time: &mut u64) {
-        let held = *time & !FRACTION;
+        let number = *time & !FRACTION;
         let is_fraction = *time & FRACTION != 0;
         *time = match (self, is_fraction) {
-            (TimeUnit::Whole, _) | (TimeUnit::Ones, false) => held,
-            (TimeUnit::Ones, true) => held / 1_000_000,
-            (TimeUnit::Millionths, true) => held,
-            (TimeUnit::Millionths, false) => held * 1_000_000,
-            (TimeUnit::Seconds, true) => held * 1_000,
-            (TimeUnit::Seconds, false) => held * 1_000_000_000,
+            (TimeUnit::Whole, _) | (TimeUnit::Ones, false) => number,
+            (TimeUnit::Ones, true) => number / 1_000_000,
+            (TimeUnit::Millionths, true) => number,
+            (TimeUnit::Millionths, false) => number * 1_000_000,
+            (TimeUnit::Seconds, true) => number * 1_000,
+            (TimeUnit::Seconds, false) => number * 1_000_000_000,
         };
     }
 }
@@ -183,13 +172,10 @@ impl DateOrder {
         }
         let first = self.first.get_or_insert_with(|| date.to_owned());
         match &self.unclear {
-            Some(unclear) if first != date => Err(ParseError::At(
-                place,
-                format!(
-                    "dates such as 2026-12-20, because it is unclear which number in {unclear} is \
+            Some(unclear) if first != date => Err(place.expected(format!(
+                "dates such as 2026-12-20, because it is unclear which number in {unclear} is \
                      the month"
-                ),
-            )),
+            ))),
             _ => Ok(()),
         }
     }
@@ -207,16 +193,8 @@ pub(super) struct RawDuration {
 
 impl RawDuration {
     pub(super) fn new(value: &Value, name: &str, scale: Option<f64>) -> Option<Self> {
-        let with_unit = match value {
-            Value::Text(text) => parse_seconds(text),
-            _ => None,
-        };
-        let name = if with_unit.is_some() {
-            "duration_s"
-        } else {
-            name
-        }
-        .to_owned();
+        let with_unit = value.as_text().and_then(parse_seconds);
+        let name = with_unit.map_or(name, |_| "duration_s").to_owned();
         let number = with_unit.or_else(|| match value {
             Value::Int(number) => Some(*number as f64),
             Value::Text(text) => {
@@ -259,15 +237,17 @@ fn parse_seconds(text: &str) -> Option<f64> {
 
 /// Gives whole operations their other end of which it is known how long they took.
 pub(super) fn apply_durations(records: &mut [OpRecord]) -> ParseResult<Option<String>> {
-    let lasts = |record: &OpRecord| record.extras.as_ref()?.duration.clone();
-    let Some((first, lasting)) = records.iter().find_map(|it| Some((it, lasts(it)?))) else {
+    let duration = |record: &OpRecord| record.extras().duration.clone();
+    let Some((first, sample)) = records.iter().find_map(|it| Some((it, duration(it)?))) else {
         return Ok(None);
     };
-    let (scale, note) = unit_beside(records, first, &lasting)?;
+    let (scale, note) = unit_beside(records, first, &sample)?;
     let times = records.iter().flat_map(|it| [it.begin, it.end]).flatten();
     let have_fractions = times.into_iter().any(|time| time & FRACTION != 0);
     for record in records {
-        let Some(lasts) = lasts(record) else { continue };
+        let Some(duration) = duration(record) else {
+            continue;
+        };
         // A whole second among others with fractions is one of them.
         if have_fractions {
             for time in [&mut record.begin, &mut record.end].into_iter().flatten() {
@@ -276,7 +256,7 @@ pub(super) fn apply_durations(records: &mut [OpRecord]) -> ParseResult<Option<St
                 }
             }
         }
-        let number = lasts.number * scale;
+        let number = duration.number * scale;
         let span = |time: u64| match time & FRACTION {
             0 => number.ceil() as u64,
             _ => (number * 1e6).ceil() as u64,
@@ -284,8 +264,8 @@ pub(super) fn apply_durations(records: &mut [OpRecord]) -> ParseResult<Option<St
         match (record.begin, record.end) {
             (Some(begin), None) => record.end = Some(begin.saturating_add(span(begin))),
             (None, Some(end)) => {
-                let held = (end & !FRACTION).saturating_sub(span(end));
-                record.begin = Some(held | end & FRACTION);
+                let number = (end & !FRACTION).saturating_sub(span(end));
+                record.begin = Some(number | end & FRACTION);
             }
             _ => {}
         }
@@ -298,23 +278,23 @@ pub(super) fn apply_durations(records: &mut [OpRecord]) -> ParseResult<Option<St
 fn unit_beside(
     records: &[OpRecord],
     record: &OpRecord,
-    lasts: &RawDuration,
+    duration: &RawDuration,
 ) -> ParseResult<(f64, Option<String>)> {
     let time = record.begin.or(record.end).unwrap_or(0);
     let number = as_float(time) as u64;
-    let of_times = lasts.scale.or(match number {
+    let of_times = duration.scale.or(match number {
         0..100_000_000 if time & FRACTION == 0 => None,
         0..100_000_000_000 => Some(1.0),
         100_000_000_000..100_000_000_000_000 => Some(1e-3),
         100_000_000_000_000..100_000_000_000_000_000 => Some(1e-6),
         _ => Some(1e-9),
     });
-    match (unit_of_field(&lasts.name), of_times) {
-        (Some(lasting), Some(times)) => Ok((lasting / times, None)),
+    match (unit_of_field(&duration.name), of_times) {
+        (Some(unit), Some(times)) => Ok((unit / times, None)),
         // Small numbers beside each other have one unit.
         (_, None) => Ok((1.0, None)),
         (None, Some(times)) => {
-            let name = &lasts.name;
+            let name = &duration.name;
             if let Some((unit, fits)) = infer_unit(records, times) {
                 let note =
                     format!("`{name}` counts {unit}: no other unit fits the times beside it");
@@ -322,16 +302,12 @@ fn unit_beside(
             }
             let question = format!("what is the unit of `{name}`: seconds, milliseconds, …?");
             let units = ["duration_s", "duration_ms", "duration_us", "duration_ns"];
-            ambiguity::ask_fields(
-                record.place,
-                question,
-                &units.map(|unit| vec![(&**name, unit)]),
-            )
+            let answers = units.map(|unit| vec![(&**name, unit)]);
+            ambiguity::ask_fields(record.place, &question, &answers).map(|()| (1.0, None))
         }
     }
 }
 
-/// A time as a number, with its fraction.
 fn as_float(time: u64) -> f64 {
     match time & FRACTION {
         0 => time as f64,
@@ -345,15 +321,11 @@ fn infer_unit(records: &[OpRecord], times: f64) -> Option<(&'static str, f64)> {
     let mut calls: Vec<_> = records
         .iter()
         .filter_map(|it| {
-            let lasts = it.extras.as_ref()?.duration.as_ref()?;
-            Some((it.client?, as_float(it.begin.or(it.end)?), lasts.number))
+            let duration = it.extras().duration.as_ref()?;
+            Some((it.client?, as_float(it.begin.or(it.end)?), duration.number))
         })
         .collect();
-    calls.sort_by(|one, other| {
-        (one.0, one.1)
-            .partial_cmp(&(other.0, other.1))
-            .unwrap_or(Equal)
-    });
+    calls.sort_by(|one, other| one.0.cmp(&other.0).then(one.1.total_cmp(&other.1)));
     let pairs = calls.windows(2).filter(|both| both[0].0 == both[1].0);
     // A few may look like anything.
     if pairs.clone().count() < 8 {

@@ -74,8 +74,8 @@ pub(super) fn guess(history: &mut History, named: Option<&str>) {
     let functions = operation_names(history);
     let (workload, because) = match is_set {
         true => (
-            "set".to_owned(),
-            "its operations are those of Redis' sets".to_owned(),
+            "set".into(),
+            "its operations are those of Redis' sets".into(),
         ),
         false => name_workload(&functions, &ValueShapes::infer(&history.events)),
     };
@@ -117,7 +117,7 @@ fn without_versions(history: &mut History) {
         }
     }
     let note = "reads return the value and its version, which was not checked";
-    history.notes.push(note.to_owned());
+    history.add_note(note);
 }
 
 fn operation_names(history: &History) -> BTreeSet<&str> {
@@ -132,9 +132,7 @@ fn rename_all(history: &mut History, object: &[&'static str]) {
 }
 
 fn client_events(events: &[Event]) -> impl Iterator<Item = &Event> {
-    events
-        .iter()
-        .filter(|event| event.process != Process::Nemesis)
+    events.iter().filter(|it| it.process != Process::Nemesis)
 }
 
 fn clients_mut(events: &mut [Event]) -> impl Iterator<Item = &mut Event> {
@@ -181,12 +179,9 @@ impl ValueShapes {
 
 /// Whether messages of a log are sent or polled, each with its offset.
 fn is_log(f: &str, all: &[Value]) -> bool {
-    let is_one = |one: &Value| match one {
-        Value::List(parts) => match parts.as_slice() {
-            [Value::Text(f), ..] => f == "send" || f == "poll",
-            [Value::Int(_), _] => f == "poll" || f == "consume",
-            _ => false,
-        },
+    let is_one = |one: &Value| match one.as_list() {
+        Some([Value::Text(f), ..]) => f == "send" || f == "poll",
+        Some([Value::Int(_), _]) => f == "poll" || f == "consume",
         _ => false,
     };
     !all.is_empty() && all.iter().all(is_one)
@@ -221,13 +216,10 @@ fn name_workload(functions: &BTreeSet<&str>, shapes: &ValueShapes) -> (String, S
     } else if all_of(&["transfer", "read"]) && shapes.has_maps {
         ("bank", since("transfers and reads of all accounts"))
     } else if all_of(&["read", "write", "cas"]) {
-        if shapes.reads_several && !shapes.writes_several {
-            return (
-                SEVERAL.to_owned(),
-                since("writes of one value and reads of several"),
-            );
+        match shapes.reads_several && !shapes.writes_several {
+            true => (SEVERAL, since("writes of one value and reads of several")),
+            false => ("register", since(&names)),
         }
-        ("register", since(&names))
     } else if all_of(objects::RMW_REGISTER) && !all_of(objects::COUNTER) {
         ("rmw-register", since(&names))
     } else if all_of(&["get", "put", "cas", "delete", "append"]) {
@@ -327,10 +319,8 @@ fn canonicalize_all(history: &mut History, named: Option<&'static [&'static str]
         object != objects::RMW_REGISTER || functions.iter().any(is_more)
     };
     let has_names = |object: &&&[&'static str]| {
-        functions
-            .iter()
-            .all(|f| canonical_name(object, f).is_some())
-            && has_more(object)
+        let is_known = |f: &&str| canonical_name(object, f).is_some();
+        functions.iter().all(is_known) && has_more(object)
     };
     let found = || all().find(is_small).or_else(|| all().find(has_names));
     let Some(object) = named.or_else(|| found().copied()) else {
@@ -341,18 +331,15 @@ fn canonicalize_all(history: &mut History, named: Option<&'static [&'static str]
         .filter_map(|f| Some(((*f).to_owned(), canonical_name(object, f)?)))
         .collect();
     let differs = |(f, usual): &(&String, &&str)| !f.eq_ignore_ascii_case(usual);
-    let told: Vec<String> = names
-        .iter()
-        .filter(differs)
-        .map(|(f, usual)| format!("{f} treated as {usual}"))
-        .collect();
+    let note = |(f, usual)| format!("{f} treated as {usual}");
+    let notes: Vec<String> = names.iter().filter(differs).map(note).collect();
     for event in clients_mut(&mut history.events) {
         if let Some(usual) = names.get(&event.f) {
             event.f = (*usual).to_owned();
         }
     }
-    if !told.is_empty() {
-        history.notes.push(told.join(", "));
+    if !notes.is_empty() {
+        history.add_note(notes.join(", "));
     }
 }
 

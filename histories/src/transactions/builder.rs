@@ -283,11 +283,8 @@ impl Micro {
 }
 
 fn split_micro(micro: &Value) -> Option<(&str, &Value, &Value)> {
-    match micro {
-        Value::List(parts) => match parts.as_slice() {
-            [Value::Text(f), key, value] => Some((f, key, value)),
-            _ => None,
-        },
+    match micro.as_list()? {
+        [Value::Text(f), key, value] => Some((f, key, value)),
         _ => None,
     }
 }

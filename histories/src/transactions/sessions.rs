@@ -146,15 +146,9 @@ pub(crate) fn events(all: &Transactions) -> impl Iterator<Item = Event> {
             }
             micro
         });
-        let process = all.txns[number as usize].process;
-        Event {
-            index,
-            ..Event::new(
-                Process::Client(all.clients[process as usize]),
-                kind,
-                TXN,
-                Value::List(micros.collect()),
-            )
-        }
+        let client = all.clients[all.txns[number as usize].process as usize];
+        let value = Value::List(micros.collect());
+        let event = Event::new(Process::Client(client), kind, TXN, value);
+        Event { index, ..event }
     })
 }

@@ -28,15 +28,13 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 use tribunal_histories::Value;
+use tribunal_histories::objects::{AnswerKind, signature};
 
 use crate::fd_exhaustion::track_fds;
 use crate::log_tail::{cause_in, lines_from, log_tail};
 use crate::system::{BoxFuture, Client, CommandLine, Completion, Invocation, NodeNumber};
 
 const VERSION: u32 = 1;
-
-/// Operations that have an argument and still return data.
-const TOLD: [&str; 6] = ["read", "txn", "scan", "send", "poll", "echo"];
 
 const HELLO_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -477,13 +475,13 @@ impl DriverClient {
             value: &invocation.value,
         };
         let reply = session.request(RequestKey::Invoke(id), &request);
-        // A write's value is its argument, whatever the server returned.
-        let asks = invocation.value == Value::Null || TOLD.contains(&&*invocation.f);
         match tokio::time::timeout_at(deadline, reply).await {
             Ok(Ok(completion)) => {
                 lock(&self.driver.exits).has_served = true;
                 match completion {
-                    Completion::Ok(_) if !asks => Completion::Ok(Value::Null),
+                    Completion::Ok(_) if signature(&invocation.f).answer == AnswerKind::Ack => {
+                        Completion::Ok(Value::Null)
+                    }
                     completion => completion,
                 }
             }

@@ -7,31 +7,24 @@ use crate::Value;
 
 /// Answers reads with what each account holds, if transfers name the columns.
 pub(super) fn fill_balances(records: &mut [OpRecord], unknown: &mut UnmappedFields) {
-    if !records.iter().any(|it| {
-        it.extras
-            .as_ref()
-            .is_some_and(|more| !more.columns.is_empty())
-    }) {
+    if records.iter().all(|it| it.extras().columns.is_empty()) {
         return;
     }
     // As transfers write them, by how they are called in small letters.
     let mut accounts: BTreeMap<String, String> = BTreeMap::new();
-    for record in &*records {
-        let Some(Value::Map(parts)) = &record.value else {
-            continue;
-        };
-        let is_transfer = record.f.eq_ignore_ascii_case("transfer");
-        for account in ["from", "to"].iter().filter_map(|end| parts.get(*end)) {
-            if is_transfer {
-                let name = account.to_text();
-                accounts.insert(name.to_lowercase(), name);
-            }
+    for record in records
+        .iter()
+        .filter(|it| it.f.eq_ignore_ascii_case("transfer"))
+    {
+        let ends = ["from", "to"].map(|end| record.value.as_ref()?.field(end));
+        for name in ends.into_iter().flatten().map(Value::to_text) {
+            accounts.insert(name.to_lowercase(), name);
         }
     }
     let mut known = BTreeSet::new();
     for record in records {
-        let more = record.extras.as_mut();
-        let columns = more.map(|more| std::mem::take(&mut more.columns));
+        let extras = record.extras.as_mut();
+        let columns = extras.map(|extras| std::mem::take(&mut extras.columns));
         let named = |(column, value): (String, Value)| {
             let column = column.to_lowercase();
             let account = accounts.get(&column)?.clone();

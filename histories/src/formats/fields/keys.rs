@@ -5,7 +5,8 @@
 //! one, and there are no transactions. In addition, a read of nil must show that the pairs are not
 //! the written values, or all operations must be those of a register.
 
-use super::{OpRecord, RecordPart};
+use super::OpRecord;
+use super::RecordPart::Begin;
 use crate::Value;
 
 /// Makes keys and values of values that hold both.
@@ -13,7 +14,7 @@ pub(super) fn split_tuples(records: &mut [OpRecord]) {
     let are_all = {
         let begins = || {
             let all = records.iter();
-            all.filter(|it| it.part == RecordPart::Begin && !it.is_nemesis())
+            all.filter(|it| it.part == Begin && !it.is_nemesis())
         };
         let reads_nothing = |it: &OpRecord| matches!(tuple_value(it), Some(Value::Null));
         let is_register = |it: &OpRecord| matches!(&*it.f, "read" | "write" | "cas");
@@ -38,11 +39,8 @@ pub(super) fn split_tuples(records: &mut [OpRecord]) {
 
 /// The second part of a value that begins with its key; of a cas any with an old and a new value.
 fn tuple_value(record: &OpRecord) -> Option<&Value> {
-    let Some(Value::List(values)) = &record.value else {
-        return None;
-    };
-    let is_cas = record.f == "cas" && record.part == RecordPart::Begin;
-    match values.as_slice() {
+    let is_cas = record.f == "cas" && record.part == Begin;
+    match record.value.as_ref()?.as_list()? {
         [_, both @ Value::List(old_new)] if is_cas => (old_new.len() == 2).then_some(both),
         [_, _] if is_cas => None,
         [_, value] => Some(value),

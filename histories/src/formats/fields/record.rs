@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use super::FieldKind;
+use super::Field;
 use crate::Value;
 use crate::formats::outcome::{self, StatusField, StatusKind};
 use crate::formats::times;
@@ -15,7 +15,7 @@ use crate::synonyms;
 /// What the fields of a record say.
 #[derive(Debug, Default)]
 pub(super) struct RowFields {
-    fields: Vec<(FieldKind, Value)>,
+    fields: Vec<(Field, Value)>,
     /// All that says how it ended.
     pub(super) statuses: Vec<StatusField>,
     /// Which kind of object it is, if a field is called so.
@@ -34,34 +34,22 @@ pub(super) struct RowFields {
 
 impl RowFields {
     /// Keeps a field. Jepsen's own name outranks others for the same; else the first counts.
-    pub(super) fn add(&mut self, role: FieldKind, name: &str, value: Value) {
+    pub(super) fn add(&mut self, role: Field, name: &str, value: Value) {
         match role {
-            FieldKind::Says(says) => {
-                self.statuses.push(StatusField {
-                    kind: says,
-                    name: name.to_owned(),
-                    value,
-                });
-                return;
-            }
-            FieldKind::Name => {
+            Field::Status(kind) => return self.statuses.push(StatusField::new(kind, name, value)),
+            Field::Name => {
                 let plain = synonyms::normalize(name);
                 self.named = ["queue", "stack"].into_iter().find(|kind| *kind == plain);
                 // Each node may have its own address for the same object.
-                let path = match &value {
-                    Value::Text(url) => {
-                        url.split_once("://").and_then(|(_, it)| it.split_once('/'))
-                    }
-                    _ => None,
-                };
-                if let Some((_, path)) = path {
+                let url = value.as_text().and_then(|url| url.split_once("://"));
+                if let Some((_, path)) = url.and_then(|(_, it)| it.split_once('/')) {
                     let path = Value::Text(format!("/{path}"));
                     return self.put(role, false, path);
                 }
             }
-            FieldKind::Duration => self.duration_field = Some(name.to_owned()),
-            FieldKind::Time => self.time = Some(name.to_owned()),
-            FieldKind::Start | FieldKind::End => {
+            Field::Duration => self.duration_field = Some(name.to_owned()),
+            Field::Time => self.time = Some(name.to_owned()),
+            Field::Start | Field::End => {
                 self.scale = self.scale.or_else(|| times::unit_of_field(name))
             }
             _ => {}
@@ -70,7 +58,7 @@ impl RowFields {
         self.put(role, is_jepsens, value);
     }
 
-    fn put(&mut self, role: FieldKind, is_jepsens: bool, value: Value) {
+    fn put(&mut self, role: Field, is_jepsens: bool, value: Value) {
         match self.fields.iter_mut().find(|(known, _)| *known == role) {
             Some((_, kept)) if is_jepsens || *kept == Value::Null => *kept = value,
             Some(_) => {}
@@ -78,12 +66,12 @@ impl RowFields {
         }
     }
 
-    pub(super) fn has(&self, role: FieldKind) -> bool {
-        self.fields.iter().any(|(known, _)| *known == role)
+    pub(super) fn has(&self, role: Field) -> bool {
+        self.has_some(role, |_| true)
     }
 
     /// Whether a field is there, and as it should be.
-    pub(super) fn has_some(&self, role: FieldKind, is: impl Fn(&Value) -> bool) -> bool {
+    pub(super) fn has_some(&self, role: Field, is: impl Fn(&Value) -> bool) -> bool {
         let mut fields = self.fields.iter();
         fields.any(|(known, value)| *known == role && is(value))
     }
@@ -94,18 +82,17 @@ impl RowFields {
             let mut fields = self.fields.iter();
             times::parse_time(&fields.find(|(known, _)| *known == role)?.1)
         };
-        if self.has(FieldKind::Start) || self.has(FieldKind::End) || !self.has(FieldKind::Duration)
-        {
+        if self.has(Field::Start) || self.has(Field::End) || !self.has(Field::Duration) {
             return;
         }
-        let (Some(begin), Some(end)) = (time(FieldKind::Time), time(FieldKind::Duration)) else {
+        let (Some(begin), Some(end)) = (time(Field::Time), time(Field::Duration)) else {
             return;
         };
         if times::is_timestamp(begin, end) {
             for (role, _) in &mut self.fields {
                 match role {
-                    FieldKind::Time => *role = FieldKind::Start,
-                    FieldKind::Duration => *role = FieldKind::End,
+                    Field::Time => *role = Field::Start,
+                    Field::Duration => *role = Field::End,
                     _ => {}
                 }
             }
@@ -114,39 +101,29 @@ impl RowFields {
 
     /// Whether a field says more of an answer: an offset, a partition or a token.
     pub(super) fn has_extras(&self) -> bool {
-        let mut fields = self.fields.iter();
-        fields.any(|(role, _)| {
-            matches!(
-                role,
-                FieldKind::Offset | FieldKind::Partition | FieldKind::Token
-            )
-        })
+        self.has(Field::Offset) || self.has(Field::Partition) || self.has(Field::Token)
     }
 
-    pub(super) fn take(&mut self, role: FieldKind) -> Option<Value> {
+    pub(super) fn take(&mut self, role: Field) -> Option<Value> {
         self.take_if(role, |_| true)
     }
 
     /// Takes a field if it is as it should be.
-    pub(super) fn take_if(
-        &mut self,
-        role: FieldKind,
-        is: impl Fn(&Value) -> bool,
-    ) -> Option<Value> {
-        let is_it = |(known, value): &(FieldKind, Value)| *known == role && is(value);
+    pub(super) fn take_if(&mut self, role: Field, is: impl Fn(&Value) -> bool) -> Option<Value> {
+        let is_it = |(known, value): &(Field, Value)| *known == role && is(value);
         let at = self.fields.iter().position(is_it)?;
         Some(self.fields.swap_remove(at).1)
     }
 
-    /// The same of one that is there.
-    pub(super) fn take_some(&mut self, role: FieldKind) -> Option<Value> {
+    /// Takes a field unless it is nil.
+    pub(super) fn take_some(&mut self, role: Field) -> Option<Value> {
         self.take_if(role, |value| *value != Value::Null)
     }
 
     /// Takes in the fields of an object that stands in the record.
     fn add_nested(&mut self, fields: BTreeMap<String, Value>) {
         for (name, value) in fields {
-            if let Some(role) = FieldKind::named(&name)
+            if let Some(role) = Field::named(&name)
                 && !self.has(role)
             {
                 self.add(role, &name, value);
@@ -157,17 +134,10 @@ impl RowFields {
     /// Takes apart what names an operation and holds its parts, such as `{"Put":{"key":1}}` or
     /// `{"type":"put","key":1}`; its name.
     fn open_operation(&mut self, fields: BTreeMap<String, Value>) -> Option<Value> {
-        let names_it = |name: &String| {
-            matches!(
-                FieldKind::named(name),
-                Some(FieldKind::Op | FieldKind::Type)
-            )
-        };
+        let names_it = |name: &String| matches!(Field::named(name), Some(Field::Op | Field::Type));
         if fields.keys().any(names_it) {
             self.add_nested(fields);
-            return self
-                .take(FieldKind::Op)
-                .or_else(|| self.take(FieldKind::Type));
+            return self.take(Field::Op).or_else(|| self.take(Field::Type));
         }
         let mut fields = fields.into_iter();
         let (Some((name, inner)), None) = (fields.next(), fields.next()) else {
@@ -176,15 +146,15 @@ impl RowFields {
         match inner {
             Value::Null => {}
             Value::Map(inner) => self.add_nested(inner),
-            Value::List(_) => self.add(FieldKind::Args, "args", inner),
-            one => self.add(FieldKind::Args, "args", Value::List(vec![one])),
+            Value::List(_) => self.add(Field::Args, "args", inner),
+            one => self.add(Field::Args, "args", Value::List(vec![one])),
         }
         Some(Value::Text(name))
     }
 
     /// What is done, by a field of its own or in one of the others.
     pub(super) fn take_operation(&mut self) -> Option<Value> {
-        let mut f = self.take_some(FieldKind::Op);
+        let mut f = self.take_some(Field::Op);
         match f {
             Some(Value::Map(inner)) => f = self.open_operation(inner),
             // As Redis' clients hand it over: `["SET", "x", "1"]`.
@@ -193,15 +163,15 @@ impl RowFields {
                 if let Some(Value::Text(name)) = all.first_mut() {
                     self.take_options(name, &mut rest);
                 }
-                self.add(FieldKind::Args, "args", Value::List(rest));
+                self.add(Field::Args, "args", Value::List(rest));
                 f = all.pop();
             }
             _ => {}
         }
         let others = if f.is_none() {
-            &[FieldKind::Input, FieldKind::Content, FieldKind::Value][..]
+            &[Field::Input, Field::Content, Field::Value][..]
         } else {
-            &[FieldKind::Input, FieldKind::Content]
+            &[Field::Input, Field::Content]
         };
         for &role in others {
             if f.is_none()
@@ -213,10 +183,7 @@ impl RowFields {
                 self.take_if(role, |value| is_operation(value, f.is_some()))
             {
                 self.add_nested(inner);
-                f = f.or_else(|| {
-                    self.take(FieldKind::Op)
-                        .or_else(|| self.take(FieldKind::Type))
-                });
+                f = f.or_else(|| self.take(Field::Op).or_else(|| self.take(Field::Type)));
             }
         }
         match f {
@@ -224,7 +191,7 @@ impl RowFields {
                 Some((name, mut all)) => {
                     let mut name = name.to_owned();
                     self.take_options(&mut name, &mut all);
-                    self.add(FieldKind::Args, "args", Value::List(all));
+                    self.add(Field::Args, "args", Value::List(all));
                     name
                 }
                 None => text,
@@ -240,10 +207,7 @@ impl RowFields {
             return;
         }
         for option in all.split_off(2) {
-            let Value::Text(option) = option else {
-                continue;
-            };
-            match &*option.to_ascii_lowercase() {
+            match &*option.to_text().to_ascii_lowercase() {
                 "nx" => *name = "setnx".to_owned(),
                 "xx" => *name = "setxx".to_owned(),
                 "get" => *name = "getset".to_owned(),
@@ -257,18 +221,14 @@ impl RowFields {
     pub(super) fn take_key(&mut self) -> Option<Value> {
         let is_name = |value: &Value| matches!(value, Value::Text(_) | Value::Int(_));
         let is_text = |value: &Value| matches!(value, Value::Text(_));
-        let key = self.take_some(FieldKind::Key);
-        let key = key.or_else(|| self.take_if(FieldKind::Name, is_text));
-        let within = self.take_if(FieldKind::Within, is_name);
+        let key = self.take_some(Field::Key);
+        let mut key = key.or_else(|| self.take_if(Field::Name, is_text));
+        let within = self.take_if(Field::Within, is_name);
         // A number of a row says nothing without its table.
-        let key = match within {
-            Some(_) if key.is_none() => {
-                let row = self.take_if(FieldKind::Id, is_name);
-                self.is_row = row.is_some();
-                row
-            }
-            _ => key,
-        };
+        if within.is_some() && key.is_none() {
+            key = self.take_if(Field::Id, is_name);
+            self.is_row = key.is_some();
+        }
         match (within, key) {
             (Some(within), Some(key)) => Some(Value::List(vec![within, key])),
             (within, key) => key.or(within),
@@ -277,33 +237,32 @@ impl RowFields {
 
     /// The value of `f`, which may stand in parts, or with the key as arguments.
     pub(super) fn take_value(&mut self, f: &str) -> Option<Value> {
-        let mut value = self.take(FieldKind::Value);
-        if let Some(steps) = self.take_if(FieldKind::Parts, |steps| matches!(steps, Value::List(_)))
-        {
+        let mut value = self.take(Field::Value);
+        if let Some(steps) = self.take_if(Field::Parts, |steps| matches!(steps, Value::List(_))) {
             value = value.or(parse_steps(&steps).or(Some(steps)));
         } else if let Some(steps) = value.as_ref().and_then(parse_steps) {
             value = Some(steps);
         }
-        match self.take(FieldKind::Args) {
+        match self.take(Field::Args) {
             Some(Value::List(all)) if all.is_empty() || !are_micros(&all) => {
                 let (key, rest) = split_arguments(f, all);
-                if let Some(key) = key.filter(|_| !self.has(FieldKind::Key)) {
-                    self.fields.push((FieldKind::Key, key));
+                if let Some(key) = key.filter(|_| !self.has(Field::Key)) {
+                    self.fields.push((Field::Key, key));
                 }
                 value = value.or(Some(rest));
             }
             // With names.
             Some(Value::Map(all)) => {
                 self.add_nested(all);
-                value = value.or_else(|| self.take(FieldKind::Value));
+                value = value.or_else(|| self.take(Field::Value));
             }
             other => value = value.or(other),
         }
         // A cas may have its new value beside the one that it expects.
         let is_scalar = matches!(value, Some(Value::Int(_) | Value::Text(_) | Value::Bool(_)));
-        if is_scalar && is_cas(f) && self.has(FieldKind::Old) && !self.has(FieldKind::New) {
+        if is_scalar && is_cas(f) && self.has(Field::Old) && !self.has(Field::New) {
             self.fields
-                .extend(value.take().map(|new| (FieldKind::New, new)));
+                .extend(value.take().map(|new| (Field::New, new)));
         }
         if value.as_ref().is_none_or(|value| *value == Value::Null)
             && let Some(parts) = self.take_parts(f)
@@ -317,29 +276,26 @@ impl RowFields {
     fn take_parts(&mut self, f: &str) -> Option<Value> {
         if f.eq_ignore_ascii_case("transfer") {
             let parts = [
-                ("from", FieldKind::From),
-                ("to", FieldKind::To),
-                ("amount", FieldKind::Amount),
+                ("from", Field::From),
+                ("to", Field::To),
+                ("amount", Field::Amount),
             ];
             let parts = parts.map(|(name, role)| Some((name.to_owned(), self.take_some(role)?)));
             let parts: Option<BTreeMap<String, Value>> = parts.into_iter().collect();
             return parts.map(Value::Map);
         }
-        match (is_cas(f), self.take_some(FieldKind::New)) {
+        match (is_cas(f), self.take_some(Field::New)) {
             // It may expect that there is nothing.
             (true, Some(new)) => {
-                let old = self.take_some(FieldKind::Old).unwrap_or_default();
+                let old = self.take_some(Field::Old).unwrap_or_default();
                 Some(Value::List(vec![old, new]))
             }
             (true, None) => {
-                let (from, to) = (
-                    self.take_some(FieldKind::From)?,
-                    self.take_some(FieldKind::To)?,
-                );
+                let (from, to) = (self.take_some(Field::From)?, self.take_some(Field::To)?);
                 Some(Value::List(vec![from, to]))
             }
             // A column of a table that is there for the cas alone, or what a counter adds.
-            (false, new) => new.or_else(|| self.take_some(FieldKind::Amount)),
+            (false, new) => new.or_else(|| self.take_some(Field::Amount)),
         }
     }
 
@@ -347,27 +303,22 @@ impl RowFields {
     /// counts for reads, and answers whether a set has an element.
     pub(super) fn retain_statuses(&mut self, f: &str) {
         self.statuses
-            .retain(|ended| outcome::is_about(&ended.name, f));
-        let is_found = |ended: &StatusField| ended.kind == StatusKind::Found;
-        if !self.statuses.iter().any(is_found) || objects::is_read_only(f) {
+            .retain(|status| outcome::is_about(&status.name, f));
+        let is_found = |status: &StatusField| status.kind == StatusKind::Found;
+        if !self.statuses.iter().any(is_found) || objects::is_query(f) {
             return;
         }
         let has_element = objects::canonical_name(objects::SET, f) == Some("contains");
-        for found in self.statuses.extract_if(.., |ended| is_found(ended)) {
-            if has_element
-                && !self
-                    .fields
-                    .iter()
-                    .any(|(role, _)| *role == FieldKind::Result)
-            {
-                self.fields.push((FieldKind::Result, found.value));
+        for found in self.statuses.extract_if(.., |status| is_found(status)) {
+            if has_element && !self.fields.iter().any(|(role, _)| *role == Field::Result) {
+                self.fields.push((Field::Result, found.value));
             }
         }
     }
 }
 
 /// Whether an operation writes on a condition.
-pub(in crate::formats) fn is_cas(f: &str) -> bool {
+pub fn is_cas(f: &str) -> bool {
     // Most are called so that their first letter tells it.
     f.starts_with(['c', 'C', 't', 'T']) && {
         let plain = synonyms::normalize(f);
@@ -381,33 +332,30 @@ fn is_operation(value: &Value, is_named: bool) -> bool {
     let Value::Map(fields) = value else {
         return false;
     };
-    let mut roles = fields.keys().map(|name| FieldKind::named(name));
+    let mut roles = fields.keys().map(|name| Field::named(name));
     let is_part = |role| {
-        use FieldKind::{Key, New, Old, Op, Type, Value};
+        use Field::{Key, New, Old, Op, Type, Value};
         matches!(role, Some(Key | Value | Old | New | Op | Type))
     };
     match is_named {
-        true => roles.clone().any(|role| role == Some(FieldKind::Key)) && roles.all(is_part),
-        false => roles.any(|role| matches!(role, Some(FieldKind::Op | FieldKind::Type))),
+        true => roles.clone().any(|role| role == Some(Field::Key)) && roles.all(is_part),
+        false => roles.any(|role| matches!(role, Some(Field::Op | Field::Type))),
     }
 }
 
 /// Whether an object is the variant of an enum that is an operation.
 fn is_variant(value: &Value) -> bool {
-    let Value::Map(fields) = value else {
-        return false;
-    };
     let is_one = |(name, inner): (&String, &Value)| {
         is_known(name) && matches!(inner, Value::Map(_) | Value::List(_))
     };
-    fields.len() == 1 && fields.iter().all(is_one)
+    matches!(value, Value::Map(all) if all.len() == 1 && all.iter().all(is_one))
 }
 
 /// The key, if there is one, and the value in the arguments of `f`.
 fn split_arguments(f: &str, mut all: Vec<Value>) -> (Option<Value>, Value) {
-    let takes = objects::argument_count(f);
+    let takes = objects::signature(f).arguments;
     let has_pair = takes == 2 && all.len() == 2 && matches!(all[1], Value::List(_));
-    let has_more = takes == 0 && all.len() == 2 && !objects::is_read_only(f);
+    let has_more = takes == 0 && all.len() == 2 && !objects::is_query(f);
     let has_key = all.len() == takes + 1 || has_pair || has_more;
     let key = has_key.then(|| all.remove(0));
     if let ("transfer", [from, to, amount]) = (&*synonyms::normalize(f), &all[..]) {
@@ -452,53 +400,39 @@ pub(super) fn parse_call(text: &str) -> Option<(&str, Vec<Value>)> {
     }
 }
 
-pub(in crate::formats) fn is_transaction(value: &Value) -> bool {
+pub fn is_transaction(value: &Value) -> bool {
     matches!(value, Value::List(micros) if are_micros(micros))
 }
 
 fn are_micros(all: &[Value]) -> bool {
-    all.iter().all(|micro| match micro {
-        Value::List(parts) => matches!(parts.first(), Some(Value::Text(_))),
-        _ => false,
-    })
+    let is_micro = |micro: &Value| matches!(micro.as_list(), Some([Value::Text(_), ..]));
+    all.iter().all(is_micro)
 }
 
 /// The micro-operations of a transaction whose steps are objects, if they are.
 fn parse_steps(steps: &Value) -> Option<Value> {
-    let Value::List(steps) = steps else {
-        return None;
-    };
+    let steps = steps.as_list()?;
     let has_objects = steps.iter().any(|step| matches!(step, Value::Map(_)));
-    let steps = has_objects.then(|| {
-        steps
-            .iter()
-            .map(parse_micro)
-            .collect::<Option<Vec<Value>>>()
-    })?;
-    steps.map(Value::List)
+    let micros = has_objects.then_some(steps)?.iter().map(parse_micro);
+    micros.collect::<Option<_>>().map(Value::List)
 }
 
 fn parse_micro(step: &Value) -> Option<Value> {
-    let fields = match step {
-        Value::Map(fields) => fields.clone(),
-        Value::List(_) => return Some(step.clone()),
-        _ => return None,
-    };
+    if let Value::List(_) = step {
+        return Some(step.clone());
+    }
     let mut row = RowFields::default();
-    let Some(Value::Text(f)) = row.open_operation(fields) else {
-        return None;
-    };
-    let f = micro_name(&f)?;
+    let f = micro_name(row.open_operation(step.as_map()?.clone())?.as_text()?)?;
     let all = [
-        FieldKind::Result,
-        FieldKind::Value,
-        FieldKind::Input,
-        FieldKind::New,
-        FieldKind::Content,
+        Field::Result,
+        Field::Value,
+        Field::Input,
+        Field::New,
+        Field::Content,
     ];
     let mut value = all.into_iter().find_map(|role| row.take_some(role));
     let mut key = row.take_key();
-    if let Some(Value::List(all)) = row.take(FieldKind::Args) {
+    if let Some(Value::List(all)) = row.take(Field::Args) {
         let (first, rest) = split_arguments(f, all);
         (key, value) = (key.or(first), Some(rest));
     }
@@ -506,20 +440,15 @@ fn parse_micro(step: &Value) -> Option<Value> {
 }
 
 /// What Elle calls a micro-operation that is called `f`.
-pub(in crate::formats) fn micro_name(f: &str) -> Option<&'static str> {
+pub fn micro_name(f: &str) -> Option<&'static str> {
     synonyms::meaning("micro", &synonyms::normalize(f))
 }
 
-/// Calls an operation by its usual name that is [another](objects::another) with a value of its
-/// own. `kind` is which end of it this is, if it is not the whole.
+/// Replaces a special case by its [general form](objects::general_form).
 pub(super) fn generalize(f: &mut String, value: &mut Value, is_end: bool) {
     let is_usual = matches!(&**f, "read" | "write" | "get" | "put" | "cas" | "txn");
-    let another = if is_usual {
-        None
-    } else {
-        objects::general_form(f)
-    };
-    let Some((name, argument)) = another else {
+    let general = (!is_usual).then(|| objects::general_form(f));
+    let Some((name, argument)) = general.flatten() else {
         return;
     };
     *f = name.to_owned();

@@ -2,17 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use super::FieldKind;
+use super::Field;
 use crate::formats::source::{ParseResult, Position};
 use crate::formats::{ambiguity, times};
 use crate::{Value, objects, synonyms};
 
-/// So many fields are kept.
 const FIELDS_MAX: usize = 16;
 
 /// What was seen of such fields in all records of clients.
 #[derive(Debug, Default)]
-pub(in crate::formats) struct UnmappedFields {
+pub struct UnmappedFields {
     /// All fields of the first record.
     pub(super) first: Vec<String>,
     fields: Vec<UnmappedField>,
@@ -66,14 +65,10 @@ impl UnmappedFields {
         }
     }
 
-    /// These fields are known by now.
-    pub(in crate::formats) fn mark_known(&mut self, names: &BTreeSet<String>) {
-        let learnt = self.fields.iter().map(|it| &it.name);
-        self.known.extend(
-            learnt
-                .filter(|it| names.contains(&it.to_lowercase()))
-                .cloned(),
-        );
+    pub fn mark_known(&mut self, names: &BTreeSet<String>) {
+        let all = self.fields.iter().map(|it| it.name.clone());
+        let known = all.filter(|it| names.contains(&it.to_lowercase()));
+        self.known.extend(known);
     }
 
     fn remaining(&self) -> impl Iterator<Item = &UnmappedField> {
@@ -83,13 +78,13 @@ impl UnmappedFields {
     }
 
     /// Asks for the field that holds what no `f` says.
-    pub(in crate::formats) fn ask_for_value(&self, f: &str, place: Position) -> ParseResult<()> {
+    pub fn ask_for_value(&self, f: &str, place: Position) -> ParseResult<()> {
         let may = |it: &&UnmappedField| it.functions.contains(f) && !is_ignorable(&it.name);
         let fields: Vec<&UnmappedField> = self.remaining().filter(may).collect();
         if fields.is_empty() || !super::is_known(f) {
             return Ok(());
         }
-        let (what, known) = match objects::is_read_only(f) {
+        let (what, known) = match objects::is_query(f) {
             true => ("an answer", "result"),
             false => ("a value", "value"),
         };
@@ -102,7 +97,7 @@ impl UnmappedFields {
         let names = || fields.iter().map(|it| it.name.as_str());
         let mut answers: Vec<_> = names().take(4).map(|name| vec![(name, known)]).collect();
         answers.push(names().map(|name| (name, "none")).collect());
-        ambiguity::ask_fields(place, question, &answers)
+        ambiguity::ask_fields(place, &question, &answers)
     }
 
     /// Asks which field tells when operations began, or ended, where nothing does; `time` is one
@@ -121,11 +116,11 @@ impl UnmappedFields {
             "operations have no start time; which of the fields `{}` is the start, and which the end?",
             self.first.join("`, `")
         );
-        ambiguity::ask_fields(place, question, &answers)
+        ambiguity::ask_fields(place, &question, &answers)
     }
 
     /// Asks which field tells when operations ended, if one may.
-    pub(in crate::formats) fn ask_for_ends(&self, place: Position) -> ParseResult<()> {
+    pub fn ask_for_ends(&self, place: Position) -> ParseResult<()> {
         let mut answers: Vec<_> = self.time_fields().map(|name| vec![(name, "end")]).collect();
         if answers.is_empty() {
             return Ok(());
@@ -133,7 +128,7 @@ impl UnmappedFields {
         answers.truncate(4);
         answers.push(self.time_fields().map(|name| (name, "none")).collect());
         let question = "no operation has an end; which field is it, if any?";
-        ambiguity::ask_fields(place, question.to_owned(), &answers)
+        ambiguity::ask_fields(place, question, &answers)
     }
 
     /// Asks which field says what was done, if one may.
@@ -142,51 +137,35 @@ impl UnmappedFields {
             |it: &&UnmappedField| matches!(&it.sample, Value::Text(text) if !text.contains(' '));
         let words = self.fields.iter().filter(is_word).take(4);
         let answers: Vec<_> = words.map(|it| vec![(&*it.name, "op")]).collect();
-        if answers.is_empty() {
-            return Ok(());
-        }
         let question = "operations have no name, such as read or write; which field is it?";
-        ambiguity::ask_fields(place, question.to_owned(), &answers)
+        ambiguity::ask_fields(place, question, &answers)
     }
 
     /// Asks which field says who did what, if one may.
-    pub(in crate::formats) fn ask_for_clients(&self, place: Position) -> ParseResult<()> {
+    pub fn ask_for_clients(&self, place: Position) -> ParseResult<()> {
         let fields = self.client_fields();
         let answers = fields.iter().take(4).map(|name| vec![(&**name, "client")]);
         let answers: Vec<_> = answers.collect();
-        if answers.is_empty() {
-            return Ok(());
-        }
         let question = "operations overlap, so they come from several clients; which field names \
                         the client?";
-        ambiguity::ask_fields(place, question.to_owned(), &answers)
+        ambiguity::ask_fields(place, question, &answers)
     }
 
-    /// Fields that may be times.
     fn time_fields(&self) -> impl Iterator<Item = &str> {
-        let is_time = |it: &&UnmappedField| {
-            times::parse_time(&it.sample).is_some()
-                && (!is_ignorable(&it.name) || FieldKind::named(&it.name) == Some(FieldKind::Time))
-        };
-        // What comes again and again is no time.
-        let is_once = |it: &&UnmappedField| !it.repeats;
-        self.fields
-            .iter()
-            .filter(is_time)
-            .filter(is_once)
-            .map(|it| &*it.name)
+        // A value that repeats is no time.
+        let unique = self.fields.iter().filter(|it| !it.repeats);
+        let times = unique.filter(|it| times::parse_time(&it.sample).is_some());
+        let may = |name: &&str| !is_ignorable(name) || Field::named(name) == Some(Field::Time);
+        times.map(|it| &*it.name).filter(may)
     }
 
-    /// Their names.
-    pub(in crate::formats) fn names(&self) -> Vec<String> {
+    pub fn names(&self) -> Vec<String> {
         self.remaining().map(|it| it.name.clone()).collect()
     }
 
     /// Those that may name who did it, the likely ones first.
-    pub(in crate::formats) fn client_fields(&self) -> Vec<String> {
-        let is_likely = |it: &&UnmappedField| {
-            synonyms::means("client", "field", &synonyms::normalize(&it.name))
-        };
+    pub fn client_fields(&self) -> Vec<String> {
+        let is_likely = |it: &&UnmappedField| synonyms::matches("client", "field", &it.name);
         let may = |it: &&UnmappedField| {
             !is_likely(it) && it.varies && it.repeats && !is_ignorable(&it.name)
         };
@@ -197,15 +176,11 @@ impl UnmappedFields {
 
     /// Those that may name objects, since they hold several things again and again. An id that
     /// both ends of an operation have is that of the operation.
-    pub(in crate::formats) fn key_fields(&self, are_whole: bool) -> Vec<String> {
-        let may = |it: &&UnmappedField| {
-            let is_aside = is_ignorable(&it.name) && !(are_whole && it.name == "id");
-            it.varies && it.repeats && is_name(it) && !is_aside
-        };
-        self.remaining()
-            .filter(may)
-            .map(|it| it.name.clone())
-            .collect()
+    pub fn key_fields(&self, are_whole: bool) -> Vec<String> {
+        let is_aside = |name: &str| is_ignorable(name) && !(are_whole && name == "id");
+        let varied = self.remaining().filter(|it| it.varies && it.repeats);
+        let keys = varied.filter(|it| is_name(it) && !is_aside(&it.name));
+        keys.map(|it| it.name.clone()).collect()
     }
 }
 
@@ -214,5 +189,5 @@ fn is_name(field: &UnmappedField) -> bool {
 }
 
 fn is_ignorable(name: &str) -> bool {
-    synonyms::means("aside", "field", &synonyms::normalize(name))
+    synonyms::matches("aside", "field", name)
 }

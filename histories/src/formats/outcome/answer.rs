@@ -8,9 +8,11 @@ use super::status_words::{
     Meaning, StatusField, StatusKind, Vocabulary, is_http, is_no, is_nothing,
 };
 use crate::formats::ambiguity;
-use crate::formats::fields::{FieldKind, OpRecord, RecordPart, is_cas};
-use crate::formats::source::{ParseError, ParseResult, Position};
-use crate::objects::is_read_only;
+use crate::formats::fields::RecordPart::{Begin, End, Whole};
+use crate::formats::fields::{Field, OpRecord, is_cas};
+use crate::formats::source::{ParseResult, Position};
+use crate::objects::is_query;
+use crate::synonyms::normalize;
 use crate::{Kind, Value, synonyms};
 
 /// What all operations of a file show together of how their answers are meant.
@@ -72,7 +74,7 @@ fn may_be_refused(f: &str) -> bool {
 }
 
 fn is_count(f: &str) -> bool {
-    let plain = synonyms::normalize(f);
+    let plain = normalize(f);
     ["increment", "decrement"]
         .iter()
         .any(|name| plain == *name || synonyms::means("call", name, &plain))
@@ -100,11 +102,7 @@ fn scan_numbers(value: &Value, seen: &mut [bool; 2]) {
 
 fn make_numbers(value: &mut Value) {
     match value {
-        Value::Text(text) => {
-            *value = text
-                .parse()
-                .map_or_else(|_| text.as_str().into(), Value::Int)
-        }
+        Value::Text(text) if let Ok(number) = text.parse() => *value = Value::Int(number),
         Value::List(all) => all.iter_mut().for_each(make_numbers),
         _ => {}
     }
@@ -116,7 +114,6 @@ fn are_offsets(value: &Value) -> bool {
     matches!(value, Value::List(all) if !all.is_empty() && all.iter().all(is_one))
 }
 
-/// Whether an answer says yes or no.
 fn parse_bool(answer: &Value) -> Option<bool> {
     match answer {
         Value::Bool(truth) => Some(*truth),
@@ -125,10 +122,16 @@ fn parse_bool(answer: &Value) -> Option<bool> {
         Value::Text(word) if is_no(word) => Some(false),
         Value::Text(word) => {
             let yes = "true yes y t 1 ok success swapped stored done";
-            let plain = synonyms::normalize(word);
+            let plain = normalize(word);
             yes.split(' ').any(|word| word == plain).then_some(true)
         }
         _ => None,
+    }
+}
+
+impl PendingAnswer {
+    fn ask_meaning<T>(&self, f: &str, answer: &Value) -> ParseResult<T> {
+        ambiguity::ask_outcome(self.place, &format!("a {f} returned"), &answer.to_text())
     }
 }
 
@@ -139,10 +142,10 @@ impl AnswerStyle {
             ..AnswerStyle::default()
         };
         let answer = |record: &&OpRecord| match record.part {
-            RecordPart::Begin => false,
-            RecordPart::Whole => record.answer.iter().any(may_hold_status),
-            RecordPart::End => {
-                let may = |value: &Value| matches!(value, Value::Map(_)) || is_read_only(&record.f);
+            Begin => false,
+            Whole => record.answer.iter().any(may_hold_status),
+            End => {
+                let may = |value: &Value| matches!(value, Value::Map(_)) || is_query(&record.f);
                 let mut value = record.value.iter();
                 value.any(|it| may(it) && may_hold_status(it))
             }
@@ -154,17 +157,14 @@ impl AnswerStyle {
         // Numbers, and texts that look like some, that were written and read.
         let (mut written, mut read) = ([false; 2], [false; 2]);
         for record in clients.by_ref() {
-            if has_more && record.part != RecordPart::End {
+            if has_more && record.part != End {
                 it.writes_objects |= record.f.eq_ignore_ascii_case("transfer");
                 record.value.iter().for_each(|value| it.add_written(value));
             }
-            let asks = is_read_only(&record.f);
-            match (record.part, asks, &record.value, &record.answer) {
-                (RecordPart::Begin | RecordPart::Whole, false, Some(value), _) => {
-                    scan_numbers(value, &mut written)
-                }
-                (RecordPart::End, true, Some(value), _)
-                | (RecordPart::Whole, true, _, Some(value)) => {
+            let is_query = is_query(&record.f);
+            match (record.part, is_query, &record.value, &record.answer) {
+                (Begin | Whole, false, Some(value), _) => scan_numbers(value, &mut written),
+                (End, true, Some(value), _) | (Whole, true, _, Some(value)) => {
                     scan_numbers(value, &mut read);
                     let is_poll = matches!(&*record.f, "poll" | "Poll" | "consume");
                     it.has_offsets |= is_poll && are_offsets(value);
@@ -208,6 +208,13 @@ impl AnswerStyle {
         it
     }
 
+    fn as_written(&self, mut answer: Value) -> Value {
+        if self.reads_texts {
+            make_numbers(&mut answer);
+        }
+        answer
+    }
+
     fn add_written(&mut self, value: &Value) {
         match value {
             Value::Null => {}
@@ -231,7 +238,7 @@ impl AnswerStyle {
         let (Some(Value::Int(by)), Value::Int(_)) = (&it.argument, answer) else {
             return None;
         };
-        let plain = synonyms::normalize(&it.f);
+        let plain = normalize(&it.f);
         let is_less = plain == "decrement" || synonyms::means("call", "decrement", &plain);
         let is_told = self.has_counts && is_count(&it.f) || self.has_sums && plain == "add";
         (it.is_whole && is_told).then(|| Value::Int(if is_less { -by } else { *by }))
@@ -240,22 +247,21 @@ impl AnswerStyle {
     /// Whether appends were answered with numbers that were not checked.
     pub(super) fn has_numbers(&self) -> bool {
         let mut unchecked = self.unchecked.iter();
-        unchecked.any(|(f, answer)| {
-            synonyms::normalize(f) == "append" && matches!(answer, Value::Int(_))
-        })
+        unchecked.any(|(f, answer)| normalize(f) == "append" && matches!(answer, Value::Int(_)))
     }
 
     /// How answers were taken, in words.
     pub(super) fn notes(&self) -> impl Iterator<Item = String> {
-        let opened = self.value_field.as_ref();
-        let opened = opened.map(|name| format!("answers are objects; their `{name}` is the value"));
+        let wrapped = self.value_field.as_ref();
+        let wrapped =
+            wrapped.map(|name| format!("answers are objects; their `{name}` is the value"));
         let texts = self
             .reads_texts
             .then(|| "numbers were read as text, so \"1\" counts as 1 in what was read".to_owned());
         let unchecked = self.unchecked.iter().take(4);
         let unchecked =
             unchecked.map(|(f, answer)| format!("{f} returned {answer}, which was not checked"));
-        opened.into_iter().chain(texts).chain(unchecked)
+        wrapped.into_iter().chain(texts).chain(unchecked)
     }
 
     /// What an operation was answered; `outcome` is what became of it, which the answer may say.
@@ -297,17 +303,11 @@ impl AnswerStyle {
                 *outcome = self.unwrap_answer(&f, it.is_read, given, it.place, words)?;
             } else if it.is_whole
                 && is_write(&f)
-                && let (Some(has_good), Value::Int(number)) = (self.speaks_http, &*given)
+                && let (Some(has_good), Value::Int(_)) = (self.speaks_http, &*given)
             {
                 match words.classify_field(StatusKind::Http, given) {
                     Meaning::Outcome(Kind::Ok) => {}
-                    _ if !has_good => {
-                        return ambiguity::ask_outcome(
-                            it.place,
-                            &format!("a {f} returned"),
-                            &number.to_string(),
-                        );
-                    }
+                    _ if !has_good => return it.ask_meaning(&f, given),
                     Meaning::Outcome(kind) => *outcome = kind,
                     _ => *outcome = Kind::Fail,
                 }
@@ -323,11 +323,8 @@ impl AnswerStyle {
             *outcome = Kind::Fail;
         }
         if *outcome != Kind::Ok {
-            return Ok(if it.is_whole {
-                argument.clone()
-            } else {
-                answer.unwrap_or_default()
-            });
+            let whole = it.is_whole.then(|| argument.clone());
+            return Ok(whole.or(answer).unwrap_or_default());
         }
         // Jepsen's ends say what was done once more, or what the object's operation answers.
         let is_its_own = |answer: &Value| {
@@ -335,12 +332,7 @@ impl AnswerStyle {
         };
         match answer {
             None if it.is_whole && !is_cas(&f) => Ok(argument.clone()),
-            Some(mut answer) if it.is_read => {
-                if self.reads_texts {
-                    make_numbers(&mut answer);
-                }
-                Ok(answer)
-            }
+            Some(answer) if it.is_read => Ok(self.as_written(answer)),
             answer if !it.is_whole && answer.as_ref().is_none_or(is_its_own) => {
                 Ok(answer.unwrap_or_default())
             }
@@ -357,7 +349,7 @@ impl AnswerStyle {
     fn unwrap_answer(
         &mut self,
         f: &str,
-        asks: bool,
+        is_query: bool,
         answer: &mut Value,
         place: Position,
         words: &mut Vocabulary,
@@ -365,16 +357,16 @@ impl AnswerStyle {
         if let Value::Map(fields) = answer
             && !self.writes_objects
         {
-            let opened = WrappedAnswer::parse(fields);
-            let may_be_there = opened
+            let wrapped = WrappedAnswer::parse(fields);
+            let may_be_there = wrapped
                 .as_ref()
                 .is_none_or(|it| it.name.is_none() && it.has_others);
-            let ended = match &opened {
-                Some(opened) => words.combine(&opened.statuses, place)?,
+            let meaning = match &wrapped {
+                Some(wrapped) => words.combine(&wrapped.statuses, place)?,
                 None => Meaning::Nothing,
             };
             let is_read = matches!(f, "read" | "get") && self.writes_others;
-            match ended {
+            match meaning {
                 Meaning::Outcome(Kind::Ok) | Meaning::Nothing if is_read && may_be_there => {
                     let names: Vec<&str> = fields.keys().take(6).map(String::as_str).collect();
                     let expected = format!(
@@ -382,23 +374,25 @@ impl AnswerStyle {
                          {}; rename the one that holds it",
                         names.join(", ")
                     );
-                    return Err(ParseError::At(place, expected));
+                    return Err(place.expected(expected));
                 }
                 Meaning::Outcome(Kind::Ok) | Meaning::Nothing => {}
-                Meaning::Absent if asks => {
+                Meaning::Absent if is_query => {
                     *answer = Value::Null;
                     return Ok(Kind::Ok);
                 }
                 Meaning::Outcome(kind) => return Ok(kind),
                 _ => return Ok(Kind::Fail),
             }
-            let Some(opened) = opened else {
+            let Some(wrapped) = wrapped else {
                 return Ok(Kind::Ok);
             };
-            self.value_field = self.value_field.take().or(opened.name);
-            *answer = opened.value;
+            self.value_field = self.value_field.take().or(wrapped.name);
+            *answer = wrapped.value;
             return match answer {
-                Value::Map(_) | Value::Text(_) => self.unwrap_answer(f, asks, answer, place, words),
+                Value::Map(_) | Value::Text(_) => {
+                    self.unwrap_answer(f, is_query, answer, place, words)
+                }
                 _ => Ok(Kind::Ok),
             };
         }
@@ -408,7 +402,7 @@ impl AnswerStyle {
         if !may_be_status(text) || self.texts.contains(text) {
             return Ok(Kind::Ok);
         }
-        Ok(match (words.classify(text), asks) {
+        Ok(match (words.classify(text), is_query) {
             (Meaning::Nothing | Meaning::Absent, true) => {
                 *answer = Value::Null;
                 Kind::Ok
@@ -455,9 +449,7 @@ impl AnswerStyle {
             Value::Text(text) => self.texts.contains(text),
             answer => matches!(answer, Value::Int(_)),
         };
-        let asks_for = |answer: &Value| {
-            ambiguity::ask_outcome(it.place, &format!("a {f} returned"), &answer.to_text())
-        };
+        let asks_for = |answer: &Value| it.ask_meaning(f, answer);
         let meaning = match &answer {
             Value::Text(word) if is_word(word) => Some(words.classify(word)),
             _ => None,
@@ -475,12 +467,7 @@ impl AnswerStyle {
             Value::Int(_) if self.has_offsets && matches!(f, "send" | "produce") => answer,
             // Of a queue it is what was first, and of a swap what was there before.
             answer if f == "remove" && *argument == Value::Null => answer,
-            mut answer if f == "swap" => {
-                if self.reads_texts {
-                    make_numbers(&mut answer);
-                }
-                answer
-            }
+            answer if f == "swap" => self.as_written(answer),
             Value::Int(_) if is_lock(f) => answer,
             Value::Text(ref word) if is_lock(f) && is_no(word) => Value::Bool(false),
             answer if is_lock(f) && meaning.is_some() => match meaning {
@@ -517,10 +504,7 @@ impl AnswerStyle {
         place: Position,
     ) -> ParseResult<Value> {
         let word = answer.to_text();
-        let pair = match argument {
-            Value::List(pair) => pair.as_slice(),
-            _ => &[],
-        };
+        let pair = argument.as_list().unwrap_or_default();
         let swapped = match (answer, parse_bool(answer)) {
             (Value::Null, _) => match (self.cas_answers, is_given) {
                 // Nothing is the other of the two.
@@ -559,46 +543,39 @@ struct WrappedAnswer {
 impl WrappedAnswer {
     /// What an object answers, if it is one that says so by the names of its fields.
     fn parse(fields: &BTreeMap<String, Value>) -> Option<WrappedAnswer> {
-        let mut opened = WrappedAnswer::default();
+        let mut wrapped = WrappedAnswer::default();
         for (name, value) in fields {
-            let plain = synonyms::normalize(name);
-            let role = FieldKind::named(name);
+            let plain = normalize(name);
+            let role = Field::named(name);
             // As Rust writes a result.
             let is_rusts = matches!(&**name, "Ok" | "Some") || !matches!(value, Value::Bool(_));
             let is_result = matches!(&*plain, "ok" | "some") && is_rusts && fields.len() == 1;
             let is_value = matches!(&*plain, "data" | "payload" | "body" | "content")
-                || matches!(
-                    role,
-                    Some(FieldKind::Value | FieldKind::Input | FieldKind::Result)
-                );
-            let says = |says, value: Value| StatusField {
-                kind: says,
-                name: name.clone(),
-                value,
-            };
+                || matches!(role, Some(Field::Value | Field::Input | Field::Result));
+            let status = |kind, value| StatusField::new(kind, name, value);
             match role {
                 _ if is_result || is_value => {
-                    if opened.name.is_some() {
+                    if wrapped.name.is_some() {
                         return None;
                     }
-                    (opened.name, opened.value) = (Some(name.clone()), value.clone());
+                    (wrapped.name, wrapped.value) = (Some(name.clone()), value.clone());
                 }
-                Some(FieldKind::Says(kind)) => opened.statuses.push(says(kind, value.clone())),
+                Some(Field::Status(kind)) => wrapped.statuses.push(status(kind, value.clone())),
                 // `type` says how it ended, or what kind of value it is.
-                Some(FieldKind::Type) if matches!(value, Value::Text(_)) => {
+                Some(Field::Type) if matches!(value, Value::Text(_)) => {
                     match Vocabulary::default().classify(&value.to_text()) {
                         Meaning::Unknown => {}
-                        Meaning::Nothing => opened
+                        Meaning::Nothing => wrapped
                             .statuses
-                            .push(says(StatusKind::Http, Value::Int(404))),
-                        _ => opened
+                            .push(status(StatusKind::Http, Value::Int(404))),
+                        _ => wrapped
                             .statuses
-                            .push(says(StatusKind::Status, value.clone())),
+                            .push(status(StatusKind::Status, value.clone())),
                     }
                 }
-                _ => opened.has_others = true,
+                _ => wrapped.has_others = true,
             }
         }
-        (opened.name.is_some() || !opened.statuses.is_empty()).then_some(opened)
+        (wrapped.name.is_some() || !wrapped.statuses.is_empty()).then_some(wrapped)
     }
 }

@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 use serde::Deserialize;
 
 use super::Meanings;
-use crate::formats::ambiguity;
-use crate::formats::fields::{FieldKind, is_cas};
+use crate::formats::ambiguity::{ask_outcome, truncate};
+use crate::formats::fields::{Field, is_cas};
 use crate::formats::source::{ParseResult, Position};
 use crate::synonyms::{self, normalize};
 use crate::{Kind, Value};
@@ -18,7 +18,7 @@ use crate::{Kind, Value};
 /// What a field says of an operation, by the lists of `words.txt`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(in crate::formats) enum StatusKind {
+pub enum StatusKind {
     /// A word for it.
     Status,
     /// Whether it took effect.
@@ -44,22 +44,26 @@ pub(in crate::formats) enum StatusKind {
 
 /// A field that says something of how an operation ended.
 #[derive(Clone, Debug)]
-pub(in crate::formats) struct StatusField {
-    pub(in crate::formats) kind: StatusKind,
-    pub(in crate::formats) name: String,
-    pub(in crate::formats) value: Value,
+pub struct StatusField {
+    pub kind: StatusKind,
+    pub name: String,
+    pub value: Value,
 }
 
 impl StatusField {
-    /// What went wrong, as a text.
-    pub(in crate::formats) fn error(&self) -> Option<String> {
+    pub fn new(kind: StatusKind, name: &str, value: Value) -> Self {
+        let name = name.to_owned();
+        StatusField { kind, name, value }
+    }
+
+    pub fn error(&self) -> Option<String> {
         let is_error = self.kind == StatusKind::Error && self.value != Value::Null;
         let text = is_error.then(|| self.value.to_text());
         text.filter(|text| !is_nothing(text))
     }
 
     /// Whether it was done before, if it says that.
-    pub(in crate::formats) fn replayed(&self) -> Option<bool> {
+    pub fn replayed(&self) -> Option<bool> {
         let is_replayed = !matches!(
             &self.value,
             Value::Bool(false) | Value::Null | Value::Int(0)
@@ -70,7 +74,7 @@ impl StatusField {
 
 /// What a word comes to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::formats) enum Meaning {
+pub enum Meaning {
     Outcome(Kind),
     /// Nothing stands there.
     Nothing,
@@ -84,7 +88,7 @@ pub(in crate::formats) enum Meaning {
 
 /// Whether a field that says how an operation ended is about one that is called `f`: Go's structs
 /// have all fields in every record.
-pub(in crate::formats) fn is_about(field: &str, f: &str) -> bool {
+pub fn is_about(field: &str, f: &str) -> bool {
     match &*normalize(field) {
         "swapped" => is_cas(f),
         "acquired" | "granted" => {
@@ -95,7 +99,6 @@ pub(in crate::formats) fn is_about(field: &str, f: &str) -> bool {
     }
 }
 
-/// Whether a plain text holds a word of a list.
 fn contains_word(list: &str, text: &str) -> bool {
     synonyms::words_in(list).any(|(_, part)| text.contains(part))
 }
@@ -108,14 +111,12 @@ fn is_absent(plain: &str) -> bool {
     synonyms::means("absent", "word", plain) || has_part("part") && !contains_word("way", plain)
 }
 
-/// Whether a text stands for nothing.
-pub(in crate::formats) fn is_nothing(text: &str) -> bool {
+pub fn is_nothing(text: &str) -> bool {
     let text = text.trim();
     text.is_empty()
         || text.len() < 12 && synonyms::means("nothing", "word", &text.to_ascii_lowercase())
 }
 
-/// Whether a text says no.
 pub(super) fn is_no(text: &str) -> bool {
     matches!(&*normalize(text), "false" | "no" | "f" | "n" | "0")
 }
@@ -133,7 +134,6 @@ fn kind_of(list: &str) -> Kind {
     }
 }
 
-/// What HTTP's number says.
 fn http_outcome(number: i64) -> Option<Kind> {
     Some(match number {
         // It was accepted, and may be done later; a page elsewhere tells what became of it.
@@ -146,7 +146,6 @@ fn http_outcome(number: i64) -> Option<Kind> {
     })
 }
 
-/// Whether a number is one of HTTP's.
 pub(super) fn is_http(number: i64) -> bool {
     matches!(number, 200..=208 | 226 | 300..=308 | 400..=418 | 421..=431 | 451 | 499 | 500..=511)
 }
@@ -215,7 +214,7 @@ fn message_outcome(text: &str, plain: &str) -> Option<Kind> {
 
 /// Words as they occur in a file, with what they were taken for.
 #[derive(Debug, Default)]
-pub(in crate::formats) struct Vocabulary {
+pub struct Vocabulary {
     meanings: Meanings,
     taken: BTreeSet<(Kind, String)>,
 }
@@ -224,7 +223,7 @@ pub(in crate::formats) struct Vocabulary {
 const SHOWN_MAX: usize = 8;
 
 impl Vocabulary {
-    pub(in crate::formats) fn new(meanings: Meanings) -> Self {
+    pub fn new(meanings: Meanings) -> Self {
         Vocabulary {
             meanings,
             ..Vocabulary::default()
@@ -232,16 +231,13 @@ impl Vocabulary {
     }
 
     /// What somebody said that a field is; empty if it means nothing.
-    pub(in crate::formats) fn field_meaning(&self, name: &str) -> Option<&str> {
-        let fields = &self.meanings.fields;
-        if fields.is_empty() {
-            return None;
-        }
+    pub fn field_meaning(&self, name: &str) -> Option<&str> {
+        let fields = Some(&self.meanings.fields).filter(|all| !all.is_empty())?;
         fields.get(&normalize(name)).map(String::as_str)
     }
 
     /// That the user named fields which no record has.
-    pub(in crate::formats) fn unused_note(&self, names: &[String]) -> Option<String> {
+    pub fn unused_note(&self, names: &[String]) -> Option<String> {
         let names: BTreeSet<_> = names.iter().map(|name| normalize(name)).collect();
         let mut fields = self.meanings.fields.keys();
         let name = fields.find(|it| !names.contains(*it))?;
@@ -250,27 +246,22 @@ impl Vocabulary {
         ))
     }
 
-    /// Whether it is known what a field of this name is.
-    pub(in crate::formats) fn knows_field(&self, name: &str) -> bool {
-        FieldKind::named(self.field_meaning(name).unwrap_or(name)).is_some()
+    pub fn knows_field(&self, name: &str) -> bool {
+        Field::named(self.field_meaning(name).unwrap_or(name)).is_some()
     }
 
     /// What somebody said that an operation is that the file calls so.
-    pub(in crate::formats) fn operation(&self, word: &str) -> Option<&str> {
+    pub fn operation(&self, word: &str) -> Option<&str> {
         self.meanings.operations.get(word).map(String::as_str)
     }
 
-    /// What somebody said that this word means.
-    pub(in crate::formats) fn user_outcome(&self, word: &str) -> Option<Kind> {
-        let words = &self.meanings.words;
-        if words.is_empty() {
-            return None;
-        }
-        words.get(&normalize(ambiguity::truncate(word))).copied()
+    pub fn user_outcome(&self, word: &str) -> Option<Kind> {
+        let words = Some(&self.meanings.words).filter(|all| !all.is_empty())?;
+        words.get(&normalize(truncate(word))).copied()
     }
 
     /// What a text means that says how an operation ended.
-    pub(in crate::formats) fn classify(&mut self, text: &str) -> Meaning {
+    pub fn classify(&mut self, text: &str) -> Meaning {
         if let Some(kind) = self.user_outcome(text) {
             return Meaning::Outcome(kind);
         }
@@ -296,7 +287,7 @@ impl Vocabulary {
     }
 
     /// What a field says, by its name and what stands in it.
-    pub(super) fn classify_field(&mut self, says: StatusKind, value: &Value) -> Meaning {
+    pub(super) fn classify_field(&mut self, source: StatusKind, value: &Value) -> Meaning {
         if *value == Value::Null {
             return Meaning::Nothing;
         }
@@ -316,7 +307,7 @@ impl Vocabulary {
             _ if is_no(&text) => Some(false),
             _ => matches!(&*normalize(&text), "true" | "yes" | "t" | "y").then_some(true),
         };
-        let known = match (says, truth, number) {
+        let known = match (source, truth, number) {
             (StatusKind::Replayed, ..) => return Meaning::Nothing,
             (StatusKind::Limit, Some(true), None) => Some(Kind::Info),
             (StatusKind::Limit, ..) => return Meaning::Nothing,
@@ -361,7 +352,7 @@ impl Vocabulary {
         let inner: Vec<&Value> = match value {
             Value::List(all) => all.iter().collect(),
             Value::Map(all) => all.values().collect(),
-            _ if synonyms::means("noerror", "word", &normalize(text)) => return Meaning::Nothing,
+            _ if synonyms::matches("noerror", "word", text) => return Meaning::Nothing,
             _ => return self.classify(text),
         };
         let mut found = Meaning::Nothing;
@@ -385,18 +376,18 @@ impl Vocabulary {
         let (mut sure, mut wrong, mut error) = (None, None, Meaning::Nothing);
         let (mut is_absent, mut other) = (false, None);
         for StatusField {
-            kind: says,
+            kind: source,
             name,
             value,
         } in statuses
         {
-            match self.classify_field(*says, value) {
+            match self.classify_field(*source, value) {
                 Meaning::Nothing => {}
-                Meaning::Outcome(kind) if *says == StatusKind::Error => {
+                Meaning::Outcome(kind) if *source == StatusKind::Error => {
                     error = Meaning::Outcome(kind)
                 }
-                _ if *says == StatusKind::Error && error != Meaning::Nothing => {}
-                Meaning::Unknown | Meaning::Wrong(_) if *says == StatusKind::Error => {
+                _ if *source == StatusKind::Error && error != Meaning::Nothing => {}
+                Meaning::Unknown | Meaning::Wrong(_) if *source == StatusKind::Error => {
                     error = Meaning::Unknown
                 }
                 // What leaves a doubt outweighs the rest.
@@ -418,11 +409,7 @@ impl Vocabulary {
             (None, _) => match other {
                 None => Meaning::Nothing,
                 Some((name, value)) => {
-                    return ambiguity::ask_outcome(
-                        place,
-                        &format!("`{name}` is"),
-                        &value.to_text(),
-                    );
+                    return ask_outcome(place, &format!("`{name}` is"), &value.to_text());
                 }
             },
         })
@@ -439,14 +426,14 @@ impl Vocabulary {
         let Some(kind) = kind else {
             return Meaning::Unknown;
         };
-        if kind != Kind::Ok && self.taken.len() <= SHOWN_MAX && ambiguity::truncate(word) == word {
+        if kind != Kind::Ok && self.taken.len() <= SHOWN_MAX && truncate(word) == word {
             self.taken.insert((kind, word.to_owned()));
         }
         Meaning::Outcome(kind)
     }
 
     /// Which words were taken for what.
-    pub(in crate::formats) fn summary(&self) -> Option<String> {
+    pub fn summary(&self) -> Option<String> {
         let of = |(kind, what): (Kind, &str)| {
             let words = self.taken.iter().filter(|(of, _)| *of == kind);
             let words: Vec<String> = words.map(|(_, word)| format!("`{word}`")).collect();
