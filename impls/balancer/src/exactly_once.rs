@@ -79,10 +79,7 @@ where
             start,
             number,
         } = request.ticket;
-        let session = state
-            .said
-            .entry(front)
-            .or_insert_with(|| FrontSession::new(start));
+        let session = state.said.entry(front).or_insert(FrontSession::new(start));
         if start > session.start {
             *session = FrontSession::new(start);
         }

@@ -25,9 +25,7 @@ impl FailureDetector {
 
     /// Whether a node was silent for this many ticks.
     pub fn suspects(&self, node: NodeId, patience: u8) -> bool {
-        self.0
-            .get(&node)
-            .is_some_and(|silence| *silence >= patience)
+        self.0.get(&node).is_some_and(|ticks| *ticks >= patience)
     }
 }
 

@@ -23,8 +23,7 @@ use tribunal_own::{
 };
 
 use self::exactly_once::{ExactlyOnce, Ticket, Ticketed};
-pub use self::policy::by_key;
-pub use self::policy::{Policy, Turns};
+pub use self::policy::{Policy, Turns, by_key};
 use crate::failure_detector::FailureDetector;
 
 /// Clients increment numbers under keys, which shows lost and repeated requests.
@@ -141,10 +140,7 @@ impl Balancer {
                 let policy = Policy::from_host(host);
                 self.turns.next(policy, &nodes, &free, &busy, key, draw)
             }
-            false => *free
-                .iter()
-                .find(|node| **node > previous)
-                .unwrap_or(&free[0]),
+            false => *free.iter().find(|id| **id > previous).unwrap_or(&free[0]),
         };
         let Some(waiting) = self.waiting.get_mut(&number) else {
             return;
@@ -198,6 +194,17 @@ impl Balancer {
         {
             host.answer(waiting.request, returned);
         }
+    }
+
+    fn retry(&mut self, number: u64, host: &mut Host<'_, Self>) {
+        if host.is("retries-without-ticket")
+            && let Some(waiting) = self.waiting.remove(&number)
+        {
+            self.tickets += 1;
+            self.waiting.insert(self.tickets, waiting);
+            return self.dispatch(self.tickets, host);
+        }
+        self.dispatch(number, host);
     }
 
     fn drain_suspects(&mut self, host: &mut Host<'_, Self>) {
@@ -346,19 +353,6 @@ impl Protocol for Balancer {
 
     fn copy(&self) -> Option<(u64, u64)> {
         self.store.copy()
-    }
-}
-
-impl Balancer {
-    fn retry(&mut self, number: u64, host: &mut Host<'_, Self>) {
-        if host.is("retries-without-ticket")
-            && let Some(waiting) = self.waiting.remove(&number)
-        {
-            self.tickets += 1;
-            self.waiting.insert(self.tickets, waiting);
-            return self.dispatch(self.tickets, host);
-        }
-        self.dispatch(number, host);
     }
 }
 

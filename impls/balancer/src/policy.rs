@@ -94,10 +94,9 @@ impl Turns {
     fn by_weight(&mut self, free: &[NodeId], policy: Policy) -> NodeId {
         if policy.bug == Some("weights-in-bursts") {
             let all: u64 = self.given.values().sum();
-            let weights = free
-                .iter()
-                .flat_map(|node| std::iter::repeat_n(*node, policy.weight_of(*node) as usize));
-            let weights: Vec<NodeId> = weights.collect();
+            let turns =
+                |node: &NodeId| std::iter::repeat_n(*node, policy.weight_of(*node) as usize);
+            let weights: Vec<NodeId> = free.iter().flat_map(turns).collect();
             return weights[all as usize % weights.len()];
         }
         let total: i64 = free.iter().map(|node| policy.weight_of(*node)).sum();
@@ -105,11 +104,8 @@ impl Turns {
             *self.behind.entry(*node).or_default() += policy.weight_of(*node);
         }
         let furthest = |node: &&NodeId| (self.behind[*node], std::cmp::Reverse(**node));
-        let chosen = free
-            .iter()
-            .max_by_key(furthest)
-            .copied()
-            .unwrap_or_default();
+        let chosen = free.iter().max_by_key(furthest);
+        let chosen = chosen.copied().unwrap_or_default();
         *self.behind.entry(chosen).or_default() -= total;
         chosen
     }
@@ -125,13 +121,11 @@ pub fn by_key(key: u64, nodes: &[NodeId], free: &[NodeId], bug: Option<&str>) ->
     if bug == Some("keys-by-remainder") {
         return free[(place % free.len() as u64) as usize];
     }
-    let places = nodes
-        .iter()
-        .filter(|node| free.contains(node))
-        .flat_map(|node| {
-            let number = |copy| mix_bits(u64::from(node.0) << 32 | copy);
-            (0..VIRTUAL_NODES).map(move |copy| (number(copy).wrapping_sub(place), *node))
-        });
+    let available = nodes.iter().filter(|node| free.contains(node));
+    let places = available.flat_map(|node| {
+        let number = |copy| mix_bits(u64::from(node.0) << 32 | copy);
+        (0..VIRTUAL_NODES).map(move |copy| (number(copy).wrapping_sub(place), *node))
+    });
     places.min().map_or(free[0], |(_, node)| node)
 }
 

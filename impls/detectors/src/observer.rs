@@ -167,6 +167,11 @@ impl Observer {
     }
 
     /// Its clock at its latest poll.
+    pub fn last_heartbeat(&self) -> u64 {
+        self.beaten
+    }
+
+    #[doc(hidden)] // former name
     pub fn beaten(&self) -> u64 {
         self.beaten
     }
@@ -219,11 +224,9 @@ impl Observer {
     /// While the node was not running, it could not hear others.
     fn reset_timeouts(&mut self, clock: u64) {
         self.polled = clock;
-        let owing = self
-            .peers
-            .values_mut()
-            .filter_map(|peer| peer.replied.as_mut());
-        owing.for_each(|replied| *replied = clock);
+        for peer in self.peers.values_mut() {
+            peer.replied = peer.replied.and(Some(clock));
+        }
     }
 
     fn suspect(&mut self, node: NodeId) {

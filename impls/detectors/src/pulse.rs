@@ -152,6 +152,11 @@ impl<P: SuspicionRule> Pulse<P> {
     }
 
     /// Its clock at its latest heartbeat.
+    pub fn last_heartbeat(&self) -> u64 {
+        self.beaten
+    }
+
+    #[doc(hidden)] // former name
     pub fn beaten(&self) -> u64 {
         self.beaten
     }

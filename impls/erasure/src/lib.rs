@@ -128,10 +128,8 @@ impl Disk for Durable {
         match saved {
             Saved::Started => self.starts += 1,
             Saved::Stored(key, tag, piece) => {
-                self.shelves
-                    .entry(*key)
-                    .or_default()
-                    .store(*tag, piece.clone());
+                let pieces = self.shelves.entry(*key).or_default();
+                pieces.store(*tag, piece.clone());
             }
             Saved::Dropped(key, tag) => {
                 self.shelves.entry(*key).or_default().kept.remove(tag);
@@ -314,12 +312,7 @@ impl Erasure {
         self.members.held().changes >= self.changes
     }
 
-    fn on_members_step(
-        &mut self,
-        before: u64,
-        outcomes: Outcomes<bool>,
-        host: &mut Host<'_, Self>,
-    ) {
+    fn on_members(&mut self, before: u64, outcomes: Outcomes<bool>, host: &mut Host<'_, Self>) {
         let was_done = |(_, outcome): &(RequestId, Outcome<bool>)| *outcome == Outcome::Ok(true);
         if !outcomes.is_empty() {
             let asked = self.changing.take();
@@ -352,7 +345,7 @@ impl Erasure {
         self.changing = Some(change);
         let before = self.members.held().changes;
         let outcomes = self.members.on_request(CHANGE_ID, change, host);
-        self.on_members_step(before, outcomes, host);
+        self.on_members(before, outcomes, host);
     }
 
     /// The node that keeps the log excludes silent nodes, and readmits nodes that have returned.
@@ -368,12 +361,9 @@ impl Erasure {
         let is_out = |node: &NodeId| members.out.contains(node);
         let back = heard.into_iter().find(is_out);
         let gone = host.peers().find(|node| !is_out(node) && is_silent(node));
-        let changes = back
-            .map(Change::In)
-            .into_iter()
-            .chain(gone.map(Change::Out));
-        let mut allowed = changes.filter(|change| members.allows(*change, host.setup()));
-        if let Some(change) = allowed.next()
+        let changes = [back.map(Change::In), gone.map(Change::Out)];
+        let is_allowed = |change: &Change| members.allows(*change, host.setup());
+        if let Some(change) = changes.into_iter().flatten().find(is_allowed)
             && self.members.keeps_log(host.id())
         {
             self.propose_change(change, host);
@@ -384,14 +374,10 @@ impl Erasure {
     fn fill_gaps(&mut self, host: &mut Host<'_, Self>) {
         let running = self.operations.values().map(|operation| operation.key);
         let running: BTreeSet<u64> = running.collect();
-        let lacks = self
-            .shelves
-            .iter()
-            .filter(|(_, shelf)| shelf.lacks_a_piece());
-        let lacks = lacks
-            .map(|(key, _)| *key)
-            .filter(|key| !running.contains(key));
-        for key in lacks.take(REPAIRS_MAX).collect::<Vec<_>>() {
+        let shelves = self.shelves.iter();
+        let gaps = shelves.filter(|(key, shelf)| shelf.lacks_a_piece() && !running.contains(key));
+        let keys: Vec<u64> = gaps.map(|(key, _)| *key).take(REPAIRS_MAX).collect();
+        for key in keys {
             self.start_operation(Operation::new(None, key, TextCall::Read), host);
         }
     }
@@ -414,10 +400,8 @@ impl Erasure {
             return self.fill_gaps(host);
         }
         if self.repairs.0 != Some(changes) {
-            let written = self
-                .shelves
-                .iter()
-                .filter(|(_, shelf)| shelf.finished != Tag::default());
+            let shelves = self.shelves.iter();
+            let written = shelves.filter(|(_, shelf)| shelf.finished != Tag::default());
             self.repairs = (Some(changes), written.map(|(key, _)| *key).collect());
         }
         let running = self.operations.values().filter(|one| one.request.is_none());
@@ -503,13 +487,8 @@ impl Protocol for Erasure {
         node
     }
 
-    fn on_request(
-        &mut self,
-        request: RequestId,
-        call: KeyedCall<TextCall>,
-        host: &mut Host<'_, Self>,
-    ) {
-        self.start_operation(Operation::new(Some(request), call.key, call.call), host);
+    fn on_request(&mut self, id: RequestId, call: KeyedCall<TextCall>, host: &mut Host<'_, Self>) {
+        self.start_operation(Operation::new(Some(id), call.key, call.call), host);
     }
 
     fn on_message(&mut self, from: NodeId, message: Message, host: &mut Host<'_, Self>) {
@@ -538,7 +517,7 @@ impl Protocol for Erasure {
             Message::Members(message) => {
                 let before = self.members.held().changes;
                 let outcomes = self.members.on_message(from, message, host);
-                self.on_members_step(before, outcomes, host);
+                self.on_members(before, outcomes, host);
             }
         }
     }
@@ -561,7 +540,7 @@ impl Protocol for Erasure {
             Timer::Members(timer) => {
                 let before = self.members.held().changes;
                 let outcomes = self.members.on_timer(timer, host);
-                self.on_members_step(before, outcomes, host);
+                self.on_members(before, outcomes, host);
             }
         }
     }

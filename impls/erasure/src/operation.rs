@@ -42,7 +42,7 @@ pub enum Answer {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum OpPhase {
+enum Phase {
     Newest(Tag),
     Store(Tag, String),
     Finish(Tag, String),
@@ -55,7 +55,7 @@ pub struct Operation {
     pub(super) request: Option<RequestId>,
     pub(super) key: u64,
     call: TextCall,
-    step: OpPhase,
+    step: Phase,
     /// The nodes that have answered in this step.
     pub(super) heard: BTreeSet<NodeId>,
     /// Whether a node no longer had its piece.
@@ -74,13 +74,13 @@ impl Operation {
             request,
             key,
             call,
-            step: OpPhase::Newest(Tag::default()),
+            step: Phase::Newest(Tag::default()),
             heard: BTreeSet::new(),
             is_late: false,
         }
     }
 
-    fn enter(&self, step: OpPhase) -> NextPhase {
+    fn enter(&self, step: Phase) -> NextPhase {
         NextPhase::Step(Operation {
             step,
             ..Operation::new(self.request, self.key, self.call.clone())
@@ -91,8 +91,8 @@ impl Operation {
     /// nodes may have it, and the new keepers need their pieces.
     pub(super) fn restart(self) -> Self {
         let step = match self.step {
-            OpPhase::Newest(_) | OpPhase::Fetch(..) => OpPhase::Newest(Tag::default()),
-            OpPhase::Store(tag, text) | OpPhase::Finish(tag, text) => OpPhase::Store(tag, text),
+            Phase::Newest(_) | Phase::Fetch(..) => Phase::Newest(Tag::default()),
+            Phase::Store(tag, text) | Phase::Finish(tag, text) => Phase::Store(tag, text),
         };
         Operation {
             step,
@@ -103,25 +103,25 @@ impl Operation {
     /// The question to each node in this step.
     pub(super) fn questions<'a>(&self, setup: &'a Setup) -> impl Fn(NodeId) -> Question + use<'a> {
         let pieces = match &self.step {
-            OpPhase::Store(_, text) => Code::from_setup(setup).split(text),
+            Phase::Store(_, text) => Code::from_setup(setup).split(text),
             _ => Vec::new(),
         };
         let (step, key) = (self.step.clone(), self.key);
         move |node| match step {
-            OpPhase::Newest(_) => Question::Newest,
-            OpPhase::Store(tag, _) => {
+            Phase::Newest(_) => Question::Newest,
+            Phase::Store(tag, _) => {
                 Question::Store(tag, pieces[piece_index(key, node, setup)].clone())
             }
-            OpPhase::Finish(tag, _) => Question::Finish(tag),
-            OpPhase::Fetch(tag, _) => Question::Fetch(tag),
+            Phase::Finish(tag, _) => Question::Finish(tag),
+            Phase::Fetch(tag, _) => Question::Fetch(tag),
         }
     }
 
     pub(super) fn record_answer(&mut self, from: NodeId, answer: Answer, setup: &Setup) {
         self.heard.insert(from);
         match (&mut self.step, answer) {
-            (OpPhase::Newest(newest), Answer::Newest(tag)) => *newest = tag.max(*newest),
-            (OpPhase::Fetch(_, pieces), Answer::Piece(Some(piece))) => {
+            (Phase::Newest(newest), Answer::Newest(tag)) => *newest = tag.max(*newest),
+            (Phase::Fetch(_, pieces), Answer::Piece(Some(piece))) => {
                 pieces.insert(piece_index(self.key, from, setup), piece);
             }
             (_, Answer::Newer) => self.is_late = true,
@@ -137,33 +137,29 @@ impl Operation {
         (writer, round): (NodeId, Round),
     ) -> Option<NextPhase> {
         if self.is_late {
-            return Some(self.enter(OpPhase::Newest(Tag::default())));
+            return Some(self.enter(Phase::Newest(Tag::default())));
         }
         if self.heard.len() < quorum {
             return None;
         }
         Some(match (&self.step, &self.call) {
-            (OpPhase::Newest(tag), TextCall::Read) if *tag == Tag::default() => {
-                NextPhase::Done(None)
-            }
-            (OpPhase::Newest(tag), TextCall::Read) => {
-                self.enter(OpPhase::Fetch(*tag, BTreeMap::new()))
-            }
-            (OpPhase::Newest(tag), TextCall::Write(text)) => {
+            (Phase::Newest(tag), TextCall::Read) if *tag == Tag::default() => NextPhase::Done(None),
+            (Phase::Newest(tag), TextCall::Read) => self.enter(Phase::Fetch(*tag, BTreeMap::new())),
+            (Phase::Newest(tag), TextCall::Write(text)) => {
                 let tag = Tag {
                     number: tag.number + 1,
                     writer,
                     round,
                 };
-                self.enter(OpPhase::Store(tag, text.clone()))
+                self.enter(Phase::Store(tag, text.clone()))
             }
-            (OpPhase::Store(tag, text), _) => self.enter(OpPhase::Finish(*tag, text.clone())),
-            (OpPhase::Finish(..), _) => NextPhase::Done(None),
-            (OpPhase::Fetch(_, pieces), _) if pieces.len() < code.data => return None,
-            (OpPhase::Fetch(tag, pieces), _) => {
+            (Phase::Store(tag, text), _) => self.enter(Phase::Finish(*tag, text.clone())),
+            (Phase::Finish(..), _) => NextPhase::Done(None),
+            (Phase::Fetch(_, pieces), _) if pieces.len() < code.data => return None,
+            (Phase::Fetch(tag, pieces), _) => {
                 let text = code.join(pieces);
                 match (self.request, text) {
-                    (None, Some(text)) => self.enter(OpPhase::Store(*tag, text)),
+                    (None, Some(text)) => self.enter(Phase::Store(*tag, text)),
                     (_, text) => NextPhase::Done(text),
                 }
             }

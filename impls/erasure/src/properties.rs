@@ -40,9 +40,7 @@ pub(super) fn properties() -> Vec<Property<Erasure>> {
 /// The pieces of the newest finished version, by their places; `None` if there is none.
 fn newest_pieces(setup: &Setup, cluster: &Cluster<Erasure>) -> Option<BTreeMap<usize, Piece>> {
     let shelf = |node| cluster.durable(node).shelves.get(&KEY);
-    let finished = cluster
-        .nodes()
-        .filter_map(|node| Some(shelf(node)?.finished));
+    let finished = cluster.nodes().filter_map(|id| Some(shelf(id)?.finished));
     let newest = finished.max().filter(|newest| *newest != Tag::default())?;
     let piece = |node: NodeId| {
         let piece = shelf(node)?.kept.get(&newest)?;

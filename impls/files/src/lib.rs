@@ -15,8 +15,8 @@ use serde::{Deserialize, Serialize};
 use tribunal_own::objects::{Keyed, KeyedCall};
 use tribunal_own::replicated::{self, COMPACT, LOG, ReplicaDisk};
 use tribunal_own::{
-    Bounds, Bug, Cluster, Disk, Embeds, Host, Limit, Node, NodeId, Outcome, Outcomes, Profile,
-    Property, Protocol, Registration, Replicated, RequestId, Setting, Setup, Subprotocol,
+    Bounds, Bug, CallOf, Cluster, Disk, Embeds, Host, Limit, Node, NodeId, Outcome, Outcomes,
+    Profile, Property, Protocol, Registration, Replicated, RequestId, Setting, Setup, Subprotocol,
     beginning_with,
 };
 
@@ -265,12 +265,7 @@ impl Protocol for Files {
         }
     }
 
-    fn on_request(
-        &mut self,
-        request: RequestId,
-        keyed: KeyedCall<TreeCall>,
-        host: &mut Host<'_, Self>,
-    ) {
+    fn on_request(&mut self, request: RequestId, keyed: CallOf<Self>, host: &mut Host<'_, Self>) {
         let key = keyed.key;
         let call = match keyed.call {
             TreeCall::Append { path, text } => {
@@ -290,9 +285,8 @@ impl Protocol for Files {
                     return host.answer(request, TreeReturn::Missing);
                 };
                 let call = NameCall::Replace(to, chunks);
-                let outcomes = self
-                    .names
-                    .on_request(RequestId(0), KeyedCall { key, call }, host);
+                let call = KeyedCall { key, call };
+                let outcomes = self.names.on_request(RequestId(0), call, host);
                 self.on_name_outcomes(outcomes, host);
                 NameCall::Delete(from)
             }

@@ -20,7 +20,7 @@ use tribunal_own::{
     settings,
 };
 
-pub use self::versions::{StoreCommand, StoreResult as Ended, Versions};
+pub use self::versions::{StoreCommand, StoreResult, Versions};
 
 settings! {
     /// The number of recent commits whose versions are kept.
@@ -46,16 +46,16 @@ pub struct Mvcc {
 }
 
 impl Mvcc {
-    fn answer_clients(&mut self, outcomes: Outcomes<Ended>, host: &mut Host<'_, Self>) {
+    fn answer_clients(&mut self, outcomes: Outcomes<StoreResult>, host: &mut Host<'_, Self>) {
         for (request, outcome) in outcomes {
             if request == VACUUM_ID {
                 self.is_vacuuming = false;
                 continue;
             }
             match outcome {
-                Outcome::Ok(Ended::Committed(seen)) => self.on_committed(request, seen, host),
-                Outcome::Ok(Ended::Aborted(why)) => host.abort(request, why),
-                Outcome::Ok(Ended::Vacuumed) | Outcome::Redirect(_) => {}
+                Outcome::Ok(StoreResult::Committed(seen)) => self.on_committed(request, seen, host),
+                Outcome::Ok(StoreResult::Aborted(why)) => host.abort(request, why),
+                Outcome::Ok(StoreResult::Vacuumed) | Outcome::Redirect(_) => {}
                 Outcome::Never(why) => host.refuse(request, &why),
                 Outcome::Unknown(why) => host.doubt(request, &why),
             }
@@ -78,15 +78,10 @@ impl Mvcc {
         self.submit(request, rest, host);
     }
 
-    fn submit(
-        &mut self,
-        request: RequestId,
-        operations: Vec<Operation>,
-        host: &mut Host<'_, Self>,
-    ) {
+    fn submit(&mut self, id: RequestId, operations: Vec<Operation>, host: &mut Host<'_, Self>) {
         let begun = self.store.held().now();
         let call = StoreCommand::Commit { begun, operations };
-        let outcomes = self.store.on_request(request, call, host);
+        let outcomes = self.store.on_request(id, call, host);
         self.answer_clients(outcomes, host);
     }
 
@@ -99,9 +94,8 @@ impl Mvcc {
         let is_due = oldest >= versions.vacuumed() + keep.max(1) && !self.is_vacuuming;
         if is_due && self.store.keeps_log(host.id()) {
             self.is_vacuuming = true;
-            let outcomes = self
-                .store
-                .on_request(VACUUM_ID, StoreCommand::Vacuum { oldest }, host);
+            let vacuum = StoreCommand::Vacuum { oldest };
+            let outcomes = self.store.on_request(VACUUM_ID, vacuum, host);
             self.answer_clients(outcomes, host);
         }
     }
@@ -252,4 +246,4 @@ pub fn system() -> Registration {
 }
 
 #[doc(hidden)] // former names
-pub use self::StoreCommand as Call;
+pub use self::{StoreCommand as Call, StoreResult as Ended};

@@ -79,6 +79,16 @@ impl Versions {
         ran.map_err(|reason| reason.to_string())
     }
 
+    fn execute(&mut self, call: &StoreCommand, bug: Option<&str>) -> StoreResult {
+        match call {
+            StoreCommand::Commit { begun, operations } => self.commit(*begun, operations, bug),
+            StoreCommand::Vacuum { oldest } => {
+                self.vacuum(*oldest);
+                StoreResult::Vacuumed
+            }
+        }
+    }
+
     fn commit(&mut self, begun: u64, operations: &[Operation], bug: Option<&str>) -> StoreResult {
         if begun < self.vacuumed && bug != Some("vacuums-what-is-read") {
             return StoreResult::Aborted("it began too long ago".to_owned());
@@ -149,18 +159,6 @@ impl Object for Versions {
         StoreCommand::Commit {
             begun: 0,
             operations: vec![Operation::Append { key, value }],
-        }
-    }
-}
-
-impl Versions {
-    fn execute(&mut self, call: &StoreCommand, bug: Option<&str>) -> StoreResult {
-        match call {
-            StoreCommand::Commit { begun, operations } => self.commit(*begun, operations, bug),
-            StoreCommand::Vacuum { oldest } => {
-                self.vacuum(*oldest);
-                StoreResult::Vacuumed
-            }
         }
     }
 }

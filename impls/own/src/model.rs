@@ -36,19 +36,17 @@ pub fn beginning_with<P: Protocol>(first: u8, bounds: Bounds) -> Bounds {
 struct AllSettings<P>(PhantomData<P>);
 
 impl<P: Protocol> AllSettings<P> {
-    const ARRAY: [Setting; SETTINGS_MAX] = {
-        let mut all = [FIRST_CHANGE; SETTINGS_MAX];
-        let mut place = 0;
-        while place < P::SETTINGS.len() {
-            all[place] = P::SETTINGS[place];
-            place += 1;
-        }
-        all
-    };
     const ALL: &'static [Setting] = {
-        let all: &'static [Setting] = &Self::ARRAY;
+        let all: &'static [Setting; SETTINGS_MAX] = &const { padded(P::SETTINGS, FIRST_CHANGE) };
         all.split_at(P::SETTINGS.len() + 1).0
     };
+}
+
+pub(crate) const fn padded<const N: usize>(settings: &[Setting], filler: Setting) -> [Setting; N] {
+    let mut all = [filler; N];
+    let (front, _) = all.split_at_mut(settings.len());
+    front.copy_from_slice(settings);
+    all
 }
 
 /// A protocol with the bounds of a check.
@@ -260,13 +258,11 @@ impl<P: Protocol> ModelSystem for Model<P> {
     }
 
     fn new(bounds: &Bounds, bug: Option<&'static str>) -> Self {
+        let step_check = |property: &Property<P>| Some((property.name, property.steps?));
         Model {
             bounds: *bounds,
             bug,
-            steps: P::properties()
-                .iter()
-                .filter_map(|property| Some((property.name, property.steps?)))
-                .collect(),
+            steps: P::properties().iter().filter_map(step_check).collect(),
             protocol: PhantomData,
         }
     }
@@ -278,9 +274,7 @@ impl<P: Protocol> ModelSystem for Model<P> {
     /// Changes, then reads, each by a client of its own.
     fn plan(&self) -> Vec<ClientOp<CallOf<P>>> {
         let changes = self.bounds.get(Limit::Operations);
-        let first = self
-            .bounds
-            .setting(AllSettings::<P>::ALL, FIRST_CHANGE.name);
+        let first = self.bounds.setting(Self::settings(), FIRST_CHANGE.name);
         let reads = (0..self.bounds.get(Limit::Reads)).filter_map(|_| P::Object::read());
         // Reads differ only in their clients. Other orders are symmetric, so each follows the last.
         let reads = (usize::from(changes)..).zip(reads).enumerate();
@@ -288,9 +282,7 @@ impl<P: Protocol> ModelSystem for Model<P> {
         for number in 0..changes {
             let operation = P::Object::change(u64::from(first) + u64::from(number));
             // Equal changes are symmetric too, so they are asked in a fixed order.
-            let same = plan
-                .iter()
-                .rposition(|before| before.operation == operation);
+            let same = plan.iter().rposition(|op| op.operation == operation);
             plan.push(ClientOp {
                 client: number.into(),
                 operation,

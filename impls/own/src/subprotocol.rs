@@ -13,18 +13,18 @@ use crate::protocol::{CallOf, Protocol, ReturnOf};
 
 /// For a protocol that contains another machine: wraps its messages, timers and records.
 ///
-/// If the part is a [`Protocol`], `M` is its [`Node`]. If both have the same types, each function
-/// returns its argument.
+/// If the inner machine is a [`Protocol`], `M` is its [`Node`]. If both have the same types, each
+/// function returns its argument.
 pub trait Embeds<M: Machine>: Protocol {
-    /// Wraps a message of the part.
+    /// Wraps a message of the subprotocol.
     fn message(message: M::Message) -> Self::Message;
-    /// Wraps a timer of the part.
+    /// Wraps a timer of the subprotocol.
     fn timer(timer: M::Timer) -> Self::Timer;
-    /// Wraps a record that the part saves.
+    /// Wraps a record that the subprotocol saves.
     fn saved(saved: M::Record) -> <Self::Disk as crate::protocol::Disk>::Saved;
 }
 
-/// The answers of a part to the protocol around it.
+/// The answers of a subprotocol to the protocol around it.
 pub type Outcomes<R> = Vec<(RequestId, Outcome<R>)>;
 
 /// A protocol inside another one. The outer protocol passes messages and timers to it, and sends it
@@ -46,7 +46,7 @@ impl<Q> Deref for Subprotocol<Q> {
 }
 
 impl<Q: Protocol> Subprotocol<Q> {
-    /// Starts the part together with its node. A part cannot use sessions ([`Channel::Fifo`]).
+    /// Starts the subprotocol with its node. It cannot use sessions ([`Channel::Fifo`]).
     pub fn start<P: Embeds<Node<Q>>>(disk: &Q::Disk, host: &mut Host<'_, P>) -> Self {
         const { assert!(matches!(Q::CHANNEL, Channel::Unordered)) };
         Subprotocol(start_machine(host.setup, disk, host))
@@ -109,7 +109,7 @@ pub(crate) fn step_machine<P: Embeds<M>, M: Machine>(
     forward_outputs(machine, config, outputs, host)
 }
 
-/// All outputs of the part wait for the disk, whatever their gates. So its records count as saved
+/// All inner outputs wait for the disk, whatever their gates. So the inner records count as saved
 /// at once: nothing can leave before they really are.
 fn forward_outputs<P: Embeds<M>, M: Machine>(
     machine: &mut M,

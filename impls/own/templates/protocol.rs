@@ -18,7 +18,7 @@ const FIRST: NodeId = NodeId(1);
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
-pub struct Written {
+pub struct Version {
     times: u64,
     value: Option<i64>,
 }
@@ -27,20 +27,20 @@ pub struct Written {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Message {
     /// Store a copy of this.
-    Copy(Written),
+    Copy(Version),
     /// I have a copy of the write with this number.
     Copied(u64),
 }
 
 /// The timer for sending copies again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Again;
+pub struct Resend;
 
 /// The state of one node. Keep it small: every difference between two nodes makes another state
 /// to check.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Mine {
-    latest: Written,
+    latest: Version,
     /// The nodes that have a copy of `latest`.
     copied: BTreeSet<NodeId>,
     /// Requests to answer when a majority has a copy.
@@ -51,15 +51,15 @@ impl Protocol for Mine {
     const NAME: &'static str = "mine";
     const ABOUT: &'static str = "a register on the first node, with copies on the others";
     type Message = Message;
-    type Timer = Again;
+    type Timer = Resend;
     /// What survives a crash: the last saved value.
-    type Disk = LastValue<Written>;
+    type Disk = LastValue<Version>;
     /// What the system is to its clients. It defines the correct answers.
     type Object = Register;
 
-    fn start(disk: &LastValue<Written>, host: &mut Host<'_, Self>) -> Self {
+    fn start(disk: &LastValue<Version>, host: &mut Host<'_, Self>) -> Self {
         if host.id() == FIRST {
-            host.set_timer(Again, Span::Retry);
+            host.set_timer(Resend, Span::Retry);
         }
         Mine {
             latest: disk.0,
@@ -73,7 +73,7 @@ impl Protocol for Mine {
             return host.redirect(request, FIRST);
         }
         if let RegisterCall::Write(value) = call {
-            self.latest = Written {
+            self.latest = Version {
                 times: self.latest.times + 1,
                 value: Some(value),
             };
@@ -83,7 +83,7 @@ impl Protocol for Mine {
                 host.save(self.latest);
             }
             host.send_all(Message::Copy(self.latest));
-            host.set_timer(Again, Span::Retry);
+            host.set_timer(Resend, Span::Retry);
         }
         self.waiting.push((request, call));
         self.answer(host);
@@ -91,12 +91,12 @@ impl Protocol for Mine {
 
     fn on_message(&mut self, from: NodeId, message: Message, host: &mut Host<'_, Self>) {
         match message {
-            Message::Copy(written) => {
-                if written.times > self.latest.times {
-                    self.latest = written;
-                    host.save(written);
+            Message::Copy(version) => {
+                if version.times > self.latest.times {
+                    self.latest = version;
+                    host.save(version);
                 }
-                host.send(from, Message::Copied(written.times));
+                host.send(from, Message::Copied(version.times));
             }
             Message::Copied(times) if times == self.latest.times => {
                 self.copied.insert(from);
@@ -106,14 +106,14 @@ impl Protocol for Mine {
         }
     }
 
-    fn on_timer(&mut self, Again: Again, host: &mut Host<'_, Self>) {
+    fn on_timer(&mut self, Resend: Resend, host: &mut Host<'_, Self>) {
         let without = host.peers().filter(|peer| !self.copied.contains(peer));
         let without: Vec<NodeId> = without.collect();
         for peer in &without {
             host.send(*peer, Message::Copy(self.latest));
         }
         if !without.is_empty() {
-            host.set_timer(Again, Span::Retry);
+            host.set_timer(Resend, Span::Retry);
         }
     }
 

@@ -65,11 +65,8 @@ impl Paxos {
     }
 
     pub(super) fn fetch_from(&self, node: NodeId, step: &mut Step<'_>) {
-        let arrived = self.arriving.as_ref();
-        let fetch = Message::Fetch {
-            next: self.decided + 1,
-            arrived: arrived.map(|arriving| (*arriving.head(), arriving.count())),
-        };
+        let (next, arrived) = (self.decided + 1, self.arrived());
+        let fetch = Message::Fetch { next, arrived };
         step.outputs.send_gated(node, fetch, Gate::Now);
     }
 

@@ -52,9 +52,7 @@ impl Log {
 
     /// All accepted values from a slot on, in order.
     pub fn from(&self, slot: Slot) -> impl Iterator<Item = (Slot, &Accepted)> {
-        self.accepted
-            .range(slot..)
-            .map(|(slot, each)| (*slot, each))
+        self.accepted.range(slot..).map(|(slot, it)| (*slot, it))
     }
 
     /// At most `count` values of the slots from `first` to `last`, up to the first gap.

@@ -203,10 +203,7 @@ impl Paxos {
             return;
         };
         let free = end.saturating_add(1).saturating_sub(leadership.next);
-        let count = leadership
-            .waiting
-            .len()
-            .min(free.try_into().unwrap_or(usize::MAX));
+        let count = free.min(leadership.waiting.len() as u64) as usize;
         let taken = leadership.waiting.drain(..count);
         let taken = taken.map(|(command, id)| (command, Some(id))).collect();
         self.propose(taken, step);

@@ -4,11 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{BUGS, Ballot, Config, Paxos, Request, Wrong, margin};
-use tribunal_machine::NodeId;
 use tribunal_machine::object::Answer;
 use tribunal_machine::quorum::{Quorums, Rule};
+use tribunal_machine::{Machine, NodeId};
 
-use tribunal_machine::Machine;
 use tribunal_runtime::adapter::Capability;
 use tribunal_runtime::service::{Body, Refusal, Service};
 use tribunal_runtime::settings::Setting;

@@ -75,26 +75,21 @@ impl Paxos {
         step.outputs.send_gated(to, install, Gate::Now);
     }
 
-    pub(super) fn on_install(
-        &mut self,
-        from: NodeId,
-        chunk: snapshot::Chunk<Slot>,
-        step: &mut Step<'_>,
-    ) {
+    /// The last slot of the arriving snapshot, and the number of its parts so far.
+    pub(super) fn arrived(&self) -> Option<(Slot, u64)> {
+        self.arriving.as_ref().map(|it| (*it.head(), it.count()))
+    }
+
+    pub(super) fn on_install(&mut self, from: NodeId, chunk: Chunk, step: &mut Step<'_>) {
         let is_late =
             chunk.head <= self.decided && !step.config.breaks(Wrong::OldSnapshotInstalled);
         if is_late || self.leads() {
             return;
         }
-        let arrived = |node: &Paxos| {
-            node.arriving
-                .as_ref()
-                .map(|each| (*each.head(), each.count()))
-        };
-        let before = arrived(self);
+        let before = self.arrived();
         let whole = Arriving::gather(&mut self.arriving, chunk, false);
         // A duplicate chunk requests nothing, or all later chunks would be sent twice as well.
-        if whole.is_none() && arrived(self) == before {
+        if whole.is_none() && self.arrived() == before {
             return;
         }
         let is_whole = whole.is_some();

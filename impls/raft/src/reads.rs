@@ -28,10 +28,8 @@ impl Raft {
         if step.config.breaks(Wrong::LocalReadAtLeader) {
             return step.answer(id, Outcome::Ok(Answer::Value(self.store.read(key))));
         }
-        let asking = leadership
-            .reads
-            .iter()
-            .any(|read| read.round == leadership.round);
+        let is_current = |read: &WaitingRead| read.round == leadership.round;
+        let asking = leadership.reads.iter().any(is_current);
         let joins = asking && step.config.breaks(Wrong::ReadJoinsRoundUnderWay);
         let round = leadership.round + u64::from(!joins);
         leadership.reads.push(WaitingRead { id, key, round });
@@ -67,10 +65,8 @@ impl Raft {
         let Role::Leader(leadership) = &mut self.role else {
             return;
         };
-        let (ready, later): (Vec<_>, Vec<_>) = leadership
-            .reads
-            .drain(..)
-            .partition(|read| read.round <= round);
+        let reads = leadership.reads.drain(..);
+        let (ready, later): (Vec<_>, Vec<_>) = reads.partition(|read| read.round <= round);
         leadership.reads = later;
         let more = !leadership.reads.is_empty();
         for read in ready {

@@ -182,9 +182,8 @@ impl Raft {
         self.store_entries(previous.index, entries, step);
         let matched = previous.index + entries.len() as u64;
         self.commit_up_to(commit.min(self.last_new(matched, step.config)), step);
-        Some(AppendResult::Matched(
-            self.acked_index(matched, step.config),
-        ))
+        let acked = self.acked_index(matched, step.config);
+        Some(AppendResult::Matched(acked))
     }
 
     /// A vote counts for the whole term, also after a leader is known (§5.2).
@@ -407,10 +406,7 @@ impl Raft {
     }
 
     fn durable_index(&self) -> u64 {
-        let touched = self
-            .outstanding
-            .iter()
-            .filter_map(|persist| persist.log_from);
+        let touched = self.outstanding.iter().filter_map(|it| it.log_from);
         touched.min().map_or(self.log.last_index(), |from| from - 1)
     }
 

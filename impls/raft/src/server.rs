@@ -14,10 +14,9 @@
 
 use crate::{BUGS, Change, Config, Raft, Request, Wrong};
 use serde_json::Value as Json;
-use tribunal_machine::NodeId;
 use tribunal_machine::object::Answer;
+use tribunal_machine::{Machine, NodeId};
 
-use tribunal_machine::Machine;
 use tribunal_runtime::adapter::Capability;
 use tribunal_runtime::service::{Body, Refusal, Service};
 use tribunal_runtime::settings::Setting;

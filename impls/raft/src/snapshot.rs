@@ -91,11 +91,8 @@ impl Raft {
 
     pub(super) fn compact_if_long(&mut self, step: &mut Step<'_>) {
         let committed = self.commit - self.log.base().index;
-        if step
-            .config
-            .compact_after
-            .is_some_and(|most| committed >= most)
-        {
+        let most = step.config.compact_after;
+        if most.is_some_and(|most| committed >= most) {
             self.compact(step.config.compact_keep, Vec::new(), step);
         }
     }

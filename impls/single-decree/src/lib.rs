@@ -137,13 +137,8 @@ impl SingleDecree {
                     // "The value of the highest-numbered proposal among the responses, or any value
                     // if there are none."
                     let wanted = self.wanted.map(|(_, value)| (b, value));
-                    let (_, value) = all
-                        .values()
-                        .flatten()
-                        .max()
-                        .copied()
-                        .or(wanted)
-                        .expect("a value is wanted");
+                    let highest = all.values().flatten().max().copied();
+                    let (_, value) = highest.or(wanted).expect("a value is wanted");
                     self.proposer = Proposer::Accepting(value, [config.id].into());
                     self.acceptor.accepted = Some((b, value));
                     self.send_all(Message::Accept(b, value), config, out);

@@ -232,10 +232,8 @@ impl TwoPhase {
     }
 
     pub(super) fn on_votes_timeout(&mut self, txn: TxnId, step: &mut Step<'_>) {
-        let is_voting = matches!(
-            self.coordinated.get(&txn),
-            Some(CoordinatorState::Voting { .. })
-        );
+        let state = self.coordinated.get(&txn);
+        let is_voting = matches!(state, Some(CoordinatorState::Voting { .. }));
         if is_voting && step.config.breaks(Wrong::CommitOnTimeout) {
             return self.commit(txn, step);
         }
@@ -284,19 +282,16 @@ fn participants<'a>(
     operations: impl IntoIterator<Item = &'a Operation>,
     config: &Config,
 ) -> BTreeSet<NodeId> {
-    let operations = operations.into_iter();
-    operations
-        .map(|operation| config.owner(operation.key()))
-        .collect()
+    let keys = operations.into_iter().map(Operation::key);
+    keys.map(|key| config.owner(key)).collect()
 }
 
 fn split_by_owner(operations: &[Operation], config: &Config) -> Map<NodeId, Vec<Operation>> {
     let mut parts = Map::<NodeId, Vec<Operation>>::default();
     for operation in operations {
         let owner = config.owner(operation.key());
-        parts
-            .get_or_insert_with(owner, Vec::new)
-            .push(operation.clone());
+        let part = parts.get_or_insert_with(owner, Vec::new);
+        part.push(operation.clone());
     }
     parts
 }
@@ -310,10 +305,6 @@ fn ordered_results(
     let mut parts: Map<NodeId, _> = parts
         .map(|(node, (_, seen))| (node, seen.into_iter()))
         .collect();
-    let owners = operations
-        .iter()
-        .map(|operation| config.owner(operation.key()));
-    owners
-        .filter_map(|owner| parts.get_mut(&owner)?.next())
-        .collect()
+    let result = |operation: &Operation| parts.get_mut(&config.owner(operation.key()))?.next();
+    operations.iter().filter_map(result).collect()
 }

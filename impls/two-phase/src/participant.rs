@@ -74,9 +74,8 @@ impl TwoPhase {
     /// Executes all transactions that can have their locks now, and refuses those that must die.
     pub(super) fn run_waiting(&mut self, step: &mut Step<'_>) {
         loop {
-            let grants = self
-                .locks
-                .grant_or_die(step.config.breaks(Wrong::NoWaitDie));
+            let waits_always = step.config.breaks(Wrong::NoWaitDie);
+            let grants = self.locks.grant_or_die(waits_always);
             if grants.is_empty() {
                 return;
             }

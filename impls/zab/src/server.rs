@@ -13,10 +13,9 @@ use std::collections::BTreeSet;
 
 use crate::{BUGS, Config, Reply, Request, Wrong, Zab, Zxid};
 use serde_json::Value as Json;
-use tribunal_machine::NodeId;
 use tribunal_machine::object::Answer;
+use tribunal_machine::{Machine, NodeId};
 
-use tribunal_machine::Machine;
 use tribunal_runtime::adapter::Capability;
 use tribunal_runtime::service::{Body, Refusal, Service};
 use tribunal_runtime::settings::Setting;
@@ -100,11 +99,7 @@ impl ServerMachine for Zab {
         let nodes: BTreeSet<NodeId> = all_nodes(role).collect();
         let observers = settings.count(OBSERVERS)?;
         let observers = observers.map_or(0, |count| usize::try_from(count).unwrap_or(usize::MAX));
-        let Some(voters) = nodes
-            .len()
-            .checked_sub(observers)
-            .filter(|count| *count > 0)
-        else {
+        let Some(voters @ 1..) = nodes.len().checked_sub(observers) else {
             return Err(ConfigError::Setting(format!(
                 "expected {OBSERVERS} to be less than the {} nodes, not {observers}",
                 nodes.len()

@@ -237,10 +237,8 @@ impl Zab {
         if leading.stage != LeaderPhase::Synchronization {
             return;
         }
-        let active = leading
-            .learners
-            .iter()
-            .filter_map(|(node, learner)| matches!(learner, Learner::Active(_)).then_some(node));
+        let is_active = |(_, learner): &(&NodeId, &Learner)| matches!(learner, Learner::Active(_));
+        let active = leading.learners.iter().filter(is_active).map(|(id, _)| id);
         if !own || !step.config.is_quorum_with(active) {
             return;
         }

@@ -25,7 +25,7 @@ pub struct Version {
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
-pub struct Kept {
+pub struct Durable {
     latest: Version,
     /// In how many of its starts the node has asked others, so that it never takes an
     /// answer to an earlier question for one to a later.
@@ -62,12 +62,12 @@ struct Operation {
 
 /// Time to ask those again who have not answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Again;
+pub struct Resend;
 
 /// One node: it keeps the register, and asks others for its own clients.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Abd {
-    kept: Kept,
+    kept: Durable,
     rounds: u64,
     operations: BTreeMap<Round, Operation>,
 }
@@ -76,11 +76,11 @@ impl Protocol for Abd {
     const NAME: &'static str = "abd";
     const ABOUT: &'static str = "a register that a majority of the nodes keeps";
     type Message = Message;
-    type Timer = Again;
-    type Disk = LastValue<Kept>;
+    type Timer = Resend;
+    type Disk = LastValue<Durable>;
     type Object = Register;
 
-    fn start(disk: &LastValue<Kept>, _: &mut Host<'_, Self>) -> Self {
+    fn start(disk: &LastValue<Durable>, _: &mut Host<'_, Self>) -> Self {
         Abd {
             kept: disk.0,
             rounds: 0,
@@ -104,7 +104,7 @@ impl Protocol for Abd {
         };
         // Set with each operation, it would run anew each time.
         if self.operations.is_empty() {
-            host.set_timer(Again, Span::Retry);
+            host.set_timer(Resend, Span::Retry);
         }
         self.operations.insert(round, operation);
         host.send_all(Message::Ask(round));
@@ -134,7 +134,7 @@ impl Protocol for Abd {
         }
     }
 
-    fn on_timer(&mut self, Again: Again, host: &mut Host<'_, Self>) {
+    fn on_timer(&mut self, Resend: Resend, host: &mut Host<'_, Self>) {
         for (round, operation) in &self.operations {
             let message = match operation.is_second_phase {
                 true => Message::Store(*round, operation.version),
@@ -143,7 +143,7 @@ impl Protocol for Abd {
             for peer in host.peers().filter(|peer| !operation.heard.contains(peer)) {
                 host.send(peer, message.clone());
             }
-            host.set_timer(Again, Span::Retry);
+            host.set_timer(Resend, Span::Retry);
         }
     }
 

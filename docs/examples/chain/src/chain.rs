@@ -26,7 +26,7 @@ pub enum Message {
 
 /// Time to send again what the tail does not have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Again;
+pub struct Resend;
 
 /// One node of the chain.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -48,13 +48,13 @@ impl Protocol for Chain {
     const NAME: &'static str = "chain";
     const ABOUT: &'static str = "chain replication: writes pass from head to tail, which is read";
     type Message = Message;
-    type Timer = Again;
+    type Timer = Resend;
     type Disk = Log<Write>;
     type Object = Keyed<Register>;
 
     fn start(disk: &Log<Write>, host: &mut Host<'_, Self>) -> Self {
         if !disk.is_empty() && host.id() != tail(host) {
-            host.set_timer(Again, Span::Retry);
+            host.set_timer(Resend, Span::Retry);
         }
         Chain {
             writes: disk.to_vec(),
@@ -101,7 +101,7 @@ impl Protocol for Chain {
         }
     }
 
-    fn on_timer(&mut self, Again: Again, host: &mut Host<'_, Self>) {
+    fn on_timer(&mut self, Resend: Resend, host: &mut Host<'_, Self>) {
         self.pass_on(host);
     }
 
@@ -145,7 +145,7 @@ impl Chain {
         if self.done < self.writes.len() {
             let rest = self.writes[self.done..].to_vec();
             host.send(NodeId(host.id().0 + 1), Message::Append(self.done, rest));
-            host.set_timer(Again, Span::Retry);
+            host.set_timer(Resend, Span::Retry);
         }
     }
 

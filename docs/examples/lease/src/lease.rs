@@ -23,7 +23,7 @@ pub enum Message {
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
-pub struct Kept {
+pub struct Durable {
     value: Option<i64>,
     /// Whether there was ever a lease.
     lent: bool,
@@ -31,7 +31,7 @@ pub struct Kept {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Lease {
-    kept: Kept,
+    kept: Durable,
     /// By this node's clock: the end of its lease, or, for the keeper, of every lease.
     until: u64,
     waiting: Vec<(RequestId, RegisterCall)>,
@@ -42,11 +42,11 @@ impl Protocol for Lease {
     const ABOUT: &'static str = "a register with leases, under which other nodes answer reads";
     type Message = Message;
     type Timer = ();
-    type Disk = LastValue<Kept>;
+    type Disk = LastValue<Durable>;
     type Object = Register;
     const CLOCK: ClockUse = ClockUse::BoundedDrift { drift: DRIFT };
 
-    fn start(disk: &LastValue<Kept>, host: &mut Host<'_, Self>) -> Self {
+    fn start(disk: &LastValue<Durable>, host: &mut Host<'_, Self>) -> Self {
         Lease {
             kept: disk.0,
             // The keeper has forgotten when the last lease ends.

@@ -61,9 +61,9 @@ pub struct Stored {
 
 /// The library's storage, and each version of it that is still to be saved.
 #[derive(Clone)]
-struct Shelf(Arc<Mutex<(Stored, Vec<Stored>)>>);
+struct SharedDisk(Arc<Mutex<(Stored, Vec<Stored>)>>);
 
-impl Shelf {
+impl SharedDisk {
     fn get<T>(&self, get: impl FnOnce(&Stored) -> T) -> StorageResult<T> {
         Ok(get(&self.0.lock().unwrap().0))
     }
@@ -106,7 +106,7 @@ fn ballot(round: Option<Round>) -> Option<Ballot> {
     round.map(|(config, n, priority, pid)| Ballot::with(config, n, priority, pid))
 }
 
-impl Storage<Put> for Shelf {
+impl Storage<Put> for SharedDisk {
     fn write_atomically(&mut self, changes: Vec<StorageOp<Put>>) -> StorageResult<()> {
         let (stored, versions) = &mut *self.0.lock().unwrap();
         let before = stored.clone();
@@ -180,8 +180,8 @@ impl Storage<Put> for Shelf {
 
 /// A node.
 pub struct OmniPaxosKv {
-    node: OmniPaxos<Put, Shelf>,
-    shelf: Shelf,
+    node: OmniPaxos<Put, SharedDisk>,
+    shelf: SharedDisk,
     /// The number of entries that were reported as decided.
     told: usize,
     has_heartbeats: bool,
@@ -227,7 +227,7 @@ impl Library for OmniPaxosKv {
     const CHANNEL: Channel = Channel::Fifo;
 
     fn start(disk: &LastValue<Stored>, setup: &Setup, out: &mut Output<Self>) -> Self {
-        let shelf = Shelf(Arc::new(Mutex::new((disk.0.clone(), Vec::new()))));
+        let shelf = SharedDisk(Arc::new(Mutex::new((disk.0.clone(), Vec::new()))));
         let config = OmniPaxosConfig {
             cluster_config: ClusterConfig {
                 configuration_id: 1,
@@ -310,7 +310,7 @@ impl Library for OmniPaxosKv {
     }
 }
 
-impl Debug for Shelf {
+impl Debug for SharedDisk {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.lock().unwrap().0.fmt(f)
     }

@@ -41,7 +41,7 @@ pub struct Written {
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
-pub struct Kept {
+pub struct Durable {
     view: View,
     written: Written,
     /// In how many of its starts the node has served.
@@ -66,7 +66,7 @@ pub enum Message {
 /// One node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct PrimaryBackup {
-    kept: Kept,
+    kept: Durable,
     /// Of the service: who has answered since it asked, and whether the backup of the view
     /// has everything.
     alive: BTreeSet<NodeId>,
@@ -83,10 +83,10 @@ impl Protocol for PrimaryBackup {
     const ABOUT: &'static str = "a primary with a backup, and a view service that replaces it";
     type Message = Message;
     type Timer = ();
-    type Disk = LastValue<Kept>;
+    type Disk = LastValue<Durable>;
     type Object = Register;
 
-    fn start(disk: &LastValue<Kept>, host: &mut Host<'_, Self>) -> Self {
+    fn start(disk: &LastValue<Durable>, host: &mut Host<'_, Self>) -> Self {
         let mut kept = disk.0;
         if kept.view.number == 0 {
             let mut others = host.nodes().filter(|node| *node != SERVICE);

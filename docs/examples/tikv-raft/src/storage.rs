@@ -20,12 +20,12 @@ pub struct Stored {
     pub commit: u64,
     /// The entries after the snapshot: the term, whether it changes the members, and the content.
     pub log: Vec<(u64, bool, Vec<u8>)>,
-    pub snapshot: Shot,
+    pub snapshot: SavedSnapshot,
 }
 
 /// A snapshot of the log up to an index.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Shot {
+pub struct SavedSnapshot {
     pub index: u64,
     pub term: u64,
     pub voters: Vec<u64>,
@@ -34,11 +34,11 @@ pub struct Shot {
     pub writes: BTreeMap<u64, Put>,
 }
 
-impl Shot {
+impl SavedSnapshot {
     pub fn of(snapshot: &Snapshot) -> Self {
         let (metadata, data) = (snapshot.get_metadata(), snapshot.get_data());
         let members = metadata.get_conf_state();
-        Shot {
+        SavedSnapshot {
             index: metadata.index,
             term: metadata.term,
             voters: members.voters.clone(),
@@ -66,7 +66,7 @@ impl Stored {
     }
 
     /// Replaces the log up to the index of a snapshot.
-    pub fn compact(&mut self, shot: Shot) {
+    pub fn compact(&mut self, shot: SavedSnapshot) {
         let count = (shot.index - self.snapshot.index) as usize;
         self.log.drain(..count.min(self.log.len()));
         self.snapshot = shot;
@@ -96,15 +96,15 @@ impl Stored {
 
 /// The storage that the library reads.
 #[derive(Clone)]
-pub struct Shelf(pub Arc<Mutex<Stored>>);
+pub struct SharedDisk(pub Arc<Mutex<Stored>>);
 
-impl Shelf {
+impl SharedDisk {
     pub fn with<T>(&self, act: impl FnOnce(&mut Stored) -> T) -> T {
         act(&mut self.0.lock().unwrap())
     }
 }
 
-impl Storage for Shelf {
+impl Storage for SharedDisk {
     fn initial_state(&self) -> Result<RaftState> {
         Ok(self.with(|stored| {
             let mut state = HardState::default();

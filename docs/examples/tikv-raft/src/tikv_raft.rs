@@ -10,14 +10,14 @@ use tribunal::protocol::objects::{Keyed, Register, RegisterCall};
 use tribunal::protocol::{LastValue, Library, NodeId, Output, Setting, Setup};
 use tribunal::protocol::{from_bytes, to_bytes};
 
-use crate::storage::{Put, Shelf, Shot, Stored};
+use crate::storage::{Put, SavedSnapshot, SharedDisk, Stored};
 
 const PATIENCE: u64 = 4;
 
 /// A node.
 pub struct TikvRaft {
-    node: RawNode<Shelf>,
-    shelf: Shelf,
+    node: RawNode<SharedDisk>,
+    shelf: SharedDisk,
     saved: Stored,
     /// The last write of each key, for the next snapshot.
     writes: BTreeMap<u64, Put>,
@@ -42,7 +42,7 @@ impl TikvRaft {
             self.send(ready.take_messages(), out);
             let snapshot = ready.snapshot();
             if !snapshot.is_empty() {
-                let shot = Shot::of(snapshot);
+                let shot = SavedSnapshot::of(snapshot);
                 self.writes = shot.writes.clone();
                 out.restored(shot.index, shot.writes.values().cloned().collect());
                 self.shelf.with(|stored| {
@@ -139,7 +139,7 @@ impl TikvRaft {
         let is_done = self.shelf.with(|stored| {
             let is_due = index >= stored.snapshot.index + self.compact_after;
             if self.compact_after > 0 && is_due {
-                stored.compact(Shot {
+                stored.compact(SavedSnapshot {
                     index,
                     term: stored.term_at(index).expect("the log goes so far"),
                     voters: members.voters,
@@ -178,7 +178,7 @@ impl Library for TikvRaft {
         }
         let shot = stored.snapshot.clone();
         out.restored(shot.index, shot.writes.values().cloned().collect());
-        let shelf = Shelf(Arc::new(Mutex::new(stored)));
+        let shelf = SharedDisk(Arc::new(Mutex::new(stored)));
         let config = Config {
             id: setup.id.0.into(),
             applied: shot.index,

@@ -69,9 +69,7 @@ fn pulse_config<D: Detector, P>(
 ) -> Config<P> {
     let mut config = Config::new(id, nodes(bounds), patience);
     config.bug = bug;
-    config
-        .audience
-        .retain(|watcher| watches::<D>(bounds, *watcher));
+    config.audience.retain(|node| watches::<D>(bounds, *node));
     if !watches::<D>(bounds, id) {
         config.watched.clear();
     }
@@ -89,7 +87,7 @@ impl<P: SuspicionRule> DetectorState for Pulse<P> {
     }
 
     fn beaten(&self) -> u64 {
-        Pulse::beaten(self)
+        self.last_heartbeat()
     }
 
     fn describe(&self) -> String {
@@ -287,9 +285,8 @@ impl Detector for Observer {
         let mut config = ObserverConfig::new(node, nodes(bounds), timeout);
         config.bug = bug;
         let subjects = setting_of::<Self>(bounds, &SUBJECTS);
-        config
-            .subjects
-            .retain(|node| subjects == 0 || u64::from(node.0) <= subjects);
+        let is_subject = |node: &NodeId| subjects == 0 || u64::from(node.0) <= subjects;
+        config.subjects.retain(is_subject);
         config
     }
 
@@ -360,7 +357,7 @@ impl DetectorState for Observer {
     }
 
     fn beaten(&self) -> u64 {
-        Observer::beaten(self)
+        self.last_heartbeat()
     }
 
     fn describe(&self) -> String {

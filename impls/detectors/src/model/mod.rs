@@ -265,9 +265,8 @@ impl<D: Detector> ModelSystem for DetectorSystem<D> {
             read: false,
             follows: None,
         };
-        (0..usize::from(self.bounds.get(Limit::Operations)))
-            .map(ask)
-            .collect()
+        let clients = usize::from(self.bounds.get(Limit::Operations));
+        (0..clients).map(ask).collect()
     }
 
     fn request(&self, _: usize, _: &()) -> Suspects {
@@ -306,9 +305,7 @@ impl<D: Detector> ModelSystem for DetectorSystem<D> {
             // A restart ends its earlier mistakes.
             NodeEvent::Shown { node, clock, .. } if clock.0 > 0 => {
                 ghost.restarted.insert(node, clock.0);
-                ghost
-                    .mistakes
-                    .retain(|(one, other), _| ![*one, *other].contains(&node));
+                ghost.mistakes.retain(|(a, b), _| *a != node && *b != node);
             }
             _ => {}
         }

@@ -134,10 +134,8 @@ pub(super) fn goals<D: Detector>(system: &DetectorSystem<D>) -> Vec<Goal<Detecto
                 let mut halted = cluster.nodes().filter(|peer| cluster.is_halted(*peer));
                 halted.all(|peer| machine.is_suspected(peer))
             };
-            let mut watching = cluster
-                .running()
-                .filter(|node| D::watches(&system.bounds, *node));
-            cluster.running().count() < cluster.size() && watching.all(all)
+            let watches = |node: &NodeId| D::watches(&system.bounds, *node);
+            cluster.running().count() < cluster.size() && cluster.running().filter(watches).all(all)
         },
     }];
     if system.timing.stable_from > system.timing.longest_silence() {

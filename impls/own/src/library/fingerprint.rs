@@ -5,7 +5,7 @@ use std::sync::{Mutex, PoisonError};
 
 use tribunal_search::{differently, flawed};
 
-use super::node::LibraryInput;
+use super::node::NodeInput;
 use super::{Call, HostedNode, Library};
 
 /// Two nodes with the same fingerprint are always compared at first, and later only sometimes.
@@ -17,7 +17,7 @@ const SAMPLES_MAX: usize = 8;
 const TICKS: usize = 8;
 
 /// Inputs that a state has received, and which are thus possible in it.
-pub(super) struct InputSamples<L: Library>(Mutex<Vec<LibraryInput<Call<L>>>>);
+pub(super) struct InputSamples<L: Library>(Mutex<Vec<NodeInput<Call<L>>>>);
 
 impl<L: Library> Default for InputSamples<L> {
     fn default() -> Self {
@@ -26,14 +26,14 @@ impl<L: Library> Default for InputSamples<L> {
 }
 
 impl<L: Library> InputSamples<L> {
-    pub(super) fn add(&self, input: &LibraryInput<Call<L>>) {
+    pub(super) fn add(&self, input: &NodeInput<Call<L>>) {
         let mut tried = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if tried.len() < SAMPLES_MAX {
             tried.push(input.clone());
         }
     }
 
-    fn pick(&self, number: u64) -> Option<LibraryInput<Call<L>>> {
+    fn pick(&self, number: u64) -> Option<NodeInput<Call<L>>> {
         let tried = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let place = number as usize % tried.len().max(1);
         tried.get(place).cloned()
@@ -53,7 +53,7 @@ pub(super) fn compare_nodes<L: Library>(one: &HostedNode<L>, other: &HostedNode<
     };
     // Only time passes more than once with certainty, and what is left out may count it.
     let times = match input {
-        LibraryInput::Tick | LibraryInput::Timeout => TICKS,
+        NodeInput::Tick | NodeInput::Timeout => TICKS,
         _ => 1,
     };
     let [first, second] = [one, other].map(|node| {
@@ -68,7 +68,7 @@ pub(super) fn compare_nodes<L: Library>(one: &HostedNode<L>, other: &HostedNode<
     if first != second {
         flawed(L::NAME, || {
             let text = match &input {
-                LibraryInput::Message(from, bytes) => {
+                NodeInput::Message(from, bytes) => {
                     format!("{} from {from}", L::show(&L::read(bytes)))
                 }
                 other => format!("{other:?}"),

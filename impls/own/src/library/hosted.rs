@@ -2,7 +2,6 @@
 
 use std::fmt::{self, Debug};
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::marker::PhantomData;
 use std::sync::Arc;
 
 use tribunal_machine::bugs::Bug;
@@ -10,12 +9,10 @@ use tribunal_machine::machine::{Channel, NodeId, RequestId, Span};
 use tribunal_search::bounds::{Bounds, Profile, Setting, settings};
 
 use super::fingerprint::{InputSamples, compare_nodes};
-use super::node::{
-    InputChain, LibraryDisk, LibraryInput, LiveNode, NodeAction, ObjectState, are_refusals,
-};
+use super::node::{InputChain, LibraryDisk, LiveNode, NodeInput, ObjectState, are_refusals};
 use super::{Call, Library, Packet, pool};
 use crate::host::Host;
-use crate::model::{Cluster, Model, Property};
+use crate::model::{Cluster, Model, Property, padded};
 use crate::protocol::{CallOf, Protocol, Setup};
 
 settings! {
@@ -60,22 +57,11 @@ fn digest(of: impl Hash) -> u128 {
 impl<L: Library> HostedNode<L> {
     /// All settings: those of the library, then [`HEARTBEATS`] and [`FINGERPRINT`].
     const ALL_SETTINGS: &'static [Setting] = {
-        const ARRAY_LEN: usize = 11;
-        struct SettingArray<L>(PhantomData<L>);
-        impl<L: Library> SettingArray<L> {
-            const ARRAY: [Setting; ARRAY_LEN] = {
-                let own = L::SETTINGS;
-                let mut all = [FINGERPRINT; ARRAY_LEN];
-                let mut place = 0;
-                while place < own.len() {
-                    all[place] = own[place];
-                    place += 1;
-                }
-                all[place] = HEARTBEATS;
-                all
-            };
-        }
-        let all: &'static [Setting] = &SettingArray::<L>::ARRAY;
+        let all: &'static [Setting; 11] = &const {
+            let mut all = padded(L::SETTINGS, FINGERPRINT);
+            all[L::SETTINGS.len()] = HEARTBEATS;
+            all
+        };
         all.split_at(L::SETTINGS.len() + 2).0
     };
 
@@ -103,32 +89,29 @@ impl<L: Library> HostedNode<L> {
         live
     }
 
-    fn handle_input(&mut self, input: LibraryInput<Call<L>>, host: &mut Host<'_, Self>) {
+    fn handle_input(&mut self, input: NodeInput<Call<L>>, host: &mut Host<'_, Self>) {
         let mut live = pool::take(self.ticket).unwrap_or_else(|| self.rebuild());
         if uses_fingerprint(host.setup()) {
             self.samples.add(&input);
         }
         let actions = live.handle_input(&input, host.setup());
-        let is_refused = matches!(input, LibraryInput::Request(..)) && are_refusals(&actions);
+        let is_refused = matches!(input, NodeInput::Request(..)) && are_refusals(&actions);
         actions.into_iter().for_each(|act| act.perform(host));
         if is_refused {
             return pool::give_back(self.ticket, live);
         }
         let leader = live.library.leader();
+        let is_tickless = host.setting(HEARTBEATS.name) == 0;
         let resets_timer = match &input {
-            LibraryInput::Tick | LibraryInput::Timeout => true,
+            NodeInput::Tick | NodeInput::Timeout => true,
             // Without ticks, the library does not wait anew after a message from its leader.
-            LibraryInput::Message(from, _) => {
-                host.setting(HEARTBEATS.name) == 0 && leader == Some(*from)
-            }
-            LibraryInput::Request(..) | LibraryInput::Link(..) => false,
+            NodeInput::Message(from, _) => is_tickless && leader == Some(*from),
+            NodeInput::Request(..) | NodeInput::Link(..) => false,
         };
         if resets_timer {
-            let is_slow = host.setting(HEARTBEATS.name) == 0 && leader != Some(host.id());
-            let span = if is_slow {
-                Span::Election
-            } else {
-                Span::Heartbeat
+            let span = match is_tickless && leader != Some(host.id()) {
+                true => Span::Election,
+                false => Span::Heartbeat,
             };
             host.set_timer((), span);
         }
@@ -167,10 +150,10 @@ impl<L: Library> HostedNode<L> {
 
 /// The digest of a node: of its fingerprint, or else of its `inputs`.
 fn node_digest<L: Library>(live: &LiveNode<L>, setup: &Setup, inputs: impl Hash) -> u128 {
-    let print = uses_fingerprint(setup)
-        .then(|| live.fingerprint())
-        .flatten();
-    print.map_or_else(|| digest(inputs), |print| digest((setup.id, print)))
+    match uses_fingerprint(setup).then(|| live.fingerprint()) {
+        Some(Some(print)) => digest((setup.id, print)),
+        _ => digest(inputs),
+    }
 }
 
 fn uses_fingerprint(setup: &Setup) -> bool {
@@ -196,9 +179,7 @@ impl<L: Library> Protocol for HostedNode<L> {
             setup: host.setup().clone(),
         };
         let (live, actions) = LiveNode::start(disk, host.setup());
-        actions
-            .into_iter()
-            .for_each(|act: NodeAction<L>| act.perform(host));
+        actions.into_iter().for_each(|act| act.perform(host));
         let mut node = HostedNode {
             digest: node_digest(&live, host.setup(), (host.id(), disk)),
             start: Arc::new(begin),
@@ -216,23 +197,23 @@ impl<L: Library> Protocol for HostedNode<L> {
     }
 
     fn on_request(&mut self, request: RequestId, call: CallOf<Self>, host: &mut Host<'_, Self>) {
-        self.handle_input(LibraryInput::Request(request, call), host);
+        self.handle_input(NodeInput::Request(request, call), host);
     }
 
     fn on_message(&mut self, from: NodeId, message: Packet<L>, host: &mut Host<'_, Self>) {
-        self.handle_input(LibraryInput::Message(from, message.0), host);
+        self.handle_input(NodeInput::Message(from, message.0), host);
     }
 
     fn on_timer(&mut self, (): (), host: &mut Host<'_, Self>) {
         let input = match host.setting(HEARTBEATS.name) {
-            0 => LibraryInput::Timeout,
-            _ => LibraryInput::Tick,
+            0 => NodeInput::Timeout,
+            _ => NodeInput::Tick,
         };
         self.handle_input(input, host);
     }
 
     fn on_link(&mut self, peer: NodeId, up: bool, host: &mut Host<'_, Self>) {
-        self.handle_input(LibraryInput::Link(peer, up), host);
+        self.handle_input(NodeInput::Link(peer, up), host);
     }
 
     fn kind(message: &Packet<L>) -> Option<String> {
@@ -253,15 +234,14 @@ impl<L: Library> Protocol for HostedNode<L> {
 
     fn must_progress(cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
         // Changed members may be known to some nodes only, and another change may be under way.
-        cluster
-            .nodes()
-            .all(|node| match &cluster.believed(node).voters {
-                None => core.len() > cluster.size() / 2,
-                Some(voters) => {
-                    let running = voters.iter().filter(|voter| core.contains(voter));
-                    running.count() > voters.len().div_ceil(2)
-                }
-            })
+        let mut nodes = cluster.nodes();
+        nodes.all(|node| match &cluster.believed(node).voters {
+            None => core.len() > cluster.size() / 2,
+            Some(voters) => {
+                let running = voters.iter().filter(|voter| core.contains(voter));
+                running.count() > voters.len().div_ceil(2)
+            }
+        })
     }
 
     fn leads(&self) -> bool {
@@ -277,28 +257,20 @@ fn copies_agree<L: Library>(
     _: &Model<HostedNode<L>>,
     cluster: &Cluster<HostedNode<L>>,
 ) -> Result<(), String> {
-    let nodes = cluster.nodes();
-    let shown: Vec<_> = nodes
-        .filter_map(|id| Some((id, cluster.shown(id)?)))
-        .collect();
-    let pairs = (1..=shown.len()).flat_map(|end| {
-        let (last, before) = shown[..end].split_last().expect("at least one");
-        before.iter().map(move |first| (first, last))
-    });
-    let differ = |((_, one), (_, two)): &(&(_, &_), &(_, &_))| {
-        let (one, two): (&Self_<L>, &Self_<L>) = (one, two);
-        one.decided == two.decided && one.object != two.object
-    };
-    match { pairs }.find(differ) {
-        None => Ok(()),
-        Some(((one, first), (two, second))) => Err(format!(
-            "after {} entries, {one} has {:?}, and {two} has {:?}",
-            first.decided, first.object, second.object
-        )),
+    let with_id = |id| Some((id, cluster.shown(id)?));
+    let shown: Vec<_> = cluster.nodes().filter_map(with_id).collect();
+    for (index, (two, second)) in shown.iter().enumerate() {
+        for (one, first) in &shown[..index] {
+            if first.decided == second.decided && first.object != second.object {
+                return Err(format!(
+                    "after {} entries, {one} has {:?}, and {two} has {:?}",
+                    first.decided, first.object, second.object
+                ));
+            }
+        }
     }
+    Ok(())
 }
-
-type Self_<L> = crate::machine::Node<HostedNode<L>>;
 
 impl<L: Library> Clone for HostedNode<L> {
     fn clone(&self) -> Self {

@@ -7,7 +7,7 @@
 //! | file | content |
 //! |---|---|
 //! | `hosted.rs` | the library as a protocol |
-//! | `live.rs` | a node of the library, and how it reacts |
+//! | `node.rs` | a node of the library, and how it reacts |
 //! | `pool.rs` | the nodes that are at hand |
 //! | `fingerprint.rs` | the test of fingerprints |
 //! | `packet.rs` | the library's messages, as bytes |

@@ -8,9 +8,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use tribunal_machine::machine::{NodeId, RequestId};
 
-use super::{Call, Command, Library, Output, OutputEvent, Packet};
+use super::{Call, Command, HostedNode, Library, Output, OutputEvent, Packet};
 use crate::host::Host;
-use crate::library::HostedNode;
 use crate::object::Object;
 use crate::protocol::{Disk, Setup};
 
@@ -18,7 +17,7 @@ pub(super) type ObjectState<L> = <<L as Library>::Object as Object>::State;
 
 /// Something that happened to a node since its start.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) enum LibraryInput<C> {
+pub(super) enum NodeInput<C> {
     Tick,
     Timeout,
     Message(NodeId, Vec<u8>),
@@ -28,7 +27,7 @@ pub(super) enum LibraryInput<C> {
 
 /// All inputs so far, the last first. States share those that they have in common.
 pub(super) struct InputChain<C> {
-    pub(super) last: LibraryInput<C>,
+    pub(super) last: NodeInput<C>,
     pub(super) before: Option<Arc<InputChain<C>>>,
 }
 
@@ -43,7 +42,7 @@ impl<C> Drop for InputChain<C> {
 }
 
 /// An action of a node.
-pub(super) enum NodeAction<L: Library> {
+pub(super) enum Action<L: Library> {
     Save(LibraryRecord<<L::Disk as Disk>::Saved>),
     Send(NodeId, Packet<L>),
     Answer(RequestId, <L::Object as Object>::Return),
@@ -52,38 +51,35 @@ pub(super) enum NodeAction<L: Library> {
     Doubt(RequestId),
 }
 
-impl<L: Library> Debug for NodeAction<L> {
+impl<L: Library> Debug for Action<L> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            NodeAction::Save(saved) => write!(f, "save {saved:?}"),
-            NodeAction::Send(to, packet) => write!(f, "send {to} {packet:?}"),
-            NodeAction::Answer(request, returned) => write!(f, "answer {request:?} {returned:?}"),
-            NodeAction::Redirect(request, to) => write!(f, "redirect {request:?} to {to}"),
-            NodeAction::Refuse(request, why) => write!(f, "refuse {request:?}: {why}"),
-            NodeAction::Doubt(request) => write!(f, "doubt {request:?}"),
+            Action::Save(saved) => write!(f, "save {saved:?}"),
+            Action::Send(to, packet) => write!(f, "send {to} {packet:?}"),
+            Action::Answer(request, returned) => write!(f, "answer {request:?} {returned:?}"),
+            Action::Redirect(request, to) => write!(f, "redirect {request:?} to {to}"),
+            Action::Refuse(request, why) => write!(f, "refuse {request:?}: {why}"),
+            Action::Doubt(request) => write!(f, "doubt {request:?}"),
         }
     }
 }
 
-impl<L: Library> NodeAction<L> {
+impl<L: Library> Action<L> {
     pub(super) fn perform(self, host: &mut Host<'_, HostedNode<L>>) {
         match self {
-            NodeAction::Save(saved) => host.save(saved),
-            NodeAction::Send(to, packet) => host.send(to, packet),
-            NodeAction::Answer(request, returned) => host.answer(request, returned),
-            NodeAction::Redirect(request, to) => host.redirect(request, to),
-            NodeAction::Refuse(request, why) => host.refuse(request, &why),
-            NodeAction::Doubt(request) => {
-                host.doubt(request, "a snapshot replaced this part of the log")
-            }
+            Action::Save(saved) => host.save(saved),
+            Action::Send(to, packet) => host.send(to, packet),
+            Action::Answer(request, returned) => host.answer(request, returned),
+            Action::Redirect(request, to) => host.redirect(request, to),
+            Action::Refuse(request, why) => host.refuse(request, &why),
+            Action::Doubt(id) => host.doubt(id, "a snapshot replaced this part of the log"),
         }
     }
 }
 
 /// Whether a request had no effect, so that its client asks another node.
-pub(super) fn are_refusals<L: Library>(actions: &[NodeAction<L>]) -> bool {
-    let refuses =
-        |act: &NodeAction<L>| matches!(act, NodeAction::Redirect(..) | NodeAction::Refuse(..));
+pub(super) fn are_refusals<L: Library>(actions: &[Action<L>]) -> bool {
+    let refuses = |act: &Action<L>| matches!(act, Action::Redirect(..) | Action::Refuse(..));
     !actions.is_empty() && actions.iter().all(refuses)
 }
 
@@ -99,7 +95,7 @@ pub(super) struct LiveNode<L: Library> {
 }
 
 impl<L: Library> LiveNode<L> {
-    pub(super) fn start(disk: &LibraryDisk<L::Disk>, setup: &Setup) -> (Self, Vec<NodeAction<L>>) {
+    pub(super) fn start(disk: &LibraryDisk<L::Disk>, setup: &Setup) -> (Self, Vec<Action<L>>) {
         let mut out = Output(Vec::new());
         let mut live = LiveNode {
             library: L::start(&disk.disk, setup, &mut out),
@@ -122,18 +118,18 @@ impl<L: Library> LiveNode<L> {
 
     pub(super) fn handle_input(
         &mut self,
-        input: &LibraryInput<Call<L>>,
+        input: &NodeInput<Call<L>>,
         setup: &Setup,
-    ) -> Vec<NodeAction<L>> {
+    ) -> Vec<Action<L>> {
         let mut out = Output(Vec::new());
         match input {
-            LibraryInput::Tick => self.library.on_tick(&mut out),
-            LibraryInput::Timeout => self.library.on_timeout(&mut out),
-            LibraryInput::Message(from, bytes) => {
+            NodeInput::Tick => self.library.on_tick(&mut out),
+            NodeInput::Timeout => self.library.on_timeout(&mut out),
+            NodeInput::Message(from, bytes) => {
                 self.library.on_message(*from, L::read(bytes), &mut out);
             }
-            LibraryInput::Link(peer, up) => self.library.on_link(*peer, *up, &mut out),
-            LibraryInput::Request(request, call) => {
+            NodeInput::Link(peer, up) => self.library.on_link(*peer, *up, &mut out),
+            NodeInput::Request(request, call) => {
                 self.waiting.insert(*request);
                 let command = Command {
                     by: setup.id,
@@ -145,33 +141,29 @@ impl<L: Library> LiveNode<L> {
             }
         }
         let mut actions = self.apply_output(out, setup);
-        if matches!(input, LibraryInput::Request(..))
-            && !self.is_start_saved
-            && !are_refusals(&actions)
-        {
+        let is_request = matches!(input, NodeInput::Request(..));
+        if is_request && !self.is_start_saved && !are_refusals(&actions) {
             self.is_start_saved = true;
-            actions.insert(0, NodeAction::Save(LibraryRecord::Start(self.start)));
+            actions.insert(0, Action::Save(LibraryRecord::Start(self.start)));
         }
         actions
     }
 
     /// Performs what was decided, and turns the rest into actions.
-    fn apply_output(&mut self, out: Output<L>, setup: &Setup) -> Vec<NodeAction<L>> {
+    fn apply_output(&mut self, out: Output<L>, setup: &Setup) -> Vec<Action<L>> {
         let mut actions = Vec::new();
         for event in out.0 {
             match event {
-                OutputEvent::Save(saved) => {
-                    actions.push(NodeAction::Save(LibraryRecord::Disk(saved)))
-                }
-                OutputEvent::Send(to, message) => {
-                    actions.push(NodeAction::Send(to, Packet::encode(&message)))
+                OutputEvent::Save(saved) => actions.push(Action::Save(LibraryRecord::Disk(saved))),
+                OutputEvent::Send(to, sent) => {
+                    actions.push(Action::Send(to, Packet::encode(&sent)))
                 }
                 OutputEvent::Decided(index, command) => {
                     let returned = L::Object::perform_at(&mut self.object, &command.call, setup);
                     self.decided = index;
                     let is_own = (command.by, command.start) == (setup.id, self.start);
                     if is_own && self.waiting.remove(&command.request) {
-                        actions.push(NodeAction::Answer(command.request, returned));
+                        actions.push(Action::Answer(command.request, returned));
                     }
                 }
                 OutputEvent::Restored(index, commands) => {
@@ -180,19 +172,16 @@ impl<L: Library> LiveNode<L> {
                         L::Object::perform_at(&mut self.object, &command.call, setup);
                     }
                     // The snapshot does not tell which of these took effect, or what they returned.
-                    actions.extend(
-                        std::mem::take(&mut self.waiting)
-                            .into_iter()
-                            .map(NodeAction::Doubt),
-                    );
+                    let waiting = std::mem::take(&mut self.waiting);
+                    actions.extend(waiting.into_iter().map(Action::Doubt));
                 }
                 OutputEvent::Redirect(request, to) => {
                     self.waiting.remove(&request);
-                    actions.push(NodeAction::Redirect(request, to));
+                    actions.push(Action::Redirect(request, to));
                 }
                 OutputEvent::Refuse(request, why) => {
                     self.waiting.remove(&request);
-                    actions.push(NodeAction::Refuse(request, why));
+                    actions.push(Action::Refuse(request, why));
                 }
             }
         }

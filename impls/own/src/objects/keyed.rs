@@ -60,11 +60,7 @@ where
         })
     }
 
-    fn allows(
-        state: &mut Self::State,
-        call: &KeyedCall<O::Call>,
-        returned: Option<&O::Return>,
-    ) -> bool {
+    fn allows(state: &mut Self::State, call: &Self::Call, returned: Option<&O::Return>) -> bool {
         at_key(state, call.key, |object| {
             O::allows(object, &call.call, returned)
         })

@@ -135,6 +135,7 @@ impl Object for Transactions {
     fn change(number: u64) -> Transaction {
         let value = number as i64 + 1;
         let append = |key| Operation::Append { key, value };
+        let write = |key| Operation::Write { key, value };
         let add = |amount, at_least| Operation::Add {
             key: NUMBER_KEY,
             amount,
@@ -146,13 +147,7 @@ impl Object for Transactions {
             2 => vec![read(1), read(2), append(3)],
             3 => vec![add(1, None)],
             4 => vec![add(-1, Some(0)), read(NUMBER_KEY)],
-            _ => vec![
-                read(NUMBER_KEY),
-                Operation::Write {
-                    key: NUMBER_KEY,
-                    value,
-                },
-            ],
+            _ => vec![read(NUMBER_KEY), write(NUMBER_KEY)],
         })
     }
 

@@ -188,33 +188,25 @@ where
     }
 
     /// As the leader, adds a call to the log.
-    fn append_entry(&mut self, ask: LogEntry<O::Call>, host: &mut Host<'_, Self>) {
+    fn append_entry(&mut self, entry: LogEntry<O::Call>, host: &mut Host<'_, Self>) {
         if let Some(raft) = &self.0.raft {
-            let bytes = postcard::to_allocvec(&ask).expect("what travels can be written");
+            let bytes = postcard::to_allocvec(&entry).expect("what travels can be written");
             let call = object::Call::Other(bytes);
             // A repeated call may already be in the log.
             let mut waiting = raft.log().slice(self.0.applied + 1, usize::MAX).iter();
-            if !waiting
-                .any(|entry| matches!(&entry.command, Command::Call(known) if *known == call))
-            {
+            if !waiting.any(|logged| matches!(&logged.command, Command::Call(it) if *it == call)) {
                 self.step_raft(raft_input(raft::Request::Call(call)), host);
             }
             return;
         }
-        let known = self.0.log.iter().position(|known| *known == ask);
-        let index = known.unwrap_or(self.0.log.len());
-        if known.is_none() {
-            host.save(Saved::Agreed(ask.clone()));
-            self.0.log.push(ask.clone());
+        let agreed = |index: usize| Message::Agreed(index as u64 + 1, vec![entry.clone()]);
+        if let Some(index) = self.0.log.iter().position(|known| *known == entry) {
+            return host.send(entry.from, agreed(index));
         }
-        let agreed = Message::Agreed(index as u64 + 1, vec![ask.clone()]);
-        match known {
-            Some(_) => host.send(ask.from, agreed),
-            None => host.send_all(agreed),
-        }
-        if known.is_none() {
-            self.apply(&ask, host);
-        }
+        host.save(Saved::Agreed(entry.clone()));
+        host.send_all(agreed(self.0.log.len()));
+        self.0.log.push(entry.clone());
+        self.apply(&entry, host);
     }
 
     fn apply(&mut self, entry: &LogEntry<O::Call>, host: &mut Host<'_, Self>) {
@@ -256,20 +248,14 @@ where
                 _ => self.0.applied += 1,
             }
         }
-        if let Some(raft) = self
-            .0
-            .raft
-            .as_mut()
-            .filter(|raft| others_wait && raft.leads())
+        if let Some(raft) = &mut self.0.raft
+            && others_wait
+            && raft.leads()
         {
             // A read makes the leader report its commit index at once. Otherwise, the followers
             // would learn it only from the next heartbeat.
-            step_machine(
-                raft,
-                &config,
-                raft_input(raft::Request::Read { key: 0 }),
-                host,
-            );
+            let read = raft_input(raft::Request::Read { key: 0 });
+            step_machine(raft, &config, read, host);
         }
         self.compact_if_long(&config, host);
     }
@@ -488,25 +474,13 @@ impl<O: Object> Hash for Replicated<O> {
 
 impl<O: Object> fmt::Debug for Replicated<O> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let ReplicaState {
-            copy,
-            applied,
-            raft,
-            pending: asking,
-            ..
-        } = &self.0;
-        write!(f, "{:?} after {applied}", copy.object)?;
-        if let Some(raft) = raft {
-            let last = raft.log().last_index();
-            write!(
-                f,
-                ", {} in term {}, log to {last}",
-                raft.role(),
-                raft.term()
-            )?;
+        write!(f, "{:?} after {}", self.0.copy.object, self.0.applied)?;
+        if let Some(raft) = &self.0.raft {
+            let (role, term, last) = (raft.role(), raft.term(), raft.log().last_index());
+            write!(f, ", {role} in term {term}, log to {last}")?;
         }
-        let mut asking = asking.iter().map(|(_, (_, call))| call);
-        asking.try_for_each(|call| write!(f, ", asks {call:?}"))
+        let mut pending = self.0.pending.values();
+        pending.try_for_each(|(_, call)| write!(f, ", asks {call:?}"))
     }
 }
 

@@ -2,8 +2,7 @@
 //! decisions, and answers to clients.
 
 use crate::{Ballot, Command, Durable, Message, Paxos, Slot, Snapshot};
-use tribunal_machine::NodeId;
-use tribunal_machine::machine::{Clock, Outcome};
+use tribunal_machine::machine::{Clock, NodeId, Outcome};
 use tribunal_machine::object::{Answer, Store};
 
 use super::PaxosSystem;
@@ -74,6 +73,10 @@ struct PaxosRecorder<'a, 'g> {
 }
 
 impl PaxosRecorder<'_, '_> {
+    fn report(&mut self, property: &'static str, why: String) {
+        self.ledger.broken.push(Violation::new(property, why));
+    }
+
     fn on_sent(&mut self, from: NodeId, message: &Message) {
         match message {
             Message::Prepare { ballot, .. } | Message::Promise { ballot, .. } => {
@@ -122,20 +125,15 @@ impl PaxosRecorder<'_, '_> {
     fn check_monotonic(&mut self, node: NodeId, before: &Paxos, after: &Paxos) {
         let (old, new) = (before.promised(), after.promised());
         let slots = |paxos: &Paxos| [paxos.decided(), paxos.snapshot().head, paxos.log().base()];
+        let mut pairs = slots(before).into_iter().zip(slots(after));
         let why = if new < old {
             format!("{node} has promised {old}, but went back to {new}")
-        } else if let Some((old, new)) = slots(before)
-            .into_iter()
-            .zip(slots(after))
-            .find(|(old, new)| new < old)
-        {
+        } else if let Some((old, new)) = pairs.find(|(old, new)| new < old) {
             format!("{node} knew all decisions up to slot {old}, but went back to slot {new}")
         } else {
             return;
         };
-        self.ledger
-            .broken
-            .push(Violation::new("Nothing Goes Back", why));
+        self.report("Nothing Goes Back", why);
     }
 
     /// A Lease Is Kept: before it ends, no other node leads, and its holder does not step down.
@@ -143,9 +141,7 @@ impl PaxosRecorder<'_, '_> {
         let config = self.system.config(node);
         if before.holds_lease(&config, clock) && after.role() == "follower" {
             let why = format!("{node} holds a lease, but gave up its role");
-            self.ledger
-                .broken
-                .push(Violation::new("A Lease Is Kept", why));
+            self.report("A Lease Is Kept", why);
         }
     }
 
@@ -160,8 +156,7 @@ impl PaxosRecorder<'_, '_> {
                 None if slot <= after.log().base() => self.ledger.learn_unseen(slot, node),
                 None => {
                     let why = format!("{node} applied slot {slot}, but no longer has it");
-                    let broken = Violation::new("State Machine Safety", why);
-                    return self.ledger.broken.push(broken);
+                    return self.report("State Machine Safety", why);
                 }
             }
         }
@@ -180,9 +175,7 @@ impl PaxosRecorder<'_, '_> {
             return;
         };
         let why = format!("{node} has a snapshot up to slot {head}, but {wrong}");
-        self.ledger
-            .broken
-            .push(Violation::new("Snapshot Integrity", why));
+        self.report("Snapshot Integrity", why);
     }
 
     /// Whether the decisions up to the snapshot's end have another result.

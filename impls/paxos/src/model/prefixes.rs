@@ -1,10 +1,14 @@
 //! Event sequences to interesting states of a Paxos cluster, from which checks can start.
 
-use crate::{Message, Paxos, Request, Timer};
+use crate::Request::Compact;
+use crate::{Message, Paxos, Timer};
 use tribunal_machine::NodeId;
 
 use super::PaxosSystem;
 use tribunal_search::bounds::Limit;
+use tribunal_search::system::PrefixStep::{
+    Administer, Crash, Deliver, Expire, Lose, LoseAll, Persist, Request, Settle, Tick,
+};
 use tribunal_search::system::{Prefix, PrefixStep};
 
 const N1: NodeId = NodeId(1);
@@ -21,7 +25,7 @@ pub(super) fn prefixes() -> Vec<Prefix<PaxosSystem>> {
         )
         .with_needs(&[(Limit::Operations, 1)])
         .then(elected())
-        .then([PrefixStep::Request(0, N1), settle()]),
+        .then([Request(0, N1), settle()]),
         Prefix::new(
             "half-accepted",
             "n1 leads the first ballot and has proposed the first operation, which n2 has \
@@ -29,19 +33,16 @@ pub(super) fn prefixes() -> Vec<Prefix<PaxosSystem>> {
         )
         .with_needs(&[(Limit::Operations, 1)])
         .then(elected())
-        .then([PrefixStep::Request(0, N1), PrefixStep::Persist(N1)])
-        .then([PrefixStep::Deliver(N1, N2, any)]),
+        .then([Request(0, N1), Persist(N1)])
+        .then([Deliver(N1, N2, any)]),
         Prefix::new(
             "unheard",
             "n1 leads the first ballot; n2 has prepared the second one, and nobody heard: with \
              --set phase1=1 it leads",
         )
         .then(elected())
-        .then([
-            PrefixStep::Expire(N2, Timer::Election),
-            PrefixStep::Persist(N2),
-        ])
-        .then([PrefixStep::Lose(N2, N1, any), PrefixStep::Lose(N2, N3, any)]),
+        .then([Expire(N2, Timer::Election), Persist(N2)])
+        .then([Lose(N2, N1, any), Lose(N2, N3, any)]),
         Prefix::new(
             "overtaken",
             "n1 led the first ballot and alone accepted the first operation; n2 leads the second \
@@ -49,37 +50,23 @@ pub(super) fn prefixes() -> Vec<Prefix<PaxosSystem>> {
         )
         .with_needs(&[(Limit::Operations, 2)])
         .then(elect(N1, N3))
-        .then([
-            PrefixStep::Request(0, N1),
-            PrefixStep::Persist(N1),
-            PrefixStep::LoseAll,
-        ])
+        .then([Request(0, N1), Persist(N1), LoseAll])
         .then(elect(N2, N3))
-        .then([
-            PrefixStep::LoseAll,
-            PrefixStep::Request(1, N2),
-            PrefixStep::Persist(N2),
-        ])
-        .then([
-            PrefixStep::Lose(N2, N1, any),
-            PrefixStep::Settle(vec![N2, N3]),
-        ]),
+        .then([LoseAll, Request(1, N2), Persist(N2)])
+        .then([Lose(N2, N1, any), Settle(vec![N2, N3])]),
         Prefix::new(
             "late-promise",
             "n3 prepared the first ballot, and n2's promise of it is under way; n1 leads the \
              second ballot and has the first operation decided with n2",
         )
         .with_needs(&[(Limit::Operations, 2)])
-        .then([PrefixStep::Expire(N3, Timer::Election)])
-        .then([PrefixStep::Deliver(N3, N1, is_prepare)])
-        .then([
-            PrefixStep::Deliver(N3, N2, is_prepare),
-            PrefixStep::Lose(N1, N3, any),
-        ])
+        .then([Expire(N3, Timer::Election)])
+        .then([Deliver(N3, N1, is_prepare)])
+        .then([Deliver(N3, N2, is_prepare), Lose(N1, N3, any)])
         .then(elect(N1, N2))
-        .then([PrefixStep::Lose(N1, N3, any), PrefixStep::Request(0, N1)])
-        .then([PrefixStep::Persist(N1), PrefixStep::Lose(N1, N3, any)])
-        .then([PrefixStep::Settle(vec![N1, N2])]),
+        .then([Lose(N1, N3, any), Request(0, N1)])
+        .then([Persist(N1), Lose(N1, N3, any)])
+        .then([Settle(vec![N1, N2])]),
         Prefix::new(
             "gap",
             "n1 led the first ballot and proposed both operations; n2 has accepted the second, and \
@@ -87,13 +74,9 @@ pub(super) fn prefixes() -> Vec<Prefix<PaxosSystem>> {
         )
         .with_needs(&[(Limit::Operations, 2)])
         .then(elected())
-        .then([
-            PrefixStep::Request(0, N1),
-            PrefixStep::Persist(N1),
-            PrefixStep::LoseAll,
-        ])
-        .then([PrefixStep::Request(1, N1), PrefixStep::Persist(N1)])
-        .then([PrefixStep::Deliver(N1, N2, any), PrefixStep::LoseAll]),
+        .then([Request(0, N1), Persist(N1), LoseAll])
+        .then([Request(1, N1), Persist(N1)])
+        .then([Deliver(N1, N2, any), LoseAll]),
         Prefix::new(
             "lagging",
             "n1 leads the first ballot, had the first operation decided with n2, and compacted its \
@@ -101,26 +84,17 @@ pub(super) fn prefixes() -> Vec<Prefix<PaxosSystem>> {
         )
         .with_needs(&[(Limit::Operations, 1)])
         .then(elected())
-        .then([PrefixStep::Request(0, N1), PrefixStep::Persist(N1)])
-        .then([PrefixStep::Lose(N1, N3, any), settle()])
-        .then([
-            PrefixStep::Administer(N1, Request::Compact),
-            PrefixStep::Persist(N1),
-        ]),
+        .then([Request(0, N1), Persist(N1)])
+        .then([Lose(N1, N3, any), settle()])
+        .then([Administer(N1, Compact), Persist(N1)]),
         Prefix::new(
             "leased",
             "n1, whose clock is a unit ahead, leads the first ballot, and n2 has granted it a \
              lease; only with --set lease=…",
         )
         .then(elected())
-        .then([
-            PrefixStep::Tick(N1),
-            PrefixStep::Expire(N1, Timer::Heartbeat),
-        ])
-        .then([
-            PrefixStep::Lose(N1, N3, any),
-            PrefixStep::Settle(vec![N1, N2]),
-        ]),
+        .then([Tick(N1), Expire(N1, Timer::Heartbeat)])
+        .then([Lose(N1, N3, any), Settle(vec![N1, N2])]),
         Prefix::new(
             "succeeded",
             "n1 led the first ballot and had the first operation decided; n2 leads the second one \
@@ -128,17 +102,14 @@ pub(super) fn prefixes() -> Vec<Prefix<PaxosSystem>> {
         )
         .with_needs(&[(Limit::Operations, 1)])
         .then(elected())
-        .then([PrefixStep::Request(0, N1), settle()])
+        .then([Request(0, N1), settle()])
         .then(elect(N2, N3))
-        .then([
-            PrefixStep::LoseAll,
-            PrefixStep::Expire(N2, Timer::Heartbeat),
-        ])
-        .then([PrefixStep::Deliver(N2, N3, |message| {
+        .then([LoseAll, Expire(N2, Timer::Heartbeat)])
+        .then([Deliver(N2, N3, |message| {
             matches!(message, Message::Heartbeat { .. })
         })])
-        .then([PrefixStep::Persist(N3)])
-        .then([PrefixStep::Deliver(N3, N2, |message| {
+        .then([Persist(N3)])
+        .then([Deliver(N3, N2, |message| {
             matches!(message, Message::Following { .. })
         })]),
         Prefix::new(
@@ -147,35 +118,27 @@ pub(super) fn prefixes() -> Vec<Prefix<PaxosSystem>> {
         )
         .with_needs(&[(Limit::Operations, 2), (Limit::Retries, 1)])
         .then(elected())
-        .then([
-            PrefixStep::Request(0, N1),
-            settle(),
-            PrefixStep::Request(1, N1),
-            settle(),
-        ])
-        .then([
-            PrefixStep::Administer(N1, Request::Compact),
-            PrefixStep::Persist(N1),
-        ])
-        .then([PrefixStep::Crash(N1, 0)]),
+        .then([Request(0, N1), settle(), Request(1, N1), settle()])
+        .then([Administer(N1, Compact), Persist(N1)])
+        .then([Crash(N1, 0)]),
     ]
 }
 
 /// n1 leads, and all nodes have promised its ballot.
 fn elected() -> Vec<PrefixStep<Paxos>> {
-    vec![PrefixStep::Expire(N1, Timer::Election), settle()]
+    vec![Expire(N1, Timer::Election), settle()]
 }
 
 fn settle() -> PrefixStep<Paxos> {
-    PrefixStep::Settle(vec![N1, N2, N3])
+    Settle(vec![N1, N2, N3])
 }
 
 /// `acceptor` promises a ballot to `node`, which leads. Its messages to others stay in transit.
 fn elect(node: NodeId, acceptor: NodeId) -> Vec<PrefixStep<Paxos>> {
     vec![
-        PrefixStep::Expire(node, Timer::Election),
-        PrefixStep::Deliver(node, acceptor, is_prepare),
-        PrefixStep::Deliver(acceptor, node, |message| {
+        Expire(node, Timer::Election),
+        Deliver(node, acceptor, is_prepare),
+        Deliver(acceptor, node, |message| {
             matches!(message, Message::Promise { .. })
         }),
     ]

@@ -157,13 +157,7 @@ pub(super) fn goals(system: &PaxosSystem) -> Vec<Goal<PaxosSystem>> {
     let leased = has_leases.then_some(reads_by_lease);
     // There are no gaps if only one slot is open at a time, or if all nodes must promise.
     let members = system.quorums.members();
-    let without = |node| {
-        members
-            .iter()
-            .copied()
-            .filter(|other| other != node)
-            .collect()
-    };
+    let without = |node| members.iter().copied().filter(|id| id != node).collect();
     let is_dispensable = |node| system.quorums.is_quorum(Phase::One, &without(node));
     let has_gaps = system.setting(&WINDOW) > 1 && members.iter().any(is_dispensable);
     let own = own.into_iter().filter(|goal| has_gaps || goal.name != GAP);

@@ -51,13 +51,13 @@ pub(super) fn message(message: &Message) -> String {
             granted,
         } => format!(
             "pre-vote for term {asked}: {} (term {term})",
-            yes_or_no(*granted)
+            yes_no(*granted)
         ),
         Message::Vote { term, last } => {
             format!("vote in term {term}? log ends at {}", position(*last))
         }
         Message::VoteReply { term, granted } => {
-            format!("vote in term {term}: {}", yes_or_no(*granted))
+            format!("vote in term {term}: {}", yes_no(*granted))
         }
         Message::Append {
             term,
@@ -113,6 +113,6 @@ fn position(position: Position) -> String {
     format!("index {} of term {}", position.index, position.term)
 }
 
-fn yes_or_no(granted: bool) -> &'static str {
+fn yes_no(granted: bool) -> &'static str {
     if granted { "yes" } else { "no" }
 }

@@ -1,8 +1,7 @@
 //! The history of a Raft cluster that its current state does not show.
 
 use crate::{Command, Entry, Head, Membership, Message, Position, Raft, Snapshot};
-use tribunal_machine::NodeId;
-use tribunal_machine::machine::Outcome;
+use tribunal_machine::machine::{NodeId, Outcome};
 use tribunal_machine::object::Store;
 
 use super::{RaftModel, Scope, steps};
@@ -128,11 +127,7 @@ pub(super) fn observe<A: Scope>(
             }
         }
         NodeEvent::Crashed { node, .. } => {
-            let led = ghost
-                .leaders
-                .iter()
-                .rev()
-                .find(|(_, leader)| **leader == node);
+            let led = ghost.leaders.iter().rfind(|(_, leader)| **leader == node);
             if let Some(term) = led.map(|(term, _)| *term)
                 && !ghost.fallen.contains(&term)
                 && !ghost.has_outlived(term)

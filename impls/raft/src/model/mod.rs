@@ -14,9 +14,8 @@ use std::marker::PhantomData;
 use crate::{
     Change, Command, Config, Durable, Entry, Membership, Message, Raft, Request, Timer, Wrong,
 };
-use tribunal_machine::NodeId;
 use tribunal_machine::bugs::Bug;
-use tribunal_machine::machine::Outcome;
+use tribunal_machine::machine::{NodeId, Outcome};
 use tribunal_machine::object::Operation;
 
 use self::ghost::Ghost;

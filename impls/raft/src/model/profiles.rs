@@ -170,10 +170,8 @@ fn pre_vote() -> Profile {
 }
 
 fn contest() -> Profile {
-    Profile::new(
-        "contest",
-        set(set(nodes(3), &PRE_VOTE, 1), &CHECK_QUORUM, 1),
-    )
-    .behind("contest")
-    .finds("a pre-vote makes a node forget its vote")
+    let bounds = set(set(nodes(3), &PRE_VOTE, 1), &CHECK_QUORUM, 1);
+    Profile::new("contest", bounds)
+        .behind("contest")
+        .finds("a pre-vote makes a node forget its vote")
 }

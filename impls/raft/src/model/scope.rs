@@ -133,7 +133,7 @@ pub(super) fn election_properties<A: Scope>() -> Vec<Property<RaftModel<A>>> {
                         follows",
             check: Check::Recoverable(Recovery {
                 from: has_founding_membership,
-                to: has_followed_leader,
+                to: has_leader,
                 goal: "a leader that a majority follows",
                 grant: election_bounds,
                 repairs: false,
@@ -179,7 +179,7 @@ pub(super) fn has_founding_membership<A: Scope>(
 }
 
 /// Whether a majority, with the leader, is in the leader's term and knows the leader.
-fn has_followed_leader<A: Scope>(system: &RaftModel<A>, cluster: &Cluster<RaftModel<A>>) -> bool {
+fn has_leader<A: Scope>(system: &RaftModel<A>, cluster: &Cluster<RaftModel<A>>) -> bool {
     let founding = system.first_voters();
     let follows = |node: &NodeId, leader: NodeId, term| {
         let shown = cluster.shown(*node);

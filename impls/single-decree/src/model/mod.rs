@@ -105,9 +105,8 @@ impl ModelSystem for SingleDecreeSystem {
             read: false,
             follows: client.checked_sub(1),
         };
-        (0..usize::from(self.bounds.get(Limit::Operations)))
-            .map(proposal)
-            .collect()
+        let clients = usize::from(self.bounds.get(Limit::Operations));
+        (0..clients).map(proposal).collect()
     }
 
     fn request(&self, _: usize, value: &u64) -> u64 {

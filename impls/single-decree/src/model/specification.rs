@@ -39,8 +39,7 @@ impl Specification for Consensus {
         result: Option<&u64>,
     ) -> Option<Option<u64>> {
         let decided = decided.unwrap_or(*proposed);
-        result
-            .is_none_or(|result| *result == decided)
-            .then_some(Some(decided))
+        let is_allowed = result.is_none_or(|result| *result == decided);
+        is_allowed.then_some(Some(decided))
     }
 }

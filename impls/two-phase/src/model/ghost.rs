@@ -9,8 +9,7 @@ use crate::{
     Committed, CoordinatorState, Durable, Message, ParticipantState, Reason, TwoPhase, TxnId,
     Value, Vote, Writes,
 };
-use tribunal_machine::NodeId;
-use tribunal_machine::machine::Outcome;
+use tribunal_machine::machine::{NodeId, Outcome};
 
 use super::{TwoPhaseSystem, plan_index};
 use tribunal_machine::sorted::{Map, Set};

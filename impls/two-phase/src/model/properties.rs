@@ -293,10 +293,11 @@ fn keys_read(system: &TwoPhaseSystem, cluster: &TxnCluster, txn: TxnId, node: No
     let Some(operation) = cluster.ghost().of.get(&txn) else {
         return Vec::new();
     };
-    let operations = system.transaction(*operation).into_iter();
+    let operations = system.transaction(*operation);
     let keys = operations
-        .filter(|operation| operation.is_read())
-        .map(|operation| operation.key());
+        .iter()
+        .filter(|op| op.is_read())
+        .map(|op| op.key());
     let config = system.config(node);
     keys.filter(|key| config.owner(*key) == node).collect()
 }
@@ -304,14 +305,9 @@ fn keys_read(system: &TwoPhaseSystem, cluster: &TxnCluster, txn: TxnId, node: No
 /// Removes transactions that wait for no other, until all do or none is left.
 fn deadlock_freedom(_: &TwoPhaseSystem, cluster: &TxnCluster) -> Judgement {
     let mut waits: BTreeMap<TxnId, BTreeSet<TxnId>> = BTreeMap::new();
-    for node in cluster.running() {
-        for (waiting, held) in cluster
-            .shown(node)
-            .into_iter()
-            .flat_map(TwoPhase::waits_for)
-        {
-            waits.entry(waiting).or_default().insert(held);
-        }
+    let shown = cluster.running().filter_map(|node| cluster.shown(node));
+    for (waiting, held) in shown.flat_map(TwoPhase::waits_for) {
+        waits.entry(waiting).or_default().insert(held);
     }
     loop {
         let waiting: BTreeSet<TxnId> = waits.keys().copied().collect();

@@ -40,9 +40,7 @@ pub(super) fn message(message: &Message) -> String {
     match message {
         Message::Election(notice) => {
             let asks = if notice.asks { ", and you?" } else { "" };
-            let vote = notice
-                .vote
-                .map_or("nobody".to_owned(), |vote| format!("{vote:?}"));
+            let vote = notice.vote.map_or("nobody".into(), |it| format!("{it:?}"));
             format!(
                 "{:?}, round {}, for {vote}{asks}",
                 notice.standing, notice.round

@@ -4,8 +4,7 @@
 use std::ops::Bound::{Excluded, Included};
 
 use crate::{Epoch, History, Message, Reply, Snapshot, Txn, Zab, Zxid};
-use tribunal_machine::NodeId;
-use tribunal_machine::machine::Outcome;
+use tribunal_machine::machine::{NodeId, Outcome};
 use tribunal_machine::object::{Answer, Call, Store};
 
 use super::{Scope, ZabModel, steps};
@@ -187,9 +186,7 @@ impl<A: Scope> ZabRecorder<'_, '_, A> {
         let has = |other: Zxid| other <= base || mine.iter().any(|txn| txn.zxid == other);
         let first = Zxid { counter: 0, ..zxid };
         let broadcast = &self.ghost.broadcast;
-        let skipped = broadcast
-            .range(first..zxid)
-            .find(|(other, _)| !has(**other));
+        let skipped = broadcast.range(first..zxid).find(|(it, _)| !has(**it));
         if let Some(skipped) = skipped.map(|(zxid, _)| *zxid) {
             let why = format!("{node} delivered {zxid}, but not {skipped} of the same leader");
             self.report("Local Primary Order", why);

@@ -12,9 +12,8 @@ use std::collections::BTreeSet;
 use std::marker::PhantomData;
 
 use crate::{Config, Durable, Message, Request, Timer, Wrong, Zab, Zxid};
-use tribunal_machine::NodeId;
 use tribunal_machine::bugs::Bug;
-use tribunal_machine::machine::Outcome;
+use tribunal_machine::machine::{NodeId, Outcome};
 use tribunal_machine::object::{Call, Operation};
 use tribunal_machine::quorum::majority;
 

@@ -1,9 +1,13 @@
 //! Event sequences that lead to interesting states of a Zab cluster, from which a check can start.
 
-use crate::{Message, Request, Zab};
+use crate::Request::Compact;
+use crate::{Message, Zab};
 use tribunal_machine::NodeId;
 
 use tribunal_search::bounds::Limit;
+use tribunal_search::system::PrefixStep::{
+    Administer, Break, Crash, Persist, Request, Settle, SettleBefore, Tell,
+};
 use tribunal_search::system::{ModelSystem, Prefix, PrefixStep};
 
 const N1: NodeId = NodeId(1);
@@ -26,8 +30,8 @@ pub(super) fn prefixes<S: ModelSystem<Machine = Zab>>() -> Vec<Prefix<S>> {
              second epoch, and n1 follows it",
         )
         .then(settle())
-        .then([PrefixStep::Break(N1, N2), PrefixStep::Break(N2, N3)])
-        .then([PrefixStep::Tell(N1, N2), PrefixStep::Tell(N3, N2)])
+        .then([Break(N1, N2), Break(N2, N3)])
+        .then([Tell(N1, N2), Tell(N3, N2)])
         .then(settle_among([N1, N3])),
         Prefix::new(
             "behind",
@@ -45,7 +49,7 @@ pub(super) fn prefixes<S: ModelSystem<Machine = Zab>>() -> Vec<Prefix<S>> {
         .then(without_n3(0))
         .then(crash(N2, N1))
         .then(connect(N1, N3))
-        .then([PrefixStep::SettleBefore(vec![N1, N3], is_newleader)]),
+        .then([SettleBefore(vec![N1, N3], is_newleader)]),
         Prefix::new(
             "uncommitted",
             "n2 led the first epoch and lost its sessions, and only n2 has the first operation; \
@@ -53,7 +57,7 @@ pub(super) fn prefixes<S: ModelSystem<Machine = Zab>>() -> Vec<Prefix<S>> {
         )
         .with_needs(&[(Limit::Operations, 1)])
         .then(settle())
-        .then([PrefixStep::Request(0, N2), PrefixStep::Persist(N2)])
+        .then([Request(0, N2), Persist(N2)])
         .then(cut_off(N2, [N1, N3]))
         .then(settle_among([N1, N3])),
         Prefix::new(
@@ -63,10 +67,7 @@ pub(super) fn prefixes<S: ModelSystem<Machine = Zab>>() -> Vec<Prefix<S>> {
         )
         .with_needs(&[(Limit::Operations, 2)])
         .then(without_n3(0))
-        .then([
-            PrefixStep::Administer(N2, Request::Compact),
-            PrefixStep::Persist(N2),
-        ])
+        .then([Administer(N2, Compact), Persist(N2)])
         .then(deliver(1, N2, N1)),
         Prefix::new(
             "tail",
@@ -75,11 +76,8 @@ pub(super) fn prefixes<S: ModelSystem<Machine = Zab>>() -> Vec<Prefix<S>> {
         )
         .with_needs(&[(Limit::Operations, 2)])
         .then(without_n3(0))
-        .then([
-            PrefixStep::Administer(N2, Request::Compact),
-            PrefixStep::Persist(N2),
-        ])
-        .then([PrefixStep::Request(1, N2), PrefixStep::Persist(N2)])
+        .then([Administer(N2, Compact), Persist(N2)])
+        .then([Request(1, N2), Persist(N2)])
         .then(cut_off(N2, [N1]))
         .then(connect(N2, N3)),
         Prefix::new(
@@ -89,7 +87,7 @@ pub(super) fn prefixes<S: ModelSystem<Machine = Zab>>() -> Vec<Prefix<S>> {
         )
         .with_needs(&[(Limit::Operations, 1)])
         .then(settle())
-        .then([PrefixStep::Request(0, N2), PrefixStep::Persist(N2)])
+        .then([Request(0, N2), Persist(N2)])
         .then(cut_off(N2, [N1, N3]))
         .then(cut_off(N3, [N1]))
         .then(settle_among([N1, N2]))
@@ -105,26 +103,20 @@ fn settle() -> Vec<PrefixStep<Zab>> {
 }
 
 fn settle_among<const N: usize>(nodes: [NodeId; N]) -> Vec<PrefixStep<Zab>> {
-    vec![PrefixStep::Settle(nodes.into())]
+    vec![Settle(nodes.into())]
 }
 
 fn cut_off<const N: usize>(node: NodeId, others: [NodeId; N]) -> Vec<PrefixStep<Zab>> {
-    let end = |other| {
-        [
-            PrefixStep::Break(node, other),
-            PrefixStep::Tell(node, other),
-            PrefixStep::Tell(other, node),
-        ]
-    };
+    let end = |other| [Break(node, other), Tell(node, other), Tell(other, node)];
     others.into_iter().flat_map(end).collect()
 }
 
 fn connect(one: NodeId, other: NodeId) -> Vec<PrefixStep<Zab>> {
-    vec![PrefixStep::Tell(one, other), PrefixStep::Tell(other, one)]
+    vec![Tell(one, other), Tell(other, one)]
 }
 
 fn crash(node: NodeId, other: NodeId) -> Vec<PrefixStep<Zab>> {
-    vec![PrefixStep::Crash(node, 0), PrefixStep::Tell(other, node)]
+    vec![Crash(node, 0), Tell(other, node)]
 }
 
 /// n2 is established, n3 loses its sessions, and an operation is delivered.
@@ -133,10 +125,7 @@ fn without_n3(operation: usize) -> Vec<PrefixStep<Zab>> {
 }
 
 fn deliver(operation: usize, leader: NodeId, follower: NodeId) -> Vec<PrefixStep<Zab>> {
-    vec![
-        PrefixStep::Request(operation, leader),
-        PrefixStep::Settle(vec![leader, follower]),
-    ]
+    vec![Request(operation, leader), Settle(vec![leader, follower])]
 }
 
 fn is_newleader(message: &Message) -> bool {

@@ -3,7 +3,7 @@
 use crate::Zab;
 use tribunal_machine::NodeId;
 
-use super::scope::{election_bounds, has_followed_leader};
+use super::scope::{election_bounds, has_leader};
 use super::{Scope, ZabModel, ZabSystem, steps};
 use tribunal_search::bounds::Limit;
 use tribunal_search::cluster::Cluster;
@@ -98,7 +98,7 @@ pub(super) fn answers_clients<A: Scope>() -> Property<ZabModel<A>> {
         about: "once all faults have ended, a leader that a quorum follows can answer all waiting \
                 clients, without a new epoch",
         check: Check::Recoverable(Recovery {
-            from: |system, cluster| cluster.is_awaited() && has_followed_leader(system, cluster),
+            from: |system, cluster| cluster.is_awaited() && has_leader(system, cluster),
             to: |system, cluster| all_caught_up(system, cluster) && !cluster.is_awaited(),
             goal: "a cluster in which all have delivered the same and no client waits",
             grant: |bounds| bounds.with(Limit::Elections, 0).with(Limit::Timers, 0),

@@ -127,7 +127,7 @@ pub(super) fn election_properties<A: Scope>() -> Vec<Property<ZabModel<A>>> {
                         follows",
             check: Check::Recoverable(Recovery {
                 from: |_, _| true,
-                to: has_followed_leader,
+                to: has_leader,
                 goal: "an established leader that a quorum follows",
                 grant: election_bounds,
                 repairs: false,
@@ -142,15 +142,8 @@ pub(super) fn election_goals<A: Scope>() -> Vec<Goal<ZabModel<A>>> {
 }
 
 /// Whether a quorum, with the leader, follows an established leader in its epoch.
-pub(super) fn has_followed_leader<A: Scope>(
-    system: &ZabModel<A>,
-    cluster: &Cluster<ZabModel<A>>,
-) -> bool {
-    let leads = |node| {
-        cluster
-            .shown(node)
-            .filter(|zab: &&Zab| zab.is_established())
-    };
+pub(super) fn has_leader<A: Scope>(system: &ZabModel<A>, cluster: &Cluster<ZabModel<A>>) -> bool {
+    let leads = |node| cluster.shown(node).filter(|zab| zab.is_established());
     let follows = |node: NodeId, leader: NodeId, zab: &Zab| {
         let shown = cluster.shown(node);
         let follower = shown.is_some_and(|shown| {
