@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use tribunal_machine::machine::NodeId;
+use tribunal_machine::NodeId;
 
 use crate::bounds::Limit;
 use crate::cluster::AnyCluster;
@@ -58,6 +58,7 @@ pub(crate) enum ModelStep {
     },
     /// The session between two nodes breaks.
     Break { a: NodeId, b: NodeId },
+
     /// A clock ticks.
     Tick { node: NodeId },
     /// A node stops for good.
@@ -76,7 +77,7 @@ pub(crate) enum ReplayStep {
 
 impl ModelStep {
     pub(crate) fn crash(node: NodeId, kept: u8, damaged: bool) -> Self {
-        ModelStep::Crash {
+        Self::Crash {
             node,
             kept,
             damaged,
@@ -85,11 +86,11 @@ impl ModelStep {
 
     pub(crate) fn break_between(one: NodeId, other: NodeId) -> Self {
         let (a, b) = (one.min(other), one.max(other));
-        ModelStep::Break { a, b }
+        Self::Break { a, b }
     }
 
     pub(crate) fn request(operation: usize, node: NodeId, again: bool) -> Self {
-        ModelStep::Request {
+        Self::Request {
             operation: operation as u8,
             node,
             again,
@@ -98,16 +99,16 @@ impl ModelStep {
 
     pub(crate) fn node(&self) -> Option<NodeId> {
         match self {
-            ModelStep::Deliver { to, .. } => Some(*to),
-            ModelStep::Expire { node, .. }
-            | ModelStep::Persist { node, .. }
-            | ModelStep::Crash { node, .. }
-            | ModelStep::Request { node, .. }
-            | ModelStep::Administer { node, .. }
-            | ModelStep::Tell { node, .. }
-            | ModelStep::Tick { node }
-            | ModelStep::Halt { node } => Some(*node),
-            ModelStep::Lose { .. } | ModelStep::Break { .. } | ModelStep::Stuck => None,
+            Self::Deliver { to, .. } => Some(*to),
+            Self::Expire { node, .. }
+            | Self::Persist { node, .. }
+            | Self::Crash { node, .. }
+            | Self::Request { node, .. }
+            | Self::Administer { node, .. }
+            | Self::Tell { node, .. }
+            | Self::Tick { node }
+            | Self::Halt { node } => Some(*node),
+            Self::Lose { .. } | Self::Break { .. } | Self::Stuck => None,
         }
     }
 
@@ -116,24 +117,20 @@ impl ModelStep {
     pub(crate) fn node_input<'a>(&self, state: &'a AnyCluster) -> Option<(NodeId, AnyInput<'a>)> {
         let id = self.node()?;
         let input = match *self {
-            ModelStep::Deliver { slot, .. } => AnyInput::Message(state.network.at(slot)),
-            ModelStep::Expire { timer, .. } => {
-                AnyInput::Expire(state.node(id).place_of(timer)? as u8)
+            Self::Deliver { slot, .. } => AnyInput::Message(state.network.at(slot)),
+            Self::Expire { timer, .. } => {
+                AnyInput::Expire(state.node(id).timer_index(timer)? as u8)
             }
-            ModelStep::Persist { count, .. } => AnyInput::Persist(count),
-            ModelStep::Crash { kept, damaged, .. } if damaged => AnyInput::Damage(kept),
-            ModelStep::Crash { kept, .. } => AnyInput::Crash(kept),
-            ModelStep::Request { operation, .. } => AnyInput::Request(
-                operation,
-                state.op_progress()[usize::from(operation)].attempts,
-            ),
-            ModelStep::Administer { place, .. } => AnyInput::Administer(place),
-            ModelStep::Tell { peer, up, .. } => AnyInput::Link(peer, up),
-            ModelStep::Tick { .. } => AnyInput::Tick,
-            ModelStep::Lose { .. }
-            | ModelStep::Break { .. }
-            | ModelStep::Halt { .. }
-            | ModelStep::Stuck => {
+            Self::Persist { count, .. } => AnyInput::Persist(count),
+            Self::Crash { kept, damaged, .. } if damaged => AnyInput::Damage(kept),
+            Self::Crash { kept, .. } => AnyInput::Crash(kept),
+            Self::Request { operation, .. } => {
+                AnyInput::Request(operation, state.ops()[usize::from(operation)].attempts)
+            }
+            Self::Administer { place, .. } => AnyInput::Administer(place),
+            Self::Tell { peer, up, .. } => AnyInput::Link(peer, up),
+            Self::Tick { .. } => AnyInput::Tick,
+            Self::Lose { .. } | Self::Break { .. } | Self::Halt { .. } | Self::Stuck => {
                 return None;
             }
         };
@@ -142,20 +139,20 @@ impl ModelStep {
 
     pub(crate) fn spent_limit(&self) -> Option<Limit> {
         match *self {
-            ModelStep::Deliver { copy: true, .. } => Some(Limit::Duplicates),
-            ModelStep::Expire { limit, .. } | ModelStep::Administer { limit, .. } => Some(limit),
-            ModelStep::Crash { damaged: false, .. } => Some(Limit::Crashes),
-            ModelStep::Crash { damaged: true, .. } => Some(Limit::Damages),
-            ModelStep::Request { again: true, .. } => Some(Limit::Retries),
-            ModelStep::Break { .. } => Some(Limit::Breaks),
-            ModelStep::Tick { .. } => Some(Limit::Ticks),
-            ModelStep::Halt { .. } => Some(Limit::Halts),
-            ModelStep::Deliver { copy: false, .. }
-            | ModelStep::Request { again: false, .. }
-            | ModelStep::Lose { .. }
-            | ModelStep::Persist { .. }
-            | ModelStep::Tell { .. }
-            | ModelStep::Stuck => None,
+            Self::Deliver { copy: true, .. } => Some(Limit::Duplicates),
+            Self::Expire { limit, .. } | Self::Administer { limit, .. } => Some(limit),
+            Self::Crash { damaged: false, .. } => Some(Limit::Crashes),
+            Self::Crash { damaged: true, .. } => Some(Limit::Damages),
+            Self::Request { again: true, .. } => Some(Limit::Retries),
+            Self::Break { .. } => Some(Limit::Breaks),
+            Self::Tick { .. } => Some(Limit::Ticks),
+            Self::Halt { .. } => Some(Limit::Halts),
+            Self::Deliver { copy: false, .. }
+            | Self::Request { again: false, .. }
+            | Self::Lose { .. }
+            | Self::Persist { .. }
+            | Self::Tell { .. }
+            | Self::Stuck => None,
         }
     }
 }
@@ -226,6 +223,10 @@ impl Action {
         self.outcome().map_or(&[], |outcome| outcome.left)
     }
 
+    pub(crate) fn sent(&self) -> impl Iterator<Item = &Shared<AnyEnvelope>> {
+        self.outputs().iter().filter_map(AnyOutput::envelope)
+    }
+
     /// Whether an answer to a client is among the outputs.
     pub(crate) fn has_answers(&self) -> bool {
         matches!(
@@ -245,12 +246,9 @@ impl Action {
         let ModelStep::Request { operation, .. } = self.step else {
             return false;
         };
-        let is_late = state.op_progress()[usize::from(operation)]
-            .stage
-            .result()
-            .is_some();
+        let is_late = state.ops()[usize::from(operation)].stage.result().is_some();
         let is_futile =
-            |left: &AnyOutput| matches!(left, AnyOutput::Answer(it) if is_late || it.refuses);
+            |output: &_| matches!(output, AnyOutput::Answer(it) if is_late || it.refuses);
         match self.reaction.as_deref() {
             Some(AnyReaction::Effect { changed, left, .. }) => {
                 !changed && left.iter().all(is_futile)
@@ -260,14 +258,13 @@ impl Action {
     }
 
     pub(crate) fn replay_step(&self, state: &AnyCluster) -> (ReplayStep, bool) {
-        let deed = match self.step {
-            ModelStep::Deliver { slot, copy, .. } => {
-                ReplayStep::Deliver(state.network.at(slot).clone(), copy)
-            }
-            ModelStep::Lose { slot } => ReplayStep::Lose(state.network.at(slot).clone()),
+        let message = |slot| state.network.at(slot).clone();
+        let step = match self.step {
+            ModelStep::Deliver { slot, copy, .. } => ReplayStep::Deliver(message(slot), copy),
+            ModelStep::Lose { slot } => ReplayStep::Lose(message(slot)),
             step => ReplayStep::Step(step),
         };
-        (deed, self.answer_lost)
+        (step, self.answer_lost)
     }
 }
 

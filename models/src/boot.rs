@@ -1,6 +1,6 @@
 //! The first state of a model.
 
-use tribunal_machine::machine::{Channel, NodeId};
+use tribunal_machine::{Channel, NodeId};
 
 use crate::bounds::Budget;
 use crate::cluster::{ALL_TOUCHED, AnyCluster};
@@ -25,7 +25,8 @@ impl AnyCluster {
         }
         let index = |id: NodeId| usize::from(id.0) - 1;
         for (id, peer) in network.pairs() {
-            let raw = system.react(id, &nodes[index(id)], AnyInput::Link(peer, true), settings);
+            let link_up = AnyInput::Link(peer, true);
+            let raw = system.react((id, &nodes[index(id)]), link_up, settings);
             if let Some(node) = raw.node {
                 nodes[index(id)] = node;
             }

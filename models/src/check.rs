@@ -6,6 +6,7 @@
 
 use std::ops::ControlFlow;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::Duration;
@@ -13,7 +14,9 @@ use std::time::Duration;
 use tribunal_machine::bugs::Bug;
 
 pub use crate::error::CheckError;
+pub(crate) use crate::error::CheckResult;
 
+use crate::action::Action;
 use crate::bounds::{Bounds, Granularity, Limit, Reductions};
 use crate::check_run::{CheckRun, SHORTENING_TIME_MAX};
 use crate::coverage::{ActionKind, SearchStats};
@@ -27,9 +30,9 @@ use crate::prefix;
 use crate::recovery::RecoveryCheck;
 use crate::report::{PathStep, PropertyReport, PropertyResult, Report, Verdict};
 use crate::script::Script;
-use crate::search::{Order, Progress, SearchSummary, search};
+use crate::search::{OnProgress, Order, SearchEnd, search};
 use crate::system::{ModelSystem, Violation};
-use crate::{growth, hints, nondeterminism};
+use crate::{growth, hints::find_hint, nondeterminism};
 
 /// Options of a check.
 #[derive(Clone, Debug)]
@@ -54,10 +57,10 @@ pub struct CheckOptions {
     pub reductions: Reductions,
     /// The engine that explores the model.
     pub engine: Engine,
-    /// The file in which [`Engine::CompactSearch`] saves the search every few minutes and when a limit
+    /// The file in which [`Engine::Compact`] saves the search every few minutes and when a limit
     /// ends it. An existing file is resumed.
     pub checkpoint: Option<PathBuf>,
-    /// The folder for fingerprints that [`Engine::CompactSearch`] moves out of memory, once the process
+    /// The folder for fingerprints that [`Engine::Compact`] moves out of memory, once the process
     /// uses `memory` bytes or half of the machine's memory.
     pub spill: Option<PathBuf>,
     /// The order in which states are expanded.
@@ -99,13 +102,13 @@ pub const NODES_MAX: u8 = 9;
 /// Checks a system until `progress` stops it.
 pub fn check<S: ModelSystem>(
     options: &CheckOptions,
-    progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
-) -> Result<Report, CheckError> {
+    progress: OnProgress<'_>,
+) -> CheckResult<Report> {
     ClusterCheck::new(&SystemSpec::of::<S>(), options)?.check(progress)
 }
 
 pub(crate) struct ClusterCheck<'a> {
-    outline: &'a SystemSpec,
+    spec: &'a SystemSpec,
     options: &'a CheckOptions,
     run: CheckRun<'a>,
     pub(crate) model: AnyModel,
@@ -125,27 +128,24 @@ struct PathViolation {
 }
 
 impl<'a> ClusterCheck<'a> {
-    pub(crate) fn new(
-        outline: &'a SystemSpec,
-        options: &'a CheckOptions,
-    ) -> Result<Self, CheckError> {
+    pub(crate) fn new(spec: &'a SystemSpec, options: &'a CheckOptions) -> CheckResult<Self> {
         let bounds = options.bounds;
         check_nodes(bounds.nodes)?;
-        if let (1.., Some(why)) = (bounds.get(Limit::Damages), outline.lacks(Limit::Damages)) {
+        if let (1.., Some(why)) = (bounds.get(Limit::Damages), spec.lacks(Limit::Damages)) {
             return Err(CheckError::Bounds(format!("{why}; leave out --damages")));
         }
-        if let Some(why) = (outline.refuses)(&bounds) {
+        if let Some(why) = (spec.refuses)(&bounds) {
             return Err(CheckError::Bounds(why));
         }
-        let (settings, bugs) = ((outline.settings)(), (outline.bugs)());
-        let run = CheckRun::begin(options, outline.name, settings, bugs)?;
-        let (mut model, prefix) = build_model(outline, options, run.bug)?;
+        let (settings, bugs) = ((spec.settings)(), (spec.bugs)());
+        let run = CheckRun::begin(options, spec.name, settings, bugs)?;
+        let (mut model, prefix) = build_model(spec, options, run.bug)?;
         if options.interned {
             model = model.interning(options.threads.max(1));
         }
-        model = model.with_recoveries(outline, run.bug);
+        model = model.with_recoveries(spec, run.bug);
         Ok(ClusterCheck {
-            outline,
+            spec,
             options,
             run,
             model,
@@ -153,18 +153,15 @@ impl<'a> ClusterCheck<'a> {
         })
     }
 
-    pub(crate) fn check(
-        self,
-        progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
-    ) -> Result<Report, CheckError> {
-        let (system, plan) = (self.outline.name, self.run.search_config()?);
+    pub(crate) fn check(self, progress: OnProgress<'_>) -> CheckResult<Report> {
+        let (system, config) = (self.spec.name, self.run.search_config()?);
         let mut until_flaw = |now| match nondeterminism::flaw_of(system) {
             Some(_) => ControlFlow::Break(()),
             None => progress(now),
         };
-        let explore = || search(self.model.fresh_copy(), plan, &mut until_flaw);
-        let (result, path) = nondeterminism::fail_on_flaw(system, explore)??;
-        if result.stop == Some(Stop::Depth)
+        let explore = || search(self.model.fresh_copy(), config, &mut until_flaw);
+        let (end, path) = nondeterminism::fail_on_flaw(system, explore)??;
+        if end.stop == Some(Stop::Depth)
             && let Some(what) = growth::find_growth(&self.model.uncached())
         {
             return Err(CheckError::Endless { system, what });
@@ -173,7 +170,7 @@ impl<'a> ClusterCheck<'a> {
             Some(path) => self.violations(path, progress)?,
             None => Vec::new(),
         };
-        Ok(self.report(&result, &violations))
+        Ok(self.report(&end, &violations))
     }
 
     /// The violation at the end of a path, with the path shortened. If another property breaks
@@ -181,11 +178,11 @@ impl<'a> ClusterCheck<'a> {
     fn violations(
         &self,
         path: ReplayPath,
-        progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
-    ) -> Result<Vec<PathViolation>, CheckError> {
+        progress: OnProgress<'_>,
+    ) -> CheckResult<Vec<PathViolation>> {
         let (_, broken) = self.verify_path(&path)?;
         let shortening = self.model.fresh_copy();
-        let short = with_timeout(SHORTENING_TIME_MAX, &shortening.tally, || {
+        let short = with_timeout(SHORTENING_TIME_MAX, &shortening.stats, || {
             shortening.shorten(path, broken.property)
         });
         let (walk, broken) = self.verify_path(&short)?;
@@ -199,8 +196,8 @@ impl<'a> ClusterCheck<'a> {
         }
         // Allow paths as long as the known one: if several properties can break in that many steps,
         // the report then always names the same one, whichever the first search found.
-        let plan = self.run.shortening_config(short.len());
-        if let (_, Some(path)) = search(self.model.fresh_copy(), plan, progress)? {
+        let config = self.run.shortening_config(short.len());
+        if let (_, Some(path)) = search(self.model.fresh_copy(), config, progress)? {
             let (walk, broken) = self.verify_path(&path)?;
             let same = broken.property == violations[0].broken.property;
             let nearest = PathViolation {
@@ -217,56 +214,48 @@ impl<'a> ClusterCheck<'a> {
         Ok(violations)
     }
 
-    fn verify_path(&self, path: &ReplayPath) -> Result<(StatePath, Violation), CheckError> {
+    fn verify_path(&self, path: &ReplayPath) -> CheckResult<(StatePath, Violation)> {
         self.model.verify_path(path).ok_or_else(replay_error)
     }
 
     /// Replays the walk of a seeded bug on the correct version, as far as that can follow.
     fn replay_without_bug(&self, walk: &StatePath) -> Option<(AnyModel, StatePath)> {
         self.run.bug?;
-        let (model, _) = build_model(self.outline, self.options, None).ok()?;
+        let (model, _) = build_model(self.spec, self.options, None).ok()?;
         let walk = model.replay(&walk.replay_path(), false);
         Some((model, walk))
     }
 
-    fn report(&self, result: &SearchSummary, violations: &[PathViolation]) -> Report {
-        let mut report = self.run.report(result, self.properties(result, violations));
+    fn report(&self, end: &SearchEnd, violations: &[PathViolation]) -> Report {
+        let mut report = self.run.report(end, self.properties(end, violations));
         report.from = self.prefix.as_ref().map(|prefix| prefix.name);
         report.states_on_ways = self.recoveries().map(RecoveryCheck::state_count).sum();
-        report.never = self.unused_limits(result);
-        if let Some(memory) = &self.model.cache {
-            report.messages = memory.handled_kinds().into_values().collect();
+        report.never = self.unused_limits(end);
+        if let Some(cache) = &self.model.cache {
+            report.messages = cache.handled_kinds().into_values().collect();
         }
         let undecided = self.recoveries().find(|recovery| recovery.open_count() > 0);
         if let (Verdict::Valid, Some(recovery)) = (&report.verdict, undecided) {
-            let (name, open) = (recovery.property(), recovery.open_count());
+            let (name, open) = (recovery.property, recovery.open_count());
             let why = format!("{name} could not be decided in {open} states");
             report.verdict = Verdict::Unknown(why);
         }
         report
     }
 
-    fn properties(
-        &self,
-        result: &SearchSummary,
-        violations: &[PathViolation],
-    ) -> Vec<PropertyReport> {
-        let exhausted = result.stop.is_none() && violations.is_empty();
+    fn properties(&self, end: &SearchEnd, violations: &[PathViolation]) -> Vec<PropertyReport> {
+        let exhausted = end.stop.is_none() && violations.is_empty();
         let mut reports = Vec::new();
         for (name, about) in self.judged_properties() {
-            let violation = violations
-                .iter()
-                .find(|violation| violation.broken.property == name);
-            let recovery = self
-                .recoveries()
-                .find(|recovery| recovery.property() == name);
-            let is_open = recovery.is_some_and(|recovery| recovery.open_count() > 0);
+            let violation = violations.iter().find(|it| it.broken.property == name);
+            let recovery = self.recoveries().find(|it| it.property == name);
+            let is_open = recovery.is_some_and(|it| it.open_count() > 0);
             let mut report = PropertyReport {
                 count: recovery.map(RecoveryCheck::query_count),
                 ..PropertyReport::always(name, about, exhausted && !is_open)
             };
-            let is_asked = recovery.is_none_or(|recovery| recovery.query_count() > 0);
-            if report.result == PropertyResult::Holds && !(is_asked && self.is_tested(name, result))
+            let is_queried = recovery.is_none_or(|it| it.query_count() > 0);
+            if report.result == PropertyResult::Holds && !(is_queried && self.is_tested(name, end))
             {
                 report.result = PropertyResult::NotTested;
             }
@@ -274,18 +263,17 @@ impl<'a> ClusterCheck<'a> {
                 let path = self.describe_path(&violation.walk);
                 let first = path.len() + 1 - violation.walk.steps.len();
                 let correct = self.replay_without_bug(&violation.walk);
-                let correct = correct.as_ref().map(|(model, walk)| (model, walk));
-                report.hint = hints::find_hint(&self.model, &violation.walk, first, correct);
+                report.hint = find_hint(&self.model, &violation.walk, first, correct.as_ref());
                 report.set_violation(violation.broken.why.clone(), path, violation.is_shortest);
                 report.script = Some(self.script(&violation.walk));
             }
             reports.push(report);
         }
         let from = self.options.from.as_deref();
-        let owes = self.outline.requires_goals(&self.options.bounds, from);
-        for (goal, count) in self.model.goals.iter().zip(&result.coverage.goals) {
+        let is_required = self.spec.requires_goals(&self.options.bounds, from);
+        for (goal, count) in self.model.goals.iter().zip(&end.coverage.goals) {
             // A goal that needs several nodes is not required of one.
-            if !self.options.bounds.allows(goal.needs) || *count == 0 && !owes {
+            if !self.options.bounds.allows(goal.needs) || *count == 0 && !is_required {
                 continue;
             }
             reports.push(PropertyReport {
@@ -293,60 +281,59 @@ impl<'a> ClusterCheck<'a> {
                 ..PropertyReport::goal(goal.name, goal.about, *count, exhausted)
             });
         }
-        reports.extend(self.action_goals(result, exhausted));
+        reports.extend(self.action_goals(end, exhausted));
         reports
     }
 
     /// Whether anything happened that could have contradicted the property.
-    fn is_tested(&self, name: &str, result: &SearchSummary) -> bool {
+    fn is_tested(&self, name: &str, end: &SearchEnd) -> bool {
         let mut properties = self.model.properties.iter();
         let check = properties.find(|property| property.name == name);
         match check.map(|property| property.check) {
             Some(CheckKind::History(check)) => {
-                let [told, refused] = self.model.system.answer_flags();
-                told && (refused || check == HistoryCheck::Order)
+                let [has_result, refused] = self.model.system.answer_flags();
+                has_result && (refused || check == HistoryCheck::Order)
             }
             _ => {
                 let has = |(limit, amount): &(Limit, u8)| {
-                    self.options.bounds.get(*limit) >= *amount || self.is_limit_used(result, *limit)
+                    self.options.bounds.get(*limit) >= *amount || self.is_limit_used(end, *limit)
                 };
-                (self.outline.needs)(name).iter().all(has)
+                (self.spec.needs)(name).iter().all(has)
             }
         }
     }
 
     /// Whether the limit was used, in the search or in its prefix.
-    fn is_limit_used(&self, result: &SearchSummary, limit: Limit) -> bool {
-        let mut prefix = self.prefix.iter().flat_map(|prefix| &prefix.walk.steps);
-        match limit {
-            Limit::Operations | Limit::Reads => self.options.bounds.get(limit) > 0,
-            _ => {
-                result.coverage.spent.contains(&limit)
-                    || prefix.any(|(_, action)| action.step.spent_limit() == Some(limit))
-            }
+    fn is_limit_used(&self, end: &SearchEnd, limit: Limit) -> bool {
+        if let Limit::Operations | Limit::Reads = limit {
+            return self.options.bounds.get(limit) > 0;
         }
+        let mut spent = self.prefix_actions().map(|it| it.step.spent_limit());
+        end.coverage.spent.contains(&limit) || spent.any(|it| it == Some(limit))
     }
 
-    fn unused_limits(&self, result: &SearchSummary) -> Vec<Limit> {
-        let limits = Limit::ALL.into_iter();
+    fn prefix_actions(&self) -> impl Iterator<Item = &Action> {
+        let steps = self.prefix.iter().flat_map(|prefix| &prefix.walk.steps);
+        steps.map(|(_, action)| action)
+    }
+
+    fn unused_limits(&self, end: &SearchEnd) -> Vec<Limit> {
         let can_happen = |limit: Limit| match limit {
             Limit::InFlight => false,
-            Limit::Elections | Limit::Timers => self.outline.ever_allows(limit),
-            _ => self.outline.lacks(limit).is_none(),
+            Limit::Elections | Limit::Timers => self.spec.ever_allows(limit),
+            _ => self.spec.lacks(limit).is_none(),
         };
-        limits
-            .filter(|limit| !self.is_limit_used(result, *limit) && can_happen(*limit))
-            .collect()
+        let is_unused = |limit: &Limit| !self.is_limit_used(end, *limit) && can_happen(*limit);
+        Limit::ALL.into_iter().filter(is_unused).collect()
     }
 
     /// Goals that every kind of event happened: a fault that never struck proves nothing.
-    fn action_goals(&self, result: &SearchSummary, exhausted: bool) -> Vec<PropertyReport> {
+    fn action_goals(&self, end: &SearchEnd, exhausted: bool) -> Vec<PropertyReport> {
         let count = |kind: ActionKind| {
-            let actions = result.coverage.actions.iter();
+            let actions = end.coverage.actions.iter();
             let searched = actions.filter(|(other, _)| *other == kind);
             let searched: u64 = searched.map(|(_, count)| *count).sum();
-            let prefix = self.prefix.iter().flat_map(|prefix| &prefix.walk.steps);
-            let before = prefix.filter(|(_, action)| action.kind() == kind);
+            let before = self.prefix_actions().filter(|action| action.kind() == kind);
             searched + before.count() as u64
         };
         let bounds = self.options.bounds;
@@ -360,11 +347,7 @@ impl<'a> ClusterCheck<'a> {
     }
 
     fn recoveries(&self) -> impl Iterator<Item = &RecoveryCheck> {
-        self.model
-            .recoveries
-            .iter()
-            .flatten()
-            .map(|recovery| &**recovery)
+        self.model.recoveries.iter().flatten().map(Arc::as_ref)
     }
 
     fn judged_properties(&self) -> Vec<(&'static str, &'static str)> {
@@ -385,23 +368,21 @@ impl<'a> ClusterCheck<'a> {
     }
 
     fn describe_path(&self, walk: &StatePath) -> Vec<PathStep> {
-        let mut steps = Vec::new();
-        if let Some(prefix) = &self.prefix {
-            steps = prefix.model.describe_path(&prefix.walk, 1, true);
-        }
+        let describe = |it: &PrefixRun| it.model.path_steps(&it.walk, 1, true);
+        let mut steps = self.prefix.as_ref().map_or(Vec::new(), describe);
         let first = steps.len() + 1;
-        steps.extend(self.model.describe_path(walk, first, false));
+        steps.extend(self.model.path_steps(walk, first, false));
         steps
     }
 }
 
 /// Does some work and stops the search when the time is up.
-fn with_timeout<T>(time: Duration, tally: &SearchStats, work: impl FnOnce() -> T) -> T {
+fn with_timeout<T>(time: Duration, stats: &SearchStats, work: impl FnOnce() -> T) -> T {
     let (done, is_done) = mpsc::channel::<()>();
     thread::scope(|scope| {
         scope.spawn(move || {
             if let Err(RecvTimeoutError::Timeout) = is_done.recv_timeout(time) {
-                tally.set_stopped(true);
+                stats.set_stopped(true);
             }
         });
         let worked = work();
@@ -411,26 +392,19 @@ fn with_timeout<T>(time: Duration, tally: &SearchStats, work: impl FnOnce() -> T
 }
 
 /// A kind of action, its goal, and the nodes and the limits that it needs besides an election.
-const ACTION_GOALS: [(ActionKind, &str, u8, &[Limit]); 6] = [
-    (ActionKind::Deliver, "a message is delivered", 2, &[]),
-    (ActionKind::Expire, "a timer expires", 1, &[]),
-    (ActionKind::Invoke, "a client asks", 1, &[Limit::Operations]),
-    (
-        ActionKind::Retry,
-        "a client asks again",
-        1,
-        &[Limit::Operations, Limit::Retries],
-    ),
-    (
-        ActionKind::Duplicate,
-        "a message is delivered twice",
-        2,
-        &[Limit::Duplicates],
-    ),
-    (ActionKind::Crash, "a node crashes", 1, &[Limit::Crashes]),
-];
+const ACTION_GOALS: [(ActionKind, &str, u8, &[Limit]); 6] = {
+    use {ActionKind::*, Limit::*};
+    [
+        (Deliver, "a message is delivered", 2, &[]),
+        (Expire, "a timer expires", 1, &[]),
+        (Invoke, "a client asks", 1, &[Operations]),
+        (Retry, "a client asks again", 1, &[Operations, Retries]),
+        (Duplicate, "a message is delivered twice", 2, &[Duplicates]),
+        (Crash, "a node crashes", 1, &[Crashes]),
+    ]
+};
 
-pub(crate) fn check_nodes(nodes: u8) -> Result<(), CheckError> {
+pub(crate) fn check_nodes(nodes: u8) -> CheckResult<()> {
     if nodes == 0 || nodes > NODES_MAX {
         let why = format!("a model has 1 to {NODES_MAX} nodes, not {nodes}");
         return Err(CheckError::Bounds(why));
@@ -442,17 +416,16 @@ pub(crate) fn known_bug(
     name: Option<&str>,
     system: &'static str,
     bugs: &[Bug],
-) -> Result<Option<&'static str>, CheckError> {
+) -> CheckResult<Option<&'static str>> {
     let Some(name) = name else {
         return Ok(None);
     };
-    let names: Vec<&str> = bugs.iter().map(|bug| bug.name).collect();
     match bugs.iter().find(|bug| bug.name == name) {
         Some(bug) => Ok(Some(bug.name)),
         None => Err(CheckError::UnknownBug {
             name: name.to_owned(),
             system,
-            known: join_names(&names),
+            known: join_names(&bugs.iter().map(|bug| bug.name).collect::<Vec<_>>()),
         }),
     }
 }
@@ -461,7 +434,7 @@ pub(crate) fn known_property(
     name: Option<&str>,
     system: &'static str,
     names: &[&'static str],
-) -> Result<Option<&'static str>, CheckError> {
+) -> CheckResult<Option<&'static str>> {
     let Some(name) = name else {
         return Ok(None);
     };
@@ -488,37 +461,35 @@ pub(crate) fn unknown_prefix(name: &str, system: &'static str, known: &[&str]) -
 }
 
 fn build_model(
-    outline: &SystemSpec,
+    spec: &SystemSpec,
     options: &CheckOptions,
     bug: Option<&'static str>,
-) -> Result<(AnyModel, Option<PrefixRun>), CheckError> {
+) -> CheckResult<(AnyModel, Option<PrefixRun>)> {
     let settings = Settings {
         bounds: options.bounds,
         granularity: options.granularity,
         reductions: options.reductions,
     };
-    let system = (outline.build)(&options.bounds, bug);
+    let system = (spec.build)(&options.bounds, bug);
     let own = system.properties().into_iter().map(|it| it.name);
     let names: Vec<_> = own.chain(BUILT_IN.map(|(name, _)| name)).collect();
-    let only = known_property(options.property.as_deref(), outline.name, &names)?;
-    let mut model = AnyModel::new(system, outline, settings, options.salt).judging_only(only);
-    let prefix = match &options.from {
-        Some(name) => Some(run_prefix(&model, outline, name)?),
-        None => None,
-    };
+    let only = known_property(options.property.as_deref(), spec.name, &names)?;
+    let mut model = AnyModel::new(system, spec, settings, options.salt).judging_only(only);
+    let from = options.from.as_ref();
+    let prefix = from.map(|it| run_prefix(&model, spec, it)).transpose()?;
     if let Some(prefix) = &prefix {
         model.start = prefix.walk.end.clone();
     }
     Ok((model, prefix))
 }
 
-fn run_prefix(model: &AnyModel, outline: &SystemSpec, name: &str) -> Result<PrefixRun, CheckError> {
+fn run_prefix(model: &AnyModel, spec: &SystemSpec, name: &str) -> CheckResult<PrefixRun> {
     let Some(prefix) = model.system.prefix(name) else {
-        let known = (outline.prefixes)();
+        let known = (spec.prefixes)();
         let names: Vec<&str> = known.iter().map(|(name, _)| *name).collect();
-        return Err(unknown_prefix(name, outline.name, &names));
+        return Err(unknown_prefix(name, spec.name, &names));
     };
-    let (model, walk) = prefix::play_prefix(model, outline, &prefix)?;
+    let (model, walk) = prefix::play_prefix(model, spec, &prefix)?;
     Ok(PrefixRun {
         name: prefix.name,
         walk,

@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 use tribunal_machine::bugs::Bug;
 
 use crate::bounds::Setting;
-use crate::check::{CheckError, CheckOptions, known_bug};
+use crate::check::{CheckError, CheckOptions, CheckResult, known_bug};
 use crate::engine::{Checkpoint, Engine, SpillConfig};
 use crate::growth::depth_max;
-use crate::limits::{Limits, Stop, installed, resident};
+use crate::limits::{Limits, Stop, installed_memory, resident};
 use crate::report::{PropertyReport, Report, Verdict};
-use crate::search::{Order, SearchConfig, SearchSummary};
+use crate::search::{Order, SearchConfig, SearchEnd};
 
 pub(crate) const SHORTENING_TIME_MAX: Duration = Duration::from_secs(2);
 const SHORTENING_MEMORY_MAX: u64 = 2 << 30;
@@ -30,7 +30,7 @@ impl<'a> CheckRun<'a> {
         system: &'static str,
         settings: &'static [Setting],
         bugs: &[Bug],
-    ) -> Result<Self, CheckError> {
+    ) -> CheckResult<Self> {
         let is_compact = options.engine == Engine::Compact && options.order == Order::DepthFirst;
         if (options.checkpoint.is_some() || options.spill.is_some()) && !is_compact {
             return Err(CheckError::NeedsCompact);
@@ -48,9 +48,9 @@ impl<'a> CheckRun<'a> {
         })
     }
 
-    pub(crate) fn search_config(&self) -> Result<SearchConfig, CheckError> {
-        let kept = self.options.checkpoint.clone();
-        let checkpoint = kept.map(|file| Checkpoint::new(file, self.named_options()));
+    pub(crate) fn search_config(&self) -> CheckResult<SearchConfig> {
+        let file = self.options.checkpoint.clone();
+        let checkpoint = file.map(|file| Checkpoint::new(file, self.named_options()));
         Ok(SearchConfig {
             engine: self.options.engine,
             order: self.options.order,
@@ -64,11 +64,11 @@ impl<'a> CheckRun<'a> {
     }
 
     /// The memory limit for fingerprints defaults to half of the machine's memory.
-    fn spill(&self) -> Result<Option<SpillConfig>, CheckError> {
+    fn spill(&self) -> CheckResult<Option<SpillConfig>> {
         let Some(folder) = self.options.spill.clone() else {
             return Ok(None);
         };
-        let half = || Some(installed()? / 2);
+        let half = || Some(installed_memory()? / 2);
         let memory = self.options.memory.or_else(half).ok_or_else(|| {
             let why = "set a limit with --memory: this operating system does not report how much \
                        memory there is";
@@ -76,11 +76,8 @@ impl<'a> CheckRun<'a> {
         })?;
         let spill = SpillConfig { folder, memory };
         spill.probe().map_err(|error| {
-            let why = format!(
-                "cannot write to the folder {}: {error}",
-                spill.folder.display()
-            );
-            CheckError::Bounds(why)
+            let folder = spill.folder.display();
+            CheckError::Bounds(format!("cannot write to the folder {folder}: {error}"))
         })?;
         Ok(Some(spill))
     }
@@ -124,17 +121,15 @@ impl<'a> CheckRun<'a> {
     }
 
     fn limits(&self) -> Limits {
+        let timeout = self.options.timeout;
         Limits {
-            deadline: self
-                .options
-                .timeout
-                .and_then(|timeout| self.begin.checked_add(timeout)),
+            deadline: timeout.and_then(|timeout| self.begin.checked_add(timeout)),
             memory: self.options.memory,
         }
     }
 
     /// The report of a search, without what only a cluster has.
-    pub(crate) fn report(&self, result: &SearchSummary, properties: Vec<PropertyReport>) -> Report {
+    pub(crate) fn report(&self, end: &SearchEnd, properties: Vec<PropertyReport>) -> Report {
         Report {
             system: self.system,
             bug: self.bug,
@@ -144,30 +139,30 @@ impl<'a> CheckRun<'a> {
             from: None,
             engine: self.options.engine,
             salt: self.options.salt,
-            verdict: self.verdict(result, &properties),
-            states_generated: result.counts.generated,
-            states_unique: result.counts.unique,
+            verdict: self.verdict(end, &properties),
+            states_generated: end.counts.generated,
+            states_unique: end.counts.unique,
             states_on_ways: 0,
-            depth: result.counts.depth,
-            time: result.time_before + self.begin.elapsed(),
-            is_cut_short: result.stop.is_some(),
-            memory_peak: result.memory_peak,
-            limits_hit: result.coverage.limits.clone(),
+            depth: end.counts.depth,
+            time: end.time_before + self.begin.elapsed(),
+            is_cut_short: end.stop.is_some(),
+            memory_peak: end.memory_peak,
+            limits_hit: end.coverage.limits.clone(),
             never: Vec::new(),
-            actions: result.coverage.actions.clone(),
+            actions: end.coverage.actions.clone(),
             properties,
             messages: Vec::new(),
             profiles: Vec::new(),
         }
     }
 
-    fn verdict(&self, result: &SearchSummary, properties: &[PropertyReport]) -> Verdict {
+    fn verdict(&self, end: &SearchEnd, properties: &[PropertyReport]) -> Verdict {
         if properties.iter().any(PropertyReport::is_refuted) {
             return Verdict::Invalid;
         }
         let mebibytes = self.options.memory.unwrap_or_default() >> 20;
-        let why = match result.stop {
-            None if result.counts.unique < 2 => "nothing can happen within these bounds",
+        let why = match end.stop {
+            None if end.counts.unique < 2 => "nothing can happen within these bounds",
             None => return Verdict::Valid,
             Some(Stop::Time) => "the time limit ended the search",
             Some(Stop::Depth) => {

@@ -25,7 +25,7 @@ use std::fmt::{self, Debug};
 use std::hash::{Hash, Hasher};
 
 use tribunal_checker::{Incremental, Specification};
-use tribunal_machine::machine::{NodeId, Outcome};
+use tribunal_machine::{NodeId, Outcome};
 
 /// All planned operations, in the order of the plan.
 #[derive(Clone)]

@@ -10,8 +10,7 @@ use std::marker::PhantomData;
 use std::ops::Deref;
 
 use smallvec::SmallVec;
-use tribunal_machine::NodeId;
-use tribunal_machine::machine::{Clock, Machine};
+use tribunal_machine::{Clock, Machine, NodeId};
 
 use crate::bounds::{Bounds, Budget, Limit};
 use crate::clients::{OpProgress, Stage};
@@ -79,13 +78,13 @@ impl AnyCluster {
                 Stage::Planned | Stage::Open { pending: 1.., .. }
             )
         };
-        !self.op_progress().iter().any(waits)
+        !self.ops().iter().any(waits)
     }
 
     /// Whether a client waits for an answer that a node still owes it. A crashed node owes none,
     /// and `Unknown` counts as an answer.
     pub fn is_awaited(&self) -> bool {
-        self.op_progress().iter().any(|each| each.owing != 0)
+        self.ops().iter().any(|each| each.owing != 0)
     }
 
     /// Whether the node stopped for good. Its clock has stopped too.
@@ -104,12 +103,18 @@ impl AnyCluster {
         self.broken.as_deref()
     }
 
-    pub(crate) fn op_progress(&self) -> &[OpProgress<()>] {
+    pub(crate) fn ops(&self) -> &[OpProgress<()>] {
         &self.history.operations
     }
 
     pub(crate) fn node(&self, node: NodeId) -> &Shared<AnyNode> {
         &self.nodes[usize::from(node.0) - 1]
+    }
+
+    /// Whether a node may learn the state of a session. Sessions with a stopped peer never come up.
+    pub(crate) fn may_notify(&self, node: NodeId, peer: NodeId, up: bool) -> bool {
+        let is_peer_gone = up && self.is_halted(peer);
+        !self.is_halted(node) && !is_peer_gone
     }
 
     pub(crate) fn is_touched(&self, node: NodeId) -> bool {

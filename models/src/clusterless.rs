@@ -7,7 +7,6 @@ use std::fmt::Debug;
 use std::hash::Hash;
 use std::marker::PhantomData;
 use std::net::SocketAddr;
-use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use stateright::Property as Always;
@@ -15,16 +14,17 @@ use tribunal_machine::bugs::Bug;
 
 use crate::bounds::{Bounds, Limit, Setting};
 use crate::check::{
-    CheckError, CheckOptions, check_nodes, known_property, replay_error, unknown_prefix,
+    CheckError, CheckOptions, CheckResult, check_nodes, known_property, replay_error,
+    unknown_prefix,
 };
 use crate::check_run::CheckRun;
 use crate::coverage::{ActionKind, GOALS_MAX, LocalCounts, SearchStats};
 use crate::engine::StateHash;
 use crate::registry::{AboutProperty, System, serve_explorer};
-use crate::report::{PathStep, PropertyKind, PropertyReport, Report};
-use crate::search::{Progress, SearchModel, StateVerdict, search};
+use crate::report::{PathStep, PropertyReport, Report};
+use crate::search::{OnProgress, SearchModel, StateVerdict, search};
 use crate::shared::content_hash;
-use crate::simulate::{self, SimulateOptions};
+use crate::simulate::{self, OnSimProgress, SimulateOptions};
 use crate::system::{Judgement, Violation};
 
 /// A model with plain states.
@@ -102,7 +102,7 @@ struct PlainSearch<P: PlainModel> {
     model: P,
     only: Option<&'static str>,
     salt: u64,
-    tally: Arc<SearchStats>,
+    stats: Arc<SearchStats>,
 }
 
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -120,7 +120,7 @@ impl<T: Debug> Debug for SaltedState<T> {
 impl<P: PlainModel> PlainSearch<P> {
     fn fresh_copy(&self) -> Self {
         PlainSearch {
-            tally: Arc::default(),
+            stats: Arc::default(),
             ..self.clone()
         }
     }
@@ -139,11 +139,11 @@ impl<P: PlainModel> PlainSearch<P> {
     }
 
     fn visit(&self, state: &P::State) -> bool {
-        if self.tally.is_stopped() {
+        if self.stats.is_stopped() {
             return true;
         }
         let verdict = self.evaluate(state);
-        self.tally.count_state(verdict.goals);
+        self.stats.count_state(verdict.goals);
         verdict.is_valid
     }
 
@@ -157,15 +157,9 @@ impl<P: PlainModel> PlainSearch<P> {
         }
     }
 
-    fn successor(
-        &self,
-        salted: &SaltedState<P::State>,
-        action: &P::Action,
-    ) -> SaltedState<P::State> {
-        SaltedState {
-            salt: salted.salt,
-            state: self.model.next(&salted.state, action),
-        }
+    fn successor(&self, from: &SaltedState<P::State>, action: &P::Action) -> SaltedState<P::State> {
+        let (salt, state) = (from.salt, self.model.next(&from.state, action));
+        SaltedState { salt, state }
     }
 
     fn replay(&self, actions: &[P::Action]) -> Option<(Violation, Vec<PathStep>)> {
@@ -180,15 +174,13 @@ impl<P: PlainModel> PlainSearch<P> {
             let next = self.model.next(&state, action);
             let before = std::mem::replace(&mut state, next);
             let lines = self.model.describe(&state).into_iter();
-            let changed = lines.zip(self.model.describe(&before));
+            let lines = lines.zip(self.model.describe(&before));
+            let changed = lines.filter(|(now, before)| now != before);
             path.push(PathStep {
                 number: path.len() + 1,
                 prefix: false,
                 action: format!("{action:?}"),
-                changes: changed
-                    .filter(|(now, before)| now != before)
-                    .map(|(now, _)| now)
-                    .collect(),
+                changes: changed.map(|(now, _)| now).collect(),
             });
         }
         Some((self.judge(&state)?, path))
@@ -200,28 +192,24 @@ impl<P: PlainModel> stateright::Model for PlainSearch<P> {
     type Action = P::Action;
 
     fn init_states(&self) -> Vec<Self::State> {
-        vec![SaltedState {
-            salt: self.salt,
-            state: self.model.initial(),
-        }]
+        let (salt, state) = (self.salt, self.model.initial());
+        vec![SaltedState { salt, state }]
     }
 
     fn actions(&self, salted: &Self::State, actions: &mut Vec<P::Action>) {
-        if !self.tally.is_stopped() {
+        if !self.stats.is_stopped() {
             self.model.actions(&salted.state, actions);
         }
     }
 
     fn next_state(&self, salted: &Self::State, action: P::Action) -> Option<Self::State> {
-        self.tally.count_action(P::kind(&action));
+        self.stats.count_action(P::kind(&action));
         Some(self.successor(salted, &action))
     }
 
     fn properties(&self) -> Vec<Always<Self>> {
-        vec![Always::always(
-            "every property holds",
-            |plain: &Self, salted: &SaltedState<P::State>| plain.visit(&salted.state),
-        )]
+        let visit = |plain: &Self, salted: &Self::State| plain.visit(&salted.state);
+        vec![Always::always("every property holds", visit)]
     }
 }
 
@@ -232,8 +220,8 @@ impl<P: PlainModel> SearchModel for PlainSearch<P> {
     type Cache = LocalCounts;
     type Facts = ();
 
-    fn tally(&self) -> &Arc<SearchStats> {
-        &self.tally
+    fn stats(&self) -> &Arc<SearchStats> {
+        &self.stats
     }
 
     fn replay_step(_: &Self::State, action: &P::Action) -> P::Action {
@@ -280,7 +268,7 @@ impl<P: PlainModel> SearchModel for PlainSearch<P> {
     }
 
     fn flush_counts(&self, counts: &mut LocalCounts) {
-        self.tally.add(&std::mem::take(counts));
+        self.stats.add(&std::mem::take(counts));
     }
 
     fn saved_facts(&self) {}
@@ -290,7 +278,7 @@ impl<P: PlainModel> SearchModel for PlainSearch<P> {
 
 fn build_model<P: PlainModel>(
     options: &CheckOptions,
-) -> Result<(CheckRun<'_>, PlainSearch<P>), CheckError> {
+) -> CheckResult<(CheckRun<'_>, PlainSearch<P>)> {
     assert!(P::goals().len() <= GOALS_MAX, "few enough goals");
     check_bounds(P::NAME, &options.bounds)?;
     if let Some(name) = &options.from {
@@ -302,12 +290,12 @@ fn build_model<P: PlainModel>(
         only: known_property(options.property.as_deref(), P::NAME, &names)?,
         model: P::new(&options.bounds, run.bug),
         salt: options.salt,
-        tally: Arc::default(),
+        stats: Arc::default(),
     };
     Ok((run, plain))
 }
 
-fn check_bounds(system: &str, bounds: &Bounds) -> Result<(), CheckError> {
+fn check_bounds(system: &str, bounds: &Bounds) -> CheckResult<()> {
     check_nodes(bounds.nodes)?;
     let limit = Limit::ALL.into_iter().find(|limit| bounds.get(*limit) > 0);
     let Some(lacking) = limit.map(Limit::name).or(bounds.drift.map(|_| "clocks")) else {
@@ -354,17 +342,8 @@ impl<P: PlainModel> System for PlainSystem<P> {
     }
 
     fn properties(&self) -> Vec<AboutProperty> {
-        let properties = P::properties().iter().map(|property| AboutProperty {
-            name: property.name,
-            about: property.about,
-            kind: PropertyKind::Always,
-        });
-        let goals = P::goals().iter().map(|goal| AboutProperty {
-            name: goal.name,
-            about: goal.about,
-            kind: PropertyKind::Sometimes,
-        });
-        properties.chain(goals).collect()
+        let properties = P::properties().iter().map(|it| (it.name, it.about));
+        AboutProperty::list(properties, P::goals().iter().map(|it| (it.name, it.about)))
     }
 
     fn prefixes(&self) -> Vec<(&'static str, &'static str)> {
@@ -375,35 +354,25 @@ impl<P: PlainModel> System for PlainSystem<P> {
         None
     }
 
-    fn check(
-        &self,
-        options: &CheckOptions,
-        progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
-    ) -> Result<Report, CheckError> {
+    fn check(&self, options: &CheckOptions, progress: OnProgress<'_>) -> CheckResult<Report> {
         let (run, plain) = build_model::<P>(options)?;
         let (result, path) = search(plain.fresh_copy(), run.search_config()?, progress)?;
         let exhausted = result.stop.is_none() && path.is_none();
         let always = |it: &PlainProperty<P>| PropertyReport::always(it.name, it.about, exhausted);
         let mut properties: Vec<_> = plain.judged_properties().map(always).collect();
         if let Some(path) = path {
-            let (_, nearest) = search(
-                plain.fresh_copy(),
-                run.shortening_config(path.len()),
-                progress,
-            )?;
+            let config = run.shortening_config(path.len());
+            let (_, nearest) = search(plain.fresh_copy(), config, progress)?;
             let walk = plain.replay(nearest.as_ref().unwrap_or(&path));
             let (broken, steps) = walk.ok_or_else(replay_error)?;
-            for report in properties
-                .iter_mut()
-                .filter(|it| it.name == broken.property)
-            {
+            let reports = properties.iter_mut();
+            for report in reports.filter(|it| it.name == broken.property) {
                 report.set_violation(broken.why.clone(), steps.clone(), nearest.is_some());
             }
         }
         for (goal, count) in P::goals().iter().zip(&result.coverage.goals) {
-            properties.push(PropertyReport::goal(
-                goal.name, goal.about, *count, exhausted,
-            ));
+            let report = PropertyReport::goal(goal.name, goal.about, *count, exhausted);
+            properties.push(report);
         }
         Ok(run.report(&result, properties))
     }
@@ -412,11 +381,7 @@ impl<P: PlainModel> System for PlainSystem<P> {
         false
     }
 
-    fn simulate(
-        &self,
-        _: &SimulateOptions,
-        _: &mut dyn FnMut(simulate::Progress) -> ControlFlow<()>,
-    ) -> Result<simulate::Report, CheckError> {
+    fn simulate(&self, _: &SimulateOptions, _: OnSimProgress<'_>) -> CheckResult<simulate::Report> {
         Err(CheckError::NotSimulated { system: P::NAME })
     }
 
@@ -425,7 +390,7 @@ impl<P: PlainModel> System for PlainSystem<P> {
         options: &CheckOptions,
         address: &str,
         announce: &mut dyn FnMut(SocketAddr),
-    ) -> Result<(), CheckError> {
+    ) -> CheckResult<()> {
         let (_, plain) = build_model::<P>(options)?;
         serve_explorer(plain, options, address, announce)
     }

@@ -2,12 +2,12 @@
 //!
 //! The core of a state consists of its nodes, which of them have stopped, the clients' history and
 //! the ghost. The rest is the network and the budgets. A million states share some ten thousand
-//! cores, so the effect on the core ([`CoreDelta`]) is kept apart from the rest and can be remembered.
+//! cores, so the effect on the core ([`CoreDelta`]) is kept apart from the rest and can be cached.
 //!
 //! ```text
-//!   core, action ----> Effect --+
-//!                               +--after--> state
-//!   network, action -> Traffic -+
+//!   core, action ----> CoreDelta ----+
+//!                                    +--apply--> state
+//!   network, action -> NetworkDelta -+
 //! ```
 
 use crate::action::{Action, NodeOutcome};
@@ -101,12 +101,7 @@ impl NetworkDelta {
 }
 
 impl AnyCluster {
-    pub(crate) fn apply_delta(
-        &self,
-        action: &Action,
-        effect: &CoreDelta,
-        traffic: NetworkDelta,
-    ) -> Self {
+    pub(crate) fn apply(&self, action: &Action, effect: &CoreDelta, traffic: NetworkDelta) -> Self {
         let mut nodes = self.nodes.clone();
         let mut touched = 0;
         if let Some(NodeOutcome { id, node, .. }) = action.outcome() {

@@ -7,9 +7,8 @@
 use std::any::Any;
 use std::sync::Arc;
 
-use tribunal_machine::Span;
 use tribunal_machine::bugs::Bug;
-use tribunal_machine::machine::{Channel, Clock, ClockUse, Machine, NodeId};
+use tribunal_machine::{Channel, Clock, ClockUse, Machine, NodeId, Span};
 
 use crate::action::{ModelStep, NodeOutcome};
 use crate::bounds::{Bounds, Limit, Profile, START, Setting, WHOLE};
@@ -19,7 +18,6 @@ use crate::labels::{AnyAnswer, AnyEnvelope, AnyHistory, AnyNode, TimerName};
 use crate::model::Settings;
 use crate::opaque::AnyValue;
 use crate::registry::AboutProperty;
-use crate::report::PropertyKind;
 use crate::script::Transition;
 use crate::shared::Shared;
 use crate::system::{Judgement, ModelSystem, SeedParams, Synchrony, Violation};
@@ -54,7 +52,7 @@ impl SystemSpec {
         Self::converted::<S, S>()
     }
 
-    /// The outline of `S`, whose nodes, prefixes and judgements are those of `W`.
+    /// The spec of `S`, whose nodes, prefixes and judgements are those of `W`.
     pub(crate) fn converted<S: ModelSystem, W: ModelSystem + From<S>>() -> Self {
         SystemSpec {
             name: S::NAME,
@@ -104,42 +102,30 @@ impl SystemSpec {
             None => (self.usual_start)(&usual.bounds),
         };
         let whole = Profile::new(WHOLE, (self.default_bounds)());
-        let usual = (self.profiles)().into_iter().chain([whole]);
-        usual
-            .filter(|usual| chosen(&usual.bounds) == wanted && own_start(usual) == from)
-            .any(|usual| has(&usual.bounds))
+        let mut usual = (self.profiles)().into_iter().chain([whole]);
+        usual.any(|it| chosen(&it.bounds) == wanted && own_start(&it) == from && has(&it.bounds))
     }
 
     pub(crate) fn lacks(&self, limit: Limit) -> Option<&'static str> {
         let system = || (self.build)(&(self.default_bounds)().with(Limit::Operations, 1), None);
-        let why = match limit {
-            Limit::Breaks => (
-                self.channel == Channel::Unordered,
-                "it has no sessions that could break",
-            ),
-            Limit::Duplicates => (self.channel == Channel::Fifo, "its links never duplicate"),
-            Limit::Ticks => (self.clock == ClockUse::Untimed, "it does not read clocks"),
-            Limit::Damages => (!self.has_bulk, "its nodes have no data outside the journal"),
-            Limit::Retries => {
+        use Limit::*;
+        let is_fifo = self.channel == Channel::Fifo;
+        let (lacks, why) = match limit {
+            Breaks => (!is_fifo, "it has no sessions that could break"),
+            Duplicates => (is_fifo, "its links never duplicate"),
+            Ticks => (self.clock == ClockUse::Untimed, "it does not read clocks"),
+            Damages => (!self.has_bulk, "its nodes have no data outside the journal"),
+            Retries => {
                 let may = system().plan().first().is_some_and(|it| it.may_retry);
                 (!may, "its clients never retry")
             }
-            Limit::Compactions | Limit::Changes | Limit::Transfers => {
-                let requests = system().administration();
-                let is_there = requests.iter().any(|duty| duty.limit == limit);
+            Compactions | Changes | Transfers => {
+                let is_there = system().administration().iter().any(|it| it.limit == limit);
                 (!is_there, "its operators cannot request that")
             }
-            Limit::Elections
-            | Limit::Timers
-            | Limit::Operations
-            | Limit::Reads
-            | Limit::Crashes
-            | Limit::Halts
-            | Limit::InFlight => {
-                return None;
-            }
+            Elections | Timers | Operations | Reads | Crashes | Halts | InFlight => return None,
         };
-        why.0.then_some(why.1)
+        lacks.then_some(why)
     }
 
     /// Whether any of the system's own bounds allow this: a system without elections allows none.
@@ -152,24 +138,17 @@ impl SystemSpec {
     pub(crate) fn properties(&self) -> Vec<AboutProperty> {
         let system = (self.build)(&(self.default_bounds)(), None);
         let own = system.properties().into_iter();
-        let own = own.map(|property| (property.name, property.about));
-        let always = own.chain(BUILT_IN).map(|(name, about)| AboutProperty {
-            name,
-            about,
-            kind: PropertyKind::Always,
-        });
-        let goals = system.goals().into_iter().map(|goal| AboutProperty {
-            name: goal.name,
-            about: goal.about,
-            kind: PropertyKind::Sometimes,
-        });
-        always.chain(goals).collect()
+        let always = own.map(|it| (it.name, it.about)).chain(BUILT_IN);
+        let goals = system.goals().into_iter();
+        AboutProperty::list(always, goals.map(|it| (it.name, it.about)))
     }
 }
 
 pub(crate) trait DynSystem: DynHandler + DynObserver + DynJudge + DynFormatter {}
 
 impl<T: DynHandler + DynObserver + DynJudge + DynFormatter> DynSystem for T {}
+
+pub(crate) type NodeRef<'a> = (NodeId, &'a AnyNode);
 
 pub(crate) trait DynHandler: Send + Sync {
     fn plan(&self) -> Vec<AnyClientOp>;
@@ -186,25 +165,13 @@ pub(crate) trait DynHandler: Send + Sync {
 
     fn start(&self, id: NodeId, settings: &Settings) -> RawReaction;
 
-    fn react(
-        &self,
-        id: NodeId,
-        node: &AnyNode,
-        input: AnyInput<'_>,
-        settings: &Settings,
-    ) -> RawReaction;
+    fn react(&self, at: NodeRef<'_>, input: AnyInput<'_>, settings: &Settings) -> RawReaction;
 
     /// The starts of all nodes for a script, and of their sessions if they have any.
     fn starts(&self, settings: &Settings, has_sessions: bool) -> Vec<Transition>;
 
     /// The same as [`DynHandler::react`] for a script.
-    fn transition(
-        &self,
-        id: NodeId,
-        node: &AnyNode,
-        input: AnyInput<'_>,
-        settings: &Settings,
-    ) -> Transition;
+    fn transition(&self, at: NodeRef<'_>, input: AnyInput<'_>, settings: &Settings) -> Transition;
 
     fn repairs(&self, id: NodeId, node: &AnyNode) -> bool;
 
@@ -215,7 +182,7 @@ pub(crate) trait DynHandler: Send + Sync {
     fn is_due(&self, state: &AnyCluster, node: NodeId, timer: TimerName) -> bool;
 }
 
-/// A [`crate::system::ClientOp`] operation, without its content.
+/// A [`crate::system::ClientOp`], without its content.
 pub(crate) struct AnyClientOp {
     pub(crate) client: usize,
     pub(crate) read: bool,
@@ -234,7 +201,7 @@ pub(crate) struct AnyAdminOp {
 #[derive(Clone, Copy)]
 pub(crate) enum AnyInput<'a> {
     Message(&'a Shared<AnyEnvelope>),
-    /// The place of the timer among those that are set.
+    /// The index of the timer among those that are set.
     Expire(u8),
     Persist(u8),
     Crash(u8),
@@ -281,7 +248,8 @@ pub(crate) trait DynObserver: Send + Sync {
     fn first_history(&self) -> AnyHistory;
 
     /// Observes the outputs of the start, then every node.
-    fn observe_start(&self, nodes: &[AnyNode], left: &[AnyOutput]) -> (AnyValue, FirstBroken);
+    fn observe_start(&self, nodes: &[AnyNode], outputs: &[AnyOutput])
+    -> (AnyValue, FirstViolation);
 
     /// Observes a reaction. After a crash, there is no node `before` it.
     fn observe(
@@ -295,18 +263,17 @@ pub(crate) trait DynObserver: Send + Sync {
     fn update_history(
         &self,
         history: &AnyHistory,
-        heard: &ClientEvents<'_>,
+        events: &ClientEvents<'_>,
         only: OnlyProperty,
-    ) -> (AnyHistory, FirstBroken);
+    ) -> (AnyHistory, FirstViolation);
 
     /// Whether a client ever received a result that could be wrong, and whether one was refused.
     fn answer_flags(&self) -> [bool; 2];
 
-    fn restore_flags(&self, told: [bool; 2]);
+    fn restore_flags(&self, flags: [bool; 2]);
 
     /// Judges the complete history, to verify the incremental judgement.
-    fn is_consistent(&self, history: &AnyHistory, reading: HistoryMode, only: OnlyProperty)
-    -> bool;
+    fn is_consistent(&self, history: &AnyHistory, mode: HistoryMode, only: OnlyProperty) -> bool;
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -318,10 +285,10 @@ pub(crate) enum HistoryCheck {
 /// The only property to judge, if not all.
 pub(crate) type OnlyProperty = Option<&'static str>;
 
-pub(crate) type GhostUpdate = (Option<AnyValue>, FirstBroken);
+pub(crate) type GhostUpdate = (Option<AnyValue>, FirstViolation);
 
 /// The index of the first event that broke a property, with the violation.
-pub(crate) type FirstBroken = Option<(usize, Violation)>;
+pub(crate) type FirstViolation = Option<(usize, Violation)>;
 
 pub(crate) struct ClientEvents<'a> {
     pub(crate) node: NodeId,
@@ -356,7 +323,7 @@ pub(crate) trait DynJudge: Send + Sync {
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct AnyProperty {
-    pub(crate) place: usize,
+    pub(crate) index: usize,
     pub(crate) name: &'static str,
     pub(crate) about: &'static str,
     pub(crate) check: CheckKind,
@@ -408,17 +375,17 @@ pub(crate) struct AnyPrefix {
     pub(crate) name: &'static str,
     pub(crate) nodes: u8,
     pub(crate) needs: &'static [(Limit, u8)],
-    pub(crate) cues: Vec<AnyCue>,
+    pub(crate) steps: Vec<AnyPrefixStep>,
 }
 
-pub(crate) struct AnyCue {
+pub(crate) struct AnyPrefixStep {
     pub(crate) text: String,
-    pub(crate) kind: CueKind,
+    pub(crate) kind: StepPattern,
 }
 
 pub(crate) type MessageFilter = Box<dyn Fn(&AnyEnvelope) -> bool>;
 
-pub(crate) enum CueKind {
+pub(crate) enum StepPattern {
     Expire(NodeId, TimerName),
     Deliver(MessageFilter),
     Lose(MessageFilter),

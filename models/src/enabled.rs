@@ -1,6 +1,6 @@
 //! The actions that a state enables.
 
-use tribunal_machine::machine::{ClockUse, NodeId};
+use tribunal_machine::{ClockUse, NodeId};
 
 use crate::action::{Action, ModelStep};
 use crate::bounds::Limit;
@@ -10,6 +10,7 @@ use crate::dyn_system::{AnyClientOp, AnyOutput};
 use crate::labels::{AnyEnvelope, SetTimer, TimerName};
 use crate::model::AnyModel;
 use crate::react::ATTEMPTS_MAX;
+use crate::shared::Shared;
 
 struct ActionSink<'a> {
     actions: &'a mut Vec<Action>,
@@ -41,7 +42,7 @@ impl<'a> ActionSink<'a> {
 }
 
 impl AnyModel {
-    pub(crate) fn enabled_actions(&self, state: &AnyCluster, actions: &mut Vec<Action>) {
+    pub(crate) fn list_enabled(&self, state: &AnyCluster, actions: &mut Vec<Action>) {
         let mut offers = self.deliveries(state, actions);
         self.offer_local(state, &mut offers);
         self.offer_losses(state, &mut offers);
@@ -158,7 +159,7 @@ impl AnyModel {
                 continue;
             }
             let spent = state.budget.left(limit) == 0;
-            if spent && self.tally.is_hit(limit) && offers.can_step && offers.can_serve {
+            if spent && self.stats.is_hit(limit) && offers.can_step && offers.can_serve {
                 continue;
             }
             let action = self.action(state, ModelStep::Expire { node, timer, limit });
@@ -190,7 +191,7 @@ impl AnyModel {
 
     fn offer_requests(&self, state: &AnyCluster, offers: &mut ActionSink<'_>) {
         self.record_plan_limits(state);
-        for (index, progress) in state.op_progress().iter().enumerate() {
+        for (index, progress) in state.ops().iter().enumerate() {
             let again = progress.stage != Stage::Planned;
             if !self.may_request(state, index) || again && !self.may_spend(state, Limit::Retries) {
                 continue;
@@ -207,30 +208,24 @@ impl AnyModel {
     /// Notes that a limit on operations was reached, once all planned ones were invoked.
     fn record_plan_limits(&self, state: &AnyCluster) {
         for (limit, reads) in [(Limit::Operations, false), (Limit::Reads, true)] {
-            let mut mine = state.op_progress().iter().zip(&*self.plan);
-            let waits = |(progress, planned): (&OpProgress<_>, &AnyClientOp)| {
-                planned.read == reads && progress.attempts == 0
-            };
-            if !self.tally.is_hit(limit) && !mine.any(waits) {
-                self.tally.mark_hit(limit);
+            let mut mine = state.ops().iter().zip(&*self.plan);
+            let waits =
+                |(op, plan): (&OpProgress<_>, &AnyClientOp)| plan.read == reads && op.attempts == 0;
+            if !self.stats.is_hit(limit) && !mine.any(waits) {
+                self.stats.mark_hit(limit);
             }
         }
     }
 
     /// Whether a client may send a request, budgets aside. A retry is possible even after an answer.
     pub(crate) fn may_request(&self, state: &AnyCluster, index: usize) -> bool {
-        let (planned, progress) = (&self.plan[index], &state.op_progress()[index]);
+        let (planned, progress) = (&self.plan[index], &state.ops()[index]);
         if progress.stage != Stage::Planned {
             return planned.may_retry && progress.attempts < ATTEMPTS_MAX;
         }
-        let is_done = |other: usize| {
-            matches!(
-                state.op_progress()[other].stage,
-                Stage::Ok(_) | Stage::Failed
-            )
-        };
+        let is_done = |it: usize| matches!(state.ops()[it].stage, Stage::Ok(_) | Stage::Failed);
         let mut earlier = (0..index).filter(|other| self.plan[*other].client == planned.client);
-        let invoked = |other: usize| state.op_progress()[other].attempts > 0;
+        let invoked = |other: usize| state.ops()[other].attempts > 0;
         earlier.all(is_done) && planned.follows.is_none_or(invoked)
     }
 
@@ -242,7 +237,7 @@ impl AnyModel {
             }
             for node in state.running() {
                 let spent = state.budget.left(limit) == 0;
-                if spent && self.tally.is_hit(limit) {
+                if spent && self.stats.is_hit(limit) {
                     break;
                 }
                 let place = place as u8;
@@ -263,7 +258,7 @@ impl AnyModel {
             return;
         }
         for (node, peer, up) in state.network.link_events() {
-            if self.may_notify(state, node, peer, up) {
+            if state.may_notify(node, peer, up) {
                 let action = self.action(state, ModelStep::Tell { node, peer, up });
                 self.offer(state, action, offers);
             }
@@ -276,23 +271,9 @@ impl AnyModel {
         }
     }
 
-    /// Whether a node may learn the state of a session. Sessions with a stopped peer never come up.
-    pub(crate) fn may_notify(
-        &self,
-        state: &AnyCluster,
-        node: NodeId,
-        peer: NodeId,
-        up: bool,
-    ) -> bool {
-        let is_peer_gone = up && state.is_halted(peer);
-        !state.is_halted(node) && !is_peer_gone
-    }
-
     fn offer_ticks(&self, state: &AnyCluster, offers: &mut ActionSink<'_>) {
         // A node notices time only when a timer wakes it. Its clock may wait for a slower one.
-        let is_noticed = state
-            .running()
-            .any(|node| !state.node(node).timers.is_empty());
+        let is_noticed = state.running().any(|id| !state.node(id).timers.is_empty());
         for node in state.running() {
             if !self.may_tick(state, node) {
                 continue;
@@ -300,9 +281,8 @@ impl AnyModel {
             offers.can_step = true;
             offers.can_serve |= is_noticed;
             if self.may_spend(state, Limit::Ticks) {
-                offers
-                    .actions
-                    .push(self.action(state, ModelStep::Tick { node }));
+                let tick = self.action(state, ModelStep::Tick { node });
+                offers.actions.push(tick);
             }
         }
     }
@@ -343,7 +323,7 @@ impl AnyModel {
 
     fn offer_crashes(&self, state: &AnyCluster, offers: &mut ActionSink<'_>) {
         let spent = state.budget.left(Limit::Crashes) == 0;
-        if spent && self.tally.is_hit(Limit::Crashes) {
+        if spent && self.stats.is_hit(Limit::Crashes) {
             return;
         }
         let may_skip = self.settings.reductions.no_ops && state.network.is_bag();
@@ -367,10 +347,7 @@ impl AnyModel {
         if !is_asked_for || !self.may_damage(state) || !self.may_spend(state, Limit::Damages) {
             return;
         }
-        for action in self
-            .crashes(state, true)
-            .filter(|action| !action.is_no_op())
-        {
+        for action in self.crashes(state, true).filter(|it| !it.is_no_op()) {
             self.offer(state, action, offers);
         }
     }
@@ -398,7 +375,7 @@ impl AnyModel {
         offers.can_step = true;
         offers.can_serve = true;
         if !self.has_room(state, &action) {
-            self.tally.mark_hit(Limit::InFlight);
+            self.stats.mark_hit(Limit::InFlight);
             offers.full = true;
             return;
         }
@@ -417,31 +394,25 @@ impl AnyModel {
         if room == 0 {
             return true;
         }
-        let sent = action.outputs().iter().filter_map(AnyOutput::envelope);
-        let sent = sent
-            .filter(|it| state.network.accepts(it.from, it.to))
-            .count();
-        let taken = usize::from(matches!(
-            action.step,
-            ModelStep::Deliver { copy: false, .. }
-        ));
-        sent == 0 || state.network.len() - taken + sent <= room
+        let is_accepted = |it: &&Shared<AnyEnvelope>| state.network.accepts(it.from, it.to);
+        let sent = action.sent().filter(is_accepted).count();
+        let is_taken = matches!(action.step, ModelStep::Deliver { copy: false, .. });
+        sent == 0 || state.network.len() - usize::from(is_taken) + sent <= room
     }
 
     /// Whether a client would retry without the answers of this action.
     pub(crate) fn is_worth_losing(&self, state: &AnyCluster, action: &Action) -> bool {
         let would_retry = |index: usize| {
-            self.plan[index].may_retry && state.op_progress()[index].stage.result().is_none()
+            self.plan[index].may_retry && state.ops()[index].stage.result().is_none()
         };
-        let is_missed =
-            |left: &AnyOutput| matches!(left, AnyOutput::Answer(it) if would_retry(it.operation));
+        let is_missed = |out: &_| matches!(out, AnyOutput::Answer(it) if would_retry(it.operation));
         action.has_answers() && action.outputs().iter().any(is_missed)
     }
 
     fn may_spend(&self, state: &AnyCluster, limit: Limit) -> bool {
         let may = state.budget.left(limit) > 0;
         if !may {
-            self.tally.mark_hit(limit);
+            self.stats.mark_hit(limit);
         }
         may
     }

@@ -114,6 +114,8 @@ pub enum CheckError {
     Search(String),
 }
 
+pub(crate) type CheckResult<T> = Result<T, CheckError>;
+
 impl CheckError {
     /// Whether the request was invalid, rather than the checker at fault.
     pub fn is_usage(&self) -> bool {

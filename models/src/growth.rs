@@ -13,9 +13,7 @@ use crate::model::AnyModel;
 /// A depth that no path should exceed in a cluster with finitely many states: budgets bound the
 /// actions that start something, and messages only follow from those.
 pub(crate) fn depth_max(bounds: &Bounds) -> u64 {
-    let counted = Limit::ALL
-        .into_iter()
-        .filter(|limit| *limit != Limit::InFlight);
+    let counted = Limit::ALL.into_iter().filter(|it| *it != Limit::InFlight);
     let counted: u64 = counted.map(|limit| u64::from(bounds.get(limit))).sum();
     500 * (counted + 5)
 }
@@ -30,13 +28,8 @@ pub(crate) fn find_growth(model: &AnyModel) -> Option<String> {
     for step in 1..=SAMPLES * STEPS {
         let mut actions = Vec::new();
         model.actions(&state, &mut actions);
-        let is_fault = |kind| {
-            matches!(
-                kind,
-                ActionKind::Crash | ActionKind::Damage | ActionKind::Halt | ActionKind::Lose
-            )
-        };
-        actions.retain(|action| !is_fault(action.kind()));
+        use ActionKind::{Crash, Damage, Halt, Lose};
+        actions.retain(|action| !matches!(action.kind(), Crash | Damage | Halt | Lose));
         random = random
             .wrapping_mul(6_364_136_223_846_793_005)
             .wrapping_add(1);
@@ -67,10 +60,8 @@ pub(crate) fn find_growth(model: &AnyModel) -> Option<String> {
 }
 
 fn growing_field(texts: &[String]) -> Option<(String, Vec<String>)> {
-    let all: Vec<Vec<(&str, &str)>> = texts
-        .iter()
-        .map(|text| debug_fields(text).unwrap_or(vec![("state", text)]))
-        .collect();
+    let split = |text| debug_fields(text).unwrap_or(vec![("state", text)]);
+    let all: Vec<_> = texts.iter().map(String::as_str).map(split).collect();
     let first = all.first()?;
     first.iter().find_map(|(name, _)| {
         let value = |fields: &Vec<_>| fields.iter().copied().find(|(other, _)| other == name);
@@ -96,10 +87,7 @@ pub(crate) fn truncate(text: &str, most: usize) -> String {
 
 /// The fields of a struct in its `Debug` format. `None` for other texts.
 pub(crate) fn debug_fields(text: &str) -> Option<Vec<(&str, &str)>> {
-    let inner = text
-        .split_once('{')
-        .and_then(|(_, rest)| rest.rsplit_once('}'));
-    let (inner, _) = inner?;
+    let (inner, _) = text.split_once('{')?.1.rsplit_once('}')?;
     let (mut parts, mut depth, mut from) = (Vec::new(), 0_i32, 0);
     for (at, letter) in inner.char_indices() {
         match letter {

@@ -1,9 +1,9 @@
 //! Common causes of a violation, recognised on its path.
 
-use tribunal_machine::machine::NodeId;
+use tribunal_machine::NodeId;
 
 use crate::action::ModelStep;
-use crate::cluster::AnyCluster;
+
 use crate::dyn_system::AnyOutput;
 use crate::judge::NO_STUCK_STATE;
 use crate::model::AnyModel;
@@ -15,13 +15,10 @@ pub(crate) fn find_hint(
     model: &AnyModel,
     walk: &StatePath,
     number: usize,
-    correct: Option<(&AnyModel, &StatePath)>,
+    correct: Option<&(AnyModel, StatePath)>,
 ) -> Option<String> {
-    let is_stuck = walk
-        .broken
-        .as_ref()
-        .is_some_and(|broken| broken.property == NO_STUCK_STATE);
-    match is_stuck {
+    let property = walk.broken.as_ref().map(|broken| broken.property);
+    match property == Some(NO_STUCK_STATE) {
         true => forgotten_timer(model, walk, number),
         false => undone_output(model, walk, number, correct),
     }
@@ -38,7 +35,7 @@ fn undone_output(
     model: &AnyModel,
     walk: &StatePath,
     number: usize,
-    correct: Option<(&AnyModel, &StatePath)>,
+    correct: Option<&(AnyModel, StatePath)>,
 ) -> Option<String> {
     let allowed = correct.map_or(Vec::new(), |(model, walk)| early_outputs(model, walk));
     let is_right = |output: &&EarlyOutput| {
@@ -51,7 +48,7 @@ fn undone_output(
         let ModelStep::Crash { node, kept, .. } = action.step else {
             return None;
         };
-        let written = |index: usize| state_after(walk, index).node(node).outstanding == 0;
+        let written = |index: usize| walk.state_after(index).node(node).outstanding == 0;
         let undone = outputs.iter().rev().find(|output| {
             let since = output.index..crash;
             let is_undone = output.index < crash && !since.into_iter().any(written);
@@ -77,28 +74,23 @@ fn early_outputs(model: &AnyModel, walk: &StatePath) -> Vec<EarlyOutput> {
             AnyOutput::Send(envelope) => Some(model.system.describe_message(envelope)),
             AnyOutput::Answer(answer) => Some(format!("{answer:?}")),
         });
-        if let Some(text) = text.filter(|_| state_after(walk, index).node(node).outstanding > 0) {
+        if let Some(text) = text.filter(|_| walk.state_after(index).node(node).outstanding > 0) {
             early.push(EarlyOutput { node, index, text });
         }
     }
     early
 }
 
-fn state_after(walk: &StatePath, index: usize) -> &AnyCluster {
-    walk.steps
-        .get(index + 1)
-        .map_or(&walk.end, |(after, _)| after)
-}
-
 /// A timer expired and was not set again, so nobody retries.
 fn forgotten_timer(model: &AnyModel, walk: &StatePath, number: usize) -> Option<String> {
     let mut steps = walk.steps.iter().enumerate().rev();
+    let is_unset = |node, timer| walk.end.node(node).timer_index(timer).is_none();
     steps.find_map(|(index, (state, action))| match action.step {
-        ModelStep::Expire { node, timer, .. } if walk.end.node(node).place_of(timer).is_none() => {
+        ModelStep::Expire { node, timer, .. } if is_unset(node, timer) => {
             let name = model.system.describe_timer(state.node(node), timer);
+            let step = number + index;
             Some(format!(
-                "the timer {name} of {node} expires in step {} and is never set again",
-                number + index
+                "the timer {name} of {node} expires in step {step} and is never set again"
             ))
         }
         _ => None,

@@ -46,11 +46,7 @@ impl<T: Hash + Eq + Clone> InternTable<T> {
             return Shared::interned(known);
         }
         let number = self.next.fetch_add(1, Ordering::Relaxed);
-        let entry: &'static SharedEntry<T> = Box::leak(Box::new(SharedEntry {
-            hash,
-            number,
-            value,
-        }));
+        let entry = SharedEntry::leaked(hash, number, value);
         shard.insert_unique(hash, entry, |entry| entry.hash);
         Shared::interned(entry)
     }
@@ -130,9 +126,8 @@ pub(crate) struct ShardedMap<V> {
 
 impl<V: Copy> ShardedMap<V> {
     pub(crate) fn new() -> Self {
-        ShardedMap {
-            shards: new_shards(),
-        }
+        let shards = new_shards();
+        ShardedMap { shards }
     }
 
     pub(crate) fn get(&self, hash: u64) -> Option<V> {

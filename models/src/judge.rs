@@ -3,10 +3,10 @@
 //! A state is judged once, when it is expanded. Its predecessor was judged before, and states with
 //! a violation are never expanded. So only what the last action touched needs a judgement.
 
-use tribunal_machine::machine::NodeId;
+use tribunal_machine::NodeId;
 
 use crate::cluster::AnyCluster;
-use crate::dyn_system::{AnyProperty, CheckKind};
+use crate::dyn_system::CheckKind;
 use crate::engine::StateHash;
 use crate::model::AnyModel;
 use crate::panics::catch_panic;
@@ -30,7 +30,7 @@ pub(crate) const ABOUT_DEAD_MESSAGES: (&str, &str) = (
 );
 
 impl AnyModel {
-    /// Judges a state and updates the counters. Returns whether the state is right.
+    /// Judges a state and updates the counters. Returns whether the state is valid.
     pub(crate) fn visit(&self, state: &AnyCluster) -> bool {
         if self.is_stopped() {
             return true;
@@ -39,7 +39,7 @@ impl AnyModel {
             Some(mut cache) => self.cached_verdict(&mut cache, state, StateHash::core(state)),
             None => self.evaluate(state).0,
         };
-        self.tally.count_state(verdict.goals);
+        self.stats.count_state(verdict.goals);
         self.count_queries(verdict);
         verdict.is_valid
     }
@@ -60,52 +60,48 @@ impl AnyModel {
         let broken = catch_panic(|| {
             let properties = self.properties.iter().enumerate();
             let mut judged = properties.filter(|(_, property)| which(&property.check));
-            judged.find_map(|(place, property)| self.judge_one(place, property, state))
+            judged.find_map(|(index, _)| self.judge_one(index, state))
         });
         broken.unwrap_or_else(|panic| Some(Violation::new(NO_PANIC, panic)))
     }
 
-    fn judge_one(
-        &self,
-        index: usize,
-        property: &AnyProperty,
-        state: &AnyCluster,
-    ) -> Option<Violation> {
+    fn judge_one(&self, index: usize, state: &AnyCluster) -> Option<Violation> {
+        let property = &self.properties[index];
         if !self.may_break(property.name) {
             return None;
         }
-        let (system, place) = (&self.system, property.place);
+        let system = &self.system;
         let why = match property.check {
             CheckKind::Observed | CheckKind::History(_) => None,
             CheckKind::Recoverable(_) => {
                 let recovery = self.recoveries.get(index)?.as_ref()?;
                 return recovery.judge(state, || self.is_stopped());
             }
-            CheckKind::Cluster => system.judge(place, state, &[]).err(),
+            CheckKind::Cluster => system.judge(property.index, state, &[]).err(),
             CheckKind::Node => state
                 .nodes()
                 .filter(|node| state.needs_check(*node))
-                .find_map(|node| system.judge(place, state, &[node]).err()),
+                .find_map(|node| system.judge(property.index, state, &[node]).err()),
             CheckKind::Pair => {
                 let touched =
                     |(a, b): &(NodeId, NodeId)| state.is_touched(*a) || state.is_touched(*b);
                 let mut wrong = node_pairs(state.size())
                     .filter(touched)
-                    .filter(|(a, b)| !self.is_pair_right(place, state, *a, *b));
-                wrong.find_map(|(a, b)| system.judge(place, state, &[a, b]).err())
+                    .filter(|(a, b)| !self.is_pair_valid(property.index, state, *a, *b));
+                wrong.find_map(|(a, b)| system.judge(property.index, state, &[a, b]).err())
             }
         };
         why.map(|why| Violation::new(property.name, why))
     }
 
-    fn is_pair_right(&self, place: usize, state: &AnyCluster, a: NodeId, b: NodeId) -> bool {
-        let judge = || self.system.judge(place, state, &[a, b]).is_ok();
-        let Some(memory) = &self.cache else {
+    fn is_pair_valid(&self, index: usize, state: &AnyCluster, a: NodeId, b: NodeId) -> bool {
+        let judge = || self.system.judge(index, state, &[a, b]).is_ok();
+        let Some(cache) = &self.cache else {
             return judge();
         };
         let nodes = [a, b].map(|node| state.node(node).number());
-        let key = (place as u8, a, b, nodes[0], nodes[1]);
-        memory.pairs.get(key, judge)
+        let key = (index as u8, a, b, nodes[0], nodes[1]);
+        cache.pairs.get(key, judge)
     }
 
     pub(crate) fn may_break(&self, property: &'static str) -> bool {

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
 use std::mem::discriminant;
 
-use tribunal_machine::machine::{Clock, Machine, NodeId, Outcome};
+use tribunal_machine::{Clock, Machine, NodeId, Outcome};
 
 use crate::bounds::Limit;
 use crate::clients::OpProgress;
@@ -60,7 +60,7 @@ impl AnyNode {
         self.value().get()
     }
 
-    pub(crate) fn place_of(&self, name: TimerName) -> Option<usize> {
+    pub(crate) fn timer_index(&self, name: TimerName) -> Option<usize> {
         self.timers.iter().position(|timer| timer.name == name)
     }
 }

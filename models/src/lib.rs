@@ -81,7 +81,7 @@ pub mod votes;
 pub use bounds::{Bounds, Granularity, Limit, Reductions};
 pub use check::{CheckError, CheckOptions, check};
 pub use cluster::Cluster;
-pub use nondeterminism::{both as differently, note as flawed};
+pub use nondeterminism::{contrast as differently, report_flaw as flawed};
 pub use registry::System;
 pub use report::Report;
 pub use simulate::{Seeds, SimulateOptions};

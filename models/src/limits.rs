@@ -7,7 +7,7 @@ mod resident;
 
 use std::time::{Duration, Instant};
 
-pub(crate) use self::resident::installed;
+pub(crate) use self::resident::installed_memory;
 pub use self::resident::resident;
 
 /// The limits of a search.
@@ -61,11 +61,7 @@ impl LimitMonitor {
     pub(crate) fn check(&mut self) -> Option<Stop> {
         let memory = resident();
         self.memory_peak = self.memory_peak.max(memory);
-        if self
-            .limits
-            .deadline
-            .is_some_and(|deadline| Instant::now() >= deadline)
-        {
+        if self.limits.deadline.is_some_and(|it| Instant::now() >= it) {
             return Some(Stop::Time);
         }
         let over = |limit| memory.is_some_and(|memory| memory > limit);

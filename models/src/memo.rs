@@ -15,7 +15,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use thread_local::ThreadLocal;
-use tribunal_machine::machine::NodeId;
+use tribunal_machine::NodeId;
 
 use crate::dyn_system::{AnyInput, AnyOutput};
 use crate::engine::DirectCache;
@@ -58,11 +58,11 @@ impl ReactionKey {
                 assert!(number < MESSAGE, "fewer different messages");
                 MESSAGE | number
             }
-            AnyInput::Expire(place) => pack(0, place, 0),
+            AnyInput::Expire(index) => pack(0, index, 0),
             AnyInput::Persist(count) => pack(1, count, 0),
             AnyInput::Crash(kept) => pack(2, kept, 0),
             AnyInput::Request(operation, attempt) => pack(3, operation, attempt),
-            AnyInput::Administer(place) => pack(4, place, 0),
+            AnyInput::Administer(index) => pack(4, index, 0),
             AnyInput::Link(peer, up) => pack(5, peer.0, up.into()),
             AnyInput::Tick => pack(6, 0, 0),
             AnyInput::Damage(kept) => pack(7, kept, 0),
@@ -70,8 +70,8 @@ impl ReactionKey {
         ReactionKey(u64::from(node.number()) << 32 | u64::from(event))
     }
 
-    /// The same key with its bits in another order. In [`DirectCache`], it places the reactions of a node
-    /// next to each other, because a state needs several of them.
+    /// The same key with its bits in another order. In [`DirectCache`], it places the reactions of
+    /// a node next to each other, because a state needs several of them.
     fn by_node(self) -> u64 {
         let (node, event) = (self.0 >> 32, self.0 & u64::from(u32::MAX));
         event >> 6 << 38 | node << 6 | event & 0x3f
@@ -79,13 +79,13 @@ impl ReactionKey {
 }
 
 #[derive(Clone)]
-pub(crate) struct ObservedValue<T: 'static> {
+pub(crate) struct NextValue<T: 'static> {
     pub(crate) now: Shared<T>,
-    pub(crate) broken: FirstViolation,
+    pub(crate) broken: BoxedViolation,
 }
 
 /// The index of the first event that broke a property. Boxed, because it is rare.
-pub(crate) type FirstViolation = Option<Box<(usize, Shared<Violation>)>>;
+pub(crate) type BoxedViolation = Option<Box<(usize, Shared<Violation>)>>;
 
 pub(crate) struct StepCache {
     pub(crate) nodes: InternTable<AnyNode>,
@@ -96,15 +96,15 @@ pub(crate) struct StepCache {
     next_reaction: AtomicU32,
     reactions: MemoTable<ReactionKey, &'static SharedEntry<AnyReaction>>,
     recent: ThreadLocal<RefCell<DirectCache<&'static SharedEntry<AnyReaction>>>>,
-    pub(crate) ghost_steps: MemoTable<ObservedKey, ObservedValue<AnyValue>>,
-    pub(crate) history_steps: MemoTable<HistoryKey, ObservedValue<AnyHistory>>,
+    pub(crate) ghost_steps: MemoTable<GhostKey, NextValue<AnyValue>>,
+    pub(crate) history_steps: MemoTable<HistoryKey, NextValue<AnyHistory>>,
     pub(crate) pairs: MemoTable<PairKey, bool>,
     handled: Mutex<BTreeMap<u64, (String, bool)>>,
 }
 
 /// A ghost, a reaction, and whether only one property is judged. Recovery searches share this cache
 /// and ignore what is observed.
-type ObservedKey = (u32, u32, bool);
+type GhostKey = (u32, u32, bool);
 /// A history, the requested operation, a reaction, whether its answers are lost, and whether only
 /// one property is judged.
 type HistoryKey = (u32, Option<u8>, u32, bool, bool);
@@ -118,7 +118,7 @@ impl StepCache {
             envelopes: InternTable::new(salt),
             histories: InternTable::new(salt),
             ghosts: InternTable::new(salt),
-            no_op: SharedEntry::leaked(0, AnyReaction::NoOp),
+            no_op: SharedEntry::leaked(0, 0, AnyReaction::NoOp),
             next_reaction: AtomicU32::new(1),
             reactions: MemoTable::new(threads),
             recent: ThreadLocal::new(),
@@ -148,13 +148,11 @@ impl StepCache {
             AnyReaction::NoOp => self.no_op,
             reaction => {
                 let number = self.next_reaction.fetch_add(1, Ordering::Relaxed);
-                SharedEntry::leaked(number, reaction)
+                SharedEntry::leaked(0, number, reaction)
             }
         };
-        let recent = self
-            .recent
-            .get_or(|| RefCell::new(DirectCache::new(1 << 16)));
-        let mut recent = recent.borrow_mut();
+        let new = || RefCell::new(DirectCache::new(1 << 16));
+        let mut recent = self.recent.get_or(new).borrow_mut();
         let reaction = recent.get(key.by_node(), || self.reactions.get(key, compute));
         Shared::interned(reaction)
     }

@@ -5,12 +5,12 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `subject.rs`, `typed.rs` | the system behind traits, and their implementation |
+//! | `dyn_system.rs`, `typed.rs` | the system behind traits, and their implementation |
 //! | `boot.rs` | the first state |
 //! | `enabled.rs` | the actions that a state enables |
 //! | `react.rs` | the reactions of nodes |
-//! | `perform.rs`, `change.rs` | the successor state |
-//! | `note.rs` | updates of the ghost and of the clients' history |
+//! | `next_state.rs`, `delta.rs` | the successor state |
+//! | `observe.rs` | updates of the ghost and of the clients' history |
 //! | `judge.rs` | the judgement of a state |
 //! | `recovery.rs` | the search for a recovery path |
 //! | `memo.rs` | the cache |
@@ -28,7 +28,7 @@ use std::sync::Arc;
 
 use stateright::Property as Always;
 use thread_local::ThreadLocal;
-use tribunal_machine::machine::ClockUse;
+use tribunal_machine::ClockUse;
 
 use crate::action::Action;
 use crate::bounds::{Bounds, Granularity, Limit, Reductions};
@@ -71,7 +71,7 @@ pub(crate) struct AnyModel {
     pub(crate) only: OnlyProperty,
     /// Whether actions carry a description, for the explorer.
     pub(crate) labels: bool,
-    pub(crate) tally: Arc<SearchStats>,
+    pub(crate) stats: Arc<SearchStats>,
     /// `None` if every state owns its components.
     pub(crate) cache: Option<Arc<StepCache>>,
     /// What each thread of a search remembers, if its loop is not ours.
@@ -83,18 +83,16 @@ pub(crate) struct AnyModel {
 impl AnyModel {
     pub(crate) fn new(
         system: Arc<dyn DynSystem>,
-        outline: &SystemSpec,
+        spec: &SystemSpec,
         settings: Settings,
         salt: u64,
     ) -> Self {
         let goals = system.goals();
-        assert!(
-            goals.len() <= GOALS_MAX,
-            "a system has at most {GOALS_MAX} goals"
-        );
-        let start = AnyCluster::boot(&*system, &settings, outline.channel, salt);
+        let is_few = goals.len() <= GOALS_MAX;
+        assert!(is_few, "a system has at most {GOALS_MAX} goals");
+        let start = AnyCluster::boot(&*system, &settings, spec.channel, salt);
         AnyModel {
-            clock: outline.clock,
+            clock: spec.clock,
             plan: system.plan().into(),
             administration: system.administration().into(),
             synchrony: system.synchrony(),
@@ -105,7 +103,7 @@ impl AnyModel {
             settings,
             only: None,
             labels: false,
-            tally: Arc::default(),
+            stats: Arc::default(),
             cache: None,
             thread_caches: Arc::default(),
             recoveries: Vec::new(),
@@ -122,8 +120,7 @@ impl AnyModel {
 
     /// The same model with its own counters and without a cache.
     pub(crate) fn uncached(&self) -> Self {
-        let uncached =
-            |ways: &Option<Arc<RecoveryCheck>>| Some(Arc::new(ways.as_ref()?.uncached()));
+        let uncached = |it: &Option<Arc<RecoveryCheck>>| Some(Arc::new(it.as_ref()?.uncached()));
         let mut model = AnyModel {
             cache: None,
             recoveries: self.recoveries.iter().map(uncached).collect(),
@@ -161,14 +158,14 @@ impl AnyModel {
     pub(crate) fn fresh_copy(&self) -> Self {
         AnyModel {
             labels: false,
-            tally: Arc::default(),
+            stats: Arc::default(),
             thread_caches: Arc::default(),
             ..self.clone()
         }
     }
 
     pub(crate) fn is_stopped(&self) -> bool {
-        self.tally.is_stopped()
+        self.stats.is_stopped()
     }
 
     pub(crate) fn may_expand(&self, state: &AnyCluster) -> bool {
@@ -177,7 +174,7 @@ impl AnyModel {
         }
         let is_beyond = self.system.is_beyond(&self.start, state);
         if is_beyond {
-            self.tally.mark_hit(Limit::Elections);
+            self.stats.mark_hit(Limit::Elections);
         }
         !is_beyond
     }
@@ -200,9 +197,9 @@ impl AnyModel {
     }
 
     pub(crate) fn count(&self, action: &Action) {
-        self.tally.count_action(action.kind());
+        self.stats.count_action(action.kind());
         if let Some(limit) = action.step.spent_limit() {
-            self.tally.mark_spent(limit);
+            self.stats.mark_spent(limit);
         }
     }
 
@@ -244,7 +241,7 @@ impl stateright::Model for AnyModel {
                 self.cached_actions(&mut cache, state, core, actions);
                 self.prefetch_deltas(&cache, core, actions);
             }
-            None => self.enabled_actions(state, actions),
+            None => self.list_enabled(state, actions),
         }
         if self.labels {
             for action in actions {
@@ -261,20 +258,13 @@ impl stateright::Model for AnyModel {
         })
     }
 
-    fn format_action(&self, action: &Action) -> String {
-        format!("{action:?}")
-    }
-
     fn format_step(&self, state: &AnyCluster, action: Action) -> Option<String> {
         let next = self.successor(state, &action);
         Some(self.describe_changes(state, &action, &next).join("\n"))
     }
 
     fn properties(&self) -> Vec<Always<Self>> {
-        vec![Always::always(
-            "every property holds",
-            |model: &Self, state| model.visit(state),
-        )]
+        vec![Always::always("every property holds", Self::visit)]
     }
 }
 
@@ -292,9 +282,9 @@ impl<S: ModelSystem> Model<S> {
 
     /// Creates a model whose fingerprints depend on `salt`.
     pub fn salted(system: S, settings: Settings, salt: u64) -> Self {
-        let subject = Arc::new(TypedSystem::new(system, settings.bounds.nodes));
+        let system = Arc::new(TypedSystem::new(system, settings.bounds.nodes));
         Model {
-            model: AnyModel::new(subject, &SystemSpec::of::<S>(), settings, salt),
+            model: AnyModel::new(system, &SystemSpec::of::<S>(), settings, salt),
             system: PhantomData,
         }
     }
@@ -323,13 +313,7 @@ impl<S: ModelSystem> stateright::Model for Model<S> {
     }
 
     fn next_state(&self, state: &Cluster<S>, action: Action) -> Option<Cluster<S>> {
-        self.model
-            .next_state(state, action)
-            .map(Cluster::from_state)
-    }
-
-    fn format_action(&self, action: &Action) -> String {
-        self.model.format_action(action)
+        Some(Cluster::from_state(self.model.next_state(state, action)?))
     }
 
     fn format_step(&self, state: &Cluster<S>, action: Action) -> Option<String> {
@@ -337,9 +321,7 @@ impl<S: ModelSystem> stateright::Model for Model<S> {
     }
 
     fn properties(&self) -> Vec<Always<Self>> {
-        vec![Always::always(
-            "every property holds",
-            |model: &Self, state: &Cluster<S>| model.model.visit(state),
-        )]
+        let visit = |typed: &Self, state: &Cluster<S>| typed.model.visit(state);
+        vec![Always::always("every property holds", visit)]
     }
 }

@@ -24,8 +24,7 @@ use std::cmp::Ordering;
 use std::fmt;
 
 use smallvec::SmallVec;
-use tribunal_machine::NodeId;
-use tribunal_machine::machine::{Channel, Clock, Machine};
+use tribunal_machine::{Channel, Clock, Machine, NodeId};
 
 use crate::labels::AnyEnvelope;
 use crate::shared::Shared;
@@ -158,20 +157,15 @@ impl Network {
         slots.map(|(slot, envelope)| (slot as u16, envelope))
     }
 
-    pub(crate) fn map_handles(
-        &self,
-        convert: impl Fn(&AnyEnvelope) -> Shared<AnyEnvelope>,
-    ) -> Self {
+    pub(crate) fn map_handles(&self, map: impl Fn(&AnyEnvelope) -> Shared<AnyEnvelope>) -> Self {
         let mut copy = self.clone();
         if let Network::Lanes { lanes, .. } = &mut copy {
             let queues = lanes.iter_mut().flat_map(|lane| &mut lane.queue);
-            queues.for_each(|envelope| *envelope = convert(envelope));
+            queues.for_each(|envelope| *envelope = map(envelope));
         }
         // The order of a bag depends on the kind of its handles.
         copy.lose_all();
-        self.bag()
-            .iter()
-            .for_each(|envelope| copy.send(convert(envelope)));
+        self.bag().iter().for_each(|it| copy.send(map(it)));
         copy
     }
 
@@ -226,11 +220,8 @@ impl Network {
         }
     }
 
-    pub(crate) fn send_all<'a>(
-        &mut self,
-        envelopes: impl IntoIterator<Item = &'a Shared<AnyEnvelope>>,
-    ) {
-        for envelope in envelopes {
+    pub(crate) fn send_all<'a>(&mut self, sent: impl Iterator<Item = &'a Shared<AnyEnvelope>>) {
+        for envelope in sent {
             self.send(envelope.clone());
         }
     }

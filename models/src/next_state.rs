@@ -16,7 +16,7 @@ impl AnyModel {
     pub(crate) fn successor(&self, state: &AnyCluster, action: &Action) -> AnyCluster {
         let effect = self.core_delta(state, action);
         let traffic = self.network_delta(state, action, &effect);
-        state.apply_delta(action, &effect, traffic)
+        state.apply(action, &effect, traffic)
     }
 
     /// The effect on the core of a state. It depends only on the core and the node's reaction.
@@ -52,18 +52,17 @@ impl AnyModel {
         if let Some(outcome) = action.outcome() {
             effect.sent = self.live_messages(state, effect.halted, &outcome);
         }
-        self.observe_action(state, effect, action);
+        self.observe(state, effect, action);
     }
 
     /// Reports a message that has an effect although the system declared it dead.
     fn check_dead_message(&self, state: &AnyCluster, effect: &mut CoreDelta, action: &Action) {
-        let (ModelStep::Deliver { slot, to, .. }, false) =
-            (action.step, self.settings.reductions.dead)
-        else {
+        let ModelStep::Deliver { slot, to, .. } = action.step else {
             return;
         };
         let message = state.network.at(slot);
-        if !action.is_no_op() && self.system.is_dead(message, state.node(to)) {
+        let is_checked = !self.settings.reductions.dead && !action.is_no_op();
+        if is_checked && self.system.is_dead(message, state.node(to)) {
             let why = format!("{} has an effect", self.system.describe_message(message));
             self.break_property(effect, Violation::new(DEAD_MESSAGES, why));
         }

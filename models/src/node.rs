@@ -41,9 +41,8 @@
 
 use std::fmt;
 
-use tribunal_machine::NodeId;
-use tribunal_machine::machine::{
-    Clock, Context, Gate, Input, Machine, Outcome, Output, Outputs, RequestId, Span,
+use tribunal_machine::{
+    Clock, Context, Gate, Input, Machine, NodeId, Outcome, Output, Outputs, RequestId, Span,
 };
 
 use crate::bounds::{Granularity, Reductions};

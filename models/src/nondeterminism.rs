@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::Mutex;
 
-use tribunal_machine::machine::{Machine, NodeId};
+use tribunal_machine::{Machine, NodeId};
 
-use crate::check::CheckError;
+use crate::check::{CheckError, CheckResult};
 use crate::growth::truncate;
 use crate::intern_table::lock;
 use crate::node::{Host, Node, Reaction, Stimulus};
@@ -22,10 +22,7 @@ const CHARS_MAX: usize = 160;
 static FLAWS: Mutex<BTreeMap<&'static str, String>> = Mutex::new(BTreeMap::new());
 
 /// Does some work with a system, and fails if a flaw is noted meanwhile.
-pub(crate) fn fail_on_flaw<T>(
-    system: &'static str,
-    work: impl FnOnce() -> T,
-) -> Result<T, CheckError> {
+pub(crate) fn fail_on_flaw<T>(system: &'static str, work: impl FnOnce() -> T) -> CheckResult<T> {
     lock(&FLAWS).remove(system);
     let result = work();
     flaw_of(system).map_or(Ok(result), |flaw| Err(CheckError::Flaw { system, flaw }))
@@ -53,18 +50,18 @@ pub(crate) fn check_reaction<M: Machine>(
     }
     let second = node.react(stimulus, host);
     let two_ways = match () {
-        () if first.left != second.left => both("sent", &first.left, &second.left),
+        () if first.left != second.left => contrast("sent", &first.left, &second.left),
         () if first.timers != second.timers => {
-            both("set its timers by", &first.timers, &second.timers)
+            contrast("set its timers by", &first.timers, &second.timers)
         }
-        () if first.node != second.node => both("became", &first.node, &second.node),
+        () if first.node != second.node => contrast("became", &first.node, &second.node),
         () => return,
     };
     let cause = match stimulus {
         Stimulus::Input(input) => format!("{input:?}"),
         other => format!("{other:?}"),
     };
-    note(system, || {
+    report_flaw(system, || {
         format!(
             "{id} is not deterministic. Given {}, it once {two_ways}. A machine must always react \
              to the same input in the same way: use no clock, no random numbers, and no HashMap or \
@@ -75,12 +72,12 @@ pub(crate) fn check_reaction<M: Machine>(
 }
 
 /// Notes a flaw, which ends the search. Only the first one is reported.
-pub fn note(system: &'static str, flaw: impl FnOnce() -> String) {
+pub fn report_flaw(system: &'static str, flaw: impl FnOnce() -> String) {
     lock(&FLAWS).entry(system).or_insert_with(flaw);
 }
 
 /// Describes two different reactions, beginning shortly before their difference.
-pub fn both(verb: &str, one: &impl Debug, other: &impl Debug) -> String {
+pub fn contrast(verb: &str, one: &impl Debug, other: &impl Debug) -> String {
     let (one, other) = (format!("{one:?}"), format!("{other:?}"));
     // Skip the common beginning.
     let same = one.chars().zip(other.chars());

@@ -3,29 +3,24 @@
 use crate::action::{Action, ModelStep};
 use crate::cluster::AnyCluster;
 use crate::delta::CoreDelta;
-use crate::dyn_system::{ClientEvents, FirstBroken};
+use crate::dyn_system::{ClientEvents, FirstViolation};
 use crate::labels::AnyHistory;
-use crate::memo::{FirstViolation, ObservedValue};
+use crate::memo::{BoxedViolation, NextValue};
 use crate::model::AnyModel;
 use crate::opaque::AnyValue;
 
 impl AnyModel {
-    pub(crate) fn observe_action(
-        &self,
-        state: &AnyCluster,
-        effect: &mut CoreDelta,
-        action: &Action,
-    ) {
-        let observed = self.next_ghost(state, action).and_then(|next| {
+    pub(crate) fn observe(&self, state: &AnyCluster, effect: &mut CoreDelta, action: &Action) {
+        let of_ghost = self.next_ghost(state, action).and_then(|next| {
             effect.ghost = Some(next.now).filter(|now| *now != state.ghost);
             next.broken
         });
-        let heard = self.next_history(state, action).and_then(|next| {
+        let of_history = self.next_history(state, action).and_then(|next| {
             effect.history = Some(next.now);
             next.broken
         });
         // Report the earliest violation; for the same event, the ghost's.
-        let first = match (observed, heard) {
+        let first = match (of_ghost, of_history) {
             (Some(ghost), Some(history)) if history.0 < ghost.0 => Some(history),
             (ghost, history) => ghost.or(history),
         };
@@ -34,19 +29,16 @@ impl AnyModel {
         }
     }
 
-    fn next_ghost(&self, state: &AnyCluster, action: &Action) -> Option<ObservedValue<AnyValue>> {
+    fn next_ghost(&self, state: &AnyCluster, action: &Action) -> Option<NextValue<AnyValue>> {
         let (reaction, outcome) = (action.reaction.as_ref()?, action.outcome()?);
         let compute = || {
             let is_crash = matches!(action.step, ModelStep::Crash { .. });
             let before = (!is_crash).then_some(&**state.node(outcome.id));
-            let (other, broken) = self
-                .system
-                .observe(&state.ghost, before, &outcome, self.only);
-            ObservedValue {
-                now: other.map_or_else(
-                    || state.ghost.clone(),
-                    |other| self.intern(|it| &it.ghosts, other),
-                ),
+            let (system, ghost) = (&self.system, &state.ghost);
+            let (new, broken) = system.observe(ghost, before, &outcome, self.only);
+            let new = new.map(|new| self.intern(|it| &it.ghosts, new));
+            NextValue {
+                now: new.unwrap_or_else(|| ghost.clone()),
                 broken: box_violation(broken),
             }
         };
@@ -59,20 +51,17 @@ impl AnyModel {
         })
     }
 
-    fn next_history(
-        &self,
-        state: &AnyCluster,
-        action: &Action,
-    ) -> Option<ObservedValue<AnyHistory>> {
+    fn next_history(&self, state: &AnyCluster, action: &Action) -> Option<NextValue<AnyHistory>> {
         let request = match action.step {
             ModelStep::Request { operation, .. } => Some(operation),
             _ => None,
         };
         let node = action.node()?;
-        let forgot = matches!(
+        let is_down = matches!(
             action.step,
             ModelStep::Crash { .. } | ModelStep::Halt { .. }
-        ) && state.op_progress().iter().any(|each| each.is_owed_by(node));
+        );
+        let forgot = is_down && state.ops().iter().any(|each| each.is_owed_by(node));
         if request.is_none() && !action.has_answers() && !forgot {
             return None;
         }
@@ -84,27 +73,20 @@ impl AnyModel {
                 outputs: action.outputs(),
                 answer_lost: action.answer_lost,
             };
-            let (history, broken) = self
-                .system
-                .update_history(&state.history, &events, self.only);
-            ObservedValue {
+            let (system, before) = (&self.system, &state.history);
+            let (history, broken) = system.update_history(before, &events, self.only);
+            NextValue {
                 now: self.intern(|it| &it.histories, history),
                 broken: box_violation(broken),
             }
         };
-        // The key identifies node and event by their reaction, but all of them share `Nothing`.
+        // The key identifies node and event by their reaction, but all of them share `NoOp`.
         let reaction = action.reaction.as_ref().filter(|_| !action.is_no_op());
         Some(match (&self.cache, reaction) {
             (Some(cache), Some(reaction)) => {
-                let history = state.history.number();
+                let (history, reaction) = (state.history.number(), reaction.number());
                 let alone = self.only.is_some();
-                let key = (
-                    history,
-                    request,
-                    reaction.number(),
-                    action.answer_lost,
-                    alone,
-                );
+                let key = (history, request, reaction, action.answer_lost, alone);
                 cache.history_steps.get(key, compute)
             }
             _ => compute(),
@@ -112,6 +94,6 @@ impl AnyModel {
     }
 }
 
-fn box_violation(broken: FirstBroken) -> FirstViolation {
-    broken.map(|(place, broken)| Box::new((place, broken.into())))
+fn box_violation(broken: FirstViolation) -> BoxedViolation {
+    broken.map(|(index, broken)| Box::new((index, broken.into())))
 }

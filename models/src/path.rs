@@ -1,6 +1,6 @@
 //! Paths to a violation: replaying, shortening, describing.
 
-use tribunal_machine::machine::NodeId;
+use tribunal_machine::NodeId;
 
 use crate::action::{Action, ModelStep, ReplayStep};
 use crate::cluster::{ALL_TOUCHED, AnyCluster};
@@ -21,7 +21,7 @@ pub(crate) struct StatePath {
 }
 
 impl AnyModel {
-    /// Follows `deeds` until a property breaks. If `strict`, an impossible one ends the walk.
+    /// Follows `path` until a property breaks. If `strict`, an impossible one ends the walk.
     pub(crate) fn replay(&self, path: &[(ReplayStep, bool)], strict: bool) -> StatePath {
         let mut walk = StatePath::new(self);
         for step in path {
@@ -48,11 +48,8 @@ impl AnyModel {
         })
     }
 
-    /// Replays a path without the cache and judges its end, if all deeds are possible.
-    pub(crate) fn verify_path(
-        &self,
-        path: &[(ReplayStep, bool)],
-    ) -> Option<(StatePath, Violation)> {
+    /// Replays a path without the cache and judges its end, if all steps are possible.
+    pub(crate) fn verify_path(&self, path: &ReplayPath) -> Option<(StatePath, Violation)> {
         let uncached = self.uncached();
         let mut walk = uncached.replay(path, true);
         walk.end.touched = ALL_TOUCHED;
@@ -60,24 +57,14 @@ impl AnyModel {
         (walk.steps.len() == path.len()).then_some((walk, broken))
     }
 
-    pub(crate) fn describe_path(
-        &self,
-        walk: &StatePath,
-        first: usize,
-        prefix: bool,
-    ) -> Vec<PathStep> {
-        let mut ends = walk.steps.iter().skip(1).map(|(state, _)| state);
-        let mut steps = Vec::with_capacity(walk.steps.len());
-        for (before, action) in &walk.steps {
-            let after = ends.next().unwrap_or(&walk.end);
-            steps.push(PathStep {
-                number: first + steps.len(),
-                prefix,
-                action: self.describe_action(before, action),
-                changes: self.describe_changes(before, action, after),
-            });
-        }
-        steps
+    pub(crate) fn path_steps(&self, walk: &StatePath, first: usize, prefix: bool) -> Vec<PathStep> {
+        let describe = |(index, (before, action)): (usize, &(AnyCluster, Action))| PathStep {
+            number: first + index,
+            prefix,
+            action: self.describe_action(before, action),
+            changes: self.describe_changes(before, action, walk.state_after(index)),
+        };
+        walk.steps.iter().enumerate().map(describe).collect()
     }
 
     pub(crate) fn describe_action(&self, state: &AnyCluster, action: &Action) -> String {
@@ -88,30 +75,31 @@ impl AnyModel {
             format!("{} -> {}: {message}", envelope.from, envelope.to)
         };
         let text_if = |is_so: bool, text: &'static str| if is_so { text } else { "" };
-        let told = match action.step {
-            ModelStep::Deliver { slot, copy, .. } => {
+        use ModelStep::*;
+        let text = match action.step {
+            Deliver { slot, copy, .. } => {
                 message(slot) + text_if(copy, ", and a copy stays in flight")
             }
-            ModelStep::Lose { slot } => message(slot) + " is lost",
-            ModelStep::Expire { node, timer, .. } => {
+            Lose { slot } => message(slot) + " is lost",
+            Expire { node, timer, .. } => {
                 let timer = system.describe_timer(state.node(node), timer);
                 format!("{node}: timer {timer} expires")
             }
-            ModelStep::Persist { node, count: 1 } => {
+            Persist { node, count: 1 } => {
                 format!("{node}: its oldest persist completes")
             }
-            ModelStep::Persist { node, count } => {
+            Persist { node, count } => {
                 format!("{node}: its {count} oldest persists complete")
             }
-            ModelStep::Crash {
+            Crash {
                 node,
                 kept,
                 damaged,
             } => {
-                let told = self.describe_crash(state, node, usize::from(kept));
-                told + text_if(damaged, "; its data outside the journal is damaged")
+                let crash = self.describe_crash(state, node, usize::from(kept));
+                crash + text_if(damaged, "; its data outside the journal is damaged")
             }
-            ModelStep::Request {
+            Request {
                 operation,
                 node,
                 again,
@@ -121,25 +109,25 @@ impl AnyModel {
                 let again = text_if(again, " again");
                 format!("client {client} asks {node}{again}: {operation}")
             }
-            ModelStep::Administer { node, place, .. } => {
-                let asked = &self.administration[usize::from(place)].about;
-                format!("an operator asks {node}: {asked}")
+            Administer { node, place, .. } => {
+                let request = &self.administration[usize::from(place)].about;
+                format!("an operator asks {node}: {request}")
             }
-            ModelStep::Tell { node, peer, up } => {
+            Tell { node, peer, up } => {
                 let news = if up { "up" } else { "down" };
                 format!("{node}: session with {peer} is {news}")
             }
-            ModelStep::Break { a, b } => format!("the session of {a} and {b} breaks"),
-            ModelStep::Tick { node } => {
+            Break { a, b } => format!("the session of {a} and {b} breaks"),
+            Tick { node } => {
                 format!("{node}: its clock shows {}", state.clock(node).0 + 1)
             }
-            ModelStep::Halt { node } => format!("{node} stops for good"),
-            ModelStep::Stuck if state.network.is_bag() && !state.network.is_empty() => {
+            Halt { node } => format!("{node} stops for good"),
+            Stuck if state.network.is_bag() && !state.network.is_empty() => {
                 "all messages in flight are lost, and nothing more can happen".to_owned()
             }
-            ModelStep::Stuck => "nothing more can happen".to_owned(),
+            Stuck => "nothing more can happen".to_owned(),
         };
-        told + text_if(action.answer_lost, "; the answer is lost")
+        text + text_if(action.answer_lost, "; the answer is lost")
     }
 
     fn describe_crash(&self, state: &AnyCluster, node: NodeId, kept: usize) -> String {
@@ -218,12 +206,12 @@ fn changed_fields(was: &str, now: &str) -> Option<String> {
     })
 }
 
-/// Removes needless parts of a list, large ones first (after Zeller's delta debugging). `kept`
+/// Removes needless parts of a list, large ones first (after Zeller's delta debugging). `attempt`
 /// tries a candidate and returns the part that it used, or `None` if it no longer has the desired
 /// effect.
 pub(crate) fn minimize<T: Clone>(
     list: Vec<T>,
-    mut kept: impl FnMut(&[T]) -> Option<Vec<T>>,
+    mut attempt: impl FnMut(&[T]) -> Option<Vec<T>>,
 ) -> Vec<T> {
     let mut best = list;
     let mut chunk = best.len() / 2;
@@ -233,7 +221,7 @@ pub(crate) fn minimize<T: Clone>(
             from = from.saturating_sub(chunk);
             let until = (from + chunk).min(best.len());
             let rest = [&best[..from], &best[until..]].concat();
-            if let Some(kept) = kept(&rest)
+            if let Some(kept) = attempt(&rest)
                 && kept.len() < best.len()
             {
                 best = kept;
@@ -260,7 +248,7 @@ impl StatePath {
     /// Takes the first enabled action that fits. Returns whether there was one.
     pub(crate) fn take(&mut self, model: &AnyModel, fits: ActionFilter<'_>) -> bool {
         let mut actions = Vec::new();
-        model.enabled_actions(&self.end, &mut actions);
+        model.list_enabled(&self.end, &mut actions);
         let Some(action) = actions.into_iter().find(|action| fits(&self.end, action)) else {
             return false;
         };
@@ -273,8 +261,11 @@ impl StatePath {
 
     pub(crate) fn replay_path(&self) -> ReplayPath {
         let steps = self.steps.iter();
-        steps
-            .map(|(state, action)| action.replay_step(state))
-            .collect()
+        steps.map(|(state, it)| it.replay_step(state)).collect()
+    }
+
+    pub(crate) fn state_after(&self, index: usize) -> &AnyCluster {
+        let next = self.steps.get(index + 1);
+        next.map_or(&self.end, |(after, _)| after)
     }
 }

@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use crate::action::{Action, ModelStep};
 use crate::bounds::{Bounds, Granularity, Limit, Reductions};
-use crate::check::CheckError;
+use crate::check::{CheckError, CheckResult};
 use crate::cluster::{ALL_TOUCHED, AnyCluster, Cluster};
-use crate::dyn_system::{AnyPrefix, CueKind, SystemSpec};
+use crate::dyn_system::{AnyPrefix, StepPattern, SystemSpec};
 use crate::model::{AnyModel, Settings};
 use crate::path::StatePath;
 use crate::system::{ModelSystem, Prefix, PrefixStep};
@@ -20,9 +20,9 @@ const SETTLE_MAX: usize = 10_000;
 /// Takes the steps of a prefix until one breaks a judged property.
 pub(crate) fn play_prefix(
     base: &AnyModel,
-    outline: &SystemSpec,
+    spec: &SystemSpec,
     prefix: &AnyPrefix,
-) -> Result<(AnyModel, StatePath), CheckError> {
+) -> CheckResult<(AnyModel, StatePath)> {
     let settings = base.settings;
     check_bounds(settings.bounds, prefix)?;
     let mut relaxed = settings;
@@ -31,15 +31,15 @@ pub(crate) fn play_prefix(
     // Scripts only name persists that need a separate action.
     relaxed.reductions.at_once = true;
     let system = Arc::clone(&base.system);
-    let mut model = AnyModel::new(system, outline, relaxed, base.start.salt);
+    let mut model = AnyModel::new(system, spec, relaxed, base.start.salt);
     model.only = base.only;
     let mut walk = StatePath::new(&model);
-    for (index, cue) in prefix.cues.iter().enumerate() {
-        if walk.broken.is_none() && !take_cue(&model, &mut walk, &cue.kind) {
+    for (index, step) in prefix.steps.iter().enumerate() {
+        if walk.broken.is_none() && !take_matching(&model, &mut walk, &step.kind) {
             return Err(CheckError::PrefixDoesNotFit {
                 prefix: prefix.name,
                 number: index + 1,
-                cue: cue.text.clone(),
+                cue: step.text.clone(),
             });
         }
     }
@@ -48,7 +48,7 @@ pub(crate) fn play_prefix(
     Ok((model, walk))
 }
 
-fn check_bounds(bounds: Bounds, prefix: &AnyPrefix) -> Result<(), CheckError> {
+fn check_bounds(bounds: Bounds, prefix: &AnyPrefix) -> CheckResult<()> {
     let too_few = |what: String| CheckError::PrefixNeeds {
         prefix: prefix.name,
         what,
@@ -74,11 +74,11 @@ pub fn end_of<S: ModelSystem>(name: &str, bounds: Bounds) -> Cluster<S> {
         granularity: Granularity::Staged,
         reductions: Reductions::ALL,
     };
-    let outline = SystemSpec::of::<S>();
-    let system = (outline.build)(&bounds, None);
+    let spec = SystemSpec::of::<S>();
+    let system = (spec.build)(&bounds, None);
     let prefix = system.prefix(name).expect("a prefix");
-    let model = AnyModel::new(system, &outline, settings, 0);
-    let (_, walk) = play_prefix(&model, &outline, &prefix).expect("a prefix that fits");
+    let model = AnyModel::new(system, &spec, settings, 0);
+    let (_, walk) = play_prefix(&model, &spec, &prefix).expect("a prefix that fits");
     assert!(walk.broken.is_none());
     Cluster::from_state(walk.end)
 }
@@ -97,57 +97,55 @@ pub fn of_three<S: ModelSystem, const N: usize>(
 
 /// The same bounds with the highest limit on every counted event.
 pub(crate) fn unlimited(bounds: Bounds) -> Bounds {
-    let is_counted =
-        |limit: &Limit| !matches!(limit, Limit::Operations | Limit::Reads | Limit::InFlight);
-    let all = Limit::ALL
-        .into_iter()
-        .filter(is_counted)
-        .fold(bounds, |bounds, limit| bounds.with(limit, u8::MAX));
-    all.with(Limit::InFlight, 0)
+    use Limit::{InFlight, Operations, Reads};
+    let is_counted = |limit: &Limit| !matches!(limit, Operations | Reads | InFlight);
+    let counted = Limit::ALL.into_iter().filter(is_counted);
+    let all = counted.fold(bounds, |bounds, limit| bounds.with(limit, u8::MAX));
+    all.with(InFlight, 0)
 }
 
-/// Takes the steps of a cue. Returns whether that is possible.
-fn take_cue(model: &AnyModel, walk: &mut StatePath, cue: &CueKind) -> bool {
-    let fits = |state: &AnyCluster, action: &Action| {
-        !action.answer_lost && cue.matches(state, action.step)
-    };
-    match cue {
-        CueKind::Persist(node) if walk.end.node(*node).outstanding == 0 => true,
-        CueKind::Lose(_) | CueKind::Settle(..) => {
+/// Takes the steps that match a pattern. Returns whether that is possible.
+fn take_matching(model: &AnyModel, walk: &mut StatePath, pattern: &StepPattern) -> bool {
+    let fits = |state: &AnyCluster, it: &Action| !it.answer_lost && pattern.matches(state, it.step);
+    match pattern {
+        StepPattern::Persist(node) if walk.end.node(*node).outstanding == 0 => true,
+        StepPattern::Lose(_) | StepPattern::Settle(..) => {
             (0..SETTLE_MAX).any(|_| walk.broken.is_some() || !walk.take(model, &fits))
         }
         _ => walk.take(model, &fits),
     }
 }
 
-impl CueKind {
+impl StepPattern {
     fn matches(&self, state: &AnyCluster, step: ModelStep) -> bool {
         match (self, step) {
-            (CueKind::Exact(wanted), _) => *wanted == Some(step),
+            (StepPattern::Exact(wanted), _) => *wanted == Some(step),
             (_, ModelStep::Deliver { copy: true, .. }) => false,
-            (CueKind::Deliver(fits), ModelStep::Deliver { slot, .. })
-            | (CueKind::Lose(fits), ModelStep::Lose { slot }) => fits(state.network.at(slot)),
-            (CueKind::Expire(id, name), ModelStep::Expire { node, timer, .. }) => {
+            (StepPattern::Deliver(fits), ModelStep::Deliver { slot, .. })
+            | (StepPattern::Lose(fits), ModelStep::Lose { slot }) => fits(state.network.at(slot)),
+            (StepPattern::Expire(id, name), ModelStep::Expire { node, timer, .. }) => {
                 (*id, *name) == (node, timer)
             }
-            (CueKind::Persist(id), ModelStep::Persist { node, count }) => {
+            (StepPattern::Persist(id), ModelStep::Persist { node, count }) => {
                 *id == node && count == state.node(node).outstanding
             }
-            (CueKind::Tell(id, other), ModelStep::Tell { node, peer, .. }) => {
+            (StepPattern::Tell(id, other), ModelStep::Tell { node, peer, .. }) => {
                 (*id, *other) == (node, peer)
             }
             (
-                CueKind::Request(index, id),
+                StepPattern::Request(index, id),
                 ModelStep::Request {
                     operation, node, ..
                 },
             ) => (*index, *id) == (operation.into(), node),
-            (CueKind::Settle(nodes, stays), ModelStep::Deliver { slot, to, .. }) => {
+            (StepPattern::Settle(nodes, stays), ModelStep::Deliver { slot, to, .. }) => {
                 let envelope = state.network.at(slot);
                 nodes.contains(&envelope.from) && nodes.contains(&to) && !stays(envelope)
             }
-            (CueKind::Settle(nodes, _), ModelStep::Persist { node, .. }) => nodes.contains(&node),
-            (CueKind::Settle(nodes, _), ModelStep::Tell { node, peer, .. }) => {
+            (StepPattern::Settle(nodes, _), ModelStep::Persist { node, .. }) => {
+                nodes.contains(&node)
+            }
+            (StepPattern::Settle(nodes, _), ModelStep::Tell { node, peer, .. }) => {
                 nodes.contains(&node) && nodes.contains(&peer)
             }
             _ => false,

@@ -1,6 +1,6 @@
 //! The reactions of nodes.
 
-use tribunal_machine::machine::NodeId;
+use tribunal_machine::NodeId;
 
 use crate::action::{Action, ModelStep};
 use crate::cluster::AnyCluster;
@@ -48,29 +48,25 @@ impl AnyModel {
         node: &Shared<AnyNode>,
         input: AnyInput<'_>,
     ) -> (AnyReaction, Vec<TimerChange>) {
-        let raw = match catch_panic(|| self.system.react(id, node, input, &self.settings)) {
+        let raw = match catch_panic(|| self.system.react((id, node), input, &self.settings)) {
             Ok(raw) => raw,
             Err(panic) => return (AnyReaction::Panic(panic), Vec::new()),
         };
         if raw.node.is_none() && raw.outputs.is_empty() {
             return (AnyReaction::NoOp, raw.timers);
         }
-        let left = raw
-            .outputs
-            .into_iter()
-            .map(|left| match (left, &self.cache) {
-                (AnyOutput::Send(sent), Some(cache)) => {
-                    AnyOutput::Send(cache.envelopes.intern((*sent).clone()))
-                }
-                (left, _) => left,
-            });
-        let left: Box<[_]> = left.collect();
+        let intern = |output| match (output, &self.cache) {
+            (AnyOutput::Send(sent), Some(cache)) => {
+                AnyOutput::Send(cache.envelopes.intern((*sent).clone()))
+            }
+            (output, _) => output,
+        };
+        let left: Box<[_]> = raw.outputs.into_iter().map(intern).collect();
+        let new = raw.node.map(|new| self.intern(|it| &it.nodes, new));
         let reaction = AnyReaction::Effect {
             wrote: raw.wrote,
-            changed: raw.node.is_some(),
-            node: raw
-                .node
-                .map_or_else(|| node.clone(), |new| self.intern(|it| &it.nodes, new)),
+            changed: new.is_some(),
+            node: new.unwrap_or_else(|| node.clone()),
             answers: left.iter().any(|left| matches!(left, AnyOutput::Answer(_))),
             left,
         };

@@ -1,7 +1,7 @@
 //! Notices when a judgement reads more than the core of a state.
 //!
 //! A judgement that reads only nodes, the ghost and client histories is the same in all states with
-//! the same core ([`crate::change`]) and need not be repeated. Systems do not declare what they
+//! the same core ([`crate::delta`]) and need not be repeated. Systems do not declare what they
 //! read, so accessors to everything else call [`record_read`].
 
 use std::cell::Cell;

@@ -63,7 +63,7 @@ const ZERO_LIMITS: [Limit; 8] = [
 ];
 
 pub(crate) struct RecoveryCheck {
-    property: &'static str,
+    pub(crate) property: &'static str,
     index: usize,
     rules: RecoveryRules,
     model: AnyModel,
@@ -77,7 +77,7 @@ pub(crate) struct RecoveryCheck {
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct SavedRecovery {
-    asked: u64,
+    queries: u64,
     open: u64,
     known: Vec<(u64, bool)>,
 }
@@ -99,19 +99,15 @@ enum PathStatus {
 }
 
 impl AnyModel {
-    pub(crate) fn with_recoveries(
-        mut self,
-        outline: &SystemSpec,
-        bug: Option<&'static str>,
-    ) -> Self {
+    pub(crate) fn with_recoveries(mut self, spec: &SystemSpec, bug: Option<&'static str>) -> Self {
         let check = |property: &AnyProperty| match property.check {
             CheckKind::Recoverable(rules) if self.may_break(property.name) => {
                 let bounds = path_bounds(rules, self.settings.bounds);
-                let mut model = self.with_bounds(bounds, (outline.build)(&bounds, bug));
+                let mut model = self.with_bounds(bounds, (spec.build)(&bounds, bug));
                 model.only = Some(property.name);
                 Some(Arc::new(RecoveryCheck {
                     property: property.name,
-                    index: property.place,
+                    index: property.index,
                     rules,
                     model,
                     is_own: true,
@@ -129,12 +125,12 @@ impl AnyModel {
 
 fn path_bounds(rules: RecoveryRules, bounds: Bounds) -> Bounds {
     let bounds = (rules.grant)(bounds).with(Limit::InFlight, 0);
-    let withheld = ZERO_LIMITS.into_iter();
-    withheld.fold(bounds, |bounds, limit| bounds.with(limit, 0))
+    let limits = ZERO_LIMITS.into_iter();
+    limits.fold(bounds, |bounds, limit| bounds.with(limit, 0))
 }
 
 impl RecoveryCheck {
-    /// Drops the cache, but not the known fates: excluding a path can take minutes.
+    /// Drops the cache, but not the known statuses: excluding a path can take minutes.
     pub(crate) fn uncached(&self) -> Self {
         RecoveryCheck {
             model: self.model.clone(),
@@ -144,10 +140,6 @@ impl RecoveryCheck {
             open: AtomicU64::new(0),
             ..*self
         }
-    }
-
-    pub(crate) fn property(&self) -> &'static str {
-        self.property
     }
 
     pub(crate) fn query_count(&self) -> u64 {
@@ -160,14 +152,14 @@ impl RecoveryCheck {
 
     pub(crate) fn save(&self) -> SavedRecovery {
         SavedRecovery {
-            asked: self.query_count(),
+            queries: self.query_count(),
             open: self.open_count(),
             known: self.known.to_vec(),
         }
     }
 
     pub(crate) fn resume(&self, saved: SavedRecovery) {
-        self.queries.store(saved.asked, Ordering::Relaxed);
+        self.queries.store(saved.queries, Ordering::Relaxed);
         self.open.store(saved.open, Ordering::Relaxed);
         for (hash, is_there) in saved.known {
             self.known.insert(hash, is_there);
@@ -269,40 +261,22 @@ impl RecoveryCheck {
         content_hash(state.salt, state)
     }
 
-    fn is_target(&self, state: &AnyCluster) -> bool {
-        self.model.system.is_to(self.index, state)
-    }
-
     /// The actions for a recovery path, timers last, because paths are shorter without them.
     fn steps(&self, state: &AnyCluster) -> Vec<Action> {
         let mut actions = Vec::new();
-        self.model.enabled_actions(state, &mut actions);
+        self.model.list_enabled(state, &mut actions);
         actions.retain(|action| is_recovery_step(action.kind()));
-        actions
-            .sort_by_key(|action| matches!(action.kind(), ActionKind::Expire | ActionKind::Tick));
+        actions.sort_by_key(|it| matches!(it.kind(), ActionKind::Expire | ActionKind::Tick));
         actions
     }
 }
 
 fn is_recovery_step(kind: ActionKind) -> bool {
+    use ActionKind::*;
     match kind {
-        ActionKind::Deliver
-        | ActionKind::Expire
-        | ActionKind::Persist
-        | ActionKind::Invoke
-        | ActionKind::Retry
-        | ActionKind::Tell
-        | ActionKind::Tick => true,
-        ActionKind::Duplicate
-        | ActionKind::Lose
-        | ActionKind::Crash
-        | ActionKind::Damage
-        | ActionKind::LoseAnswer
-        | ActionKind::Administer
-        | ActionKind::Break
-        | ActionKind::Halt
-        | ActionKind::Step
-        | ActionKind::Stuck => false,
+        Deliver | Expire | Persist | Invoke | Retry | Tell | Tick => true,
+        Duplicate | Lose | Crash | Damage | LoseAnswer | Administer | Break | Halt => false,
+        Step | Stuck => false,
     }
 }
 
@@ -365,14 +339,14 @@ impl<'a> RecoverySearch<'a> {
         Some(self.statuses[0])
     }
 
-    /// Adds a new state, and continues from it unless its fate is known.
+    /// Adds a new state, and continues from it unless its status is known.
     fn visit(&mut self, state: AnyCluster, hash: u64) -> u32 {
         let index = self.statuses.len() as u32;
         self.indices.insert(hash, index);
         self.hashes.push(hash);
         let known = self.check.known.get(hash);
         let system = &self.check.model.system;
-        let status = if known == Some(true) || self.check.is_target(&state) {
+        let status = if known == Some(true) || system.is_to(self.check.index, &state) {
             PathStatus::Reaches
         } else if known.is_none() && system.is_beyond(&self.start, &state) {
             PathStatus::Open
@@ -387,8 +361,8 @@ impl<'a> RecoverySearch<'a> {
         index
     }
 
-    /// Propagates fates backwards: first `There`, then `Open`. All steps of the remaining states
-    /// were tried, since after an early end every unfinished state is on the path that was found.
+    /// Propagates backwards: first `Reaches`, then `Open`. All steps of the remaining states were
+    /// tried, since after an early end every unfinished state is on the path that was found.
     fn record_results(&mut self) {
         self.steps.sort_unstable_by_key(|(_, to)| *to);
         self.propagate(PathStatus::Reaches);
@@ -396,18 +370,15 @@ impl<'a> RecoverySearch<'a> {
         for (hash, status) in self.hashes.iter().zip(&self.statuses) {
             // `Open` only holds for this start.
             if *status != PathStatus::Open {
-                self.check
-                    .known
-                    .insert(*hash, *status == PathStatus::Reaches);
+                let is_reached = *status == PathStatus::Reaches;
+                self.check.known.insert(*hash, is_reached);
             }
         }
     }
 
     fn propagate(&mut self, status: PathStatus) {
-        let places = 0..self.statuses.len() as u32;
-        let mut reached: Vec<u32> = places
-            .filter(|index| self.statuses[*index as usize] == status)
-            .collect();
+        let has_status = |index: &u32| self.statuses[*index as usize] == status;
+        let mut reached: Vec<u32> = (0..self.statuses.len() as u32).filter(has_status).collect();
         while let Some(reached_one) = reached.pop() {
             let first = self.steps.partition_point(|(_, to)| *to < reached_one);
             let into = self.steps[first..].iter();

@@ -4,9 +4,8 @@
 //! client. If commands may be retried, each also has its own session, which is open from the start.
 
 use tribunal_checker::specification::{Register, RegisterCall, RegisterReturn};
-use tribunal_machine::NodeId;
-use tribunal_machine::machine::{Machine, Outcome};
 use tribunal_machine::object::{Answer, Call, Operation, SessionId, Ticket};
+use tribunal_machine::{Machine, NodeId, Outcome};
 
 use crate::bounds::{Bounds, Limit};
 use crate::cluster::Cluster;

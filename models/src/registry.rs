@@ -2,17 +2,16 @@
 
 use std::any::Any;
 use std::net::{SocketAddr, TcpListener};
-use std::ops::ControlFlow;
 
 use tribunal_machine::NodeId;
 use tribunal_machine::bugs::Bug;
 
 use crate::bounds::{Bounds, Limit, Profile, Setting, WHOLE};
-use crate::check::{CheckError, CheckOptions, ClusterCheck, known_bug};
+use crate::check::{CheckError, CheckOptions, CheckResult, ClusterCheck, known_bug};
 use crate::dyn_system::SystemSpec;
 use crate::report::{PropertyKind, Report};
-use crate::search::{Progress, SearchModel};
-use crate::simulate::{self, Fault, SimulateOptions};
+use crate::search::{OnProgress, SearchModel};
+use crate::simulate::{self, Fault, OnSimProgress, SimulateOptions};
 use crate::system::ModelSystem;
 
 /// A system that can be checked.
@@ -65,11 +64,7 @@ pub trait System: Send + Sync {
 
     /// Explores every state within bounds. Calls `progress` several times a second, which may stop
     /// it.
-    fn check(
-        &self,
-        options: &CheckOptions,
-        progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
-    ) -> Result<Report, CheckError>;
+    fn check(&self, options: &CheckOptions, progress: OnProgress<'_>) -> CheckResult<Report>;
 
     /// The configuration of a node within these bounds, as the machine's own type. `None` if no
     /// process can follow a script of this system.
@@ -93,16 +88,16 @@ pub trait System: Send + Sync {
     fn simulate(
         &self,
         options: &SimulateOptions,
-        progress: &mut dyn FnMut(simulate::Progress) -> ControlFlow<()>,
-    ) -> Result<simulate::Report, CheckError>;
+        progress: OnSimProgress<'_>,
+    ) -> CheckResult<simulate::Report>;
 
     /// Like [`System::simulate`], with fixed values for some of the system's own settings.
     fn simulate_with(
         &self,
         fixed: &[(&'static str, u8)],
         options: &SimulateOptions,
-        progress: &mut dyn FnMut(simulate::Progress) -> ControlFlow<()>,
-    ) -> Result<simulate::Report, CheckError> {
+        progress: OnSimProgress<'_>,
+    ) -> CheckResult<simulate::Report> {
         match fixed {
             [] => self.simulate(options, progress),
             [(name, _), ..] => {
@@ -118,8 +113,8 @@ pub trait System: Send + Sync {
         faults: Option<&[Fault]>,
         fixed: &[(&'static str, u8)],
         options: &SimulateOptions,
-        progress: &mut dyn FnMut(simulate::Progress) -> ControlFlow<()>,
-    ) -> Result<simulate::Report, CheckError> {
+        progress: OnSimProgress<'_>,
+    ) -> CheckResult<simulate::Report> {
         match faults {
             None => self.simulate_with(fixed, options, progress),
             Some(_) => {
@@ -136,7 +131,7 @@ pub trait System: Send + Sync {
         fixed: &[(&'static str, u8)],
         bug: Option<&str>,
         seed: u64,
-    ) -> Result<Vec<String>, CheckError> {
+    ) -> CheckResult<Vec<String>> {
         let _ = (faults, fixed, bug, seed);
         Ok(Vec::new())
     }
@@ -157,7 +152,7 @@ pub trait System: Send + Sync {
         options: &CheckOptions,
         address: &str,
         announce: &mut dyn FnMut(SocketAddr),
-    ) -> Result<(), CheckError>;
+    ) -> CheckResult<()>;
 }
 
 /// A property or a goal.
@@ -169,6 +164,19 @@ pub struct AboutProperty {
     pub about: &'static str,
     /// Whether it must always hold or be reached.
     pub kind: PropertyKind,
+}
+
+impl AboutProperty {
+    /// The invariants, then the goals, from their names and descriptions.
+    pub(crate) fn list(
+        invariants: impl Iterator<Item = (&'static str, &'static str)>,
+        goals: impl Iterator<Item = (&'static str, &'static str)>,
+    ) -> Vec<Self> {
+        let of = |kind| move |(name, about)| AboutProperty { name, about, kind };
+        let invariants = invariants.map(of(PropertyKind::Always));
+        let goals = goals.map(of(PropertyKind::Sometimes));
+        invariants.chain(goals).collect()
+    }
 }
 
 /// A type-erased system.
@@ -242,11 +250,7 @@ impl System for SystemSpec {
         (self.usual_start)(bounds)
     }
 
-    fn check(
-        &self,
-        options: &CheckOptions,
-        progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
-    ) -> Result<Report, CheckError> {
+    fn check(&self, options: &CheckOptions, progress: OnProgress<'_>) -> CheckResult<Report> {
         ClusterCheck::new(self, options)?.check(progress)
     }
 
@@ -263,8 +267,8 @@ impl System for SystemSpec {
     fn simulate(
         &self,
         options: &SimulateOptions,
-        progress: &mut dyn FnMut(simulate::Progress) -> ControlFlow<()>,
-    ) -> Result<simulate::Report, CheckError> {
+        progress: OnSimProgress<'_>,
+    ) -> CheckResult<simulate::Report> {
         self.simulate_with(&[], options, progress)
     }
 
@@ -272,8 +276,8 @@ impl System for SystemSpec {
         &self,
         fixed: &[(&'static str, u8)],
         options: &SimulateOptions,
-        progress: &mut dyn FnMut(simulate::Progress) -> ControlFlow<()>,
-    ) -> Result<simulate::Report, CheckError> {
+        progress: OnSimProgress<'_>,
+    ) -> CheckResult<simulate::Report> {
         self.simulate_under(None, fixed, options, progress)
     }
 
@@ -282,8 +286,8 @@ impl System for SystemSpec {
         faults: Option<&[Fault]>,
         fixed: &[(&'static str, u8)],
         options: &SimulateOptions,
-        progress: &mut dyn FnMut(simulate::Progress) -> ControlFlow<()>,
-    ) -> Result<simulate::Report, CheckError> {
+        progress: OnSimProgress<'_>,
+    ) -> CheckResult<simulate::Report> {
         simulate::simulate_any(self, faults, fixed, options, progress)
     }
 
@@ -293,7 +297,7 @@ impl System for SystemSpec {
         fixed: &[(&'static str, u8)],
         bug: Option<&str>,
         seed: u64,
-    ) -> Result<Vec<String>, CheckError> {
+    ) -> CheckResult<Vec<String>> {
         simulate::trace_any(self, faults, fixed, bug, seed)
     }
 
@@ -306,7 +310,7 @@ impl System for SystemSpec {
         options: &CheckOptions,
         address: &str,
         announce: &mut dyn FnMut(SocketAddr),
-    ) -> Result<(), CheckError> {
+    ) -> CheckResult<()> {
         let mut model = ClusterCheck::new(self, options)?.model;
         model.labels = true;
         serve_explorer(model, options, address, announce)
@@ -318,7 +322,7 @@ pub(crate) fn serve_explorer<M: SearchModel>(
     options: &CheckOptions,
     address: &str,
     announce: &mut dyn FnMut(SocketAddr),
-) -> Result<(), CheckError> {
+) -> CheckResult<()> {
     let refused = |source| CheckError::Explorer {
         address: address.to_owned(),
         source,
@@ -327,9 +331,7 @@ pub(crate) fn serve_explorer<M: SearchModel>(
     let bound = TcpListener::bind(address).and_then(|listener| listener.local_addr());
     let address = bound.map_err(refused)?;
     announce(address);
-    model
-        .checker()
-        .threads(options.threads.max(1))
-        .serve(address);
+    let threads = options.threads.max(1);
+    model.checker().threads(threads).serve(address);
     Ok(())
 }

@@ -19,7 +19,7 @@ pub struct Script {
     pub bounds: Bounds,
     /// The starts of all nodes.
     pub start: Vec<Transition>,
-    /// The turn of each step. Steps that happen to no node have none.
+    /// The transition of each step. Steps that happen to no node have none.
     pub steps: Vec<Option<Transition>>,
 }
 
@@ -27,33 +27,30 @@ impl AnyModel {
     pub(crate) fn script(&self, walk: &StatePath) -> Script {
         let has_sessions = !self.start.network.is_bag();
         let steps = walk.steps.iter();
+        let steps = steps.map(|(state, action)| self.transition(state, action));
         Script {
             bounds: self.settings.bounds,
             start: self.system.starts(&self.settings, has_sessions),
-            steps: steps
-                .map(|(state, action)| self.transition(state, action))
-                .collect(),
+            steps: steps.collect(),
         }
     }
 
     fn transition(&self, state: &AnyCluster, action: &Action) -> Option<Transition> {
+        let react = |id, input| {
+            let at = (id, &**state.node(id));
+            self.system.transition(at, input, &self.settings)
+        };
         if let ModelStep::Halt { node } = action.step {
-            let mut last =
-                self.system
-                    .transition(node, state.node(node), AnyInput::Tick, &self.settings);
+            let mut last = react(node, AnyInput::Tick);
             (last.event, last.state) = (Event::Halt, None);
             return Some(last);
         }
         let (id, input) = action.step.node_input(state)?;
-        let mut turn = self
-            .system
-            .transition(id, state.node(id), input, &self.settings);
-        if let (Event::Message { copy, .. }, ModelStep::Deliver { copy: stays, .. }) =
-            (&mut turn.event, action.step)
-        {
-            *copy = stays;
+        let mut transition = react(id, input);
+        if let Event::Message { copy, .. } = &mut transition.event {
+            *copy = matches!(action.step, ModelStep::Deliver { copy: true, .. });
         }
-        Some(turn)
+        Some(transition)
     }
 }
 

@@ -14,7 +14,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use stateright::Checker;
 
-use crate::check::CheckError;
+use crate::check::{CheckError, CheckResult};
 use crate::coverage::{Coverage, SearchStats};
 use crate::engine::{Checkpoint, CompactSearch, Engine, SpillConfig, StateHash};
 use crate::limits::{LimitMonitor, Limits, Stop};
@@ -72,14 +72,13 @@ pub(crate) trait SearchModel:
     /// Observations to save with the search, besides the counters.
     type Facts: Serialize + DeserializeOwned;
 
-    fn tally(&self) -> &Arc<SearchStats>;
+    fn stats(&self) -> &Arc<SearchStats>;
 
     fn replay_step(state: &Self::State, action: &Self::Action) -> Self::Step;
 
     fn fingerprint(&self, state: &Self::State) -> StateHash;
 
-    fn judge(&self, cache: &mut Self::Cache, state: &Self::State, print: StateHash)
-    -> StateVerdict;
+    fn judge(&self, cache: &mut Self::Cache, state: &Self::State, hash: StateHash) -> StateVerdict;
 
     fn count(&self, cache: &mut Self::Cache, verdict: StateVerdict);
 
@@ -98,7 +97,7 @@ pub(crate) trait SearchModel:
         &self,
         cache: &mut Self::Cache,
         state: &Self::State,
-        print: StateHash,
+        hash: StateHash,
         actions: &[Self::Action],
         each: impl FnMut(StateHash, Self::Change),
     );
@@ -107,7 +106,7 @@ pub(crate) trait SearchModel:
         &self,
         cache: &mut Self::Cache,
         state: &Self::State,
-        print: StateHash,
+        hash: StateHash,
         action: &Self::Action,
         change: Self::Change,
     ) -> Self::State;
@@ -145,9 +144,9 @@ pub(crate) struct StateCounts {
     pub(crate) depth: u64,
 }
 
-struct StaterightSearch<C>(C);
+struct Stateright<C>(C);
 
-impl<M: SearchModel, C: Checker<M>> RunningSearch<M> for StaterightSearch<C> {
+impl<M: SearchModel, C: Checker<M>> RunningSearch<M> for Stateright<C> {
     fn threads(&mut self) -> Vec<JoinHandle<()>> {
         self.0.handles()
     }
@@ -163,13 +162,13 @@ impl<M: SearchModel, C: Checker<M>> RunningSearch<M> for StaterightSearch<C> {
     fn path(&self) -> Option<Vec<M::Step>> {
         let path = self.0.discoveries().into_values().next()?;
         let steps = path.into_vec().into_iter();
-        let deeds = steps.filter_map(|(state, action)| Some(M::replay_step(&state, &action?)));
-        Some(deeds.collect())
+        let steps = steps.filter_map(|(state, action)| Some(M::replay_step(&state, &action?)));
+        Some(steps.collect())
     }
 }
 
 /// How a search ended.
-pub(crate) struct SearchSummary {
+pub(crate) struct SearchEnd {
     pub(crate) counts: StateCounts,
     pub(crate) memory_peak: Option<u64>,
     pub(crate) stop: Option<Stop>,
@@ -178,7 +177,7 @@ pub(crate) struct SearchSummary {
 }
 
 /// The end of a search, and the path to a violation if there is one.
-type SearchEnd<M> = Result<(SearchSummary, Option<Vec<<M as SearchModel>::Step>>), CheckError>;
+type SearchOutput<M> = CheckResult<(SearchEnd, Option<Vec<<M as SearchModel>::Step>>)>;
 
 /// The progress of a search.
 #[derive(Clone, Copy, Debug)]
@@ -199,6 +198,9 @@ pub struct Progress {
     pub is_unkept: bool,
 }
 
+/// Receives the progress of a search, and may stop it.
+pub(crate) type OnProgress<'a, P = Progress> = &'a mut dyn FnMut(P) -> ControlFlow<()>;
+
 /// The phase of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
@@ -211,17 +213,13 @@ pub enum Phase {
 pub(crate) fn search<M: SearchModel>(
     model: M,
     config: SearchConfig,
-    progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
-) -> SearchEnd<M> {
-    let tally = Arc::clone(model.tally());
+    progress: OnProgress<'_>,
+) -> SearchOutput<M> {
+    let stats = Arc::clone(model.stats());
     let is_compact = config.engine == Engine::Compact;
     if is_compact && config.order == Order::DepthFirst && config.actions_max.is_none() {
-        return supervise(
-            CompactSearch::spawn(model, &config)?,
-            &config,
-            &tally,
-            progress,
-        );
+        let search = CompactSearch::spawn(model, &config)?;
+        return supervise(search, &config, &stats, progress);
     }
     let mut builder = model.checker().threads(config.threads);
     if let Some(actions) = config.actions_max {
@@ -230,18 +228,10 @@ pub(crate) fn search<M: SearchModel>(
         builder = builder.target_max_depth(actions + 2);
     }
     match config.order {
-        Order::DepthFirst => supervise(
-            StaterightSearch(builder.spawn_dfs()),
-            &config,
-            &tally,
-            progress,
-        ),
-        Order::BreadthFirst => supervise(
-            StaterightSearch(builder.spawn_bfs()),
-            &config,
-            &tally,
-            progress,
-        ),
+        Order::DepthFirst => supervise(Stateright(builder.spawn_dfs()), &config, &stats, progress),
+        Order::BreadthFirst => {
+            supervise(Stateright(builder.spawn_bfs()), &config, &stats, progress)
+        }
     }
 }
 
@@ -249,16 +239,16 @@ pub(crate) fn search<M: SearchModel>(
 fn supervise<M: SearchModel>(
     mut search: impl RunningSearch<M>,
     config: &SearchConfig,
-    tally: &SearchStats,
-    progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
-) -> SearchEnd<M> {
+    stats: &SearchStats,
+    progress: OnProgress<'_>,
+) -> SearchOutput<M> {
     let (begin, before) = (Instant::now(), search.counts().unique);
-    let mut watch = LimitMonitor::new(config.limits);
+    let mut monitor = LimitMonitor::new(config.limits);
     let mut stop = None;
     let threads = search.threads();
     while threads.iter().any(|thread| !thread.is_finished()) {
         search.check_memory();
-        let limit = watch.poll();
+        let limit = monitor.poll();
         let (counts, seconds) = (search.counts(), begin.elapsed().as_secs_f64());
         let flow = progress(Progress {
             phase: match config.order {
@@ -267,37 +257,35 @@ fn supervise<M: SearchModel>(
             },
             states_generated: counts.generated,
             states_unique: counts.unique,
-            queue: counts.unique.saturating_sub(tally.judged_count()),
+            queue: counts.unique.saturating_sub(stats.judged_count()),
             rate: counts.unique.saturating_sub(before) as f64 / seconds.max(1e-6),
-            memory: watch.memory_peak,
+            memory: monitor.memory_peak,
             is_unkept: search.save_error().is_some(),
         });
         let asked = flow.is_break().then_some(Stop::Asked);
         let deep = (counts.depth > config.depth_max).then_some(Stop::Depth);
         stop = stop.or(limit).or(asked).or(deep);
         if stop.is_some() {
-            tally.set_stopped(true);
+            stats.set_stopped(true);
         }
     }
     for thread in threads {
         let joined = thread.join();
         joined.map_err(|_| CheckError::Search("a search thread panicked".into()))?;
     }
-    watch.check();
+    monitor.check();
     if let Some(why) = search.save_error() {
         return Err(CheckError::Search(why));
     }
-    let summary = SearchSummary {
+    let end = SearchEnd {
         counts: search.counts(),
-        memory_peak: watch.memory_peak,
+        memory_peak: monitor.memory_peak,
         stop,
-        coverage: tally.coverage(),
+        coverage: stats.coverage(),
         time_before: search.time_before(),
     };
     // Paths are found by running the model again, which needs its actions.
-    tally.set_stopped(false);
-    Ok((
-        summary,
-        catch_panic(|| search.path()).map_err(CheckError::Search)?,
-    ))
+    stats.set_stopped(false);
+    let path = catch_panic(|| search.path()).map_err(CheckError::Search)?;
+    Ok((end, path))
 }

@@ -3,9 +3,9 @@
 //! Millions of states consist of a few thousand different nodes, messages and client histories. A
 //! handle is either
 //!
-//! - interned: a pointer into a [`crate::store::Table`], which holds every value once, with its
-//!   hash. Equal values have equal pointers, and reading takes no lock. Interned values stay until
-//!   the process ends.
+//! - interned: a pointer into a [`crate::intern_table::InternTable`], which holds every value once,
+//!   with its hash. Equal values have equal pointers, and reading takes no lock. Interned values
+//!   stay until the process ends.
 //! - owned: reference-counted, and compared and hashed by content.
 //!
 //! All handles of a model are of the same kind. The hash of an interned value depends only on its
@@ -43,9 +43,8 @@ pub(crate) struct SharedEntry<T> {
 }
 
 impl<T> SharedEntry<T> {
-    /// An entry that lives forever, without a hash. The caller chooses distinct numbers.
-    pub(crate) fn leaked(number: u32, value: T) -> &'static Self {
-        let hash = 0;
+    /// An entry that lives forever. The caller chooses distinct numbers.
+    pub(crate) fn leaked(hash: u64, number: u32, value: T) -> &'static Self {
         Box::leak(Box::new(SharedEntry {
             hash,
             number,

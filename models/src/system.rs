@@ -29,10 +29,9 @@ use std::fmt::Debug;
 use std::hash::Hash;
 use std::ops::{Deref, DerefMut};
 
-use tribunal_machine::NodeId;
 use tribunal_machine::bugs::Bug;
-use tribunal_machine::machine::{Clock, Machine, Outcome};
 use tribunal_machine::quorum::majority;
+use tribunal_machine::{Clock, Machine, NodeId, Outcome};
 
 use crate::bounds::{Bounds, Limit, Profile, Setting};
 use crate::clients::Stage;

@@ -8,7 +8,7 @@ mod react;
 
 use std::sync::atomic::AtomicBool;
 
-use tribunal_machine::machine::{Machine, NodeId};
+use tribunal_machine::{Machine, NodeId};
 
 use crate::dyn_system::OnlyProperty;
 use crate::object::{CallOf, Object};

@@ -3,12 +3,12 @@
 //! | module | holds |
 //! |---|---|
 //! | `catalogue` | what every shipped system is held to: its wrong versions, its counts |
-//! | `toys` | the example machines as systems of the model |
+//! | `example_systems` | the example machines as systems of the model |
 //! | `explore` | what is reachable, found without the driver |
 //! | `sweeps` | what takes too long for every day: `cargo test -- --ignored sweeps::` |
 //! | `raft`, `paxos`, `zab`, `two_phase`, `detectors`, `tla` | the shipped systems, each in its own folder |
 //! | `elections` | those of Raft and of Zab |
-//! | `driver`, `examples`, `forms`, `kept`, `recovery`, `reductions`, `simulate` | the model itself |
+//! | `driver`, `examples`, `interning`, `checkpoints`, `recovery`, `reductions`, `simulate` | the model itself |
 
 mod catalogue;
 mod checkpoints;

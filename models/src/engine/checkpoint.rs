@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 
 use super::frontier::SavedStack;
 use super::visited::VisitedSet;
-use crate::check::CheckError;
+use crate::check::{CheckError, CheckResult};
 use crate::coverage::LocalCounts;
 use crate::shared::content_hash;
 
@@ -42,18 +42,15 @@ pub(super) struct SavedSearch<N> {
     pub(super) generated: u64,
     pub(super) unique: u64,
     /// The number of fingerprints that follow, if any state waits.
-    pub(super) held: u64,
+    pub(super) stored: u64,
     pub(super) depth: u64,
-    pub(super) tally: (LocalCounts, [u32; 2]),
-    pub(super) noticed: N,
+    pub(super) stats: (LocalCounts, [u32; 2]),
+    pub(super) facts: N,
     pub(super) stacks: Vec<SavedStack>,
 }
 
 impl Checkpoint {
-    pub(crate) fn new(
-        file: PathBuf,
-        mut options: Vec<(String, String)>,
-    ) -> Result<Self, CheckError> {
+    pub(crate) fn new(file: PathBuf, mut options: Vec<(String, String)>) -> CheckResult<Self> {
         let Some(build) = &*BUILD else {
             let why = "cannot save the search: the program cannot read its own file";
             return Err(CheckError::Search(why.into()));
@@ -65,7 +62,7 @@ impl Checkpoint {
     pub(super) fn write<N: Serialize>(
         &self,
         saved: &SavedSearch<N>,
-        seen: &VisitedSet,
+        visited: &VisitedSet,
     ) -> io::Result<()> {
         let new = self.file.with_extension("new");
         let mut to = BufWriter::new(File::create(&new)?);
@@ -74,9 +71,9 @@ impl Checkpoint {
         write_value(&mut to, saved)?;
         if !saved.stacks.is_empty() {
             let mut sum = 0_u64;
-            seen.for_each(|print| {
-                sum = sum.wrapping_add(print);
-                to.write_all(&print.to_le_bytes())
+            visited.for_each(|hash| {
+                sum = sum.wrapping_add(hash);
+                to.write_all(&hash.to_le_bytes())
             })?;
             to.write_all(&sum.to_le_bytes())?;
         }
@@ -86,8 +83,8 @@ impl Checkpoint {
 
     pub(super) fn read<N: DeserializeOwned>(
         &self,
-        seen: &mut VisitedSet,
-    ) -> Result<Option<SavedSearch<N>>, CheckError> {
+        visited: &mut VisitedSet,
+    ) -> CheckResult<Option<SavedSearch<N>>> {
         let from = match File::open(&self.file) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             from => from.map_err(|error| self.resume_error(error.to_string()))?,
@@ -107,10 +104,10 @@ impl Checkpoint {
         let saved: SavedSearch<N> = read_value(&mut from).map_err(damaged)?;
         if !saved.stacks.is_empty() {
             let mut sum = 0_u64;
-            let filled = seen.fill(saved.held, || {
-                let print = read_u64(&mut from)?;
-                sum = sum.wrapping_add(print);
-                Ok(print)
+            let filled = visited.fill(saved.stored, || {
+                let hash = read_u64(&mut from)?;
+                sum = sum.wrapping_add(hash);
+                Ok(hash)
             });
             filled.map_err(damaged)?;
             if read_u64(&mut from).map_err(damaged)? != sum {
@@ -145,16 +142,8 @@ fn changed_options(saved: &[(String, String)], options: &[(String, String)]) -> 
     });
     // For another system, no other difference matters.
     let first = differences.next()?;
-    match saved.first() == options.first() {
-        true => Some(
-            [first]
-                .into_iter()
-                .chain(differences)
-                .collect::<Vec<_>>()
-                .join("; "),
-        ),
-        false => Some(first),
-    }
+    let others = differences.filter(|_| saved.first() == options.first());
+    Some(others.fold(first, |all, next| format!("{all}; {next}")))
 }
 
 /// Writes a value after its length and hash.

@@ -38,9 +38,9 @@ struct HashedDelta {
 /// Observations to save with the search, besides the counters.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct SavedFacts {
-    told: [bool; 2],
-    heeded: BTreeMap<u64, (String, bool)>,
-    ways: Vec<SavedRecovery>,
+    answer_flags: [bool; 2],
+    kinds: BTreeMap<u64, (String, bool)>,
+    recoveries: Vec<SavedRecovery>,
 }
 
 impl Default for ThreadCache {
@@ -60,8 +60,8 @@ impl SearchModel for AnyModel {
     type Change = NetworkDelta;
     type Facts = SavedFacts;
 
-    fn tally(&self) -> &Arc<SearchStats> {
-        &self.tally
+    fn stats(&self) -> &Arc<SearchStats> {
+        &self.stats
     }
 
     fn replay_step(state: &AnyCluster, action: &Action) -> (ReplayStep, bool) {
@@ -72,8 +72,8 @@ impl SearchModel for AnyModel {
         StateHash::of(state)
     }
 
-    fn judge(&self, cache: &mut ThreadCache, state: &AnyCluster, print: StateHash) -> StateVerdict {
-        self.cached_verdict(cache, state, print.core)
+    fn judge(&self, cache: &mut ThreadCache, state: &AnyCluster, hash: StateHash) -> StateVerdict {
+        self.cached_verdict(cache, state, hash.core)
     }
 
     fn count(&self, cache: &mut ThreadCache, verdict: StateVerdict) {
@@ -85,11 +85,11 @@ impl SearchModel for AnyModel {
         &self,
         cache: &mut ThreadCache,
         state: &AnyCluster,
-        print: StateHash,
+        hash: StateHash,
         actions: &mut Vec<Action>,
     ) {
         if self.may_expand(state) {
-            self.cached_actions(cache, state, print.core, actions);
+            self.cached_actions(cache, state, hash.core, actions);
         }
     }
 
@@ -97,20 +97,20 @@ impl SearchModel for AnyModel {
         &self,
         cache: &mut ThreadCache,
         state: &AnyCluster,
-        print: StateHash,
+        hash: StateHash,
         actions: &[Action],
         mut each: impl FnMut(StateHash, NetworkDelta),
     ) {
-        self.prefetch_deltas(cache, print.core, actions);
+        self.prefetch_deltas(cache, hash.core, actions);
         for action in actions {
             cache.counts.actions[action.kind() as usize] += 1;
             if let Some(limit) = action.step.spent_limit() {
-                self.tally.mark_spent(limit);
+                self.stats.mark_spent(limit);
             }
-            let hashed = self.cached_delta(&mut cache.effects, state, print.core, action);
+            let hashed = self.cached_delta(&mut cache.effects, state, hash.core, action);
             let traffic = self.network_delta(state, action, &hashed.effect);
-            let print = print.after(state, action, &hashed.difference, &traffic);
-            each(print, traffic);
+            let hash = hash.after(state, action, &hashed.difference, &traffic);
+            each(hash, traffic);
         }
     }
 
@@ -118,43 +118,36 @@ impl SearchModel for AnyModel {
         &self,
         cache: &mut ThreadCache,
         state: &AnyCluster,
-        print: StateHash,
+        hash: StateHash,
         action: &Action,
         traffic: NetworkDelta,
     ) -> AnyCluster {
-        let hashed = self.cached_delta(&mut cache.effects, state, print.core, action);
-        state.apply_delta(action, &hashed.effect, traffic)
+        let hashed = self.cached_delta(&mut cache.effects, state, hash.core, action);
+        state.apply(action, &hashed.effect, traffic)
     }
 
     fn flush_counts(&self, cache: &mut ThreadCache) {
-        self.tally.add(&std::mem::take(&mut cache.counts));
+        self.stats.add(&std::mem::take(&mut cache.counts));
     }
 
     fn saved_facts(&self) -> SavedFacts {
+        let recoveries = self.recoveries.iter().flatten();
+        let kinds = self.cache.iter().flat_map(|it| it.handled_kinds());
         SavedFacts {
-            told: self.system.answer_flags(),
-            heeded: self
-                .cache
-                .iter()
-                .flat_map(|it| it.handled_kinds())
-                .collect(),
-            ways: self
-                .recoveries
-                .iter()
-                .flatten()
-                .map(|it| it.save())
-                .collect(),
+            answer_flags: self.system.answer_flags(),
+            kinds: kinds.collect(),
+            recoveries: recoveries.map(|it| it.save()).collect(),
         }
     }
 
     fn resume(&self, facts: SavedFacts) {
-        self.system.restore_flags(facts.told);
-        for (kind, (name, reacts)) in facts.heeded {
-            let memory = self.cache.iter();
-            memory.for_each(|it| it.record_kind(kind, reacts, || name.clone()));
+        self.system.restore_flags(facts.answer_flags);
+        for (kind, (name, reacts)) in facts.kinds {
+            let caches = self.cache.iter();
+            caches.for_each(|it| it.record_kind(kind, reacts, || name.clone()));
         }
-        for (ways, saved) in self.recoveries.iter().flatten().zip(facts.ways) {
-            ways.resume(saved);
+        for (recovery, saved) in self.recoveries.iter().flatten().zip(facts.recoveries) {
+            recovery.resume(saved);
         }
     }
 }
@@ -162,10 +155,8 @@ impl SearchModel for AnyModel {
 impl AnyModel {
     /// Fetches the effects of actions from memory before they are needed.
     pub(crate) fn prefetch_deltas(&self, cache: &ThreadCache, core: u64, actions: &[Action]) {
-        let causes = actions
-            .iter()
-            .filter_map(|action| self.delta_key(core, action));
-        causes.for_each(|cause| cache.effects.prefetch(cause));
+        let keys = actions.iter().filter_map(|it| self.delta_key(core, it));
+        keys.for_each(|key| cache.effects.prefetch(key));
     }
 
     /// The successor, for a search loop that is not ours.
@@ -177,10 +168,10 @@ impl AnyModel {
     ) -> AnyCluster {
         let hashed = self.cached_delta(&mut cache.effects, state, StateHash::core(state), action);
         let traffic = self.network_delta(state, action, &hashed.effect);
-        state.apply_delta(action, &hashed.effect, traffic)
+        state.apply(action, &hashed.effect, traffic)
     }
 
-    /// Like [`AnyModel::enabled_actions`], but reuses the actions of the core where possible.
+    /// Like [`AnyModel::list_enabled`], but reuses the actions of the core where possible.
     pub(crate) fn cached_actions(
         &self,
         cache: &mut ThreadCache,
@@ -189,13 +180,13 @@ impl AnyModel {
         actions: &mut Vec<Action>,
     ) {
         if !self.can_cache_actions(state) {
-            return self.enabled_actions(state, actions);
+            return self.list_enabled(state, actions);
         }
         let hash = content_hash(core, &state.budget);
         cache.actions.prefetch(hash);
-        self.enabled_cached(state, actions, |answers, compute| {
-            // The answers leave the place as it is.
-            let [one, other] = answers.map(u64::from);
+        self.enabled_cached(state, actions, |flags, compute| {
+            // The flags do not change the slot.
+            let [one, other] = flags.map(u64::from);
             cache.actions.get(hash ^ one << 63 ^ other << 62, compute)
         });
     }
@@ -221,9 +212,9 @@ impl AnyModel {
 
     pub(crate) fn count_queries(&self, verdict: StateVerdict) {
         if verdict.queries > 0 {
-            let ways = self.recoveries.iter().flatten().enumerate();
-            let asked = ways.filter(|(index, _)| verdict.queries >> index & 1 != 0);
-            asked.for_each(|(_, ways)| ways.count_query());
+            let all = self.recoveries.iter().flatten().enumerate();
+            let queried = all.filter(|(index, _)| verdict.queries >> index & 1 != 0);
+            queried.for_each(|(_, recovery)| recovery.count_query());
         }
     }
 
@@ -239,19 +230,16 @@ impl AnyModel {
             }
         });
         let mut can_cache = !reads_more;
-        for (index, ways) in self.recoveries.iter().flatten().enumerate() {
+        for (index, recovery) in self.recoveries.iter().flatten().enumerate() {
             if !verdict.is_valid {
                 break;
             }
-            let answer = catch_panic(|| ways.query(state, || self.is_stopped()));
+            let answer = catch_panic(|| recovery.query(state, || self.is_stopped()));
             if !matches!(answer, Ok(PathVerdict::Skipped)) {
                 verdict.queries |= 1 << index;
             }
             can_cache &= !matches!(answer, Ok(PathVerdict::Open));
-            verdict.is_valid = matches!(
-                answer,
-                Ok(PathVerdict::Skipped | PathVerdict::Holds | PathVerdict::Open)
-            );
+            verdict.is_valid = answer.is_ok_and(|answer| answer != PathVerdict::Violated);
             // Recovery starts with full budgets and an empty bag, but keeps the sessions.
             can_cache &= state.network.is_bag();
         }
@@ -265,8 +253,8 @@ impl AnyModel {
         core: u64,
         action: &Action,
     ) -> &'a HashedDelta {
-        let cause = self.delta_key(core, action);
-        let hash = cause.unwrap_or_else(|| {
+        let key = self.delta_key(core, action);
+        let hash = key.unwrap_or_else(|| {
             effects.remove(0);
             0
         });
@@ -290,7 +278,7 @@ impl AnyModel {
         };
         let node = action.node()?.0;
         let rest = [kind, operation, node, action.answer_lost.into()];
-        let cause = u64::from(reaction) << 32 | u64::from(u32::from_le_bytes(rest));
-        Some(mix_position(cause, core))
+        let key = u64::from(reaction) << 32 | u64::from(u32::from_le_bytes(rest));
+        Some(mix_position(key, core))
     }
 }

@@ -41,14 +41,14 @@ impl StateHash {
     pub(crate) fn core(state: &AnyCluster) -> u64 {
         let salted = SaltedHasher(state.salt);
         let nodes = state.nodes.iter().zip(state.nodes());
-        let nodes = nodes.map(|(node, id)| salted.hash_part(id.0.into(), node));
+        let nodes = nodes.map(|(node, id)| salted.hash(id.0.into(), node));
         let broken = state.broken.iter();
         sum([
             sum(nodes),
-            salted.hash_part(HISTORY, &state.history),
-            salted.hash_part(GHOST, &state.ghost),
+            salted.hash(HISTORY, &state.history),
+            salted.hash(GHOST, &state.ghost),
             salted.faults(state.had_faults, state.halted),
-            sum(broken.map(|broken| salted.hash_part(BROKEN, broken))),
+            sum(broken.map(|broken| salted.hash(BROKEN, broken))),
         ])
     }
 
@@ -72,7 +72,7 @@ impl StateHash {
             NetworkDelta::Removed(0) => difference.sent,
             NetworkDelta::Removed(gone) => {
                 let gone = set_bits(*gone).map(|slot| state.network.at(slot));
-                let gone = gone.map(|envelope| salted.hash_part(MESSAGE, envelope));
+                let gone = gone.map(|envelope| salted.hash(MESSAGE, envelope));
                 difference.sent.wrapping_sub(sum(gone))
             }
             NetworkDelta::Replaced(now) => salted.between_networks(&state.network, now),
@@ -92,49 +92,40 @@ impl StateHash {
 impl HashDelta {
     pub(super) fn of(state: &AnyCluster, action: &Action, effect: &CoreDelta) -> Self {
         let salted = SaltedHasher(state.salt);
-        let node = action.outcome().map(|NodeOutcome { id, node, .. }| {
-            let place = id.0.into();
-            hash_diff(
-                salted.hash_part(place, state.node(id)),
-                salted.hash_part(place, node),
-            )
-        });
-        let history = effect.history.iter().map(|history| {
-            hash_diff(
-                salted.hash_part(HISTORY, &state.history),
-                salted.hash_part(HISTORY, history),
-            )
-        });
-        let ghost = effect.ghost.iter().map(|ghost| {
-            hash_diff(
-                salted.hash_part(GHOST, &state.ghost),
-                salted.hash_part(GHOST, ghost),
-            )
-        });
+        let replace =
+            |it: NodeOutcome<'_>| salted.replace(it.id.0.into(), state.node(it.id), it.node);
+        let node = action.outcome().map(replace);
+        let (history, ghost) = (effect.history.iter(), effect.ghost.iter());
+        let history = history.map(|new| salted.replace(HISTORY, &state.history, new));
+        let ghost = ghost.map(|new| salted.replace(GHOST, &state.ghost, new));
         let faults = hash_diff(
             salted.faults(state.had_faults, state.halted),
             salted.faults(effect.had_faults, effect.halted),
         );
         // A state with a violation has no successors.
         let broken = effect.broken.iter();
-        let broken = broken.map(|broken| salted.hash_part(BROKEN, broken));
+        let broken = broken.map(|broken| salted.hash(BROKEN, broken));
         let sent = effect.sent(action);
         HashDelta {
             core: sum([sum(node), sum(history), sum(ghost), faults, sum(broken)]),
-            sent: sum(sent.map(|envelope| salted.hash_part(MESSAGE, envelope))),
+            sent: sum(sent.map(|envelope| salted.hash(MESSAGE, envelope))),
         }
     }
 }
 
 impl SaltedHasher {
-    fn hash_part<T: Hash>(&self, place: u64, part: &Shared<T>) -> u64 {
+    fn hash<T: Hash>(&self, place: u64, part: &Shared<T>) -> u64 {
         let hash = part.content_hash();
         self.number(place, hash.unwrap_or_else(|| content_hash(self.0, &**part)))
     }
 
+    fn replace<T: Hash>(&self, place: u64, old: &Shared<T>, new: &Shared<T>) -> u64 {
+        hash_diff(self.hash(place, old), self.hash(place, new))
+    }
+
     fn network(&self, network: &Network) -> u64 {
         match network {
-            Network::Bag(bag) => sum(bag.iter().map(|envelope| self.hash_part(MESSAGE, envelope))),
+            Network::Bag(bag) => sum(bag.iter().map(|envelope| self.hash(MESSAGE, envelope))),
             Network::Lanes { lanes, .. } => {
                 let lanes = (LANE..).zip(lanes);
                 sum(lanes.map(|(place, lane)| self.lane(place, lane)))

@@ -4,11 +4,12 @@
 //! which leads to the most work.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Condvar, Mutex, PoisonError};
 
 use serde::{Deserialize, Serialize};
 
 use super::StateHash;
+use crate::intern_table::lock;
 
 /// The fingerprints on the path to a state, including its own.
 pub(super) type HashPath = Vec<u64>;
@@ -29,7 +30,7 @@ pub(super) struct SavedStack {
 
 struct PendingState<S> {
     state: S,
-    print: StateHash,
+    hash: StateHash,
     depth: usize,
 }
 
@@ -41,29 +42,21 @@ impl<S> WorkStack<S> {
         }
     }
 
-    pub(super) fn push(&mut self, state: S, print: StateHash) {
+    pub(super) fn push(&mut self, state: S, hash: StateHash) {
         let depth = self.trail.len() + 1;
-        self.waiting.push(PendingState {
-            state,
-            print,
-            depth,
-        });
+        self.waiting.push(PendingState { state, hash, depth });
     }
 
     pub(super) fn take(&mut self) -> Option<(S, StateHash)> {
-        let PendingState {
-            state,
-            print,
-            depth,
-        } = self.waiting.pop()?;
+        let PendingState { state, hash, depth } = self.waiting.pop()?;
         self.trail.truncate(depth - 1);
-        self.trail.push(print.all);
-        Some((state, print))
+        self.trail.push(hash.all);
+        Some((state, hash))
     }
 
-    pub(super) fn put_back(&mut self, state: S, print: StateHash) {
+    pub(super) fn put_back(&mut self, state: S, hash: StateHash) {
         self.trail.pop();
-        self.push(state, print);
+        self.push(state, hash);
     }
 
     pub(super) fn trail(&self) -> &HashPath {
@@ -78,11 +71,11 @@ impl<S> WorkStack<S> {
         let waiting = self.waiting.iter();
         SavedStack {
             trail: self.trail.clone(),
-            waiting: waiting.map(|it| (it.depth, it.print.all)).collect(),
+            waiting: waiting.map(|it| (it.depth, it.hash.all)).collect(),
         }
     }
 
-    /// Rebuilds the stack from its trails. `step` finds the state with a given fingerprint after
+    /// Rebuilds a saved stack. `step` finds the state with a given fingerprint after
     /// another state, or the first state. Returns `None` if there is no such state.
     pub(super) fn restore(
         saved: &SavedStack,
@@ -90,14 +83,14 @@ impl<S> WorkStack<S> {
     ) -> Option<Self> {
         let mut stack = WorkStack::new();
         let mut last = None;
-        for (depth, print) in &saved.waiting {
+        for (depth, hash) in &saved.waiting {
             while stack.trail.len() + 1 < *depth {
                 let next = *saved.trail.get(stack.trail.len())?;
                 last = Some(step(last.as_ref(), next)?);
                 stack.trail.push(next);
             }
-            let (state, print) = step(last.as_ref(), *print)?;
-            stack.push(state, print);
+            let (state, hash) = step(last.as_ref(), *hash)?;
+            stack.push(state, hash);
         }
         Some(stack)
     }
@@ -139,7 +132,7 @@ impl<S> Frontier<S> {
     }
 
     pub(super) fn put(&self, stack: WorkStack<S>) {
-        let mut pool = self.lock();
+        let mut pool = lock(&self.pool);
         pool.stacks.push(stack);
         self.update_wanted(&pool);
         self.changed.notify_one();
@@ -153,7 +146,7 @@ impl<S> Frontier<S> {
 
     /// Waits for a stack. Returns `None` once all threads wait.
     pub(super) fn take(&self) -> Option<WorkStack<S>> {
-        let mut pool = self.lock();
+        let mut pool = lock(&self.pool);
         pool.idle += 1;
         loop {
             if let Some(stack) = pool.stacks.pop() {
@@ -172,7 +165,7 @@ impl<S> Frontier<S> {
     }
 
     pub(super) fn leave(&self) {
-        self.lock().threads -= 1;
+        lock(&self.pool).threads -= 1;
         self.changed.notify_all();
     }
 
@@ -185,42 +178,37 @@ impl<S> Frontier<S> {
         let wanted = pool.idle.saturating_sub(pool.stacks.len());
         self.wanted.store(wanted, Ordering::Relaxed);
     }
-
-    /// A panic cannot leave the data half written, so poisoning is ignored.
-    fn lock(&self) -> MutexGuard<'_, WorkPool<S>> {
-        self.pool.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn print(all: u64) -> StateHash {
+    fn hash(all: u64) -> StateHash {
         StateHash { core: 0, all }
     }
 
     #[test]
     fn a_state_knows_what_led_to_it_also_on_another_stack() {
         let mut stack = WorkStack::new();
-        stack.push("root", print(1));
+        stack.push("root", hash(1));
         stack.take();
-        stack.push("left", print(2));
-        stack.push("right", print(3));
+        stack.push("left", hash(2));
+        stack.push("right", hash(3));
         stack.take();
-        stack.push("far right", print(4));
+        stack.push("far right", hash(4));
         let mut other = stack.older_half();
-        assert_eq!(stack.take(), Some(("far right", print(4))));
+        assert_eq!(stack.take(), Some(("far right", hash(4))));
         assert_eq!(stack.trail(), &[1, 3, 4]);
         assert_eq!(stack.take(), None);
-        assert_eq!(other.take(), Some(("left", print(2))));
+        assert_eq!(other.take(), Some(("left", hash(2))));
         assert_eq!(other.trail(), &[1, 2]);
     }
 
     #[test]
     fn threads_end_when_all_of_them_wait() {
         let mut stack = WorkStack::new();
-        stack.push((), print(1));
+        stack.push((), hash(1));
         let frontier = Frontier::new(3, vec![stack]);
         let taken = std::thread::scope(|scope| {
             // One of them ends by itself, and nobody waits for it.

@@ -3,22 +3,22 @@
 //! ```text
 //!   frontier --latest--> judge --> actions --> changes --new ones--> build --> frontier
 //!                                                 |
-//!                                                seen
+//!                                               visited
 //! ```
 //!
 //! | file | content |
 //! |---|---|
-//! | `seen.rs` | the fingerprints of all visited states, in one table |
+//! | `visited.rs` | the fingerprints of all visited states, in one table |
 //! | `spill.rs` | fingerprints that do not fit in memory, in files |
 //! | `frontier.rs` | the waiting states of each thread, and how threads share them |
 //! | `worker.rs` | the work of one thread |
 //! | `checkpoint.rs` | the saved search |
-//! | `cluster.rs`, `recent.rs` | the cluster model's side of the loop, and each thread's cache |
+//! | `cluster.rs`, `thread_cache.rs` | the cluster model's side of the loop, and each thread's cache |
 //! | `pages.rs` | memory for the tables |
 //! | `fingerprint.rs` | incremental fingerprints |
 //!
 //! It visits the same states as stateright, with one thread even in the same order, but at a lower
-//! cost. The fingerprint of a successor is known before it is built ([`crate::change`]), and states
+//! cost. The fingerprint of a successor is known before it is built ([`crate::delta`]), and states
 //! carry no paths: a path is recomputed from its fingerprints.
 
 mod checkpoint;
@@ -45,7 +45,7 @@ use self::frontier::{Frontier, HashPath, WorkStack};
 pub(crate) use self::spill::SpillConfig;
 pub(crate) use self::thread_cache::DirectCache;
 use self::visited::VisitedSet;
-use crate::check::CheckError;
+use crate::check::CheckResult;
 use crate::intern_table::lock;
 use crate::search::{RunningSearch, SearchConfig, SearchModel, StateCounts};
 use tribunal_histories::named_enum;
@@ -79,7 +79,7 @@ type HashedState<M> = (<M as stateright::Model>::State, StateHash);
 
 struct SearchShared<M: SearchModel> {
     model: M,
-    seen: VisitedSet,
+    visited: VisitedSet,
     generated: AtomicU64,
     depth: AtomicU64,
     /// The path to the first violation.
@@ -91,14 +91,14 @@ struct SearchShared<M: SearchModel> {
 }
 
 impl<M: SearchModel> CompactSearch<M> {
-    pub(crate) fn spawn(model: M, plan: &SearchConfig) -> Result<Self, CheckError> {
-        let threads = plan.threads;
+    pub(crate) fn spawn(model: M, config: &SearchConfig) -> CheckResult<Self> {
+        let threads = config.threads;
         let mut shared = SearchShared {
-            seen: VisitedSet::new(threads, plan.spill.clone()),
+            visited: VisitedSet::new(threads, config.spill.clone()),
             generated: AtomicU64::new(0),
             depth: AtomicU64::new(0),
             violation: OnceLock::new(),
-            checkpoint: plan.checkpoint.clone(),
+            checkpoint: config.checkpoint.clone(),
             begin: Instant::now(),
             time_before: Duration::ZERO,
             save_error: Mutex::new(None),
@@ -129,7 +129,7 @@ impl<M: SearchModel> RunningSearch<M> for CompactSearch<M> {
     fn counts(&self) -> StateCounts {
         StateCounts {
             generated: self.shared.generated.load(Ordering::Relaxed),
-            unique: self.shared.seen.len(),
+            unique: self.shared.visited.len(),
             depth: self.shared.depth.load(Ordering::Relaxed),
         }
     }
@@ -139,7 +139,7 @@ impl<M: SearchModel> RunningSearch<M> for CompactSearch<M> {
     }
 
     fn check_memory(&self) {
-        self.shared.seen.check_memory();
+        self.shared.visited.check_memory();
     }
 
     fn time_before(&self) -> Duration {
@@ -150,32 +150,32 @@ impl<M: SearchModel> RunningSearch<M> for CompactSearch<M> {
         if self.shared.violation.get().is_some() {
             return None;
         }
-        let unkept = lock(&self.shared.save_error);
-        unkept.as_ref().or(self.shared.seen.error()).cloned()
+        let error = lock(&self.shared.save_error);
+        error.as_ref().or(self.shared.visited.error()).cloned()
     }
 }
 
 impl<M: SearchModel> SearchShared<M> {
     fn first_stack(&self) -> WorkStack<M::State> {
-        let (first, print) = self.first_state();
-        self.seen.open().insert(print.all);
+        let (first, hash) = self.first_state();
+        self.visited.open().insert(hash.all);
         self.generated.store(1, Ordering::Relaxed);
         let mut stack = WorkStack::new();
-        stack.push(first, print);
+        stack.push(first, hash);
         stack
     }
 
-    fn resume(&mut self) -> Result<Option<Vec<WorkStack<M::State>>>, CheckError> {
+    fn resume(&mut self) -> CheckResult<Option<Vec<WorkStack<M::State>>>> {
         let Some(checkpoint) = &self.checkpoint else {
             return Ok(None);
         };
-        let Some(saved) = checkpoint.read::<M::Facts>(&mut self.seen)? else {
+        let Some(saved) = checkpoint.read::<M::Facts>(&mut self.visited)? else {
             return Ok(None);
         };
         let mut cache = M::Cache::default();
-        let stacks = saved.stacks.iter().map(|trails| {
-            WorkStack::restore(trails, |from, wanted| match from {
-                None => Some(self.first_state()).filter(|(_, print)| print.all == wanted),
+        let stacks = saved.stacks.iter().map(|stack| {
+            WorkStack::restore(stack, |from, wanted| match from {
+                None => Some(self.first_state()).filter(|(_, hash)| hash.all == wanted),
                 Some(from) => Some(self.find_successor(&mut cache, from, wanted)?.1),
             })
         });
@@ -186,9 +186,9 @@ impl<M: SearchModel> SearchShared<M> {
         self.time_before = saved.time;
         *self.generated.get_mut() = saved.generated;
         *self.depth.get_mut() = saved.depth;
-        self.seen.set_len(saved.unique);
-        self.model.tally().resume(&saved.tally);
-        self.model.resume(saved.noticed);
+        self.visited.set_len(saved.unique);
+        self.model.stats().resume(&saved.stats);
+        self.model.resume(saved.facts);
         Ok(Some(stacks))
     }
 
@@ -209,7 +209,7 @@ impl<M: SearchModel> SearchShared<M> {
                 }
             });
             stacks = frontier.into_stacks();
-            if self.violation.get().is_some() || self.seen.error().is_some() {
+            if self.violation.get().is_some() || self.visited.error().is_some() {
                 return;
             }
             let begin = Instant::now();
@@ -228,21 +228,21 @@ impl<M: SearchModel> SearchShared<M> {
         let saved = SavedSearch {
             time: self.time_before + self.begin.elapsed(),
             generated: self.generated.load(Ordering::Relaxed),
-            unique: self.seen.len(),
-            held: self.seen.stored_count(),
+            unique: self.visited.len(),
+            stored: self.visited.stored_count(),
             depth: self.depth.load(Ordering::Relaxed),
-            tally: self.model.tally().save(),
-            noticed: self.model.saved_facts(),
+            stats: self.model.stats().save(),
+            facts: self.model.saved_facts(),
             stacks: stacks.iter().map(WorkStack::save).collect(),
         };
-        let failed = checkpoint.write(&saved, &self.seen).err();
+        let failed = checkpoint.write(&saved, &self.visited).err();
         // After the search, its verdict matters more than its file.
         let failed = failed.filter(|_| !stacks.is_empty());
         *lock(&self.save_error) = failed.map(|error| checkpoint.save_error(&error));
     }
 
     fn is_stopped(&self) -> bool {
-        self.model.tally().is_stopped()
+        self.model.stats().is_stopped()
     }
 
     /// The actions that lead from one fingerprint to the next.
@@ -251,9 +251,9 @@ impl<M: SearchModel> SearchShared<M> {
         let mut last = self.first_state();
         let path = trail[1..].iter().map(|wanted| {
             let step = self.find_successor(&mut cache, &last, *wanted);
-            let (deed, next) = step.expect("an action that leads to the next state");
+            let (step, next) = step.expect("an action that leads to the next state");
             last = next;
-            deed
+            step
         });
         path.collect()
     }
@@ -261,27 +261,25 @@ impl<M: SearchModel> SearchShared<M> {
     fn find_successor(
         &self,
         cache: &mut M::Cache,
-        (state, print): &HashedState<M>,
+        (state, hash): &HashedState<M>,
         wanted: u64,
     ) -> Option<(M::Step, HashedState<M>)> {
         let mut actions = Vec::new();
         self.model.actions(state, &mut actions);
         let mut changes = Vec::new();
-        self.model
-            .changes(cache, state, *print, &actions, |print, change| {
-                changes.push((print, change));
-            });
+        let push = |hash, change| changes.push((hash, change));
+        self.model.changes(cache, state, *hash, &actions, push);
         let mut steps = actions.iter().zip(changes);
-        let (action, (next, change)) = steps.find(|(_, (print, _))| print.all == wanted)?;
-        let built = self.model.build(cache, state, *print, action, change);
+        let (action, (next, change)) = steps.find(|(_, (hash, _))| hash.all == wanted)?;
+        let built = self.model.build(cache, state, *hash, action, change);
         Some((M::replay_step(state, action), (built, next)))
     }
 
     fn first_state(&self) -> HashedState<M> {
         let mut states = self.model.init_states();
         let first = states.pop().expect("a model has a first state");
-        let print = self.model.fingerprint(&first);
-        (first, print)
+        let hash = self.model.fingerprint(&first);
+        (first, hash)
     }
 }
 

@@ -68,11 +68,7 @@ impl SpillFiles {
     }
 
     /// Writes at most `most` sorted fingerprints to a file.
-    pub(super) fn write_run(
-        &mut self,
-        most: u64,
-        hashes: impl Iterator<Item = u64>,
-    ) -> io::Result<()> {
+    pub(super) fn write(&mut self, most: u64, hashes: impl Iterator<Item = u64>) -> io::Result<()> {
         let mut writer = RunWriter::new(&self.config, most)?;
         for hash in hashes {
             writer.push(hash)?;
@@ -95,7 +91,7 @@ impl SpillFiles {
             let mut hashes = hashes.collect::<io::Result<Vec<u64>>>()?;
             hashes.sort_unstable();
             hashes.dedup();
-            self.write_run(some, hashes.into_iter())?;
+            self.write(some, hashes.into_iter())?;
             self.merge()?;
             left -= some;
         }

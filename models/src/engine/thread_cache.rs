@@ -3,8 +3,8 @@
 use super::pages::alloc_table;
 use super::prefetch;
 
-/// Values by hash, assuming that hashes do not collide. Each hash has one place, and the latest
-/// value stays. A depth-first search soon repeats its latest questions, so a few thousand places
+/// Values by hash, assuming that hashes do not collide. Each hash has one slot, and the latest
+/// value stays. A depth-first search soon repeats its latest questions, so a few thousand slots
 /// are enough.
 pub(crate) struct DirectCache<V> {
     slots: Box<[Option<(u64, V)>]>,
@@ -17,7 +17,7 @@ pub(crate) struct DirectCache<V> {
 const SLOTS_MIN: usize = 1 << 9;
 
 impl<V> DirectCache<V> {
-    /// `places_max` must be a power of two.
+    /// `slots_max` must be a power of two.
     pub(crate) fn new(slots_max: usize) -> Self {
         Self::with_slots(SLOTS_MIN.min(slots_max), slots_max)
     }

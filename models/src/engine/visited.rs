@@ -2,7 +2,7 @@
 //!
 //! An open-addressing table with linear probing. It consists of segments that grow one at a time,
 //! so that there is never a second copy of the whole. A fingerprint's highest bits determine its
-//! place, so a growing segment is read and written in order.
+//! slot, so a growing segment is read and written in order.
 //!
 //! Threads insert without locks while they hold the table open. All of them release it before a
 //! segment grows. If the table may not grow any more, its content moves to a file
@@ -24,7 +24,7 @@ const SEGMENT_BITS: u32 = 2;
 /// table.
 const SLOTS_MIN: usize = 1 << 15;
 
-/// The share of used places at which a segment grows by half.
+/// The share of used slots at which a segment grows by half.
 const LOAD_MAX: (usize, usize) = (4, 5);
 
 pub(super) struct VisitedSet {
@@ -43,13 +43,13 @@ struct VisitedTable {
 }
 
 struct TableSegment {
-    /// 0 marks an empty place.
+    /// 0 marks an empty slot.
     slots: Box<[AtomicU64]>,
     used: AtomicUsize,
 }
 
 pub(super) struct VisitedGuard<'a> {
-    seen: &'a VisitedSet,
+    set: &'a VisitedSet,
     table: RwLockReadGuard<'a, VisitedTable>,
     /// Additions to each segment that are not counted there yet.
     added: [Cell<u32>; 1 << SEGMENT_BITS],
@@ -75,7 +75,7 @@ impl VisitedSet {
 
     pub(super) fn open(&self) -> VisitedGuard<'_> {
         VisitedGuard {
-            seen: self,
+            set: self,
             table: self.table.read().unwrap_or_else(PoisonError::into_inner),
             added: [const { Cell::new(0) }; 1 << SEGMENT_BITS],
             known: Cell::new(0),
@@ -118,12 +118,8 @@ impl VisitedSet {
     pub(super) fn stored_count(&self) -> u64 {
         let table = &self.open().table;
         let used = table.segments.iter().map(|it| it.used() as u64);
-        used.sum::<u64>()
-            + table
-                .spilled
-                .iter()
-                .map(SpillFiles::stored_count)
-                .sum::<u64>()
+        let spilled = table.spilled.iter().map(SpillFiles::stored_count);
+        used.chain(spilled).sum()
     }
 
     /// Yields all fingerprints, some of them twice if there are files.
@@ -132,14 +128,12 @@ impl VisitedSet {
         for hash in table.segments.iter().flat_map(TableSegment::hashes) {
             take(hash)?;
         }
-        table
-            .spilled
-            .iter()
-            .try_for_each(|it| it.for_each(&mut take))
+        let mut spilled = table.spilled.iter();
+        spilled.try_for_each(|it| it.for_each(&mut take))
     }
 
-    /// Fills an empty set with `count` fingerprints from [`VisitedSet::for_each`]. The table gets its final
-    /// size first: in this order, a growing table would fill only one corner.
+    /// Fills an empty set with `count` fingerprints from [`VisitedSet::for_each`]. The table
+    /// gets its final size first: in this order, a growing table would fill only one corner.
     pub(super) fn fill(
         &mut self,
         count: u64,
@@ -198,7 +192,7 @@ impl VisitedTable {
                 slots.sort_unstable_by_key(|slot| slot.load(Ordering::Relaxed));
                 segment.hashes()
             });
-            spilled.write_run(most, sorted)?;
+            spilled.write(most, sorted)?;
             // Merge files while the table is small.
             self.segments = new_segments(self.slots_min);
             return spilled.merge();
@@ -232,7 +226,7 @@ impl VisitedGuard<'_> {
     /// Whether no file has the fingerprint. Only the thread that put it into the table asks.
     fn is_new_to(&self, spilled: &SpillFiles, hash: u64) -> bool {
         let is_known = spilled.contains(hash).unwrap_or_else(|error| {
-            self.seen.fail(&error);
+            self.set.fail(&error);
             true
         });
         self.known.update(|known| known + u32::from(is_known));
@@ -244,20 +238,19 @@ impl Drop for VisitedGuard<'_> {
     fn drop(&mut self) {
         let added = self.added.each_ref().map(Cell::get);
         let new = added.iter().sum::<u32>() - self.known.get();
-        self.seen.count.fetch_add(new.into(), Ordering::Relaxed);
+        self.set.count.fetch_add(new.into(), Ordering::Relaxed);
         for (segment, added) in self.table.segments.iter().zip(added) {
             segment.used.fetch_add(added as usize, Ordering::Relaxed);
             if added > 0 && segment.is_full() {
-                self.seen.must_grow.store(true, Ordering::Relaxed);
+                self.set.must_grow.store(true, Ordering::Relaxed);
             }
         }
     }
 }
 
 fn new_segments(slots: usize) -> Vec<TableSegment> {
-    (0..1 << SEGMENT_BITS)
-        .map(|_| TableSegment::new(slots))
-        .collect()
+    let new = |_| TableSegment::new(slots);
+    (0..1 << SEGMENT_BITS).map(new).collect()
 }
 
 fn segment_of(hash: u64) -> usize {
@@ -305,7 +298,7 @@ impl TableSegment {
                 return false;
             }
         }
-        unreachable!("a segment grows before it has no place left")
+        unreachable!("a segment grows before it has no slot left")
     }
 
     fn grown(&self) -> Self {
@@ -341,7 +334,7 @@ mod tests {
         assert_eq!(seen.len(), 300_000);
         let segments = &seen.open().table.segments;
         let slots: usize = segments.iter().map(|it| it.slots.len()).sum();
-        assert!(slots < 600_000, "{slots} places");
+        assert!(slots < 600_000, "{slots} slots");
     }
 
     #[test]
@@ -394,6 +387,6 @@ mod tests {
     fn the_least_fingerprints_share_a_place() {
         let seen = VisitedSet::new(1, None);
         assert!(seen.open().insert(0));
-        assert!(!seen.open().insert(1), "0 says that a place is empty");
+        assert!(!seen.open().insert(1), "0 says that a slot is empty");
     }
 }

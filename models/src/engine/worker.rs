@@ -37,34 +37,34 @@ impl<M: SearchModel> SearchShared<M> {
     }
 
     fn expand_batch(&self, own: &mut WorkerState<M>, stack: &mut WorkStack<M::State>) -> bool {
-        let seen = self.seen.open();
+        let visited = self.visited.open();
         let mut generated = 0;
         let mut depth = 0;
-        let mut goes_on = self.seen.error().is_none();
+        let mut goes_on = self.visited.error().is_none();
         for _ in 0..BATCH {
             goes_on &= self.violation.get().is_none() && !self.is_stopped();
-            let Some((state, print)) = goes_on.then(|| stack.take()).flatten() else {
+            let Some((state, hash)) = goes_on.then(|| stack.take()).flatten() else {
                 goes_on = false;
                 break;
             };
             depth = depth.max(stack.trail().len());
-            let verdict = self.model.judge(&mut own.cache, &state, print);
+            let verdict = self.model.judge(&mut own.cache, &state, hash);
             if !verdict.is_valid {
                 self.model.count(&mut own.cache, verdict);
                 self.violation.get_or_init(|| stack.trail().clone());
                 continue;
             }
             self.model
-                .list_actions(&mut own.cache, &state, print, &mut own.actions);
+                .list_actions(&mut own.cache, &state, hash, &mut own.actions);
             // A model that was asked to stop may have left out actions.
             if self.is_stopped() {
                 own.actions.clear();
-                stack.put_back(state, print);
+                stack.put_back(state, hash);
                 goes_on = false;
                 break;
             }
             self.model.count(&mut own.cache, verdict);
-            generated += self.expand(own, &seen, stack, &state, print);
+            generated += self.expand(own, &visited, stack, &state, hash);
             if generated > GENERATED_MAX {
                 break;
             }
@@ -72,8 +72,8 @@ impl<M: SearchModel> SearchShared<M> {
         self.generated.fetch_add(generated, Ordering::Relaxed);
         self.depth.fetch_max(depth as u64, Ordering::Relaxed);
         self.model.flush_counts(&mut own.cache);
-        drop(seen);
-        self.seen.grow();
+        drop(visited);
+        self.visited.grow();
         goes_on
     }
 
@@ -81,30 +81,25 @@ impl<M: SearchModel> SearchShared<M> {
     fn expand(
         &self,
         own: &mut WorkerState<M>,
-        seen: &VisitedGuard<'_>,
+        visited: &VisitedGuard<'_>,
         stack: &mut WorkStack<M::State>,
         state: &M::State,
-        print: StateHash,
+        hash: StateHash,
     ) -> u64 {
-        let WorkerState {
-            cache,
-            actions,
-            changes,
-            latest,
-        } = own;
-        self.model
-            .changes(cache, state, print, actions, |print, change| {
-                let is_known = latest.test_and_set(print.all);
-                // Prefetch all of them before the first is needed, since memory is slow.
-                if !is_known {
-                    seen.prefetch(print.all);
-                }
-                changes.push((print, change, is_known));
-            });
+        let (cache, actions, changes) = (&mut own.cache, &mut own.actions, &mut own.changes);
+        let push = |hash: StateHash, change| {
+            let is_known = own.latest.test_and_set(hash.all);
+            // Prefetch all of them before the first is needed, since memory is slow.
+            if !is_known {
+                visited.prefetch(hash.all);
+            }
+            changes.push((hash, change, is_known));
+        };
+        self.model.changes(cache, state, hash, actions, push);
         let generated = actions.len();
         for (action, (next, change, is_known)) in actions.drain(..).zip(changes.drain(..)) {
-            if !is_known && seen.insert(next.all) {
-                let built = self.model.build(cache, state, print, &action, change);
+            if !is_known && visited.insert(next.all) {
+                let built = self.model.build(cache, state, hash, &action, change);
                 debug_assert_eq!(next, self.model.fingerprint(&built), "{state:?} {action:?}");
                 stack.push(built, next);
             }
@@ -128,13 +123,13 @@ struct RecentHashes(Box<[u64]>);
 
 impl RecentHashes {
     fn new() -> Self {
-        // No place begins with a fingerprint that belongs there.
+        // No slot begins with a fingerprint that belongs there.
         RecentHashes((1..=1 << 13).collect())
     }
 
-    fn test_and_set(&mut self, print: u64) -> bool {
-        let place = print as usize & (self.0.len() - 1);
-        std::mem::replace(&mut self.0[place], print) == print
+    fn test_and_set(&mut self, hash: u64) -> bool {
+        let slot = hash as usize & (self.0.len() - 1);
+        std::mem::replace(&mut self.0[slot], hash) == hash
     }
 }
 

@@ -43,7 +43,7 @@ pub fn resident() -> Option<u64> {
 }
 
 #[cfg(any(target_os = "linux", target_os = "macos"))]
-pub(crate) fn installed() -> Option<u64> {
+pub(crate) fn installed_memory() -> Option<u64> {
     let asked = [libc::_SC_PHYS_PAGES, libc::_SC_PAGESIZE];
     // SAFETY: the call only reads a constant.
     let [pages, size] = asked.map(|name| u64::try_from(unsafe { libc::sysconf(name) }).ok());
@@ -51,6 +51,6 @@ pub(crate) fn installed() -> Option<u64> {
 }
 
 #[cfg(windows)]
-pub(crate) fn installed() -> Option<u64> {
+pub(crate) fn installed_memory() -> Option<u64> {
     None
 }

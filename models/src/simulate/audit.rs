@@ -9,27 +9,27 @@ use crate::system::ModelSystem;
 
 use super::features::{self, SwarmFeature};
 use super::rng::{RngStream, SimRng};
-use super::seed::{SeedOutcome, SimSetup, run, system_faults};
+use super::seed::{SeedRun, SimSetup, run, system_faults};
 use super::swarm::SwarmConfig;
 use super::world::SimCluster;
 
-fn run_seed(outline: &SystemSpec, seed: u64, bug: Option<&'static str>) -> SeedOutcome {
-    let setup = SimSetup::new(outline, None, &[], bug).expect("a known bug");
+fn run_seed(spec: &SystemSpec, seed: u64, bug: Option<&'static str>) -> SeedRun {
+    let setup = SimSetup::new(spec, None, &[], bug).expect("a known bug");
     run(setup, seed, &|| false).expect("nobody stops it")
 }
 
 /// Every action taken is one that the model offers. Returns the number of actions.
 pub fn actions_are_offered<S: ModelSystem>() -> usize {
-    let outline = &SystemSpec::of::<S>();
+    let spec = &SystemSpec::of::<S>();
     let mut actions = 0;
     for seed in 1..=40 {
-        let outcome = run_seed(outline, seed, None);
-        let mut world = SimCluster::new(outline, &outcome.conditions.bounds, None);
+        let outcome = run_seed(spec, seed, None);
+        let mut world = SimCluster::new(spec, &outcome.conditions.bounds, None);
         for choice in outcome.taken.iter().take(400) {
             let ready = world.prepare(choice).expect("it was possible before");
             world.state.reset_budget(&world.model.settings.bounds);
             let mut offered: Vec<Action> = Vec::new();
-            world.model.enabled_actions(&world.state, &mut offered);
+            world.model.list_enabled(&world.state, &mut offered);
             assert!(
                 offered.contains(&ready.action),
                 "seed {seed}, action {actions}: {:?} is none of {offered:#?}",
@@ -44,18 +44,18 @@ pub fn actions_are_offered<S: ModelSystem>() -> usize {
 
 /// Counts crashes after which only some of the node's outputs had left.
 pub fn cut_short<S: ModelSystem>() -> usize {
-    let outline = &SystemSpec::of::<S>();
+    let spec = &SystemSpec::of::<S>();
     let mut cut_short = 0;
     for seed in 1..=150 {
-        let outcome = run_seed(outline, seed, None);
+        let outcome = run_seed(spec, seed, None);
         // Lossy links would hide the difference.
         if outcome.conditions.lost > 0 {
             continue;
         }
-        let mut world = SimCluster::new(outline, &outcome.conditions.bounds, None);
+        let mut world = SimCluster::new(spec, &outcome.conditions.bounds, None);
         for choices in outcome.taken.windows(2) {
             let ready = world.prepare(&choices[0]).expect("it was possible before");
-            let sent: Vec<_> = ready.sent().cloned().collect();
+            let sent: Vec<_> = ready.action.sent().cloned().collect();
             world.take(&ready);
             let is_cut_short = match &choices[1].0 {
                 ReplayStep::Lose(lost) => sent.get(1..).is_some_and(|later| later.contains(lost)),
@@ -69,15 +69,15 @@ pub fn cut_short<S: ModelSystem>() -> usize {
 
 /// Consecutive seeds cover every pair of features. Returns the number of pairs.
 pub fn pairs_of_features<S: ModelSystem>() -> usize {
-    let outline = &SystemSpec::of::<S>();
-    let setup = SimSetup::new(outline, None, &[], None).expect("no bug");
-    let faults = system_faults(outline);
-    let features = features::all_features(outline, &faults);
+    let spec = &SystemSpec::of::<S>();
+    let setup = SimSetup::new(spec, None, &[], None).expect("no bug");
+    let faults = system_faults(spec);
+    let features = features::all_features(spec, &faults);
     let count = features.len() * (features.len() - 1) / 2;
     let mut pairs: Vec<Vec<SwarmFeature>> = Vec::new();
     for seed in (1_000..).take(count) {
-        let dice = &mut SimRng::new(seed, RngStream::Conditions);
-        let drawn = SwarmConfig::draw(setup, seed, dice, &faults);
+        let rng = &mut SimRng::new(seed, RngStream::Conditions);
+        let drawn = SwarmConfig::draw(setup, seed, rng, &faults);
         let has = |feature: &SwarmFeature| match *feature {
             SwarmFeature::Fault(fault) => drawn.faults.contains(&fault),
             SwarmFeature::Has(limit) => drawn.bounds.get(limit) > 0,
@@ -96,21 +96,15 @@ pub fn pairs_of_features<S: ModelSystem>() -> usize {
 
 /// Recorded choices lead to the same end again.
 pub fn leads_to_the_same_end<S: ModelSystem>() {
-    let outline = &SystemSpec::of::<S>();
+    let spec = &SystemSpec::of::<S>();
     for seed in 1..=20 {
-        let outcome = run_seed(outline, seed, None);
-        let fresh = || SimCluster::new(outline, &outcome.conditions.bounds, None);
+        let outcome = run_seed(spec, seed, None);
+        let fresh = || SimCluster::new(spec, &outcome.conditions.bounds, None);
         let mut followed = fresh();
         for choice in &outcome.taken {
-            assert!(
-                followed
-                    .take_similar(choice)
-                    .is_some_and(|taken| taken == *choice)
-            );
+            assert!(followed.take_similar(choice).as_ref() == Some(choice));
         }
-        let walk = fresh()
-            .replay(&outcome.taken)
-            .expect("all of it is possible");
+        let walk = fresh().replay(&outcome.taken).expect("a possible path");
         assert!(walk.end == followed.state && walk.broken.is_none());
     }
 }
@@ -118,21 +112,18 @@ pub fn leads_to_the_same_end<S: ModelSystem>() {
 /// Counts actions after which the clients' history was linearizable, and others. Compares
 /// incremental judgement with judgement of the whole history.
 pub fn verdicts<S: ModelSystem>(bug: Option<&'static str>) -> [usize; 2] {
-    let outline = SystemSpec::of::<S>();
+    let spec = SystemSpec::of::<S>();
     let mut verdicts = [0; 2];
     for seed in 1..=60 {
-        let outcome = run_seed(&outline, seed, bug);
-        let mut world = SimCluster::new(&outline, &outcome.conditions.bounds, bug);
+        let outcome = run_seed(&spec, seed, bug);
+        let mut world = SimCluster::new(&spec, &outcome.conditions.bounds, bug);
         for choice in &outcome.taken {
             let Some(ready) = world.prepare(choice) else {
                 break;
             };
             world.take(&ready);
-            let history = &world.state.history;
-            let whole = world
-                .model
-                .system
-                .is_consistent(history, HistoryMode::Strict, None);
+            let (system, history) = (&world.model.system, &world.state.history);
+            let whole = system.is_consistent(history, HistoryMode::Strict, None);
             let by_event = history.typed::<S>().is_linearizable();
             assert_eq!(by_event, whole, "seed {seed}: {history:?}");
             verdicts[usize::from(!whole)] += 1;

@@ -1,13 +1,16 @@
 //! Requests of clients and operators, and retries.
 
+use std::collections::BTreeSet;
+
 use tribunal_machine::NodeId;
 
-use crate::action::{ModelStep, ReplayStep};
+use crate::action::ModelStep;
 use crate::bounds::Limit;
 use crate::clients::Stage;
 
 use super::event_queue::SimEvent;
 use super::phase::{ClientLoad, SimPhase};
+use super::swarm::{Micros, RESERVED};
 
 impl SimPhase {
     pub(super) fn send_request(&mut self) {
@@ -15,13 +18,13 @@ impl SimPhase {
         let next = self.now + self.rng.between(think / 2, think * 3 / 2) + 1;
         self.events.push(next, SimEvent::Request);
         let picked = match &self.load {
-            ClientLoad::Drawn { reserved } => self.draw_operation(*reserved),
-            ClientLoad::One { reserved, .. } => self.next_operation(*reserved),
+            ClientLoad::Drawn => self.draw_operation(),
+            ClientLoad::One { asked, at } => self.next_operation(asked, *at),
         };
         let Some((index, again)) = picked else { return };
         let Some(node) = self.pick_node() else { return };
-        if self.take(ReplayStep::Step(ModelStep::request(index, node, again)))
-            && let ClientLoad::One { asked, at, .. } = &mut self.load
+        if self.take_step(ModelStep::request(index, node, again))
+            && let ClientLoad::One { asked, at } = &mut self.load
         {
             asked.insert(index);
             *at = self.now;
@@ -46,29 +49,25 @@ impl SimPhase {
         let places: Vec<u8> = places.map(|(place, _)| place as u8).collect();
         let place = self.rng.one_of(&places);
         if let Some(node) = self.pick_node() {
-            self.take(ReplayStep::Step(ModelStep::Administer {
-                node,
-                place,
-                limit,
-            }));
+            self.take_step(ModelStep::Administer { node, place, limit });
         }
     }
 
     pub(super) fn is_done(&self) -> bool {
-        let operations = self.world.state.op_progress();
+        let operations = self.world.state.ops();
         let answered = |index: &usize| matches!(operations[*index].stage, Stage::Ok(_));
         match &self.load {
-            ClientLoad::Drawn { .. } => false,
+            ClientLoad::Drawn => false,
             ClientLoad::One { asked, .. } => asked.iter().any(answered),
         }
     }
 
     /// Draws an operation that is not reserved for later, for the first time or again.
-    fn draw_operation(&mut self, reserved: usize) -> Option<(usize, bool)> {
-        let kept = self.reserved_writes(reserved);
-        let mine = (0..self.world.state.op_progress().len()).filter(|index| !kept.contains(index));
+    fn draw_operation(&mut self) -> Option<(usize, bool)> {
+        let reserved = self.reserved_ops();
+        let mine = (0..self.world.state.ops().len()).filter(|index| !reserved.contains(index));
         let mine: Vec<usize> = mine.collect();
-        let stage = |index: &usize| &self.world.state.op_progress()[*index].stage;
+        let stage = |index: &usize| &self.world.state.ops()[*index].stage;
         let is_open = |index: &&usize| matches!(stage(index), Stage::Open { .. });
         let open = mine.iter().filter(is_open).count();
         let again = self.world.has_retries() && self.rng.chance(self.conditions.again);
@@ -78,39 +77,32 @@ impl SimPhase {
             return None;
         }
         // Mostly in order, so that a cas meets the value that it expects.
-        let in_order = !again && self.rng.chance(700);
-        let index = match in_order {
+        let index = match !again && self.rng.chance(700) {
             true => may.first().copied(),
             false => self.rng.pick(&may).copied(),
         };
         index.map(|index| (index, again))
     }
 
-    /// The last `reserved` writes of the plan.
-    fn reserved_writes(&self, reserved: usize) -> Vec<usize> {
-        let plan = self.world.model.plan.iter().enumerate().rev();
-        let changing = plan.filter(|(_, planned)| !planned.read);
-        let mut kept: Vec<usize> = changing.take(reserved).map(|(index, _)| index).collect();
-        kept.reverse();
-        kept
+    /// The last [`RESERVED`] writes of the plan.
+    fn reserved_ops(&self) -> Vec<usize> {
+        let plan = &self.world.model.plan;
+        let writes = (0..plan.len()).rev().filter(|index| !plan[*index].read);
+        let mut reserved: Vec<usize> = writes.take(RESERVED.into()).collect();
+        reserved.reverse();
+        reserved
     }
 
-    /// The first operation that a client may request, reserved ones first, after some patience.
-    fn next_operation(&self, reserved: usize) -> Option<(usize, bool)> {
-        let ClientLoad::One { asked, at, .. } = &self.load else {
-            return None;
-        };
-        let operations = self.world.state.op_progress();
+    /// The first operation that a client may request, reserved ones first, after a timeout.
+    fn next_operation(&self, asked: &BTreeSet<usize>, at: Micros) -> Option<(usize, bool)> {
+        let operations = self.world.state.ops();
         let stage = |index: &usize| &operations[*index].stage;
         let is_in_time = self.now - at < CLIENT_TIMEOUT * self.conditions.election;
         let waits = |index: &usize| matches!(stage(index), Stage::Open { pending: 1.., .. });
         if is_in_time && asked.iter().any(waits) {
             return None;
         }
-        let mut wanted = self
-            .reserved_writes(reserved)
-            .into_iter()
-            .chain(0..operations.len());
+        let mut wanted = self.reserved_ops().into_iter().chain(0..operations.len());
         wanted.find_map(|index| match stage(&index) {
             Stage::Ok(_) => None,
             Stage::Failed if self.world.may_renew(index) => Some((index, false)),
@@ -122,8 +114,7 @@ impl SimPhase {
     }
 
     fn pick_node(&mut self) -> Option<NodeId> {
-        let informed = self.rng.chance(self.conditions.to_leader);
-        let leader = match informed {
+        let leader = match self.rng.chance(self.conditions.to_leader) {
             true => self.leaders().first().copied(),
             false => None,
         };

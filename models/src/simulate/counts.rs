@@ -15,9 +15,9 @@ pub struct Counts {
     pub steps: u64,
     /// The elapsed virtual time, in microseconds.
     pub virtual_micros: u64,
-    /// Actions by kind, in the order of [`ActionKind::ALL_TOUCHED`].
+    /// Actions by kind, in the order of [`ActionKind::ALL`].
     pub actions: [u64; ActionKind::ALL.len()],
-    /// Faults in the order of [`Fault::ALL_TOUCHED`]: how many struck, and how many of those had an effect.
+    /// Faults in the order of [`Fault::ALL`]: how many struck, and how many of those had an effect.
     pub faults: [(u64, u64); Fault::ALL.len()],
     /// Goals by name. Bounds and settings determine which goals a run can reach.
     pub goals: BTreeMap<&'static str, GoalCount>,

@@ -79,9 +79,7 @@ impl SimPhase {
 
     fn drop_event(&mut self, event: SimEvent) {
         match event {
-            SimEvent::Arrive(envelope) => {
-                self.take(ReplayStep::Lose(envelope));
-            }
+            SimEvent::Arrive(envelope) => _ = self.take(ReplayStep::Lose(envelope)),
             SimEvent::Link(node, peer, up) => _ = self.link_events.remove(&(node, peer, up)),
             SimEvent::Disk(node) => _ = self.writing.remove(&node),
             _ => {}
@@ -94,9 +92,7 @@ impl SimPhase {
         }
         match (&mut self.faults.held, event) {
             (Some(held), event) => held.push(event),
-            (None, SimEvent::Arrive(envelope)) => {
-                self.take(ReplayStep::Lose(envelope));
-            }
+            (None, SimEvent::Arrive(envelope)) => _ = self.take(ReplayStep::Lose(envelope)),
             // A stream that loses data is closed.
             (None, SimEvent::Lane { from, to }) => self.break_session(from, to),
             (None, _) => {}
@@ -116,7 +112,7 @@ impl SimPhase {
                 let running: Vec<_> = self.world.state.running().collect();
                 if let Some(node) = self.rng.pick(&running).copied() {
                     self.counts.count_fault(fault);
-                    self.take(ReplayStep::Step(ModelStep::Halt { node }));
+                    self.take_step(ModelStep::Halt { node });
                     self.counts.count_effect(fault);
                 }
             }
@@ -124,7 +120,7 @@ impl SimPhase {
                 let pairs: Vec<_> = self.world.state.network.breakable().collect();
                 if let Some((a, b)) = self.rng.pick(&pairs).copied() {
                     self.counts.count_fault(fault);
-                    self.take(ReplayStep::Step(ModelStep::Break { a, b }));
+                    self.take_step(ModelStep::Break { a, b });
                     self.counts.count_effect(fault);
                 }
             }
@@ -153,17 +149,14 @@ impl SimPhase {
                 self.take(ReplayStep::Lose(unsent.clone()));
             } else if !self.faults.is_out(unsent.to) {
                 self.break_session(node, unsent.to);
-                self.take(ReplayStep::Step(ModelStep::Tell {
-                    node: unsent.to,
-                    peer: node,
-                    up: false,
-                }));
+                let (node, peer, up) = (unsent.to, node, false);
+                self.take_step(ModelStep::Tell { node, peer, up });
             }
         }
     }
 
     fn break_session(&mut self, one: NodeId, other: NodeId) {
-        self.take(ReplayStep::Step(ModelStep::break_between(one, other)));
+        self.take_step(ModelStep::break_between(one, other));
     }
 
     fn stop_node(&mut self, node: NodeId, fault: Fault) {
@@ -179,12 +172,8 @@ impl SimPhase {
         });
         // Some processes return before anybody notices.
         let at_once = fault != Fault::Pause && self.rng.chance(300);
-        let lasts = if at_once {
-            0
-        } else {
-            self.conditions.fault_lasts
-        };
-        let until = self.now + self.rng.between(0, lasts);
+        let longest = self.conditions.fault_lasts;
+        let until = self.now + self.rng.between(0, if at_once { 0 } else { longest });
         self.events.push(until, SimEvent::Resume(node));
         // Peers notice a dead process by its sessions, but not a dead machine.
         if fault != Fault::Pause && !self.world.is_bag() && self.rng.chance(700) {
@@ -201,10 +190,9 @@ impl SimPhase {
                 let outstanding = self.world.state.node(node).outstanding as u64;
                 let kept = self.rng.between(0, outstanding) as u8;
                 self.writing.remove(&node);
-                let crash = |damaged| ReplayStep::Step(ModelStep::crash(node, kept, damaged));
-                if damaged && self.take(crash(true)) {
+                if damaged && self.take_step(ModelStep::crash(node, kept, true)) {
                     self.counts.count_effect(Fault::Damage);
-                } else if self.take(crash(false)) && !damaged {
+                } else if self.take_step(ModelStep::crash(node, kept, false)) && !damaged {
                     self.counts.count_effect(Fault::Kill);
                 }
             }
@@ -212,10 +200,7 @@ impl SimPhase {
                 if !waiting.is_empty() {
                     self.counts.count_effect(Fault::Pause);
                 }
-                for event in waiting {
-                    let soon = self.now + self.delay();
-                    self.events.push(soon, event);
-                }
+                waiting.into_iter().for_each(|it| self.plan_delayed(it));
             }
             Some(NodeOutage::Gone) => self.faults.remove(node),
             None => {}
@@ -281,8 +266,7 @@ impl SimPhase {
     pub(super) fn heal_partition(&mut self) {
         self.faults.cut.clear();
         for event in self.faults.held.take().unwrap_or_default() {
-            let soon = self.now + self.delay();
-            self.events.push(soon, event);
+            self.plan_delayed(event);
         }
     }
 
@@ -297,26 +281,24 @@ impl SimPhase {
 impl SimEvent {
     fn node(&self) -> Option<NodeId> {
         match self {
-            SimEvent::Arrive(envelope) => Some(envelope.to),
-            SimEvent::Lane { to, .. } => Some(*to),
-            SimEvent::Link(node, ..) | SimEvent::Expire(node, ..) | SimEvent::Disk(node) => {
-                Some(*node)
-            }
+            Self::Arrive(envelope) => Some(envelope.to),
+            Self::Lane { to, .. } => Some(*to),
+            Self::Link(node, ..) | Self::Expire(node, ..) | Self::Disk(node) => Some(*node),
             // Clocks tick whatever their nodes do.
-            SimEvent::Tick(_)
-            | SimEvent::Lose(_)
-            | SimEvent::Request
-            | SimEvent::Administer
-            | SimEvent::Fault
-            | SimEvent::Resume(_)
-            | SimEvent::Heal => None,
+            Self::Tick(_)
+            | Self::Lose(_)
+            | Self::Request
+            | Self::Administer
+            | Self::Fault
+            | Self::Resume(_)
+            | Self::Heal => None,
         }
     }
 
     fn link(&self) -> Option<(NodeId, NodeId)> {
         match self {
-            SimEvent::Arrive(envelope) => Some((envelope.from, envelope.to)),
-            SimEvent::Lane { from, to } => Some((*from, *to)),
+            Self::Arrive(envelope) => Some((envelope.from, envelope.to)),
+            Self::Lane { from, to } => Some((*from, *to)),
             _ => None,
         }
     }

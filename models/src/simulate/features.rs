@@ -23,7 +23,7 @@ pub(super) enum SwarmFeature {
     EarlyTimers,
 }
 
-pub(super) fn all_features(outline: &SystemSpec, faults: &[Fault]) -> Vec<SwarmFeature> {
+pub(super) fn all_features(spec: &SystemSpec, faults: &[Fault]) -> Vec<SwarmFeature> {
     let strikes = faults.iter().copied().map(SwarmFeature::Fault);
     let limits = ON_OFF_LIMITS.into_iter().map(SwarmFeature::Has);
     let others = [
@@ -39,7 +39,7 @@ pub(super) fn all_features(outline: &SystemSpec, faults: &[Fault]) -> Vec<SwarmF
         SwarmFeature::Fault(_) | SwarmFeature::Reads | SwarmFeature::EarlyTimers => None,
     };
     let all = strikes.chain(limits).chain(others);
-    all.filter(|feature| needs(feature).is_none_or(|limit| outline.lacks(limit).is_none()))
+    all.filter(|feature| needs(feature).is_none_or(|limit| spec.lacks(limit).is_none()))
         .collect()
 }
 

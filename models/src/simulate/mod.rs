@@ -8,8 +8,8 @@
 //! |---|---|
 //! | `swarm.rs`, `features.rs` | the conditions that a seed draws for its run |
 //! | `seed.rs` | one seed: a safety phase, then a liveness phase |
-//! | `run.rs`, `agenda.rs` | events and their times |
-//! | `trouble.rs`, `clients.rs` | faults and requests |
+//! | `phase.rs`, `event_queue.rs` | events and their times |
+//! | `faults.rs`, `clients.rs` | faults and requests |
 //! | `world.rs` | the cluster, one action after the other |
 //! | `shorten.rs` | shorter paths to a violation |
 //! | `seeds.rs` | many seeds on many threads |
@@ -34,7 +34,6 @@ mod swarm;
 mod world;
 
 use std::fmt;
-use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
 pub use self::counts::Counts;
@@ -44,7 +43,7 @@ use self::seed::SimSetup;
 pub(crate) use self::seed::does_without;
 use self::shorten::SeedFinding;
 pub use self::swarm::Fault;
-use crate::check::CheckError;
+use crate::check::{CheckError, CheckResult};
 use crate::dyn_system::SystemSpec;
 use crate::nondeterminism;
 use crate::panics::catch_panic;
@@ -88,8 +87,8 @@ impl Seeds {
         (self.last - self.first).saturating_add(1)
     }
 
-    fn at(&self, place: u64) -> Option<u64> {
-        let seed = self.first.checked_add(place)?;
+    fn at(&self, index: u64) -> Option<u64> {
+        let seed = self.first.checked_add(index)?;
         (seed <= self.last).then_some(seed)
     }
 }
@@ -109,6 +108,8 @@ pub struct Progress {
     pub shortening: bool,
 }
 
+pub(crate) type OnSimProgress<'a> = crate::search::OnProgress<'a, Progress>;
+
 const SHORTENING: Progress = Progress {
     seeds: 0,
     steps: 0,
@@ -120,35 +121,33 @@ const SHORTENING: Progress = Progress {
 /// Runs the seeds until one fails. Calls `progress` several times a second, which may stop it.
 pub fn simulate<S: ModelSystem>(
     options: &SimulateOptions,
-    progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
-) -> Result<Report, CheckError> {
+    progress: OnSimProgress<'_>,
+) -> CheckResult<Report> {
     simulate_any(&SystemSpec::of::<S>(), None, &[], options, progress)
 }
 
 pub(crate) fn simulate_any(
-    outline: &SystemSpec,
+    spec: &SystemSpec,
     faults: Option<&[Fault]>,
     fixed: &[(&'static str, u8)],
     options: &SimulateOptions,
-    progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
-) -> Result<Report, CheckError> {
-    let setup = SimSetup::new(outline, faults, fixed, options.bug.as_deref())?;
-    swarm::check_settings(outline, fixed).map_err(CheckError::Bounds)?;
-    let had = seed::system_faults(outline);
+    progress: OnSimProgress<'_>,
+) -> CheckResult<Report> {
+    let setup = SimSetup::new(spec, faults, fixed, options.bug.as_deref())?;
+    swarm::check_settings(setup).map_err(CheckError::Bounds)?;
+    let known = seed::system_faults(spec);
     let mut chosen = faults.unwrap_or_default().iter();
-    if let Some(fault) = chosen.find(|it| !had.contains(it)) {
-        let had: Vec<_> = had.iter().map(|fault| fault.name()).collect();
-        let (system, fault, had) = (outline.name, fault.name(), had.join(", "));
-        let why = format!("{system} has no fault {fault}; choose from {had}");
+    if let Some(fault) = chosen.find(|it| !known.contains(it)) {
+        let known: Vec<_> = known.iter().map(|fault| fault.name()).collect();
+        let (system, fault, known) = (spec.name, fault.name(), known.join(", "));
+        let why = format!("{system} has no fault {fault}; choose from {known}");
         return Err(CheckError::Bounds(why));
     }
     let begin = Instant::now();
-    let deadline = options
-        .timeout
-        .and_then(|timeout| begin.checked_add(timeout));
+    let deadline = options.timeout.and_then(|it| begin.checked_add(it));
     let threads = options.threads.max(1);
     let run = || seeds::run_all(setup, options.seeds, threads, deadline, progress);
-    let totals = nondeterminism::fail_on_flaw(outline.name, run)?.map_err(CheckError::Search)?;
+    let totals = nondeterminism::fail_on_flaw(spec.name, run)?.map_err(CheckError::Search)?;
     let time = begin.elapsed();
     let finding = match totals.failing {
         Some(seed) => {
@@ -161,20 +160,20 @@ pub(crate) fn simulate_any(
 }
 
 /// Every event of one seed, one per line.
-pub fn trace<S: ModelSystem>(bug: Option<&str>, seed: u64) -> Result<Vec<String>, CheckError> {
+pub fn trace<S: ModelSystem>(bug: Option<&str>, seed: u64) -> CheckResult<Vec<String>> {
     trace_any(&SystemSpec::of::<S>(), None, &[], bug, seed)
 }
 
 pub(crate) fn trace_any(
-    outline: &SystemSpec,
+    spec: &SystemSpec,
     faults: Option<&[Fault]>,
     fixed: &[(&'static str, u8)],
     bug: Option<&str>,
     seed: u64,
-) -> Result<Vec<String>, CheckError> {
+) -> CheckResult<Vec<String>> {
     let setup = SimSetup {
         trace: true,
-        ..SimSetup::new(outline, faults, fixed, bug)?
+        ..SimSetup::new(spec, faults, fixed, bug)?
     };
     let outcome = seed::run(setup, seed, &|| false);
     Ok(outcome.map(|outcome| outcome.lines).unwrap_or_default())
@@ -193,8 +192,8 @@ fn shortest_finding(
     setup: SimSetup<'_>,
     first: u64,
     options: &SimulateOptions,
-    progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
-) -> Result<SeedFinding, CheckError> {
+    progress: OnSimProgress<'_>,
+) -> CheckResult<SeedFinding> {
     let mut best = shorten_seed(setup, first, progress)?;
     let ran = first - options.seeds.first + 1;
     let last = first.saturating_add(TRIED_MAX.min(4 * ran));
@@ -228,8 +227,8 @@ fn shortest_finding(
 fn shorten_seed(
     setup: SimSetup<'_>,
     seed: u64,
-    progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
-) -> Result<SeedFinding, CheckError> {
+    progress: OnSimProgress<'_>,
+) -> CheckResult<SeedFinding> {
     let lost = || CheckError::Search(format!("the violation of seed {seed} is not repeatable"));
     let outcome = seed::run(setup, seed, &|| false).ok_or_else(lost)?;
     let progress = std::cell::RefCell::new(progress);

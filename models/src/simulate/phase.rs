@@ -1,4 +1,4 @@
-//! One phase of a run: takes events from the agenda and plans their consequences.
+//! One phase of a run: takes events from the queue and plans their consequences.
 //!
 //! | event | time |
 //! |---|---|
@@ -11,10 +11,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use tribunal_machine::Span;
-use tribunal_machine::machine::{ClockUse, NodeId};
+use tribunal_machine::{ClockUse, NodeId, Span};
 
-use crate::action::{Action, ModelStep, ReplayStep};
+use crate::action::{ModelStep, ReplayStep};
 use crate::labels::TimerName;
 use crate::shared::content_hash;
 
@@ -47,28 +46,24 @@ pub(super) struct SimPhase {
 }
 
 pub(super) enum ClientLoad {
-    /// All operations except the last `reserved` writes, in any order.
-    Drawn { reserved: usize },
+    /// All operations except the reserved writes, in any order.
+    Drawn,
     /// Any operation that is requested and answered in this phase, reserved ones first.
-    One {
-        reserved: usize,
-        asked: BTreeSet<usize>,
-        at: Micros,
-    },
+    One { asked: BTreeSet<usize>, at: Micros },
 }
 
 impl SimPhase {
     /// Continues from the state of `world`, and plans everything in progress again.
     pub(super) fn new(
         world: SimCluster,
-        conditions: SwarmConfig,
+        swarm: SwarmConfig,
         rng: SimRng,
         load: ClientLoad,
     ) -> Self {
         let nodes = world.state.size();
         let mut run = SimPhase {
             world,
-            conditions,
+            conditions: swarm,
             rng,
             now: 0,
             events: EventQueue::default(),
@@ -88,8 +83,7 @@ impl SimPhase {
     }
 
     fn plan_everything(&mut self) {
-        let nodes: Vec<NodeId> = self.world.state.nodes().collect();
-        for node in nodes {
+        for node in self.world.state.nodes() {
             let timers = self.world.state.node(node).timers.clone();
             for timer in timers.iter().map(|timer| timer.name) {
                 let span = self.world.spans.get(&(node, timer)).copied();
@@ -143,13 +137,11 @@ impl SimPhase {
         };
         match event {
             SimEvent::Arrive(envelope) => self.arrive(envelope),
-            SimEvent::Lose(envelope) => {
-                self.take(ReplayStep::Lose(envelope));
-            }
+            SimEvent::Lose(envelope) => _ = self.take(ReplayStep::Lose(envelope)),
             SimEvent::Lane { from, to } => self.arrive_in_order(from, to),
             SimEvent::Link(node, peer, up) => {
                 self.link_events.remove(&(node, peer, up));
-                self.take(ReplayStep::Step(ModelStep::Tell { node, peer, up }));
+                self.take_step(ModelStep::Tell { node, peer, up });
             }
             SimEvent::Expire(node, timer, id) => {
                 if self.timer_ids.get(&(node, timer)) == Some(&id) {
@@ -159,7 +151,7 @@ impl SimPhase {
             SimEvent::Disk(node) => self.complete_write(node),
             SimEvent::Tick(node) => {
                 self.plan_tick(node);
-                self.take(ReplayStep::Step(ModelStep::Tick { node }));
+                self.take_step(ModelStep::Tick { node });
             }
             SimEvent::Request => self.send_request(),
             SimEvent::Administer => self.administer(),
@@ -170,6 +162,10 @@ impl SimPhase {
             SimEvent::Resume(node) => self.resume_node(node),
             SimEvent::Heal => self.heal_partition(),
         }
+    }
+
+    pub(super) fn take_step(&mut self, step: ModelStep) -> bool {
+        self.take(ReplayStep::Step(step))
     }
 
     /// Takes an action if possible and plans its consequences. Returns whether a node noticed.
@@ -211,11 +207,12 @@ impl SimPhase {
             self.plan_disk(node);
             self.crash_amid_writes(node);
         }
-        let sent: Vec<SharedEnvelope> = ready.sent().cloned().collect();
+        let sent: Vec<SharedEnvelope> = ready.action.sent().cloned().collect();
         for envelope in &sent {
             self.plan_message(envelope.clone());
         }
-        if touches_sessions(&ready.action) {
+        use ModelStep::{Break, Crash, Tell};
+        if let Tell { .. } | Break { .. } | Crash { .. } = ready.action.step {
             self.plan_link_events();
         }
         if let Some(node) = ready.action.node() {
@@ -231,10 +228,10 @@ impl SimPhase {
             return;
         }
         let set = state.node(node);
-        let limit = set.place_of(timer).map(|place| set.timers[place].limit);
+        let limit = set.timer_index(timer).map(|index| set.timers[index].limit);
         self.timer_ids.remove(&(node, timer));
         if let Some(limit) = limit {
-            self.take(ReplayStep::Step(ModelStep::Expire { node, timer, limit }));
+            self.take_step(ModelStep::Expire { node, timer, limit });
         }
     }
 
@@ -246,9 +243,8 @@ impl SimPhase {
         self.timers_set += 1;
         let id = self.timers_set;
         self.timer_ids.insert((node, timer), id);
-        let length = self.timer_length(span);
-        self.events
-            .push(self.now + length, SimEvent::Expire(node, timer, id));
+        let at = self.now + self.timer_length(span);
+        self.events.push(at, SimEvent::Expire(node, timer, id));
     }
 
     /// The time until a timer expires. Any time is possible, but most are realistic.
@@ -266,20 +262,23 @@ impl SimPhase {
     }
 
     fn plan_message(&mut self, envelope: SharedEnvelope) {
-        let delay = self.delay();
-        if !self.world.is_bag() {
-            let (from, to) = (envelope.from, envelope.to);
-            self.events
-                .push(self.now + delay, SimEvent::Lane { from, to });
-        } else if self.rng.chance(self.conditions.lost) {
-            self.events.push(self.now + delay, SimEvent::Lose(envelope));
-        } else {
-            self.events
-                .push(self.now + delay, SimEvent::Arrive(envelope));
-        }
+        let at = self.now + self.delay();
+        let (from, to) = (envelope.from, envelope.to);
+        let event = match self.world.is_bag() {
+            false => SimEvent::Lane { from, to },
+            true if self.rng.chance(self.conditions.lost) => SimEvent::Lose(envelope),
+            true => SimEvent::Arrive(envelope),
+        };
+        self.events.push(at, event);
     }
 
-    pub(super) fn delay(&mut self) -> Micros {
+    /// Plans an event after the delay of a message.
+    pub(super) fn plan_delayed(&mut self, event: SimEvent) {
+        let at = self.now + self.delay();
+        self.events.push(at, event);
+    }
+
+    fn delay(&mut self) -> Micros {
         let longest = if self.rng.chance(self.conditions.slow) {
             5 * self.conditions.election
         } else {
@@ -305,13 +304,10 @@ impl SimPhase {
         let head = head.map(|(_, head)| head.clone());
         drop(heads);
         match head {
-            Some(head) => {
-                self.take(ReplayStep::Deliver(head, false));
-            }
+            Some(head) => _ = self.take(ReplayStep::Deliver(head, false)),
             None if network.messages().any(|it| (it.from, it.to) == (from, to)) => {
                 // The receiver does not know of the session yet.
-                let later = self.now + self.delay();
-                self.events.push(later, SimEvent::Lane { from, to });
+                self.plan_delayed(SimEvent::Lane { from, to });
             }
             None => {}
         }
@@ -333,7 +329,7 @@ impl SimPhase {
             false => self.rng.between(1, outstanding),
         };
         let count = count as u8;
-        self.take(ReplayStep::Step(ModelStep::Persist { node, count }));
+        self.take_step(ModelStep::Persist { node, count });
     }
 
     fn plan_tick(&mut self, node: NodeId) {
@@ -346,9 +342,7 @@ impl SimPhase {
         let all: Vec<_> = self.world.state.network.link_events().collect();
         for (node, peer, up) in all {
             if self.link_events.insert((node, peer, up)) {
-                let delay = self.delay();
-                self.events
-                    .push(self.now + delay, SimEvent::Link(node, peer, up));
+                self.plan_delayed(SimEvent::Link(node, peer, up));
             }
         }
     }
@@ -358,11 +352,4 @@ impl SimPhase {
         let next = self.now + self.rng.between(every / 2, every * 3 / 2);
         self.events.push(next, SimEvent::Fault);
     }
-}
-
-fn touches_sessions(action: &Action) -> bool {
-    matches!(
-        action.step,
-        ModelStep::Tell { .. } | ModelStep::Break { .. } | ModelStep::Crash { .. }
-    )
 }

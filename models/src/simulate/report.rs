@@ -73,10 +73,10 @@ impl Report {
         time: Duration,
         finding: Option<SeedFinding>,
     ) -> Self {
-        let SimSetup { outline, bug, .. } = setup;
-        let shown = finding.as_ref();
-        let verdict = verdict(options, &totals, shown.is_some());
-        let system = (outline.build)(&(outline.default_bounds)(), bug);
+        let SimSetup { spec, bug, .. } = setup;
+        let found = finding.as_ref();
+        let verdict = verdict(options, &totals, found.is_some());
+        let system = (spec.build)(&(spec.default_bounds)(), bug);
         let own = system.properties().into_iter();
         let always = own
             .filter(|property| !property.is_optional)
@@ -85,33 +85,30 @@ impl Report {
             .chain(BUILT_IN)
             // Without a run that had to make progress, the property was not tested.
             .filter(|(name, _)| {
-                let is_broken = shown.is_some_and(|shown| shown.broken.property == *name);
+                let is_broken = found.is_some_and(|found| found.broken.property == *name);
                 *name != PROGRESS || totals.counts.healed > 0 || is_broken
             })
             .map(|(name, about)| {
                 let mut report = PropertyReport::always(name, about, verdict == Verdict::Valid);
-                if let Some(shown) = shown.filter(|shown| shown.broken.property == name) {
-                    report.set_violation(shown.broken.why.clone(), shown.path.clone(), false);
-                    report.script = Some(shown.script.clone());
+                if let Some(found) = found.filter(|found| found.broken.property == name) {
+                    report.set_violation(found.broken.why.clone(), found.path.clone(), false);
+                    report.script = Some(found.script.clone());
                 }
                 report
             });
         // In the order of the system, followed by goals of only some runs.
         let names: Vec<_> = system.goals().iter().map(|goal| goal.name).collect();
-        let place = |name| names.iter().position(|other| *other == name);
+        let position = |name| names.iter().position(|other| *other == name);
         let mut goals: Vec<_> = totals.counts.goals.iter().collect();
-        goals.sort_by_key(|(name, _)| place(**name).unwrap_or(names.len()));
+        goals.sort_by_key(|(name, _)| position(**name).unwrap_or(names.len()));
         // A missed goal is no violation: another seed might reach it.
-        let goals = goals
-            .into_iter()
-            .map(|(name, reached)| PropertyReport::goal(name, reached.about, reached.runs, true));
+        let goals = goals.iter();
+        let goals = goals.map(|(name, it)| PropertyReport::goal(name, it.about, it.runs, true));
+        let distinct = |(name, all)| (name, BTreeSet::from_iter(all).into_iter().collect());
         Report {
-            system: outline.name,
+            system: spec.name,
             bug,
-            settings: setting_values(outline, setup.fixed)
-                .into_iter()
-                .map(|(name, values)| (name, BTreeSet::from_iter(values).into_iter().collect()))
-                .collect(),
+            settings: setting_values(setup).into_iter().map(distinct).collect(),
             seeds: options.seeds,
             seeds_run: totals.seeds,
             properties: always.chain(goals).collect(),

@@ -7,10 +7,10 @@
 
 use std::collections::BTreeSet;
 
-use tribunal_machine::machine::{Channel, NodeId};
 use tribunal_machine::quorum::majority;
+use tribunal_machine::{Channel, NodeId};
 
-use crate::check::{CheckError, NODES_MAX, known_bug};
+use crate::check::{CheckResult, NODES_MAX, known_bug};
 use crate::coverage::ActionKind;
 use crate::dyn_system::SystemSpec;
 use crate::shared::content_hash;
@@ -25,7 +25,7 @@ use super::world::{SimChoice, SimCluster};
 /// A healed core of the nodes completes an operation.
 pub const PROGRESS: &str = "A Healed Core Makes Progress";
 
-pub(super) struct SeedOutcome {
+pub(super) struct SeedRun {
     pub(super) counts: Counts,
     pub(super) digest: u64,
     pub(super) broken: Option<Violation>,
@@ -38,7 +38,7 @@ pub(super) struct SeedOutcome {
 
 #[derive(Clone, Copy)]
 pub(super) struct SimSetup<'a> {
-    pub(super) outline: &'a SystemSpec,
+    pub(super) spec: &'a SystemSpec,
     pub(super) fixed: &'a [(&'static str, u8)],
     pub(super) bug: Option<&'static str>,
     /// The faults that may strike, unless all that the system has.
@@ -48,40 +48,31 @@ pub(super) struct SimSetup<'a> {
 
 impl<'a> SimSetup<'a> {
     pub(super) fn new(
-        outline: &'a SystemSpec,
+        spec: &'a SystemSpec,
         faults: Option<&'a [Fault]>,
         fixed: &'a [(&'static str, u8)],
         bug: Option<&str>,
-    ) -> Result<Self, CheckError> {
+    ) -> CheckResult<Self> {
         Ok(SimSetup {
-            outline,
+            spec,
             fixed,
-            bug: known_bug(bug, outline.name, (outline.bugs)())?,
+            bug: known_bug(bug, spec.name, (spec.bugs)())?,
             faults,
             trace: false,
         })
     }
 }
 
-pub(super) fn run(
-    setup: SimSetup<'_>,
-    seed: u64,
-    stopped: &dyn Fn() -> bool,
-) -> Option<SeedOutcome> {
+pub(super) fn run(setup: SimSetup<'_>, seed: u64, stopped: &dyn Fn() -> bool) -> Option<SeedRun> {
     let mut rng = SimRng::new(seed, RngStream::Conditions);
     let mut conditions = SwarmConfig::draw(setup, seed, &mut rng, &enabled_faults(setup));
-    let world = SimCluster::new(setup.outline, &conditions.bounds, setup.bug);
+    let world = SimCluster::new(setup.spec, &conditions.bounds, setup.bug);
     if world.is_lossless() {
         conditions.lost = 0;
     }
-    let reserved = conditions.reserved;
+
     let rng = SimRng::new(seed, RngStream::Safety);
-    let mut safety = SimPhase::new(
-        world,
-        conditions.clone(),
-        rng,
-        ClientLoad::Drawn { reserved },
-    );
+    let mut safety = SimPhase::new(world, conditions.clone(), rng, ClientLoad::Drawn);
     safety.lines = setup.trace.then(Vec::new);
     if !safety.run_to_end(stopped) {
         return None;
@@ -94,7 +85,7 @@ pub(super) fn run(
         core = draw_core(&safety.world, &mut SimRng::new(seed, RngStream::Core));
         safety.heal(&core);
     }
-    let mut outcome = SeedOutcome {
+    let mut outcome = SeedRun {
         counts: safety.counts,
         digest: safety.digest,
         broken: safety.world.broken.take(),
@@ -114,13 +105,12 @@ pub(super) fn run(
         trace: setup.trace,
     };
     let mut later = liveness.run(safety.world, stopped)?;
-    let settled = later.world.operations();
     outcome.counts.add_phase(&later.counts);
-    outcome.counts.operations = settled;
+    outcome.counts.operations = later.world.operations();
     outcome.digest = content_hash(outcome.digest, &later.digest);
     outcome.lines.extend(later.lines.take().unwrap_or_default());
     if later.is_stalled() {
-        outcome.broken = Some(stall_violation(&outcome.conditions, &outcome.core, &later));
+        outcome.broken = Some(stall_violation(&outcome.core, &later));
     } else if later.world.broken.is_some() {
         outcome.broken = later.world.broken;
         outcome.taken.extend(later.taken);
@@ -129,17 +119,17 @@ pub(super) fn run(
 }
 
 fn enabled_faults(setup: SimSetup<'_>) -> Vec<Fault> {
-    let mut all = system_faults(setup.outline);
+    let mut all = system_faults(setup.spec);
     all.retain(|fault| setup.faults.is_none_or(|chosen| chosen.contains(fault)));
     all
 }
 
 /// The faults that the system has.
-pub(crate) fn system_faults(outline: &SystemSpec) -> Vec<Fault> {
+pub(crate) fn system_faults(spec: &SystemSpec) -> Vec<Fault> {
     let may = |fault: &Fault| match fault {
-        Fault::Break => outline.channel == Channel::Fifo,
-        Fault::Halt => (outline.draws)().halts,
-        Fault::Damage => outline.has_bulk,
+        Fault::Break => spec.channel == Channel::Fifo,
+        Fault::Halt => (spec.draws)().halts,
+        Fault::Damage => spec.has_bulk,
         Fault::Kill | Fault::Pause | Fault::Partition => true,
     };
     Fault::ALL.into_iter().filter(may).collect()
@@ -152,29 +142,28 @@ fn draw_core(world: &SimCluster, rng: &mut SimRng) -> Vec<NodeId> {
     let least = majority(all.len()) as u64;
     let size = rng.between(least, all.len() as u64) as usize;
     let drawn = rng.sample(all.clone(), size);
-    let system = &world.model.system;
-    let candidates = [drawn, all];
-    let mut owing = candidates
+    let must_progress = |core: &Vec<_>| world.model.system.must_progress(&world.state, core);
+    [drawn, all]
         .into_iter()
-        .filter(|core| system.must_progress(&world.state, core));
-    owing.next().unwrap_or_default()
+        .find(must_progress)
+        .unwrap_or_default()
 }
 
 /// Whether a new cluster must make progress without the nodes in `gone`. False if it is too large
 /// for a model.
 pub(crate) fn does_without(
-    outline: &SystemSpec,
+    spec: &SystemSpec,
     nodes: u8,
     gone: &[NodeId],
     settings: &[(&str, u8)],
 ) -> bool {
-    let mut bounds = (outline.default_bounds)();
+    let mut bounds = (spec.default_bounds)();
     for (name, value) in settings {
-        bounds = bounds.with_setting((outline.settings)(), name, *value);
+        bounds = bounds.with_setting((spec.settings)(), name, *value);
     }
     bounds.nodes = nodes;
     (1..=NODES_MAX).contains(&nodes) && {
-        let world = SimCluster::new(outline, &bounds, None);
+        let world = SimCluster::new(spec, &bounds, None);
         let left = world.state.nodes().filter(|node| !gone.contains(node));
         let left: Vec<NodeId> = left.collect();
         world.model.system.must_progress(&world.state, &left)
@@ -192,11 +181,8 @@ pub(super) struct LivenessPhase<'a> {
 impl LivenessPhase<'_> {
     pub(super) fn run(&self, world: SimCluster, stopped: &dyn Fn() -> bool) -> Option<SimPhase> {
         let rng = SimRng::new(self.seed, RngStream::Liveness);
-        let load = ClientLoad::One {
-            reserved: self.conditions.reserved,
-            asked: BTreeSet::new(),
-            at: 0,
-        };
+        let asked = BTreeSet::new();
+        let load = ClientLoad::One { asked, at: 0 };
         let mut run = SimPhase::new(world, self.conditions.fault_free(), rng, load);
         for node in run.world.state.nodes() {
             if !self.core.contains(&node) {
@@ -223,14 +209,10 @@ impl SimPhase {
 }
 
 /// The violation that nothing completed, with a hint: did nodes try in vain, or not try at all?
-pub(super) fn stall_violation(
-    conditions: &SwarmConfig,
-    core: &[NodeId],
-    phase: &SimPhase,
-) -> Violation {
+pub(super) fn stall_violation(core: &[NodeId], phase: &SimPhase) -> Violation {
     let state = &phase.world.state;
     let names: Vec<String> = core.iter().map(NodeId::to_string).collect();
-    let bound = std::time::Duration::from_micros(conditions.fault_free().duration);
+    let bound = std::time::Duration::from_micros(phase.conditions.duration);
     let is_silent = core.iter().all(|node| state.node(*node).timers.is_empty())
         && state.network.messages().next().is_none();
     let silent = match is_silent {

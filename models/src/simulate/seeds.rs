@@ -4,7 +4,6 @@
 //! first failing seed.
 
 use std::collections::BTreeMap;
-use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
@@ -15,7 +14,7 @@ use crate::shared::content_hash;
 
 use super::counts::Counts;
 use super::seed::{SimSetup, run};
-use super::{Progress, Seeds};
+use super::{OnSimProgress, Progress, Seeds};
 
 #[derive(Default)]
 pub(super) struct SeedTotals {
@@ -49,7 +48,7 @@ pub(super) fn run_all(
     seeds: Seeds,
     threads: usize,
     deadline: Option<Instant>,
-    progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
+    progress: OnSimProgress<'_>,
 ) -> Result<SeedTotals, String> {
     let queue = SeedQueue {
         seeds,
@@ -70,25 +69,19 @@ pub(super) fn run_all(
         let mut collector = SeedCollector::new();
         let ended = collector.collect(&queue, &results, deadline, progress);
         for worker in workers {
-            worker
-                .join()
-                .unwrap_or_else(|_| Err("a thread panicked".into()))?;
+            worker.join().map_err(|_| "a thread panicked")??;
         }
-        // Results that arrived after the last look.
-        results
-            .try_iter()
-            .for_each(|each| collector.add_result(&queue, each));
+        // Results that arrived after the last poll.
+        for result in results.try_iter() {
+            collector.add_result(&queue, result);
+        }
         Ok(collector.finish(&queue, ended))
     })
 }
 
 impl SeedQueue {
     fn run(&self, setup: SimSetup<'_>, sender: &Sender<SeedResult>) {
-        loop {
-            let place = self.next.fetch_add(1, Ordering::Relaxed);
-            let Some(seed) = self.seeds.at(place) else {
-                return;
-            };
+        while let Some(seed) = self.seeds.at(self.next.fetch_add(1, Ordering::Relaxed)) {
             let is_needless = || {
                 let later = self.failing.load(Ordering::Relaxed) < seed;
                 later || self.stop.load(Ordering::Relaxed)
@@ -136,7 +129,7 @@ impl SeedCollector {
         queue: &SeedQueue,
         results: &Receiver<SeedResult>,
         deadline: Option<Instant>,
-        progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
+        progress: OnSimProgress<'_>,
     ) -> Option<Stop> {
         let mut ended = None;
         let mut polled = Instant::now();

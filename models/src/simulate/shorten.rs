@@ -16,7 +16,7 @@ use crate::shared::content_hash;
 use crate::system::Violation;
 
 use super::report::FailingSeed;
-use super::seed::{LivenessPhase, PROGRESS, SeedOutcome, SimSetup, stall_violation};
+use super::seed::{LivenessPhase, PROGRESS, SeedRun, SimSetup, stall_violation};
 use super::world::{SimChoice, SimCluster, SimSnapshot};
 
 pub(super) struct SeedFinding {
@@ -31,7 +31,7 @@ const ACTIONS_MAX: u64 = 1_500_000;
 
 /// Shortens and describes the path of a failing seed. `None` would be an internal error.
 pub(super) fn shorten_outcome(
-    outcome: SeedOutcome,
+    outcome: SeedRun,
     seed: u64,
     setup: SimSetup<'_>,
     stopped: &dyn Fn() -> bool,
@@ -40,7 +40,7 @@ pub(super) fn shorten_outcome(
     let failing = FailingSeed {
         seed,
         first: seed,
-        conditions: outcome.conditions.named((setup.outline.settings)()),
+        conditions: outcome.conditions.named((setup.spec.settings)()),
         drawn: outcome.taken.len(),
     };
     let liveness = LivenessPhase {
@@ -49,7 +49,7 @@ pub(super) fn shorten_outcome(
         core: &outcome.core,
         trace: false,
     };
-    let world = || SimCluster::new(setup.outline, &outcome.conditions.bounds, setup.bug);
+    let world = || SimCluster::new(setup.spec, &outcome.conditions.bounds, setup.bug);
     let mut shrinker = PathShrinker::new(&world, liveness, property);
     // The better way depends on the path.
     let paths = [true, false].map(|groups_first| {
@@ -57,11 +57,7 @@ pub(super) fn shorten_outcome(
         let spent = Cell::new(false);
         let mut attempt = |rest: &[SimChoice]| {
             spent.set(shrinker.cost > ACTIONS_MAX || stopped());
-            if spent.get() {
-                None
-            } else {
-                shrinker.try_candidate(rest)
-            }
+            (!spent.get()).then(|| shrinker.try_candidate(rest))?
         };
         shrink_choices(outcome.taken.clone(), groups_first, &spent, &mut attempt)
     });
@@ -70,14 +66,14 @@ pub(super) fn shorten_outcome(
 }
 
 /// Returns the part of a candidate that was used, if it still breaks the property.
-type TryCandidate<'a, T> = dyn FnMut(&[T]) -> Option<Vec<T>> + 'a;
+type Attempt<'a, T> = dyn FnMut(&[T]) -> Option<Vec<T>> + 'a;
 
 /// Removes neighbours, groups and pairs of choices as long as that helps.
 fn shrink_choices(
     list: Vec<SimChoice>,
     groups_first: bool,
     spent: &Cell<bool>,
-    attempt: &mut TryCandidate<'_, SimChoice>,
+    attempt: &mut Attempt<'_, SimChoice>,
 ) -> Vec<SimChoice> {
     let mut best = match groups_first {
         true => without_any_group(list, attempt),
@@ -98,10 +94,7 @@ fn shrink_choices(
     }
 }
 
-fn without_any_group(
-    list: Vec<SimChoice>,
-    attempt: &mut TryCandidate<'_, SimChoice>,
-) -> Vec<SimChoice> {
+fn without_any_group(list: Vec<SimChoice>, attempt: &mut Attempt<'_, SimChoice>) -> Vec<SimChoice> {
     (0..GROUPS).fold(list, |best, group| {
         without_groups(best, |choice| group_keys(choice)[group], attempt)
     })
@@ -110,8 +103,8 @@ fn without_any_group(
 const GROUPS: usize = 4;
 
 /// The groups of a choice: its kind, its node, both, and messages of one kind on one link.
-fn group_keys((deed, _): &SimChoice) -> [u64; GROUPS] {
-    let (kind, node, link) = match deed {
+fn group_keys((step, _): &SimChoice) -> [u64; GROUPS] {
+    let (kind, node, link) = match step {
         ReplayStep::Deliver(envelope, copy) => {
             let link = content_hash(0, &(envelope.from, envelope.to, envelope.kind));
             (content_hash(0, &(0, *copy)), Some(envelope.to), link)
@@ -122,18 +115,14 @@ fn group_keys((deed, _): &SimChoice) -> [u64; GROUPS] {
             (kind, step.node(), kind)
         }
     };
-    [
-        kind,
-        content_hash(0, &node),
-        content_hash(0, &(kind, node)),
-        link,
-    ]
+    let both = content_hash(0, &(kind, node));
+    [kind, content_hash(0, &node), both, link]
 }
 
 fn without_groups<T: Clone>(
     list: Vec<T>,
     group: impl Fn(&T) -> u64,
-    attempt: &mut TryCandidate<'_, T>,
+    attempt: &mut Attempt<'_, T>,
 ) -> Vec<T> {
     let mut groups: Vec<u64> = list.iter().map(&group).collect();
     groups.sort_unstable();
@@ -150,11 +139,7 @@ fn without_groups<T: Clone>(
 
 /// Removes two choices at a time, such as a request and its answer. There are so many pairs that
 /// collecting them would take minutes once the budget is `spent`.
-fn without_pairs<T: Clone>(
-    list: Vec<T>,
-    spent: &Cell<bool>,
-    kept: &mut TryCandidate<'_, T>,
-) -> Vec<T> {
+fn without_pairs<T: Clone>(list: Vec<T>, spent: &Cell<bool>, kept: &mut Attempt<'_, T>) -> Vec<T> {
     let mut best = list;
     let mut first = 0;
     while first < best.len() && !spent.get() {
@@ -245,7 +230,7 @@ impl<'a> PathShrinker<'a> {
     fn to_finding(&self, choices: &[SimChoice], failing: FailingSeed) -> Option<SeedFinding> {
         let mut world = (self.fresh)();
         let walk = world.replay(choices)?;
-        let mut path = world.model.describe_path(&walk, 1, false);
+        let mut path = world.model.path_steps(&walk, 1, false);
         let script = world.model.script(&walk);
         let finding = |broken, path| SeedFinding {
             failing,
@@ -261,19 +246,14 @@ impl<'a> PathShrinker<'a> {
         if !phase.is_stalled() || self.property != PROGRESS {
             return None;
         }
-        let broken = stall_violation(self.liveness.conditions, self.liveness.core, &phase);
-        path.push(liveness_step(&phase.world, &walk, path.len() + 1, &broken));
+        let broken = stall_violation(self.liveness.core, &phase);
+        path.push(liveness_step(&phase.world, &walk, &broken));
         Some(finding(broken, path))
     }
 }
 
 /// The whole liveness phase as one step, with the final state of each node.
-fn liveness_step(
-    world: &SimCluster,
-    walk: &StatePath,
-    number: usize,
-    broken: &Violation,
-) -> PathStep {
+fn liveness_step(world: &SimCluster, walk: &StatePath, broken: &Violation) -> PathStep {
     let nodes = world.state.nodes();
     let now = |node| format!("{node}: {}", world.model.describe_node(&world.state, node));
     let same = |node| {
@@ -281,7 +261,7 @@ fn liveness_step(
         then == world.model.describe_node(&world.state, node)
     };
     PathStep {
-        number,
+        number: walk.steps.len() + 1,
         prefix: false,
         action: broken.why.clone(),
         changes: nodes.filter(|node| !same(*node)).map(now).collect(),

@@ -3,7 +3,7 @@
 //!
 //! This is swarm testing (Groce et al., ISSTA 2012). A run that can do everything does a little of
 //! everything, and misses states that need much of one thing or none of another. So each seed
-//! leaves out most kinds of trouble and overdoes others.
+//! leaves out most kinds of faults and overdoes others.
 
 use crate::bounds::{Bounds, Limit, Setting};
 use crate::dyn_system::SystemSpec;
@@ -23,8 +23,7 @@ const MS: Micros = 1_000;
 pub(super) struct SwarmConfig {
     /// For retries and administration, it only matters whether the limit is 0.
     pub(super) bounds: Bounds,
-    /// The number of last writes of the plan that are kept for the liveness phase.
-    pub(super) reserved: usize,
+
     /// Election timers take one to two times this long.
     pub(super) election: Micros,
     /// Heartbeat timers take exactly this long.
@@ -78,21 +77,21 @@ named_enum! {
 }
 
 /// Writes kept for the liveness phase: leaders that are about to step down may lose some.
-const RESERVED: u8 = 4;
+pub(super) const RESERVED: u8 = 4;
 
 impl SwarmConfig {
     pub(super) fn draw(setup: SimSetup<'_>, seed: u64, rng: &mut SimRng, faults: &[Fault]) -> Self {
-        let pair = features::pair_for_seed(&features::all_features(setup.outline, faults), seed);
+        let pair = features::pair_for_seed(&features::all_features(setup.spec, faults), seed);
         let has = |feature| pair.contains(&feature);
         let election = rng.one_of(&[20, 50, 150, 150, 300]) * MS;
         let delay = rng.one_of(&[MS, 5 * MS, election / 20, election / 4, election]);
         let kinds = rng.between(0, faults.len() as u64) as usize;
         let drawn = rng.sample(faults.to_vec(), kinds.max(1));
-        let strikes = |fault: &Fault| drawn.contains(fault) || has(SwarmFeature::Fault(*fault));
+        let is_enabled = |fault: &Fault| drawn.contains(fault) || has(SwarmFeature::Fault(*fault));
         SwarmConfig {
-            faults: faults.iter().copied().filter(strikes).collect(),
+            faults: faults.iter().copied().filter(is_enabled).collect(),
             bounds: draw_bounds(setup, rng, &pair),
-            reserved: RESERVED.into(),
+
             election,
             heartbeat: election / rng.one_of(&[2, 4, 6]),
             early: rng.one_or_zero(&[20, 150, 400], 500, has(SwarmFeature::EarlyTimers)),
@@ -134,7 +133,7 @@ impl SwarmConfig {
             heartbeat: self.election / 4,
             think: self.election / 4,
             answer_loss: 0,
-            duration: self.election * CALM_ELECTIONS,
+            duration: self.election * LIVENESS_TIMEOUT,
             steps: u64::MAX,
             ..self.clone()
         }
@@ -144,10 +143,9 @@ impl SwarmConfig {
         let time = |micros: Micros| format!("{:?}", std::time::Duration::from_micros(micros));
         let permille = |part: u64| format!("{} %", part as f64 / 10.0);
         let faults: Vec<&str> = self.faults.iter().map(|fault| fault.name()).collect();
-        let whole = ON_OFF_LIMITS
-            .into_iter()
-            .filter(|limit| self.bounds.get(*limit) > 0);
-        let whole: Vec<&str> = whole.map(Limit::name).collect();
+        let is_on = |limit: &Limit| self.bounds.get(*limit) > 0;
+        let on = ON_OFF_LIMITS.into_iter().filter(is_on);
+        let on: Vec<&str> = on.map(Limit::name).collect();
         let drawn = ["nodes", "operations", "reads"];
         let bounds = self.bounds.named(settings).into_iter();
         let own = |name: &str| settings.iter().any(|setting| setting.name == name);
@@ -156,7 +154,7 @@ impl SwarmConfig {
             .map(|(name, value)| (name, value.to_string()))
             .collect();
         all.extend([
-            ("of any number", whole.join(", ")),
+            ("of any number", on.join(", ")),
             ("election timers from", time(self.election)),
             ("timers that expire early", permille(self.early)),
             ("message delay up to", time(self.delay)),
@@ -173,34 +171,27 @@ impl SwarmConfig {
     }
 }
 
-/// The time in which a calm cluster must make progress, in election timeouts.
-const CALM_ELECTIONS: u64 = 100;
+/// The time in which a healed cluster must make progress, in election timeouts.
+const LIVENESS_TIMEOUT: u64 = 100;
 
 /// How often to draw again if settings conflict with the fixed ones.
 const DRAWS_MAX: usize = 100;
 
 fn draw_bounds(setup: SimSetup<'_>, rng: &mut SimRng, pair: &[SwarmFeature]) -> Bounds {
-    let SimSetup { outline, fixed, .. } = setup;
-    let draws = (outline.draws)();
-    let values = setting_values(outline, fixed);
-    let fits = |bounds: &Bounds| (outline.refuses)(bounds).is_none();
+    let (spec, values) = (setup.spec, setting_values(setup));
+    let draws = (spec.draws)();
+    let fits = |bounds: &Bounds| (spec.refuses)(bounds).is_none();
     let mut drawn = (0..DRAWS_MAX).map(|_| {
         let nodes = Bounds::of(rng.one_of(draws.nodes));
-        let values = values.iter();
-        with_settings(
-            outline,
-            nodes,
-            values.map(|(name, values)| (*name, rng.one_of(values))),
-        )
+        let values = values.iter().map(|(name, all)| (*name, rng.one_of(all)));
+        with_settings(spec, nodes, values)
     });
     let drawn = drawn.find(fits);
-    let bounds = drawn.or_else(|| fixed_bounds(outline, fixed).find(fits));
+    let bounds = drawn.or_else(|| fixed_bounds(setup).find(fits));
     let bounds = bounds.expect("some cluster has the settings that are fixed");
     let operations = rng.between(1, u64::from(draws.operations_max - RESERVED)) as u8 + RESERVED;
-    let reads = rng.between(
-        pair.contains(&SwarmFeature::Reads).into(),
-        u64::from(draws.reads_max),
-    ) as u8;
+    let reads_min = pair.contains(&SwarmFeature::Reads).into();
+    let reads = rng.between(reads_min, draws.reads_max.into()) as u8;
     let bounds = bounds
         .with(Limit::Operations, operations)
         .with(Limit::Reads, reads);
@@ -210,11 +201,9 @@ fn draw_bounds(setup: SimSetup<'_>, rng: &mut SimRng, pair: &[SwarmFeature]) -> 
     })
 }
 
-pub(super) fn setting_values(
-    outline: &SystemSpec,
-    fixed: &[(&'static str, u8)],
-) -> Vec<(&'static str, Vec<u8>)> {
-    let draws = (outline.draws)().settings;
+pub(super) fn setting_values(setup: SimSetup<'_>) -> Vec<(&'static str, Vec<u8>)> {
+    let SimSetup { spec, fixed, .. } = setup;
+    let draws = (spec.draws)().settings;
     let values = |setting: &Setting| {
         let given = fixed.iter().rfind(|(name, _)| *name == setting.name);
         let drawn = draws.iter().find(|(name, _)| *name == setting.name);
@@ -225,33 +214,28 @@ pub(super) fn setting_values(
         };
         (setting.name, values)
     };
-    (outline.settings)().iter().map(values).collect()
+    (spec.settings)().iter().map(values).collect()
 }
 
 fn with_settings(
-    outline: &SystemSpec,
+    spec: &SystemSpec,
     bounds: Bounds,
     values: impl Iterator<Item = (&'static str, u8)>,
 ) -> Bounds {
-    let settings = (outline.settings)();
+    let settings = (spec.settings)();
     values.fold(bounds, |bounds, (name, value)| {
         bounds.with_setting(settings, name, value)
     })
 }
 
-fn fixed_bounds<'a>(
-    outline: &'a SystemSpec,
-    fixed: &'a [(&'static str, u8)],
-) -> impl Iterator<Item = Bounds> + 'a {
-    let sizes = (outline.draws)().nodes.iter();
-    sizes.map(|nodes| with_settings(outline, Bounds::of(*nodes), fixed.iter().copied()))
+fn fixed_bounds(setup: SimSetup<'_>) -> impl Iterator<Item = Bounds> {
+    let SimSetup { spec, fixed, .. } = setup;
+    let sizes = (spec.draws)().nodes.iter();
+    sizes.map(|nodes| with_settings(spec, Bounds::of(*nodes), fixed.iter().copied()))
 }
 
-pub(super) fn check_settings(
-    outline: &SystemSpec,
-    fixed: &[(&'static str, u8)],
-) -> Result<(), String> {
-    let refusals = fixed_bounds(outline, fixed).map(|bounds| (outline.refuses)(&bounds));
+pub(super) fn check_settings(setup: SimSetup<'_>) -> Result<(), String> {
+    let refusals = fixed_bounds(setup).map(|bounds| (setup.spec.refuses)(&bounds));
     // Any refusal will do, since all sizes are refused.
     let refused = refusals.collect::<Option<Vec<_>>>();
     refused.and_then(|mut all| all.pop()).map_or(Ok(()), Err)

@@ -6,14 +6,13 @@
 
 use std::collections::BTreeMap;
 
-use tribunal_machine::Span;
-use tribunal_machine::machine::NodeId;
+use tribunal_machine::{NodeId, Span};
 
 use crate::action::{Action, ModelStep, ReplayStep};
 use crate::bounds::{Bounds, Granularity, Limit, Reductions};
 use crate::clients::Stage;
 use crate::cluster::{ALL_TOUCHED, AnyCluster};
-use crate::dyn_system::{AnyOutput, SystemSpec, TimerChange};
+use crate::dyn_system::{SystemSpec, TimerChange};
 use crate::judge::NO_PANIC;
 use crate::labels::{AnyEnvelope, TimerName};
 use crate::model::{AnyModel, Settings};
@@ -43,7 +42,7 @@ pub(super) struct SimSnapshot {
 
 pub(super) type SharedEnvelope = Shared<AnyEnvelope>;
 
-/// A deed, and whether its answers are lost.
+/// A step, and whether its answers are lost.
 pub(super) type SimChoice = (ReplayStep, bool);
 
 /// Dead messages are delivered too, to verify that they have no effect.
@@ -53,9 +52,7 @@ const REDUCTIONS: Reductions = Reductions {
 };
 
 fn relaxed_bounds(drawn: Bounds) -> Bounds {
-    let left_out = ON_OFF_LIMITS
-        .into_iter()
-        .filter(|limit| drawn.get(*limit) == 0);
+    let left_out = ON_OFF_LIMITS.into_iter().filter(|it| drawn.get(*it) == 0);
     left_out.fold(unlimited(drawn), |bounds, limit| bounds.with(limit, 0))
 }
 
@@ -68,14 +65,14 @@ pub(super) const ON_OFF_LIMITS: [Limit; 4] = [
 ];
 
 impl SimCluster {
-    pub(super) fn new(outline: &SystemSpec, drawn: &Bounds, bug: Option<&'static str>) -> Self {
+    pub(super) fn new(spec: &SystemSpec, drawn: &Bounds, bug: Option<&'static str>) -> Self {
         let settings = Settings {
             bounds: relaxed_bounds(*drawn),
             granularity: Granularity::Staged,
             reductions: REDUCTIONS,
         };
-        let system = (outline.build)(drawn, bug);
-        let model = AnyModel::new(system, outline, settings, 0);
+        let system = (spec.build)(drawn, bug);
+        let model = AnyModel::new(system, spec, settings, 0);
         let state = model.start.clone();
         let mut world = SimCluster {
             broken: model.judge(&state),
@@ -105,8 +102,8 @@ impl SimCluster {
 
     /// The action that a choice means in this state, if it is possible.
     pub(super) fn prepare(&self, choice: &SimChoice) -> Option<ReadyAction> {
-        let (deed, is_lost) = choice;
-        let step = match *deed {
+        let (replay, is_lost) = choice;
+        let step = match *replay {
             ReplayStep::Deliver(ref envelope, copy) => {
                 let (slot, to) = (self.slot(envelope)?, envelope.to);
                 ModelStep::Deliver { slot, to, copy }
@@ -119,7 +116,7 @@ impl SimCluster {
         if !self.is_enabled(step) {
             return None;
         }
-        let react = |(id, cause)| self.model.react_uncached(id, self.state.node(id), cause);
+        let react = |(id, input)| self.model.react_uncached(id, self.state.node(id), input);
         let (reaction, timers) = step.node_input(&self.state).map(react).unzip();
         let mut action = Action::with(step, reaction.map(Into::into));
         action.answer_lost = *is_lost && self.may_lose_answer(&action);
@@ -145,7 +142,7 @@ impl SimCluster {
 
     /// Whether the operation can be requested. A retry is possible even after an answer.
     pub(super) fn may_ask(&self, index: usize, again: bool) -> bool {
-        let is_retry = self.state.op_progress()[index].stage != Stage::Planned;
+        let is_retry = self.state.ops()[index].stage != Stage::Planned;
         again == is_retry
             && (!again || self.has_retries())
             && self.model.may_request(&self.state, index)
@@ -153,7 +150,7 @@ impl SimCluster {
 
     /// Whether the client may retry a refused operation, even if it may not retry an open one.
     pub(super) fn may_renew(&self, index: usize) -> bool {
-        let progress = &self.state.op_progress()[index];
+        let progress = &self.state.ops()[index];
         matches!(progress.stage, Stage::Failed)
             && self.model.plan[index].may_renew
             && progress.attempts < ATTEMPTS_MAX
@@ -166,40 +163,35 @@ impl SimCluster {
     }
 
     fn is_enabled(&self, step: ModelStep) -> bool {
+        use ModelStep::*;
         let SimCluster { model, state, .. } = self;
         match step {
             _ if step.node().is_some_and(|node| state.is_halted(node)) => false,
-            ModelStep::Deliver { copy: true, .. } | ModelStep::Lose { .. } => {
-                state.network.is_bag()
+            Deliver { copy: true, .. } | Lose { .. } => state.network.is_bag(),
+            Expire { node, timer, .. } => {
+                state.node(node).timer_index(timer).is_some()
+                    && model.may_expire(state, node, timer)
             }
-            ModelStep::Expire { node, timer, .. } => {
-                state.node(node).place_of(timer).is_some() && model.may_expire(state, node, timer)
-            }
-            ModelStep::Persist { node, count } => {
-                (1..=state.node(node).outstanding).contains(&count)
-            }
-            ModelStep::Crash { node, kept, .. } if kept > state.node(node).outstanding => false,
-            ModelStep::Crash { damaged, .. } => !damaged || model.may_damage(state),
-            ModelStep::Request {
+            Persist { node, count } => (1..=state.node(node).outstanding).contains(&count),
+            Crash { node, kept, .. } if kept > state.node(node).outstanding => false,
+            Crash { damaged, .. } => !damaged || model.may_damage(state),
+            Request {
                 operation, again, ..
             } => {
                 self.may_ask(operation.into(), again) || !again && self.may_renew(operation.into())
             }
-            ModelStep::Tell { node, peer, up } => {
-                state
-                    .network
-                    .link_events()
-                    .any(|end| end == (node, peer, up))
-                    && model.may_notify(state, node, peer, up)
+            Tell { node, peer, up } => {
+                let mut events = state.network.link_events();
+                events.any(|it| it == (node, peer, up)) && state.may_notify(node, peer, up)
             }
-            ModelStep::Break { a, b } => {
+            Break { a, b } => {
                 let both_run = !state.is_halted(a) && !state.is_halted(b);
                 both_run && state.network.breakable().any(|pair| pair == (a, b))
             }
-            ModelStep::Administer { limit, .. } => model.settings.bounds.get(limit) > 0,
-            ModelStep::Tick { node } => model.may_tick(state, node),
-            ModelStep::Deliver { .. } | ModelStep::Halt { .. } => true,
-            ModelStep::Stuck => false,
+            Administer { limit, .. } => model.settings.bounds.get(limit) > 0,
+            Tick { node } => model.may_tick(state, node),
+            Deliver { .. } | Halt { .. } => true,
+            Stuck => false,
         }
     }
 
@@ -229,9 +221,9 @@ impl SimCluster {
     /// Takes a choice or, if it is impossible, a similar one. Returns the choice taken.
     pub(super) fn take_similar(&mut self, choice: &SimChoice) -> Option<SimChoice> {
         let exact = self.prepare(choice).map(|it| (choice.0.clone(), it));
-        let (deed, ready) = exact.or_else(|| self.similar_choice(choice))?;
+        let (replay, ready) = exact.or_else(|| self.similar_choice(choice))?;
         self.take(&ready);
-        Some((deed, ready.action.answer_lost))
+        Some((replay, ready.action.answer_lost))
     }
 
     pub(super) fn snapshot(&self) -> SimSnapshot {
@@ -252,7 +244,7 @@ impl SimCluster {
     /// persists are outstanding, and a retry may be a first request.
     fn similar_choice(&self, choice: &SimChoice) -> Option<(ReplayStep, ReadyAction)> {
         let outstanding = |node| self.state.node(node).outstanding;
-        let deed = match choice.0 {
+        let replay = match choice.0 {
             ReplayStep::Deliver(ref envelope, copy) => {
                 ReplayStep::Deliver(self.similar_message(envelope)?, copy)
             }
@@ -267,7 +259,7 @@ impl SimCluster {
                 ReplayStep::Step(step)
             }
         };
-        let choice = (deed, choice.1);
+        let choice = (replay, choice.1);
         let ready = self.prepare(&choice)?;
         Some((choice.0, ready))
     }
@@ -307,7 +299,7 @@ impl SimCluster {
 
     pub(super) fn operations(&self) -> [u64; 3] {
         let mut counts = [0; 3];
-        for progress in self.state.op_progress() {
+        for progress in self.state.ops() {
             match progress.stage {
                 Stage::Planned => {}
                 Stage::Ok(_) => counts[0] += 1,
@@ -316,11 +308,5 @@ impl SimCluster {
             }
         }
         counts
-    }
-}
-
-impl ReadyAction {
-    pub(super) fn sent(&self) -> impl Iterator<Item = &SharedEnvelope> {
-        self.action.outputs().iter().filter_map(AnyOutput::envelope)
     }
 }

@@ -1,11 +1,11 @@
 //! Descriptions and prefixes of a system.
 
-use tribunal_machine::machine::{Machine, NodeId};
+use tribunal_machine::{Machine, NodeId};
 
 use super::TypedSystem;
 use crate::action::ModelStep;
 use crate::cluster::AnyCluster;
-use crate::dyn_system::{AnyCue, AnyPrefix, CueKind, DynFormatter, MessageFilter};
+use crate::dyn_system::{AnyPrefix, AnyPrefixStep, DynFormatter, MessageFilter, StepPattern};
 use crate::labels::{AnyEnvelope, AnyNode, TimerName};
 use crate::panics::{catch_panic, try_format};
 use crate::system::{ModelSystem, PrefixStep};
@@ -43,18 +43,16 @@ impl<S: ModelSystem> DynFormatter for TypedSystem<S> {
     }
 
     fn prefix(&self, name: &str) -> Option<AnyPrefix> {
-        let prefix = S::prefixes()
-            .into_iter()
-            .find(|prefix| prefix.name == name)?;
-        let cues = prefix.cues.into_iter().map(|cue| AnyCue {
-            text: format!("{cue:?}"),
-            kind: self.erase_cue(cue),
+        let prefix = S::prefixes().into_iter().find(|it| it.name == name)?;
+        let steps = prefix.cues.into_iter().map(|step| AnyPrefixStep {
+            text: format!("{step:?}"),
+            kind: self.erase_step(step),
         });
         Some(AnyPrefix {
             name: prefix.name,
             nodes: prefix.nodes,
             needs: prefix.needs,
-            cues: cues.collect(),
+            steps: steps.collect(),
         })
     }
 }
@@ -70,38 +68,37 @@ impl<S: ModelSystem> TypedSystem<S> {
         self.system.describe_message(&envelope.message)
     }
 
-    fn erase_cue(&self, cue: PrefixStep<S::Machine>) -> CueKind {
+    fn erase_step(&self, step: PrefixStep<S::Machine>) -> StepPattern {
         let between = |from, to, fits| -> MessageFilter {
             let fits = erase_filter::<S::Machine>(fits);
             Box::new(move |envelope| (envelope.from, envelope.to) == (from, to) && fits(envelope))
         };
-        match cue {
-            PrefixStep::Expire(node, timer) => CueKind::Expire(node, TimerName::of(&timer)),
-            PrefixStep::Deliver(from, to, fits) => CueKind::Deliver(between(from, to, fits)),
-            PrefixStep::Lose(from, to, fits) => CueKind::Lose(between(from, to, fits)),
-            PrefixStep::LoseAll => CueKind::Lose(Box::new(|_| true)),
-            PrefixStep::Persist(node) => CueKind::Persist(node),
-            PrefixStep::Crash(node, kept) => CueKind::Exact(
-                u8::try_from(kept)
-                    .ok()
-                    .map(|kept| ModelStep::crash(node, kept, false)),
-            ),
-            PrefixStep::Break(a, b) => CueKind::Exact(Some(ModelStep::break_between(a, b))),
-            PrefixStep::Tell(node, peer) => CueKind::Tell(node, peer),
-            PrefixStep::Request(operation, node) => CueKind::Request(operation, node),
+        match step {
+            PrefixStep::Expire(node, timer) => StepPattern::Expire(node, TimerName::of(&timer)),
+            PrefixStep::Deliver(from, to, fits) => StepPattern::Deliver(between(from, to, fits)),
+            PrefixStep::Lose(from, to, fits) => StepPattern::Lose(between(from, to, fits)),
+            PrefixStep::LoseAll => StepPattern::Lose(Box::new(|_| true)),
+            PrefixStep::Persist(node) => StepPattern::Persist(node),
+            PrefixStep::Crash(node, kept) => {
+                let kept = u8::try_from(kept).ok();
+                StepPattern::Exact(kept.map(|kept| ModelStep::crash(node, kept, false)))
+            }
+            PrefixStep::Break(a, b) => StepPattern::Exact(Some(ModelStep::break_between(a, b))),
+            PrefixStep::Tell(node, peer) => StepPattern::Tell(node, peer),
+            PrefixStep::Request(operation, node) => StepPattern::Request(operation, node),
             PrefixStep::Administer(node, request) => {
                 let mut list = self.administration.iter().zip(0..=u8::MAX);
                 let found = list.find(|(each, _)| each.request == request);
-                CueKind::Exact(found.map(|(each, place)| ModelStep::Administer {
+                StepPattern::Exact(found.map(|(each, place)| ModelStep::Administer {
                     node,
                     place,
                     limit: each.limit,
                 }))
             }
-            PrefixStep::Tick(node) => CueKind::Exact(Some(ModelStep::Tick { node })),
-            PrefixStep::Settle(nodes) => CueKind::Settle(nodes, Box::new(|_| false)),
+            PrefixStep::Tick(node) => StepPattern::Exact(Some(ModelStep::Tick { node })),
+            PrefixStep::Settle(nodes) => StepPattern::Settle(nodes, Box::new(|_| false)),
             PrefixStep::SettleBefore(nodes, stays) => {
-                CueKind::Settle(nodes, erase_filter::<S::Machine>(stays))
+                StepPattern::Settle(nodes, erase_filter::<S::Machine>(stays))
             }
         }
     }

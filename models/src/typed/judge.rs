@@ -11,7 +11,7 @@ impl<S: ModelSystem> DynJudge for TypedSystem<S> {
     fn properties(&self) -> Vec<AnyProperty> {
         let properties = self.properties.iter().enumerate();
         let properties = properties.map(|(index, property)| AnyProperty {
-            place: index,
+            index,
             name: property.name,
             about: property.about,
             check: check_kind(&property.check),

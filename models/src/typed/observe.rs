@@ -4,13 +4,13 @@ use std::sync::atomic::Ordering;
 
 use tribunal_checker::specification::{Effect, Specification};
 use tribunal_checker::{TimedCall, is_linearizable_small};
-use tribunal_machine::machine::NodeId;
+use tribunal_machine::NodeId;
 
 use super::TypedSystem;
 use crate::action::NodeOutcome;
 use crate::clients::{History, OpProgress, Stage};
 use crate::dyn_system::{
-    AnyOutput, ClientEvents, DynObserver, FirstBroken, GhostUpdate, OnlyProperty,
+    AnyOutput, ClientEvents, DynObserver, FirstViolation, GhostUpdate, OnlyProperty,
 };
 use crate::judge::HistoryMode;
 use crate::labels::{AnyHistory, AnyNode};
@@ -28,7 +28,7 @@ impl<S: ModelSystem> DynObserver for TypedSystem<S> {
         AnyHistory::of::<S>(History::new(self.plan.len(), S::Object::specification()))
     }
 
-    fn observe_start(&self, nodes: &[AnyNode], left: &[AnyOutput]) -> (AnyValue, FirstBroken) {
+    fn observe_start(&self, nodes: &[AnyNode], left: &[AnyOutput]) -> (AnyValue, FirstViolation) {
         let first = AnyValue::new(S::Ghost::default());
         let mut observer = GhostObserver::new(&self.system, &first, None);
         let nodes = || (1..).map(NodeId).zip(nodes.iter().map(|node| node.typed()));
@@ -75,7 +75,7 @@ impl<S: ModelSystem> DynObserver for TypedSystem<S> {
         history: &AnyHistory,
         events: &ClientEvents<'_>,
         only: OnlyProperty,
-    ) -> (AnyHistory, FirstBroken) {
+    ) -> (AnyHistory, FirstViolation) {
         let mut history = history.typed::<S>().clone();
         let mut first = None;
         if events.forgot {
@@ -150,10 +150,8 @@ impl<S: ModelSystem> TypedSystem<S> {
             return None;
         }
         let named = |check: fn(&Check<S>) -> bool| {
-            let mut judged = self.judged_properties(only);
-            judged
-                .find(|property| check(&property.check))
-                .map(|property| property.name)
+            let found = self.judged_properties(only).find(|it| check(&it.check));
+            found.map(|property| property.name)
         };
         let judged = |name: &&'static str| may_break(name, only);
         let fail_means_never = named(|check| matches!(check, Check::FailMeansNever));
@@ -196,11 +194,8 @@ impl<S: ModelSystem> TypedSystem<S> {
             // subset of those before a later one. This operation completed just before the first
             // invocation that knows of it.
             let knows = |other: &&OpProgress<_>| other.before & (1 << index) != 0;
-            let first = operations
-                .iter()
-                .filter(knows)
-                .map(|other| invoked(other.before))
-                .min();
+            let later = operations.iter().filter(knows);
+            let first = later.map(|other| invoked(other.before)).min();
             let known = first.filter(|_| mode != HistoryMode::Timeless);
             let completed = known.map_or(u32::MAX, |first| first - 1);
             timed.push(TimedCall {
@@ -217,7 +212,7 @@ struct GhostObserver<'a, S: ModelSystem> {
     system: &'a S,
     ghost: &'a S::Ghost,
     draft: Draft<'a, S::Ghost>,
-    first: FirstBroken,
+    first: FirstViolation,
     only: OnlyProperty,
 }
 
@@ -288,13 +283,13 @@ fn may_break(property: &'static str, only: OnlyProperty) -> bool {
 }
 
 fn take_first(
-    first: &mut FirstBroken,
-    index: usize,
+    first: &mut FirstViolation,
+    at: usize,
     broken: Option<Violation>,
     only: OnlyProperty,
 ) {
     let judged = broken.filter(|broken| may_break(broken.property, only));
     if let (Some(broken), None) = (judged, &first) {
-        *first = Some((index, broken));
+        *first = Some((at, broken));
     }
 }

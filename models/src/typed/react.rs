@@ -1,11 +1,13 @@
 //! The reactions of a system's nodes.
 
 use tribunal_machine::fingerprint::{answer_to, hash_of, message_to};
-use tribunal_machine::machine::{Clock, Input, Machine, NodeId, RequestId};
+use tribunal_machine::{Clock, Input, Machine, NodeId, RequestId};
 
 use super::TypedSystem;
 use crate::cluster::{AnyCluster, Cluster};
-use crate::dyn_system::{AnyAdminOp, AnyClientOp, AnyInput, AnyOutput, DynHandler, RawReaction};
+use crate::dyn_system::{
+    AnyAdminOp, AnyClientOp, AnyInput, AnyOutput, DynHandler, NodeRef, RawReaction,
+};
 use crate::labels::{AnyAnswer, AnyEnvelope, AnyNode, TimerName};
 use crate::model::Settings;
 use crate::network::Envelope;
@@ -33,9 +35,9 @@ impl<S: ModelSystem> DynHandler for TypedSystem<S> {
     }
 
     fn administration(&self) -> Vec<AnyAdminOp> {
-        let requests = self.administration.iter().map(|asked| AnyAdminOp {
-            limit: asked.limit,
-            about: asked.about.clone(),
+        let requests = self.administration.iter().map(|it| AnyAdminOp {
+            limit: it.limit,
+            about: it.about.clone(),
         });
         requests.collect()
     }
@@ -61,15 +63,9 @@ impl<S: ModelSystem> DynHandler for TypedSystem<S> {
         self.erase_reaction(id, None, Node::start(clock, self.host(id, settings)))
     }
 
-    fn react(
-        &self,
-        id: NodeId,
-        node: &AnyNode,
-        cause: AnyInput<'_>,
-        settings: &Settings,
-    ) -> RawReaction {
-        let node = node.typed();
-        let stimulus = self.stimulus(node, cause);
+    fn react(&self, at: NodeRef<'_>, input: AnyInput<'_>, settings: &Settings) -> RawReaction {
+        let (id, node) = (at.0, at.1.typed());
+        let stimulus = self.stimulus(node, input);
         let host = self.host(id, settings);
         let reaction = node.react(&stimulus, host);
         nondeterminism::check_reaction(S::NAME, (id, node), &stimulus, host, &reaction);
@@ -92,15 +88,9 @@ impl<S: ModelSystem> DynHandler for TypedSystem<S> {
         turns
     }
 
-    fn transition(
-        &self,
-        id: NodeId,
-        node: &AnyNode,
-        cause: AnyInput<'_>,
-        settings: &Settings,
-    ) -> Transition {
-        let node = node.typed();
-        let stimulus = self.stimulus(node, cause);
+    fn transition(&self, at: NodeRef<'_>, input: AnyInput<'_>, settings: &Settings) -> Transition {
+        let (id, node) = (at.0, at.1.typed());
+        let stimulus = self.stimulus(node, input);
         let event = to_event(&stimulus, id);
         match catch_panic(|| node.react(&stimulus, self.host(id, settings))) {
             Ok(reaction) => to_transition(id, event, &reaction),
@@ -148,8 +138,8 @@ impl<S: ModelSystem> TypedSystem<S> {
         }
     }
 
-    fn stimulus(&self, node: &Node<S::Machine>, cause: AnyInput<'_>) -> Stimulus<S::Machine> {
-        let input = match cause {
+    fn stimulus(&self, node: &Node<S::Machine>, input: AnyInput<'_>) -> Stimulus<S::Machine> {
+        let input = match input {
             AnyInput::Persist(count) => return Stimulus::Complete(usize::from(count)),
             AnyInput::Crash(kept) => return Stimulus::Crash(usize::from(kept)),
             AnyInput::Damage(kept) => return Stimulus::Damage(usize::from(kept)),
@@ -185,27 +175,18 @@ impl<S: ModelSystem> TypedSystem<S> {
         before: Option<&Node<S::Machine>>,
         reaction: Reaction<S::Machine>,
     ) -> RawReaction {
-        let Reaction {
-            node,
-            passed,
-            left,
-            timers,
-        } = reaction;
+        let (node, passed, timers) = (reaction.node, reaction.passed, reaction.timers);
         let clock = node.clock();
         let wrote = before.is_some_and(|before| before.durable() != node.durable());
         let is_other = before.is_none_or(|before| *before != node);
-        let states = passed
-            .iter()
-            .map(|it| AnyOutput::Durable(AnyValue::new((**it).clone())));
-        let left = left.into_iter();
+        let states = passed.iter().map(|it| AnyValue::new((**it).clone()));
+        let left = reaction.left.into_iter();
         let left = left.filter_map(|departure| self.erase_output(id, clock, departure));
-        let timers = timers.into_iter();
+        let timers = timers.iter().map(|(it, span)| (TimerName::of(it), *span));
         RawReaction {
-            outputs: states.chain(left).collect(),
+            outputs: states.map(AnyOutput::Durable).chain(left).collect(),
             wrote: wrote || !passed.is_empty(),
-            timers: timers
-                .map(|(timer, span)| (TimerName::of(&timer), span))
-                .collect(),
+            timers: timers.collect(),
             node: is_other.then(|| AnyNode::of(&self.system, node)),
         }
     }

@@ -96,7 +96,7 @@ impl TwoPhase {
 
     fn on_message(&mut self, from: NodeId, message: Message, config: &Config, out: &mut Out) {
         match (message, self.phase) {
-            (Message::Prepare, Phase::Decided(_)) => self.send_phase(from, out),
+            (Message::Prepare, Phase::Decided(_)) => self.announce(from, out),
             (_, Phase::Decided(_)) => {}
             (Message::Prepare, _) => {
                 self.enter(Phase::Prepared, out);
@@ -113,7 +113,7 @@ impl TwoPhase {
         }
     }
 
-    fn send_phase(&self, peer: NodeId, out: &mut Out) {
+    fn announce(&self, peer: NodeId, out: &mut Out) {
         match self.phase {
             Phase::Idle => {}
             Phase::Prepared => out.send(peer, Message::Prepare),
@@ -171,13 +171,13 @@ impl Machine for TwoPhase {
                     config
                         .participants
                         .iter()
-                        .for_each(|peer| self.send_phase(*peer, out));
+                        .for_each(|peer| self.announce(*peer, out));
                     out.set_timer(VoteTimeout, Span::Election);
                 }
             }
             (Input::Timer(VoteTimeout), _) => self.decide(false, config, out),
             (Input::Link { peer, up: true }, _) if config.id == COORDINATOR => {
-                self.send_phase(peer, out)
+                self.announce(peer, out)
             }
             _ => {}
         }
