@@ -57,7 +57,7 @@ struct NewAdapter {
 
 pub fn run(args: AdapterArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
     match args.command {
-        AdapterCommand::New { folder, driver } => create_skeleton(&folder, driver, format),
+        AdapterCommand::New { folder, driver } => create(&folder, driver, format),
         AdapterCommand::Check { file, nodes, net } => {
             let file = match file.is_dir() {
                 true => file.join(tribunal_adapter::manifest::FILE),
@@ -75,11 +75,7 @@ pub fn run(args: AdapterArgs, format: OutputFormat) -> anyhow::Result<Conclusion
     }
 }
 
-fn create_skeleton(
-    folder: &Path,
-    driver: Language,
-    format: OutputFormat,
-) -> anyhow::Result<Conclusion> {
+fn create(folder: &Path, driver: Language, format: OutputFormat) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
     let name = folder.file_name().unwrap_or(folder.as_os_str());
     let name = Name::new(name.to_string_lossy().into_owned()).map_err(usage)?;

@@ -22,15 +22,11 @@ use tribunal_search::{Bounds, CheckError, CheckOptions, Granularity, Limit, Repo
 use self::eta::EtaCache;
 use crate::exit::{Conclusion, usage};
 use crate::interrupt::Interrupt;
-use crate::lookup;
-use crate::merge;
 use crate::output::{self, OutputFormat, shell_flag, shell_path};
-use crate::path_page;
-use crate::program;
 use crate::progress::ProgressLine;
-use crate::simulate::{self, SimulationRun};
-use crate::systems;
+use crate::simulate::{self, SeedRun};
 use crate::units::{Size, Time, in_range, one_of, parse_shard, with_commas};
+use crate::{lookup, merge, path_page, program, systems};
 
 /// `tribunal check`.
 #[derive(Args, Clone, Debug)]
@@ -158,9 +154,8 @@ impl Args for LimitArgs {
 impl FromArgMatches for LimitArgs {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let given = |limit: Limit| Some((limit, *matches.get_one(limit.name())?));
-        Ok(LimitArgs(
-            Limit::ALL.into_iter().filter_map(given).collect(),
-        ))
+        let given = Limit::ALL.into_iter().filter_map(given);
+        Ok(LimitArgs(given.collect()))
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
@@ -174,10 +169,7 @@ pub fn run(args: CheckArgs, format: OutputFormat) -> anyhow::Result<Conclusion> 
     let model = systems::model(&args.system)?;
     let system = model.as_ref();
     let options = args.options(system)?;
-    args.html
-        .as_deref()
-        .map(path_page::check_target)
-        .transpose()?;
+    path_page::check_target(args.html.as_deref())?;
     args.spill.as_deref().map(create_folder).transpose()?;
     if let Some(address) = &args.explore {
         return serve_explorer(system, &options, address);
@@ -185,20 +177,17 @@ pub fn run(args: CheckArgs, format: OutputFormat) -> anyhow::Result<Conclusion> 
     if args.goes_on.is_some() && !args.is_unrestricted() {
         refuse!("--for goes on after the usual searches, with bounds of its own; leave out yours");
     }
-    let mut profiles = args.profiles(system, &options)?;
-    let of_all: Vec<String> = profiles
-        .iter()
-        .map(|it| args.command_line(it.name))
-        .collect();
+    let mut profiles = args.profiles(system, options.bounds)?;
+    let command = |profile: &Profile| args.command_line(profile.name);
+    let of_all: Vec<String> = profiles.iter().map(command).collect();
     let mut part = None;
     if let Some(shard) = args.shard {
-        profiles = args.select_shard(profiles, shard)?;
+        profiles = args.shard_of(profiles, shard)?;
         let begun = shard::begin(&args, shard, &of_all);
         begun.save(&args.out)?;
         part = Some(begun);
     }
     let folder = args.checkpoint_folder(&profiles)?;
-    let command = |profile: &Profile| args.command_line(profile.name);
     let commands: Vec<String> = profiles.iter().map(command).collect();
     let searches = (&profiles[..], &commands[..]);
     let (mut report, refuting) = run_searches(system, searches, &options, folder, began)?;
@@ -218,7 +207,7 @@ pub fn run(args: CheckArgs, format: OutputFormat) -> anyhow::Result<Conclusion> 
         let out = shell_path(&args.out);
         eprintln!("part {number} of {count}: join them with {program} merge {out} …");
     }
-    let is_refuted = seeds.as_ref().and_then(SimulationRun::objection).is_some();
+    let is_refuted = seeds.as_ref().and_then(SeedRun::objection).is_some();
     let time = args.generation_time(system, began);
     let time = time.filter(|_| is_whole && !is_refuted);
     let searched = time.map(|time| generated::search(system, &args, time));
@@ -289,7 +278,7 @@ fn run_searches(
                 let left = eta.time_left(commands, index, now, time);
                 let most = limit.map_or(Duration::MAX, |all| time_left(all, began));
                 let left = left.map(|left| left.min(most));
-                title.clone() + &progress_text(&progress, visited + now, began.elapsed(), left)
+                title.clone() + &status(&progress, visited + now, began.elapsed(), left)
             });
             interrupt.flow()
         })?;
@@ -419,14 +408,10 @@ pub(crate) fn check_error(error: CheckError) -> anyhow::Error {
 
 impl CheckArgs {
     /// The searches to run: those of the system, or a single one with the given start or bounds.
-    fn profiles(
-        &self,
-        system: &dyn System,
-        options: &CheckOptions,
-    ) -> anyhow::Result<Vec<Profile>> {
+    fn profiles(&self, system: &dyn System, bounds: Bounds) -> anyhow::Result<Vec<Profile>> {
         let is_one = self.from.is_some() || self.bounds.are_given() && !system.bounds_are_for_all();
         if is_one && self.profile.is_none() {
-            return Ok(vec![Profile::new("", options.bounds)]);
+            return Ok(vec![Profile::new("", bounds)]);
         }
         let wide = || Profile::new("wide", system.wide_bounds());
         let wide = self.bounds.wide.then(wide);
@@ -450,9 +435,7 @@ impl CheckArgs {
     /// The folder for checkpoints: empty for `--checkpoint`, with saved searches for `--resume`.
     fn checkpoint_folder(&self, profiles: &[Profile]) -> anyhow::Result<Option<&Path>> {
         let is_there = |folder: &Path| {
-            let mut files = profiles
-                .iter()
-                .map(|profile| checkpoint_path(folder, profile));
+            let mut files = profiles.iter().map(|it| checkpoint_path(folder, it));
             files.any(|file| file.exists())
         };
         match (&self.resume, &self.checkpoint) {
@@ -519,11 +502,7 @@ impl CheckArgs {
     }
 
     /// One part of the searches, which is the same on every machine.
-    fn select_shard(
-        &self,
-        all: Vec<Profile>,
-        shard: (usize, usize),
-    ) -> anyhow::Result<Vec<Profile>> {
+    fn shard_of(&self, all: Vec<Profile>, shard: (usize, usize)) -> anyhow::Result<Vec<Profile>> {
         let (searches, parts) = (all.len(), shard.1);
         if parts > searches {
             let system = &self.system;
@@ -554,7 +533,6 @@ impl CheckArgs {
         self.bug.is_none() && self.shard.is_none() && self.is_unrestricted()
     }
 
-    /// Whether nothing restricts what is checked.
     fn is_unrestricted(&self) -> bool {
         let chosen = [&self.profile, &self.from, &self.property];
         chosen.iter().all(|choice| choice.is_none()) && !self.bounds.are_given()
@@ -685,12 +663,7 @@ pub(crate) fn setting_flags(set: &[(String, u8)]) -> impl Iterator<Item = String
     words.map(|(name, value)| format!("--set {name}={value}"))
 }
 
-fn progress_text(
-    progress: &Progress,
-    states: u64,
-    time: Duration,
-    left: Option<Duration>,
-) -> String {
+fn status(progress: &Progress, states: u64, time: Duration, left: Option<Duration>) -> String {
     let mib = progress.memory.map(|bytes| bytes >> 20);
     let memory = mib.map(|mib| format!(", {mib} MiB"));
     let kept = match progress.is_unkept {

@@ -210,7 +210,7 @@ impl Cli {
         let CliCommand::Run(args) = &self.command else {
             return None;
         };
-        let campaign = args.asked.campaign();
+        let campaign = args.common.campaign();
         let drawn = campaign.and_then(|campaign| campaign.load_schedule());
         drawn.err().map(|error| format!("{error:#}"))
     }
@@ -322,7 +322,7 @@ mod tests {
         let CliCommand::Run(args) = cli.command else {
             panic!("not `run`")
         };
-        assert_eq!(args.asked.campaign().unwrap().nodes, 7);
+        assert_eq!(args.common.campaign().unwrap().nodes, 7);
     }
 
     #[test]
@@ -377,7 +377,7 @@ mod tests {
                 panic!("not `run`")
             };
             let drawn = args
-                .asked
+                .common
                 .campaign()
                 .and_then(|campaign| campaign.load_schedule());
             if let Err(error) = drawn {

@@ -9,11 +9,10 @@ use anyhow::Context as _;
 use serde::Serialize;
 use tribunal_histories::{Event, History, Kind, Nil, Value, WriteFormat};
 
-use crate::exit::{Conclusion, usage};
-use crate::input;
+use crate::exit::{Conclusion, usage, write_error};
 use crate::output::{self, OutputFormat, shell_path};
-use crate::program;
 use crate::units::one_of;
+use crate::{input, program};
 
 /// `tribunal convert`.
 #[derive(clap::Args, Debug)]
@@ -31,7 +30,7 @@ pub struct ConvertArgs {
     #[arg(long, value_parser = input::format_parser(), value_name = "FORMAT")]
     pub from: Option<tribunal_histories::Format>,
     #[command(flatten)]
-    pub said: input::MeaningArgs,
+    pub meanings: input::MeaningArgs,
     /// The new file, which must not exist yet [default: stdout]
     #[arg(long, value_name = "FILE")]
     pub out: Option<PathBuf>,
@@ -59,10 +58,10 @@ pub fn run(args: ConvertArgs, format: OutputFormat) -> anyhow::Result<Conclusion
         WriteFormat::Jsonl => "jsonl",
     };
     let from = args.from.map(|from| format!(" --from {}", from.name()));
-    let typed = from.unwrap_or_default() + &args.said.to_flags();
+    let typed = from.unwrap_or_default() + &args.meanings.to_flags();
     let (program, file) = (program::name(), shell_path(&args.file));
     let again = format!("{program} convert {file} --to {to}{typed}");
-    let (history, from) = input::read(&path, args.from, args.said.read_options(), &again)?;
+    let (history, from) = input::read(&path, args.from, args.meanings.read_options(), &again)?;
     input::print_notes(&history, &path);
     if !history.left_out.is_empty() {
         let names = history.left_out.join("`, `");
@@ -116,5 +115,5 @@ fn write(history: &History, to: WriteFormat, out: &PathBuf) -> anyhow::Result<()
         })
     })?;
     let written = history.write_as(to, BufWriter::new(file));
-    written.map_err(|error| usage(format!("cannot write {}: {error}", out.display())))
+    written.map_err(|error| write_error(out, &error))
 }

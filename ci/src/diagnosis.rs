@@ -114,7 +114,6 @@ fn explain_anomaly(witness: &Json) -> String {
     }
 }
 
-/// The sentence for a cycle of transactions.
 fn explain_cycle(name: &str, links: &[Json]) -> String {
     let kinds = links.iter().filter_map(|link| link["kind"].as_str());
     let mut kinds: Vec<&str> = kinds.collect();
@@ -192,7 +191,7 @@ fn explain_order(history: &History, witness: &Witness) -> Option<String> {
             })
         }
         Spec::Register | Spec::CasRegister | Spec::Kv => {
-            explain_stale_read(&on_key, refuted, &history.header.initial, &named("key"))
+            stale_read(&on_key, refuted, &history.header.initial, &named("key"))
         }
         _ if witness.never_written => {
             let (f, value) = (&refuted.f, brief(answer));
@@ -228,7 +227,7 @@ fn explain_order(history: &History, witness: &Witness) -> Option<String> {
         }
         Spec::Mutex | Spec::OwnedMutex | Spec::ReentrantMutex | Spec::FencedLock => {
             let is_owned = witness.spec != Spec::Mutex;
-            let holder = lock_holder(&on_key, refuted, witness.prefix.last, is_owned)?;
+            let holder = holder(&on_key, refuted, witness.prefix.last, is_owned)?;
             Some(format!(
                 "Two clients hold {} at once: process {holder} had it when process {} got it.",
                 named("lock"),
@@ -249,16 +248,11 @@ fn explain_order(history: &History, witness: &Witness) -> Option<String> {
 fn other_key_hint(all: &[Operation], refuted: &Operation, answer: &Value) -> String {
     let is_put = |it: &&Operation| it.argument == *answer && it.outcome != Outcome::Fail;
     let others: Vec<&Operation> = all.iter().filter(is_put).collect();
-    match (
-        &others[..],
-        others.first().and_then(|other| other.key.as_ref()),
-    ) {
+    let key = others.first().and_then(|other| other.key.as_ref());
+    match (&others[..], key) {
         ([other], Some(key)) if other.key != refuted.key => {
-            format!(
-                ", which process {} put under key {}",
-                other.process,
-                brief(key)
-            )
+            let (process, key) = (other.process, brief(key));
+            format!(", which process {process} put under key {key}")
         }
         _ => String::new(),
     }
@@ -269,7 +263,7 @@ fn is_read(operation: &Operation) -> bool {
 }
 
 /// A value that a register certainly held at some time during the operation.
-fn certain_value(operation: &Operation) -> Option<&Value> {
+fn held_value(operation: &Operation) -> Option<&Value> {
     let Outcome::Ok(answer) = &operation.outcome else {
         return None;
     };
@@ -297,7 +291,7 @@ fn may_leave(operation: &Operation, value: &Value) -> bool {
 }
 
 /// A read of a value that had been replaced before the read began.
-fn explain_stale_read(
+fn stale_read(
     on_key: &[&Operation],
     late: &Operation,
     initial: &Value,
@@ -323,29 +317,26 @@ fn explain_stale_read(
     }
     // The end of the last write of this value, if all of them are known to have taken effect.
     let last = writers.try_fold(0, |last, writer| {
-        let completed = writer
-            .completed
-            .filter(|_| certain_value(writer).is_some())?;
+        let completed = held_value(writer).and(writer.completed)?;
         Some(last.max(completed))
     })?;
     let is_newer = |it: &&&Operation| {
         let is_over = it.completed.is_some_and(|at| at < late.invoked);
-        it.invoked >= last && is_over && certain_value(it).is_some_and(|value| value != found)
+        it.invoked >= last && is_over && held_value(it).is_some_and(|value| value != found)
     };
     let newer = on_key.iter().filter(is_newer);
     let newer = newer.max_by_key(|it| it.completed)?;
     let may_replace = |it: &&Operation| {
-        let is_over =
-            it.completed.is_some_and(|at| at < newer.invoked) && certain_value(it).is_some();
+        let is_over = it.completed.is_some_and(|at| at < newer.invoked) && held_value(it).is_some();
         let is_other = it.invoked != newer.invoked && it.invoked < late.invoked;
         let is_write = !is_read(it) && it.outcome != Outcome::Fail;
-        is_other && is_write && !is_over && certain_value(it) != certain_value(newer)
+        is_other && is_write && !is_over && held_value(it) != held_value(newer)
     };
     let when = match on_key.iter().any(may_replace) {
         true => "before",
         false => "when",
     };
-    let (newer, found) = (brief(certain_value(newer)?), brief(found));
+    let (newer, found) = (brief(held_value(newer)?), brief(found));
     Some(match did {
         None => format!(
             "A stale read: {key} held {newer} {when} the read began, and the read returned {found}."
@@ -390,19 +381,13 @@ fn explain_count(on_key: &[&Operation], read: &Operation, counter: &str) -> Opti
     }
 }
 
-/// Whether an operation got a lock.
 fn is_acquired(operation: &Operation) -> bool {
     operation.f == "acquire"
         && matches!(&operation.outcome, Outcome::Ok(answer) if *answer != Value::Bool(false))
 }
 
 /// The process that held a lock while another one acquired it, and had not begun to release it.
-fn lock_holder(
-    on_key: &[&Operation],
-    second: &Operation,
-    last: u64,
-    is_owned: bool,
-) -> Option<u64> {
+fn holder(on_key: &[&Operation], second: &Operation, last: u64, is_owned: bool) -> Option<u64> {
     let is_first = |it: &&&Operation| {
         it.process != second.process && is_acquired(it) && it.completed.is_some_and(|at| at <= last)
     };

@@ -61,6 +61,10 @@ pub fn write_error(path: &Path, error: &io::Error) -> anyhow::Error {
     usage(format!("cannot write {}: {error}", path.display()))
 }
 
+pub fn page_error(path: &Path, why: &dyn fmt::Display) -> anyhow::Error {
+    usage(format!("cannot write the page {}: {why}", path.display()))
+}
+
 /// Prints an error to stderr, and returns the exit code.
 pub fn report_error(error: &anyhow::Error) -> u8 {
     let (label, code) = match is_usage(error) {

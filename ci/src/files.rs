@@ -26,7 +26,6 @@ use crate::output::{self, OutputFormat};
 const CHUNK_BYTES: usize = 64 << 10;
 /// A read returns the whole file at once.
 const FILE_BYTES_MAX: u64 = 16 << 20;
-/// The time limit of one request.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The tree for users; campaigns use others.
 const KEY: u64 = 0;

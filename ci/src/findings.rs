@@ -11,13 +11,10 @@ use tabled::builder::Builder;
 use tribunal_runtime::systems::Tuning;
 
 use crate::campaign::{block_on, check_platform};
-use crate::child;
-use crate::diagnosis;
 use crate::exit::{Conclusion, UsageError};
-use crate::lookup;
 use crate::output::{self, CliOutput, ItemList, OutputFormat};
-use crate::systems;
 use crate::units::HumanTime;
+use crate::{child, diagnosis, lookup, systems};
 
 /// `tribunal findings`.
 #[derive(Args, Debug)]
@@ -196,7 +193,7 @@ impl Finding {
     fn reproduce(&self, args: &FindingsArgs) -> anyhow::Result<FindingResult> {
         let system = self.run.split(' ').next().unwrap_or_default();
         let system = systems::find(system)?;
-        if let Err(error) = systems::start(&system, None, Tuning::default()) {
+        if let Err(error) = system.start(None, Tuning::default()) {
             return Ok(FindingResult {
                 reason: Some(error.downcast::<UsageError>()?.0),
                 ..self.result("not installed")
@@ -234,7 +231,7 @@ fn show(items: &[FindingResult]) -> String {
     let titles = ["finding", "expected", "observed", "time"];
     rows.push_record(titles.into_iter().take(columns));
     for item in items {
-        let time = HumanTime(Duration::from_secs_f64(item.seconds)).to_string();
+        let time = HumanTime::secs(item.seconds).to_string();
         let (expected, observed) = (item.expected.to_string(), item.observed.to_owned());
         let row = [item.name.to_owned(), expected, observed, time];
         rows.push_record(row.into_iter().take(columns));

@@ -84,7 +84,6 @@ pub struct MeaningArgs {
 }
 
 impl MeaningArgs {
-    /// The options for the reader.
     pub fn read_options(&self) -> ReadOptions {
         let mut reading = ReadOptions::default();
         let meanings = &mut reading.meanings;
@@ -100,7 +99,6 @@ impl MeaningArgs {
         reading
     }
 
-    /// Adds more of these options.
     pub fn merge(mut self, more: MeaningArgs) -> MeaningArgs {
         self.outcome.extend(more.outcome);
         self.op.extend(more.op);

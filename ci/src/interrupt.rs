@@ -69,11 +69,7 @@ impl Interrupt {
 
     /// Like [`Self::listen`], without a runtime. Listens until the returned one is dropped.
     pub fn listen_blocking(first: &'static str) -> anyhow::Result<(Interrupt, Runtime)> {
-        let runtime = Builder::new_multi_thread()
-            .worker_threads(1)
-            .enable_all()
-            .build()
-            .context("start the runtime")?;
+        let runtime = new_runtime(1)?;
         let guard = runtime.enter();
         let interrupt = Interrupt::listen(first, "")?;
         drop(guard);
@@ -97,4 +93,10 @@ impl Interrupt {
             std::future::pending::<()>().await;
         }
     }
+}
+
+pub fn new_runtime(threads: usize) -> anyhow::Result<Runtime> {
+    let mut builder = Builder::new_multi_thread();
+    let built = builder.worker_threads(threads).enable_all().build();
+    built.context("start the runtime")
 }

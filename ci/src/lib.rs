@@ -10,14 +10,14 @@
 //! | `workload` | the operations of clients in a campaign |
 //! | `systems`, `program` | the systems by name, and those that this program adds |
 //! | `input` | history files in all formats |
-//! | `html`, `picture`, `sequence` | HTML pages: a refuted history, a run, the path to a violation |
+//! | `html`, `run_report`, `path_page` | HTML pages: a refuted history, a run, the path to a violation |
 //! | `maelstrom` | the flags and workloads of Maelstrom |
 //! | `merge`, `summary` | the results of several machines; failures, grouped by kind |
 //! | `diagnosis` | a refuted history in one sentence |
 //! | `child` | this program as its own child process |
-//! | `exit`, `output`, `junit`, `names`, `units` | exit codes, stdout, results for CI services, spelling, quantities |
+//! | `exit`, `output`, `junit`, `lookup`, `units` | exit codes, stdout, results for CI services, spelling, quantities |
 //! | `progress`, `interrupt` | progress lines, and Ctrl-C |
-//! | `log`, `memory` | log messages, and running out of memory |
+//! | `log`, `oom` | log messages, and running out of memory |
 //!
 //! Logic that another crate could own does not belong here.
 

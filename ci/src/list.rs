@@ -14,10 +14,9 @@ use tribunal_search::registry::AboutProperty;
 
 use crate::check::show;
 use crate::exit::{Conclusion, usage};
-use crate::lookup;
 use crate::output::{self, ItemList, OutputFormat, joined};
 use crate::systems::{self, SystemEntry};
-use crate::workload;
+use crate::{lookup, workload};
 
 /// `tribunal list`.
 #[derive(Args, Debug)]
@@ -84,17 +83,11 @@ pub fn run(args: &ListArgs, format: OutputFormat) -> anyhow::Result<Conclusion> 
     output::print_done("list", began, ItemList { items }, format, || human)
 }
 
-/// Keeps only what belongs to one system.
 fn filter_system(system: &str, lists: &mut Vec<(ListKind, Vec<ListItem>)>) -> anyhow::Result<()> {
     lookup::find("system", system, &systems::names(), |name| name)?;
     let is_its = |item: &ListItem| item.more["system"] == system;
-    let of_systems = [
-        ListKind::Bugs,
-        ListKind::Properties,
-        ListKind::Profiles,
-        ListKind::Settings,
-    ];
-    lists.retain(|(what, _)| of_systems.contains(what));
+    use ListKind::{Bugs, Profiles, Properties, Settings};
+    lists.retain(|(what, _)| matches!(what, Bugs | Properties | Profiles | Settings));
     if lists.is_empty() {
         return Err(usage(
             "expected `bugs`, `properties`, `profiles` or `settings` before a system; the other lists \

@@ -8,7 +8,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::output::plain;
 
-/// Shows messages up to the level `usual`, or those that `TRIBUNAL_LOG` selects by level and
+/// Shows messages up to the level `default`, or those that `TRIBUNAL_LOG` selects by level and
 /// target, such as `tribunal_runtime=debug,warn`.
 pub fn init(default: LevelFilter) {
     let asked = std::env::var("TRIBUNAL_LOG").ok().map(|targets| {

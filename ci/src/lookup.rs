@@ -4,6 +4,8 @@ use tribunal_adapter::did_you_mean::did_you_mean;
 use tribunal_checker::Checker;
 use tribunal_checker::transactions::Level;
 use tribunal_machine::bugs::Bug;
+use tribunal_nemesis::FaultKind;
+use tribunal_nemesis::fault::UnknownWord;
 
 use crate::exit::usage;
 use crate::output::{joined, shell_word};
@@ -100,6 +102,15 @@ pub fn print_bug_hint(command: &str, system: &str, bug: &Bug, host: &str, args: 
             "note: {name} went unnoticed; this command finds it: {program} {command} {system} \
              --bug {name}{args}"
         );
+    }
+}
+
+/// The faults with this name, or those of a package. A system's own fault wins over a package.
+pub fn faults_named(word: &str) -> Result<Vec<FaultKind>, UnknownWord> {
+    let package = FaultKind::PACKAGES.iter().find(|(name, _)| *name == word);
+    match (word.parse(), package) {
+        (Err(_), Some((_, faults))) => Ok(faults.to_vec()),
+        (fault, _) => fault.map(|fault| vec![fault]),
     }
 }
 

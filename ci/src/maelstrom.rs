@@ -20,7 +20,7 @@ const WORKLOADS: [(&str, &str); 10] = [
     ("txn-rw-register", "rw-register"),
 ];
 
-/// Translates the words behind `run maelstrom`, if these stand at `place`. Words of `run` itself
+/// Translates the words behind `run maelstrom`, if these stand at `index`. Words of `run` itself
 /// stay as they are.
 pub fn translate(all: &mut Vec<OsString>, index: usize) {
     let is_it = |pair: &[OsString]| (pair[0] == "run" || pair[0] == "soak") && pair[1] == NAME;

@@ -24,7 +24,7 @@ use crate::html::escape;
 use crate::junit::{self, TestCase};
 use crate::output::{self, CliOutput, OutputFormat, joined};
 use crate::program;
-use crate::summary::{FailureGroup, ResultRow, ResultSummary, VerdictCounts};
+use crate::summary::{FailureGroup, ResultRow, Summary, VerdictCounts};
 use crate::units::{HumanTime, format_utc, plural, with_commas};
 
 /// Where GitHub reads the summary of a job.
@@ -49,7 +49,7 @@ struct MergeReport {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     problems: Vec<String>,
     #[serde(flatten)]
-    summary: ResultSummary,
+    summary: Summary,
     page: PathBuf,
     junit: PathBuf,
 }
@@ -107,7 +107,7 @@ pub fn run(args: &MergeArgs, format: OutputFormat) -> anyhow::Result<Conclusion>
     let mut merged = MergeReport {
         splits: Vec::new(),
         problems,
-        summary: ResultSummary::default(),
+        summary: Summary::default(),
         page: out.join("merged.html"),
         junit: out.join("merged.xml"),
     };
@@ -241,7 +241,7 @@ impl MergeReport {
                 split.parts.join(" "),
                 split.verdicts.to_string(),
                 split.states.map(with_commas).unwrap_or_default(),
-                HumanTime(Duration::from_secs_f64(split.seconds)).to_string(),
+                HumanTime::secs(split.seconds).to_string(),
                 format_utc(split.began_unix_ms),
             ]
         });
@@ -281,7 +281,6 @@ impl MergeReport {
         Ok(())
     }
 
-    /// Adds the result to the summary of a job.
     fn write_job_summary(&self, verdict: Conclusion) -> anyhow::Result<()> {
         if let Some(file) = env::var_os(GITHUB_SUMMARY).filter(|file| !file.is_empty()) {
             let writing = || format!("write the summary of the job to {}", file.display());

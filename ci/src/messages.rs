@@ -15,7 +15,6 @@ use crate::units::with_commas;
 /// The journal in the folder of a run.
 pub const JOURNAL: &str = "messages.jsonl";
 
-/// The most messages of a diagram.
 const DIAGRAM_MAX: usize = 200;
 
 #[derive(Deserialize)]
@@ -113,13 +112,8 @@ pub fn diagram(folder: &Path, began: f64, violation: Option<f64>) -> Option<Stri
         Some(lost) if violation.is_some() && before == all => lost.saturating_sub(DIAGRAM_MAX / 10),
         _ => before.saturating_sub(DIAGRAM_MAX),
     };
-    render(
-        &mut read_journal(folder)
-            .skip(first)
-            .take(DIAGRAM_MAX)
-            .collect::<Vec<_>>(),
-        began,
-    )
+    let shown = read_journal(folder).skip(first).take(DIAGRAM_MAX);
+    render(&mut shown.collect::<Vec<_>>(), began)
 }
 
 /// Each message is a step, in the order of their ends. Its arrow begins where it was sent.
@@ -131,11 +125,7 @@ fn render(messages: &mut [RoutedMessage], began: f64) -> Option<String> {
     for message in messages.iter() {
         let (from, to, words) = (&message.from, &message.to, message.label());
         let at = (message.end_time() - began) / 1e3;
-        let lost = if message.arrived.is_none() {
-            " is lost"
-        } else {
-            ""
-        };
+        let lost = message.arrived.map_or(" is lost", |_| "");
         steps.push((
             format!("{from} -> {to}: {words}{lost}"),
             vec![format!("{at:.3} s")],
@@ -147,8 +137,6 @@ fn render(messages: &mut [RoutedMessage], began: f64) -> Option<String> {
         let (from, to, words) = (&message.from, &message.to, message.label());
         steps[before].1.push(format!("{from} sends {to}: {words}"));
     }
-    let steps = steps
-        .iter()
-        .map(|(action, changes)| json!({ "action": action, "changes": changes }));
-    Some(path_page::render_messages(steps.collect()))
+    let step = |(action, changes): &(_, _)| json!({ "action": action, "changes": changes });
+    Some(path_page::render_messages(steps.iter().map(step).collect()))
 }

@@ -22,10 +22,8 @@ use tribunal_search::Bounds;
 
 use crate::campaign::SettingArg;
 use crate::exit::{report_error, usage};
-use crate::log;
 use crate::lookup::{self, find};
-use crate::program;
-use crate::systems;
+use crate::{log, program, systems};
 
 /// Plays one node of a built-in system, or of an example machine, until
 /// SIGTERM.

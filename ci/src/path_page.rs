@@ -2,14 +2,13 @@
 //! an arrow for each message, and the changes of each step. Like the other pages, it is a single
 //! file that loads nothing, and foreign text never becomes markup.
 
-use std::io;
 use std::path::Path;
 
 use serde::Serialize;
 use serde_json::{Value as Json, json};
 
-use crate::exit::usage;
-use crate::html::{self, FOREIGN_TEXT, FRAMED, HtmlPage, OFFLINE_POLICY, fill_template};
+use crate::exit::page_error;
+use crate::html::{self, FRAMED, HtmlPage, THEIR_TEXT, fill_template};
 use crate::output::{self, shell_path};
 use crate::program;
 
@@ -24,13 +23,10 @@ const SCRIPT: &str = include_str!("path_page/page.js");
 const MARKER: &str = "<!doctype html>\n<!-- A way to a violation, drawn by tribunal. -->\n";
 
 /// Checks that the page can be written, before a search that takes minutes.
-pub fn check_target(path: &Path) -> anyhow::Result<()> {
+pub fn check_target(path: Option<&Path>) -> anyhow::Result<()> {
+    let Some(path) = path else { return Ok(()) };
     let checked = html::check_marker(path, MARKER).and_then(|()| output::can_write(path));
-    checked.map_err(|error| write_error(path, &error))
-}
-
-fn write_error(path: &Path, error: &io::Error) -> anyhow::Error {
-    usage(format!("cannot write the page {}: {error}", path.display()))
+    checked.map_err(|error| page_error(path, &error))
 }
 
 /// Writes the page if one was requested, and prints its path.
@@ -52,17 +48,15 @@ pub fn write_if_asked(path: Option<&Path>, answer: &impl Serialize) -> anyhow::R
 
 /// Writes the page. False if the answer has no path to draw.
 pub fn write(path: &Path, answer: &Json) -> anyhow::Result<bool> {
-    let properties = answer["properties"].as_array().into_iter().flatten();
-    if !properties.clone().any(is_broken) {
+    let mut properties = answer["properties"].as_array().into_iter().flatten();
+    if !properties.any(is_broken) {
         return Ok(false);
     }
-    let title = format!(
-        "{}: the path to a violation",
-        answer["system"].as_str().unwrap_or_default()
-    );
+    let system = answer["system"].as_str().unwrap_or_default();
+    let title = format!("{system}: the path to a violation");
     let text = render(&title, answer);
     let written = output::write_atomic(path, &format!("{MARKER}{text}"));
-    written.map_err(|error| write_error(path, &error))?;
+    written.map_err(|error| page_error(path, &error))?;
     Ok(true)
 }
 
@@ -71,23 +65,15 @@ fn render(title: &str, data: &Json) -> String {
         "data" => html::script_json(data),
         other => unreachable!("the page asks for {other}"),
     });
-    let whole = HtmlPage {
-        policy: OFFLINE_POLICY,
-        title,
-        style: STYLE,
-        body: &body,
-        script: &format!("{FOREIGN_TEXT}{SCRIPT}{FRAMED}"),
-    };
-    whole.render()
+    let script = format!("{THEIR_TEXT}{SCRIPT}{FRAMED}");
+    HtmlPage::offline(title, STYLE, &body, &script).render()
 }
 
 /// A page with messages as its steps.
 pub fn render_messages(steps: Vec<Json>) -> String {
     let heading = format!("{} messages between nodes", steps.len() - 1);
-    render(
-        &heading,
-        &json!({ "heading": heading, "properties": [{ "path": steps }] }),
-    )
+    let data = json!({ "heading": heading, "properties": [{ "path": steps }] });
+    render(&heading, &data)
 }
 
 /// Whether processes can repeat the path.

@@ -62,6 +62,10 @@ pub fn own_protocols() -> Vec<Registration> {
     own.collect()
 }
 
+pub fn own_protocol(name: &str) -> Option<Registration> {
+    own_protocols().into_iter().find(|own| own.name == name)
+}
+
 pub fn is_own(name: &str) -> bool {
     with_program(|program| program.added.iter().any(|own| own.name == name))
 }

@@ -38,7 +38,6 @@ impl ProgressLine {
         }
     }
 
-    /// Whether the line appears on a terminal.
     pub fn is_terminal(&self) -> bool {
         self.terminal
     }

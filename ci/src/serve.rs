@@ -257,14 +257,9 @@ impl RunsSite {
 }
 
 fn html_page(title: &str, body: &str, script: &str) -> String {
-    let whole = HtmlPage {
-        policy: POLICY,
-        title,
-        style: STYLE,
-        body,
-        script,
-    };
-    format!("<!doctype html>\n{}", whole.render())
+    let mut page = HtmlPage::offline(title, STYLE, body, script);
+    page.policy = POLICY;
+    page.document()
 }
 
 /// Whether the `Host` header names this machine, by number or as `localhost`.
@@ -294,7 +289,6 @@ fn file_response(file: File, path: &Path) -> Page {
     Page::file(file, kind).header("Content-Security-Policy", "sandbox allow-scripts")
 }
 
-/// Decodes `%20` and the like.
 fn url_decode(path: &str) -> Option<String> {
     let mut bytes = Vec::new();
     let mut rest = path.bytes();

@@ -17,13 +17,10 @@ use crate::check::{
 };
 use crate::exit::{Conclusion, write_error};
 use crate::interrupt::Interrupt;
-use crate::lookup;
 use crate::output::{self, OutputFormat, shell_flag};
-use crate::path_page;
-use crate::program;
 use crate::progress::ProgressLine;
-use crate::systems;
 use crate::units::{Time, in_range, with_commas};
+use crate::{lookup, path_page, program, systems};
 
 const SEEDS: Seeds = Seeds {
     first: 1,
@@ -65,10 +62,7 @@ pub fn run(args: &SimulateArgs, format: OutputFormat) -> anyhow::Result<Conclusi
     let system = systems::model(&args.system)?;
     let options = args.options(system.as_ref())?;
     let fixed = check_settings(system.as_ref(), &args.set)?;
-    args.html
-        .as_deref()
-        .map(path_page::check_target)
-        .transpose()?;
+    path_page::check_target(args.html.as_deref())?;
     let Seeds { first, last } = args.seeds;
     if args.trace.is_some() && first != last {
         refuse!("--trace writes a single seed: pass it too, as in --seeds 7");
@@ -96,7 +90,7 @@ pub fn after_check(
     system: &dyn System,
     args: &CheckArgs,
     limit: Duration,
-) -> anyhow::Result<SimulationRun> {
+) -> anyhow::Result<SeedRun> {
     let (part, parts) = args.shard.unwrap_or((1, 1));
     let before = |part: usize| SEEDS.last * part as u64 / parts as u64;
     let args = SimulateArgs {
@@ -115,7 +109,7 @@ pub fn after_check(
     };
     let report = run_seeds(system, None, &[], &args.options(system)?)?;
     let repeat = args.command_line(&report);
-    Ok(SimulationRun {
+    Ok(SeedRun {
         report,
         repeat,
         limit,
@@ -123,13 +117,13 @@ pub fn after_check(
 }
 
 /// A simulation, and the command that repeats it, or its failing seed.
-pub struct SimulationRun {
+pub struct SeedRun {
     pub report: Report,
     pub repeat: String,
     pub limit: Duration,
 }
 
-impl SimulationRun {
+impl SeedRun {
     /// Its verdict, if a seed failed or Ctrl-C ended it. Without clients nothing is answered.
     pub fn objection(&self) -> Option<&Verdict> {
         let Report { verdict, time, .. } = &self.report;
@@ -149,14 +143,14 @@ fn run_seeds(
     let (interrupt, _runtime) = Interrupt::listen_blocking(first)?;
     let (began, mut line) = (Instant::now(), ProgressLine::new());
     let report = system.simulate_under(faults, fixed, options, &mut |progress| {
-        line.show(|| progress_text(&progress, options.seeds, began.elapsed()));
+        line.show(|| status(&progress, options.seeds, began.elapsed()));
         interrupt.flow()
     });
     line.finish();
     report.map_err(check_error)
 }
 
-fn progress_text(progress: &Progress, seeds: Seeds, time: Duration) -> String {
+fn status(progress: &Progress, seeds: Seeds, time: Duration) -> String {
     if progress.shortening {
         return "found a seed that fails, looking for a shorter path".to_owned();
     }

@@ -41,7 +41,7 @@ use crate::interrupt::Interrupt;
 use crate::junit;
 use crate::merge::ShardResult;
 use crate::output::{self, CliOutput, OutputFormat};
-use crate::summary::ResultSummary;
+use crate::summary::Summary;
 use crate::units::{Time, in_range, parse_shard};
 
 const TABLE_HELP: &str = "\
@@ -120,16 +120,16 @@ struct SuiteJson {
     page: Option<PathBuf>,
 }
 
-/// Runs the entries of suites. `refuses` says why a command line is wrong.
+/// Runs the entries of suites. `validate` says why a command line is wrong.
 pub fn run(
     args: SuiteArgs,
-    refuses: file::Validator,
+    validate: file::Validator,
     format: OutputFormat,
 ) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
     let mut entries = Vec::new();
     for file in &args.files {
-        entries.extend(file::read(file, refuses)?);
+        entries.extend(file::read(file, validate)?);
     }
     let all = entries.len();
     entries = filter::select(entries, &args.tag, &args.only)?;
@@ -162,7 +162,7 @@ pub fn run(
     let compared = args.compare.then_some(&before);
     let left_out = all - entries.len();
     let items = block_on(run_all(entries, left_out, &args, compared, format))??;
-    let saved = save(&items, part, &args, refuses, began.elapsed());
+    let saved = save(&items, part, &args, validate, began.elapsed());
     // Report a failed write last, after the results.
     let (page, drawn) = match write_page(&items, &args) {
         Ok(page) => (page, Ok(())),
@@ -180,7 +180,6 @@ pub fn run(
     saved.and(drawn).map(|()| verdict)
 }
 
-/// How many items have this conclusion.
 fn count(items: &[EntryResult], conclusion: Conclusion) -> usize {
     let some = items.iter().filter(|item| item.conclusion() == conclusion);
     some.count()
@@ -206,7 +205,7 @@ fn save(
     items: &[EntryResult],
     part: ShardResult,
     args: &SuiteArgs,
-    refuses: file::Validator,
+    validate: file::Validator,
     time: Duration,
 ) -> anyhow::Result<()> {
     let junit = args.junit.as_ref().map_or(Ok(()), |path| {
@@ -215,10 +214,10 @@ fn save(
         written.map_err(|error| write_error(path, &error))
     });
     let baseline = match args.save_baseline {
-        true => Baseline::new(items).write(&args.files, refuses),
+        true => Baseline::new(items).write(&args.files, validate),
         false => Ok(()),
     };
-    let mut summary = ResultSummary::default();
+    let mut summary = Summary::default();
     for item in items {
         summary.add_group(item.to_group());
     }
@@ -243,7 +242,7 @@ fn empty_result(plan: String, pieces: usize, args: &SuiteArgs) -> ShardResult {
     ShardResult {
         is_complete: false,
         pieces,
-        ..ShardResult::new(words.join(" "), plan, args.shard, ResultSummary::default())
+        ..ShardResult::new(words.join(" "), plan, args.shard, Summary::default())
     }
 }
 

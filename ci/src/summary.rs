@@ -15,7 +15,7 @@ use crate::campaign::meter::OpCounts;
 use crate::campaign::report::{Check, RunReport};
 use crate::diagnosis::NO_ORDER;
 use crate::exit::Conclusion;
-use crate::html::{HtmlPage, OFFLINE_POLICY, escape};
+use crate::html::{HtmlPage, escape};
 use crate::output::{self, joined, shell_path};
 use crate::program;
 use crate::run_report::REPORT;
@@ -33,7 +33,7 @@ const ON_PAGE: usize = 1000;
 const STYLE: &str = include_str!("summary.css");
 
 #[derive(Default, Serialize, Deserialize)]
-pub struct ResultSummary {
+pub struct Summary {
     pub verdicts: VerdictCounts,
     /// Requested kinds of fault that took effect in no run.
     #[serde(skip)]
@@ -85,7 +85,7 @@ pub struct ResultRow {
     pub replay: String,
 }
 
-impl ResultSummary {
+impl Summary {
     /// Counts a run, and returns the number of runs of its kind. `None` for a valid run.
     pub fn add_run(&mut self, report: &RunReport, time: Duration) -> Option<usize> {
         self.time = time;
@@ -122,8 +122,7 @@ impl ResultSummary {
         Some(count)
     }
 
-    /// Adds the results of another summary.
-    pub fn merge(&mut self, other: ResultSummary) {
+    pub fn merge(&mut self, other: Summary) {
         self.verdicts.valid += other.verdicts.valid;
         self.valid.extend(other.valid);
         for kind in other.kinds {
@@ -197,7 +196,6 @@ impl ResultSummary {
         })
     }
 
-    /// The failures only.
     pub fn failures(&self) -> String {
         self.text(GROUP_SHOWN, 0)
     }
@@ -274,14 +272,7 @@ impl ResultSummary {
             row.write_into(&mut body, Conclusion::Valid, folder);
         }
         body += "</table>";
-        let whole = HtmlPage {
-            policy: OFFLINE_POLICY,
-            title: heading,
-            style: STYLE,
-            body: &body,
-            script: "",
-        };
-        format!("<!doctype html>\n{}", whole.render())
+        HtmlPage::offline(heading, STYLE, &body, "").document()
     }
 }
 
@@ -469,7 +460,7 @@ mod tests {
             verdict,
             runs: seeds.iter().copied().map(row).collect(),
         };
-        let summary = ResultSummary {
+        let summary = Summary {
             verdicts: VerdictCounts {
                 invalid: 2,
                 unknown: 1,
@@ -500,13 +491,13 @@ mod tests {
 
     #[test]
     fn a_kind_of_fault_needs_an_effect_in_one_run_of_all() {
-        let mut summary = ResultSummary {
+        let mut summary = Summary {
             verdicts: VerdictCounts {
                 valid: 2,
                 ..VerdictCounts::default()
             },
             missed: BTreeSet::from(["power-loss".to_owned()]),
-            ..ResultSummary::default()
+            ..Summary::default()
         };
         let why = "no power-loss took effect in any run";
         assert!(summary.heading().ends_with(why), "{}", summary.heading());

@@ -19,13 +19,11 @@ use tribunal_runtime::systems::{BuiltIn, LocalSystem, Tuning};
 use tribunal_search::bounds::{Profile, Setting};
 use tribunal_search::registry::{self, AboutProperty};
 
-use crate::campaign::faults_named;
 use crate::exit::usage;
-use crate::lookup;
-use crate::maelstrom;
+use crate::lookup::{self, faults_named};
 use crate::output::{joined, shell_word};
-use crate::program;
 use crate::workload::{self, WORKLOADS};
+use crate::{maelstrom, program};
 
 pub struct SystemEntry {
     pub name: &'static str,
@@ -275,25 +273,21 @@ pub fn declare_faults<'a>(words: impl IntoIterator<Item = &'a OsStr>) {
     }
 }
 
-/// Prepares a system to run, with the mistake named by `bug`.
-pub fn start(
-    info: &SystemInfo,
-    bug: Option<&str>,
-    tuning: Tuning,
-) -> anyhow::Result<Arc<dyn System>> {
-    let server = match &info.source {
-        SystemSource::BuiltIn(server) => *server,
-        SystemSource::File(manifest) => {
-            let foreign = ManifestSystem::new(Arc::clone(manifest)).map_err(usage)?;
-            return Ok(Arc::new(foreign));
-        }
-    };
-    let local = LocalSystem::new(server).context("find this program")?;
-    let local = local.with_bug(bug.map(str::to_owned));
-    Ok(Arc::new(local.with_tuning(tuning)))
-}
-
 impl SystemInfo {
+    /// Prepares the system to run, with the mistake named by `bug`.
+    pub fn start(&self, bug: Option<&str>, tuning: Tuning) -> anyhow::Result<Arc<dyn System>> {
+        let server = match &self.source {
+            SystemSource::BuiltIn(server) => *server,
+            SystemSource::File(manifest) => {
+                let foreign = ManifestSystem::new(Arc::clone(manifest)).map_err(usage)?;
+                return Ok(Arc::new(foreign));
+            }
+        };
+        let local = LocalSystem::new(server).context("find this program")?;
+        let local = local.with_bug(bug.map(str::to_owned));
+        Ok(Arc::new(local.with_tuning(tuning)))
+    }
+
     fn built_in(server: &'static BuiltIn) -> SystemInfo {
         SystemInfo {
             name: server.name.to_owned(),
@@ -399,9 +393,7 @@ impl SystemInfo {
     pub fn crash_points(&self) -> Vec<CrashChoice> {
         let mut outputs = CrashChoice::any();
         // Few protocols that users write have outputs that do not wait for the disk.
-        let is_own = program::own_protocols()
-            .iter()
-            .any(|own| own.name == self.name);
+        let is_own = program::own_protocol(&self.name).is_some();
         outputs.retain(|choice| is_own && !choice.output.after.is_early());
         outputs
     }

@@ -1,4 +1,4 @@
-//! Durations and sizes as users type them: `2s`, `500ms`, `5m`, `64MiB`.
+//! Durations, sizes and shares as users type them: `2s`, `500ms`, `5m`, `64MiB`, `50%`.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -6,6 +6,8 @@ use std::str::FromStr;
 use std::time::{Duration, SystemTime};
 
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
+use rand::RngExt;
+use rand_chacha::ChaCha8Rng;
 use tribunal_adapter::{quantity, span};
 use tribunal_nemesis::as_typed;
 
@@ -31,6 +33,16 @@ pub fn parse_shard(text: &str) -> Result<(usize, usize), String> {
 
 /// Shows a time with three significant digits and a unit.
 pub struct HumanTime(pub Duration);
+
+impl HumanTime {
+    pub fn secs(seconds: f64) -> HumanTime {
+        HumanTime(Duration::from_secs_f64(seconds))
+    }
+
+    pub fn nanos(nanos: u64) -> HumanTime {
+        HumanTime(Duration::from_nanos(nanos))
+    }
+}
 
 impl fmt::Display for HumanTime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -152,7 +164,33 @@ impl fmt::Display for Size {
     }
 }
 
-as_typed!(Time, Size);
+/// A percentage, such as `50%`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Share(pub u8);
+
+impl Share {
+    /// Draws true with this probability.
+    pub fn draw(self, stream: &mut ChaCha8Rng) -> bool {
+        stream.random_range(0..100) < self.0
+    }
+}
+
+impl FromStr for Share {
+    type Err = String;
+    fn from_str(text: &str) -> Result<Self, String> {
+        let number = text.strip_suffix('%').and_then(|text| text.parse().ok());
+        let share = number.filter(|number| *number <= 100).map(Share);
+        share.ok_or_else(|| format!("expected a share from 0% to 100%, not `{text}`"))
+    }
+}
+
+impl fmt::Display for Share {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}%", self.0)
+    }
+}
+
+as_typed!(Time, Size, Share);
 
 /// Parses an integer within a range, for flags.
 pub fn in_range<N>(range: RangeInclusive<N>) -> impl Fn(&str) -> Result<N, String> + Clone

@@ -57,15 +57,14 @@ use self::initial_values::InitialArg;
 use self::interpretations::{Agreement, FlagVerdict};
 use self::joint::{FileErrors, JointReport, joint_report, print_report};
 use self::recorded::RecordedRun;
-use crate::campaign::detection;
+use crate::campaign::checks::detection;
 use crate::campaign::folder::{VERDICT, level_of};
 use crate::exit::{Conclusion, FileQuestion, usage};
 use crate::input::{self, read_error};
-use crate::lookup;
-use crate::output::{shell_flag, shell_words};
+use crate::output::{self, shell_flag, shell_words};
 use crate::units::{Size, Time};
 use crate::workload::{self, Judge};
-use crate::{diagnosis, oom, output};
+use crate::{diagnosis, lookup, oom};
 use tribunal_checker::checkers::{Checker, of_transactions};
 
 /// How long an order is searched for, where nobody says.
@@ -120,7 +119,7 @@ pub struct VerifyArgs {
     #[arg(long, value_name = "ENGINE")]
     pub engine: Option<String>,
     #[command(flatten)]
-    pub said: input::MeaningArgs,
+    pub meanings: input::MeaningArgs,
     /// Give up on a file after this time, once for reading it and once for checking it [default: 5m]
     #[arg(long, value_name = "TIME")]
     pub timeout: Option<Time>,
@@ -226,7 +225,7 @@ impl FileReport {
 }
 
 /// A history that was read, and what to judge it by.
-struct LoadedFile {
+struct InputFile {
     file: PathBuf,
     history: History,
     /// Its operations, where they were read without a history: it has no events then.
@@ -240,9 +239,9 @@ struct LoadedFile {
     warning: Option<String>,
 }
 
-impl LoadedFile {
-    fn new(file: &Path, history: History, format: Format, judge: Judge) -> LoadedFile {
-        LoadedFile {
+impl InputFile {
+    fn new(file: &Path, history: History, format: Format, judge: Judge) -> InputFile {
+        InputFile {
             file: file.to_owned(),
             history,
             transactions: None,
@@ -321,11 +320,7 @@ pub fn run(args: VerifyArgs, format: output::OutputFormat) -> anyhow::Result<Con
     print_report(format, &report, &set_aside, shown, rows)
 }
 
-fn load_file(
-    file: &Path,
-    args: &VerifyArgs,
-    oracle: Option<Checker>,
-) -> anyhow::Result<LoadedFile> {
+fn load_file(file: &Path, args: &VerifyArgs, oracle: Option<Checker>) -> anyhow::Result<InputFile> {
     let path = input::history_path(file, "verify")?;
     let again = format!("{}{}", show::command(file), args.to_flags());
     if let Some(case) = transactions_only::read(file, &path, args, oracle, &again)? {
@@ -339,7 +334,7 @@ fn load_file(
     let warning = infer_spec::unify_numbers(&mut history, args.as_numbers);
     let judge = judge_for(oracle, &mut history, &path, &again)?;
     infer_spec::rename_operations(judge, &mut history);
-    infer_spec::require_clients(judge, &history, &path, &again)?;
+    infer_spec::ask_clients(judge, &history, &path, &again)?;
     if judge == Judge::Detection && !file.is_dir() {
         refuse!(
             "{}: a failure detector is checked against the faults of its run; pass the run's folder",
@@ -353,9 +348,9 @@ fn load_file(
         let answers = ["--initial 1".to_owned()];
         return Err(infer_spec::ask_user(&path, question, &again, answers));
     }
-    Ok(LoadedFile {
+    Ok(InputFile {
         warning,
-        ..LoadedFile::new(file, history, format, judge)
+        ..InputFile::new(file, history, format, judge)
     })
 }
 
@@ -504,7 +499,7 @@ impl VerifyArgs {
             nil: more.nil.or(self.nil.clone()),
             initial: more.initial.or(self.initial.clone()),
             order: more.order.or(self.order.clone()),
-            said: self.said.clone().merge(more.said),
+            meanings: self.meanings.clone().merge(more.meanings),
             certificate: None,
             html: None,
             tried: self.tried + 1,
@@ -512,12 +507,11 @@ impl VerifyArgs {
         })
     }
 
-    /// What a reader is told beside the file.
     fn read_options(&self) -> Limited {
         Limited {
             time: Some(self.time()),
             memory: Some(self.memory()),
-            ..self.said.read_options()
+            ..self.meanings.read_options()
         }
     }
 
@@ -553,7 +547,7 @@ impl VerifyArgs {
         for (flag, value) in once {
             typed.extend(value.map(|value| format!(" {}", shell_flag(flag, value))));
         }
-        typed += &self.said.to_flags();
+        typed += &self.meanings.to_flags();
         for (flag, is_given) in [
             ("--negative-balances", self.negative_balances),
             ("--own-writes-unseen", self.own_writes_unseen),
@@ -565,7 +559,7 @@ impl VerifyArgs {
     }
 }
 
-fn judge_file(case: &LoadedFile, args: &VerifyArgs) -> anyhow::Result<FileReport> {
+fn judge_file(case: &InputFile, args: &VerifyArgs) -> anyhow::Result<FileReport> {
     match case.judge {
         Judge::History(oracle) => judge_history(case, oracle, args),
         Judge::Detection => judge_detection(case, args),
@@ -586,7 +580,7 @@ fn cut_short_report(file: &Path, ended: LimitReached, args: &VerifyArgs) -> File
 }
 
 /// Holds a run's history against its faults once more.
-fn judge_detection(case: &LoadedFile, args: &VerifyArgs) -> anyhow::Result<FileReport> {
+fn judge_detection(case: &InputFile, args: &VerifyArgs) -> anyhow::Result<FileReport> {
     let begun = Instant::now();
     let path = case.file.join(VERDICT);
     let (file, kept) = (path.display(), std::fs::read_to_string(&path));
@@ -627,14 +621,14 @@ fn judge_detection(case: &LoadedFile, args: &VerifyArgs) -> anyhow::Result<FileR
 }
 
 /// The whole history of a file of which only the transactions were kept.
-fn read_again(case: &LoadedFile, args: &VerifyArgs) -> anyhow::Result<History> {
+fn read_again(case: &InputFile, args: &VerifyArgs) -> anyhow::Result<History> {
     let path = input::history_path(&case.file, "verify")?;
     let again = show::command(&case.file);
     Ok(input::read(&path, args.from, args.read_options(), &again)?.0)
 }
 
 fn judge_history(
-    case: &LoadedFile,
+    case: &InputFile,
     oracle: Checker,
     args: &VerifyArgs,
 ) -> anyhow::Result<FileReport> {
@@ -750,7 +744,7 @@ mod tests {
             failed_cas: None,
             initial: None,
             engine: None,
-            said: input::MeaningArgs::default(),
+            meanings: input::MeaningArgs::default(),
             timeout: None,
             memory: None,
             order: None,

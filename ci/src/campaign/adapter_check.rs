@@ -16,21 +16,18 @@ use tribunal_nemesis::process::{ExitEvent, ProcessError};
 use tribunal_nemesis::schedule::Schedule;
 use tribunal_nemesis::{Cluster, Edge, FaultKind, Node, node_name};
 
-use super::Campaign;
-use super::block_on;
-use super::cluster::LiveCluster;
+use super::checks::history;
+use super::cluster::run_state::RunState;
+use super::cluster::{LiveCluster, net};
 use super::conduct::{ActiveRun, STOP_GRACE};
 use super::folder::RunFolder;
-use super::history;
-use super::net;
 use super::options::UserOptions;
 use super::progress::RunProgress;
-use super::run_state::RunState;
+use super::{Campaign, block_on};
 use crate::exit::{Conclusion, usage};
 use crate::interrupt::Interrupt;
 use crate::output::{self, OutputFormat, joined};
 use crate::program;
-use crate::systems;
 use crate::units::HumanTime;
 use crate::workload::{Judge, ObjectKind};
 
@@ -79,7 +76,7 @@ pub fn run(options: UserOptions, format: OutputFormat) -> anyhow::Result<Conclus
         steps.push(AdapterStep { name, about, note });
         Ok(())
     };
-    let tried = block_on(check_adapter(&campaign, &folder, &mut report)).flatten();
+    let tried = block_on(run_steps(&campaign, &folder, &mut report)).flatten();
     // Keep the folder only if an error refers to it.
     let index = out.to_string_lossy();
     let refers = |error: &anyhow::Error| format!("{error:#}").contains(&*index);
@@ -87,25 +84,20 @@ pub fn run(options: UserOptions, format: OutputFormat) -> anyhow::Result<Conclus
         let _ = std::fs::remove_dir_all(&out);
     }
     tried?;
-    let system = campaign.known.name.clone();
+    let system = campaign.info.name.clone();
     let file = output::shell_path(Path::new(&campaign.system));
     let next = format!("\nnext: {} run {file}", program::name());
-    output::print_done(
-        "adapter",
-        began,
-        AdapterReport { system, steps },
-        format,
-        || next,
-    )
+    let report = AdapterReport { system, steps };
+    output::print_done("adapter", began, report, format, || next)
 }
 
-async fn check_adapter(
+async fn run_steps(
     campaign: &Campaign,
     folder: &RunFolder,
     report: &mut OnStep<'_>,
 ) -> anyhow::Result<()> {
     let mut interrupt = Interrupt::listen("stopping the nodes", "")?;
-    let system = systems::start(&campaign.known, None, campaign.tuning())?;
+    let system = campaign.info.start(None, campaign.tuning())?;
     let began = Instant::now();
     let no_faults = Schedule::default();
     let progress = Arc::new(RunProgress::new(began.into_std(), None));
@@ -154,7 +146,7 @@ async fn check_faults(
     let note = (!unknown.is_empty()).then(|| unknown.join("; "));
     report("operations", (about, note))?;
     report("answers", check_answers(campaign, folder).await?)?;
-    let can = |fault| campaign.known.has_command_for(fault);
+    let can = |fault| campaign.info.has_command_for(fault);
     let not_tried = || ("not tried: there is no command for it".to_owned(), None);
     let mut paused = not_tried();
     if can(FaultKind::Pause) {
@@ -175,11 +167,9 @@ async fn check_faults(
     if !files.is_empty() {
         report("damage", check_damage(cluster, &files))?;
     }
-    for fault in campaign.known.own_faults() {
-        report(
-            "fault",
-            (check_own_fault(cluster, fault, nodes).await?, None),
-        )?;
+    for fault in campaign.info.own_faults() {
+        let about = try_fault(cluster, fault, nodes).await?;
+        report("fault", (about, None))?;
     }
     let system = &cluster.run.system;
     let deadline = Instant::now() + system.patience().start;
@@ -199,11 +189,8 @@ async fn check_operations(campaign: &Campaign, run: &RunState) -> anyhow::Result
     let all = joined(&missing, ", ");
     let mut last = None;
     let mut given = BTreeSet::new();
-    let asks = campaign.workload().object;
-    let plain = matches!(
-        asks,
-        ObjectKind::Keys | ObjectKind::Sets | ObjectKind::Queues
-    );
+    let plain = [ObjectKind::Keys, ObjectKind::Sets, ObjectKind::Queues];
+    let plain = plain.contains(&campaign.workload().object);
     let places = 0..run.plans.len();
     let mut clients: Vec<_> = places.map(|index| run.client(index)).collect();
     for count in 0..OPERATIONS.1 {
@@ -301,7 +288,7 @@ fn collect_values(given: &mut BTreeSet<Value>, asked: &Value) {
 /// Pauses a node. Only clients of that node should have to wait.
 async fn check_pause(cluster: &LiveCluster, paused: Node) -> anyhow::Result<StepResult> {
     let (processes, run) = (cluster.processes(), &cluster.run);
-    processes.pause(paused).await.map_err(as_usage_error)?;
+    processes.pause(paused).await.map_err(to_usage)?;
     let change = some_write(run);
     let waits = async {
         let (_, mut client) = run.client(usize::from(paused) - 1);
@@ -317,7 +304,7 @@ async fn check_pause(cluster: &LiveCluster, paused: Node) -> anyhow::Result<Step
     };
     let limit = run.options.timeout + Duration::from_secs(1);
     let (waited, prompt) = tokio::join!(tokio::time::timeout(limit, waits), other);
-    processes.resume(paused).await.map_err(as_usage_error)?;
+    processes.resume(paused).await.map_err(to_usage)?;
     let node = node_name(paused);
     let f = &change.f;
     let Ok((came, after)) = waited else {
@@ -345,18 +332,10 @@ async fn check_pause(cluster: &LiveCluster, paused: Node) -> anyhow::Result<Step
 
 /// Kills and restarts a node, which must serve again with its data.
 async fn check_restart(cluster: &LiveCluster, node: Node) -> anyhow::Result<String> {
-    let run = &cluster.run;
-    cluster
-        .processes()
-        .kill(node)
-        .await
-        .map_err(as_usage_error)?;
+    let (processes, run) = (cluster.processes(), &cluster.run);
+    processes.kill(node).await.map_err(to_usage)?;
     let came = describe(&send_probe(run, node).await);
-    cluster
-        .processes()
-        .restart(node)
-        .await
-        .map_err(as_usage_error)?;
+    processes.restart(node).await.map_err(to_usage)?;
     let began = Instant::now();
     let name = node_name(node);
     loop {
@@ -384,7 +363,7 @@ async fn check_restart(cluster: &LiveCluster, node: Node) -> anyhow::Result<Stri
 }
 
 /// Turns the failure of a command from the manifest into a usage error.
-fn as_usage_error(error: ProcessError) -> anyhow::Error {
+fn to_usage(error: ProcessError) -> anyhow::Error {
     match error {
         ProcessError::Command { .. } => usage(error.to_string()),
         other => other.into(),
@@ -409,11 +388,7 @@ fn check_damage(cluster: &LiveCluster, files: &[String]) -> StepResult {
     }
 }
 
-async fn check_own_fault(
-    cluster: &LiveCluster,
-    fault: FaultKind,
-    node: Node,
-) -> anyhow::Result<String> {
+async fn try_fault(cluster: &LiveCluster, fault: FaultKind, node: Node) -> anyhow::Result<String> {
     let name = fault.name();
     for edge in [Edge::Begin, Edge::End] {
         let commands = cluster.own_fault(name, &[node], edge).await;
@@ -444,7 +419,7 @@ async fn check_stop(cluster: &LiveCluster) -> anyhow::Result<StepResult> {
     };
     let mut killed = Vec::new();
     for (node, end) in ends {
-        if end.map_err(as_usage_error)?.by_kill() {
+        if end.map_err(to_usage)?.by_kill() {
             killed.push(node_name(node));
         }
     }

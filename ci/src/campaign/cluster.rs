@@ -1,6 +1,16 @@
 //! The running cluster for the nemesis and the campaign: processes, links, and the status of nodes.
 //! It only uses a system's adapter.
 
+pub mod cpu;
+pub mod fault_exposure;
+pub mod fd_limit;
+pub mod leaders;
+pub mod load;
+pub mod net;
+pub mod quiet_period;
+pub mod restarts;
+pub mod run_state;
+
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -19,9 +29,8 @@ use tribunal_runtime::adapter::{
     Administration as Asked, Capability, Completion, CrashPlace as Asking, NodePlan, NodeStatus,
 };
 
-use super::quiet_period;
-use super::run_state::RunState;
-use super::sync::lock;
+use self::run_state::RunState;
+use super::lock;
 
 /// How long to wait for other nodes once a leader is known.
 const LEADER_GRACE: Duration = Duration::from_millis(500);
@@ -56,16 +65,13 @@ impl LiveCluster {
         self.statuses_within(limit, false).await
     }
 
-    /// Polls every node. `see` receives the times of the request and of the answer since the run
+    /// Polls every node. `record` receives the times of the request and of the answer since the run
     /// began, and no status if the process is not running.
     pub fn poll_nodes<T: Send + 'static>(
         self: &Arc<LiveCluster>,
         pause: Duration,
         first: T,
-        on_status: impl Fn(&mut T, Node, (Duration, Duration), Option<NodeStatus>)
-        + Copy
-        + Send
-        + 'static,
+        record: impl Fn(&mut T, Node, (Duration, Duration), Option<NodeStatus>) + Copy + Send + 'static,
     ) -> NodePoller<T> {
         let state = Arc::new(Mutex::new(first));
         let mut polls = JoinSet::new();
@@ -82,7 +88,7 @@ impl LiveCluster {
                     };
                     // A running node that does not answer may still lead, so its status is unknown.
                     if status.is_some() || !cluster.is_running(plan.node) {
-                        on_status(&mut lock(&state), plan.node, (sent_at, now()), status);
+                        record(&mut lock(&state), plan.node, (sent_at, now()), status);
                     }
                     sleep(POLL_INTERVAL).await;
                     while now() < sent_at + pause && cluster.is_running(plan.node) {
@@ -110,13 +116,9 @@ impl LiveCluster {
         }
     }
 
-    /// Like [`Self::statuses`], with a time limit. With `led`, does not wait long for the others
+    /// Like [`Self::statuses`], with a time limit. With `is_brief`, does not wait long for the others
     /// once a node has reported that it leads.
-    async fn statuses_within(
-        &self,
-        limit: Duration,
-        until_leader: bool,
-    ) -> BTreeMap<Node, NodeStatus> {
+    async fn statuses_within(&self, limit: Duration, is_brief: bool) -> BTreeMap<Node, NodeStatus> {
         let mut requests = JoinSet::new();
         for index in 0..self.run.plans.len() {
             if !self.is_running(self.run.plans[index].node) {
@@ -135,7 +137,7 @@ impl LiveCluster {
         let mut until = soon + limit;
         while let Ok(Some(answer)) = timeout_at(until, requests.join_next()).await {
             if let Ok(Some((node, status))) = answer {
-                if until_leader && status.leads {
+                if is_brief && status.leads {
                     until = soon;
                 }
                 statuses.insert(node, status);
@@ -223,12 +225,8 @@ impl Cluster for LiveCluster {
         self.run.system.crash_code()
     }
 
-    fn crash_at(
-        &self,
-        node: Node,
-        place: Option<&CrashPlace>,
-    ) -> BoxFuture<'_, Result<(), String>> {
-        let place = place.cloned();
+    fn crash_at(&self, node: Node, at: Option<&CrashPlace>) -> BoxFuture<'_, Result<(), String>> {
+        let place = at.cloned();
         Box::pin(async move {
             let request = place.as_ref().map(|place| Asking {
                 after: place.after.after.name(),

@@ -30,23 +30,20 @@ use tribunal_runtime::adapter::{BoxFuture, System};
 use tribunal_runtime::runtime::EXIT_REFUSED;
 
 use super::Campaign;
-use super::cluster::{LiveCluster, NodePoller};
-use super::cpu;
-use super::detection;
-use super::digests::{self, DigestResult};
+use super::checks::digests::{self, Digests};
+use super::checks::in_doubt::{self, BlockedTxns, DoubtTracker, Termination};
+use super::checks::minority_loss::{self, MinorityLoss, POLL_INTERVAL};
+use super::checks::online::LiveResult;
+use super::checks::{detection, judge};
+use super::cluster::load::{self, MissedReads, WorkerPace};
+use super::cluster::net::{self, RunNetwork};
+use super::cluster::restarts::Restarts;
+use super::cluster::run_state::RunState;
+use super::cluster::{LiveCluster, NodePoller, cpu, leaders};
 use super::folder::RunFolder;
-use super::in_doubt::{self, BlockedTxns, DoubtTracker, Termination};
-use super::judge;
-use super::leaders;
-use super::load::{self, MissedReads, WorkerPace};
-use super::minority_loss::{self, MinorityLoss, POLL_INTERVAL};
-use super::net::{self, RunNetwork};
-use super::online::{self, LiveResult};
+use super::options::resolve::OVERTIME;
 use super::progress::{self, RunProgress};
 use super::report::{CpuUsage, Leadership};
-use super::resolve::OVERTIME;
-use super::restarts::Restarts;
-use super::run_state::RunState;
 use crate::exit::usage;
 use crate::interrupt::Interrupt;
 use crate::units::{HumanTime, Time};
@@ -91,7 +88,7 @@ pub struct RunRecord {
     pub stuck: Option<NoRecovery>,
     /// Nodes that left final reads unanswered, and how long the harness itself was stalled.
     pub unanswered: Option<(Vec<MissedReads>, Duration)>,
-    pub digests: DigestResult,
+    pub digests: Digests,
     pub blocked: Option<BlockedTxns>,
     /// Whether all transactions were decided in the end.
     pub termination: Termination,
@@ -201,12 +198,11 @@ impl ActiveRun {
         let (began, cpu_before) = (Instant::now().into_std(), cpu::seconds_used());
         let network = net::set_up(&*system, campaign, folder).await?;
         let prepared = system.prepare(&network.plans, folder.absolute()).await;
-        prepared.map_err(|why| usage(format!("{}: {why}", campaign.known.name)))?;
+        prepared.map_err(|why| usage(format!("{}: {why}", campaign.info.name)))?;
         let (host, exits): (Box<dyn NodeHost>, _) = match system.is_elsewhere() {
             true => {
-                let started =
-                    RemoteNodes::start(Arc::clone(&system), Arc::clone(&network.plans)).await;
-                let host = started.map_err(|why| usage(why.to_string()))?;
+                let started = RemoteNodes::start(Arc::clone(&system), Arc::clone(&network.plans));
+                let host = started.await.map_err(|why| usage(why.to_string()))?;
                 (Box::new(host), mpsc::unbounded_channel().1)
             }
             false => {
@@ -261,11 +257,8 @@ impl ActiveRun {
         let waiting = async {
             sleep(WAIT_NOTICE).await;
             let soon = Instant::now() + Duration::from_millis(500);
-            let last = load::await_answer(run, soon)
-                .await
-                .err()
-                .unwrap_or_default();
-            let why = why_not_ready(cluster, &last).await;
+            let last = load::await_answer(run, soon).await.err();
+            let why = why_not_ready(cluster, &last.unwrap_or_default()).await;
             run.progress.print_line(&format!("still waiting: {why}"));
             std::future::pending::<()>().await;
         };
@@ -399,19 +392,13 @@ impl ActiveRun {
         }
     }
 
-    /// Completes the record.
     pub fn take_record(&mut self, campaign: &Campaign) -> RunRecord {
         self.drain_exits();
         let mut record = std::mem::take(&mut self.record);
         let doubts = self.in_doubt.take();
         record.blocked =
             doubts.map(|it| it.state().blocked(campaign.blocked_after(), &record.faults));
-        record.online = self
-            .cluster
-            .run
-            .online
-            .as_ref()
-            .map(online::LiveChecker::result);
+        record.online = self.cluster.run.online.as_ref().map(|it| it.result());
         record.cpu = cpu::since(self.cpu_before);
         record
     }
@@ -468,9 +455,8 @@ fn spawn_workers(
     let mut set = JoinSet::new();
     for worker in 0..workers {
         let pace = WorkerPace::new(campaign.seed ^ PACE_STREAM, worker, workers, campaign.rate);
-        let (run, stopped) = (Arc::clone(run), stopped.clone());
-        let work: BoxFuture<'static, _> =
-            Box::pin(load::run_worker(run, worker, pace, patience, stopped));
+        let work = load::run_worker(Arc::clone(run), worker, pace, patience, stopped.clone());
+        let work: BoxFuture<'static, _> = Box::pin(work);
         set.spawn(work);
     }
     set
@@ -478,20 +464,20 @@ fn spawn_workers(
 
 /// Starts the nemesis. The receiver gets errors from recording its notices.
 fn spawn_nemesis(
-    stage: &Arc<LiveCluster>,
+    cluster: &Arc<LiveCluster>,
     campaign: &Campaign,
     schedule: &Schedule,
 ) -> (Nemesis, mpsc::UnboundedReceiver<anyhow::Error>) {
     let (errors, receiver) = mpsc::unbounded_channel();
-    let recording = Arc::clone(&stage.run);
+    let recording = Arc::clone(&cluster.run);
     let sink = move |notice: Notice| {
         if let Err(error) = recording.record_notice(&notice) {
             // Without a receiver, the run is over.
             let _ = errors.send(error);
         }
     };
-    let target: Arc<dyn Cluster> = Arc::<LiveCluster>::clone(stage);
-    let system = &stage.run.system;
+    let target: Arc<dyn Cluster> = Arc::<LiveCluster>::clone(cluster);
+    let system = &cluster.run.system;
     let (default, patience) = (Limits::default(), system.patience());
     let mut limits = Limits {
         leader: patience.status + Duration::from_millis(500),
@@ -503,7 +489,7 @@ fn spawn_nemesis(
         limits.process += command::LIMIT;
         limits.all = limits.all.max(3 * command::LIMIT);
     }
-    let origin = stage.run.recorder.started();
+    let origin = cluster.run.recorder.started();
     let nemesis = Nemesis::with_limits(target, origin, sink, limits);
     let (carrying, schedule, room) = (nemesis.clone(), schedule.clone(), campaign.deadlines());
     let carry_out: BoxFuture<'static, ()> =

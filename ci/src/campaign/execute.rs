@@ -2,32 +2,30 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use tribunal_nemesis::schedule::Schedule;
 use tribunal_nemesis::{FaultReport, node_name};
 
 use super::Campaign;
+use super::checks::digests::Digests;
+use super::checks::online::LiveResult;
+use super::checks::{coverage, history, judge, traces};
+use super::cluster::fd_limit;
+use super::cluster::leaders::role_of_node;
+use super::cluster::run_state::{NO_FAULT, RunState};
 use super::conduct::{self, ActiveRun, RunRecord};
-use super::digests::DigestResult;
 use super::folder::{RunFolder, write};
-use super::leaders::answerer_role;
 use super::meter::ByOperation;
-use super::online::LiveResult;
 use super::options::CONCURRENCY_MAX;
 use super::progress::RunProgress;
 use super::report::{Check, PhaseReport, RunNote, RunReport, overall_verdict};
-use super::run_state::{NO_FAULT, RunState};
-use super::{fd_limit, history, judge, traces, untested};
 use crate::exit::usage;
 use crate::interrupt::Interrupt;
-use crate::messages;
 use crate::output::{pretty, shell_path};
-use crate::program;
 use crate::run_report::{REPORT, RunPage};
-use crate::systems;
 use crate::units::{HumanTime, unix_ms};
 use crate::workload::Judge;
+use crate::{messages, program};
 
 /// Conducts a run with the faults of its campaign. Returns the cluster too if it keeps running.
 pub async fn run(
@@ -51,14 +49,16 @@ pub async fn run_schedule(
     progress: RunProgress,
 ) -> anyhow::Result<(RunReport, Option<ActiveRun>)> {
     let mut campaign = campaign.clone();
-    let system = systems::start(&campaign.known, campaign.bug.as_deref(), campaign.tuning())?;
+    let system = campaign
+        .info
+        .start(campaign.bug.as_deref(), campaign.tuning())?;
     campaign.check_support(&*system, &campaign.requested_faults(&schedule))?;
     campaign.check_crashes(&*system, &schedule)?;
     campaign.check_syscalls(&*system, &schedule)?;
     let folder = RunFolder::create(out, &campaign)?;
     folder.save_plan(&campaign, &schedule)?;
     let progress = Arc::new(progress);
-    let (name, place) = (&campaign.known.name, folder.shown().display());
+    let (name, place) = (&campaign.info.name, folder.shown().display());
     progress.print_line(&format!("{name} with seed {} in {place}", campaign.seed));
     let (planned, faults) = (&mut campaign, &mut schedule);
     let conducted = tokio::select! {
@@ -84,11 +84,11 @@ pub async fn run_schedule(
     progress.finish();
     let mut checks = checks?;
     let unpromised = judge::unpromised_kinds(&campaign, &schedule, &record.faults);
-    judge::excuse_violations(&mut checks, &campaign.known.name, &unpromised);
+    judge::excuse_violations(&mut checks, &campaign.info.name, &unpromised);
     let mut report = summarize(&campaign, &folder, &run, &record, checks);
     report.beyond_contract = unpromised;
     let requested = campaign.requested_faults(&schedule);
-    report.untested = untested::find_gaps(&campaign, &requested, &report.faults);
+    report.untested = coverage::find_gaps(&campaign, &requested, &report.faults);
     let save = |report: &RunReport| -> anyhow::Result<()> {
         let text = pretty(&serde_json::to_string(report)?);
         write(&folder.verdict(), &format!("{text}\n"))
@@ -122,7 +122,7 @@ async fn run_checks(
     let mut checks = vec![match campaign.judge() {
         Judge::History(oracle) => {
             let leaders = record.leaders.clone();
-            let role = move |history: &_, judged: &_| answerer_role(&leaders, history, judged);
+            let role = move |history: &_, judged: &_| role_of_node(&leaders, history, judged);
             history::check(oracle, campaign, folder, role).await?
         }
         Judge::Detection => judge::check_detection(run, record, folder)?,
@@ -162,7 +162,7 @@ fn summarize(
         verdict,
         reason,
         run: folder.shown().to_owned(),
-        system: campaign.known.name.clone(),
+        system: campaign.info.name.clone(),
         bug: campaign.bug.clone(),
         nodes: campaign.nodes,
         seed: campaign.seed,
@@ -196,7 +196,7 @@ fn collect_notes(
     load: Option<&PhaseReport>,
 ) -> Vec<RunNote> {
     let mut notes = campaign.unknown_operations();
-    notes.extend(load.and_then(|load| rate_shortfall(campaign, load, &run.meter().by_operation())));
+    notes.extend(load.and_then(|load| rate_note(campaign, load, &run.meter().by_operation())));
     notes.extend(run.exposure().notes(&record.faults));
     let conditions = run.meter().by_fault();
     let mut under_faults = conditions.iter().filter(|it| it.during != NO_FAULT);
@@ -213,7 +213,7 @@ fn collect_notes(
             "interrupted: the checks cover only what was recorded, without final reads or a comparison \
              of replicas",
         );
-    } else if record.digests == DigestResult::NothingToCompare {
+    } else if record.digests == Digests::NothingToCompare {
         note("replicas were not compared: the nodes report no digests, or there is only one node");
     }
     if record.stopped {
@@ -239,13 +239,9 @@ fn collect_notes(
 
 /// Reports that clients were much slower than the requested `--rate` because they waited for
 /// answers. The median ignores the few answers that are late because of faults.
-fn rate_shortfall(
-    campaign: &Campaign,
-    load: &PhaseReport,
-    operations: &[ByOperation],
-) -> Option<String> {
+fn rate_note(campaign: &Campaign, load: &PhaseReport, by_f: &[ByOperation]) -> Option<String> {
     let reached = load.counts.total() as f64 / load.seconds;
-    let most = operations.iter().max_by_key(|it| it.counts.ok)?;
+    let most = by_f.iter().max_by_key(|it| it.counts.ok)?;
     let wait = most.latency_ms?.p50 / 1e3;
     let (clients, rate) = (f64::from(campaign.concurrency), campaign.rate);
     // Whoever did not choose the rate only needs to know if few operations meet the faults.
@@ -257,7 +253,7 @@ fn rate_shortfall(
             "asked for {rate} operations/s, clients reached {reached:.0}/s: each of the {clients} clients \
              waits {} for an answer. Try --concurrency {enough}; if that changes little, the nodes or this \
              machine can do no more",
-            HumanTime(Duration::from_secs_f64(wait))
+            HumanTime::secs(wait)
         )
     })
 }

@@ -14,8 +14,7 @@ use anyhow::Context;
 use tribunal_adapter::toml_fields;
 use tribunal_nemesis::schedule::Schedule;
 
-use super::Campaign;
-use super::OUT;
+use super::{Campaign, OUT};
 use crate::exit::usage;
 use crate::output::{shell_path, write_atomic};
 use crate::program;
@@ -71,7 +70,7 @@ impl RunFolder {
     /// dates, so that campaigns that start in the same second do not collide.
     pub fn create(out: &Path, campaign: &Campaign) -> anyhow::Result<RunFolder> {
         let seed = format!("{SEED}{}", campaign.seed);
-        RunFolder::create_named(out, &campaign.known.name, &seed)
+        RunFolder::create_named(out, &campaign.info.name, &seed)
     }
 
     /// The same for a run of this system, whose name ends in `what`: a seed or [`BY_PATH`].
@@ -228,7 +227,6 @@ pub fn level_of(history: &Path) -> Option<String> {
     asked?.ok()?.level
 }
 
-/// The highest number of a run of this system.
 fn last_number(out: &Path, system: &str) -> io::Result<u64> {
     let mut greatest = 0;
     for entry in fs::read_dir(out)? {
@@ -308,7 +306,7 @@ fn runs_in(folder: &Path, file: &str) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::campaign::resolve::tests::campaign;
+    use crate::campaign::options::resolve::tests::campaign;
 
     #[test]
     fn runs_are_counted_and_latest_points_to_the_newest() {

@@ -176,7 +176,6 @@ impl LoadMeter {
         self.longest_without_ok.max(still)
     }
 
-    /// Adds the longest outage to each fault.
     pub fn add_outages_to(&self, reports: &mut [FaultReport]) {
         for report in reports.iter_mut().filter(|report| report.effective) {
             let healed = report.times.healed_ns;
@@ -234,11 +233,7 @@ impl LoadMeter {
     }
 
     /// The workers without an answer, and the operations that never took effect.
-    pub fn unanswered(
-        &self,
-        workers: &[usize],
-        operations: &[String],
-    ) -> (Vec<usize>, Vec<String>) {
+    pub fn missing(&self, workers: &[usize], operations: &[String]) -> (Vec<usize>, Vec<String>) {
         let took_effect = |f: &String| self.answered.values().any(|known| known.contains(f));
         let waits = |worker: &usize| !self.answered.contains_key(worker);
         let workers = workers.iter().copied().filter(waits).collect();
@@ -327,19 +322,19 @@ mod tests {
         let write = &operations[1..];
         meter.record_answer(0, Some("read"));
         assert_eq!(
-            meter.unanswered(&[0, 2], &operations),
+            meter.missing(&[0, 2], &operations),
             (vec![2], write.to_vec())
         );
         // A refusal is an answer, and takes no effect.
         meter.record_answer(2, None);
         assert_eq!(
-            meter.unanswered(&[0, 2], &operations),
+            meter.missing(&[0, 2], &operations),
             (vec![], write.to_vec())
         );
         meter.record_answer(0, Some("write"));
-        assert_eq!(meter.unanswered(&[0, 2], &operations), (vec![], vec![]));
+        assert_eq!(meter.missing(&[0, 2], &operations), (vec![], vec![]));
         meter.forget_answers();
-        assert_eq!(meter.unanswered(&[0], write), (vec![0], write.to_vec()));
+        assert_eq!(meter.missing(&[0], write), (vec![0], write.to_vec()));
         assert!(meter.most_frequent(2).is_empty());
         count(&mut meter, 10, Completion::Ok(Value::Null));
         assert_eq!(meter.most_frequent(2), ["read"]);

@@ -2,40 +2,26 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | [`options`], [`fault_flags`], [`types`] | the options, and those of faults |
-//! | [`resolve`], [`validate`] | defaults that depend on the system, and what is refused |
-//! | [`contract`] | faults that the system does not claim to survive |
-//! | [`folder`] | a run's folder |
+//! | [`options`] | flags and campaign files, their defaults and their validation |
+//! | [`cluster`] | the running nodes, their network and their clients |
+//! | [`checks`] | the checkers that judge a run |
+//! | [`start`] | the commands that start nodes |
 //! | [`execute`], [`conduct`] | one run: from folder to verdict, and from start to stop |
-//! | [`start`], [`cluster`], [`net`], [`run_state`] | starting nodes; nodes, links and operations |
-//! | [`load`], [`fd_limit`] | clients, and enough file descriptors for them |
-//! | [`restarts`] | nodes that are restarted when they fail |
-//! | [`quiet_period`] | moments in which no client asks |
-//! | [`minority_loss`] | whether the other nodes serve while a few stay broken |
+//! | [`folder`] | a run's folder |
 //! | [`shrink`], [`series`] | a smaller reproduction; seed after seed |
 //! | [`path_replay`] | a path of the model checker as a run |
 //! | [`adapter_check`] | a short run that checks the description of a system |
-//! | [`judge`], [`online`], [`digests`], [`history`], [`detection`], [`in_doubt`], [`traces`] | checkers |
-//! | [`meter`], [`fault_exposure`], [`leaders`], [`progress`], [`cpu`] | figures, during the run and after it |
+//! | [`meter`], [`progress`] | figures, during the run and after it |
 //! | [`report`], [`report_text`] | the report, as data and for the terminal |
-//! | [`untested`] | what was asked for and not reached |
 //!
-//! Only [`traces`] may distinguish built-in systems from others. All other modules see systems
-//! through `tribunal_runtime::adapter`, and faults through `tribunal_nemesis`.
+//! Only [`checks::traces`] may distinguish built-in systems from others. All other modules see
+//! systems through `tribunal_runtime::adapter`, and faults through `tribunal_nemesis`.
 
-pub mod contract;
-pub mod detection;
-mod fault_flags;
+pub mod checks;
 pub mod folder;
-pub mod history;
-pub(crate) mod meter;
-mod options;
-pub(crate) mod report;
-pub mod resolve;
-pub mod traces;
-mod types;
-mod untested;
-mod validate;
+pub mod meter;
+pub mod options;
+pub mod report;
 
 // Modules that start nodes, or are needed only for that.
 #[cfg(unix)]
@@ -45,66 +31,36 @@ mod cluster;
 #[cfg(unix)]
 mod conduct;
 #[cfg(unix)]
-mod cpu;
-#[cfg(unix)]
-mod digests;
-#[cfg(unix)]
 mod execute;
-#[cfg(unix)]
-mod fault_exposure;
-#[cfg(unix)]
-mod fd_limit;
-#[cfg(unix)]
-mod in_doubt;
-#[cfg(unix)]
-mod judge;
-#[cfg(unix)]
-mod leaders;
-#[cfg(unix)]
-mod load;
-#[cfg(unix)]
-mod minority_loss;
-#[cfg(unix)]
-mod net;
-#[cfg(unix)]
-mod online;
 #[cfg(unix)]
 mod path_replay;
 #[cfg(unix)]
 mod progress;
 #[cfg(unix)]
-mod quiet_period;
-#[cfg(unix)]
 mod report_text;
-#[cfg(unix)]
-mod restarts;
-#[cfg(unix)]
-mod run_state;
 #[cfg(unix)]
 mod series;
 #[cfg(unix)]
 mod shrink;
 #[cfg_attr(windows, path = "start/windows.rs")]
 mod start;
-#[cfg(unix)]
-mod sync;
 
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use anyhow::Context;
 use clap::Args;
 use serde_json::json;
 
+use crate::interrupt::new_runtime;
 use crate::units::{Time, in_range, parse_shard};
-pub use fault_flags::faults_named;
 use folder::{CAMPAIGN, no_run_error};
+pub use options::types::{List, NetKind, SettingArg};
 pub use options::{Campaign, UserOptions};
 pub use report::Leadership;
 pub use start::{
     check_platform, lacking_addresses, lacking_user, replay, run, shrink, soak, try_out,
 };
-pub use types::{List, NetKind, SettingArg, Share};
 
 const OUT: &str = "tribunal-runs";
 
@@ -133,7 +89,7 @@ pub struct CampaignArgs {
 )]
 pub struct RunArgs {
     #[command(flatten)]
-    pub asked: CampaignArgs,
+    pub common: CampaignArgs,
     /// Run the campaign N times, each time with the next seed
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = in_range(1..=u32::MAX))]
     pub test_count: u32,
@@ -146,7 +102,7 @@ pub struct RunArgs {
 #[derive(Args, Debug)]
 pub struct SoakArgs {
     #[command(flatten)]
-    pub asked: CampaignArgs,
+    pub common: CampaignArgs,
     /// Time after which no new run starts
     #[arg(long = "for", value_name = "TIME", default_value = "8h")]
     pub limit: Time,
@@ -189,13 +145,9 @@ pub struct ShrinkArgs {
 
 impl CampaignArgs {
     fn options(&self) -> anyhow::Result<UserOptions> {
-        let from_file = self
-            .campaign
-            .as_deref()
-            .map(UserOptions::read)
-            .transpose()?;
+        let from_file = self.campaign.as_deref().map(UserOptions::read);
         let flags = UserOptions::from(json!({ "system": self.system })).or(self.options.clone());
-        flags.override_file(&from_file.unwrap_or_default())
+        flags.override_file(&from_file.transpose()?.unwrap_or_default())
     }
 
     pub fn campaign(&self) -> anyhow::Result<Campaign> {
@@ -207,10 +159,8 @@ impl CampaignArgs {
 pub fn read_campaign(run: &Path, command: &str) -> anyhow::Result<Campaign> {
     if !run.is_dir() {
         let is_there = if run.exists() { "a file" } else { "nothing" };
-        refuse!(
-            "{}: expected the folder of a run, and there is {is_there}",
-            run.display()
-        );
+        let run = run.display();
+        refuse!("{run}: expected the folder of a run, and there is {is_there}");
     }
     let file = run.join(CAMPAIGN);
     if !file.exists() {
@@ -228,10 +178,10 @@ pub fn read_campaign(run: &Path, command: &str) -> anyhow::Result<Campaign> {
 /// compiled for each type.
 pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> anyhow::Result<T> {
     let future: Pin<Box<dyn Future<Output = T> + '_>> = Box::pin(future);
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(THREADS)
-        .enable_all()
-        .build()
-        .context("start the runtime")?;
-    Ok(runtime.block_on(future))
+    Ok(new_runtime(THREADS)?.block_on(future))
+}
+
+/// Ignores poisoning: each critical section is a single assignment or count.
+pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,6 +1,12 @@
 //! The options of a campaign. Each is one field of [`Campaign`], with the same name and spelling as
 //! a flag and in a campaign file. [`UserOptions`] holds those that the user gave.
 
+pub mod contract;
+pub mod fault_flags;
+pub mod resolve;
+pub mod types;
+mod validate;
+
 use std::error::Error;
 use std::path::{Path, PathBuf};
 
@@ -14,11 +20,11 @@ use tribunal_adapter::Manifest;
 use tribunal_adapter::toml_fields::{self, TomlError};
 use tribunal_nemesis::FaultKind;
 
-use super::fault_flags::{FaultOptions, FaultsArg};
-use super::types::{List, NetKind, SettingArg, Share};
+use self::fault_flags::{FaultOptions, FaultsArg};
+use self::types::{List, NetKind, SettingArg};
 use crate::exit::usage;
 use crate::systems::{SystemInfo, declare_faults};
-use crate::units::{Size, Time, in_range};
+use crate::units::{Share, Size, Time, in_range};
 
 /// A campaign. [`Campaign::resolve`] fills in the defaults that depend on the system and the
 /// workload. Serialized, it is a campaign file. A run's folder keeps it, so that a replay does not
@@ -167,7 +173,7 @@ pub struct Campaign {
     /// Looked up again when a file is read.
     #[arg(skip)]
     #[serde(skip)]
-    pub known: SystemInfo,
+    pub info: SystemInfo,
     /// Takes the place of `asked_faults` when the campaign is resolved.
     #[arg(skip)]
     #[serde(skip)]
@@ -273,11 +279,8 @@ impl UserOptions {
     fn parse(text: &str, folder: &Path) -> Result<UserOptions, TomlError> {
         let (table, flags) = (toml_fields::parse(text)?, flags());
         let names = flags.get_arguments().filter_map(Arg::get_long);
-        let names: Vec<&str> = ["system"]
-            .into_iter()
-            .chain(names)
-            .chain(["all-faults"])
-            .collect();
+        let names = ["system"].into_iter().chain(names).chain(["all-faults"]);
+        let names: Vec<&str> = names.collect();
         toml_fields::check_fields(&table, &names)?;
         // Errors have no position in flattened fields, so those are read separately first.
         toml_fields::read::<FaultOptions>(text)?;
@@ -295,9 +298,8 @@ impl UserOptions {
                 (_, Some(float)) => float.to_string(),
                 _ => continue,
             };
-            let parsed = flags
-                .clone()
-                .try_get_matches_from([format!("--{name}={number}")]);
+            let flag = format!("--{name}={number}");
+            let parsed = flags.clone().try_get_matches_from([flag]);
             if let Some(why) = parsed.as_ref().err().and_then(Error::source) {
                 let (what, at) = (format!("`{name}`: {why}"), Some(value.span().start));
                 return Err(TomlError { what, at });

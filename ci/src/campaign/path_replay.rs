@@ -21,8 +21,7 @@ use crate::exit::{Conclusion, usage};
 use crate::messages::JOURNAL;
 use crate::node::ScriptedModel;
 use crate::output::{self, CliOutput, OutputFormat, pretty, shell_path};
-use crate::path_page;
-use crate::{program, systems};
+use crate::{path_page, program, systems};
 
 const PAGE: &str = "report.html";
 
@@ -71,10 +70,8 @@ pub fn run(path: &Path, out: &Path, format: OutputFormat) -> anyhow::Result<Conc
     let server = system.part_of().unwrap_or(system.name());
     let mut broken = refuted.properties.into_iter();
     let Some(property) = broken.find(|property| !property.path.is_empty()) else {
-        refuse!(
-            "{}: expected a path to a violation, and nothing was violated",
-            path.display()
-        );
+        let path = path.display();
+        refuse!("{path}: expected a path to a violation, and nothing was violated");
     };
     if program::all_servers().iter().all(|it| it.name != server) {
         refuse!("{} is only a model: no process runs it", system.name());
@@ -169,9 +166,7 @@ fn show(answer: &CliOutput<PathReplay>, page: &Path) -> String {
     let bug = replay.bug.as_ref().map(|bug| format!(" with {bug}"));
     let system = replay.system.clone() + &bug.unwrap_or_default();
     let kinds = replay.messages.iter();
-    let kinds: Vec<String> = kinds
-        .map(|(kind, count)| format!("{kind} {count}"))
-        .collect();
+    let kinds = kinds.map(|(kind, count)| format!("{kind} {count}"));
     let sent: usize = replay.messages.values().sum();
     let verdict = match (answer.reason(), &replay.why) {
         (Some(reason), _) => format!("unknown: {reason}"),
@@ -182,7 +177,7 @@ fn show(answer: &CliOutput<PathReplay>, page: &Path) -> String {
         "{system}: {}\nOf {sent} messages, {} arrived: {}\n\nverdict: {verdict}\npage:    {}\nagain:   {}",
         replay.summary(),
         replay.delivered,
-        kinds.join(", "),
+        output::joined(kinds, ", "),
         page.display(),
         replay.replay
     )

@@ -6,8 +6,8 @@ use std::io::IsTerminal;
 use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
+use super::lock;
 use super::meter::OpCounts;
-use super::sync::lock;
 use crate::output::joined;
 use crate::progress::{period, redraw};
 
@@ -111,7 +111,6 @@ impl RunProgress {
         }
     }
 
-    /// Replaces the line on the terminal.
     fn redraw(&self, state: &mut ProgressState, line: &str) {
         state.lines += 1;
         let spinner = SPINNER[state.lines % SPINNER.len()];

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tribunal_nemesis::{FaultKind, FaultReport};
 
+use super::checks::coverage::CoverageGap;
 use super::meter::{Availability, ByOperation, OpCounts};
-use super::untested::CoverageGap;
 use crate::exit::Conclusion;
 use crate::output::joined;
 
@@ -132,7 +132,6 @@ pub struct CpuUsage {
 }
 
 impl RunReport {
-    /// The first check with this verdict.
     pub fn first_check(&self, verdict: Conclusion) -> Option<&Check> {
         self.checks.iter().find(|check| check.verdict == verdict)
     }

@@ -11,9 +11,9 @@ use tribunal_histories::Value;
 use tribunal_nemesis::{Cut, Outcome};
 
 use super::meter::{Latencies, OUTAGE, OpCounts};
+use super::options::types::List;
 use super::progress::phase_label;
 use super::report::{CheckTable, RunNote, RunReport};
-use super::types::List;
 use crate::output::{self, Screen, joined};
 use crate::units::HumanTime;
 
@@ -49,7 +49,7 @@ pub fn show(report: &RunReport) -> String {
 
 /// The last lines: figures, verdict, notes, folder, page, and the command that repeats the run.
 fn footer(report: &RunReport) -> String {
-    let seconds = |seconds: f64| HumanTime(Duration::from_secs_f64(seconds.max(0.0)));
+    let seconds = |seconds: f64| HumanTime::secs(seconds.max(0.0));
     let served = report.seconds_to_first_operation;
     let served = served.map_or("never".to_owned(), |served| seconds(served).to_string());
     let mut text = String::new();
@@ -98,7 +98,7 @@ fn operation_table(report: &RunReport) -> String {
     let titles = ["ok", "fail", "info", "p50 ms", "p95 ms", "p99 ms", "max ms"];
     let rows = report.by_operation.iter().map(|it| {
         let latencies = latency_cells(it.latency_ms);
-        [&[it.f.clone()][..], &count_cells(it.counts), &latencies].concat()
+        [&[it.f.clone()][..], &counts(it.counts), &latencies].concat()
     });
     number_table("operation", &titles, rows)
 }
@@ -106,9 +106,9 @@ fn operation_table(report: &RunReport) -> String {
 fn phase_table(report: &RunReport) -> String {
     let titles = ["time", "ok", "fail", "info", "available"];
     let rows = report.phases.iter().map(|it| {
-        let time = HumanTime(Duration::from_secs_f64(it.seconds.max(0.0))).to_string();
+        let time = HumanTime::secs(it.seconds.max(0.0)).to_string();
         let (phase, available) = (phase_label(it.phase).to_owned(), [percent(it.availability)]);
-        [&[phase, time][..], &count_cells(it.counts), &available].concat()
+        [&[phase, time][..], &counts(it.counts), &available].concat()
     });
     number_table("phase", &titles, rows)
 }
@@ -117,12 +117,7 @@ fn availability_table(report: &RunReport) -> String {
     let titles = ["ok", "fail", "info", "available"];
     let rows = report.by_fault.iter().map(|it| {
         let available = [percent(it.availability)];
-        [
-            &[it.during.clone()][..],
-            &count_cells(it.counts),
-            &available,
-        ]
-        .concat()
+        [&[it.during.clone()][..], &counts(it.counts), &available].concat()
     });
     number_table("asked during", &titles, rows)
 }
@@ -220,7 +215,7 @@ fn number_table(what: &str, titles: &[&str], rows: impl Iterator<Item = Vec<Stri
     output::fit_table(table)
 }
 
-fn count_cells(counts: OpCounts) -> [String; 3] {
+fn counts(counts: OpCounts) -> [String; 3] {
     [counts.ok, counts.fail, counts.info].map(|count| count.to_string())
 }
 

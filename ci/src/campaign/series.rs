@@ -10,17 +10,16 @@ use anyhow::Context;
 use nix::sys::statvfs::statvfs;
 use serde::Serialize;
 
-use super::Campaign;
 use super::folder::{self, CAMPAIGN, LATEST, SCHEDULE, VERDICT};
 use super::options::SEED_MAX;
 use super::progress::RunProgress;
 use super::report::RunReport;
-use super::{SoakArgs, execute};
+use super::{Campaign, SoakArgs, execute};
 use crate::exit::Conclusion;
 use crate::interrupt::Interrupt;
 use crate::merge::ShardResult;
 use crate::output::{self, CliOutput};
-use crate::summary::{self, ResultSummary};
+use crate::summary::{self, Summary};
 use crate::units::{HumanTime, unix_ms};
 
 /// How many runs with the same failure are kept completely. Later ones only allow a `replay`.
@@ -38,7 +37,7 @@ pub struct RunSeries {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     runs: Vec<RunReport>,
     #[serde(flatten)]
-    what: ResultSummary,
+    what: Summary,
     /// The files with the summary, as text and as a page.
     summary: PathBuf,
     page: PathBuf,
@@ -85,7 +84,7 @@ pub async fn soak(
     args: &SoakArgs,
     interrupt: Interrupt,
 ) -> anyhow::Result<CliOutput<RunSeries>> {
-    let out = &args.asked.out;
+    let out = &args.common.out;
     let (part, parts) = args.shard.unwrap_or((1, 1));
     let mut series = RunSeries {
         summary: out.join("summary.txt"),
@@ -102,10 +101,10 @@ pub async fn soak(
     eprintln!("seeds {first}, {second}, … for {limit}{keeps}");
     let (began, began_unix_ms) = (Instant::now(), unix_ms());
     let bug = campaign.bug.iter().map(|bug| format!(" --bug {bug}"));
-    let (system, seed) = (&campaign.known.name, campaign.seed);
+    let (system, seed) = (&campaign.info.name, campaign.seed);
     let of = format!("soak {system}{} --seed {seed}", bug.collect::<String>());
     // The options as typed, since a machine may lack a network that another has.
-    let plan = format!("{:?} {limit}", args.asked.options()?);
+    let plan = format!("{:?} {limit}", args.common.options()?);
     let save = |series: &RunSeries, is_complete| {
         let part = ShardResult {
             began_unix_ms,
@@ -205,7 +204,7 @@ impl RunSeries {
             Some(_) => {}
             None => {
                 self.what.valid.clear();
-                folder::remove(&args.asked.out, &report.run);
+                folder::remove(&args.common.out, &report.run);
             }
         }
     }

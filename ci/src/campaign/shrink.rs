@@ -17,13 +17,13 @@ use tribunal_nemesis::netns::is_inside;
 use self::plan::ShrinkPlan;
 use self::report::{NotReproduced, OtherFinding, ShrinkReport, ShrinkSummary};
 use self::search::{FailRate, MARGIN, PlanOutcome, PlanRunner, SmallestPlan};
-use super::Campaign;
+use super::checks::judge::LIVENESS;
+use super::cluster::{fd_limit, net};
 use super::folder::{self, CAMPAIGN, LATEST, VERDICT, resolve_link, write};
-use super::judge::LIVENESS;
+use super::options::types::NetKind;
 use super::progress::RunProgress;
 use super::report::{RunReport, load_phase};
-use super::types::NetKind;
-use super::{ShrinkArgs, block_on, execute, fd_limit, net, read_campaign};
+use super::{Campaign, ShrinkArgs, block_on, execute, read_campaign};
 use crate::exit::{Conclusion, UsageError, usage};
 use crate::interrupt::Interrupt;
 use crate::output::{self, CliOutput, OutputFormat, shell_path, shell_word};
@@ -238,11 +238,8 @@ impl PlanRunner for ShrinkRunner {
 impl ShrinkRunner {
     /// Prints the result of a step, and the elapsed share of the time.
     fn print_step(&self, what: &str) {
-        let (passed, limit) = (
-            HumanTime(self.began.elapsed()).to_string(),
-            Time(self.limit),
-        );
-        eprintln!("{passed:>8} of {limit}  {}: {what}", self.step);
+        let passed = HumanTime(self.began.elapsed()).to_string();
+        eprintln!("{passed:>8} of {}  {}: {what}", Time(self.limit), self.step);
     }
 
     fn discard(&self, report: &RunReport) {

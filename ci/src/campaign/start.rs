@@ -7,14 +7,14 @@ use std::time::Instant;
 use tribunal_nemesis::loopback;
 use tribunal_nemesis::process::try_user;
 
-use super::Campaign;
 pub use super::adapter_check::run as try_out;
+use super::cluster::{fd_limit, net};
 use super::folder::{self, PATH, VERDICT};
 use super::progress::RunProgress;
 pub use super::shrink::run as shrink;
 use super::{
-    OUT, ReplayArgs, RunArgs, SoakArgs, block_on, execute, fd_limit, net, path_replay,
-    read_campaign, report_text, series,
+    Campaign, OUT, ReplayArgs, RunArgs, SoakArgs, block_on, execute, path_replay, read_campaign,
+    report_text, series,
 };
 use crate::exit::Conclusion;
 use crate::interrupt::Interrupt;
@@ -38,10 +38,10 @@ pub fn lacking_user() -> Option<String> {
 
 pub fn run(args: RunArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
-    let mut campaign = args.asked.campaign()?;
+    let mut campaign = args.common.campaign()?;
     fd_limit::raise(&campaign)?;
     net::enter_namespace(&mut campaign, args.leave_running)?;
-    let out = &args.asked.out;
+    let out = &args.common.out;
     if args.test_count == 1 {
         return run_and_show(&campaign, out, args.leave_running, format, began);
     }
@@ -52,14 +52,14 @@ pub fn run(args: RunArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
 }
 
 pub fn soak(args: &SoakArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
-    let options = args.asked.options()?;
+    let options = args.common.options()?;
     if args.shard.is_some() && !options.has("seed") {
         refuse!("--shard needs --seed, so that all machines count from the same one");
     }
     let mut campaign = Campaign::resolve(&options)?;
     fd_limit::raise(&campaign)?;
     net::enter_namespace(&mut campaign, false)?;
-    let series = block_on(async { series::soak(&campaign, args, listen_for_interrupt()?).await })??;
+    let series = block_on(async { series::soak(&campaign, args, listen()?).await })??;
     output::emit(format, &series, || series.own.show())?;
     if series.verdict == Conclusion::Valid {
         campaign.print_bug_hint()?;
@@ -110,7 +110,7 @@ fn run_and_show(
     began: Instant,
 ) -> anyhow::Result<Conclusion> {
     block_on(async {
-        let mut interrupt = listen_for_interrupt()?;
+        let mut interrupt = listen()?;
         let progress = RunProgress::new(began, None);
         let run = execute::run(campaign, out, leave_running, interrupt.clone(), progress);
         let (report, running) = run.await?;
@@ -131,13 +131,12 @@ fn run_series(
     times: (u32, u32),
     format: OutputFormat,
 ) -> anyhow::Result<Conclusion> {
-    let series =
-        block_on(async { series::run(campaign, out, times, listen_for_interrupt()?).await })??;
+    let series = block_on(async { series::run(campaign, out, times, listen()?).await })??;
     output::emit(format, &series, || series.own.show())?;
     Ok(series.verdict)
 }
 
-fn listen_for_interrupt() -> anyhow::Result<Interrupt> {
+fn listen() -> anyhow::Result<Interrupt> {
     let first = "healing, stopping and checking what was recorded";
     let second = "; `tribunal verify` checks the history";
     Interrupt::listen(first, second)

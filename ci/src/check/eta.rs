@@ -52,7 +52,7 @@ impl EtaCache {
     }
 
     /// The time until the last of these searches ends, if all of them are known. The searches up to
-    /// `place` have taken `time` seconds, and the current one has visited `states`.
+    /// `index` have taken `time` seconds, and the current one has visited `states`.
     pub fn time_left(
         &self,
         commands: &[String],
@@ -63,9 +63,7 @@ impl EtaCache {
         let program = program::name();
         let known = |command: &String| {
             let search = command.strip_prefix(&program)?.trim_start();
-            self.shipped
-                .get(search)
-                .or_else(|| self.cached.get(command))
+            self.shipped.get(search).or(self.cached.get(command))
         };
         let searches: Option<Vec<&SearchCost>> = commands.iter().map(known).collect();
         let searches = searches?;

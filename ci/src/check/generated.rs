@@ -26,12 +26,11 @@ const STATES: u64 = 50_000;
 /// The features of a search in the first round, besides its start.
 const FEATURES: usize = 2;
 
-/// The most features of a search.
 const FEATURES_MAX: usize = 4;
 
 /// What the generated searches covered.
 #[derive(Clone, Debug, Default, Serialize)]
-pub struct GeneratedStats {
+pub struct GeneratedRun {
     /// The searches that began.
     pub searches: u64,
     /// Those that visited all their states.
@@ -40,7 +39,7 @@ pub struct GeneratedStats {
     pub seconds: f64,
 }
 
-impl fmt::Display for GeneratedStats {
+impl fmt::Display for GeneratedRun {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.searches == 0 {
             return f.write_str("nothing, since the other searches took all the time");
@@ -55,7 +54,7 @@ impl fmt::Display for GeneratedStats {
 
 /// Something that a search has and another lacks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum SearchFeature {
+enum Feature {
     From(&'static str),
     /// One more of what is limited.
     More(Limit),
@@ -69,11 +68,11 @@ pub fn search(
     system: &dyn System,
     args: &CheckArgs,
     time: Duration,
-) -> anyhow::Result<(GeneratedStats, Option<(Report, String)>)> {
+) -> anyhow::Result<(GeneratedRun, Option<(Report, String)>)> {
     let first = "no further search begins";
     let (interrupt, _runtime) = Interrupt::listen_blocking(first)?;
     let (mut line, began) = (ProgressLine::new(), Instant::now());
-    let mut all = GeneratedStats::default();
+    let mut all = GeneratedRun::default();
     let (starts, features) = (starts(system), features(system));
     let mut known = BTreeSet::new();
     let mut refuted = None;
@@ -81,7 +80,7 @@ pub fn search(
     'rounds: for round in 0.. {
         let most = STATES << (2 * round).min(20);
         let before = all.searches;
-        let searches = cover_pairs(&starts, &features, FEATURES + round, round);
+        let searches = pairwise(&starts, &features, FEATURES + round, round);
         let mine = searches.into_iter().skip(part - 1).step_by(parts);
         for search in mine {
             if began.elapsed() >= time || interrupt.flow().is_break() {
@@ -139,14 +138,14 @@ pub fn search(
     Ok((all, refuted))
 }
 
-fn starts(system: &dyn System) -> Vec<SearchFeature> {
+fn starts(system: &dyn System) -> Vec<Feature> {
     let prefixes = system.prefixes().into_iter().map(|(name, _)| name);
     let all = [START].into_iter().chain(prefixes);
-    all.map(SearchFeature::From).collect()
+    all.map(Feature::From).collect()
 }
 
 /// Everything that the system accepts, each thing at its smallest.
-fn features(system: &dyn System) -> Vec<SearchFeature> {
+fn features(system: &dyn System) -> Vec<Feature> {
     let limits = Limit::ALL
         .into_iter()
         .filter(|limit| *limit != Limit::InFlight && system.lacks(*limit).is_none());
@@ -154,47 +153,40 @@ fn features(system: &dyn System) -> Vec<SearchFeature> {
         let next = setting.default.saturating_add(1).min(setting.most);
         let others = BTreeSet::from([setting.least, next]);
         let others = others.into_iter().filter(|value| *value != setting.default);
-        others.map(|value| SearchFeature::Set(setting.name, value))
+        others.map(|value| Feature::Set(setting.name, value))
     });
-    let limits = limits.map(SearchFeature::More);
-    limits
-        .chain([SearchFeature::Node])
-        .chain(settings)
-        .collect()
+    let limits = limits.map(Feature::More);
+    limits.chain([Feature::Node]).chain(settings).collect()
 }
 
 /// Searches of a start and `size` features, in which every two features, and each feature and
 /// start, meet at least once. Another `turn` combines them in another order.
-fn cover_pairs(
-    starts: &[SearchFeature],
-    features: &[SearchFeature],
+fn pairwise(
+    starts: &[Feature],
+    features: &[Feature],
     size: usize,
     turn: usize,
-) -> Vec<Vec<SearchFeature>> {
+) -> Vec<Vec<Feature>> {
     let size = size.min(FEATURES_MAX).min(features.len());
     let mut all = features.to_vec();
     all.rotate_left(turn * 5 % features.len().max(1));
-    let meet = |one: SearchFeature, other: SearchFeature| (one.min(other), one.max(other));
+    let meet = |one: Feature, other: Feature| (one.min(other), one.max(other));
     let among = |index: usize| all[index..].iter().map(move |other| (index, *other));
-    let two = (0..all.len())
-        .flat_map(among)
-        .map(|(index, other)| meet(all[index], other));
-    let with_start = starts
-        .iter()
-        .flat_map(|start| all.iter().map(|it| meet(*start, *it)));
-    let mut left: BTreeSet<(SearchFeature, SearchFeature)> = two.chain(with_start).collect();
+    let two = (0..all.len()).flat_map(among);
+    let two = two.map(|(index, other)| meet(all[index], other));
+    let with_start = starts.iter();
+    let with_start = with_start.flat_map(|start| all.iter().map(|it| meet(*start, *it)));
+    let mut left: BTreeSet<(Feature, Feature)> = two.chain(with_start).collect();
     let mut searches = Vec::new();
     while let Some(&pair) = left.first() {
-        let new = |search: &[SearchFeature], next: SearchFeature| {
+        let new = |search: &[Feature], next: Feature| {
             let met = search.iter().map(|one| meet(*one, next));
             met.collect::<BTreeSet<_>>().intersection(&left).count()
         };
         let mut search = match pair {
-            (start @ SearchFeature::From(_), other) => vec![start, other],
+            (start @ Feature::From(_), other) => vec![start, other],
             (one, other) => {
-                let start = starts
-                    .iter()
-                    .max_by_key(|start| new(&[one, other], **start));
+                let start = starts.iter().max_by_key(|it| new(&[one, other], **it));
                 [start.copied().as_slice(), &[one, other]].concat()
             }
         };
@@ -217,8 +209,7 @@ fn cover_pairs(
     searches
 }
 
-/// The command line of a search.
-fn search_args(system: &dyn System, args: &CheckArgs, search: &[SearchFeature]) -> CheckArgs {
+fn search_args(system: &dyn System, args: &CheckArgs, search: &[Feature]) -> CheckArgs {
     let usual = system.default_bounds();
     let mut bounds = BoundArgs {
         wide: false,
@@ -232,10 +223,10 @@ fn search_args(system: &dyn System, args: &CheckArgs, search: &[SearchFeature]) 
     let mut from = None;
     for feature in search {
         match *feature {
-            SearchFeature::From(start) => from = Some(start.to_owned()),
-            SearchFeature::More(limit) => *limits.entry(limit).or_default() += 1,
-            SearchFeature::Node => bounds.nodes = Some(bounds.nodes.unwrap_or(usual.nodes) + 1),
-            SearchFeature::Set(name, value) => bounds.set.push((name.to_owned(), value)),
+            Feature::From(start) => from = Some(start.to_owned()),
+            Feature::More(limit) => *limits.entry(limit).or_default() += 1,
+            Feature::Node => bounds.nodes = Some(bounds.nodes.unwrap_or(usual.nodes) + 1),
+            Feature::Set(name, value) => bounds.set.push((name.to_owned(), value)),
         }
     }
     // A system need not do without more nodes than its own searches stop for good.
@@ -261,10 +252,9 @@ mod tests {
         let system = crate::systems::model("raft").unwrap();
         let (starts, features) = (starts(system.as_ref()), features(system.as_ref()));
         for round in 0..4 {
-            let searches = cover_pairs(&starts, &features, FEATURES + round, round);
-            let meet = |one: &SearchFeature, other: &SearchFeature| {
-                let has =
-                    |search: &&Vec<SearchFeature>| search.contains(one) && search.contains(other);
+            let searches = pairwise(&starts, &features, FEATURES + round, round);
+            let meet = |one: &Feature, other: &Feature| {
+                let has = |search: &&Vec<Feature>| search.contains(one) && search.contains(other);
                 searches.iter().any(|search| has(&search))
             };
             for one in &features {
@@ -297,9 +287,9 @@ mod tests {
         let system = crate::systems::model("raft").unwrap();
         let args = command(&["raft"]);
         let search = [
-            SearchFeature::From("elected"),
-            SearchFeature::More(Limit::Crashes),
-            SearchFeature::Set("pre-vote", 1),
+            Feature::From("elected"),
+            Feature::More(Limit::Crashes),
+            Feature::Set("pre-vote", 1),
         ];
         let args = search_args(system.as_ref(), &args, &search);
         let bounds = args.options(system.as_ref()).unwrap().bounds;

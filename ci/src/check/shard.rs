@@ -10,8 +10,8 @@ use super::show::to_conclusion;
 use crate::exit::Conclusion;
 use crate::merge::ShardResult;
 use crate::program;
-use crate::simulate::SimulationRun;
-use crate::summary::{FailureGroup, ResultRow, ResultSummary, system_label};
+use crate::simulate::SeedRun;
+use crate::summary::{FailureGroup, ResultRow, Summary, system_label};
 
 /// A part that has just begun. `searches` are those of all parts.
 pub fn begin(args: &CheckArgs, shard: (usize, usize), searches: &[String]) -> ShardResult {
@@ -21,12 +21,7 @@ pub fn begin(args: &CheckArgs, shard: (usize, usize), searches: &[String]) -> Sh
     ShardResult {
         is_complete: false,
         pieces: searches.len(),
-        ..ShardResult::new(
-            of.trim().to_owned(),
-            plan,
-            Some(shard),
-            ResultSummary::default(),
-        )
+        ..ShardResult::new(of.trim().to_owned(), plan, Some(shard), Summary::default())
     }
 }
 
@@ -34,12 +29,12 @@ pub fn begin(args: &CheckArgs, shard: (usize, usize), searches: &[String]) -> Sh
 pub fn finish(
     part: ShardResult,
     args: &CheckArgs,
-    (report, seeds): (&Report, Option<&SimulationRun>),
+    (report, seeds): (&Report, Option<&SeedRun>),
     missed: Vec<&'static str>,
 ) -> ShardResult {
     let time = report.time + seeds.map_or(Duration::ZERO, |seeds| seeds.report.time);
     let began_unix_ms = part.began_unix_ms;
-    let mut summary = ResultSummary::default();
+    let mut summary = Summary::default();
     let mut enter = |verdict, why: &str, row| {
         summary.add_group(FailureGroup {
             system: system_label(report.system, report.bug),

@@ -12,12 +12,12 @@ use tribunal_search::report::{
 };
 use tribunal_search::{Granularity, Limit, Report};
 
-use super::generated::GeneratedStats;
+use super::generated::GeneratedRun;
 use crate::exit::Conclusion;
 use crate::output::{self, CliOutput, joined, object};
 use crate::program;
-use crate::simulate::SimulationRun;
-use crate::simulate::show::{self as simulate, SimulateJson};
+use crate::simulate::show::SimulateJson;
+use crate::simulate::{SeedRun, show as simulate};
 use crate::units::{HumanTime, times, with_commas};
 
 /// The fields that only `check` has in its JSON.
@@ -46,7 +46,7 @@ pub struct CheckJson {
     #[serde(skip_serializing_if = "Option::is_none")]
     simulated: Option<CliOutput<SimulateJson>>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    generated: Option<GeneratedStats>,
+    generated: Option<GeneratedRun>,
     /// The command that continues after a limit ended the search.
     #[serde(skip_serializing_if = "Option::is_none")]
     go_on: Option<String>,
@@ -54,19 +54,15 @@ pub struct CheckJson {
 
 /// What a check found: its searches, and the seeds and the generated searches with which it may
 /// have ended.
-type CheckResults<'a> = (
-    &'a Report,
-    Option<&'a SimulationRun>,
-    Option<&'a GeneratedStats>,
-);
+type Results<'a> = (&'a Report, Option<&'a SeedRun>, Option<&'a GeneratedRun>);
 
 /// What a simulation refutes counts like the rest.
 pub fn to_json(
-    (report, seen, generated): CheckResults<'_>,
+    (report, seen, generated): Results<'_>,
     repeat: &str,
     go_on: Option<&str>,
 ) -> CliOutput<CheckJson> {
-    let objects = seen.and_then(SimulationRun::objection);
+    let objects = seen.and_then(SeedRun::objection);
     let refutes = seen.filter(|_| objects == Some(&Verdict::Invalid));
     let broken = refutes.iter().flat_map(|seen| &seen.report.properties);
     let broken = broken.filter(|property| property.result == PropertyResult::Violated);
@@ -200,20 +196,20 @@ fn step_json(step: &PathStep) -> Value {
 }
 
 /// The text for the terminal. With `picture`, it also says how to draw a violation.
-pub fn to_text((report, seen, generated): CheckResults<'_>, repeat: &str, picture: bool) -> String {
+pub fn to_text((report, seen, generated): Results<'_>, repeat: &str, picture: bool) -> String {
     let mut text = format!("{}\n\n", title(report));
     if report.profiles.len() > 1 {
         text += &table(profile_rows(report));
     }
-    let objects = seen.and_then(SimulationRun::objection);
-    if let (Some(Verdict::Invalid), Some(SimulationRun { report, repeat, .. })) = (objects, seen) {
+    let objects = seen.and_then(SeedRun::objection);
+    if let (Some(Verdict::Invalid), Some(SeedRun { report, repeat, .. })) = (objects, seen) {
         text += "No search refuted it, but a simulation of larger clusters did.\n\n";
         return text + &simulate::to_text(report, repeat, picture);
     }
     text += &table(property_rows(&report.properties, "states"));
     text += &table(figure_rows(report));
     let mut rows = Builder::new();
-    add_action_rows(&mut rows, actions(report));
+    add_actions(&mut rows, actions(report));
     text += &table(rows);
     for property in report.violated() {
         text += &path_text(property);
@@ -222,9 +218,9 @@ pub fn to_text((report, seen, generated): CheckResults<'_>, repeat: &str, pictur
         text += &format!("note: {note}\n");
     }
     let (verdict, properties) = (objects.unwrap_or(&report.verdict), &report.properties);
-    let seeds = seen.map(|seen| simulate::describe_coverage(&seen.report));
+    let seeds = seen.map(|seen| simulate::coverage_text(&seen.report));
     let seeds = seeds.map(|seeds| format!(", and {seeds} of larger clusters"));
-    let covered = describe_coverage(report) + &seeds.unwrap_or_default();
+    let covered = coverage_text(report) + &seeds.unwrap_or_default();
     text += &footer(verdict, properties, &covered, repeat, picture);
     if let Some(generated) = generated {
         text += &format!("\ngenerated: {generated}");
@@ -235,7 +231,7 @@ pub fn to_text((report, seen, generated): CheckResults<'_>, repeat: &str, pictur
     text
 }
 
-fn describe_coverage(report: &Report) -> String {
+fn coverage_text(report: &Report) -> String {
     let states = with_commas(report.states_unique);
     match report.profiles.len() {
         0 | 1 => describe_bounds(&report.bounds, report.from, report.settings),
@@ -352,12 +348,8 @@ pub(crate) fn property_rows(properties: &[PropertyReport], reached_in: &str) -> 
             // Goals about steps can be reached several times in one state.
             (PropertyKind::Sometimes, Some(count)) if reached_in == "states" => {
                 let missed = property.result == PropertyResult::NotReached && count > 0;
-                times(count)
-                    + if missed {
-                        ", but not in every search"
-                    } else {
-                        ""
-                    }
+                let note = missed.then_some(", but not in every search");
+                times(count) + note.unwrap_or_default()
             }
             (PropertyKind::Sometimes, Some(1)) => "in 1 seed".to_owned(),
             (PropertyKind::Sometimes, Some(count)) => {
@@ -405,10 +397,7 @@ fn figure_rows(report: &Report) -> Builder {
     rows
 }
 
-pub(crate) fn add_action_rows(
-    rows: &mut Builder,
-    actions: impl Iterator<Item = (&'static str, u64)>,
-) {
+pub(crate) fn add_actions(rows: &mut Builder, actions: impl Iterator<Item = (&'static str, u64)>) {
     for (name, count) in actions.filter(|(_, count)| *count > 0) {
         rows.push_record([name.to_owned(), times(count)]);
     }
@@ -494,7 +483,7 @@ mod tests {
             timeout: None,
             threads: 1,
         };
-        let seen = SimulationRun {
+        let seen = SeedRun {
             report: system.simulate(&options, &mut |_| Continue(())).unwrap(),
             repeat: "tribunal simulate raft --seeds 7".to_owned(),
             limit: Duration::from_secs(5),

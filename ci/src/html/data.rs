@@ -217,9 +217,7 @@ impl OperationBar {
             completed: operation.completed,
             completed_ns: completion.map(|event| event.time),
             later: became.filter(|_| !in_prefix),
-            error: completion
-                .and_then(|event| event.error.as_deref())
-                .map(truncate),
+            error: completion.and_then(|it| it.error.as_deref()).map(truncate),
         }
     }
 }

@@ -48,7 +48,7 @@ const TIMELINE: PageAssets = PageAssets {
     body: include_str!("page.html"),
     style: include_str!("page.css"),
     scripts: &[
-        FOREIGN_TEXT,
+        THEIR_TEXT,
         include_str!("model.js"),
         include_str!("view.js"),
         include_str!("timeline.js"),
@@ -63,17 +63,17 @@ const TIMELINE: PageAssets = PageAssets {
 const BOXES: PageAssets = PageAssets {
     body: include_str!("boxes.html"),
     style: include_str!("boxes.css"),
-    scripts: &[FOREIGN_TEXT, include_str!("boxes.js"), FRAMED],
+    scripts: &[THEIR_TEXT, include_str!("boxes.js"), FRAMED],
 };
 
 pub const FRAMED: &str = include_str!("framed.js");
 
-pub const FOREIGN_TEXT: &str = include_str!("theirs.js");
+pub const THEIR_TEXT: &str = include_str!("theirs.js");
 
 const FRAME: &str = include_str!("frame.html");
 const BASE: &str = include_str!("base.css");
 
-pub const OFFLINE_POLICY: &str =
+const OFFLINE_POLICY: &str =
     "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'";
 
 /// The parts that differ between pages.
@@ -87,7 +87,22 @@ pub struct HtmlPage<'a> {
     pub script: &'a str,
 }
 
-impl HtmlPage<'_> {
+impl<'a> HtmlPage<'a> {
+    /// A page that loads nothing.
+    pub fn offline(title: &'a str, style: &'a str, body: &'a str, script: &'a str) -> Self {
+        HtmlPage {
+            policy: OFFLINE_POLICY,
+            title,
+            style,
+            body,
+            script,
+        }
+    }
+
+    pub fn document(&self) -> String {
+        format!("<!doctype html>\n{}", self.render())
+    }
+
     /// The text of the file after its first lines.
     pub fn render(&self) -> String {
         fill_template(FRAME, |name| match name {
@@ -113,13 +128,9 @@ pub fn render(page: &HistoryPage) -> String {
         "data" => script_json(page),
         other => unreachable!("the page asks for {other}"),
     });
-    let html = HtmlPage {
-        policy: OFFLINE_POLICY,
-        title: &format!("{}: {}", page.title, page.explanation),
-        style: assets.style,
-        body: &body,
-        script: &assets.scripts.concat(),
-    };
+    let title = format!("{}: {}", page.title, page.explanation);
+    let script = assets.scripts.concat();
+    let html = HtmlPage::offline(&title, assets.style, &body, &script);
     format!("{MARKER}{}", html.render())
 }
 

@@ -4,9 +4,8 @@ use tribunal_checker::checkers::Proof;
 use tribunal_checker::{Checker, Limits, Options, Spec, Verdict};
 use tribunal_histories::History;
 
-use crate::diagnosis::explain_proof;
-
 use super::*;
+use crate::diagnosis::explain_proof;
 
 const HEADER: &str = r#"{"format":"tribunal-history","version":1,"workload":"register"}"#;
 

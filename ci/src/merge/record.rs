@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::campaign::folder::CAMPAIGN;
 use crate::exit::usage;
 use crate::output::{self, shell_path};
-use crate::summary::{ResultRow, ResultSummary};
+use crate::summary::{ResultRow, Summary};
 use crate::units::unix_ms;
 
 const FORMAT: u32 = 1;
@@ -20,7 +20,7 @@ const ENDING: &str = ".part.json";
 
 /// The results of one part of a suite, a soak or a check, or of a whole one.
 #[derive(Serialize, Deserialize)]
-pub struct ShardResult<S = ResultSummary> {
+pub struct ShardResult<S = Summary> {
     pub format: u32,
     /// The command that was split, such as `suite trial.toml`.
     pub of: String,
@@ -79,7 +79,6 @@ impl<S: Serialize> ShardResult<S> {
     }
 }
 
-/// A part with its file.
 pub type ShardFile = (PathBuf, ShardResult);
 
 /// All parts in these folders, and what could not be read.

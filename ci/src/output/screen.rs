@@ -9,7 +9,7 @@ use tabled::builder::Builder;
 use tabled::settings::object::Columns;
 use tabled::settings::peaker::{Peaker, PriorityMax};
 use tabled::settings::{Format, Padding, Style, Width};
-use terminal_size::terminal_size_of;
+use terminal_size::{Height, terminal_size_of};
 use tribunal_histories::escape::plain;
 
 use crate::program;
@@ -34,10 +34,7 @@ impl Screen {
         Screen::new(stderr.is_terminal(), terminal_size_of(&stderr))
     }
 
-    fn new(
-        is_terminal: bool,
-        size: Option<(terminal_size::Width, terminal_size::Height)>,
-    ) -> Option<Screen> {
+    fn new(is_terminal: bool, size: Option<(terminal_size::Width, Height)>) -> Option<Screen> {
         let is_set =
             |name, wanted: fn(&str) -> bool| std::env::var(name).is_ok_and(|value| wanted(&value));
         let refuses = is_set("NO_COLOR", |value| !value.is_empty());
@@ -62,9 +59,7 @@ impl Screen {
             }
         }
         if has_colours {
-            fitting
-                .iter_mut()
-                .for_each(|line| *line = colour_verdicts(line));
+            fitting.iter_mut().for_each(|line| *line = colourize(line));
         }
         fitting.join("\n")
     }
@@ -250,7 +245,7 @@ fn can_split(line: &[char], at: usize, drawn: &str) -> bool {
 }
 
 /// Colours the verdicts in a line: in a cell of their own, or after `verdict:`.
-fn colour_verdicts(line: &str) -> String {
+fn colourize(line: &str) -> String {
     const COLOURS: [(&str, &str); 5] = [
         ("valid", "32"),
         ("invalid", "31"),
@@ -364,7 +359,7 @@ mod tests {
                 "a valid run of unknown: kind",
             ),
         ] {
-            assert_eq!(colour_verdicts(line), wanted);
+            assert_eq!(colourize(line), wanted);
         }
     }
 

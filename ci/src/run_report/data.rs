@@ -130,11 +130,7 @@ pub fn from_events(
     events: impl Iterator<Item = anyhow::Result<Event>>,
     verdict: &Json,
 ) -> anyhow::Result<PlotData> {
-    let (mut functions, mut nodes, mut keys) = (
-        NameTable::default(),
-        NameTable::default(),
-        NameTable::default(),
-    );
+    let [mut functions, mut nodes, mut keys] = <[NameTable; 3]>::default();
     let mut open: HashMap<u64, Event> = HashMap::new();
     let mut operations = Vec::new();
     let refuted_at = violation_index(verdict);

@@ -35,9 +35,7 @@ pub fn read(folder: &Path, verdict: &Json, refuted: Option<f64>) -> Vec<LogExcer
         let length = std::fs::metadata(&path).ok()?.len();
         let first = read_range(&path, 0, BYTES_FIRST).ok()?;
         let text = read_range(&path, length.saturating_sub(BYTES_MAX), BYTES_MAX).ok()?;
-        let first = first
-            .lines()
-            .find_map(|line| times::parse_time(line, began));
+        let first = first.lines().find_map(|it| times::parse_time(it, began));
         let ahead = first.map_or(0.0, |first| times::utc_offset(first, began));
         let moment = refuted.map(|after| began + after + ahead);
         Some(LogExcerpt::new(format!("n{node}"), &text, moment))

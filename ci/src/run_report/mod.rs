@@ -35,18 +35,16 @@ use self::logs::LogExcerpt;
 pub use self::terminal::sparkline;
 use crate::campaign::folder::{CAMPAIGN, HISTORY, PAGE, VERDICT, no_run_error};
 use crate::exit::{Conclusion, usage};
-use crate::html::{FOREIGN_TEXT, HtmlPage, OFFLINE_POLICY, escape, fill_template, script_json};
-use crate::input;
-use crate::messages;
+use crate::html::{HtmlPage, THEIR_TEXT, escape, fill_template, script_json};
 use crate::output::{self, CliOutput, OutputFormat, shell_path};
-use crate::program;
+use crate::{input, messages, program};
 
 pub const REPORT: &str = "report.html";
 
 const BODY: &str = include_str!("run.html");
 const STYLE: &str = include_str!("run.css");
 const SCRIPTS: [&str; 3] = [
-    FOREIGN_TEXT,
+    THEIR_TEXT,
     include_str!("plots.js"),
     include_str!("tables.js"),
 ];
@@ -137,11 +135,8 @@ impl RunPage {
             Err(error) if error.kind() == ErrorKind::NotFound => partial::verdict(folder)?,
             Err(error) => refuse!("cannot read {}: {error}", path.display()),
         };
-        let gathered = data::read(&folder.join(HISTORY), &verdict)?;
-        Ok(RunPage {
-            verdict,
-            plots: gathered,
-        })
+        let plots = data::read(&folder.join(HISTORY), &verdict)?;
+        Ok(RunPage { verdict, plots })
     }
 
     /// Reads a history without a run.
@@ -155,11 +150,8 @@ impl RunPage {
             refuse!("{}: expected a history with times", path.display());
         }
         let verdict = partial::history_verdict(&history, path)?;
-        let gathered = data::from_events(history.events.into_iter().map(Ok), &verdict)?;
-        Ok(RunPage {
-            verdict,
-            plots: gathered,
-        })
+        let plots = data::from_events(history.events.into_iter().map(Ok), &verdict)?;
+        Ok(RunPage { verdict, plots })
     }
 
     pub fn chart(&self) -> String {
@@ -209,13 +201,6 @@ impl RunPage {
             "data" => data.clone(),
             other => unreachable!("the page asks for {other}"),
         });
-        let whole = HtmlPage {
-            policy: OFFLINE_POLICY,
-            title: &title,
-            style: STYLE,
-            body: &body,
-            script: &SCRIPTS.concat(),
-        };
-        format!("<!doctype html>\n{}", whole.render())
+        HtmlPage::offline(&title, STYLE, &body, &SCRIPTS.concat()).document()
     }
 }

@@ -22,22 +22,21 @@ pub struct HttpRequest {
 pub struct Response {
     status: u16,
     headers: Vec<(&'static str, String)>,
-    body: ResponseBody,
+    body: Body,
 }
 
-enum ResponseBody {
+enum Body {
     Text(String),
     File(File),
 }
 
 impl Response {
     pub fn text(text: String, kind: &str) -> Response {
-        Response::new(ResponseBody::Text(text))
-            .header("Content-Type", &format!("{kind}; charset=utf-8"))
+        Response::new(Body::Text(text)).header("Content-Type", &format!("{kind}; charset=utf-8"))
     }
 
     pub fn file(file: File, kind: &str) -> Response {
-        Response::new(ResponseBody::File(file)).header("Content-Type", kind)
+        Response::new(Body::File(file)).header("Content-Type", kind)
     }
 
     pub fn error(status: u16, why: &str) -> Response {
@@ -45,7 +44,7 @@ impl Response {
         Response { status, ..answer }
     }
 
-    fn new(body: ResponseBody) -> Response {
+    fn new(body: Body) -> Response {
         let headers = vec![
             ("Cache-Control", "no-store".to_owned()),
             ("X-Content-Type-Options", "nosniff".to_owned()),
@@ -66,8 +65,8 @@ impl Response {
 
     fn write(self, mut to: &TcpStream, has_body: bool) -> io::Result<()> {
         let length = match &self.body {
-            ResponseBody::Text(text) => text.len() as u64,
-            ResponseBody::File(file) => file.metadata()?.len(),
+            Body::Text(text) => text.len() as u64,
+            Body::File(file) => file.metadata()?.len(),
         };
         let mut head = format!("HTTP/1.1 {} {}\r\n", self.status, status_text(self.status));
         for (name, value) in &self.headers {
@@ -77,9 +76,9 @@ impl Response {
         to.write_all(head.as_bytes())?;
         match self.body {
             _ if !has_body => Ok(()),
-            ResponseBody::Text(text) => to.write_all(text.as_bytes()),
+            Body::Text(text) => to.write_all(text.as_bytes()),
             // The file may grow in the meantime.
-            ResponseBody::File(file) => io::copy(&mut file.take(length), &mut to).map(drop),
+            Body::File(file) => io::copy(&mut file.take(length), &mut to).map(drop),
         }
     }
 }

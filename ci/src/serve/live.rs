@@ -59,12 +59,10 @@ impl LiveProgress {
     fn add(&mut self, event: &Event) {
         self.seconds = event.time as f64 / 1e9;
         if event.process == Process::Nemesis {
-            let edge = match event.field("edge") {
-                Some(Value::Text(edge)) => edge.as_str(),
-                _ => "",
-            };
-            match edge {
-                "begin" => self.open.push((event.fault, fault_label(event))),
+            match event.field("edge") {
+                Some(Value::Text(edge)) if edge == "begin" => {
+                    self.open.push((event.fault, fault_label(event)));
+                }
                 _ => self.open.retain(|(fault, _)| *fault != event.fault),
             }
             return;

@@ -11,7 +11,7 @@ use tribunal_search::report::{PropertyReport, PropertyResult};
 use tribunal_search::simulate::{FailingSeed, Fault, Report};
 
 use crate::check::show::{
-    add_action_rows, coverage, footer, path_text, property_json, property_rows, table, with_verdict,
+    add_actions, coverage, footer, path_text, property_json, property_rows, table, with_verdict,
 };
 use crate::output::{CliOutput, joined, object};
 use crate::units::{HumanTime, with_commas};
@@ -113,16 +113,10 @@ pub fn to_text(report: &Report, repeat: &str, picture: bool) -> String {
         text += &path_text(property);
     }
     let (verdict, properties) = (&report.verdict, &report.properties);
-    text + &footer(
-        verdict,
-        properties,
-        &describe_coverage(report),
-        repeat,
-        picture,
-    )
+    text + &footer(verdict, properties, &coverage_text(report), repeat, picture)
 }
 
-pub fn describe_coverage(report: &Report) -> String {
+pub fn coverage_text(report: &Report) -> String {
     match report.seeds_run {
         1 => format!("the run of seed {}", report.seeds.first),
         count if count < report.seeds.count() => format!("the first {} seeds", with_commas(count)),
@@ -180,7 +174,7 @@ fn event_rows(report: &Report) -> Builder {
         let detail = format!("{injected} times, {effective} with an effect");
         rows.push_record([format!("fault {}", fault.name()), detail]);
     }
-    add_action_rows(&mut rows, actions(report));
+    add_actions(&mut rows, actions(report));
     rows
 }
 

@@ -38,12 +38,10 @@ impl EntryFigures {
     /// with several threads ends at a random state.
     pub fn new(answer: &Value, expected: Conclusion) -> EntryFigures {
         let seconds = answer["seconds"].as_f64().unwrap_or_default();
-        if expected == Conclusion::Invalid {
-            return EntryFigures {
-                seconds,
-                ..EntryFigures::default()
-            };
-        }
+        let answer = match expected {
+            Conclusion::Invalid => &Value::Null,
+            _ => answer,
+        };
         EntryFigures {
             seconds,
             states: answer["states"]["unique"].as_u64(),
@@ -87,7 +85,7 @@ impl Baseline {
         Baseline(all.collect())
     }
 
-    /// Reads the baselines of these suites. A missing file is an error only if `must_be` is set.
+    /// Reads the baselines of these suites. A missing file is an error only if `is_required` is set.
     pub fn read(suites: &[PathBuf], is_required: bool) -> anyhow::Result<Baseline> {
         let mut all = Baseline::default();
         for suite in suites {
@@ -110,10 +108,10 @@ impl Baseline {
     }
 
     /// Updates the baselines of these suites. Entries that did not run keep their figures.
-    pub fn write(&self, suites: &[PathBuf], refuses: Validator) -> anyhow::Result<()> {
+    pub fn write(&self, suites: &[PathBuf], validate: Validator) -> anyhow::Result<()> {
         for suite in suites {
             let mut all = Baseline::read(std::slice::from_ref(suite), false)?;
-            let entries = super::file::read(suite, refuses)?;
+            let entries = super::file::read(suite, validate)?;
             let is_there = |name: &String| entries.iter().any(|entry| entry.name == *name);
             all.0.extend(self.0.clone());
             all.0.retain(|name, _| is_there(name));

@@ -2,16 +2,15 @@
 
 use std::f64::consts::LN_2;
 use std::fmt::Write;
-use std::time::Duration;
 
 use serde::Serialize;
 use serde_json::Value;
 use tabled::builder::Builder;
 
 use super::runner::EntryResult;
-use super::shrink::ShrinkResult;
+use super::shrink::ShrinkOutcome;
 use crate::campaign::report::load_phase;
-use crate::html::{HtmlPage, OFFLINE_POLICY, escape};
+use crate::html::{HtmlPage, escape};
 use crate::output;
 use crate::summary::system_label;
 use crate::units::HumanTime;
@@ -63,9 +62,7 @@ pub fn system_name(command: &[String]) -> String {
 impl DetectionRate {
     /// Summarises the time that each seed took; `None` for a seed that missed the bug.
     pub fn new(command: &[String], mut times: Vec<Option<f64>>) -> DetectionRate {
-        let faults = flag_value(command, "--faults")
-            .unwrap_or("default")
-            .to_owned();
+        let faults = flag_value(command, "--faults").unwrap_or("default");
         let seeds = times.len();
         // A seed that missed the bug would have found it later, if ever.
         times.sort_by(|one, other| {
@@ -76,7 +73,7 @@ impl DetectionRate {
         let rank = rank_below_median(seeds);
         DetectionRate {
             system: system_name(command),
-            faults,
+            faults: faults.to_owned(),
             interval: flag_value(command, "--fault-interval").map(str::to_owned),
             seeds,
             found: times.iter().flatten().count(),
@@ -87,7 +84,7 @@ impl DetectionRate {
     }
 
     fn cells(&self) -> [String; 5] {
-        let human = |seconds: f64| HumanTime(Duration::from_secs_f64(seconds)).to_string();
+        let human = |seconds: f64| HumanTime::secs(seconds).to_string();
         let bounds = match (self.median_from_seconds, self.median_to_seconds) {
             (Some(from), Some(to)) => format!(" ({} to {})", human(from), human(to)),
             (Some(from), None) => format!(" ({} or more)", human(from)),
@@ -132,11 +129,7 @@ fn rows(items: &[EntryResult]) -> Option<Vec<Vec<String>>> {
     let mut rows = vec![COLUMNS[..width].iter().map(|it| (*it).to_owned()).collect()];
     rows.extend(items.iter().filter_map(|item| {
         let mut row = item.found.as_ref()?.cells().to_vec();
-        row.push(
-            item.shrunk
-                .as_ref()
-                .map_or("".to_owned(), ShrinkResult::cell),
-        );
+        row.push(item.shrunk.iter().map(ShrinkOutcome::cell).collect());
         row.truncate(width);
         Some(row)
     }));
@@ -170,14 +163,7 @@ pub fn page(items: &[EntryResult], title: &str) -> Option<String> {
     if let Some(smallest) = smallest_runs(items) {
         let _ = write!(body, "\n<pre>{}</pre>", escape(&smallest));
     }
-    let whole = HtmlPage {
-        policy: OFFLINE_POLICY,
-        title,
-        style: STYLE,
-        body: &body,
-        script: "",
-    };
-    Some(format!("<!doctype html>\n{}", whole.render()))
+    Some(HtmlPage::offline(title, STYLE, &body, "").document())
 }
 
 #[cfg(test)]

@@ -112,10 +112,7 @@ fn error_position(
     validate: Validator,
 ) -> Option<usize> {
     let plain = written.without_variant();
-    let alone = plain
-        .entry()
-        .ok()
-        .and_then(|entry| check_entry(&entry, validate));
+    let alone = plain.entry().ok().and_then(|it| check_entry(&it, validate));
     match wrong.0 == "command" && alone.as_ref() == Some(wrong) {
         true => plain.position("command"),
         false => written.position(wrong.0),
@@ -145,10 +142,8 @@ fn check_entry(entry: &SuiteEntry, validate: Validator) -> Option<(&'static str,
         return Some(("seeds", why.to_owned()));
     }
     if entry.every_seed && entry.seeds.is_none() {
-        return Some((
-            "every_seed",
-            "expected `seeds` next to `every_seed`".to_owned(),
-        ));
+        let why = "expected `seeds` next to `every_seed`";
+        return Some(("every_seed", why.to_owned()));
     }
     // 0 is allowed if all seeds run only for the table.
     let fewest = usize::from(!entry.every_seed);

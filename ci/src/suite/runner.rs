@@ -10,18 +10,17 @@ use super::baseline::{Baseline, EntryFigures};
 use super::bug_table::{self, DetectionRate};
 use super::file::SuiteEntry;
 use super::show::{details, outcome};
-use super::shrink::{FailingRun, ShrinkResult};
+use super::shrink::{FailingRun, ShrinkOutcome};
 use super::{KeepRuns, SuiteArgs};
 use crate::campaign::folder;
 use crate::child::{self, ChildOutput};
-use crate::diagnosis;
 use crate::exit::{Conclusion, first_lines};
 use crate::interrupt::Interrupt;
 use crate::junit::TestCase;
 use crate::output::{joined, shell_word};
-use crate::program;
 use crate::summary::{FailureGroup, ResultRow, normalize};
 use crate::units::unix_ms;
+use crate::{diagnosis, program};
 
 const INTERRUPTED: &str = "interrupted";
 
@@ -48,7 +47,7 @@ pub struct EntryResult {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub found: Option<DetectionRate>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub shrunk: Option<ShrinkResult>,
+    pub shrunk: Option<ShrinkOutcome>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub changed: Vec<String>,
     #[serde(skip)]
@@ -144,7 +143,7 @@ impl EntryResult {
     }
 
     pub fn test_case(&self) -> TestCase {
-        let shrunk = self.shrunk.as_ref().map(ShrinkResult::full_text);
+        let shrunk = self.shrunk.as_ref().map(ShrinkOutcome::full_text);
         TestCase {
             verdict: (self.verdict != NOT_RUN).then(|| self.conclusion()),
             message: outcome(self),
@@ -231,7 +230,7 @@ pub async fn run(
         {
             words.extend(["--out".to_owned(), args.out.to_string_lossy().into_owned()]);
         }
-        let output = run_with_retries(&words, entry, interrupt).await?;
+        let output = run_retrying(&words, entry, interrupt).await?;
         runs.extend(output.run.clone());
         let one = EntryResult {
             verdict: verdict_word(&output, interrupt.is_set()),
@@ -312,7 +311,7 @@ fn verdict_word(output: &ChildOutput, is_interrupted: bool) -> &'static str {
 }
 
 /// Runs one command, with retries.
-async fn run_with_retries(
+async fn run_retrying(
     words: &[String],
     entry: &SuiteEntry,
     interrupt: &Interrupt,

@@ -3,10 +3,9 @@
 use std::path::Path;
 use std::time::Duration;
 
-use super::bug_table;
-use super::count;
 use super::file::SuiteEntry;
 use super::runner::{EntryResult, NOT_RUN, SeedsMet};
+use super::{bug_table, count};
 use crate::exit::{Conclusion, first_lines};
 use crate::output::{self, OutputFormat, joined, shell_path};
 

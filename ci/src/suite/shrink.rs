@@ -29,7 +29,7 @@ pub struct FailingRun {
 
 #[derive(Clone, Debug, Serialize)]
 #[serde(untagged)]
-pub enum ShrinkResult {
+pub enum ShrinkOutcome {
     /// The smallest campaign that still fails.
     Smallest {
         faults: u64,
@@ -48,11 +48,11 @@ pub enum ShrinkResult {
     },
 }
 
-impl ShrinkResult {
-    fn new(output: ChildOutput, run: &Path) -> ShrinkResult {
+impl ShrinkOutcome {
+    fn new(output: ChildOutput, run: &Path) -> ShrinkOutcome {
         let smallest = || {
             let shrunk = &output.object["shrunk"];
-            Some(ShrinkResult::Smallest {
+            Some(ShrinkOutcome::Smallest {
                 faults: shrunk["after"]["faults"].as_u64()?,
                 nodes: shrunk["after"]["nodes"].as_u64()?,
                 fails: shrunk["fails"].as_u64()?,
@@ -64,35 +64,35 @@ impl ShrinkResult {
         smallest().unwrap_or_else(|| {
             let said = output.why.filter(|why| !why.is_empty());
             let reason = said.unwrap_or_else(|| "the search ended without an answer".to_owned());
-            ShrinkResult::unknown(reason, run)
+            ShrinkOutcome::unknown(reason, run)
         })
     }
 
-    fn unknown(reason: String, run: &Path) -> ShrinkResult {
+    fn unknown(reason: String, run: &Path) -> ShrinkOutcome {
         let run = run.to_owned();
-        ShrinkResult::Unknown { reason, run }
+        ShrinkOutcome::Unknown { reason, run }
     }
 
     /// The text with the command that runs the campaign.
     pub fn full_text(&self) -> String {
         match self {
-            ShrinkResult::Smallest { again, .. } => format!("still fails with {self}\n  {again}"),
-            ShrinkResult::Unknown { .. } => self.to_string(),
+            ShrinkOutcome::Smallest { again, .. } => format!("still fails with {self}\n  {again}"),
+            ShrinkOutcome::Unknown { .. } => self.to_string(),
         }
     }
 
     pub fn cell(&self) -> String {
         match self {
-            ShrinkResult::Smallest { .. } => self.to_string(),
-            ShrinkResult::Unknown { .. } => "–".to_owned(),
+            ShrinkOutcome::Smallest { .. } => self.to_string(),
+            ShrinkOutcome::Unknown { .. } => "–".to_owned(),
         }
     }
 }
 
-impl fmt::Display for ShrinkResult {
+impl fmt::Display for ShrinkOutcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            ShrinkResult::Smallest {
+            ShrinkOutcome::Smallest {
                 faults,
                 nodes,
                 fails,
@@ -103,7 +103,7 @@ impl fmt::Display for ShrinkResult {
                 let runs = plural(*runs, "run");
                 write!(f, "{faults}, {nodes}; in {fails} of {runs}")
             }
-            ShrinkResult::Unknown { reason, .. } => write!(f, "not shrunk: {reason}"),
+            ShrinkOutcome::Unknown { reason, .. } => write!(f, "not shrunk: {reason}"),
         }
     }
 }
@@ -126,22 +126,25 @@ pub async fn shrink_all(items: &mut [EntryResult], limit: Time, out: &Path, inte
         }
         let shrunk = shrink_run(&failing.run, limit, interrupt).await;
         let word = match shrunk {
-            ShrinkResult::Smallest { .. } => "Shrunk",
-            ShrinkResult::Unknown { .. } => "Not shrunk",
+            ShrinkOutcome::Smallest { .. } => "Shrunk",
+            ShrinkOutcome::Unknown { .. } => "Not shrunk",
         };
         eprintln!("{word:>12} {name} ({shrunk})");
         // Without a smaller campaign, the run is still needed.
-        if matches!(shrunk, ShrinkResult::Smallest { .. }) && !failing.is_kept {
+        if matches!(shrunk, ShrinkOutcome::Smallest { .. }) && !failing.is_kept {
             folder::remove(out, &failing.run);
         }
         item.shrunk = Some(shrunk);
     }
 }
 
-async fn shrink_run(run: &Path, limit: Time, interrupt: &Interrupt) -> ShrinkResult {
+async fn shrink_run(run: &Path, limit: Time, interrupt: &Interrupt) -> ShrinkOutcome {
     if interrupt.is_set() {
         let again = format!("`{} shrink {}`", program::name(), shell_path(run));
-        return ShrinkResult::unknown(format!("interrupted; {again} starts the search again"), run);
+        return ShrinkOutcome::unknown(
+            format!("interrupted; {again} starts the search again"),
+            run,
+        );
     }
     let words = [
         "shrink",
@@ -153,8 +156,8 @@ async fn shrink_run(run: &Path, limit: Time, interrupt: &Interrupt) -> ShrinkRes
     let mut asked = interrupt.clone();
     let limit = limit.0.saturating_add(EXIT_GRACE);
     match child::run(&words, limit, asked.wait(), Stdio::inherit()).await {
-        Ok(output) => ShrinkResult::new(output, run),
-        Err(error) => ShrinkResult::unknown(format!("{error:#}"), run),
+        Ok(output) => ShrinkOutcome::new(output, run),
+        Err(error) => ShrinkOutcome::unknown(format!("{error:#}"), run),
     }
 }
 
@@ -193,7 +196,7 @@ mod tests {
                 "–",
             ),
         ] {
-            let shrunk = ShrinkResult::new(output, run);
+            let shrunk = ShrinkOutcome::new(output, run);
             assert_eq!((shrunk.full_text(), &*shrunk.cell()), (said, cell));
         }
     }

@@ -30,10 +30,12 @@ const COMMON: [&str; 7] = [
     "retries",
 ];
 
+type RawValue<'a> = Spanned<DeValue<'a>>;
+
 /// An entry with one of its variants.
 pub struct RawEntry<'a> {
-    fields: Spanned<DeValue<'a>>,
-    variant: Option<Spanned<DeValue<'a>>>,
+    fields: RawValue<'a>,
+    variant: Option<RawValue<'a>>,
 }
 
 /// What a variant adds to the entry's command. Its other fields replace those of the entry.
@@ -86,10 +88,7 @@ pub fn raw_entries(text: &str) -> Result<Vec<RawEntry<'_>>, TomlError> {
     Ok(written)
 }
 
-fn tables<'a>(
-    all: Spanned<DeValue<'a>>,
-    header: &str,
-) -> Result<Vec<Spanned<DeValue<'a>>>, TomlError> {
+fn tables<'a>(all: RawValue<'a>, header: &str) -> Result<Vec<RawValue<'a>>, TomlError> {
     let at = Some(all.span().start);
     match all.into_inner() {
         DeValue::Array(tables) if !tables.is_empty() => Ok(tables.into_iter().collect()),
@@ -134,7 +133,7 @@ impl RawEntry<'_> {
 
     /// The position of a field's value, in the variant if it has one.
     pub fn position(&self, field: &str) -> Option<usize> {
-        let place = |fields: &Spanned<DeValue<'_>>, field| {
+        let place = |fields: &RawValue<'_>, field| {
             let fields = fields.get_ref().as_table()?;
             Some(fields.get(field)?.span().start)
         };

@@ -8,7 +8,7 @@ use tribunal_checker::checkers::{Checker, CheckerReport};
 use tribunal_checker::transactions::Analysis as Known;
 use tribunal_histories::transactions::Transactions;
 
-use super::{LoadedFile, VerifyArgs};
+use super::{InputFile, VerifyArgs};
 use crate::exit::{Conclusion, usage};
 use crate::input::read_error;
 use crate::output;
@@ -21,7 +21,7 @@ pub(super) fn check(args: &VerifyArgs) -> anyhow::Result<()> {
 }
 
 pub(super) fn write(
-    case: &LoadedFile,
+    case: &InputFile,
     oracle: Checker,
     judged: &CheckerReport,
     args: &VerifyArgs,

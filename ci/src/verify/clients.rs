@@ -10,9 +10,7 @@ const NAME_MAX: usize = 24;
 const NUMBERED: &str = "process ";
 
 pub fn with_names(witness: &str, clients: &BTreeMap<u64, String>) -> String {
-    let called = clients
-        .iter()
-        .map(|(number, name)| (*number, client_label(name)));
+    let called = clients.iter().map(|(id, name)| (*id, client_label(name)));
     let names = ClientNames(called.collect());
     let lines: Vec<&str> = witness.split('\n').collect();
     let parts = lines.chunk_by(|one, other| is_lane(one) == is_lane(other));

@@ -1,4 +1,4 @@
-//! What a file is taken for that does not say it.
+//! Infers the specification of a file that does not name one.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -37,9 +37,7 @@ pub fn infer_judge(history: &mut History, path: &Path, again: &str) -> anyhow::R
         }
         .ok_or_else(|| ask_user(path, choice.question, again, flags));
     }
-    let functions: BTreeSet<String> = client_events(history)
-        .map(|event| event.f.clone())
-        .collect();
+    let functions: BTreeSet<String> = client_events(history).map(|it| it.f.clone()).collect();
     let names = joined(&functions, ", ");
     let has_tokens = client_events(history).any(|it| matches!(it.value, Value::Int(_)));
     // Only some locks give out tokens, and a semaphore never does.
@@ -85,7 +83,6 @@ pub fn ask_user(
     })
 }
 
-/// Whether an object has all these operations.
 fn has_operations(oracle: &Checker, functions: &BTreeSet<String>) -> bool {
     functions.iter().all(|f| match oracle {
         Checker::Order(spec) => spec.allows(f),
@@ -96,7 +93,7 @@ fn has_operations(oracle: &Checker, functions: &BTreeSet<String>) -> bool {
 
 /// Asks who did each operation, where the verdict depends on that and nothing is known to say
 /// it.
-pub fn require_clients(
+pub fn ask_clients(
     judge: Judge,
     history: &History,
     path: &Path,
@@ -119,15 +116,10 @@ pub fn require_clients(
     let keys = keys.filter(|name| history.may_be_keys.contains(name));
     let all = clients.chain(keys.take(4).map(|name| (name, "key")));
     let flags = all.map(|(name, what)| shell_flag("--field", format!("{name}={what}")));
-    Err(ask_user(
-        path,
-        &format!("{why}; which one does?"),
-        again,
-        flags,
-    ))
+    let question = format!("{why}; which one does?");
+    Err(ask_user(path, &question, again, flags))
 }
 
-/// Why no specification fits.
 fn why_no_spec(workload: &str, functions: &BTreeSet<String>) -> String {
     let objects = Spec::ALL.iter().flat_map(|spec| spec.functions());
     let known: Vec<&str> = objects.copied().chain(["transfer"]).collect();

@@ -11,7 +11,7 @@ use tribunal_histories::{Event, History, Kind, Nil, Process, Value};
 use super::infer_spec::client_events;
 use crate::output::shell_flag;
 
-/// What was said of it.
+/// The value of `--initial`.
 #[derive(Clone, Debug, PartialEq)]
 pub enum InitialArg {
     /// One value for all keys, or one for each.
@@ -59,7 +59,7 @@ pub fn candidate_flags(history: &History, oracle: Checker) -> Option<Vec<String>
     if let [value] = values.into_iter().collect::<Vec<_>>()[..] {
         ways.push(flag(InitialArg::Value(value.clone())));
     }
-    if write_operation(oracle).is_some() {
+    if write_op(oracle).is_some() {
         let each = first.held.iter();
         let named = each.map(|(key, value)| Some((key_name(key.as_ref()?), value.clone())));
         let named: Option<BTreeMap<String, Value>> = named.collect();
@@ -80,7 +80,7 @@ fn key_name(key: &Value) -> String {
 }
 
 /// What lets a key of such an object hold a value.
-fn write_operation(oracle: Checker) -> Option<&'static str> {
+fn write_op(oracle: Checker) -> Option<&'static str> {
     let spec = match oracle {
         Checker::Order(spec) => spec,
         Checker::Weaker { .. } => Spec::Register,
@@ -182,11 +182,9 @@ impl InitialScan {
         }
         let by = self.adding.remove(&event.process).unwrap_or(by);
         match (value, &*event.f) {
-            (Value::Int(returned), "get-and-add") => {
-                self.on_read(&event.key, &Value::Int(*returned))
-            }
-            (Value::Int(returned), "add-and-get" | "increment" | "decrement") => {
-                self.on_read(&event.key, &Value::Int(returned.saturating_sub(by)));
+            (Value::Int(result), "get-and-add") => self.on_read(&event.key, &Value::Int(*result)),
+            (Value::Int(result), "add-and-get" | "increment" | "decrement") => {
+                self.on_read(&event.key, &Value::Int(result.saturating_sub(by)));
             }
             _ => {}
         }
@@ -237,7 +235,6 @@ pub fn fill_nil_counts(history: &mut History) {
     }
 }
 
-/// All keys of a history.
 fn all_keys(history: &History) -> BTreeSet<Value> {
     let of = |event: &Event| match &event.value {
         Value::List(micros) if event.f == "txn" => {
@@ -257,9 +254,7 @@ fn all_keys(history: &History) -> BTreeSet<Value> {
 pub fn apply(history: &mut History, initial: &InitialArg, oracle: Checker) -> Result<(), String> {
     let held = match initial {
         InitialArg::Unknown => InitialScan::new(history).held,
-        InitialArg::Value(Value::Map(each))
-            if write_operation(oracle).is_some() && !each.is_empty() =>
-        {
+        InitialArg::Value(Value::Map(each)) if write_op(oracle).is_some() && !each.is_empty() => {
             let keys = all_keys(history);
             let mut held = BTreeMap::new();
             for (named, value) in each {
@@ -277,7 +272,7 @@ pub fn apply(history: &mut History, initial: &InitialArg, oracle: Checker) -> Re
             return Ok(());
         }
     };
-    let Some(f) = write_operation(oracle) else {
+    let Some(f) = write_op(oracle) else {
         return Err(format!(
             "--initial unknown is about keys that hold one value, but the history is checked as {}",
             oracle.name()

@@ -10,7 +10,7 @@ use tribunal_histories::{Event, Format, Kind, Nil, Value};
 
 use super::infer_spec::client_events;
 use super::{
-    FileReport, LoadedFile, VerifyArgs, initial_values, judge_file, load_file, read_again, show,
+    FileReport, InputFile, VerifyArgs, initial_values, judge_file, load_file, read_again, show,
 };
 use crate::exit::{Conclusion, FileQuestion, UsageError, usage};
 use crate::output::{joined, shell_flag};
@@ -120,7 +120,7 @@ pub enum Agreement {
 
 /// What a file comes to that may be read in other ways, if that matters.
 pub fn compare(
-    case: &LoadedFile,
+    case: &InputFile,
     oracle: Checker,
     judged: &CheckerReport,
     args: &VerifyArgs,
@@ -129,14 +129,15 @@ pub fn compare(
     if args.tried > 1 || judged.verdict == Conclusion::Unknown {
         return None;
     }
-    let doubts = [
-        ambiguous_nil(case, oracle, judged, args),
-        ambiguous_initial(case, oracle, judged, args),
-        ambiguous_keys(case, judged),
-        ambiguous_retries(case),
-        ambiguous_offsets(case, oracle),
-    ];
-    for Ambiguity { on, flags } in doubts.into_iter().flatten() {
+    let mut ambiguities = Vec::new();
+    if judged.verdict == Conclusion::Invalid {
+        ambiguities.extend(ambiguous_nil(case, oracle, args));
+        ambiguities.extend(ambiguous_initial(case, oracle, args));
+        ambiguities.extend(ambiguous_keys(case));
+    }
+    ambiguities.extend(ambiguous_retries(case));
+    ambiguities.extend(ambiguous_offsets(case, oracle));
+    for Ambiguity { on, flags } in ambiguities {
         let reading = |(index, flags): (usize, String)| {
             let verdict = match index {
                 0 => Some(judged.verdict),
@@ -163,7 +164,7 @@ pub fn compare(
 }
 
 /// What is concluded of a file that is read in another way.
-fn judge_with(case: &LoadedFile, flags: &str, args: &VerifyArgs) -> Option<FileReport> {
+fn judge_with(case: &InputFile, flags: &str, args: &VerifyArgs) -> Option<FileReport> {
     let args = args.with_flags(flags)?;
     let other = match case.file.is_file() || case.file.is_dir() {
         true => load_file(&case.file, &args, args.oracle().ok()?).ok()?,
@@ -172,30 +173,24 @@ fn judge_with(case: &LoadedFile, flags: &str, args: &VerifyArgs) -> Option<FileR
         false => {
             let mut history = case.history.clone();
             let judge = args.apply_flags(case.judge, &mut history).ok()?;
-            LoadedFile::new(&case.file, history, case.format, judge)
+            InputFile::new(&case.file, history, case.format, judge)
         }
     };
     judge_file(&other, &args).ok()
 }
 
 /// Whether a file leaves open what its values mean: those with a header say it.
-fn is_foreign(case: &LoadedFile) -> bool {
+fn is_foreign(case: &InputFile) -> bool {
     let say_it = [Format::PorcupineKv, Format::Plume, Format::Dbcop];
     case.history.because.is_some() && !say_it.contains(&case.format)
 }
 
 /// A register that is refuted since a read of nothing found something.
-fn ambiguous_nil(
-    case: &LoadedFile,
-    oracle: Checker,
-    judged: &CheckerReport,
-    args: &VerifyArgs,
-) -> Option<Ambiguity> {
+fn ambiguous_nil(case: &InputFile, oracle: Checker, args: &VerifyArgs) -> Option<Ambiguity> {
     let found_nothing = |event: &Event| {
         event.kind == Kind::Ok && event.value == Value::Null && matches!(&*event.f, "read" | "get")
     };
-    let is_open = judged.verdict == Conclusion::Invalid
-        && args.nil.is_none()
+    let is_open = args.nil.is_none()
         && args.from.is_none()
         && matches!(
             oracle,
@@ -215,14 +210,9 @@ fn ambiguous_nil(
 const AT_FIRST: &str = "what the keys held at first";
 
 /// An object that is refuted though it may have held something at first.
-fn ambiguous_initial(
-    case: &LoadedFile,
-    oracle: Checker,
-    judged: &CheckerReport,
-    args: &VerifyArgs,
-) -> Option<Ambiguity> {
+fn ambiguous_initial(case: &InputFile, oracle: Checker, args: &VerifyArgs) -> Option<Ambiguity> {
     let is_said = args.initial.is_some() || args.from.is_some();
-    if judged.verdict != Conclusion::Invalid || is_said || !is_foreign(case) {
+    if is_said || !is_foreign(case) {
         return None;
     }
     let whole = case.transactions.as_ref().map(|_| read_again(case, args));
@@ -237,9 +227,9 @@ fn ambiguous_initial(
 }
 
 /// An object that is refuted where several may have been taken for one.
-fn ambiguous_keys(case: &LoadedFile, judged: &CheckerReport) -> Option<Ambiguity> {
+fn ambiguous_keys(case: &InputFile) -> Option<Ambiguity> {
     let fields = &case.history.may_be_keys;
-    if judged.verdict != Conclusion::Invalid || fields.is_empty() {
+    if fields.is_empty() {
         return None;
     }
     let client = case.history.may_be_clients.iter().flatten().next();
@@ -257,7 +247,7 @@ fn ambiguous_keys(case: &LoadedFile, judged: &CheckerReport) -> Option<Ambiguity
 }
 
 /// Requests that have the id of an earlier one.
-fn ambiguous_retries(case: &LoadedFile) -> Option<Ambiguity> {
+fn ambiguous_retries(case: &InputFile) -> Option<Ambiguity> {
     let name = case.history.request.as_ref()?;
     let flag = |what: &str| shell_flag("--field", format!("{name}={what}"));
     Some(Ambiguity {
@@ -268,7 +258,7 @@ fn ambiguous_retries(case: &LoadedFile) -> Option<Ambiguity> {
 }
 
 /// A log whose appends returned numbers.
-fn ambiguous_offsets(case: &LoadedFile, oracle: Checker) -> Option<Ambiguity> {
+fn ambiguous_offsets(case: &InputFile, oracle: Checker) -> Option<Ambiguity> {
     let name = case.history.numbers.as_ref()?;
     let flag = |what: &str| shell_flag("--field", format!("{name}={what}"));
     (oracle == Checker::Order(Spec::Log)).then(|| Ambiguity {

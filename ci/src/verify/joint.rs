@@ -28,13 +28,8 @@ pub fn joint_report<R>(
     let verdict = files.iter().map(|file| judged(file).0).max();
     let verdict = verdict.unwrap_or(Conclusion::Unknown);
     let reason = files.iter().find_map(|file| judged(file).1).cloned();
-    CliOutput::new(
-        "verify",
-        verdict,
-        reason,
-        begun.elapsed(),
-        FileResults { files },
-    )
+    let results = FileResults { files };
+    CliOutput::new("verify", verdict, reason, begun.elapsed(), results)
 }
 
 #[derive(Default)]

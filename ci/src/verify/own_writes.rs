@@ -3,9 +3,9 @@
 use tribunal_histories::Value;
 use tribunal_histories::transactions::TXN;
 
-use super::LoadedFile;
+use super::InputFile;
 
-pub(super) fn put_reads_first(mut case: LoadedFile) -> LoadedFile {
+pub(super) fn put_reads_first(mut case: InputFile) -> InputFile {
     let reads =
         |micro: &Value| matches!(micro, Value::List(parts) if parts.first() == Some(&"r".into()));
     for event in &mut case.history.events {

@@ -6,37 +6,33 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::show::command;
-use super::{LoadedFile, VerifyArgs};
+use super::{InputFile, VerifyArgs};
 use crate::campaign;
-use crate::exit::usage;
+use crate::exit::page_error;
 use crate::html::{self, HistoryPage, NextCommand, PageFact, PageInfo};
 use crate::input::read_error;
 use crate::output::can_write;
 use tribunal_checker::checkers::CheckerReport;
-
-fn write_error(path: &Path, why: &dyn std::fmt::Display) -> anyhow::Error {
-    usage(format!("cannot write the page {}: {why}", path.display()))
-}
 
 /// A single history gets the page `html`; several get pages in that folder. Refuses unwritable
 /// paths before the search, which may take minutes.
 pub fn targets(html: &Path, inputs: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
     if inputs.len() == 1 {
         if html.is_dir() {
-            return Err(write_error(html, &"it is a folder; name a file"));
+            return Err(page_error(html, &"it is a folder; name a file"));
         }
-        check_target(html).map_err(|error| write_error(html, &error))?;
+        check_target(html).map_err(|error| page_error(html, &error))?;
         return Ok(vec![html.to_owned()]);
     }
     if html.exists() && !html.is_dir() {
         let why = "it is a file; the pages of several histories need a folder";
-        return Err(write_error(html, &why));
+        return Err(page_error(html, &why));
     }
     let targets = file_names(inputs).into_iter();
     let targets = targets.map(|name| html.join(format!("{name}.html")));
     let targets: Vec<PathBuf> = targets.collect();
     for target in targets.iter().filter(|target| target.exists()) {
-        check_target(target).map_err(|error| write_error(target, &error))?;
+        check_target(target).map_err(|error| page_error(target, &error))?;
     }
     Ok(targets)
 }
@@ -67,7 +63,7 @@ fn file_names(inputs: &[PathBuf]) -> Vec<String> {
 }
 
 pub fn write(
-    case: &LoadedFile,
+    case: &InputFile,
     judged: &CheckerReport,
     says: Option<&String>,
     args: &VerifyArgs,
@@ -86,16 +82,16 @@ pub fn write(
     let folder = target.parent().filter(|_| args.files.len() > 1);
     let made = folder.map_or(Ok(()), fs::create_dir_all);
     let written = made.and_then(|()| html::write(target, &page));
-    written.map_err(|error| write_error(target, &error))?;
+    written.map_err(|error| page_error(target, &error))?;
     Ok(Some(target.clone()))
 }
 
-fn page_info(case: &LoadedFile, args: &VerifyArgs) -> PageInfo {
+fn page_info(case: &InputFile, args: &VerifyArgs) -> PageInfo {
     let again = format!("{}{}", command(&case.file), args.to_flags());
     let campaign = case.file.is_dir();
     let campaign = campaign.then(|| campaign::read_campaign(&case.file, "verify").ok());
     if let Some(campaign) = campaign.flatten() {
-        let mut about = campaign::history::page_info(&campaign, &case.file);
+        let mut about = campaign::checks::history::page_info(&campaign, &case.file);
         about.next[1].command = again;
         return about;
     }

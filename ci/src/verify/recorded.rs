@@ -7,9 +7,9 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-use crate::campaign::contract::beyond_contract_reason;
-use crate::campaign::detection;
+use crate::campaign::checks::detection;
 use crate::campaign::folder::{HISTORY, VERDICT};
+use crate::campaign::options::contract::beyond_contract_reason;
 use crate::exit::Conclusion;
 use crate::output::joined;
 use tribunal_checker::checkers::Checker;

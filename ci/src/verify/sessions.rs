@@ -7,25 +7,20 @@ use tribunal_checker::transactions::{Level, Levels};
 use tribunal_histories::{History, Order};
 
 use super::infer_spec::ask_user;
-use super::{LoadedFile, VerifyArgs, show};
+use super::{InputFile, VerifyArgs, show};
 use crate::exit::usage;
 use crate::workload::Judge;
 
 const NO_TIMES: &str = "it has no times, only the order of the transactions in each session";
 
-pub fn adapt_level(mut case: LoadedFile, args: &VerifyArgs) -> anyhow::Result<LoadedFile> {
+pub fn adapt_level(mut case: InputFile, args: &VerifyArgs) -> anyhow::Result<InputFile> {
     if case.history.header.order == Order::Time {
         return Ok(case);
     }
     let level = match case.judge {
         Judge::History(Checker::Level(level)) => level,
         other => {
-            return Err(needs_times_error(
-                &case,
-                args,
-                other.name(),
-                Level::Serializable,
-            ));
+            return Err(needs_times(&case, args, other.name(), Level::Serializable));
         }
     };
     let kept = session_level(level);
@@ -33,7 +28,7 @@ pub fn adapt_level(mut case: LoadedFile, args: &VerifyArgs) -> anyhow::Result<Lo
     match (&args.level, level.keeps_to) {
         (None, _) => case.history.because = Some(NO_TIMES.to_owned()),
         (Some(_), ExtraOrder::Time) => {
-            return Err(needs_times_error(&case, args, level.name(), level));
+            return Err(needs_times(&case, args, level.name(), level));
         }
         (Some(_), ExtraOrder::Sessions) => {}
         (Some(_), ExtraOrder::Nothing) => {
@@ -53,12 +48,7 @@ fn session_level(level: Level) -> Level {
     }
 }
 
-fn needs_times_error(
-    case: &LoadedFile,
-    args: &VerifyArgs,
-    name: &str,
-    level: Level,
-) -> anyhow::Error {
+fn needs_times(case: &InputFile, args: &VerifyArgs, name: &str, level: Level) -> anyhow::Error {
     let mut typed = args.to_flags();
     for (flag, value) in [("--level", &args.level), ("--spec", &args.spec)] {
         if let Some(value) = value {

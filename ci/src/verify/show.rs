@@ -2,7 +2,6 @@
 
 use std::fmt::Write;
 use std::path::Path;
-use std::time::Duration;
 
 use tabled::builder::Builder;
 use tribunal_checker::transactions::{Level, Levels};
@@ -10,7 +9,7 @@ use tribunal_histories::Format;
 
 use super::FileReport;
 use super::joint::JointReport;
-use crate::campaign::detection;
+use crate::campaign::checks::detection;
 use crate::exit::Conclusion;
 use crate::output::{self, joined, shell_path};
 use crate::program;
@@ -66,7 +65,7 @@ pub fn files(files: &[FileReport]) -> String {
             file.operations.to_string(),
             file.keys.to_string(),
             file.spec.to_owned(),
-            HumanTime(Duration::from_secs_f64(file.seconds)).to_string(),
+            HumanTime::secs(file.seconds).to_string(),
             file.verdict.to_string(),
         ];
         if are_foreign {

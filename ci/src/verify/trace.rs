@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use serde::Serialize;
 use tabled::builder::Builder;
@@ -11,12 +11,12 @@ use tribunal_runtime::trace::{TraceError, Violation};
 
 use super::joint::{FileErrors, JointReport, joint_report, print_report};
 use super::show::command;
-use crate::campaign::{self, traces};
+use crate::campaign::checks::traces;
 use crate::exit::{Conclusion, usage};
 use crate::output::{self, OutputFormat, shell_path};
-use crate::program;
 use crate::systems::SystemSource;
 use crate::units::HumanTime;
+use crate::{campaign, program};
 
 #[derive(Debug, Serialize)]
 struct TraceReport {
@@ -49,11 +49,11 @@ pub fn run(runs: &[PathBuf], format: OutputFormat) -> anyhow::Result<Conclusion>
 fn judge_run(run: &Path) -> anyhow::Result<TraceReport> {
     let begun = Instant::now();
     let campaign = campaign::read_campaign(run, "verify --trace")?;
-    let SystemSource::BuiltIn(system) = &campaign.known.source else {
+    let SystemSource::BuiltIn(system) = &campaign.info.source else {
         refuse!(
             "{}: the nodes of {} record no traces; `{}` checks the history",
             run.display(),
-            campaign.known.name,
+            campaign.info.name,
             command(run)
         );
     };
@@ -109,7 +109,7 @@ fn table(files: &[TraceReport]) -> String {
             row.states.to_string(),
             row.outputs.to_string(),
             row.persists.to_string(),
-            HumanTime(Duration::from_secs_f64(row.seconds)).to_string(),
+            HumanTime::secs(row.seconds).to_string(),
             row.verdict.to_string(),
         ]);
     }

@@ -6,7 +6,7 @@ use tribunal_checker::checkers::Checker;
 use tribunal_histories::transactions;
 use tribunal_histories::{Format, History};
 
-use super::{LoadedFile, VerifyArgs, judge_for};
+use super::{InputFile, VerifyArgs, judge_for};
 use crate::input::read_error;
 use crate::workload::Judge;
 
@@ -17,8 +17,8 @@ pub fn read(
     args: &VerifyArgs,
     oracle: Option<Checker>,
     again: &str,
-) -> anyhow::Result<Option<LoadedFile>> {
-    let has_flags = !args.said.to_flags().is_empty()
+) -> anyhow::Result<Option<InputFile>> {
+    let has_flags = !args.meanings.to_flags().is_empty()
         || args.order.is_some()
         || args.as_numbers
         || args.initial.is_some()
@@ -42,8 +42,8 @@ pub fn read(
     }
     let judge = judge_for(oracle, &mut history, path, again)?;
     let is_level = matches!(judge, Judge::History(Checker::Level(_)));
-    Ok(is_level.then(|| LoadedFile {
+    Ok(is_level.then(|| InputFile {
         transactions: Some(transactions),
-        ..LoadedFile::new(file, history, format, judge)
+        ..InputFile::new(file, history, format, judge)
     }))
 }

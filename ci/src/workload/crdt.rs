@@ -12,7 +12,6 @@ use tribunal_runtime::adapter::{Completion, Invocation};
 
 use super::{LoadParams, Workload, op, read};
 
-/// Of a hundred operations so many read.
 const READS_IN_100: u32 = 25;
 
 /// The largest number that is added to a counter at once.

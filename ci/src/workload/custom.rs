@@ -12,9 +12,8 @@ use tribunal_nemesis::netns::is_inside;
 use tribunal_own::{ClientCalls, EncodedCall, Registration};
 use tribunal_runtime::adapter::Invocation;
 
-use crate::program;
-
 use super::{Judge, LoadParams, Workload, WorkloadInfo};
+use crate::program;
 
 /// How many calls are looked at to learn what they are called.
 const SAMPLED_CALLS: u64 = 64;
@@ -33,9 +32,7 @@ pub fn entry(added: &Registration) -> Option<&'static WorkloadInfo> {
 /// Refuses a protocol if the test whether it serves would change the object that is checked. Notes
 /// if its histories may take too long to check.
 pub fn check(name: &str) -> anyhow::Result<()> {
-    let added = program::own_protocols()
-        .into_iter()
-        .find(|own| own.name == name);
+    let added = program::own_protocol(name);
     let Some(calls) = added.map(|own| own.asks).filter(|calls| !calls.has_keys) else {
         return Ok(());
     };

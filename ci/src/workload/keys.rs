@@ -1,6 +1,6 @@
 //! The keys in use. Each serves a number of operations, and is then replaced by a new one.
 //!
-//! Every second place replaces its key after a few operations, so there are always idle keys. They
+//! Every second slot replaces its key after a few operations, so there are always idle keys. They
 //! show whether the system lost data: in a busy key, the next write would hide the loss. Half of
 //! the idle keys are read now and then, because a node may miss data only for a while. The others
 //! are not read before the end of the run.
@@ -31,7 +31,7 @@ pub struct KeyPool {
     operations_per_key: u64,
     in_use: Vec<ActiveKey>,
     next: i64,
-    /// The number of operations in the last place, whose keys are left early.
+    /// The number of operations in the last slot, whose keys are left early.
     early: u64,
     idle: VecDeque<i64>,
 }
@@ -77,7 +77,7 @@ impl KeyPool {
         self.idle.get(slot).copied()
     }
 
-    /// Returns the key in this place for one more operation.
+    /// Returns the key in this slot for one more operation.
     pub fn take(&mut self, slot: usize) -> i64 {
         if self.is_used_up(slot) {
             self.replace(slot);
@@ -94,7 +94,6 @@ impl KeyPool {
         slot.map(|slot| self.take(slot)).is_some()
     }
 
-    /// Replaces a key now.
     pub fn retire(&mut self, key: i64) {
         if let Some(slot) = self.in_use.iter().position(|it| it.key == key) {
             self.replace(slot);

@@ -61,17 +61,13 @@ impl Workload for LockWorkload {
     }
 
     fn observe(&mut self, worker: usize, invocation: &Invocation, completion: &Completion) {
-        let Some(LockWorker {
-            pending: asks,
-            holds,
-        }) = self.workers.get_mut(worker)
-        else {
+        let Some(LockWorker { pending, holds }) = self.workers.get_mut(worker) else {
             return;
         };
-        if asks.as_ref() != Some(invocation) {
+        if pending.as_ref() != Some(invocation) {
             return;
         }
-        *asks = None;
+        *pending = None;
         let is_held = match (&*invocation.f, completion) {
             (_, Completion::Info(_)) => return self.retire_key(invocation),
             (ACQUIRE, Completion::Ok(answer)) => *answer != Value::Bool(false),

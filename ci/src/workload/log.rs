@@ -14,7 +14,6 @@ use tribunal_runtime::adapter::{Completion, Invocation};
 use super::keys::KeyPool;
 use super::{LoadParams, Workload, op};
 
-/// Of a hundred operations so many poll.
 const POLLS_IN_100: u32 = 50;
 
 /// How far before the last known offset a poll may start.

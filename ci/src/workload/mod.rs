@@ -38,8 +38,8 @@ use tribunal_histories::{Header, Value};
 use tribunal_runtime::adapter::{Capability, Completion, Invocation};
 use tribunal_runtime::client::SUSPECTS;
 
-use crate::campaign::Share;
 use crate::program;
+use crate::units::Share;
 
 /// The parameters of a workload.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -488,7 +488,7 @@ pub static WORKLOADS: &[WorkloadInfo] = &[
             faults: Some((Duration::from_secs(14), Duration::from_secs(5))),
             ..RunDefaults::BASE
         },
-        make: &|shape| Box::new(suspects::SuspectsWorkload::new(&shape)),
+        make: &|shape| Box::new(suspects::Suspects::new(&shape)),
         ..SET
     },
 ];

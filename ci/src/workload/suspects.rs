@@ -7,13 +7,13 @@ use tribunal_runtime::client::SUSPECTS;
 
 use super::{LoadParams, Workload, op};
 
-pub struct SuspectsWorkload {
+pub struct Suspects {
     nodes: u8,
 }
 
-impl SuspectsWorkload {
+impl Suspects {
     pub fn new(params: &LoadParams) -> Self {
-        SuspectsWorkload {
+        Suspects {
             nodes: params.nodes,
         }
     }
@@ -25,7 +25,7 @@ fn query(index: usize, nodes: u8) -> Invocation {
     op(SUSPECTS, Value::Text(format!("n{node}")), Value::Null)
 }
 
-impl Workload for SuspectsWorkload {
+impl Workload for Suspects {
     fn next(&mut self, worker: usize) -> Invocation {
         query(worker, self.nodes)
     }
@@ -50,7 +50,7 @@ mod tests {
 
     #[test]
     fn every_node_is_asked_as_often_as_any_other() {
-        let mut suspects = SuspectsWorkload { nodes: 3 };
+        let mut suspects = Suspects { nodes: 3 };
         let keys: Vec<Value> = (0..6).map(|worker| suspects.next(worker).key).collect();
         let names = ["n1", "n2", "n3", "n1", "n2", "n3"].map(|name| Value::Text(name.to_owned()));
         assert_eq!(keys, names);
@@ -59,7 +59,7 @@ mod tests {
 
     #[test]
     fn a_node_is_at_rest_when_it_suspects_nobody() {
-        let suspects = SuspectsWorkload { nodes: 3 };
+        let suspects = Suspects { nodes: 3 };
         let told = |names: Vec<Value>| Completion::Ok(Value::List(names));
         assert!(suspects.is_at_rest(&told(Vec::new())));
         assert!(!suspects.is_at_rest(&told(vec![Value::Text("n2".to_owned())])));

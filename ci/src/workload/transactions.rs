@@ -42,7 +42,6 @@ pub enum Distribution {
     Zipf(Vec<u64>),
 }
 
-/// The share of the first one.
 const FIRST_SHARE: u64 = 1 << 32;
 
 impl Distribution {
@@ -82,7 +81,7 @@ pub struct KeyGroups {
 }
 
 impl KeyGroups {
-    /// As many as the shape has keys for.
+    /// As many as the parameters have keys for.
     pub fn new(params: &LoadParams) -> KeyGroups {
         let size = params.txns.keys.max(1);
         let count = (params.keys / usize::from(size)).max(1);

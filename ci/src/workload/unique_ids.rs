@@ -13,7 +13,7 @@ pub struct UniqueIds;
 
 impl Workload for UniqueIds {
     fn next(&mut self, _: usize) -> Invocation {
-        op(GENERATE, Value::Null, Value::Null)
+        self.probe()
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

@@ -18,14 +18,14 @@ use crate::campaign::folder::RunFolder;
 
 /// A message, from the step in which it was sent to the one in which it arrived, if it did.
 #[derive(Clone, Serialize)]
-pub(super) struct SentMessage {
+pub struct SentMessage {
     #[serde(serialize_with = "serialize_node")]
     from: NodeId,
     #[serde(serialize_with = "serialize_node")]
     to: NodeId,
     message: String,
     sent: usize,
-    pub(super) arrived: Option<usize>,
+    pub arrived: Option<usize>,
     /// Whether it arrived before.
     copy: bool,
     #[serde(skip)]
@@ -38,9 +38,9 @@ fn serialize_node<S: Serializer>(node: &NodeId, serializer: S) -> Result<S::Ok, 
     serializer.collect_str(node)
 }
 
-pub(super) struct ScriptedNode {
+pub struct ScriptedNode {
     child: Child,
-    orders: ChildStdin,
+    inputs: ChildStdin,
     answers: BufReader<ChildStdout>,
 }
 
@@ -51,21 +51,21 @@ impl Drop for ScriptedNode {
     }
 }
 
-pub(super) struct ScriptedCluster<'a> {
-    pub(super) server: &'static str,
-    pub(super) bug: Option<String>,
-    pub(super) config: String,
-    pub(super) folder: &'a RunFolder,
-    pub(super) processes: BTreeMap<NodeId, ScriptedNode>,
-    pub(super) sent: Vec<SentMessage>,
-    pub(super) step: usize,
+pub struct ScriptedCluster<'a> {
+    pub server: &'static str,
+    pub bug: Option<String>,
+    pub config: String,
+    pub folder: &'a RunFolder,
+    pub processes: BTreeMap<NodeId, ScriptedNode>,
+    pub sent: Vec<SentMessage>,
+    pub step: usize,
 }
 
 impl ScriptedCluster<'_> {
     /// Lets a node take its turn, and compares it with the path.
-    pub(super) fn take_turn(&mut self, turn: &Transition) -> anyhow::Result<()> {
+    pub fn take_turn(&mut self, turn: &Transition) -> anyhow::Result<()> {
         let node = turn.node;
-        let mut order = ScriptedInput {
+        let mut input = ScriptedInput {
             turn: turn.clone(),
             message: Vec::new(),
         };
@@ -77,23 +77,23 @@ impl ScriptedCluster<'_> {
             }
             Event::Start => self.start(node)?,
             Event::Crash { damaged, .. } => {
-                self.send_input(node, &order)?;
+                self.send(node, &input)?;
                 // The process is killed where it stands.
                 drop(self.processes.remove(&node));
                 if *damaged {
                     self.damage(node)?;
                 }
                 self.start(node)?;
-                order.turn.event = Event::Start;
+                input.turn.event = Event::Start;
             }
             Event::Message {
                 from,
                 message,
                 copy,
-            } => order.message = self.deliver(*from, *message, *copy)?,
+            } => input.message = self.deliver(*from, *message, *copy)?,
             _ => {}
         }
-        let done = self.send_input(node, &order);
+        let done = self.send(node, &input);
         if turn.state.is_none() {
             let ended = self.processes.remove(&node).map(|mut it| it.child.wait());
             let code = ended.transpose()?.and_then(|status| status.code());
@@ -167,9 +167,9 @@ impl ScriptedCluster<'_> {
             .stdout(Stdio::piped())
             .stderr(log);
         let mut child = command.spawn().context("start a node")?;
-        let (orders, answers) = (child.stdin.take(), child.stdout.take());
+        let (inputs, answers) = (child.stdin.take(), child.stdout.take());
         let process = ScriptedNode {
-            orders: orders.expect("it is piped"),
+            inputs: inputs.expect("it is piped"),
             answers: BufReader::new(answers.expect("it is piped")),
             child,
         };
@@ -177,17 +177,13 @@ impl ScriptedCluster<'_> {
         Ok(())
     }
 
-    fn send_input(
-        &mut self,
-        node: NodeId,
-        order: &ScriptedInput,
-    ) -> anyhow::Result<ScriptedResult> {
+    fn send(&mut self, node: NodeId, input: &ScriptedInput) -> anyhow::Result<ScriptedResult> {
         let process = self.processes.get_mut(&node);
         let process = process.with_context(|| format!("{node} does not run"))?;
         let log = self.folder.node(node.0).join("log");
         let ended = || format!("{node} has ended; see {}", log.display());
-        let line = serde_json::to_string(order)? + "\n";
-        let written = process.orders.write_all(line.as_bytes());
+        let line = serde_json::to_string(input)? + "\n";
+        let written = process.inputs.write_all(line.as_bytes());
         written.with_context(ended)?;
         let mut answer = String::new();
         process.answers.read_line(&mut answer)?;
@@ -210,7 +206,7 @@ impl ScriptedCluster<'_> {
         Ok(())
     }
 
-    pub(super) fn count_kinds(&self) -> BTreeMap<String, usize> {
+    pub fn count_kinds(&self) -> BTreeMap<String, usize> {
         let mut kinds = BTreeMap::new();
         for message in self.sent.iter().filter(|it| !it.copy) {
             let end = message.message.find(|c: char| !c.is_alphanumeric());

@@ -8,9 +8,9 @@ use serde::{Serialize, Serializer};
 use tribunal_nemesis::schedule::{LastFault, Schedule, ScheduledFault, Targets};
 
 use crate::campaign::Campaign;
-use crate::campaign::fault_flags::FaultOptions;
 use crate::campaign::folder::SCHEDULE;
-use crate::campaign::types::List;
+use crate::campaign::options::fault_flags::FaultOptions;
+use crate::campaign::options::types::List;
 use crate::exit::usage;
 use crate::units::{Time, plural};
 
@@ -100,7 +100,7 @@ impl ShrinkPlan {
             rate: self.rate,
             ..whole.clone()
         };
-        let known = &campaign.known;
+        let known = &campaign.info;
         known.check_settings(campaign.nodes, &campaign.tuning())?;
         Ok((campaign, schedule))
     }
@@ -188,7 +188,6 @@ fn as_seconds<S: Serializer>(time: &Duration, serializer: S) -> Result<S::Ok, S:
     serializer.serialize_f64(time.as_secs_f64())
 }
 
-/// Serializes only the number of faults.
 fn as_count<S: Serializer>(faults: &[ScheduledFault], serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_u64(faults.len() as u64)
 }

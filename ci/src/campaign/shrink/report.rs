@@ -43,7 +43,6 @@ pub struct OtherFinding {
 }
 
 impl ShrinkReport {
-    /// The text for the terminal.
     pub fn show(&self) -> String {
         let it = &self.shrunk;
         let (tally, before, after, again) = (it.tally, &it.before, &it.after, &it.again);

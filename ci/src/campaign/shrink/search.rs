@@ -42,7 +42,6 @@ const REJECT_RATIO: f64 = 6.0;
 pub trait PlanRunner {
     /// Runs a plan once, if there is time left for `spare` more runs.
     fn run(&mut self, plan: &ShrinkPlan, spare: u32) -> PlanOutcome;
-    /// Reports the next step of the search.
     fn begin_step(&mut self, name: &'static str);
     /// Reports whether the search keeps this plan.
     fn on_decision(&mut self, plan: &ShrinkPlan, tally: FailRate, kept: bool);
@@ -73,7 +72,6 @@ pub struct SmallestPlan {
     pub tally: FailRate,
 }
 
-/// The time is up.
 struct TimeUp;
 
 /// Finds a smaller plan that still fails, with at most `tries` runs each. If the first one never
@@ -159,10 +157,8 @@ impl<T: PlanRunner> Shrinker<'_, T> {
         let usual = self.usual_rate();
         let mut failed_after = self.after;
         let (mut tally, mut evidence) = (FailRate::default(), 0.0);
-        while evidence < ACCEPT_RATIO.ln()
-            && evidence > -REJECT_RATIO.ln()
-            && tally.runs < self.tries
-        {
+        let (reject, accept) = (-REJECT_RATIO.ln(), ACCEPT_RATIO.ln());
+        while evidence < accept && evidence > reject && tally.runs < self.tries {
             // Leave time for the final runs of the smallest plan.
             let fails = match self.runner.run(&plan, self.tries.div_ceil(2)) {
                 PlanOutcome::Fails(after) => {

@@ -17,8 +17,8 @@ use tokio::time::{Instant, sleep};
 use tribunal_nemesis::{Cluster, FaultReport, Shape, node_name};
 use tribunal_runtime::adapter::{Capability, Transactions};
 
-use super::cluster::{LiveCluster, NodePoller};
-use super::report::{Check, CheckTable};
+use crate::campaign::cluster::{LiveCluster, NodePoller};
+use crate::campaign::report::{Check, CheckTable};
 use crate::output::joined;
 use crate::units::HumanTime;
 
@@ -29,7 +29,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// After this time without an answer, a node counts as down or unreachable.
 const SILENCE_MIN: Duration = Duration::from_millis(400);
 
-/// The number of rows in the table.
 const SHOWN_MAX: usize = 8;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -75,16 +74,13 @@ pub struct BlockedSpan {
 /// Watches the nodes, if the system reports its transactions.
 pub fn spawn_poller(cluster: &Arc<LiveCluster>) -> Option<NodePoller<DoubtTracker>> {
     let capabilities = cluster.run.system.capabilities();
+    let tracker = DoubtTracker::default();
     capabilities.contains(&Capability::Transactions).then(|| {
-        cluster.poll_nodes(
-            POLL_INTERVAL,
-            DoubtTracker::default(),
-            |all, node, (_, at), status| {
-                if let Some(transactions) = status.and_then(|status| status.transactions) {
-                    all.on_status(node, &transactions, at.as_nanos() as u64);
-                }
-            },
-        )
+        cluster.poll_nodes(POLL_INTERVAL, tracker, |all, node, (_, at), status| {
+            if let Some(transactions) = status.and_then(|status| status.transactions) {
+                all.on_status(node, &transactions, at.as_nanos() as u64);
+            }
+        })
     })
 }
 
@@ -181,7 +177,7 @@ impl BlockedTxns {
     fn about(&self) -> String {
         let longest = self.intervals.first().and_then(|it| {
             let length = it.until_ns?.saturating_sub(it.from_ns);
-            Some(HumanTime(Duration::from_nanos(length)))
+            Some(HumanTime::nanos(length))
         });
         match (self.intervals.len(), longest) {
             (0, _) => format!("no transaction was in doubt for {}", HumanTime(self.after)),
@@ -237,7 +233,7 @@ impl BlockedSpan {
     }
 
     fn row(&self) -> Vec<String> {
-        let at = |ns: u64| HumanTime(Duration::from_nanos(ns)).to_string();
+        let at = |ns: u64| HumanTime::nanos(ns).to_string();
         let lasted = match self.until_ns {
             Some(until) => at(until - self.from_ns),
             None => "no end was seen".to_owned(),

@@ -70,7 +70,6 @@ impl FaultExposure {
         current.filter_map(|id| Some((*id, self.faults.get(id)?)))
     }
 
-    /// The kinds of the active faults.
     pub fn active_kinds(&self) -> Vec<String> {
         let open = self.current().filter(|(_, fault)| fault.is_open);
         let kinds: BTreeSet<&str> = open.map(|(_, fault)| fault.kind.name()).collect();
@@ -79,11 +78,9 @@ impl FaultExposure {
 
     /// The faults that an operation on this node would meet now.
     pub fn faults_at(&self, node: &str) -> Vec<u64> {
-        let hits = |fault: &ExposedFault| {
-            fault.nodes.is_empty() || fault.nodes.iter().any(|it| it == node)
-        };
+        let hits = |nodes: &[String]| nodes.is_empty() || nodes.iter().any(|it| it == node);
         let met = self.current();
-        let met = met.filter(|(_, fault)| fault.is_exposed() && hits(fault));
+        let met = met.filter(|(_, fault)| fault.is_exposed() && hits(&fault.nodes));
         met.map(|(id, _)| id).collect()
     }
 

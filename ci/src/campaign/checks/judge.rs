@@ -26,18 +26,18 @@ use tribunal_nemesis::process::ExitEvent;
 use tribunal_nemesis::schedule::Schedule;
 use tribunal_nemesis::{ExitEffect, FaultKind, FaultReport, Outcome, node_name};
 
-use super::Campaign;
-use super::conduct::{NoRecovery, RunRecord};
-use super::contract::beyond_contract_reason;
 use super::detection;
-use super::digests::DigestResult;
-use super::folder::RunFolder;
+use super::digests::Digests;
 use super::in_doubt::{self, Termination};
-use super::load::MissedReads;
 use super::minority_loss::MinorityLoss;
-use super::report::Check;
-use super::run_state::RunState;
-use super::types::List;
+use crate::campaign::Campaign;
+use crate::campaign::cluster::load::MissedReads;
+use crate::campaign::cluster::run_state::RunState;
+use crate::campaign::conduct::{NoRecovery, RunRecord};
+use crate::campaign::folder::RunFolder;
+use crate::campaign::options::contract::beyond_contract_reason;
+use crate::campaign::options::types::List;
+use crate::campaign::report::Check;
 use crate::exit::Conclusion;
 use crate::output::joined;
 use crate::units::HumanTime;
@@ -200,26 +200,22 @@ pub fn excuse_violations(checks: &mut [Check], system: &str, unpromised: &[Fault
 /// Checks that replicas are equal at equal positions, and reach the same one.
 pub fn check_digests(record: &RunRecord) -> Option<Check> {
     Some(match &record.digests {
-        DigestResult::Skipped | DigestResult::NothingToCompare => return None,
-        DigestResult::Equal(replicas) => {
+        Digests::Skipped | Digests::NothingToCompare => return None,
+        Digests::Equal(replicas) => {
             let (count, applied) = (replicas.len(), replicas[0].applied);
             let about = format!("{count} replicas are equal at position {applied}");
             Check::valid("digest", about)
         }
-        DigestResult::Agree(nodes) => {
-            Check::valid("digest", format!("{nodes} nodes hold the same"))
-        }
-        DigestResult::Disagree(why) => {
-            Check::invalid("digest", why, json!({ "why": why }), why.clone())
-        }
-        DigestResult::Different(one, other) => {
+        Digests::Agree(nodes) => Check::valid("digest", format!("{nodes} nodes hold the same")),
+        Digests::Disagree(why) => Check::invalid("digest", why, json!({ "why": why }), why.clone()),
+        Digests::Different(one, other) => {
             let shown = format!(
                 "replicas differ at position {}: {} has digest {:016x}, and {} has {:016x}",
                 one.applied, one.node, one.digest, other.node, other.digest
             );
             Check::invalid("digest", shown.clone(), json!([one, other]), shown)
         }
-        DigestResult::Behind(lag) => {
+        Digests::Behind(lag) => {
             let (stays, ahead) = (&lag.stays, &lag.ahead);
             let shown = format!(
                 "{} does not catch up after the heal: it has been at position {} for {}, and {} is at {}",
@@ -235,7 +231,7 @@ pub fn check_digests(record: &RunRecord) -> Option<Check> {
                 false => Check::unknown("digest", "replicas compared", shown),
             }
         }
-        DigestResult::Apart(replicas, silent) => {
+        Digests::Apart(replicas, silent) => {
             let places = replicas.iter();
             let places = places.map(|replica| format!("{} at {}", replica.node, replica.applied));
             let silent = (*silent > 0).then(|| format!("{silent} silent"));
@@ -265,10 +261,8 @@ pub fn check_liveness(record: &RunRecord, nodes: u8) -> Option<Check> {
     let reads = record.unanswered.as_ref().filter(|_| is_well);
     let found = [
         check_recovery(record),
-        survivors.and_then(|it| check_minority_loss(it, record.is_healed())),
-        reads.and_then(|(unanswered, stalled)| {
-            check_final_reads(unanswered, nodes.into(), *stalled)
-        }),
+        survivors.and_then(|it| check_minority(it, record.is_healed())),
+        reads.and_then(|(missed, stalled)| check_final_reads(missed, nodes.into(), *stalled)),
     ];
     let found = found.into_iter().flatten();
     found.max_by_key(|check| check.verdict)
@@ -292,17 +286,11 @@ fn check_recovery(record: &RunRecord) -> Option<Check> {
     let says = format!("The cluster {about}{healed}.");
     let stalled = Some(*stalled).filter(|stalled| *stalled > *time / STALL_DIVISOR);
     let evidence = (json!({ "why": why }), why.clone());
-    Some(outage_result(
-        about,
-        record.is_healed(),
-        stalled,
-        says,
-        evidence,
-    ))
+    Some(outage(about, record.is_healed(), stalled, says, evidence))
 }
 
 /// Checks that the other nodes serve while a few stay broken. `None` if they did.
-fn check_minority_loss(survivors: &MinorityLoss, is_healed: bool) -> Option<Check> {
+fn check_minority(survivors: &MinorityLoss, is_healed: bool) -> Option<Check> {
     if survivors.missing.is_empty() {
         return None;
     }
@@ -312,13 +300,7 @@ fn check_minority_loss(survivors: &MinorityLoss, is_healed: bool) -> Option<Chec
     let says = "The remaining nodes do not serve while a few others are gone.".to_owned();
     let witness = json!({ "away": survivors.last, "why": survivors.missing });
     let evidence = (witness, shown);
-    Some(outage_result(
-        about,
-        is_healed,
-        survivors.stalled,
-        says,
-        evidence,
-    ))
+    Some(outage(about, is_healed, survivors.stalled, says, evidence))
 }
 
 /// Checks that every node that ever served clients does so after the heal. Others may be standbys.
@@ -336,7 +318,7 @@ fn check_final_reads(unanswered: &[MissedReads], nodes: usize, stalled: Duration
     let stalled = Some(stalled).filter(|stalled| *stalled > silent.time / STALL_DIVISOR);
     let why = silent.why.clone().unwrap_or_default();
     let evidence = (json!({ "node": node, "why": why }), why);
-    Some(outage_result(about, true, stalled, says, evidence))
+    Some(outage(about, true, stalled, says, evidence))
 }
 
 fn does_any_serve(unanswered: &[MissedReads], nodes: usize) -> bool {
@@ -345,7 +327,7 @@ fn does_any_serve(unanswered: &[MissedReads], nodes: usize) -> bool {
 }
 
 /// A violation, unless something is still broken or the harness was stalled for too long.
-fn outage_result(
+fn outage(
     about: String,
     is_healed: bool,
     stalled: Option<Duration>,
@@ -368,7 +350,6 @@ fn outage_result(
     Check::unknown(LIVENESS, about, excuse)
 }
 
-/// The kinds of operations of which none took effect.
 pub fn operations_without_effect(run: &RunState, campaign: &Campaign) -> Vec<&'static str> {
     let operations = run.meter().by_operation();
     let has_effect = |f: &&str| operations.iter().any(|it| it.f == *f && it.counts.ok > 0);
@@ -382,10 +363,8 @@ pub fn check_activity(
     campaign: &Campaign,
     needed: &[FaultKind],
 ) -> Check {
-    let without_effect = operations_without_effect(run, campaign).into_iter();
-    let mut missing: Vec<String> = without_effect
-        .map(|f| format!("no {f} took effect"))
-        .collect();
+    let failing = operations_without_effect(run, campaign).into_iter();
+    let mut missing: Vec<String> = failing.map(|f| format!("no {f} took effect")).collect();
     let faults = &record.faults;
     let effective = faults.iter().filter(|fault| fault.effective).count();
     let mut about = format!(
@@ -396,16 +375,12 @@ pub fn check_activity(
     // `--faults all` needs only one, and a series needs every kind only once in all its runs.
     if (campaign.all_faults && effective > 0) || (campaign.in_series && !campaign.all_faults) {
         let mut without = needed.to_vec();
-        without.retain(|kind| why_ineffective(*kind, faults).is_some());
+        without.retain(|kind| why_no_effect(*kind, faults).is_some());
         if !without.is_empty() {
             about += &format!("; without effect: {}", List(without));
         }
     } else {
-        missing.extend(
-            needed
-                .iter()
-                .filter_map(|kind| why_ineffective(*kind, faults)),
-        );
+        missing.extend(needed.iter().filter_map(|it| why_no_effect(*it, faults)));
     }
     if !record.interrupted {
         let unhealed = record.healing.unhealed.iter();
@@ -423,7 +398,7 @@ pub fn check_activity(
 
 /// Reports a kind of fault that never took effect. One effective fault is enough: the cluster may
 /// often have no leader for the others to hit.
-fn why_ineffective(kind: FaultKind, faults: &[FaultReport]) -> Option<String> {
+fn why_no_effect(kind: FaultKind, faults: &[FaultReport]) -> Option<String> {
     let mut mine = faults.iter().filter(|fault| fault.fault == kind);
     if mine.clone().any(|fault| fault.effective) {
         return None;
@@ -527,7 +502,7 @@ mod tests {
                 stalled,
                 missing,
             };
-            let check = check_minority_loss(&survivors, is_healed)?;
+            let check = check_minority(&survivors, is_healed)?;
             Some((check.verdict, check.about))
         };
         let about = "3 of 5 nodes after n1 and n4 were paused".to_owned();
@@ -594,15 +569,12 @@ mod tests {
         };
         let mut faults = vec![report(false); 99];
         let said = "no membership took effect (no node says that it leads)";
+        assert_eq!(why_no_effect(FaultKind::Membership, &faults).unwrap(), said);
         assert_eq!(
-            why_ineffective(FaultKind::Membership, &faults).unwrap(),
-            said
-        );
-        assert_eq!(
-            why_ineffective(FaultKind::Kill, &faults).unwrap(),
+            why_no_effect(FaultKind::Kill, &faults).unwrap(),
             "no kill took effect"
         );
         faults.push(report(true));
-        assert_eq!(why_ineffective(FaultKind::Membership, &faults), None);
+        assert_eq!(why_no_effect(FaultKind::Membership, &faults), None);
     }
 }

@@ -4,8 +4,6 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::str::FromStr;
 
-use rand::RngExt;
-use rand_chacha::ChaCha8Rng;
 use serde::de::{self, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use tribunal_nemesis::as_typed;
@@ -113,32 +111,6 @@ pub enum NetKind {
     Router,
 }
 
-/// A percentage, such as `50%`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Share(pub u8);
-
-impl Share {
-    /// Draws true with this probability.
-    pub fn draw(self, stream: &mut ChaCha8Rng) -> bool {
-        stream.random_range(0..100) < self.0
-    }
-}
-
-impl FromStr for Share {
-    type Err = String;
-    fn from_str(text: &str) -> Result<Self, String> {
-        let number = text.strip_suffix('%').and_then(|text| text.parse().ok());
-        let share = number.filter(|number| *number <= 100).map(Share);
-        share.ok_or_else(|| format!("expected a share from 0% to 100%, not `{text}`"))
-    }
-}
-
-impl fmt::Display for Share {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}%", self.0)
-    }
-}
-
 /// A chosen setting of a system: `window=8`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SettingArg(String, String);
@@ -169,7 +141,7 @@ impl fmt::Display for SettingArg {
     }
 }
 
-as_typed!(SettingArg, Share);
+as_typed!(SettingArg);
 
 #[cfg(test)]
 mod tests {

@@ -17,9 +17,9 @@ use tribunal_nemesis::netns::{self, is_inside};
 use tribunal_nemesis::ports::{self, PortLease};
 use tribunal_nemesis::{Network, Node};
 
-use super::Campaign;
-use super::folder::RunFolder;
-use super::types::NetKind;
+use crate::campaign::Campaign;
+use crate::campaign::folder::RunFolder;
+use crate::campaign::options::types::NetKind;
 use crate::exit::usage;
 use crate::messages::JOURNAL;
 
@@ -27,36 +27,36 @@ use crate::messages::JOURNAL;
 /// one, and exits with its result.
 pub fn enter_namespace(campaign: &mut Campaign, leave_running: bool) -> anyhow::Result<()> {
     choose_net(campaign, leave_running)?;
-    if !campaign.known.shares_ports() || is_inside() {
+    if !campaign.info.shares_ports() || is_inside() {
         return Ok(());
     }
     match loopback::lacking(campaign.nodes) {
         None => Ok(()),
         Some(command) => refuse!(
             "each node of {} needs its own address, and this machine has too few; try: {command}",
-            campaign.known.name
+            campaign.info.name
         ),
     }
 }
 
 fn choose_net(campaign: &mut Campaign, leave_running: bool) -> anyhow::Result<()> {
-    if campaign.known.is_remote() {
+    if campaign.info.is_remote() {
         return match campaign.net {
             NetKind::Auto => Ok(()),
             _ => refuse!(
                 "the nodes of {} run elsewhere, and this machine does not link them; leave out --net",
-                campaign.known.name
+                campaign.info.name
             ),
         };
     }
     // Nodes with ports of their own only know the ports that they received, which belong to
     // proxies. Other nodes may tell each other their real addresses, and some are known to.
-    let may_advertise = campaign.known.shares_ports();
-    let advertises = campaign.known.advertises();
-    let name = &campaign.known.name;
+    let may_advertise = campaign.info.shares_ports();
+    let advertises = campaign.info.advertises();
+    let name = &campaign.info.name;
     let special = campaign.needs_switch(&campaign.load_schedule()?);
     match (campaign.net, &special) {
-        (NetKind::Router, _) if !campaign.known.sends_lines() => refuse!(
+        (NetKind::Router, _) if !campaign.info.sends_lines() => refuse!(
             "--net router is for nodes whose messages are lines, as `messages` in a system.toml says, and \
              {name} has no such nodes; try --net switch"
         ),
@@ -199,7 +199,7 @@ async fn link_addresses(
             usage(format!(
                 "the nodes of {} cannot use port {port} ({error}): stop the program that listens on it, \
                  or choose another port",
-                campaign.known.name
+                campaign.info.name
             ))
         })?;
     }

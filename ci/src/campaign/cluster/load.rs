@@ -13,9 +13,9 @@ use tribunal_histories::Value;
 use tribunal_nemesis::node_name;
 use tribunal_runtime::adapter::{BoxFuture, Client, Completion, Invocation, NodeNumber};
 
-use super::digests::DigestResult;
 use super::fd_limit::BACKGROUND_MAX;
 use super::run_state::RunState;
+use crate::campaign::checks::digests::Digests;
 use crate::units::HumanTime;
 use crate::workload::REST_AFTER_FAILURE;
 
@@ -265,7 +265,7 @@ pub async fn await_answer(run: &RunState, deadline: Instant) -> Result<(), Strin
 
 /// Gives replicas time to agree, and compares what they hold then; `None` if the workload needs no
 /// time. The reads are not recorded.
-pub async fn await_convergence(run: &RunState) -> Option<DigestResult> {
+pub async fn await_convergence(run: &RunState) -> Option<Digests> {
     let settles = run.workload().settle_time();
     if settles.is_zero() {
         return None;
@@ -273,7 +273,7 @@ pub async fn await_convergence(run: &RunState) -> Option<DigestResult> {
     run.enter_phase("agreement");
     let (began, probe) = (Instant::now(), run.workload().probe());
     // The last round may end before every node has answered.
-    let mut seen = DigestResult::NothingToCompare;
+    let mut seen = Digests::NothingToCompare;
     loop {
         let (mut held, mut rests) = (Vec::new(), true);
         for (index, plan) in run.plans.iter().enumerate() {
@@ -291,11 +291,11 @@ pub async fn await_convergence(run: &RunState) -> Option<DigestResult> {
         if let Some((node, value)) = other {
             let [first, second] = [&held[0].1, value].map(describe_value);
             let (time, one) = (HumanTime(settles), &held[0].0);
-            seen = DigestResult::Disagree(format!(
+            seen = Digests::Disagree(format!(
                 "{time} after the last update, {one} has {first}, and {node} has {second}"
             ));
         } else if is_even && held.len() > 1 {
-            seen = DigestResult::Agree(held.len());
+            seen = Digests::Agree(held.len());
         }
         if is_even && may_end || began.elapsed() >= settles {
             sleep_until(began + SETTLE_TIME).await;

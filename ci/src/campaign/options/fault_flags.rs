@@ -1,4 +1,4 @@
-//! How faults are asked for: `--faults`, and the flags and fields for their options.
+//! The flag `--faults`, and the flags and fields for their options.
 //!
 //! A value may be for one kind of fault: `--targets kill:leader`, `--fault-lasts 1s,partition:3s`.
 
@@ -14,8 +14,9 @@ use tribunal_nemesis::{
     ClockChange, CrashChoice, Cut, FaultKind, Shape, Strength, Target, as_typed,
 };
 
-use super::options::{Campaign, NODES_MAX};
 use super::types::List;
+use super::{Campaign, NODES_MAX};
+use crate::lookup::faults_named;
 use crate::output::joined;
 use crate::units::{Time, in_range};
 
@@ -146,14 +147,10 @@ impl FaultOptions {
 
 impl Campaign {
     /// Refuses options for faults that were not requested, and those that have no effect.
-    pub(super) fn check_fault_flags(&self) -> anyhow::Result<()> {
+    pub fn check_fault_flags(&self) -> anyhow::Result<()> {
         let (draw, faults) = (&self.draw, &self.faults);
-        let of_the_cluster = self.known.cluster_faults();
-        let names_node = |target: &&TargetArg| {
-            target
-                .fault
-                .is_some_and(|kind| of_the_cluster.contains(&kind))
-        };
+        let on_all = self.info.cluster_faults();
+        let names_node = |it: &&TargetArg| it.fault.is_some_and(|kind| on_all.contains(&kind));
         if let Some(target) = List::items(&draw.targets).iter().find(names_node) {
             refuse!(
                 "--targets {target}: this fault always affects the whole cluster, because its commands \
@@ -172,12 +169,8 @@ impl Campaign {
         if let Some((_, again)) = strengths.iter().enumerate().find(is_twice) {
             refuse!("expected one strength for each kind, found --strength {again} too");
         }
-        if let Some((flag, about)) = draw
-            .clone()
-            .remove_unused(&faults.0, any)
-            .into_iter()
-            .next()
-        {
+        let unused = draw.clone().remove_unused(&faults.0, any);
+        if let Some((flag, about)) = unused.into_iter().next() {
             let both = List([&faults.0[..], &about].concat());
             let about = List(about);
             let has_role = flag.starts_with("--targets") && !flag.contains(':');
@@ -221,16 +214,6 @@ pub enum AllFaults {
     All,
 }
 
-/// The faults with this name, or those of a package. A system's own fault wins over a package.
-pub fn faults_named(word: &str) -> Result<Vec<FaultKind>, UnknownWord> {
-    let package = FaultKind::PACKAGES.iter().find(|(name, _)| *name == word);
-    match (word.parse(), package) {
-        (Err(_), Some((_, faults))) => Ok(faults.to_vec()),
-        (fault, _) => fault.map(|fault| vec![fault]),
-    }
-}
-
-/// Replaces the packages in a list by their faults.
 fn expand_packages(text: &str) -> String {
     let words = text.split(',').map(str::trim);
     let words = words.map(|word| match faults_named(word) {
@@ -274,7 +257,7 @@ pub type StrengthArg = PerFault<Strength>;
 /// A duration: `2s`, `partition:5s`.
 pub type IntervalArg = PerFault<Time>;
 
-/// What a fault can have a value of.
+/// A value that can differ by kind of fault.
 pub trait FaultValue: Sized {
     /// Parses a value for faults of this kind, or for any.
     fn parse(text: &str, fault: Option<FaultKind>) -> Result<Self, String>;

@@ -8,8 +8,8 @@ use tribunal_adapter::Extent;
 use tribunal_nemesis::schedule::{Budget, LASTS_MS_MIN, LastFault, Schedule, Seconds};
 use tribunal_nemesis::{ClockChange, FaultKind};
 
-use super::Campaign;
 use super::types::List;
+use crate::campaign::Campaign;
 use crate::exit::usage;
 use crate::workload::Judge;
 
@@ -23,8 +23,8 @@ pub fn beyond_contract_reason(what: &str, system: &str, faults: &str) -> String 
 
 impl Campaign {
     /// How many nodes each kind of fault may hit, according to the system's contract.
-    pub(super) fn fault_budget(&self) -> Budget {
-        let stands = self.known.contract.stands.iter();
+    pub fn fault_budget(&self) -> Budget {
+        let stands = self.info.contract.stands.iter();
         let limited = stands.filter(|(_, extent)| **extent != Extent::All);
         let with = limited.filter_map(|(name, extent)| {
             let most = extent.of(self.nodes.into());
@@ -33,12 +33,12 @@ impl Campaign {
         Budget {
             all: None,
             with: with.collect(),
-            once: self.known.cluster_faults().into_iter().collect(),
-            clocks: self.known.contract.clocks_within,
+            once: self.info.cluster_faults().into_iter().collect(),
+            clocks: self.info.contract.clocks_within,
         }
     }
 
-    pub(super) fn drop_unpromised(&mut self) {
+    pub fn drop_unpromised(&mut self) {
         if !self.beyond_contract {
             let budget = self.fault_budget();
             self.faults.0.retain(|kind| budget.of(*kind) > 0);
@@ -46,14 +46,14 @@ impl Campaign {
     }
 
     /// Refuses faults and targets outside the contract.
-    pub(super) fn check_contract(&self) -> anyhow::Result<()> {
+    pub fn check_contract(&self) -> anyhow::Result<()> {
         if self.beyond_contract {
             return Ok(());
         }
         let budget = self.fault_budget();
         let unpromised = |kind: &&FaultKind| budget.of(**kind) == 0;
         if let Some(kind) = self.faults.0.iter().find(unpromised) {
-            return Err(self.contract_error(*kind, ""));
+            return Err(self.refusal(*kind, ""));
         }
         for target in List::items(&self.draw.targets) {
             let is_beyond = |kind: &FaultKind| {
@@ -61,7 +61,7 @@ impl Campaign {
                 self.faults.0.contains(kind) && least > budget.of(*kind)
             };
             if let Some(kind) = target.kinds().into_iter().find(is_beyond) {
-                return Err(self.contract_error(kind, &format!("--targets {target}: ")));
+                return Err(self.refusal(kind, &format!("--targets {target}: ")));
             }
         }
         // A drift can be so short that the clock stays within its limit.
@@ -70,19 +70,13 @@ impl Campaign {
         let clock = List::items(&self.draw.clocks).iter().find(is_beyond);
         let kind = self.faults.0.iter().find(|kind| kind.has("clock"));
         match kind.zip(clock) {
-            Some((kind, clock)) => {
-                Err(self.contract_error(*kind, &format!("--clocks '{clock}': ")))
-            }
+            Some((kind, clock)) => Err(self.refusal(*kind, &format!("--clocks '{clock}': "))),
             None => Ok(()),
         }
     }
 
     /// Like [`Self::check_contract`], for a schedule from a file.
-    pub(super) fn check_contract_scheduled(
-        &self,
-        path: &Path,
-        schedule: &Schedule,
-    ) -> anyhow::Result<()> {
+    pub fn check_contract_scheduled(&self, path: &Path, schedule: &Schedule) -> anyhow::Result<()> {
         if self.beyond_contract {
             return Ok(());
         }
@@ -98,29 +92,29 @@ impl Campaign {
             };
             let at = Seconds(fault.at);
             let prefix = format!("{path}: the {} at {at}{beside}: ", fault.fault);
-            return Err(self.contract_error(fault.fault, &prefix));
+            return Err(self.refusal(fault.fault, &prefix));
         }
         let Some(last) = schedule.last.as_ref().filter(|last| !self.must_serve(last)) else {
             return Ok(());
         };
-        let (name, LastFault { fault, targets }) = (&self.known.name, last);
+        let (name, LastFault { fault, targets }) = (&self.info.name, last);
         let prefix = format!("{path}: the last fault, a {fault} of {targets}: ");
         if last.nodes().len() > budget.of(*fault) {
-            return Err(self.contract_error(*fault, &prefix));
+            return Err(self.refusal(*fault, &prefix));
         }
-        let field = match self.known.file() {
+        let field = match self.info.file() {
             Some(_) => " (`serves-without` under [contract])",
             None => "",
         };
         refuse!("{prefix}{name} does not claim to serve without {targets}{field}; {OR_BEYOND}")
     }
 
-    pub(super) fn is_promised(&self, schedule: &Schedule) -> bool {
+    pub fn is_promised(&self, schedule: &Schedule) -> bool {
         self.unpromised_faults(schedule).is_empty()
     }
 
     /// The positions of a schedule's faults outside the contract; `last` comes after all others.
-    pub(super) fn unpromised_faults(&self, schedule: &Schedule) -> Vec<usize> {
+    pub fn unpromised_faults(&self, schedule: &Schedule) -> Vec<usize> {
         let budget = self.fault_budget();
         let mut indices = budget.exceeded(&schedule.faults, self.nodes.into());
         let last = schedule.last.as_ref().filter(|last| !self.must_serve(last));
@@ -132,11 +126,11 @@ impl Campaign {
     fn must_serve(&self, last: &LastFault) -> bool {
         let away = last.nodes();
         away.len() <= self.fault_budget().of(last.fault)
-            && self.known.serves_without(self.nodes, away)
+            && self.info.serves_without(self.nodes, away)
     }
 
     /// Draws the nodes that stay broken at the end, if the system must serve without them.
-    pub(super) fn draw_last_fault(&self) -> Option<LastFault> {
+    pub fn draw_last_fault(&self) -> Option<LastFault> {
         // Chosen settings may change how many nodes the system needs.
         if !self.set.is_empty() || matches!(self.judge(), Judge::Detection) {
             return None;
@@ -144,7 +138,7 @@ impl Campaign {
         let budget = self.fault_budget();
         let mut kinds = self.faults.0.clone();
         // A restart may take longer than the rest of the run.
-        let is_slow = |kind: FaultKind| kind.ends_processes() && !self.known.is_built_in();
+        let is_slow = |kind: FaultKind| kind.ends_processes() && !self.info.is_built_in();
         kinds.retain(|kind| !is_slow(*kind));
         let limits = kinds.iter().map(|kind| budget.of(*kind));
         let limits = limits.chain(self.draw.max_faulty.map(usize::from));
@@ -155,7 +149,7 @@ impl Campaign {
     }
 
     /// The reason why a kind of fault may only hit few nodes, and what to change.
-    pub(super) fn limit_hint(&self, kind: FaultKind) -> Option<String> {
+    pub fn limit_hint(&self, kind: FaultKind) -> Option<String> {
         let asked = Budget {
             all: self.draw.max_faulty.map(usize::from),
             ..Budget::default()
@@ -181,16 +175,14 @@ impl Campaign {
         }
     }
 
-    fn contract_error(&self, kind: FaultKind, prefix: &str) -> anyhow::Error {
-        usage(format!(
-            "{prefix}{}; {OR_BEYOND}",
-            self.describe_promise(kind)
-        ))
+    fn refusal(&self, kind: FaultKind, prefix: &str) -> anyhow::Error {
+        let promise = self.describe_promise(kind);
+        usage(format!("{prefix}{promise}; {OR_BEYOND}"))
     }
 
     fn describe_promise(&self, kind: FaultKind) -> String {
-        let name = &self.known.name;
-        let contract = &self.known.contract;
+        let name = &self.info.name;
+        let contract = &self.info.contract;
         let clocks = contract.clocks_within.filter(|_| kind.has("clock"));
         let promise = match (contract.stands(kind.name()), clocks) {
             (Extent::All, Some(most)) => {
@@ -213,8 +205,8 @@ mod tests {
 
     use super::*;
     use crate::campaign::folder::CAMPAIGN;
+    use crate::campaign::options::resolve::tests::drawn;
     use crate::campaign::read_campaign as recorded_in;
-    use crate::campaign::resolve::tests::drawn;
     use crate::systems;
 
     const MANIFEST: &str = r#"

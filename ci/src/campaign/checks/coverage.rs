@@ -8,7 +8,7 @@ use tribunal_histories::Value;
 use tribunal_nemesis::report::AFTER_ACKNOWLEDGED;
 use tribunal_nemesis::{FaultKind, FaultReport, Shape, node_name};
 
-use super::Campaign;
+use crate::campaign::Campaign;
 use crate::output::joined;
 
 /// A kind of fault, the nodes that it left out, and a sentence about them.
@@ -35,9 +35,8 @@ pub fn find_gaps(
     let kinds = requested.iter().filter(is_on_nodes);
     let mut workload = (campaign.workload().make)(campaign.load_params());
     let has_last_write = workload.write_to_fresh_key().is_some();
-    kinds
-        .flat_map(|kind| gaps_of(*kind, campaign.nodes, faults, has_last_write))
-        .collect()
+    let gaps = kinds.flat_map(|kind| gaps_of(*kind, campaign.nodes, faults, has_last_write));
+    gaps.collect()
 }
 
 /// `has_last_write`: whether the workload has a write for the time right before a kill.
@@ -54,16 +53,11 @@ fn gaps_of(
         return Vec::new();
     }
     let all: BTreeSet<String> = (1..=nodes).map(node_name).collect();
-    let hit: BTreeSet<String> = mine
-        .iter()
-        .flat_map(|it| affected_nodes(it, &all))
-        .collect();
+    let hit = BTreeSet::from_iter(mine.iter().flat_map(|it| affected_nodes(it, &all)));
     let missed: Vec<String> = all.difference(&hit).cloned().collect();
     let after_write: BTreeSet<String> = mine.iter().flat_map(|it| after_write(it)).collect();
-    let in_doubt = hit.difference(&after_write).cloned();
-    let in_doubt: Vec<String> = in_doubt
-        .filter(|_| has_last_write && kind.has("quiet"))
-        .collect();
+    let mut in_doubt: Vec<String> = hit.difference(&after_write).cloned().collect();
+    in_doubt.retain(|_| has_last_write && kind.has("quiet"));
     let was = if missed.len() == 1 { "was" } else { "were" };
     let names = |nodes: &[String]| joined(nodes, ", ");
     let never = match kind.info().nodes_were {

@@ -4,7 +4,7 @@ use anyhow::{Context, bail};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use tribunal_adapter::fd_exhaustion;
 
-use super::Campaign;
+use crate::campaign::Campaign;
 
 /// Enough for any run. Nodes inherit the limit, and some programs loop over all possible files.
 #[cfg(target_os = "linux")]
@@ -14,7 +14,6 @@ const FILES_MAX: u64 = 1 << 19;
 #[cfg(target_os = "macos")]
 const FILES_MAX: u64 = 10_240;
 
-/// The command that raises the limit.
 const RAISE_COMMAND: &str = match cfg!(target_os = "linux") {
     true => "sudo prlimit --pid $$ --nofile=65536",
     false => "ulimit -n 65536",
@@ -35,7 +34,7 @@ pub fn raise(campaign: &Campaign) -> anyhow::Result<()> {
         setrlimit(Resource::RLIMIT_NOFILE, most, hard).context("raise the limit of open files")?;
     }
     // Clients in a driver may share connections.
-    let clients = match campaign.known.is_built_in() {
+    let clients = match campaign.info.is_built_in() {
         true => u64::from(campaign.concurrency),
         false => 0,
     };

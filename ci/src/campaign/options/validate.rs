@@ -8,18 +8,18 @@ use tribunal_nemesis::schedule::{self, DrawError, Schedule, Seconds, Targets, Tr
 use tribunal_nemesis::{Carrier, FaultKind, FaultScope, Role, Shape, Target};
 use tribunal_runtime::adapter::{Capability, System};
 
-use super::options::{Campaign, UserOptions};
 use super::types::{List, NetKind};
+use super::{Campaign, UserOptions};
 use crate::exit::usage;
+use crate::lookup;
 use crate::units::Time;
 use crate::workload::{Judge, ObjectKind, WORKLOADS, WorkloadInfo};
-use crate::{lookup, systems};
 use tribunal_checker::checkers::Checker;
 use tribunal_checker::transactions::Level;
 
 impl Campaign {
     /// Refuses times with which no operation could succeed, or no node would start.
-    pub(super) fn check_times(&self) -> anyhow::Result<()> {
+    pub fn check_times(&self) -> anyhow::Result<()> {
         for (flag, time) in [("--time", self.time), ("--timeout", self.timeout)] {
             if time.0.is_zero() {
                 refuse!("expected {flag} to be more than 0");
@@ -49,7 +49,7 @@ impl Campaign {
     }
 
     /// Refuses unknown isolation levels, and those that do not apply to the workload.
-    pub(super) fn check_level(&self) -> anyhow::Result<()> {
+    pub fn check_level(&self) -> anyhow::Result<()> {
         let Some(name) = &self.level else {
             return Ok(());
         };
@@ -78,10 +78,10 @@ impl Campaign {
     }
 
     /// Operations in the system's description that no workload uses.
-    pub(super) fn unknown_operations(&self) -> Vec<String> {
+    pub fn unknown_operations(&self) -> Vec<String> {
         let known = WORKLOADS.iter().flat_map(|it| it.operations);
         let known: Vec<&str> = known.copied().collect();
-        let Some(manifest) = self.known.manifest() else {
+        let Some(manifest) = self.info.manifest() else {
             return Vec::new();
         };
         let own = manifest.says.operations.iter();
@@ -99,7 +99,7 @@ impl Campaign {
             .collect()
     }
 
-    pub(super) fn check_transactions(&self, options: &UserOptions) -> anyhow::Result<()> {
+    pub fn check_transactions(&self, options: &UserOptions) -> anyhow::Result<()> {
         let has_measures = |entry: &&WorkloadInfo| entry.defaults.txns.is_some();
         let mut flags = ["txn-keys", "reads", "zipf"].into_iter();
         let given = flags.find(|flag| options.has(flag));
@@ -112,24 +112,19 @@ impl Campaign {
     }
 
     /// Refuses options for nodes that only built-in systems have.
-    pub(super) fn check_built_in_flags(&self, options: &UserOptions) -> anyhow::Result<()> {
+    pub fn check_built_in_flags(&self, options: &UserOptions) -> anyhow::Result<()> {
         let timing = ["election-timeout", "heartbeat", "disk-delay", "disk-jitter"];
         let mut flags = timing.into_iter().chain(["compact-after"]);
         let given = flags.find(|flag| options.has(flag));
         let given = given.or(self.trace.then_some("trace"));
-        if let Some((file, flag)) = self.known.file().zip(given) {
-            let (name, file) = (&self.known.name, file.display());
+        if let Some((file, flag)) = self.info.file().zip(given) {
+            let (name, file) = (&self.info.name, file.display());
             refuse!("--{flag} works with built-in systems only; set it for {name} in {file}");
         }
         Ok(())
     }
 
-    /// Refuses what the system does not support.
-    pub(super) fn check_support(
-        &self,
-        system: &dyn System,
-        faults: &[FaultKind],
-    ) -> anyhow::Result<()> {
+    pub fn check_support(&self, system: &dyn System, faults: &[FaultKind]) -> anyhow::Result<()> {
         let (name, known) = (system.name(), system.capabilities());
         let any_has = |option| faults.iter().any(|kind| kind.has(option));
         if any_has("crash") && system.crash_code().is_none() {
@@ -190,11 +185,7 @@ impl Campaign {
     }
 
     /// Refuses faults at a sync or a write if the harness cannot intercept the node's system calls.
-    pub(super) fn check_syscalls(
-        &self,
-        system: &dyn System,
-        schedule: &Schedule,
-    ) -> anyhow::Result<()> {
+    pub fn check_syscalls(&self, system: &dyn System, schedule: &Schedule) -> anyhow::Result<()> {
         let Some(call) = schedule.waits_for_calls() else {
             return Ok(());
         };
@@ -213,14 +204,14 @@ impl Campaign {
 
     /// Refuses faults for which the system's description has no command.
     fn check_commands(&self, faults: &[FaultKind]) -> anyhow::Result<()> {
-        let has = |kind: &FaultKind| self.known.has_command_for(*kind);
+        let has = |kind: &FaultKind| self.info.has_command_for(*kind);
         let Some(kind) = faults.iter().find(|kind| !has(kind)) else {
             return Ok(());
         };
-        let name = &self.known.name;
-        let mut own = self.known.own_faults();
-        own.retain(|own| !self.known.faults.contains(own));
-        let there_is = List([&self.known.faults[..], &own].concat());
+        let name = &self.info.name;
+        let mut own = self.info.own_faults();
+        own.retain(|own| !self.info.faults.contains(own));
+        let there_is = List([&self.info.faults[..], &own].concat());
         let hint = match kind {
             FaultKind::Own(_) => String::new(),
             _ => format!("; to add one, write a pair of commands under [fault.my-{kind}]"),
@@ -231,11 +222,7 @@ impl Campaign {
     }
 
     /// Refuses a crash at a message or record that the system does not have.
-    pub(super) fn check_crashes(
-        &self,
-        system: &dyn System,
-        schedule: &Schedule,
-    ) -> anyhow::Result<()> {
+    pub fn check_crashes(&self, system: &dyn System, schedule: &Schedule) -> anyhow::Result<()> {
         let kinds = system.crash_kinds();
         let choices = List::items(&self.draw.crash_after).iter();
         let asked = choices.map(|choice| &choice.output);
@@ -258,16 +245,12 @@ impl Campaign {
     }
 
     /// Refuses targets with a role that no node has.
-    pub(super) fn check_roles(&self, known: &[Role]) -> anyhow::Result<()> {
+    pub fn check_roles(&self, known: &[Role]) -> anyhow::Result<()> {
         for target in List::items(&self.draw.targets) {
             let may_hit = target.fault.map_or(Target::ALL, FaultKind::targets);
             let prefix = format!("--targets {target}");
-            self.check_role(
-                &prefix,
-                target.value.role(),
-                list_targets(may_hit, known),
-                known,
-            )?;
+            let supported = list_targets(may_hit, known);
+            self.check_role(&prefix, target.value.role(), supported, known)?;
         }
         for shape in List::items(&self.draw.shapes) {
             let prefix = format!("--shapes {shape}");
@@ -277,7 +260,7 @@ impl Campaign {
     }
 
     /// Like [`Self::check_roles`], for a schedule from a file.
-    pub(super) fn check_roles_scheduled(
+    pub fn check_roles_scheduled(
         &self,
         path: &Path,
         schedule: &Schedule,
@@ -287,7 +270,7 @@ impl Campaign {
             let (path, kind, at) = (path.display(), fault.fault, Seconds(fault.at));
             let awaited = fault.after.and_then(TriggerEvent::role);
             if let Some(role) = awaited.filter(|role| !known.contains(role)) {
-                let system = &self.known.name;
+                let system = &self.info.name;
                 refuse!(
                     "{path}: the {kind} at {at} waits for a node in the role {role}, which {system} does \
                      not have; {{\"ok\": 500}} waits for 500 operations instead"
@@ -316,19 +299,19 @@ impl Campaign {
         if Role::is_had(needed, known) {
             return Ok(());
         }
-        let system = &self.known.name;
+        let system = &self.info.name;
         refuse!(
             "{prefix} names a role that no node of {system} has; {system} supports the {supported}"
         )
     }
 
     /// Removes the faults that the system or this machine does not support, and prints a note.
-    pub(super) fn drop_unsupported(&mut self) -> anyhow::Result<()> {
-        let system = systems::start(&self.known, self.bug.as_deref(), self.tuning())?;
+    pub fn drop_unsupported(&mut self) -> anyhow::Result<()> {
+        let system = self.info.start(self.bug.as_deref(), self.tuning())?;
         let sees_messages = self.uses_router();
         let sees_packets = sees_messages
             || self.net != NetKind::Proxy
-                && !self.known.is_remote()
+                && !self.info.is_remote()
                 && (is_inside() || netns::probe().is_ok());
         let asked = self.faults.clone();
         self.drop_too_large();
@@ -344,7 +327,7 @@ impl Campaign {
         cannot.0.retain(|kind| !self.faults.0.contains(kind));
         // In a network namespace, the outer process has already printed this.
         if !cannot.0.is_empty() && !is_inside() {
-            let name = &self.known.name;
+            let name = &self.info.name;
             eprintln!(
                 "note: these faults are left out, since {name} or this machine does not support them: {cannot}"
             );
@@ -353,22 +336,22 @@ impl Campaign {
     }
 
     /// Prints that there are no partitions. Faults of the system's own may cut links.
-    pub(super) fn note_missing_partitions(&self) {
-        if self.known.is_remote() {
-            let unless = match self.known.own_faults().is_empty() {
+    pub fn note_missing_partitions(&self) {
+        if self.info.is_remote() {
+            let unless = match self.info.own_faults().is_empty() {
                 true => "",
                 false => " unless one of its own faults cuts links",
             };
             eprintln!(
                 "note: this run has no partitions{unless}, because the nodes of {} run elsewhere; to add \
                  some, write commands that cut links under [fault.cut-links] in system.toml",
-                self.known.name
+                self.info.name
             );
         }
     }
 
     /// Removes the faults for which there are too few nodes.
-    pub(super) fn drop_too_large(&mut self) {
+    pub fn drop_too_large(&mut self) {
         let mut any = self.clone();
         (any.draw.targets, any.draw.shapes) = (None, None);
         self.faults.0.retain(|kind| any.has_nodes_for(*kind));
@@ -382,7 +365,7 @@ impl Campaign {
     }
 
     /// Suggests a change if there are too few nodes.
-    pub(super) fn draw_hint(&self, error: &DrawError) -> String {
+    pub fn draw_hint(&self, error: &DrawError) -> String {
         match error {
             DrawError::NoTarget { .. } => {}
             DrawError::Budget { fault, .. } | DrawError::NoRoom { fault } => {
@@ -398,7 +381,7 @@ impl Campaign {
 }
 
 /// The roles that the nodes of a system report.
-pub(super) fn roles(capabilities: &[Capability]) -> Vec<Role> {
+pub fn roles(capabilities: &[Capability]) -> Vec<Role> {
     let says = |role: &Role| match role {
         Role::Leader => Capability::Leader,
         Role::Coordinator | Role::Prepared => Capability::Transactions,
@@ -430,7 +413,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::campaign::resolve::tests::{campaign, resolved};
+    use crate::campaign::options::resolve::tests::{campaign, resolved};
 
     #[test]
     fn what_is_about_other_faults_is_refused_with_the_mend() {
@@ -489,7 +472,7 @@ mod tests {
     #[test]
     fn a_place_to_crash_names_a_kind_that_the_system_has() {
         let campaign = campaign("raft", 5);
-        let raft = crate::systems::start(&campaign.known, None, campaign.tuning()).unwrap();
+        let raft = campaign.info.start(None, campaign.tuning()).unwrap();
         let asked = |after: &str| {
             let mut campaign = campaign.clone();
             campaign.draw.crash_after = Some(after.parse().unwrap());

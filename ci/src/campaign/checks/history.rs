@@ -6,9 +6,9 @@ use anyhow::Context;
 use tribunal_checker::Limits;
 use tribunal_histories::History;
 
-use super::Campaign;
-use super::folder::RunFolder;
-use super::report::Check;
+use crate::campaign::Campaign;
+use crate::campaign::folder::RunFolder;
+use crate::campaign::report::Check;
 use crate::html::{self, HistoryPage, NextCommand, PageFact, PageInfo};
 use crate::output::shell_path;
 use crate::{diagnosis, program};
@@ -77,7 +77,7 @@ fn write_page(
 
 /// The facts about a run for the page of its history.
 pub fn page_info(campaign: &Campaign, run: &Path) -> PageInfo {
-    let mut facts = vec![PageFact::new("system", &campaign.known.name)];
+    let mut facts = vec![PageFact::new("system", &campaign.info.name)];
     facts.extend(campaign.bug.iter().map(|bug| PageFact::new("bug", bug)));
     facts.push(PageFact::new("seed", campaign.seed));
     facts.push(PageFact::new("nodes", campaign.nodes));
@@ -96,7 +96,7 @@ pub fn page_info(campaign: &Campaign, run: &Path) -> PageInfo {
     let bug = campaign.bug.as_ref();
     let bug = bug.map_or_else(String::new, |bug| format!(" with {bug}"));
     PageInfo {
-        title: format!("{}{bug}, seed {}", campaign.known.name, campaign.seed),
+        title: format!("{}{bug}, seed {}", campaign.info.name, campaign.seed),
         facts,
         next: steps,
     }

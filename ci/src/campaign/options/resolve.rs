@@ -15,16 +15,13 @@ use tribunal_nemesis::{Cut, FaultKind, Role, Target};
 use tribunal_runtime::systems::Tuning;
 
 use super::fault_flags::{FaultsArg, Intervals};
-use super::folder::SCHEDULE;
-use super::options::{Campaign, UserOptions};
 use super::types::{List, NetKind, SettingArg};
-use super::validate;
+use super::{Campaign, UserOptions, validate};
+use crate::campaign::folder::SCHEDULE;
 use crate::exit::usage;
-use crate::lookup;
-use crate::maelstrom;
-use crate::systems;
 use crate::units::Time;
 use crate::workload::{self, Judge, LoadParams as WorkloadShape, ObjectKind, TxnParams};
+use crate::{lookup, maelstrom, systems};
 use tribunal_checker::checkers::Checker;
 use tribunal_checker::transactions::Level;
 
@@ -72,10 +69,9 @@ impl Campaign {
                 "{name} does not support the workload `{workload}`{lacks}; it supports {answers}"
             );
         }
-        let nodes = if options.has("nodes") {
-            given.nodes
-        } else {
-            info.nodes
+        let nodes = match options.has("nodes") {
+            true => given.nodes,
+            false => info.nodes,
         };
         if info.is_remote() && nodes != info.nodes {
             let (name, has) = (&info.name, info.nodes);
@@ -115,7 +111,7 @@ impl Campaign {
         };
         campaign.all_faults |= is_all;
         campaign.may_take_longer = !options.has("time");
-        campaign.known = info;
+        campaign.info = info;
         let is_drawn = is_default || given.schedule.is_none() && !campaign.faults.0.is_empty();
         let is_long = campaign.time.0 >= chosen.defaults.time;
         let has_usual_pace = is_drawn && is_long && !campaign.draw.has_intervals();
@@ -132,7 +128,7 @@ impl Campaign {
             campaign.note_missing_partitions();
         }
         let is_cut = campaign.faults.0.contains(&FaultKind::Partition);
-        if campaign.known.sends_lines() && is_cut && campaign.draw.cuts.is_none() {
+        if campaign.info.sends_lines() && is_cut && campaign.draw.cuts.is_none() {
             // A message that is only held would arrive in the end, whoever forgot to send it again.
             campaign.draw.cuts = Some(List(vec![Cut::Reset]));
         }
@@ -148,7 +144,7 @@ impl Campaign {
             );
         }
         campaign.check_built_in_flags(options)?;
-        campaign.known.check_settings(nodes, &campaign.tuning())?;
+        campaign.info.check_settings(nodes, &campaign.tuning())?;
         if campaign.schedule.is_none() {
             campaign.check_fault_flags()?;
             campaign.check_contract()?;
@@ -170,7 +166,7 @@ impl Campaign {
             self.schedule.is_some() || self.draw.recovery.is_some() || self.draw.has_intervals();
         // A single node cannot be hit by two faults at once.
         let is_slow = start >= SLOW_START || self.nodes == 1;
-        let paces = is_slow && !self.known.is_built_in() && !is_set && !self.faults.0.is_empty();
+        let paces = is_slow && !self.info.is_built_in() && !is_set && !self.faults.0.is_empty();
         if paces {
             let seconds = start.as_secs_f64().round().max(1.0);
             self.draw.recovery = Some(Time(Duration::from_secs_f64(seconds)));
@@ -205,7 +201,7 @@ impl Campaign {
     /// Prints how to reveal the wrong version that went unnoticed, if there is one.
     pub fn print_bug_hint(&self) -> anyhow::Result<()> {
         if let Some(name) = &self.bug {
-            let bug = self.known.bug(name)?;
+            let bug = self.info.bug(name)?;
             lookup::print_bug_hint("run", &self.system, bug, "run", bug.run_args);
         }
         Ok(())
@@ -265,7 +261,7 @@ impl Campaign {
         Ok(schedule)
     }
 
-    pub(super) fn schedule_options(&self) -> ScheduleOptions {
+    pub fn schedule_options(&self) -> ScheduleOptions {
         let (faults, nodes) = (&self.faults.0, self.nodes.into());
         let mut options = ScheduleOptions::new(faults, &self.roles(), nodes, self.time.0);
         self.draw.apply_to(&mut options);
@@ -279,7 +275,7 @@ impl Campaign {
             options.targets.insert(*fault, vec![Target::All]);
         }
         if options.crash_after.is_empty() {
-            options.crash_after = self.known.crash_points();
+            options.crash_after = self.info.crash_points();
         }
         options
     }
@@ -307,14 +303,14 @@ impl Campaign {
     /// The kinds of fault that must take effect. Some exercises for Maelstrom nodes need no messages, so
     /// that a partition cannot hurt.
     pub fn needed_faults(&self, schedule: &Schedule) -> Vec<FaultKind> {
-        let is_needed = |kind| kind != FaultKind::Partition || self.known.name != maelstrom::NAME;
+        let is_needed = |kind| kind != FaultKind::Partition || self.info.name != maelstrom::NAME;
         let requested = self.requested_faults(schedule).into_iter();
         requested.filter(|kind| is_needed(*kind)).collect()
     }
 
     /// Whether the harness carries single messages between the nodes, unless a fault needs a switch.
     pub fn uses_router(&self) -> bool {
-        self.known.sends_lines() && matches!(self.net, NetKind::Auto | NetKind::Router)
+        self.info.sends_lines() && matches!(self.net, NetKind::Auto | NetKind::Router)
     }
 
     /// A requested fault that only a virtual switch can produce.
@@ -331,7 +327,7 @@ impl Campaign {
     }
 
     fn roles(&self) -> Vec<Role> {
-        validate::roles(self.known.capabilities)
+        validate::roles(self.info.capabilities)
     }
 
     pub fn workload(&self) -> &'static workload::WorkloadInfo {
@@ -353,7 +349,7 @@ impl Campaign {
                 zipf: self.zipf.unwrap_or_default(),
             },
             unsupported: self.unsupported_ops(),
-            keys_from: match self.known.is_remote() {
+            keys_from: match self.info.is_remote() {
                 true => unused_keys(),
                 false => 0,
             },
@@ -362,7 +358,7 @@ impl Campaign {
 
     /// Optional operations of the workload that the system does not have.
     fn unsupported_ops(&self) -> Vec<&'static str> {
-        let has = |f: &&str| match self.known.manifest() {
+        let has = |f: &&str| match self.info.manifest() {
             Some(manifest) => manifest.says.operations.iter().any(|own| own == f),
             None => true,
         };

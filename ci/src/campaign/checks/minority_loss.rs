@@ -12,13 +12,13 @@ use tribunal_adapter::BoxFuture;
 use tribunal_nemesis::schedule::LastFault;
 use tribunal_nemesis::{Healing, Nemesis, node_name};
 
-use super::Campaign;
-use super::load::{self, WorkerPace};
-use super::run_state::RunState;
+use crate::campaign::Campaign;
+use crate::campaign::cluster::load::{self, WorkerPace};
+use crate::campaign::cluster::run_state::RunState;
 use crate::interrupt::Interrupt;
 use crate::output::joined;
 
-pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(20);
+pub const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How long the others may take to answer, or ten election timeouts if that is longer.
 const SERVE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -57,7 +57,7 @@ impl MinorityLoss {
 }
 
 /// Breaks a few nodes, and waits until each of the others has answered and the most frequent
-/// operations take effect again. Then heals everything. No survivors if the fault had no effect.
+/// operations take effect again. Then heals everything. No result if the fault had no effect.
 pub async fn run(
     campaign: &Campaign,
     run: &Arc<RunState>,
@@ -81,20 +81,15 @@ pub async fn run(
         let rate = campaign.rate.max(RATE_MIN);
         let pace = WorkerPace::new(campaign.seed ^ id, *index, indices.len(), rate);
         let (run, patience) = (Arc::clone(run), campaign.patience.0);
-        let work: BoxFuture<'static, _> = Box::pin(load::run_worker(
-            run,
-            *index,
-            pace,
-            patience,
-            stopped.clone(),
-        ));
+        let work = load::run_worker(run, *index, pace, patience, stopped.clone());
+        let work: BoxFuture<'static, _> = Box::pin(work);
         workers.spawn(work);
     }
     let began = Instant::now();
     let limit = SERVE_TIMEOUT.max(5 * campaign.blocked_after());
     let mut awake = Duration::ZERO;
     let missing = loop {
-        let (silent, failing) = run.meter().unanswered(&indices, &operations);
+        let (silent, failing) = run.meter().missing(&indices, &operations);
         let is_over = silent.is_empty() && failing.is_empty();
         // Only count the time in which the harness was running.
         if is_over || awake >= limit || began.elapsed() >= 2 * limit {

@@ -11,16 +11,15 @@ use tribunal_histories::{Kind, Recorder, Value};
 use tribunal_nemesis::{Edge, Notice, node_name};
 use tribunal_runtime::adapter::{Client, ClientOptions, Completion, Invocation, NodePlan, System};
 
-use super::Campaign;
 use super::fault_exposure::FaultExposure;
 use super::fd_limit;
-use super::folder::RunFolder;
-use super::meter::{LoadMeter, OpSample};
-use super::online::LiveChecker;
-use super::progress::RunProgress;
 use super::quiet_period::ClientGate;
-use super::report::PhaseReport;
-use super::sync::lock;
+use crate::campaign::checks::online::LiveChecker;
+use crate::campaign::folder::RunFolder;
+use crate::campaign::meter::{LoadMeter, OpSample};
+use crate::campaign::progress::RunProgress;
+use crate::campaign::report::PhaseReport;
+use crate::campaign::{Campaign, lock};
 use crate::workload::{SCAN, Workload, WorkloadInfo};
 
 /// How long to wait for a client after its own timeout before it counts as stuck.
@@ -90,7 +89,7 @@ impl RunState {
         }
     }
 
-    /// A client for the node at `place` in the list, with the number of a new process.
+    /// A client for the node at `index` in the list, with the number of a new process.
     pub fn client(&self, index: usize) -> (u64, Box<dyn Client>) {
         let plan = &self.plans[index % self.plans.len()];
         let client = self.system.client(plan, &self.plans, &self.options);

@@ -17,8 +17,8 @@ use tribunal_histories::{Event, History, Kind, Process, Value};
 use tribunal_nemesis::{FaultReport, Outcome, Shape, node_name, parse_node};
 use tribunal_runtime::adapter::DetectionBound;
 
-use super::folder::RunFolder;
-use super::report::{Check, CheckTable};
+use crate::campaign::folder::RunFolder;
+use crate::campaign::report::{Check, CheckTable};
 use crate::units::HumanTime;
 
 pub const NAME: &str = "detection";
@@ -48,18 +48,18 @@ pub struct DetectionRun<'a> {
 
 /// In nanoseconds.
 #[derive(Clone, Debug)]
-struct SuspectList {
+struct NodeReply {
     sent_ns: u64,
     done_ns: u64,
     suspects: BTreeSet<u8>,
 }
 
 /// By node, in order.
-type SuspectLists = BTreeMap<u8, Vec<SuspectList>>;
+type Replies = BTreeMap<u8, Vec<NodeReply>>;
 
 pub fn check(facts: &DetectionRun<'_>, folder: &RunFolder) -> anyhow::Result<Check> {
     let history = History::open(&folder.history()).context("read back the history")?;
-    Ok(judge(facts, &suspect_lists(&history.events)))
+    Ok(judge(facts, &replies(&history.events)))
 }
 
 /// The parts of a run's verdict that are needed to check its history again.
@@ -94,12 +94,12 @@ pub fn check_again(history: &History, verdict: &str) -> anyhow::Result<Check> {
         }),
         healed: figures["healed_ns"].as_u64(),
     };
-    Ok(judge(&facts, &suspect_lists(&history.events)))
+    Ok(judge(&facts, &replies(&history.events)))
 }
 
-fn suspect_lists(events: &[Event]) -> SuspectLists {
+fn replies(events: &[Event]) -> Replies {
     let mut asked: BTreeMap<u64, u64> = BTreeMap::new();
-    let mut answers = SuspectLists::new();
+    let mut answers = Replies::new();
     for event in events {
         let Process::Client(process) = event.process else {
             continue;
@@ -113,7 +113,7 @@ fn suspect_lists(events: &[Event]) -> SuspectLists {
         };
         let node = event.key.as_ref().and_then(node_number);
         if let (Some(node), Value::List(names)) = (node, &event.value) {
-            answers.entry(node).or_default().push(SuspectList {
+            answers.entry(node).or_default().push(NodeReply {
                 sent_ns: *asked,
                 done_ns: event.time,
                 suspects: names.iter().filter_map(node_number).collect(),
@@ -178,18 +178,20 @@ struct DetectionStats {
     mistakes: Vec<u64>,
 }
 
+type StatsByFault = BTreeMap<&'static str, DetectionStats>;
+
 const NO_FAULT: &str = "no fault";
 
 /// A violation: the witness, and its text.
-type DetectorViolation = (serde_json::Value, String);
+type Violation = (serde_json::Value, String);
 
-fn violation(property: &str, shown: &str, evidence: serde_json::Value) -> DetectorViolation {
+fn violation(property: &str, shown: &str, evidence: serde_json::Value) -> Violation {
     let witness = json!({ "property": property, "evidence": evidence });
     (witness, format!("{property}: {shown}"))
 }
 
-fn judge(facts: &DetectionRun<'_>, answers: &SuspectLists) -> Check {
-    let mut stats: BTreeMap<&'static str, DetectionStats> = BTreeMap::new();
+fn judge(facts: &DetectionRun<'_>, answers: &Replies) -> Check {
+    let mut stats: StatsByFault = BTreeMap::new();
     let mut broken = None;
     let in_effect = facts.faults.iter().filter(|fault| fault.effective);
     for fault in in_effect {
@@ -222,8 +224,8 @@ impl DetectionRun<'_> {
     }
 
     /// The time in which a fault can cause suspicions.
-    fn impact_span(&self, fault: &FaultReport) -> RangeInclusive<u64> {
-        fault.times.began_ns..=fault_end(fault).saturating_add(self.limit_ns())
+    fn impact(&self, fault: &FaultReport) -> RangeInclusive<u64> {
+        fault.times.began_ns..=end_ns(fault).saturating_add(self.limit_ns())
     }
 
     /// Pairs of nodes, the first of which should suspect the second.
@@ -246,9 +248,9 @@ impl DetectionRun<'_> {
     fn check_fault(
         &self,
         fault: &FaultReport,
-        answers: &SuspectLists,
+        answers: &Replies,
         stats: &mut DetectionStats,
-    ) -> Option<DetectorViolation> {
+    ) -> Option<Violation> {
         let began = fault.times.began_ns;
         let heals = fault.times.heal_began_ns.or(fault.times.healed_ns)?;
         let by = fault.times.effective_ns? + self.limit_ns();
@@ -257,8 +259,8 @@ impl DetectionRun<'_> {
         let mut broken = None;
         for (node, other) in self.suspect_pairs(fault) {
             let reply = answers.get(&node).map_or(&[][..], Vec::as_slice);
-            let suspects = |reply: &&SuspectList| reply.suspects.contains(&other);
-            let is_during = |reply: &&SuspectList| (began..=heals).contains(&reply.done_ns);
+            let suspects = |reply: &&NodeReply| reply.suspects.contains(&other);
+            let is_during = |reply: &&NodeReply| (began..=heals).contains(&reply.done_ns);
             let during = || reply.iter().filter(is_during);
             let before = reply.iter().rfind(|reply| reply.done_ns < began);
             // An earlier suspicion says nothing about the delay.
@@ -268,16 +270,15 @@ impl DetectionRun<'_> {
             if by > heals || !self.is_judged(fault, (node, other), heals) {
                 continue;
             }
-            let seen_to_run = |last: &&SuspectList| {
-                last.sent_ns >= by && kept_answering(reply, began, last.done_ns)
-            };
+            let seen_to_run =
+                |last: &&NodeReply| last.sent_ns >= by && was_awake(reply, began, last.done_ns);
             match during().any(|reply| seen_to_run(&reply)) {
                 true => stats.judged += 1,
                 false => stats.unasked += 1,
             }
             let mut late = during().filter(seen_to_run);
             if let Some(missed) = late.find(|reply| !suspects(reply)) {
-                broken = broken.or(Some(self.missed_failure(fault, (node, other), missed)));
+                broken = broken.or(Some(self.missed(fault, (node, other), missed)));
             }
         }
         stats.unnoticed += u64::from(!noticed.is_empty() && noticed.iter().all(Option::is_none));
@@ -293,7 +294,7 @@ impl DetectionRun<'_> {
             return false;
         };
         let matters = |it: &&FaultReport| {
-            let felt = self.impact_span(it);
+            let felt = self.impact(it);
             it.id != fault.id
                 && it.outcome != Outcome::Skipped
                 && *felt.start() <= until
@@ -303,18 +304,13 @@ impl DetectionRun<'_> {
         !self.faults.iter().any(|it| matters(&it))
     }
 
-    fn missed_failure(
-        &self,
-        fault: &FaultReport,
-        (node, other): (u8, u8),
-        reply: &SuspectList,
-    ) -> DetectorViolation {
+    fn missed(&self, fault: &FaultReport, (node, other): (u8, u8), reply: &NodeReply) -> Violation {
         let (node, other) = (node_name(node), node_name(other));
         let after = reply.sent_ns - fault.times.effective_ns.unwrap_or(fault.times.began_ns);
-        let allowed = HumanTime(Duration::from_nanos(self.limit_ns()));
+        let allowed = HumanTime::nanos(self.limit_ns());
         let shown = format!(
             "{node} did not suspect {other} {} after fault {} ({} {}) took effect; the limit is {allowed}",
-            HumanTime(Duration::from_nanos(after)),
+            HumanTime::nanos(after),
             fault.id,
             fault.fault,
             fault.targets.join(" "),
@@ -331,7 +327,7 @@ impl DetectionRun<'_> {
     }
 
     /// How long reachable nodes were suspected, with the kind of fault during which that began.
-    fn false_suspicions(&self, answers: &SuspectLists) -> Vec<(&'static str, u64)> {
+    fn false_suspicions(&self, answers: &Replies) -> Vec<(&'static str, u64)> {
         let first = answers.values().filter_map(|reply| reply.first());
         let began = first.map(|reply| reply.done_ns).min().unwrap_or_default();
         let mut wrong = Vec::new();
@@ -361,33 +357,31 @@ impl DetectionRun<'_> {
     /// Whether a current or recent fault justifies a suspicion.
     fn is_excused(&self, node: u8, other: u8, at: u64) -> bool {
         let mut faults = self.faults.iter();
-        faults
-            .any(|fault| self.impact_span(fault).contains(&at) && affects_pair(fault, node, other))
+        faults.any(|fault| self.impact(fault).contains(&at) && affects_pair(fault, node, other))
     }
 
     /// The kind of the latest active fault.
     fn fault_at(&self, at: u64) -> &'static str {
-        let is_open =
-            |fault: &&FaultReport| (fault.times.began_ns..=fault_end(fault)).contains(&at);
+        let is_open = |fault: &&FaultReport| (fault.times.began_ns..=end_ns(fault)).contains(&at);
         let open = self.faults.iter().filter(is_open);
         let latest = open.max_by_key(|fault| fault.times.began_ns);
         latest.map_or(NO_FAULT, |fault| fault.fault.name())
     }
 
     /// Finds a node that is suspected in every answer since half of the time to settle was over.
-    fn check_accuracy(&self, answers: &SuspectLists) -> Option<DetectorViolation> {
+    fn check_accuracy(&self, answers: &Replies) -> Option<Violation> {
         let (healed, detects) = (self.healed?, self.detects?);
         let by = healed + nanos(settle_time(detects.within));
         let half = healed + nanos(settle_time(detects.within)) / 2;
         for (node, reply) in answers {
-            let after: Vec<&SuspectList> =
+            let after: Vec<&NodeReply> =
                 reply.iter().filter(|reply| reply.sent_ns >= half).collect();
             let last = after.last().filter(|last| last.sent_ns >= by);
             let Some(last) = last else { continue };
             let suspected = |other: &u8| after.iter().all(|reply| reply.suspects.contains(other));
             if let Some(other) = last.suspects.iter().find(|other| suspected(other)) {
                 let (node, other) = (node_name(*node), node_name(*other));
-                let time = HumanTime(Duration::from_nanos(last.sent_ns - healed));
+                let time = HumanTime::nanos(last.sent_ns - healed);
                 let count = after.len();
                 let shown = format!(
                     "{node} still suspects {other} {time} after everything was healed, as in its last {count} answers"
@@ -405,11 +399,7 @@ impl DetectionRun<'_> {
         None
     }
 
-    fn about(
-        &self,
-        stats: &BTreeMap<&'static str, DetectionStats>,
-        answers: &SuspectLists,
-    ) -> String {
+    fn about(&self, stats: &StatsByFault, answers: &Replies) -> String {
         let count: usize = answers.values().map(Vec::len).sum();
         let judged: u64 = stats.values().map(|stats| stats.judged).sum();
         let wrong: usize = stats.values().map(|stats| stats.mistakes.len()).sum();
@@ -420,11 +410,7 @@ impl DetectionRun<'_> {
     }
 
     /// Why the answers are not enough for a verdict.
-    fn why_unknown(
-        &self,
-        stats: &BTreeMap<&'static str, DetectionStats>,
-        answers: &SuspectLists,
-    ) -> Option<String> {
+    fn why_unknown(&self, stats: &StatsByFault, answers: &Replies) -> Option<String> {
         let silent = (1..=self.nodes).find(|node| !answers.contains_key(node));
         if let Some(node) = silent {
             return Some(format!("{} gave no answer", node_name(node)));
@@ -440,7 +426,7 @@ impl DetectionRun<'_> {
             0 => format!(
                 "no fault lasted for {} without overlapping another, and nodes have that long to notice \
                  it; try --faults kill, so that faults do not overlap",
-                HumanTime(Duration::from_nanos(self.limit_ns()))
+                HumanTime::nanos(self.limit_ns())
             ),
             _ => "no node answered throughout a fault, until the time by which it had to notice it"
                 .to_owned(),
@@ -449,7 +435,7 @@ impl DetectionRun<'_> {
 }
 
 /// Whether a node answered all the time.
-fn kept_answering(reply: &[SuspectList], from: u64, to: u64) -> bool {
+fn was_awake(reply: &[NodeReply], from: u64, to: u64) -> bool {
     let answered = reply.iter().map(|reply| reply.done_ns);
     let answered = answered.filter(|told| (from..=to).contains(told));
     let times = [from].into_iter().chain(answered).chain([to]);
@@ -468,7 +454,7 @@ fn affects_pair(fault: &FaultReport, node: u8, other: u8) -> bool {
 }
 
 /// When a fault could no longer have effects.
-fn fault_end(fault: &FaultReport) -> u64 {
+fn end_ns(fault: &FaultReport) -> u64 {
     match fault.outcome {
         Outcome::Skipped => fault.times.began_ns,
         _ => fault.times.healed_ns.unwrap_or(u64::MAX),
@@ -484,7 +470,7 @@ fn nanos(time: Duration) -> u64 {
     u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
 }
 
-fn figures(facts: &DetectionRun<'_>, stats: &BTreeMap<&'static str, DetectionStats>) -> CheckTable {
+fn figures(facts: &DetectionRun<'_>, stats: &StatsByFault) -> CheckTable {
     let promise = facts.detects.map(|detects| DetectorPromise {
         within_ms: detects.within.as_millis() as u64,
         pairwise: detects.pairwise,

@@ -10,8 +10,8 @@ use tokio::sync::watch;
 use tribunal_checker::Online;
 use tribunal_histories::{Header, Recorder};
 
-use super::report::RunNote;
-use super::sync::lock;
+use crate::campaign::lock;
+use crate::campaign::report::RunNote;
 use crate::units::HumanTime;
 use crate::workload::Judge;
 use tribunal_checker::checkers::Checker;
@@ -74,8 +74,8 @@ impl LiveChecker {
             return None;
         };
         let (sender, violated) = watch::channel(false);
-        let seen = Arc::new(Mutex::new(LiveResult::default()));
-        let shared = Arc::clone(&seen);
+        let result = Arc::new(Mutex::new(LiveResult::default()));
+        let shared = Arc::clone(&result);
         let events = recorder.watch();
         let mut online = Online::new(header, spec).in_batches();
         // The thread ends with the recorder.
@@ -122,10 +122,7 @@ impl LiveChecker {
                 }
             }
         });
-        Some(LiveChecker {
-            result: seen,
-            violated,
-        })
+        Some(LiveChecker { result, violated })
     }
 
     pub fn result(&self) -> LiveResult {

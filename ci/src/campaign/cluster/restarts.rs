@@ -9,8 +9,8 @@ use tokio::time::sleep;
 use tribunal_nemesis::process::{Exit, ExitEvent};
 use tribunal_nemesis::{Cluster, node_name};
 
-use super::cluster::LiveCluster;
-use super::sync::lock;
+use super::LiveCluster;
+use crate::campaign::lock;
 use crate::units::times;
 
 /// systemd's `RestartSec`.
@@ -24,22 +24,22 @@ const RESTART_LIMIT: (usize, Duration) = (5, Duration::from_secs(10));
 pub struct Restarts(Arc<Mutex<Vec<ExitEvent>>>);
 
 impl Restarts {
-    /// Restarts the nodes of a stage from now on. Returns the ends that are still unexpected.
+    /// Restarts the nodes of a cluster from now on. Returns the ends that are still unexpected.
     pub fn supervise(
         &self,
         cluster: &Arc<LiveCluster>,
         mut exits: UnboundedReceiver<ExitEvent>,
     ) -> UnboundedReceiver<ExitEvent> {
         let (send, others) = unbounded_channel();
-        let (restarts, cluster) = (self.clone(), Arc::downgrade(cluster));
+        let (restarts, weak) = (self.clone(), Arc::downgrade(cluster));
         tokio::spawn(async move {
             while let Some(event) = exits.recv().await {
                 let is_failure = event.exit != Exit::Code(0) && restarts.may_restart(&event);
                 if is_failure {
                     sleep(RESTART_DELAY).await;
                 }
-                // Nodes end with their stage.
-                let Some(cluster) = cluster.upgrade() else {
+                // Nodes end with their cluster.
+                let Some(cluster) = weak.upgrade() else {
                     return;
                 };
                 if is_failure && cluster.processes().restart(event.node).await.is_ok() {
@@ -60,7 +60,6 @@ impl Restarts {
         lately.count() < RESTART_LIMIT.0
     }
 
-    /// Whether this node was restarted.
     pub fn contains(&self, node: u8) -> bool {
         lock(&self.0).iter().any(|event| event.node == node)
     }

@@ -8,8 +8,7 @@ use tokio::time::{Instant, sleep};
 use tribunal_nemesis::{Node, node_name};
 use tribunal_runtime::adapter::NodeStatus;
 
-use super::cluster::LiveCluster;
-use super::load;
+use crate::campaign::cluster::{LiveCluster, load};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -20,7 +19,7 @@ const NOOP_POLLS: u32 = 20;
 const ALIGN_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct ReplicaDigest {
+pub struct Replica {
     pub node: String,
     /// The position up to which it has applied decisions.
     pub applied: u64,
@@ -29,37 +28,37 @@ pub struct ReplicaDigest {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct ReplicaLag {
-    pub stays: ReplicaDigest,
+    pub stays: Replica,
     /// The most advanced replica.
-    pub ahead: ReplicaDigest,
+    pub ahead: Replica,
     /// How long no lagging node has made progress.
     pub still_ms: u64,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum DigestResult {
+pub enum Digests {
     #[default]
     Skipped,
     /// The system does not report digests, or has a single node.
     NothingToCompare,
-    Equal(Vec<ReplicaDigest>),
+    Equal(Vec<Replica>),
     /// So many nodes answer clients alike, in systems that report no digests.
     Agree(usize),
     /// What two nodes answer when they had time to agree.
     Disagree(String),
     /// Different digests at the same position.
-    Different(ReplicaDigest, ReplicaDigest),
+    Different(Replica, Replica),
     /// A node made no progress while others did.
     Behind(ReplicaLag),
     /// The replicas did not reach the same position, and this many nodes were silent.
-    Apart(Vec<ReplicaDigest>, usize),
+    Apart(Vec<Replica>, usize),
 }
 
 /// Polls the replicas until all have the same position, two differ, or no lagging node makes
-/// progress for `patience`.
-pub async fn compare(cluster: &LiveCluster, timeout: Duration) -> DigestResult {
+/// progress for `timeout`.
+pub async fn compare(cluster: &LiveCluster, timeout: Duration) -> Digests {
     if cluster.run.system.described_in().is_some() {
-        return DigestResult::NothingToCompare;
+        return Digests::NothingToCompare;
     }
     let (nodes, began) = (cluster.run.plans.len(), Instant::now());
     let mut comparison = DigestPoller {
@@ -71,7 +70,7 @@ pub async fn compare(cluster: &LiveCluster, timeout: Duration) -> DigestResult {
         let silent = nodes - statuses.len();
         let has_digests = statuses.values().any(|status| status.digest.is_some());
         if silent == 0 && (!has_digests || nodes < 2) {
-            return DigestResult::NothingToCompare;
+            return Digests::NothingToCompare;
         }
         if let Some(ended) = comparison.on_poll(began.elapsed(), &replicas(&statuses), silent) {
             return ended;
@@ -84,14 +83,14 @@ pub async fn compare(cluster: &LiveCluster, timeout: Duration) -> DigestResult {
 }
 
 /// The replicas that should reach the same position: only voters, if the membership can change.
-fn replicas(statuses: &BTreeMap<Node, NodeStatus>) -> Vec<ReplicaDigest> {
+fn replicas(statuses: &BTreeMap<Node, NodeStatus>) -> Vec<Replica> {
     let leaders = statuses.values().filter(|status| status.leads);
     let leader = leaders.max_by_key(|status| status.epoch);
     let members = leader.and_then(|status| status.members.as_ref());
     let is_voter = |node| members.is_none_or(|members| members.voters.contains(node));
     let voters = statuses.iter().filter(|(node, _)| is_voter(node));
     let replica = |(node, status): (&Node, &NodeStatus)| {
-        Some(ReplicaDigest {
+        Some(Replica {
             node: node_name(*node),
             applied: status.applied,
             digest: status.digest?,
@@ -109,7 +108,7 @@ fn replicas(statuses: &BTreeMap<Node, NodeStatus>) -> Vec<ReplicaDigest> {
 struct DigestPoller {
     timeout: Duration,
     /// The first replica that was seen at each position.
-    seen: BTreeMap<u64, ReplicaDigest>,
+    seen: BTreeMap<u64, Replica>,
     /// The most advanced position at first.
     goal: u64,
     reached: BTreeMap<String, u64>,
@@ -124,19 +123,14 @@ struct DigestPoller {
 
 impl DigestPoller {
     /// Processes a poll. Returns the result when it is clear.
-    fn on_poll(
-        &mut self,
-        now: Duration,
-        replicas: &[ReplicaDigest],
-        silent: usize,
-    ) -> Option<DigestResult> {
-        if let Some((one, other)) = find_mismatch(&mut self.seen, replicas) {
-            return Some(DigestResult::Different(one, other));
+    fn on_poll(&mut self, now: Duration, replicas: &[Replica], silent: usize) -> Option<Digests> {
+        if let Some((one, other)) = mismatch(&mut self.seen, replicas) {
+            return Some(Digests::Different(one, other));
         }
-        let is_even = |pair: &[ReplicaDigest]| pair[0].applied == pair[1].applied;
+        let is_even = |pair: &[Replica]| pair[0].applied == pair[1].applied;
         let are_even = !replicas.is_empty() && replicas.windows(2).all(is_even);
         if silent == 0 && are_even {
-            return Some(DigestResult::Equal(replicas.to_vec()));
+            return Some(Digests::Equal(replicas.to_vec()));
         }
         let ahead = replicas.iter().max_by_key(|replica| replica.applied);
         let front = ahead.map_or(0, |ahead| ahead.applied);
@@ -159,7 +153,7 @@ impl DigestPoller {
             && POLL_INTERVAL * self.idle_polls >= self.timeout
             && front > front_then
         {
-            return Some(DigestResult::Behind(ReplicaLag {
+            return Some(Digests::Behind(ReplicaLag {
                 stays: stays.clone(),
                 ahead: ahead.clone(),
                 still_ms: still.as_millis() as u64,
@@ -169,11 +163,11 @@ impl DigestPoller {
             Some(_) => 2 * self.timeout,
             None => self.timeout.min(ALIGN_TIMEOUT),
         };
-        (still >= limit).then(|| DigestResult::Apart(replicas.to_vec(), silent))
+        (still >= limit).then(|| Digests::Apart(replicas.to_vec(), silent))
     }
 
     /// Whether a node below the goal has advanced.
-    fn has_advanced(&mut self, replicas: &[ReplicaDigest]) -> bool {
+    fn has_advanced(&mut self, replicas: &[Replica]) -> bool {
         let mut nearer = false;
         for replica in replicas {
             let reached = self.reached.entry(replica.node.clone()).or_insert(0);
@@ -184,17 +178,14 @@ impl DigestPoller {
     }
 
     /// The last replica below the goal.
-    fn slowest<'a>(&self, replicas: &'a [ReplicaDigest]) -> Option<&'a ReplicaDigest> {
-        let is_behind = |it: &&ReplicaDigest| self.reached[&it.node] < self.goal;
+    fn slowest<'a>(&self, replicas: &'a [Replica]) -> Option<&'a Replica> {
+        let is_behind = |it: &&Replica| self.reached[&it.node] < self.goal;
         let behind = replicas.iter().filter(is_behind);
         behind.min_by_key(|replica| replica.applied)
     }
 }
 
-fn find_mismatch(
-    seen: &mut BTreeMap<u64, ReplicaDigest>,
-    replicas: &[ReplicaDigest],
-) -> Option<(ReplicaDigest, ReplicaDigest)> {
+fn mismatch(seen: &mut BTreeMap<u64, Replica>, replicas: &[Replica]) -> Option<(Replica, Replica)> {
     for replica in replicas {
         let first = seen.entry(replica.applied);
         let first = first.or_insert_with(|| replica.clone());
@@ -212,7 +203,7 @@ mod tests {
     const PATIENCE: Duration = Duration::from_secs(30);
 
     /// Looks at nodes for a time, of which these say where they are after so many looks.
-    fn after(looks: u32, silent: usize, said: impl Fn(u32) -> Vec<u64>) -> Option<DigestResult> {
+    fn after(looks: u32, silent: usize, said: impl Fn(u32) -> Vec<u64>) -> Option<Digests> {
         let mut comparison = DigestPoller {
             timeout: PATIENCE,
             ..DigestPoller::default()
@@ -221,7 +212,7 @@ mod tests {
             let replicas = (1..)
                 .zip(said(look))
                 .map(|(node, at)| replica(node, at, at));
-            let replicas: Vec<ReplicaDigest> = replicas.collect();
+            let replicas: Vec<Replica> = replicas.collect();
             comparison.on_poll(POLL_INTERVAL * look, &replicas, silent)
         })
     }
@@ -230,7 +221,7 @@ mod tests {
     fn a_node_that_stands_still_while_others_go_on_does_not_catch_up() {
         let stays = |look: u32| vec![90 + u64::from(look) / 20, 50, 90];
         assert_eq!(after(600, 0, stays), None);
-        let Some(DigestResult::Behind(lag)) = after(601, 0, stays) else {
+        let Some(Digests::Behind(lag)) = after(601, 0, stays) else {
             panic!("n2 stays where it is");
         };
         assert_eq!((&*lag.stays.node, lag.stays.applied), ("n2", 50));
@@ -241,7 +232,7 @@ mod tests {
     #[test]
     fn a_node_that_moves_has_all_the_time_it_needs() {
         let comes = |look: u32| vec![90, (50 + u64::from(look) / 500).min(90)];
-        let Some(DigestResult::Equal(replicas)) = after(30_000, 0, comes) else {
+        let Some(Digests::Equal(replicas)) = after(30_000, 0, comes) else {
             panic!("n2 comes to 90");
         };
         assert_eq!(replicas[1].applied, 90);
@@ -250,7 +241,7 @@ mod tests {
     #[test]
     fn nobody_is_blamed_for_what_nobody_can_tell() {
         let goes_on = |look: u32| 90 + u64::from(look) / 20;
-        let is_apart = |ended| matches!(ended, Some(DigestResult::Apart(..)));
+        let is_apart = |ended| matches!(ended, Some(Digests::Apart(..)));
         // A node is silent; nobody goes on; one may be a spare; one is as far as all were.
         assert!(is_apart(after(2_000, 1, |look| vec![goes_on(look), 50])));
         assert!(is_apart(after(2_000, 0, |_| vec![90, 50])));
@@ -261,8 +252,8 @@ mod tests {
         ])));
     }
 
-    fn replica(node: u8, applied: u64, digest: u64) -> ReplicaDigest {
-        ReplicaDigest {
+    fn replica(node: u8, applied: u64, digest: u64) -> Replica {
+        Replica {
             node: node_name(node),
             applied,
             digest,
@@ -273,11 +264,11 @@ mod tests {
     fn replicas_are_compared_at_equal_positions_only() {
         let mut seen = BTreeMap::new();
         assert_eq!(
-            find_mismatch(&mut seen, &[replica(1, 5, 50), replica(2, 6, 60)]),
+            mismatch(&mut seen, &[replica(1, 5, 50), replica(2, 6, 60)]),
             None
         );
         let late = replica(2, 5, 51);
-        let found = find_mismatch(&mut seen, std::slice::from_ref(&late));
+        let found = mismatch(&mut seen, std::slice::from_ref(&late));
         assert_eq!(found, Some((replica(1, 5, 50), late)));
     }
 }

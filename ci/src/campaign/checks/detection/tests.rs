@@ -22,10 +22,10 @@ fn fault(id: u64, kind: &str, targets: &[&str], (from, to): (u64, u64)) -> Fault
 }
 
 /// Three nodes that answer every 100 ms up to `until`: whom each suspects.
-fn answers(until: u64, suspects: impl Fn(u8, u64) -> Vec<u8>) -> SuspectLists {
+fn answers(until: u64, suspects: impl Fn(u8, u64) -> Vec<u8>) -> Replies {
     let said = |node| {
         let times = (0..=until).step_by(100);
-        let said = times.map(|at| SuspectList {
+        let said = times.map(|at| NodeReply {
             sent_ns: at * MS,
             done_ns: at * MS + MS,
             suspects: suspects(node, at).into_iter().collect(),
@@ -35,7 +35,7 @@ fn answers(until: u64, suspects: impl Fn(u8, u64) -> Vec<u8>) -> SuspectLists {
     (1..=3).map(said).collect()
 }
 
-fn judged(faults: &[FaultReport], healed: u64, answers: &SuspectLists) -> Check {
+fn judged(faults: &[FaultReport], healed: u64, answers: &Replies) -> Check {
     let detects = DetectionBound {
         within: WITHIN,
         pairwise: true,
@@ -55,7 +55,7 @@ fn property(check: &Check) -> &str {
 }
 
 /// n3 is killed from 1 s to 4 s; those who notice do so after so long.
-fn killed(after: [Option<u64>; 2]) -> (Vec<FaultReport>, SuspectLists) {
+fn killed(after: [Option<u64>; 2]) -> (Vec<FaultReport>, Replies) {
     let answers = answers(8_000, |node, at| {
         let noticed = after.get(usize::from(node) - 1).copied().flatten();
         let suspects = noticed.is_some_and(|after| (1_000 + after..=4_200).contains(&at));

@@ -10,9 +10,9 @@ use tribunal_nemesis::FaultReport;
 use tribunal_runtime::systems::BuiltIn;
 use tribunal_runtime::trace::{TraceError, TraceVerdict};
 
-use super::Campaign;
-use super::folder::{RunFolder, trace_of};
-use super::report::Check;
+use crate::campaign::Campaign;
+use crate::campaign::folder::{RunFolder, trace_of};
+use crate::campaign::report::Check;
 use crate::exit::Conclusion;
 use crate::systems::SystemSource;
 
@@ -42,7 +42,7 @@ pub async fn check(
     folder: &RunFolder,
     faults: &[FaultReport],
 ) -> anyhow::Result<Option<Check>> {
-    let (SystemSource::BuiltIn(system), true) = (&campaign.known.source, campaign.trace) else {
+    let (SystemSource::BuiltIn(system), true) = (&campaign.info.source, campaign.trace) else {
         return Ok(None);
     };
     let (system, nodes, run) = (*system, campaign.nodes, folder.absolute().to_owned());

@@ -8,8 +8,8 @@ use tribunal_histories::History;
 use tribunal_nemesis::{Node, node_name};
 use tribunal_runtime::adapter::Capability;
 
-use super::cluster::{LiveCluster, NodePoller};
-use super::report::Leadership;
+use super::{LiveCluster, NodePoller};
+use crate::campaign::report::Leadership;
 
 /// Ten polls a second reduced the throughput of a busy cluster by a tenth.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -31,18 +31,13 @@ pub async fn spawn_poller(cluster: &Arc<LiveCluster>) -> Option<NodePoller<Vec<L
         cluster.poll_nodes(pause, Vec::new(), |all, node, (asked, _), status| {
             let leads = status.filter(|it| it.leads);
             let leads = leads.map(|it| (it.epoch, it.led_for.unwrap_or_default()));
-            record_status(all, node, asked, leads);
+            on_poll(all, node, asked, leads);
         })
     })
 }
 
 /// Processes an answer: the epoch in which the node leads, and for how long.
-fn record_status(
-    all: &mut Vec<Leadership>,
-    node: Node,
-    at: Duration,
-    leads: Option<(u64, Duration)>,
-) {
+fn on_poll(all: &mut Vec<Leadership>, node: Node, at: Duration, leads: Option<(u64, Duration)>) {
     let (node, at_ms) = (node_name(node), at.as_millis() as u64);
     let last = all.iter_mut().rfind(|it| it.node == node);
     let is_same = |it: &&mut Leadership| leads.is_some_and(|(epoch, _)| epoch == it.epoch);
@@ -66,7 +61,7 @@ fn record_status(
 }
 
 /// Describes whether the node led when it gave the unexplained answer.
-pub fn answerer_role(
+pub fn role_of_node(
     leaders: &[Leadership],
     history: &History,
     judged: &CheckerReport,
@@ -109,7 +104,7 @@ mod tests {
             (4, 16_000, Some((3, 3_900))),
         ] {
             let leads = leads.map(|(epoch, ms)| (epoch, Duration::from_millis(ms)));
-            record_status(&mut leaders, node, Duration::from_millis(at), leads);
+            on_poll(&mut leaders, node, Duration::from_millis(at), leads);
         }
         let times = leaders.iter().map(|it| (it.from_ms, it.until_ms));
         let expected = [(0, Some(13_000)), (12_100, Some(15_000)), (16_000, None)];

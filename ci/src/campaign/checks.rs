@@ -1,0 +1,16 @@
+//! The checkers of a run. [`judge`] lists them with their verdicts.
+
+pub mod coverage;
+pub mod detection;
+#[cfg(unix)]
+pub mod digests;
+pub mod history;
+#[cfg(unix)]
+pub mod in_doubt;
+#[cfg(unix)]
+pub mod judge;
+#[cfg(unix)]
+pub mod minority_loss;
+#[cfg(unix)]
+pub mod online;
+pub mod traces;
