@@ -72,7 +72,7 @@ pub enum Proof<'a> {
     Operations(&'a Json),
 }
 
-/// What an oracle says of a history.
+/// What a checker says of a history.
 pub struct CheckerReport {
     /// What it concluded; that nothing was judged is for others to see.
     pub verdict: Conclusion,
@@ -114,13 +114,9 @@ impl CheckerReport {
         }
     }
 
-    /// What every oracle says; `counts` are the operations, those that took
+    /// What every checker says; `counts` are the operations, those that took
     /// effect for certain, and the keys.
-    fn new(
-        (verdict, reason, witness): VerdictParts,
-        about: String,
-        counts: [usize; 3],
-    ) -> CheckerReport {
+    fn new((verdict, reason, witness): VerdictParts, about: String, counts: [usize; 3]) -> Self {
         let [operations, completed_ok, keys] = counts;
         CheckerReport {
             verdict,
@@ -306,7 +302,7 @@ impl Checker {
     /// Whether a check of that name is one of a history.
     pub fn is_checker(name: &str) -> bool {
         let mut all = Checker::SPECS.iter().chain(Checker::LEVELS);
-        all.any(|oracle| oracle.checker() == name)
+        all.any(|checker| checker.checker() == name)
     }
 
     /// Judges a history. `nil` says what a read of nothing means, if not what
@@ -314,7 +310,7 @@ impl Checker {
     ///
     /// # Errors
     ///
-    /// If it is no history, or not one for this oracle.
+    /// If it is no history, or not one for this checker.
     pub fn judge(
         self,
         history: &History,
@@ -331,7 +327,7 @@ impl Checker {
                     limits,
                 };
                 match (spec, engine) {
-                    (Spec::MultiRegister, None) => check_multi_register(history, &options),
+                    (Spec::MultiRegister, None) => check_registers(history, &options),
                     _ => check_order(history, &options),
                 }
             }
@@ -354,20 +350,17 @@ impl Checker {
                     "{} operations on {} logs, {} messages were polled",
                     report.operations, report.keys, report.values
                 );
-                Ok(from_value_report(history, &report, about))
+                Ok(from_values(history, &report, about))
             }
             Checker::UniqueIds => {
                 let report = unique_ids::check(history)?;
                 let about = format!("{} operations, {} ids", report.operations, report.values);
-                Ok(from_value_report(history, &report, about))
+                Ok(from_values(history, &report, about))
             }
             Checker::Echo => {
                 let report = echo::check(history)?;
-                Ok(from_value_report(
-                    history,
-                    &report,
-                    format!("{} echoes", report.values),
-                ))
+                let about = format!("{} echoes", report.values);
+                Ok(from_values(history, &report, about))
             }
             Checker::Converging(object) => check_crdt(history, object),
             Checker::Level(level) => check_isolation(history, level, nil, &limits),
@@ -379,7 +372,6 @@ impl Checker {
     }
 }
 
-/// So many keys, in words.
 fn count_keys(keys: usize) -> String {
     match keys {
         1 => "1 key".to_owned(),
@@ -389,36 +381,29 @@ fn count_keys(keys: usize) -> String {
 
 fn check_order(history: &History, options: &Options) -> Result<CheckerReport, HistoryError> {
     let judged = check(history, options)?;
-    let concluded = split_verdict(&judged.verdict, |witness| {
+    let parts = split_verdict(&judged.verdict, |witness| {
         format!("{}{}", witness.drawn(), describe_others(&judged))
     });
-    let about = format!(
-        "{} operations on {}, {}",
-        judged.operations,
-        count_keys(judged.keys),
-        options.spec
-    );
+    let (operations, keys) = (judged.operations, count_keys(judged.keys));
+    let about = format!("{operations} operations on {keys}, {}", options.spec);
     let counts = [judged.operations, judged.completed_ok, judged.keys];
     Ok(CheckerReport {
         others: judged.others.iter().map(to_json).collect(),
         broken: judged.broken,
-        limited: concluded.0 == Conclusion::Unknown,
+        limited: parts.0 == Conclusion::Unknown,
         ran_out: ran_out(&judged.verdict),
         unordered: match judged.verdict {
             Verdict::Invalid(witness) => Some(witness),
             Verdict::Valid | Verdict::Unknown(_) => None,
         },
-        ..CheckerReport::new(concluded, about, counts)
+        ..CheckerReport::new(parts, about, counts)
     })
 }
 
 /// Judges registers of transactions by what the transactions say of each other, which is
 /// the same question. Only that there is no order is shown by a search of all, where it
 /// ends.
-fn check_multi_register(
-    history: &History,
-    options: &Options,
-) -> Result<CheckerReport, HistoryError> {
+fn check_registers(history: &History, options: &Options) -> Result<CheckerReport, HistoryError> {
     // Whether it is one of them is for the specification to say.
     drop(Prepared::new(history, options)?);
     // There registers can differ at first.
@@ -465,21 +450,18 @@ fn check_property(
     options: &consistency::Options,
 ) -> Result<CheckerReport, HistoryError> {
     let judged = consistency::check(history, property, options)?;
-    let concluded = split_verdict(&judged.verdict, |witness| witness.details());
+    let parts = split_verdict(&judged.verdict, |witness| witness.details());
     let staleness = judged
         .staleness
         .map_or_else(String::new, |it| format!("; {it}"));
-    let about = format!(
-        "{} operations on {} in {} sessions, {property}{staleness}",
-        judged.operations,
-        count_keys(judged.keys),
-        judged.sessions
-    );
+    let (count, keys, sessions) = (judged.operations, count_keys(judged.keys), judged.sessions);
+    let about =
+        format!("{count} operations on {keys} in {sessions} sessions, {property}{staleness}");
     let counts = [judged.operations, judged.completed_ok, judged.keys];
     Ok(CheckerReport {
         limited: judged.limited,
         staleness: judged.staleness,
-        ..CheckerReport::new(concluded, about, counts)
+        ..CheckerReport::new(parts, about, counts)
     })
 }
 
@@ -506,11 +488,7 @@ fn check_total_queue(history: &History) -> Result<CheckerReport, HistoryError> {
     Ok(from_verdict(history, &judged.verdict, about, counts))
 }
 
-fn from_value_report(
-    history: &History,
-    report: &verdict::ValueReport,
-    about: String,
-) -> CheckerReport {
+fn from_values(history: &History, report: &verdict::ValueReport, about: String) -> CheckerReport {
     let counts = [report.operations, report.completed_ok, report.keys];
     from_verdict(history, &report.verdict, about, counts)
 }
@@ -588,7 +566,7 @@ fn at_level<'a>(
             true => String::new(),
             false => format!("\nOther anomalies: {}\n", others.join(", ")),
         };
-        format!("{}{also}", witness.told())
+        format!("{}{also}", witness.describe())
     });
     let reason = reason.map(|reason| match judged.unordered_keys {
         0 => reason,
@@ -597,12 +575,8 @@ fn at_level<'a>(
             count_keys(keys)
         ),
     });
-    let about = format!(
-        "{} transactions on {}, {} reads, {level}",
-        judged.operations,
-        count_keys(judged.keys),
-        judged.reads
-    );
+    let (count, keys, reads) = (judged.operations, count_keys(judged.keys), judged.reads);
+    let about = format!("{count} transactions on {keys}, {reads} reads, {level}");
     let known = match verdict {
         Conclusion::Unknown => None,
         verdict => Some((level, verdict == Conclusion::Valid)),
@@ -649,10 +623,8 @@ fn check_bank(
         }
         _ => false,
     };
-    let wrong = judged.wrong_totals.iter();
-    let wrong: Vec<String> = wrong
-        .map(|(total, reads)| format!("{total} ({reads}×)"))
-        .collect();
+    let show = |(total, reads)| format!("{total} ({reads}×)");
+    let wrong: Vec<String> = judged.wrong_totals.iter().map(show).collect();
     let (verdict, reason, witness) = split_verdict(&judged.verdict, |witness| {
         let involved = describe_ops(history, &witness.operations);
         match wrong.is_empty() {
@@ -693,10 +665,8 @@ fn from_verdict(
     about: String,
     counts: [usize; 3],
 ) -> CheckerReport {
-    let concluded = split_verdict(verdict, |witness| {
-        describe_ops(history, &witness.operations)
-    });
-    CheckerReport::new(concluded, about, counts)
+    let parts = split_verdict(verdict, |it| describe_ops(history, &it.operations));
+    CheckerReport::new(parts, about, counts)
 }
 
 /// How much of an operation is shown.
@@ -711,9 +681,8 @@ fn describe_ops(history: &History, operations: &[u64]) -> String {
         Some((end, _)) => format!("{}…", &line[..end]),
         None => line,
     };
-    involved
-        .map(|it| format!("  {}\n", short(InvolvedOp::new(it).to_string())))
-        .collect()
+    let line = |it| format!("  {}\n", short(InvolvedOp::new(it).to_string()));
+    involved.map(line).collect()
 }
 
 /// What was concluded, why that is not known, and the proof as data and as
@@ -786,9 +755,9 @@ mod tests {
 
     #[test]
     fn registers_that_nobody_reads_take_no_search() {
-        let oracle = Checker::Order(Spec::MultiRegister);
+        let checker = Checker::Order(Spec::MultiRegister);
         let judged = |micros: &[(&str, i64, Option<i64>)]| {
-            let judged = oracle.judge(&together(micros), None, None, Limits::default());
+            let judged = checker.judge(&together(micros), None, None, Limits::default());
             judged.expect("transactions").verdict
         };
         let mut micros: Vec<_> = (0..60).map(|it| ("w", it / 3, Some(it + 1))).collect();

@@ -92,7 +92,7 @@ use crate::linearizability::budget::Budget;
 use crate::linearizability::{self, Limits, Prepared};
 use crate::spec::Spec;
 use crate::verdict::Verdict;
-use operations::SessionOps;
+use operations::OpTable;
 pub use property::Property;
 use reads_from::ReadsFrom;
 use sessions::{EarlyExit, PatternResult};
@@ -141,7 +141,7 @@ pub struct Report {
 }
 
 /// What is concluded of a property.
-enum ModelResult {
+enum Finding {
     Valid,
     Invalid(Box<Witness>),
     /// A limit was met.
@@ -159,7 +159,7 @@ pub fn check(
     let budget = Budget::new(&options.limits);
     let operations = history.operations()?;
     let nil = options.nil.unwrap_or(history.header.nil);
-    let ops = SessionOps::new(history, &operations, nil)?;
+    let ops = OpTable::new(history, &operations, nil)?;
     let mut staleness = None;
     let found = match property {
         Property::KAtomicity => {
@@ -169,31 +169,31 @@ pub fn check(
             judged.conclude(options.staleness)
         }
         _ if property.is_searched() && is_linearizable(history, nil, &budget)? == Some(true) => {
-            ModelResult::Valid
+            Finding::Valid
         }
         _ => match decide(&ops, property, &budget) {
-            ModelResult::Ambiguous(reads) => {
+            Finding::Ambiguous(reads) => {
                 try_stronger(history, &ops, property, reads, nil, &budget)?
             }
             found => found,
         },
     };
     let limited =
-        budget.reason().is_some() && !matches!(found, ModelResult::Valid | ModelResult::Invalid(_));
+        budget.reason().is_some() && !matches!(found, Finding::Valid | Finding::Invalid(_));
     let is_ok = |operation: &&Operation| matches!(operation.outcome, Outcome::Ok(_));
     Ok(Report {
         operations: operations.len(),
         completed_ok: operations.iter().filter(is_ok).count(),
         keys: ops.keys(),
         sessions: ops.sessions.len(),
-        verdict: to_verdict(found, staleness, &budget),
+        verdict: verdict(found, staleness, &budget),
         staleness,
         limited,
     })
 }
 
 /// Decides a property by its own checker alone; of `k-atomicity` that k is 1.
-fn decide(ops: &SessionOps<'_>, property: Property, budget: &Budget<'_>) -> ModelResult {
+fn decide(ops: &OpTable<'_>, property: Property, budget: &Budget<'_>) -> Finding {
     let judge: fn(&ReadsFrom, &Budget<'_>) -> PatternResult = match property {
         Property::Sequential => return sequential::check(ops, property, budget),
         Property::PerKeySequential => return sequential::check_per_key(ops, budget),
@@ -209,26 +209,26 @@ fn decide(ops: &SessionOps<'_>, property: Property, budget: &Budget<'_>) -> Mode
     };
     with_sources(ops, property, &|sources| {
         judge(sources, budget).map(|()| match sources.left_out {
-            0 => ModelResult::Valid,
-            reads => ModelResult::Ambiguous(reads),
+            0 => Finding::Valid,
+            reads => Finding::Ambiguous(reads),
         })
     })
 }
 
 /// Runs `judge`, unless a read returned a value that nothing wrote.
 fn with_sources(
-    ops: &SessionOps<'_>,
+    ops: &OpTable<'_>,
     property: Property,
-    judge: &dyn Fn(&ReadsFrom) -> Result<ModelResult, EarlyExit>,
-) -> ModelResult {
+    judge: &dyn Fn(&ReadsFrom) -> Result<Finding, EarlyExit>,
+) -> Finding {
     let sources = ReadsFrom::new(ops);
     if let Some(read) = sources.unexplained {
-        return ModelResult::Invalid(witness::thin_air(ops, property, read));
+        return Finding::Invalid(witness::thin_air(ops, property, read));
     }
     judge(&sources).unwrap_or_else(|stop| match stop {
-        EarlyExit::Limit => ModelResult::GaveUp,
+        EarlyExit::Limit => Finding::GaveUp,
         EarlyExit::Broken(broken) => {
-            ModelResult::Invalid(witness::bad_pattern(ops, &sources, property, &broken))
+            Finding::Invalid(witness::bad_pattern(ops, &sources, property, &broken))
         }
     })
 }
@@ -237,25 +237,25 @@ fn with_sources(
 /// has a stronger property that can be searched for is valid.
 fn try_stronger(
     history: &History,
-    ops: &SessionOps<'_>,
+    ops: &OpTable<'_>,
     property: Property,
     reads: usize,
     nil: Nil,
     budget: &Budget<'_>,
-) -> Result<ModelResult, HistoryError> {
+) -> Result<Finding, HistoryError> {
     if is_linearizable(history, nil, budget)? == Some(true) {
-        return Ok(ModelResult::Valid);
+        return Ok(Finding::Valid);
     }
     if !budget.allows(0) {
-        return Ok(ModelResult::Ambiguous(reads));
+        return Ok(Finding::Ambiguous(reads));
     }
     let stronger = match property {
         Property::MonotonicReads | Property::ReadYourWrites => Property::PerKeySequential,
         _ => Property::Sequential,
     };
     Ok(match decide(ops, stronger, budget) {
-        ModelResult::Valid => ModelResult::Valid,
-        _ => ModelResult::Ambiguous(reads),
+        Finding::Valid => Finding::Valid,
+        _ => Finding::Ambiguous(reads),
     })
 }
 
@@ -286,16 +286,12 @@ fn is_linearizable(
     })
 }
 
-fn to_verdict(
-    found: ModelResult,
-    staleness: Option<Staleness>,
-    budget: &Budget<'_>,
-) -> Verdict<Box<Witness>> {
+fn verdict(found: Finding, known: Option<Staleness>, budget: &Budget<'_>) -> Verdict<Box<Witness>> {
     let limit = budget.reason();
     let reason = match found {
-        ModelResult::Valid => return Verdict::Valid,
-        ModelResult::Invalid(witness) => return Verdict::Invalid(witness),
-        ModelResult::Ambiguous(reads) => {
+        Finding::Valid => return Verdict::Valid,
+        Finding::Invalid(witness) => return Verdict::Invalid(witness),
+        Finding::Ambiguous(reads) => {
             let limit = limit.map_or_else(String::new, |limit| format!(" ({limit})"));
             format!(
                 "it is unclear which write {reads} operations read, because a value was written more \
@@ -303,9 +299,9 @@ fn to_verdict(
                  found{limit}"
             )
         }
-        ModelResult::GaveUp => {
+        Finding::GaveUp => {
             let limit = limit.unwrap_or_else(|| "a limit was met".to_owned());
-            let known = staleness.filter(|&staleness| staleness != Staleness::UNKNOWN);
+            let known = known.filter(|&known| known != Staleness::UNKNOWN);
             known.map_or(limit.clone(), |known| format!("{limit}; {known}"))
         }
     };

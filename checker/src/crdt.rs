@@ -93,14 +93,10 @@ trait Crdt: Recorded {
 
     /// What is wrong with the operations on one key: a property, a sentence, and who shows it.
     /// `ends` is the event after which reads are those of the end.
-    fn find_violation<'a>(
-        &self,
-        ops: &[ParsedOp<'a, Self>],
-        ends: Option<u64>,
-    ) -> Option<CrdtViolation<'a>>;
+    fn check_key<'a>(&self, ops: &[ParsedOp<'a, Self>], ends: Option<u64>) -> Option<Breach<'a>>;
 }
 
-type CrdtViolation<'a> = (&'static str, String, Vec<&'a Operation>);
+type Breach<'a> = (&'static str, String, Vec<&'a Operation>);
 
 fn check_as<S: Crdt>(history: &History) -> Result<Report, HistoryError> {
     let operations = history.operations()?;
@@ -146,7 +142,7 @@ fn check_as<S: Crdt>(history: &History) -> Result<Report, HistoryError> {
         .collect();
     sorted.sort_unstable_by_key(|(key, ..)| *key);
     let wrong = sorted.iter().find_map(|(key, ops, ends)| {
-        let (property, why, acts) = object.find_violation(ops, *ends)?;
+        let (property, why, acts) = object.check_key(ops, *ends)?;
         let acts = acts.into_iter().take(LISTED_MAX);
         let acts = acts.map(|op| op.invoked);
         Some(Witness::new(property, key, why, acts))
@@ -175,7 +171,6 @@ fn check_as<S: Crdt>(history: &History) -> Result<Report, HistoryError> {
     })
 }
 
-/// The time from the first event to the last one.
 fn duration_of(history: &History) -> Duration {
     let time = |event: Option<&Event>| event.map_or(0, |event| event.time);
     let (first, last) = (history.events.first(), history.events.last());
@@ -232,11 +227,7 @@ impl Crdt for Set {
         matches!(call, ElementsCall::Read | ElementsCall::Contains(_))
     }
 
-    fn find_violation<'a>(
-        &self,
-        ops: &[ParsedOp<'a, Self>],
-        ends: Option<u64>,
-    ) -> Option<CrdtViolation<'a>> {
+    fn check_key<'a>(&self, ops: &[ParsedOp<'a, Self>], ends: Option<u64>) -> Option<Breach<'a>> {
         let mut elements: FxHashMap<&Value, ElementOps<'a>> = FxHashMap::default();
         for (op, call, returned) in ops.iter().filter(|(op, ..)| may_count(op)) {
             match call {
@@ -308,11 +299,9 @@ impl Crdt for Set {
             }
             let there: FxHashSet<&Value> = seen.iter().collect();
             let mut lost: Vec<(&Value, Option<&Operation>)> = match asked {
-                Some(asked) => kept
-                    .get_key_value(asked)
-                    .into_iter()
-                    .map(|(it, add)| (*it, *add))
-                    .collect(),
+                Some(asked) => {
+                    Vec::from_iter(kept.get_key_value(asked).map(|(it, add)| (*it, *add)))
+                }
                 None => kept.iter().map(|(it, add)| (*it, *add)).collect(),
             };
             lost.retain(|(element, _)| !there.contains(element));
@@ -339,19 +328,13 @@ impl Crdt for Counter {
         *call == CounterCall::Read
     }
 
-    fn find_violation<'a>(
-        &self,
-        ops: &[ParsedOp<'a, Self>],
-        ends: Option<u64>,
-    ) -> Option<CrdtViolation<'a>> {
+    fn check_key<'a>(&self, ops: &[ParsedOp<'a, Self>], ends: Option<u64>) -> Option<Breach<'a>> {
         let initial = crate::Specification::initial(self);
         let updates = ops
             .iter()
             .filter(|(op, call, _)| may_count(op) && Self::is_update(call));
-        let mut begun: Vec<(u64, i128)> = updates
-            .clone()
-            .map(|(op, call, _)| (op.invoked, call.delta()))
-            .collect();
+        let begin = |(op, call, _): &ParsedOp<'a, Self>| (op.invoked, call.delta());
+        let mut begun: Vec<(u64, i128)> = updates.clone().map(begin).collect();
         begun.sort_unstable();
         let step = begun.iter().fold(0, |step, it| gcd(step, it.1));
         let as_read = |(read, call, returned): &ParsedOp<'a, Self>| match (call, returned) {
@@ -419,9 +402,7 @@ impl SubsetSums {
     /// and the most is taken to be possible.
     fn add(&mut self, more: i128) {
         let runs = self.runs.iter().copied();
-        let shifted = runs
-            .clone()
-            .map(|(first, last)| (first + more, last + more));
+        let shifted = runs.clone().map(|run| (run.0 + more, run.1 + more));
         let mut all: Vec<(i128, i128)> = runs.chain(shifted).collect();
         all.sort();
         self.runs.clear();
@@ -447,7 +428,6 @@ impl SubsetSums {
     }
 }
 
-/// The greatest number of which both are multiples.
 fn gcd(one: i128, other: i128) -> i128 {
     match other {
         0 => one.abs(),

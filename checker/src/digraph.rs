@@ -42,15 +42,11 @@ impl<R> Digraph<R> {
         self.last.len() as u32 - 1
     }
 
-    pub(crate) fn add(&mut self, from: u32, to: u32, why: R) {
+    pub(crate) fn add(&mut self, from: u32, to: u32, label: R) {
         let number = self.edges.len() as u32;
         let previous = std::mem::replace(&mut self.last[from as usize], number);
         self.previous.push(previous);
-        self.edges.push(LabeledEdge {
-            from,
-            to,
-            label: why,
-        });
+        self.edges.push(LabeledEdge { from, to, label });
     }
 
     /// The number and the end of each edge from a vertex, the last one first.

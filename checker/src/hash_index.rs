@@ -23,15 +23,11 @@ pub(crate) fn hash_of(thing: &impl Hash) -> u64 {
 impl HashIndex {
     /// The number of a value with this `hash`. `is_it` compares the value with that of a number.
     pub(crate) fn find(&self, hash: u64, is_it: impl Fn(u32) -> bool) -> Option<u32> {
-        let mut number = self.last(hash);
+        let mut number = self.last.get(&hash).copied().unwrap_or(NONE);
         while number != NONE && !is_it(number) {
             number = self.previous[number as usize];
         }
         (number != NONE).then_some(number)
-    }
-
-    fn last(&self, hash: u64) -> u32 {
-        self.last.get(&hash).copied().unwrap_or(NONE)
     }
 
     /// Assigns the next number to a new value with this `hash`.

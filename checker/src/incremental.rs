@@ -29,7 +29,7 @@
 
 use smallvec::SmallVec;
 
-use crate::small::{OPERATIONS_MAX, SmallOrder, SmallSearch, set_bits};
+use crate::small::{OPERATIONS_MAX, OpOrder, SmallSearch, set_bits};
 use crate::specification::Specification;
 
 /// Judges the operations on one object while they are invoked and answered.
@@ -48,7 +48,7 @@ pub struct Incremental<S: Specification> {
     /// Those that failed, and are left out.
     failed: u64,
     /// All that completed, and some that are open, if an order explains them.
-    order: Option<SmallOrder>,
+    order: Option<OpOrder>,
 }
 
 #[derive(Clone, Debug)]
@@ -67,7 +67,7 @@ impl<S: Specification> Incremental<S> {
             operations: SmallVec::new(),
             completed: 0,
             failed: 0,
-            order: Some(SmallOrder::default()),
+            order: Some(OpOrder::default()),
         }
     }
 
@@ -147,10 +147,7 @@ impl<S: Specification> Incremental<S> {
     /// So it does where there was none: of a call that does more with its answer
     /// than without, as an acquire of [`crate::specification::Lease`] may, an answer
     /// can explain what nothing explained.
-    fn update_order(
-        &mut self,
-        adapt: impl FnOnce(&Self, SmallOrder) -> Option<SmallOrder>,
-    ) -> bool {
+    fn update_order(&mut self, adapt: impl FnOnce(&Self, OpOrder) -> Option<OpOrder>) -> bool {
         let adapted = self.order.and_then(|order| adapt(self, order));
         self.order = adapted.or_else(|| self.find_order());
         self.is_linearizable()
@@ -182,21 +179,21 @@ impl<S: Specification> Incremental<S> {
         places.try_fold(state, |state, index| self.step(&state, index))
     }
 
-    fn is_legal(&self, order: &SmallOrder) -> bool {
+    fn is_legal(&self, order: &OpOrder) -> bool {
         let initial = self.specification.initial();
         self.replay(initial, order.places()).is_some()
     }
 
     /// The order with one operation more, which has completed.
-    fn insert_op(&self, order: &SmallOrder, index: usize) -> Option<SmallOrder> {
+    fn insert_op(&self, order: &OpOrder, index: usize) -> Option<OpOrder> {
         let initial = self.specification.initial();
         let end = self.replay(initial, order.places())?;
-        self.try_append(order, index, &end)
-            .or_else(|| self.try_after_open(order, index, &end))
-            .or_else(|| self.try_earlier(order, index))
+        self.at_end(order, index, &end)
+            .or_else(|| self.after_open(order, index, &end))
+            .or_else(|| self.before_end(order, index))
     }
 
-    fn try_append(&self, order: &SmallOrder, index: usize, end: &S::State) -> Option<SmallOrder> {
+    fn at_end(&self, order: &OpOrder, index: usize, end: &S::State) -> Option<OpOrder> {
         self.step(end, index)?;
         let mut order = *order;
         order.push(index);
@@ -204,23 +201,18 @@ impl<S: Specification> Incremental<S> {
     }
 
     /// At the end, behind another one that is open.
-    fn try_after_open(
-        &self,
-        order: &SmallOrder,
-        index: usize,
-        end: &S::State,
-    ) -> Option<SmallOrder> {
+    fn after_open(&self, order: &OpOrder, index: usize, end: &S::State) -> Option<OpOrder> {
         let placed = order.places().fold(0, |placed, index| placed | 1 << index);
         set_bits(self.live_ops() & !self.completed & !placed).find_map(|open| {
             let end = self.step(end, open)?;
             let mut order = *order;
             order.push(open);
-            self.try_append(&order, index, &end)
+            self.at_end(&order, index, &end)
         })
     }
 
     /// Before others that it overlaps: as few as it may be.
-    fn try_earlier(&self, order: &SmallOrder, index: usize) -> Option<SmallOrder> {
+    fn before_end(&self, order: &OpOrder, index: usize) -> Option<OpOrder> {
         let before = self.operation(index).before;
         let mut state = self.specification.initial();
         let mut found = None;
@@ -242,7 +234,7 @@ impl<S: Specification> Incremental<S> {
         Some(order)
     }
 
-    fn find_order(&self) -> Option<SmallOrder> {
+    fn find_order(&self) -> Option<OpOrder> {
         let all = self.live_ops();
         let mut search = SmallSearch::new(&self.specification, all, |index| {
             let TrackedOp { call, returned, .. } = self.operation(index);

@@ -45,7 +45,7 @@ pub(crate) struct InternerSize {
 /// Gives values their numbers.
 #[derive(Clone, Debug)]
 pub struct Interner {
-    entries: Vec<SymbolEntry>,
+    entries: Vec<Interned>,
     /// The numbers of small whole numbers.
     small: Vec<Option<Symbol>>,
     plain: FxHashMap<Value, Symbol>,
@@ -56,7 +56,7 @@ pub struct Interner {
 }
 
 #[derive(Clone, Debug)]
-enum SymbolEntry {
+enum Interned {
     Plain(Value),
     EmptyList,
     List { front: Symbol, last: Symbol },
@@ -72,7 +72,7 @@ impl InternerSize {
 impl Default for Interner {
     fn default() -> Self {
         Interner {
-            entries: vec![SymbolEntry::Plain(Value::Null), SymbolEntry::EmptyList],
+            entries: vec![Interned::Plain(Value::Null), Interned::EmptyList],
             small: Vec::new(),
             plain: FxHashMap::from_iter([(Value::Null, Symbol::NULL)]),
             lists: FxHashMap::default(),
@@ -101,7 +101,7 @@ impl Interner {
         if let Some(&symbol) = self.plain.get(value) {
             return symbol;
         }
-        let symbol = self.add(SymbolEntry::Plain(value.clone()));
+        let symbol = self.add(Interned::Plain(value.clone()));
         self.heap += heap_size::value(value);
         // As long as the table stays about as large as what it holds.
         match small.filter(|&place| place < SMALL_INTS + 4 * self.entries.len()) {
@@ -119,7 +119,6 @@ impl Interner {
         symbol
     }
 
-    /// How many there are.
     pub(crate) fn len(&self) -> usize {
         self.entries.len()
     }
@@ -153,12 +152,11 @@ impl Interner {
         self.heap = known.heap;
     }
 
-    /// How many bytes they take.
     pub(crate) fn bytes(&self) -> usize {
         let pairs = |table: &FxHashMap<(Symbol, Symbol), Symbol>| {
             heap_size::table::<((Symbol, Symbol), Symbol)>(table.capacity(), table.len())
         };
-        self.entries.capacity() * size_of::<SymbolEntry>()
+        self.entries.capacity() * size_of::<Interned>()
             + self.small.capacity() * size_of::<Option<Symbol>>()
             + heap_size::table::<(Value, Symbol)>(self.plain.capacity(), self.plain.len())
             + pairs(&self.lists)
@@ -169,16 +167,16 @@ impl Interner {
     /// What `symbol` stands for.
     pub fn value(&self, symbol: Symbol) -> Value {
         match &self.entries[symbol.0 as usize] {
-            SymbolEntry::Plain(value) => value.clone(),
-            SymbolEntry::EmptyList => Value::List(Vec::new()),
-            SymbolEntry::List { .. } => Value::List(self.elements(symbol)),
+            Interned::Plain(value) => value.clone(),
+            Interned::EmptyList => Value::List(Vec::new()),
+            Interned::List { .. } => Value::List(self.elements(symbol)),
         }
     }
 
     /// The text that it stands for, if it does for one.
     pub(crate) fn text(&self, symbol: Symbol) -> Option<&str> {
         match &self.entries[symbol.0 as usize] {
-            SymbolEntry::Plain(Value::Text(text)) => Some(text),
+            Interned::Plain(Value::Text(text)) => Some(text),
             _ => None,
         }
     }
@@ -188,10 +186,9 @@ impl Interner {
         self.plain.get(&Value::Text(text.to_owned())).copied()
     }
 
-    /// Whether it stands for a list.
     pub(crate) fn is_list(&self, symbol: Symbol) -> bool {
         let entry = &self.entries[symbol.0 as usize];
-        matches!(entry, SymbolEntry::EmptyList | SymbolEntry::List { .. })
+        matches!(entry, Interned::EmptyList | Interned::List { .. })
     }
 
     /// All lists but the empty one, each with what it is without its last element,
@@ -199,13 +196,12 @@ impl Interner {
     pub(crate) fn list_prefixes(&self) -> impl Iterator<Item = (Symbol, Symbol)> {
         let all = self.entries.iter().enumerate().rev();
         let fronts = all.filter_map(|(number, entry)| match *entry {
-            SymbolEntry::List { front, .. } => Some((Symbol(number as u32), front)),
-            SymbolEntry::Plain(_) | SymbolEntry::EmptyList => None,
+            Interned::List { front, .. } => Some((Symbol(number as u32), front)),
+            Interned::Plain(_) | Interned::EmptyList => None,
         });
         fronts.chain([(Symbol::EMPTY, Symbol::NULL)])
     }
 
-    /// All texts.
     pub(crate) fn texts(&self) -> impl Iterator<Item = (&str, Symbol)> {
         let all = (0..self.entries.len() as u32).map(Symbol);
         all.filter_map(|symbol| Some((self.text(symbol)?, symbol)))
@@ -217,14 +213,14 @@ impl Interner {
             &self.entries[state.0 as usize],
             &self.entries[last.0 as usize],
         ) {
-            (SymbolEntry::EmptyList | SymbolEntry::List { .. }, _) => {
+            (Interned::EmptyList | Interned::List { .. }, _) => {
                 return Some(self.push(state, last));
             }
-            (SymbolEntry::Plain(Value::Null), SymbolEntry::Plain(Value::Text(_))) => {
+            (Interned::Plain(Value::Null), Interned::Plain(Value::Text(_))) => {
                 return Some(last);
             }
-            (SymbolEntry::Plain(Value::Null), _) => return Some(self.push(Symbol::EMPTY, last)),
-            (_, SymbolEntry::Plain(Value::Text(back))) => {
+            (Interned::Plain(Value::Null), _) => return Some(self.push(Symbol::EMPTY, last)),
+            (_, Interned::Plain(Value::Text(back))) => {
                 let front = self.text(state)?;
                 if let Some(&symbol) = self.texts.get(&(state, last)) {
                     return Some(symbol);
@@ -252,12 +248,12 @@ impl Interner {
         if let Some(&symbol) = self.lists.get(&(front, last)) {
             return symbol;
         }
-        let symbol = self.add(SymbolEntry::List { front, last });
+        let symbol = self.add(Interned::List { front, last });
         self.lists.insert((front, last), symbol);
         symbol
     }
 
-    fn add(&mut self, entry: SymbolEntry) -> Symbol {
+    fn add(&mut self, entry: Interned) -> Symbol {
         let number = u32::try_from(self.entries.len()).expect("fewer than 2^32 values");
         self.entries.push(entry);
         Symbol(number)
@@ -265,7 +261,7 @@ impl Interner {
 
     fn elements(&self, mut list: Symbol) -> Vec<Value> {
         let mut elements = Vec::new();
-        while let SymbolEntry::List { front, last } = self.entries[list.0 as usize] {
+        while let Interned::List { front, last } = self.entries[list.0 as usize] {
             elements.push(self.value(last));
             list = front;
         }

@@ -193,12 +193,10 @@ impl<'a> KeyWrites<'a> {
     }
 }
 
-/// A position as a number that has no sign.
 fn to_unsigned(position: i64) -> u64 {
     position.cast_unsigned() ^ 1 << 63
 }
 
-/// What was written, by key.
 type WritesByKey<'a> = FxHashMap<&'a Value, KeyWrites<'a>>;
 
 /// What was written to each key; the beginning of a write that repeats a value

@@ -37,7 +37,7 @@ mod segment_tree;
 #[cfg(test)]
 pub(crate) mod simulation;
 
-pub(crate) use container::ContainerOp;
+pub(crate) use container::ItemOp;
 
 use crate::linearizability::limiter::Limiter;
 
@@ -93,14 +93,14 @@ impl Decision {
 }
 
 /// A limit was met before anything was known.
-struct LimitReached;
+struct Aborted;
 
 /// Goes on if the limits allow it, of which so many bytes are held.
 #[inline]
-fn check_limit(limiter: &mut Limiter<'_>, bytes: usize) -> Result<(), LimitReached> {
+fn check_limit(limiter: &mut Limiter<'_>, bytes: usize) -> Result<(), Aborted> {
     match limiter.allows(|| bytes) {
         true => Ok(()),
-        false => Err(LimitReached),
+        false => Err(Aborted),
     }
 }
 

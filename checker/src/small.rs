@@ -16,27 +16,24 @@ use crate::specification::{Specification, TimedCallOf};
 pub(crate) const OPERATIONS_MAX: usize = 64;
 
 /// Whether the operations, all on one object, can be put in an order that
-/// `specification` allows and in which none stands before another that had
+/// `spec` allows and in which none stands before another that had
 /// completed when it was invoked.
 ///
 /// Takes any number of operations, but is made for a few.
-pub fn is_linearizable_small<S: Specification>(
-    specification: &S,
-    operations: &[TimedCallOf<S>],
-) -> bool {
+pub fn is_linearizable_small<S: Specification>(spec: &S, operations: &[TimedCallOf<S>]) -> bool {
     if operations.len() > OPERATIONS_MAX {
         let limits = Limits {
             threads: 1,
             ..Limits::default()
         };
-        return match check_calls(specification, operations, &limits) {
+        return match check_calls(spec, operations, &limits) {
             Order::Found(_) => true,
             Order::None(_) => false,
             Order::Unknown(limit) => panic!("nothing limits it: {limit}"),
         };
     }
     let all = low_bits(operations.len());
-    let mut search = SmallSearch::new(specification, all, |place| {
+    let mut search = SmallSearch::new(spec, all, |place| {
         let operation = &operations[place];
         (&operation.call, operation.returned())
     });
@@ -68,7 +65,7 @@ pub(crate) struct SmallSearch<'a, S: Specification, F> {
     /// From where no order is left: what was placed, and the state it led to.
     refuted: FxHashSet<(u64, S::State)>,
     /// What was placed, in order.
-    pub(crate) order: SmallOrder,
+    pub(crate) order: OpOrder,
 }
 
 impl<'a, S: Specification, F> SmallSearch<'a, S, F>
@@ -85,7 +82,7 @@ where
             required: 0,
             read_only: 0,
             refuted: FxHashSet::default(),
-            order: SmallOrder::default(),
+            order: OpOrder::default(),
             call_at,
         };
         for place in set_bits(all) {
@@ -162,21 +159,21 @@ where
 
 /// Operations in the order in which they take effect, by their places.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct SmallOrder {
+pub(crate) struct OpOrder {
     places: [u8; OPERATIONS_MAX],
     length: u8,
 }
 
-impl Default for SmallOrder {
+impl Default for OpOrder {
     fn default() -> Self {
-        SmallOrder {
+        OpOrder {
             places: [0; OPERATIONS_MAX],
             length: 0,
         }
     }
 }
 
-impl SmallOrder {
+impl OpOrder {
     /// One more, behind all others.
     pub(crate) fn push(&mut self, place: usize) {
         self.places[usize::from(self.length)] = place as u8;
@@ -214,7 +211,6 @@ fn low_bits(count: usize) -> u64 {
     u64::MAX.checked_shr(64 - count as u32).unwrap_or(0)
 }
 
-/// The places of the bits that are set, from the lowest.
 pub(crate) fn set_bits(mut set: u64) -> impl Iterator<Item = usize> {
     std::iter::from_fn(move || {
         let place = (set != 0).then(|| set.trailing_zeros() as usize)?;

@@ -68,7 +68,6 @@ fn sort_keys(keys: &mut [SortKey], compare: &dyn Fn(usize, usize) -> Ordering) {
     });
 }
 
-/// The things in the order of these keys.
 fn permute<T: Clone>(items: &[T], keys: &[SortKey]) -> Vec<T> {
     let mut taken = Vec::with_capacity(items.len());
     for &(_, place) in keys {

@@ -117,10 +117,7 @@ pub fn check(history: &History) -> Result<Report, HistoryError> {
     let mut keys: Vec<(&Value, &QueueOps<'_>)> =
         queues.iter().map(|(key, queue)| (*key, queue)).collect();
     keys.sort_unstable_by_key(|(key, _)| *key);
-    let unexpected = || {
-        keys.iter()
-            .find_map(|(key, queue)| find_unexpected(key, queue))
-    };
+    let unexpected = || keys.iter().find_map(|(key, it)| find_unexpected(key, it));
     let mut unknown = None;
     let lost = || {
         let mut keys = keys.iter();
@@ -172,11 +169,8 @@ fn find_lost(key: &Value, queue: &QueueOps<'_>, unknown: &mut Option<String>) ->
     };
     let mut left: Vec<(&&Value, &&Operation)> = queue.put.iter().filter(is_left).collect();
     left.sort_unstable_by_key(|(_, put)| put.invoked);
-    let is_gone = |put: &Operation| {
-        queue
-            .found_empty
-            .is_some_and(|empty| put.completed < Some(empty.invoked))
-    };
+    let empty = queue.found_empty;
+    let is_gone = |put: &Operation| empty.is_some_and(|it| put.completed < Some(it.invoked));
     let gone: Vec<&(&&Value, &&Operation)> = left.iter().filter(|(_, put)| is_gone(put)).collect();
     if gone.len() > queue.open {
         let why = format!(

@@ -6,7 +6,7 @@
 //! | `versions` | the versions of each key, and who wrote and read which |
 //! | `graph` | which transaction must stand before which |
 //! | `cycles`, `nonadjacent` | the plainest cycle among them |
-//! | `visible`, `cursor` | what must be seen once something else was |
+//! | `visible`, `lost_update` | what must be seen once something else was |
 //! | `explain` | a cycle in words |
 //! | `order` | an order where that of versions is not known |
 //! | `brute_force` | the same for a few transactions, at any level |
@@ -72,19 +72,26 @@ mod differential_tests;
 use std::fmt;
 
 use serde::Serialize;
-use tribunal_histories::transactions::Transactions;
+use tribunal_histories::transactions::{Transactions, Txn, TxnOutcome};
 use tribunal_histories::{History, HistoryError, Nil};
 
 use crate::linearizability::budget::Budget;
 use crate::verdict::began_at;
 use crate::{Limits, Verdict};
 use anomaly::{Anomaly, CycleKind};
+use order::OrderResult;
 
 pub use analysis::{Analysis, DuplicateAppend};
 pub use certificate::Certificate;
 pub use level::{Level, Levels};
 pub use tribunal_histories::transactions::TXN;
 pub use witness::{Link, WitnessTxn};
+
+/// The event that completed a transaction, if it committed.
+fn commit_event(txn: &Txn) -> Option<u64> {
+    txn.completed()
+        .filter(|_| txn.fate == TxnOutcome::Committed)
+}
 
 /// How to judge a history.
 #[derive(Clone, Copy, Debug)]

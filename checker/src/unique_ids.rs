@@ -45,12 +45,8 @@ pub fn check(history: &History) -> Result<ValueReport, HistoryError> {
             verdict = Verdict::Invalid(Witness::new("duplicate-id", key, why, both));
         }
     }
-    Ok(ValueReport::new(
-        verdict,
-        &operations,
-        keys.len(),
-        given.len(),
-    ))
+    let (keys, ids) = (keys.len(), given.len());
+    Ok(ValueReport::new(verdict, &operations, keys, ids))
 }
 
 #[cfg(test)]

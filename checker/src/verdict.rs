@@ -166,7 +166,6 @@ pub(crate) fn began_at(operations: &[u64]) -> String {
     format!("(operations that began at index {})", indices.join(", "))
 }
 
-/// How many operations or values of a witness are named.
 pub(crate) const LISTED_MAX: usize = 8;
 
 /// The first of some values, and how many more there are.
@@ -213,13 +212,10 @@ impl Limit {
 
 impl fmt::Display for Limit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.reason)?;
         match self.checked {
-            0 => f.write_str(&self.reason),
-            checked => write!(
-                f,
-                "{}; the first {checked} operations are valid",
-                self.reason
-            ),
+            0 => Ok(()),
+            checked => write!(f, "; the first {checked} operations are valid"),
         }
     }
 }

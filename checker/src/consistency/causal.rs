@@ -14,11 +14,11 @@
 
 use std::ops::Range;
 
-use super::clocks::VectorClocks;
-use super::graph::{EdgeReason, OpGraph};
+use super::clocks::Clocks;
+use super::graph::{OpGraph, Reason};
 use super::reads_from::{KeyPositions, NodeKind, ReadsFrom};
 use super::sessions::{
-    BadPattern, EarlyExit, PatternResult, SeenVia, check_arbitration, last_seen, read_from,
+    EarlyExit, Pattern, PatternResult, SeenVia, check_arbitration, last_seen, read_from,
 };
 use crate::linearizability::budget::Budget;
 
@@ -26,7 +26,7 @@ pub(super) fn causal_order(sources: &ReadsFrom) -> OpGraph {
     let mut graph = read_from(sources);
     for nodes in &sources.sessions {
         for later in nodes.clone().skip(1) {
-            graph.add(later - 1, later, EdgeReason::Session);
+            graph.add(later - 1, later, Reason::Session);
         }
     }
     graph
@@ -36,7 +36,7 @@ pub(super) fn causal_order(sources: &ReadsFrom) -> OpGraph {
 /// (WriteCOInitRead), and no read of a write after another one that followed it (WriteCORead).
 pub(super) fn check_causal(sources: &ReadsFrom, budget: &Budget<'_>) -> PatternResult {
     let graph = causal_order(sources);
-    let clocks = VectorClocks::new(sources, &graph, &|_| true, budget)?;
+    let clocks = Clocks::new(sources, &graph, &|_| true, budget)?;
     let places = KeyPositions::new(sources, &|node| SeenVia::Writes.includes(node));
     for (read, source) in sources.reads() {
         if !budget.allows_move(|| clocks.bytes()) {
@@ -44,10 +44,10 @@ pub(super) fn check_causal(sources: &ReadsFrom, budget: &Budget<'_>) -> PatternR
         }
         for write in last_seen(sources, &clocks, &places, read) {
             let Some(source) = source else {
-                return Err(EarlyExit::Broken(BadPattern::Initial(graph, write, read)));
+                return Err(EarlyExit::Broken(Pattern::Initial(graph, write, read)));
             };
             if write != source && precedes(sources, &clocks, source, write) {
-                let broken = BadPattern::Overwritten(graph, [source, write, read]);
+                let broken = Pattern::Overwritten(graph, [source, write, read]);
                 return Err(EarlyExit::Broken(broken));
             }
         }
@@ -72,7 +72,7 @@ pub(super) fn check_memory(sources: &ReadsFrom, budget: &Budget<'_>) -> PatternR
     for nodes in sources.sessions.iter().filter(reads) {
         let mut graph = first.clone();
         loop {
-            let clocks = VectorClocks::new(sources, &graph, &|_| true, budget)?;
+            let clocks = Clocks::new(sources, &graph, &|_| true, budget)?;
             let known = graph.edges.len();
             for read in nodes.clone() {
                 let NodeKind::Read(source) = sources.node(read).kind else {
@@ -83,10 +83,10 @@ pub(super) fn check_memory(sources: &ReadsFrom, budget: &Budget<'_>) -> PatternR
                 }
                 for write in last_seen(sources, &clocks, &places, read) {
                     let Some(source) = source else {
-                        return Err(EarlyExit::Broken(BadPattern::Initial(graph, write, read)));
+                        return Err(EarlyExit::Broken(Pattern::Initial(graph, write, read)));
                     };
                     if write != source && !precedes(sources, &clocks, write, source) {
-                        graph.add(write, source, EdgeReason::Seen(read));
+                        graph.add(write, source, Reason::Seen(read));
                     }
                 }
             }
@@ -98,7 +98,7 @@ pub(super) fn check_memory(sources: &ReadsFrom, budget: &Budget<'_>) -> PatternR
     Ok(())
 }
 
-pub(super) fn precedes(sources: &ReadsFrom, clocks: &VectorClocks, one: u32, other: u32) -> bool {
+pub(super) fn precedes(sources: &ReadsFrom, clocks: &Clocks, one: u32, other: u32) -> bool {
     let one = sources.node(one);
     clocks.before(other)[one.session as usize] > one.place
 }

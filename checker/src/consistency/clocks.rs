@@ -6,12 +6,12 @@ use super::sessions::{EarlyExit, toposort};
 use crate::linearizability::budget::Budget;
 
 /// By node and session, the length of the shortest prefix that contains all earlier nodes.
-pub(super) struct VectorClocks {
+pub(super) struct Clocks {
     sessions: usize,
     counts: Vec<u32>,
 }
 
-impl VectorClocks {
+impl Clocks {
     /// The clocks of the nodes, unless they form a cycle. `counts` selects the counted nodes.
     pub(super) fn new(
         sources: &ReadsFrom,
@@ -25,7 +25,7 @@ impl VectorClocks {
         if !budget.allows(size.saturating_mul(size_of::<u32>())) {
             return Err(EarlyExit::Limit);
         }
-        let mut clocks = VectorClocks {
+        let mut clocks = Clocks {
             sessions,
             counts: vec![0; size],
         };

@@ -3,9 +3,7 @@
 
 use tribunal_histories::{Event, FailedCas, Header, History, Kind, Nil, Process, Value};
 
-use super::{
-    Budget, ModelResult, Options, Property, SessionOps, Staleness, check, decide, definitions,
-};
+use super::{Budget, Finding, OpTable, Options, Property, Staleness, check, decide, definitions};
 use crate::linearizability::{self, Limits};
 use crate::spec::Spec;
 use crate::verdict::Verdict;
@@ -148,11 +146,11 @@ fn options() -> Options {
 /// What is concluded, by the property's own checker alone.
 fn alone(history: &History, property: Property) -> Option<bool> {
     let operations = history.operations().expect("operations");
-    let acts = SessionOps::new(history, &operations, Nil::Initial).expect("registers");
+    let acts = OpTable::new(history, &operations, Nil::Initial).expect("registers");
     let limits = options().limits;
     match decide(&acts, property, &Budget::new(&limits)) {
-        ModelResult::Valid => Some(true),
-        ModelResult::Invalid(witness) => {
+        Finding::Valid => Some(true),
+        Finding::Invalid(witness) => {
             assert!(
                 !witness.operations.is_empty(),
                 "{witness}\n{}",
@@ -160,8 +158,8 @@ fn alone(history: &History, property: Property) -> Option<bool> {
             );
             Some(false)
         }
-        ModelResult::Ambiguous(_) => None,
-        ModelResult::GaveUp => panic!("without limits"),
+        Finding::Ambiguous(_) => None,
+        Finding::GaveUp => panic!("without limits"),
     }
 }
 
@@ -189,7 +187,7 @@ fn is_linearizable(history: &History) -> bool {
 
 fn smallest(history: &History) -> Option<usize> {
     let operations = history.operations().expect("operations");
-    let acts = SessionOps::new(history, &operations, Nil::Initial).expect("registers");
+    let acts = OpTable::new(history, &operations, Nil::Initial).expect("registers");
     let limits = options().limits;
     let Staleness { at_least, at_most } =
         super::staleness::measure(&acts, false, &Budget::new(&limits)).staleness;

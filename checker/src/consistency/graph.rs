@@ -6,7 +6,7 @@
 use crate::digraph::{self, Digraph};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum EdgeReason {
+pub(super) enum Reason {
     /// The order of their session.
     Session,
     /// The second read returned the first write.
@@ -19,7 +19,7 @@ pub(super) enum EdgeReason {
     Initial,
 }
 
-pub(super) type OpEdge = digraph::LabeledEdge<EdgeReason>;
+pub(super) type OpEdge = digraph::LabeledEdge<Reason>;
 
 /// The vertices are nodes, and additional ones between several nodes.
-pub(super) type OpGraph = Digraph<EdgeReason>;
+pub(super) type OpGraph = Digraph<Reason>;

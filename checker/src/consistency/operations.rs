@@ -16,7 +16,8 @@ use crate::specification::{KvCall, RawCall, RegisterCall, RegisterReturn};
 pub(super) type ValueId = u32;
 
 /// The operations of clients that reveal something.
-pub(super) struct SessionOps<'a> {
+#[derive(Default)]
+pub(super) struct OpTable<'a> {
     pub(super) operations: &'a [Operation],
     /// By invocation.
     pub(super) list: Vec<SessionOp>,
@@ -55,7 +56,7 @@ pub(super) enum RwKind {
 }
 
 impl RwKind {
-    pub(super) fn value_read(self) -> Option<ValueId> {
+    pub(super) fn reads(self) -> Option<ValueId> {
         match self {
             RwKind::Read(slot) | RwKind::Cas { from: slot, .. } => Some(slot),
             RwKind::ReadOther(_) | RwKind::Write(_) => None,
@@ -88,8 +89,8 @@ impl SessionOp {
         self.completed.is_some()
     }
 
-    pub(super) fn value_read(&self) -> Option<ValueId> {
-        self.kind.value_read()
+    pub(super) fn reads(&self) -> Option<ValueId> {
+        self.kind.reads()
     }
 
     pub(super) fn writes(&self) -> Option<ValueId> {
@@ -97,14 +98,14 @@ impl SessionOp {
     }
 }
 
-impl<'a> SessionOps<'a> {
+impl<'a> OpTable<'a> {
     pub(super) fn new(
         history: &History,
         operations: &'a [Operation],
         nil: Nil,
     ) -> Result<Self, HistoryError> {
         let mut builder = OpsBuilder {
-            ops: SessionOps::empty(operations),
+            ops: OpTable::empty(operations),
             parser: RegisterParser::new(&history.header, nil),
             slots: FxHashMap::default(),
             keys: FxHashMap::default(),
@@ -119,13 +120,9 @@ impl<'a> SessionOps<'a> {
     }
 
     fn empty(operations: &'a [Operation]) -> Self {
-        SessionOps {
+        OpTable {
             operations,
-            list: Vec::new(),
-            sessions: Vec::new(),
-            initial: Vec::new(),
-            key_of: Vec::new(),
-            failed: FxHashMap::default(),
+            ..OpTable::default()
         }
     }
 
@@ -133,12 +130,11 @@ impl<'a> SessionOps<'a> {
         self.initial.len()
     }
 
-    /// The acts of each key, as if there were no other.
-    pub(super) fn by_key(&self) -> Vec<SessionOps<'a>> {
+    /// The operations of each key, as if there were no other.
+    pub(super) fn by_key(&self) -> Vec<OpTable<'a>> {
         let mut local = vec![0; self.key_of.len()];
-        let mut parts: Vec<SessionOps<'a>> = (0..self.keys())
-            .map(|_| SessionOps::empty(self.operations))
-            .collect();
+        let empty = |_| OpTable::empty(self.operations);
+        let mut parts: Vec<OpTable<'a>> = (0..self.keys()).map(empty).collect();
         for (slot, &key) in self.key_of.iter().enumerate() {
             let part = &mut parts[key as usize];
             local[slot] = part.key_of.len() as ValueId;
@@ -173,7 +169,7 @@ impl<'a> SessionOps<'a> {
 }
 
 struct OpsBuilder<'a> {
-    ops: SessionOps<'a>,
+    ops: OpTable<'a>,
     parser: RegisterParser,
     slots: FxHashMap<(u32, Symbol), ValueId>,
     keys: FxHashMap<Option<&'a Value>, u32>,
@@ -181,13 +177,13 @@ struct OpsBuilder<'a> {
 }
 
 /// The index of an event, and the expected input.
-type ParseFailure = (u64, String);
+type BadInput = (u64, String);
 
 impl<'a> OpsBuilder<'a> {
-    fn add(&mut self, number: u32, operation: &'a Operation) -> Result<(), ParseFailure> {
+    fn add(&mut self, number: u32, operation: &'a Operation) -> Result<(), BadInput> {
         let key = self.key(operation.key.as_ref());
         let session = self.session(operation.process);
-        let Some(kind) = self.parse_kind(key, operation)? else {
+        let Some(kind) = self.kind_of(key, operation)? else {
             return Ok(());
         };
         let completed = match (&operation.outcome, kind.writes()) {
@@ -212,11 +208,7 @@ impl<'a> OpsBuilder<'a> {
     }
 
     /// The effect of an operation; `None` for a read without information.
-    fn parse_kind(
-        &mut self,
-        key: u32,
-        operation: &Operation,
-    ) -> Result<Option<RwKind>, ParseFailure> {
+    fn kind_of(&mut self, key: u32, operation: &Operation) -> Result<Option<RwKind>, BadInput> {
         let Some(f) = Spec::CasRegister.function(&operation.f) else {
             let known = "an operation of registers (read, write, cas; get, put)";
             return Err((

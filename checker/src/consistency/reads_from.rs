@@ -6,7 +6,7 @@
 
 use std::ops::Range;
 
-use super::operations::{RwKind, SessionOp, SessionOps};
+use super::operations::{OpTable, RwKind, SessionOp};
 
 /// A read or a write. A cas consists of one of each.
 #[derive(Clone, Copy, Debug)]
@@ -56,7 +56,7 @@ enum ReadSource {
 }
 
 impl ValueWriters {
-    fn new(ops: &SessionOps<'_>) -> Self {
+    fn new(ops: &OpTable<'_>) -> Self {
         let slots = ops.key_of.len();
         let mut writers = ValueWriters {
             count: vec![0; slots],
@@ -78,8 +78,8 @@ impl ValueWriters {
     }
 
     fn source(&self, number: u32, op: &SessionOp) -> Option<ReadSource> {
-        let slot = op.value_read()? as usize;
-        let is_own = op.writes() == op.value_read();
+        let slot = op.reads()? as usize;
+        let is_own = op.writes() == op.reads();
         let others = self.count[slot] - u32::from(is_own);
         Some(match (others, self.is_initial[slot]) {
             (0, true) => ReadSource::Initial,
@@ -94,7 +94,7 @@ impl ValueWriters {
 }
 
 impl ReadsFrom {
-    pub(super) fn new(ops: &SessionOps<'_>) -> Self {
+    pub(super) fn new(ops: &OpTable<'_>) -> Self {
         let writers = ValueWriters::new(ops);
         // An operation happened if it completed, or if an operation that happened saw its write.
         let mut happened = vec![false; ops.list.len()];
@@ -133,7 +133,7 @@ impl ReadsFrom {
         sources
     }
 
-    fn add_nodes(&mut self, ops: &SessionOps<'_>, writers: &ValueWriters, happened: &[bool]) {
+    fn add_nodes(&mut self, ops: &OpTable<'_>, writers: &ValueWriters, happened: &[bool]) {
         let mut written_by = vec![NONE; ops.list.len()];
         for (session, list) in (0..).zip(&ops.sessions) {
             let first = self.nodes.len() as u32;
@@ -141,7 +141,7 @@ impl ReadsFrom {
                 let op = &ops.list[number as usize];
                 let read = match writers.source(number, op) {
                     Some(ReadSource::Initial) => Some(NodeKind::Read(None)),
-                    // This is still the number of the act, because its node may not exist yet.
+                    // Still the number of the operation, because its node may not exist yet.
                     Some(ReadSource::Op(write)) => Some(NodeKind::Read(Some(write))),
                     _ => None,
                 };

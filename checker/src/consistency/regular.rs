@@ -12,11 +12,11 @@
 //! safe register promises nothing after such a write. A successful cas is a write, and also a read
 //! that its own write does not overlap. A read need not identify its write.
 
-use super::operations::{RwKind, SessionOp, SessionOps, ValueId};
-use super::{ModelResult, Property, witness};
+use super::operations::{OpTable, RwKind, SessionOp, ValueId};
+use super::{Finding, Property, witness};
 use crate::sort::sort_by_u64;
 
-pub(super) fn check(ops: &SessionOps<'_>, property: Property) -> ModelResult {
+pub(super) fn check(ops: &OpTable<'_>, property: Property) -> Finding {
     for ops in &ops.by_key() {
         let writes = WriteIndex::new(ops);
         for (number, op) in (0..).zip(&ops.list) {
@@ -24,10 +24,10 @@ pub(super) fn check(ops: &SessionOps<'_>, property: Property) -> ModelResult {
                 continue;
             }
             let between = writes.find_overwrite(op);
-            return ModelResult::Invalid(witness::overwritten(ops, property, number, between));
+            return Finding::Invalid(witness::overwritten(ops, property, number, between));
         }
     }
-    ModelResult::Valid
+    Finding::Valid
 }
 
 /// The end of a write with unknown outcome.
@@ -57,7 +57,7 @@ struct WriteIndex {
 }
 
 impl WriteIndex {
-    fn new(ops: &SessionOps<'_>) -> Self {
+    fn new(ops: &OpTable<'_>) -> Self {
         let first = TimedWrite {
             op: u32::MAX,
             slot: ops.initial[0],
@@ -100,7 +100,7 @@ impl WriteIndex {
         }
     }
 
-    /// The write that began last among those that ended before `act` began.
+    /// The write that began last among those that ended before `op` began.
     fn last_before(&self, op: &SessionOp) -> Option<TimedWrite> {
         let count = self.ended_before(op);
         Some(self.ended[count.checked_sub(1)?].1)
@@ -111,7 +111,7 @@ impl WriteIndex {
             .partition_point(|(write, _)| write.completed < op.invoked + 1)
     }
 
-    /// Whether the value that an act returned is allowed.
+    /// Whether the value that an operation returned is allowed.
     fn allows(&self, number: u32, op: &SessionOp, property: Property) -> bool {
         let Some(completed) = op.completed.map(|at| at + 1) else {
             return true;
@@ -147,10 +147,10 @@ impl WriteIndex {
         }
     }
 
-    /// A write that the act may have returned, and one that overwrote it before the act began.
+    /// A write that `op` may have returned, and one that overwrote it before `op` began.
     fn find_overwrite(&self, op: &SessionOp) -> (Option<u32>, Option<u32>) {
         let completed = op.completed.map_or(NEVER, |at| at + 1);
-        let source = op.value_read().and_then(|slot| {
+        let source = op.reads().and_then(|slot| {
             let writes = self.by_slot[slot as usize].iter().map(|(write, _)| *write);
             let begun = writes.filter(|it| it.invoked < completed && it.op != u32::MAX);
             begun.max_by_key(|write| write.completed)
@@ -161,7 +161,6 @@ impl WriteIndex {
     }
 }
 
-/// Adds a completion to the two latest.
 fn add_latest([first, second]: LatestTwo, new: (u64, ValueId)) -> LatestTwo {
     let is_same = |it: Option<(u64, ValueId)>| it.is_some_and(|it| it.1 == new.1);
     if is_same(first) {

@@ -6,21 +6,18 @@
 //! and `sequential` searches the rest. No write comes between the two parts of a cas.
 
 use super::causal::{causal_order, precedes};
-use super::clocks::VectorClocks;
-use super::graph::{EdgeReason, OpGraph};
+use super::clocks::Clocks;
+use super::graph::{OpGraph, Reason};
 use super::reads_from::{KeyPositions, NodeKind, ReadsFrom};
 use super::sessions::{EarlyExit, SeenVia, last_seen};
 use crate::linearizability::budget::Budget;
 
-pub(super) fn saturate(
-    sources: &ReadsFrom,
-    budget: &Budget<'_>,
-) -> Result<VectorClocks, EarlyExit> {
+pub(super) fn saturate(sources: &ReadsFrom, budget: &Budget<'_>) -> Result<Clocks, EarlyExit> {
     let places = KeyPositions::new(sources, &|node| SeenVia::Writes.includes(node));
     let mut graph = causal_order(sources);
     add_initial(sources, &places, &mut graph);
     loop {
-        let clocks = VectorClocks::new(sources, &graph, &|_| true, budget)?;
+        let clocks = Clocks::new(sources, &graph, &|_| true, budget)?;
         let known = graph.edges.len();
         for (read, source) in sources.reads() {
             if !budget.allows_move(|| clocks.bytes()) {
@@ -29,19 +26,13 @@ pub(super) fn saturate(
             let Some(source) = source else { continue };
             for write in last_seen(sources, &clocks, &places, read) {
                 if write != source {
-                    add_edge(
-                        sources,
-                        &clocks,
-                        &mut graph,
-                        write,
-                        source,
-                        EdgeReason::Seen(read),
-                    );
+                    let why = Reason::Seen(read);
+                    add(sources, &clocks, &mut graph, write, source, why);
                 }
             }
             for write in first_after(sources, &clocks, &places, source) {
-                let why = EdgeReason::Overwritten(source);
-                add_edge(sources, &clocks, &mut graph, read, write, why);
+                let why = Reason::Overwritten(source);
+                add(sources, &clocks, &mut graph, read, write, why);
             }
         }
         if graph.edges.len() == known {
@@ -59,24 +50,14 @@ fn add_initial(sources: &ReadsFrom, places: &KeyPositions, graph: &mut OpGraph) 
         for (session, places) in places.of_key(sources.node(read).key) {
             let write = sources.sessions[session as usize].start + places[0];
             if !is_same_op(sources, read, write) {
-                graph.add(
-                    last_of(sources, read),
-                    first_of(sources, write),
-                    EdgeReason::Initial,
-                );
+                let (from, to) = (last_of(sources, read), first_of(sources, write));
+                graph.add(from, to, Reason::Initial);
             }
         }
     }
 }
 
-fn add_edge(
-    sources: &ReadsFrom,
-    clocks: &VectorClocks,
-    graph: &mut OpGraph,
-    from: u32,
-    to: u32,
-    why: EdgeReason,
-) {
+fn add(sources: &ReadsFrom, clocks: &Clocks, graph: &mut OpGraph, from: u32, to: u32, why: Reason) {
     if is_same_op(sources, from, to) {
         return;
     }
@@ -89,7 +70,7 @@ fn add_edge(
 /// The first write of each session to the key of `write` that comes after it.
 fn first_after(
     sources: &ReadsFrom,
-    clocks: &VectorClocks,
+    clocks: &Clocks,
     places: &KeyPositions,
     write: u32,
 ) -> impl Iterator<Item = u32> {

@@ -8,7 +8,7 @@
 //! - The write that completed first is tried first.
 
 use super::Property;
-use super::operations::{RwKind, SessionOps, ValueId};
+use super::operations::{OpTable, RwKind, ValueId};
 use super::states::VisitedSet;
 use super::witness::{self, Witness};
 use crate::linearizability::budget::Budget;
@@ -29,7 +29,7 @@ pub(super) struct SearchOp {
 }
 
 impl SearchOp {
-    pub(super) fn from_history(history: &SessionOps<'_>) -> Vec<SearchOp> {
+    pub(super) fn from_history(history: &OpTable<'_>) -> Vec<SearchOp> {
         let ops = (0..).zip(&history.list).map(|(number, act)| SearchOp {
             id: number,
             key: act.key as usize,
@@ -66,7 +66,7 @@ pub(super) enum StaleStatus {
 }
 
 pub(super) struct StaleSearch<'a> {
-    history: &'a SessionOps<'a>,
+    history: &'a OpTable<'a>,
     /// By invocation.
     ops: &'a [SearchOp],
     k: usize,
@@ -87,7 +87,7 @@ pub(super) struct StaleSearch<'a> {
     /// For each number of placed operations, the staleness of their stalest read.
     stalest: Vec<usize>,
     seen: VisitedSet,
-    /// The maximum number of placed operations, and the acts that could not follow them.
+    /// The maximum number of placed operations, and the operations that could not follow them.
     furthest: usize,
     stuck: Vec<u32>,
 }
@@ -101,9 +101,9 @@ struct MoveFrame {
 const NONE: ValueId = ValueId::MAX;
 
 impl<'a> StaleSearch<'a> {
-    /// Prepares a search among `ops`, which are some of the `acts`.
+    /// Prepares a search among `ops`, which are some of those in `history`.
     pub(super) fn new(
-        history: &'a SessionOps<'a>,
+        history: &'a OpTable<'a>,
         ops: &'a [SearchOp],
         k: usize,
         precedence: Box<dyn Precedence + 'a>,
@@ -131,7 +131,7 @@ impl<'a> StaleSearch<'a> {
             search.latest[slot as usize] = Some(0);
         }
         for op in ops {
-            if let (Some(slot), true) = (op.kind.value_read(), op.needed) {
+            if let (Some(slot), true) = (op.kind.reads(), op.needed) {
                 search.readers[slot as usize] += 1;
             }
             if let Some(slot) = op.kind.writes() {
@@ -141,7 +141,7 @@ impl<'a> StaleSearch<'a> {
         search
     }
 
-    /// Makes at most this many moves. `beside` is the size of the caller's data in bytes.
+    /// Makes at most this many moves. `base` is the size of the caller's data in bytes.
     pub(super) fn run(&mut self, moves: u64, base: usize, budget: &Budget<'_>) -> StaleStatus {
         let mut frames = Vec::new();
         frames.extend(self.expand());
@@ -226,11 +226,8 @@ impl<'a> StaleSearch<'a> {
         let age = match op.kind {
             RwKind::Read(slot) => values.len() - self.latest[slot as usize]?,
             RwKind::ReadOther(slot) => {
-                1 + values
-                    .iter()
-                    .rev()
-                    .take(self.k)
-                    .position(|&it| it != slot)?
+                let mut newest = values.iter().rev().take(self.k);
+                1 + newest.position(|&it| it != slot)?
             }
             RwKind::Write(_) | RwKind::Cas { .. } => return None,
         };
@@ -240,7 +237,7 @@ impl<'a> StaleSearch<'a> {
     fn may_write(&self, op: SearchOp) -> bool {
         let newest = self.values[op.key].last().copied();
         let is_useless = self.k == 1 && !op.needed && op.kind.writes() == newest;
-        let is_possible = op.kind.value_read().is_none_or(|from| Some(from) == newest);
+        let is_possible = op.kind.reads().is_none_or(|from| Some(from) == newest);
         op.kind.writes().is_some() && is_possible && !is_useless
     }
 
@@ -279,7 +276,7 @@ impl<'a> StaleSearch<'a> {
         let stalest = self.stalest.last().copied().unwrap_or(1);
         self.stalest
             .push(stalest.max(self.staleness(op).unwrap_or(1)));
-        if let (Some(slot), true) = (op.kind.value_read(), op.needed) {
+        if let (Some(slot), true) = (op.kind.reads(), op.needed) {
             self.readers[slot as usize] -= 1;
         }
         if let Some(slot) = op.kind.writes() {
@@ -299,7 +296,7 @@ impl<'a> StaleSearch<'a> {
             self.precedence.undo(number);
             self.needed += usize::from(op.needed);
             self.stalest.pop();
-            if let (Some(slot), true) = (op.kind.value_read(), op.needed) {
+            if let (Some(slot), true) = (op.kind.reads(), op.needed) {
                 self.readers[slot as usize] += 1;
             }
             if let Some(slot) = op.kind.writes() {

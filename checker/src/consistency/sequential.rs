@@ -5,19 +5,15 @@
 //! and Smith 2003). So everything that can be inferred is inferred first (`saturation`), which
 //! decides a single key with distinct values. Then, `search` tries orders session by session.
 
-use super::clocks::VectorClocks;
-use super::operations::SessionOps;
+use super::clocks::Clocks;
+use super::operations::OpTable;
 use super::reads_from::ReadsFrom;
 use super::saturation::{first_of, saturate};
 use super::search::{Precedence, SearchOp, StaleSearch, StaleStatus};
-use super::{ModelResult, Property, with_sources};
+use super::{Finding, Property, with_sources};
 use crate::linearizability::budget::Budget;
 
-pub(super) fn check(
-    history: &SessionOps<'_>,
-    property: Property,
-    budget: &Budget<'_>,
-) -> ModelResult {
+pub(super) fn check(history: &OpTable<'_>, property: Property, budget: &Budget<'_>) -> Finding {
     with_sources(history, property, &|sources| {
         let (clocks, ops) = (saturate(sources, budget)?, SearchOp::from_history(history));
         let sessions = SessionOrder::new(history, sources, &clocks);
@@ -27,20 +23,20 @@ pub(super) fn check(
             _ => "",
         };
         Ok(match search.run(u64::MAX, clocks.bytes(), budget) {
-            StaleStatus::Found(_) => ModelResult::Valid,
-            StaleStatus::Refuted => ModelResult::Invalid(search.witness(property, scope)),
-            StaleStatus::Paused => ModelResult::GaveUp,
+            StaleStatus::Found(_) => Finding::Valid,
+            StaleStatus::Refuted => Finding::Invalid(search.witness(property, scope)),
+            StaleStatus::Paused => Finding::GaveUp,
         })
     })
 }
 
-pub(super) fn check_per_key(history: &SessionOps<'_>, budget: &Budget<'_>) -> ModelResult {
+pub(super) fn check_per_key(history: &OpTable<'_>, budget: &Budget<'_>) -> Finding {
     let property = Property::PerKeySequential;
-    let mut found = ModelResult::Valid;
+    let mut found = Finding::Valid;
     for history in &history.by_key() {
         match check(history, property, budget) {
-            ModelResult::Valid => {}
-            ModelResult::Invalid(witness) => return ModelResult::Invalid(witness),
+            Finding::Valid => {}
+            Finding::Invalid(witness) => return Finding::Invalid(witness),
             gave_up => found = gave_up,
         }
     }
@@ -49,18 +45,18 @@ pub(super) fn check_per_key(history: &SessionOps<'_>, budget: &Budget<'_>) -> Mo
 
 /// The order of each session, and what saturation has inferred.
 struct SessionOrder<'a> {
-    history: &'a SessionOps<'a>,
-    clocks: &'a VectorClocks,
-    /// The first node of each act, if anything is known about it.
+    history: &'a OpTable<'a>,
+    clocks: &'a Clocks,
+    /// The first node of each operation, if anything is known about it.
     nodes: Vec<Option<u32>>,
-    /// By session and number of nodes, the number of acts with these nodes.
+    /// By session and number of nodes, the number of operations with these nodes.
     counts: Vec<Vec<u32>>,
-    /// The number of placed acts in each session.
+    /// The number of placed operations in each session.
     positions: Vec<u32>,
 }
 
 impl<'a> SessionOrder<'a> {
-    fn new(history: &'a SessionOps<'a>, sources: &ReadsFrom, clocks: &'a VectorClocks) -> Self {
+    fn new(history: &'a OpTable<'a>, sources: &ReadsFrom, clocks: &'a Clocks) -> Self {
         let mut nodes = vec![None; history.list.len()];
         let mut counts = vec![vec![0]; history.sessions.len()];
         let mut place = vec![0; history.list.len()];

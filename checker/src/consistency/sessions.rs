@@ -29,12 +29,12 @@
 
 use rustc_hash::FxHashMap;
 
-use super::clocks::VectorClocks;
-use super::graph::{EdgeReason, OpGraph};
+use super::clocks::Clocks;
+use super::graph::{OpGraph, Reason};
 use super::reads_from::{KeyPositions, NodeKind, OpNode, ReadsFrom};
 use crate::linearizability::budget::Budget;
 
-pub(super) enum BadPattern {
+pub(super) enum Pattern {
     /// Nodes that each come before the next, as edges of the graph.
     Cycle(OpGraph, Vec<u32>),
     /// A write that comes before a read of the initial value.
@@ -43,10 +43,9 @@ pub(super) enum BadPattern {
     Overwritten(OpGraph, [u32; 3]),
 }
 
-/// The reason why a check ends early.
 pub(super) enum EarlyExit {
     Limit,
-    Broken(BadPattern),
+    Broken(Pattern),
 }
 
 pub(super) type PatternResult = Result<(), EarlyExit>;
@@ -79,19 +78,19 @@ pub(super) fn monotonic_reads(sources: &ReadsFrom) -> PatternResult {
             let Some(before) = last.insert(key, number) else {
                 continue;
             };
-            graph.add(before, number, EdgeReason::Session);
+            graph.add(before, number, Reason::Session);
             let NodeKind::Read(Some(write)) = sources.node(before).kind else {
                 continue;
             };
             match source {
-                None => return Err(EarlyExit::Broken(BadPattern::Initial(graph, write, number))),
+                None => return Err(EarlyExit::Broken(Pattern::Initial(graph, write, number))),
                 Some(source) if source != write => seen.push((write, source, number)),
                 Some(_) => {}
             }
         }
     }
     for (write, source, read) in seen {
-        graph.add(write, source, EdgeReason::Seen(read));
+        graph.add(write, source, Reason::Seen(read));
     }
     add_own_writes(sources, &mut graph);
     toposort(&graph).map(drop)
@@ -108,17 +107,17 @@ pub(super) fn read_your_writes(sources: &ReadsFrom) -> PatternResult {
             let last = own.last().copied();
             let NodeKind::Read(source) = kind else {
                 let all = graph.add_vertex();
-                graph.add(number, all, EdgeReason::Session);
+                graph.add(number, all, Reason::Session);
                 if let Some((_, before)) = last {
-                    graph.add(before, all, EdgeReason::Session);
+                    graph.add(before, all, Reason::Session);
                 }
                 own.push((number, all));
                 continue;
             };
             let Some((write, all)) = last else { continue };
-            graph.add(all, number, EdgeReason::Session);
+            graph.add(all, number, Reason::Session);
             let Some(source) = source else {
-                return Err(EarlyExit::Broken(BadPattern::Initial(graph, write, number)));
+                return Err(EarlyExit::Broken(Pattern::Initial(graph, write, number)));
             };
             let place = own.iter().rposition(|(write, _)| *write == source);
             let later = place.map_or(&[][..], |place| &own[place + 1..]);
@@ -127,7 +126,7 @@ pub(super) fn read_your_writes(sources: &ReadsFrom) -> PatternResult {
                 Some(place) => place.checked_sub(1).map(|place| own[place].1),
             };
             for from in later.iter().map(|(write, _)| *write).chain(before) {
-                graph.add(from, source, EdgeReason::Seen(number));
+                graph.add(from, source, Reason::Seen(number));
             }
         }
     }
@@ -142,7 +141,7 @@ pub(super) fn monotonic_writes(sources: &ReadsFrom, budget: &Budget<'_>) -> Patt
         for number in nodes.clone() {
             let is_write = sources.node(number).kind == NodeKind::Write;
             if let Some(before) = last[usize::from(is_write)].replace(number) {
-                graph.add(before, number, EdgeReason::Session);
+                graph.add(before, number, Reason::Session);
             }
         }
     }
@@ -155,7 +154,7 @@ pub(super) fn writes_follow_reads(sources: &ReadsFrom, budget: &Budget<'_>) -> P
         let mut read = None;
         for number in nodes.clone() {
             if let Some(read) = read {
-                graph.add(read, number, EdgeReason::Session);
+                graph.add(read, number, Reason::Session);
             }
             if sources.node(number).kind != NodeKind::Write {
                 read = Some(number);
@@ -170,7 +169,7 @@ pub(super) fn read_from(sources: &ReadsFrom) -> OpGraph {
     let mut graph = OpGraph::new(sources.nodes.len());
     for (read, source) in sources.reads() {
         if let Some(write) = source {
-            graph.add(write, read, EdgeReason::ReadFrom);
+            graph.add(write, read, Reason::ReadFrom);
         }
     }
     graph
@@ -184,7 +183,7 @@ pub(super) fn check_arbitration(
     shows: SeenVia,
     budget: &Budget<'_>,
 ) -> PatternResult {
-    let clocks = VectorClocks::new(sources, &graph, &|node| shows.includes(node), budget)?;
+    let clocks = Clocks::new(sources, &graph, &|node| shows.includes(node), budget)?;
     let places = KeyPositions::new(sources, &|node| shows.includes(node));
     for (read, source) in sources.reads() {
         if !budget.allows_move(|| clocks.bytes()) {
@@ -192,8 +191,8 @@ pub(super) fn check_arbitration(
         }
         for write in last_seen(sources, &clocks, &places, read) {
             match source {
-                None => return Err(EarlyExit::Broken(BadPattern::Initial(graph, write, read))),
-                Some(source) if source != write => graph.add(write, source, EdgeReason::Seen(read)),
+                None => return Err(EarlyExit::Broken(Pattern::Initial(graph, write, read))),
+                Some(source) if source != write => graph.add(write, source, Reason::Seen(read)),
                 Some(_) => {}
             }
         }
@@ -213,7 +212,7 @@ fn add_own_writes(sources: &ReadsFrom, graph: &mut OpGraph) {
                 continue;
             }
             if let Some(before) = last.insert(key, number) {
-                graph.add(before, number, EdgeReason::Session);
+                graph.add(before, number, Reason::Session);
             }
         }
     }
@@ -222,7 +221,7 @@ fn add_own_writes(sources: &ReadsFrom, graph: &mut OpGraph) {
 /// The last write of each session to the key of `read` that the read must see.
 pub(super) fn last_seen(
     sources: &ReadsFrom,
-    clocks: &VectorClocks,
+    clocks: &Clocks,
     places: &KeyPositions,
     read: u32,
 ) -> impl Iterator<Item = u32> {
@@ -239,8 +238,7 @@ pub(super) fn last_seen(
     })
 }
 
-/// A topological order of the vertices.
 pub(super) fn toposort(graph: &OpGraph) -> Result<Vec<u32>, EarlyExit> {
-    let broken = |cycle| EarlyExit::Broken(BadPattern::Cycle(graph.clone(), cycle));
+    let broken = |cycle| EarlyExit::Broken(Pattern::Cycle(graph.clone(), cycle));
     graph.toposort().map_err(broken)
 }

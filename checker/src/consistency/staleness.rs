@@ -17,11 +17,11 @@ use std::fmt;
 
 use serde::Serialize;
 
-use super::operations::{RwKind, SessionOps};
+use super::operations::{OpTable, RwKind};
 use super::reads_from::ReadsFrom;
 use super::search::{Precedence, SearchOp, StaleSearch, StaleStatus};
 use super::witness::{self, Witness};
-use super::{ModelResult, Property};
+use super::{Finding, Property};
 use crate::linearizability::budget::Budget;
 use crate::sort::sort_by_u64;
 
@@ -62,29 +62,25 @@ pub(super) struct StaleBounds {
 
 impl StaleBounds {
     /// Whether reads are at most as stale as allowed.
-    pub(super) fn conclude(self, allowed: usize) -> ModelResult {
+    pub(super) fn conclude(self, allowed: usize) -> Finding {
         let Staleness { at_least, at_most } = self.staleness;
         if at_most.is_some_and(|most| most <= allowed) {
-            return ModelResult::Valid;
+            return Finding::Valid;
         }
         if at_least.is_some_and(|least| least <= allowed) {
-            return ModelResult::GaveUp;
+            return Finding::GaveUp;
         }
         // The bound that k is at least one has no proof, but is always allowed.
         let Some(mut witness) = self.proof else {
-            return ModelResult::GaveUp;
+            return Finding::GaveUp;
         };
         witness.staleness = Some(self.staleness);
-        ModelResult::Invalid(witness)
+        Finding::Invalid(witness)
     }
 }
 
-/// Measures the staleness. `linearizable` says that there is none.
-pub(super) fn measure(
-    history: &SessionOps<'_>,
-    linearizable: bool,
-    budget: &Budget<'_>,
-) -> StaleBounds {
+/// Measures the staleness. `is_atomic` says that there is none.
+pub(super) fn measure(history: &OpTable<'_>, is_atomic: bool, budget: &Budget<'_>) -> StaleBounds {
     let mut all = StaleBounds {
         staleness: Staleness {
             at_least: Some(1),
@@ -92,7 +88,7 @@ pub(super) fn measure(
         },
         proof: None,
     };
-    if linearizable {
+    if is_atomic {
         return all;
     }
     for part in &history.by_key() {
@@ -120,24 +116,22 @@ pub(super) fn measure(
 }
 
 struct KeyStaleness<'a> {
-    history: &'a SessionOps<'a>,
+    history: &'a OpTable<'a>,
     /// A write ends with the first read that returned it, at the latest.
     ops: Vec<SearchOp>,
     /// The reads that reveal their write, with it.
     sources: Vec<(usize, Option<usize>)>,
-    /// An act that returned a value that no operation can have written.
+    /// An operation that returned a value that no operation can have written.
     impossible: Option<u32>,
 }
 
 impl<'a> KeyStaleness<'a> {
-    fn new(history: &'a SessionOps<'a>) -> Self {
+    fn new(history: &'a OpTable<'a>) -> Self {
         let known = ReadsFrom::new(history);
         let mut ops = SearchOp::from_history(history);
-        let act = |node: u32| known.node(node).op as usize;
-        let reads = known.reads();
-        let mut sources: Vec<(usize, Option<usize>)> = reads
-            .map(|(read, source)| (act(read), source.map(act)))
-            .collect();
+        let op_of = |node: u32| known.node(node).op as usize;
+        let as_ops = |(read, source): (u32, Option<u32>)| (op_of(read), source.map(op_of));
+        let mut sources: Vec<(usize, Option<usize>)> = known.reads().map(as_ops).collect();
         // Late reads first, so that a series of cas with unknown outcome is shortened from its end.
         loop {
             let mut is_new = false;
@@ -196,8 +190,8 @@ impl<'a> KeyStaleness<'a> {
             at_least: None,
             at_most: None,
         };
-        if let Some(act) = self.impossible {
-            let proof = witness::thin_air_or_early(self.history, Property::KAtomicity, act);
+        if let Some(op_of) = self.impossible {
+            let proof = witness::thin_air_or_early(self.history, Property::KAtomicity, op_of);
             return (none, Some(proof));
         }
         let (mut least, mut proof) = self.lower_bound(budget);
@@ -237,12 +231,8 @@ impl<'a> KeyStaleness<'a> {
     }
 
     fn search(&self, k: usize) -> StaleSearch<'_> {
-        StaleSearch::new(
-            self.history,
-            &self.ops,
-            k,
-            Box::new(RealTime::new(&self.ops)),
-        )
+        let precedence = Box::new(RealTime::new(&self.ops));
+        StaleSearch::new(self.history, &self.ops, k, precedence)
     }
 
     /// One more than the maximum number of writes that lie completely between a read and its write.
@@ -269,12 +259,8 @@ impl<'a> KeyStaleness<'a> {
             if count >= least {
                 least = count + 1;
                 let between: Vec<u32> = between.map(|op| op.id).collect();
-                proof = Some(witness::stale_read(
-                    self.history,
-                    read.id,
-                    source.map(|op| op.id),
-                    &between,
-                ));
+                let source = source.map(|op| op.id);
+                proof = Some(witness::stale_read(self.history, read.id, source, &between));
             }
         }
         (least, proof)
@@ -406,7 +392,7 @@ mod tests {
     fn judged(limits: &Limits) -> (Staleness, u64) {
         let history = hard();
         let operations = history.operations().expect("a history");
-        let acts = SessionOps::new(&history, &operations, Nil::Initial).expect("of registers");
+        let acts = OpTable::new(&history, &operations, Nil::Initial).expect("of registers");
         let budget = Budget::new(limits);
         let judged = KeyStaleness::new(&acts).measure(&budget).0;
         (judged, budget.moves())

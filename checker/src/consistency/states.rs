@@ -15,10 +15,8 @@ impl VisitedSet {
     /// Adds a state. Returns whether it is new, which is always true after 2^32 - 1 states.
     pub(super) fn insert(&mut self, state: &[u32]) -> bool {
         let hash = hash_of(&state);
-        let is_new = self
-            .by_hash
-            .find(hash, |it| self.get(it as usize) == state)
-            .is_none();
+        let is_same = |it| self.get(it as usize) == state;
+        let is_new = self.by_hash.find(hash, is_same).is_none();
         if is_new && self.ends.len() < u32::MAX as usize {
             self.by_hash.add(hash);
             self.numbers.extend_from_slice(state);

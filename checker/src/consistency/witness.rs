@@ -5,10 +5,10 @@ use std::fmt::{self, Write as _};
 use serde::Serialize;
 use tribunal_histories::{Operation, Outcome, Value};
 
-use super::graph::{EdgeReason, OpEdge, OpGraph};
-use super::operations::{RwKind, SessionOps};
+use super::graph::{OpEdge, OpGraph, Reason};
+use super::operations::{OpTable, RwKind};
 use super::reads_from::ReadsFrom;
-use super::sessions::BadPattern;
+use super::sessions::Pattern;
 use super::{Property, Staleness};
 
 /// Operations that contradict each other.
@@ -56,13 +56,8 @@ impl fmt::Display for Witness {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let pattern = self.pattern.map(|name| format!(" ({name})"));
         let pattern = pattern.unwrap_or_default();
-        write!(
-            f,
-            "{}{pattern}: {}.\n{}",
-            self.property,
-            self.why,
-            self.details()
-        )
+        let (property, why) = (self.property, &self.why);
+        write!(f, "{property}{pattern}: {why}.\n{}", self.details())
     }
 }
 
@@ -170,12 +165,10 @@ const fn is_causal(property: Property) -> bool {
     )
 }
 
-/// An act returned a value that no operation wrote.
-pub(super) fn thin_air(ops: &SessionOps<'_>, property: Property, op: u32) -> Box<Witness> {
+/// An operation returned a value that no operation wrote.
+pub(super) fn thin_air(ops: &OpTable<'_>, property: Property, op: u32) -> Box<Witness> {
     let read = ops.list[op as usize];
-    let failed = read
-        .value_read()
-        .and_then(|slot| ops.failed.get(&slot).copied());
+    let failed = read.reads().and_then(|slot| ops.failed.get(&slot).copied());
     let involved = std::iter::once(read.operation).chain(failed);
     let labels = OpLabels::new(ops.operations, involved.collect());
     let seen = labels.name(read.operation);
@@ -193,7 +186,7 @@ pub(super) fn thin_air(ops: &SessionOps<'_>, property: Property, op: u32) -> Box
 
 /// A read returned a value that was overwritten, or not written yet.
 pub(super) fn overwritten(
-    ops: &SessionOps<'_>,
+    ops: &OpTable<'_>,
     property: Property,
     op: u32,
     (source, later): (Option<u32>, Option<u32>),
@@ -202,7 +195,7 @@ pub(super) fn overwritten(
     let read = ops.list[op as usize];
     let [source, later] = [source, later].map(|op| op.map(operation));
     let is_other = matches!(read.kind, RwKind::ReadOther(_));
-    let is_initial = read.value_read() == Some(ops.initial[0]);
+    let is_initial = read.reads() == Some(ops.initial[0]);
     let later = later.filter(|_| is_other || is_initial || source.is_some());
     if later.is_none() && !is_other {
         return thin_air_or_early(ops, property, op);
@@ -233,10 +226,10 @@ pub(super) fn overwritten(
 }
 
 /// A read returned a value that was written later, or never.
-pub(super) fn thin_air_or_early(ops: &SessionOps<'_>, property: Property, op: u32) -> Box<Witness> {
+pub(super) fn thin_air_or_early(ops: &OpTable<'_>, property: Property, op: u32) -> Box<Witness> {
     let read = ops.list[op as usize];
     let mut writes = ops.list.iter();
-    let write = writes.find(|it| it.writes().is_some() && it.writes() == read.value_read());
+    let write = writes.find(|it| it.writes().is_some() && it.writes() == read.reads());
     let Some(write) = write.filter(|write| write.operation != read.operation) else {
         return thin_air(ops, property, op);
     };
@@ -248,7 +241,7 @@ pub(super) fn thin_air_or_early(ops: &SessionOps<'_>, property: Property, op: u3
 
 /// All orders of `of` were tried, and none of `next` can follow the longest partial one.
 pub(super) fn no_order(
-    ops: &SessionOps<'_>,
+    ops: &OpTable<'_>,
     property: Property,
     of: &str,
     placed: usize,
@@ -267,7 +260,7 @@ pub(super) fn no_order(
 
 /// A read missed too many writes.
 pub(super) fn stale_read(
-    ops: &SessionOps<'_>,
+    ops: &OpTable<'_>,
     op: u32,
     source: Option<u32>,
     between: &[u32],
@@ -289,22 +282,19 @@ pub(super) fn stale_read(
     Box::new(labels.witness(Property::KAtomicity, why))
 }
 
-/// The maximum number of operations that are shown.
 const INVOLVED_MAX: usize = 16;
 
-/// The maximum number of proof steps that are shown.
 const STEPS_MAX: usize = 24;
 
 /// A violation that a graph proves.
 pub(super) fn bad_pattern(
-    ops: &SessionOps<'_>,
+    ops: &OpTable<'_>,
     sources: &ReadsFrom,
     property: Property,
-    broken: &BadPattern,
+    broken: &Pattern,
 ) -> Box<Witness> {
-    let (BadPattern::Cycle(graph, _)
-    | BadPattern::Initial(graph, ..)
-    | BadPattern::Overwritten(graph, _)) = broken;
+    let (Pattern::Cycle(graph, _) | Pattern::Initial(graph, ..) | Pattern::Overwritten(graph, _)) =
+        broken;
     let mut proof = ProofBuilder {
         graph,
         nodes: sources.nodes.len() as u32,
@@ -312,9 +302,9 @@ pub(super) fn bad_pattern(
     };
     let all = graph.edges.len() as u32;
     match broken {
-        BadPattern::Cycle(_, cycle) => proof.add(cycle),
-        BadPattern::Initial(_, write, read) => proof.add_path(*write, *read, all),
-        BadPattern::Overwritten(_, [first, second, read]) => {
+        Pattern::Cycle(_, cycle) => proof.add(cycle),
+        Pattern::Initial(_, write, read) => proof.add_path(*write, *read, all),
+        Pattern::Overwritten(_, [first, second, read]) => {
             proof.add_path(*first, *second, all);
             proof.add_path(*second, *read, all);
         }
@@ -324,27 +314,25 @@ pub(super) fn bad_pattern(
     let operation = |node: u32| ops.list[sources.node(node).op as usize].operation;
     let of_edge = |edge: &OpEdge| {
         let third = match edge.label {
-            EdgeReason::Seen(node) | EdgeReason::Overwritten(node) => Some(node),
-            EdgeReason::Session | EdgeReason::ReadFrom | EdgeReason::Initial => None,
+            Reason::Seen(node) | Reason::Overwritten(node) => Some(node),
+            Reason::Session | Reason::ReadFrom | Reason::Initial => None,
         };
-        [Some(edge.from), Some(edge.to), third]
-            .into_iter()
-            .flatten()
+        [edge.from, edge.to].into_iter().chain(third)
     };
     let ends = match broken {
-        BadPattern::Cycle(..) => vec![],
-        BadPattern::Initial(_, write, read) => vec![*write, *read],
-        BadPattern::Overwritten(_, nodes) => nodes.to_vec(),
+        Pattern::Cycle(..) => vec![],
+        Pattern::Initial(_, write, read) => vec![*write, *read],
+        Pattern::Overwritten(_, nodes) => nodes.to_vec(),
     };
     let nodes = steps.iter().flat_map(of_edge).chain(ends);
     let labels = OpLabels::new(ops.operations, nodes.map(operation).collect());
     let name = |node: u32| labels.name(operation(node));
     let is_plain = |steps: &[OpEdge]| {
         let mut steps = steps.iter();
-        steps.all(|it| matches!(it.label, EdgeReason::Session | EdgeReason::ReadFrom))
+        steps.all(|it| matches!(it.label, Reason::Session | Reason::ReadFrom))
     };
     let (why, patterns) = match broken {
-        BadPattern::Cycle(..) => {
+        Pattern::Cycle(..) => {
             let cycle = &steps[..claimed];
             let mut names: Vec<String> = cycle.iter().map(|edge| name(edge.from)).collect();
             names.dedup();
@@ -361,7 +349,7 @@ pub(super) fn bad_pattern(
             };
             (why, if is_plain(cycle) { "CyclicCO" } else { derived })
         }
-        BadPattern::Initial(_, write, read) => {
+        Pattern::Initial(_, write, read) => {
             let [write, read] = [*write, *read].map(name);
             let why = format!(
                 "{read} read the initial value of its key, though {write} had to come before it"
@@ -372,7 +360,7 @@ pub(super) fn bad_pattern(
             };
             (why, pattern)
         }
-        BadPattern::Overwritten(_, nodes) => {
+        Pattern::Overwritten(_, nodes) => {
             let [first, second, read] = nodes.map(name);
             let why = format!(
                 "{read} read the value of {first}, though {second} overwrote it and has to come \
@@ -398,20 +386,20 @@ fn describe_edge(edge: &OpEdge, name: &dyn Fn(u32) -> String) -> String {
     let [from, to] = [edge.from, edge.to].map(name);
     let mut text = format!("{from} before {to}: ");
     let _ = match edge.label {
-        EdgeReason::Session => write!(text, "the order of their session"),
-        EdgeReason::ReadFrom => write!(text, "{to} read the value of {from}"),
-        EdgeReason::Seen(read) => {
+        Reason::Session => write!(text, "the order of their session"),
+        Reason::ReadFrom => write!(text, "{to} read the value of {from}"),
+        Reason::Seen(read) => {
             let read = name(read);
             write!(text, "{read} comes after {from} and read the value of {to}")
         }
-        EdgeReason::Overwritten(write) => {
+        Reason::Overwritten(write) => {
             let write = name(write);
             write!(
                 text,
                 "{from} read the value of {write}, and {to} comes after {write}"
             )
         }
-        EdgeReason::Initial => write!(text, "{from} read the initial value, which {to} overwrote"),
+        Reason::Initial => write!(text, "{from} read the initial value, which {to} overwrote"),
     };
     text
 }
@@ -435,9 +423,7 @@ impl ProofBuilder<'_> {
     /// edge that leaves them contains the reason.
     fn add(&mut self, row: &[u32]) {
         let is_node = |vertex: u32| vertex < self.nodes;
-        let edges = row
-            .iter()
-            .map(|&place| (self.graph.edges[place as usize], place));
+        let edges = row.iter().map(|&at| (self.graph.edges[at as usize], at));
         let mut edges: Vec<(OpEdge, u32)> = edges.collect();
         let first = edges.iter().position(|(edge, _)| is_node(edge.from));
         edges.rotate_left(first.unwrap_or(0));
@@ -467,9 +453,9 @@ impl ProofBuilder<'_> {
         {
             steps.push(edge);
             match edge.label {
-                EdgeReason::Seen(read) => self.add_path(edge.from, read, place),
-                EdgeReason::Overwritten(write) => self.add_path(write, edge.to, place),
-                EdgeReason::Session | EdgeReason::ReadFrom | EdgeReason::Initial => {}
+                Reason::Seen(read) => self.add_path(edge.from, read, place),
+                Reason::Overwritten(write) => self.add_path(write, edge.to, place),
+                Reason::Session | Reason::ReadFrom | Reason::Initial => {}
             }
         }
         (steps, self.steps.len() > most)

@@ -1,7 +1,7 @@
 //! The limits of time and memory, shared by all checks of one history.
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use tribunal_histories::limits::{describe_bytes, describe_time};
@@ -21,7 +21,7 @@ pub(crate) struct Budget<'a> {
     bytes: AtomicUsize,
     moves: AtomicUsize,
     stop: AtomicBool,
-    exhausted: Mutex<Option<Resource>>,
+    exhausted: OnceLock<Resource>,
 }
 
 impl<'a> Budget<'a> {
@@ -32,15 +32,12 @@ impl<'a> Budget<'a> {
             bytes: AtomicUsize::new(0),
             moves: AtomicUsize::new(0),
             stop: AtomicBool::new(false),
-            exhausted: Mutex::new(None),
+            exhausted: OnceLock::new(),
         }
     }
 
     pub(crate) fn exhausted(&self) -> Option<Resource> {
-        *self
-            .exhausted
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.exhausted.get().copied()
     }
 
     /// The reached limit in words, if there is one.
@@ -76,11 +73,7 @@ impl<'a> Budget<'a> {
             (_, Some(memory)) if bytes >= memory => Resource::Memory,
             _ => return true,
         };
-        let mut first = self
-            .exhausted
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        first.get_or_insert(resource);
+        self.exhausted.get_or_init(|| resource);
         false
     }
 
@@ -115,7 +108,7 @@ impl<'a> Budget<'a> {
         }
     }
 
-    /// Runs an engine on `object` with a guard that checks the limits.
+    /// Runs an engine on `object` with a limiter that checks the limits.
     pub(crate) fn with_limiter<T>(
         &self,
         object: &Object,

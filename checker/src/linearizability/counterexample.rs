@@ -4,9 +4,9 @@
 //! |---|---|
 //! | `explain`, `first_refuted` | the shortest prefix without an order |
 //! | `furthest` | its longest partial orders |
-//! | `evidence`, `elements`, `bounded` | the few operations that refute it |
+//! | `evidence`, `elements`, `counters` | the few operations that refute it |
 //! | `certificate` | an independent check of these |
-//! | [`witness`], `words`, `lanes` | the evidence as data, in words and as a picture |
+//! | [`witness`], `describe`, `lanes` | the evidence as data, in words and as a picture |
 
 pub(crate) mod certificate;
 pub(crate) mod counters;

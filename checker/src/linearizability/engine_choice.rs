@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::budget::Budget;
-use super::limiter::Limiter;
+use super::limiter::{Limiter, MayRun};
 use crate::linearizability::calls::object::{Call, Object};
 use crate::linearizability::engines::depth_first::{DepthFirst, depth_first, relaxed_search};
 use crate::linearizability::engines::engine::Engine;
@@ -13,7 +13,6 @@ use crate::linearizability::engines::zones::{self, ZoneResult};
 use crate::monitors::Decision;
 use crate::sort::sort_by_u64;
 
-/// The number of moves in a turn of each search.
 const MOVES_IN_TURN: u64 = 1 << 12;
 
 pub(crate) enum KeyChecker {
@@ -45,7 +44,7 @@ pub(crate) struct RunningCheck {
 
 impl RunningCheck {
     /// Runs both searches in turns until one decides.
-    fn run(&mut self, mut moves: u64, may_run: &mut dyn FnMut(usize) -> bool) -> SearchStatus {
+    fn run(&mut self, mut moves: u64, may_run: &mut MayRun<'_>) -> SearchStatus {
         while moves > 0 && may_run(self.bytes()) {
             let turn = moves.min(MOVES_IN_TURN);
             moves -= turn;
@@ -94,12 +93,8 @@ impl KeyChecker {
         })
     }
 
-    /// Continues for at most this many moves, while `goes_on` allows the number of bytes.
-    pub(crate) fn decide(
-        &mut self,
-        moves: u64,
-        may_run: &mut dyn FnMut(usize) -> bool,
-    ) -> SearchStatus {
+    /// Continues for at most this many moves, while `may_run` allows the number of bytes.
+    pub(crate) fn decide(&mut self, moves: u64, may_run: &mut MayRun<'_>) -> SearchStatus {
         if let KeyChecker::Ready(waiting) = self {
             let Some(begun) = waiting.begin(may_run) else {
                 return SearchStatus::Paused;
@@ -114,7 +109,7 @@ impl KeyChecker {
         }
     }
 
-    /// The same within the limits of `meter`.
+    /// The same within the limits of `budget`.
     pub(crate) fn decide_within(&mut self, moves: u64, budget: &Budget<'_>) -> SearchStatus {
         let mut share = budget.share();
         self.decide(moves, &mut |bytes| share.resize(bytes))
@@ -132,7 +127,6 @@ impl KeyChecker {
         }
     }
 
-    /// The call that caused the refutation.
     pub(crate) fn blamed_call(&self) -> Option<u32> {
         match self {
             KeyChecker::Refuted(calls) => calls.last().copied(),
@@ -181,8 +175,8 @@ impl ReadyCheck {
         self.forced.is_none_or(|forced| forced == engine)
     }
 
-    /// Decides without a search, or prepares one; `None` if `goes_on` stops.
-    fn begin(&mut self, may_run: &mut dyn FnMut(usize) -> bool) -> Option<KeyChecker> {
+    /// Decides without a search, or prepares one; `None` if `may_run` stops.
+    fn begin(&mut self, may_run: &mut MayRun<'_>) -> Option<KeyChecker> {
         if let Some(decided) = self.try_monitors(may_run) {
             return Some(decided);
         }
@@ -212,13 +206,11 @@ impl ReadyCheck {
         }))
     }
 
-    fn try_monitors(&self, may_run: &mut dyn FnMut(usize) -> bool) -> Option<KeyChecker> {
+    fn try_monitors(&self, may_run: &mut MayRun<'_>) -> Option<KeyChecker> {
         let (object, calls) = (&self.object, &self.calls);
         let mut limiter = Limiter::new(&mut *may_run, &*object.steps, self.bytes());
-        let zones = self
-            .may_use(Engine::Zones)
-            .then(|| zones::decide(object, calls, &mut limiter));
-        match zones.flatten() {
+        let zones = || zones::decide(object, calls, &mut limiter);
+        match self.may_use(Engine::Zones).then(zones).flatten() {
             Some(ZoneResult::Refuted(call)) => {
                 return Some(KeyChecker::Refuted(call.into_iter().collect()));
             }
@@ -228,10 +220,8 @@ impl ReadyCheck {
             Some(ZoneResult::Order(_)) | None => {}
         }
         let mut limiter = Limiter::new(may_run, &*object.steps, self.bytes());
-        let monitor = self
-            .may_use(Engine::Monitor)
-            .then(|| object.steps.monitor(calls, &mut limiter));
-        match monitor.flatten() {
+        let monitor = || object.steps.monitor(calls, &mut limiter);
+        match self.may_use(Engine::Monitor).then(monitor).flatten() {
             Some(Decision::Refuted { mut blame }) => {
                 blame.retain(|&call| !calls[call as usize].is_unknown());
                 sort_by_u64(&mut blame, |&call| calls[call as usize].completed.into());

@@ -8,7 +8,7 @@ use super::differential::brute_force::brute_force;
 use super::differential::generate::{Random, WithCas, guessed, guessed_distinct};
 use super::differential::growing::{GrowingList, guessed_growing};
 use crate::linearizability::calls::object::Object;
-use crate::linearizability::counterexample::certificate::RecheckResult;
+use crate::linearizability::counterexample::certificate::Recheck;
 use crate::linearizability::counterexample::evidence::{KeyEvidence, of_calls};
 use crate::linearizability::engines::subhistory::{StartState, may_start_anywhere};
 use crate::specification::{Register, RegisterReturn, Specification, TimedCall, TimedCallOf};
@@ -87,7 +87,7 @@ pub(super) fn assert_refutes<S: Specification>(
     evidence: &KeyEvidence,
     starts: &[S::State],
 ) {
-    assert_eq!(evidence.rechecked, RecheckResult::Holds, "{calls:#?}");
+    assert_eq!(evidence.rechecked, Recheck::Holds, "{calls:#?}");
     let needed = |number: usize| evidence.needed.contains(&(number as u32));
     let alone = |number: usize| needed(number).then_some(true);
     assert!(
@@ -134,7 +134,7 @@ pub(super) fn assert_sound<S: Specification>(
     let object = Arc::new(object);
     let evidence = of_calls(&object, numbered.clone());
     if brute_force(specification, calls) {
-        assert_eq!(evidence.rechecked, RecheckResult::Fails, "{calls:#?}");
+        assert_eq!(evidence.rechecked, Recheck::Fails, "{calls:#?}");
         return None;
     }
     let initial = [specification.initial()];

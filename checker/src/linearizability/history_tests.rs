@@ -584,9 +584,9 @@ fn a_limit_that_is_met_is_named_with_what_was_checked() {
     // A busy machine needs longer until it has checked something.
     let has_checked = [30, 120, 480, 990].into_iter().any(|ms| {
         options.limits.time = Some(Duration::from_millis(ms));
-        let limited = check(&hard(), &options).expect("a history").verdict;
-        let Verdict::Unknown(limit) = limited else {
-            panic!("{limited:?}");
+        let limit = check(&hard(), &options).expect("a history").verdict;
+        let Verdict::Unknown(limit) = limit else {
+            panic!("{limit:?}");
         };
         assert_eq!(limit.reason, format!("the time limit of {ms} ms was met"));
         limit.checked > 0
@@ -594,9 +594,9 @@ fn a_limit_that_is_met_is_named_with_what_was_checked() {
     assert!(has_checked);
     options.limits.time = None;
     options.limits.memory = Some(1 << 20);
-    let limited = check(&hard(), &options).expect("a history").verdict;
-    let Verdict::Unknown(limit) = limited else {
-        panic!("{limited:?}");
+    let limit = check(&hard(), &options).expect("a history").verdict;
+    let Verdict::Unknown(limit) = limit else {
+        panic!("{limit:?}");
     };
     assert_eq!(limit.reason, "the memory limit of 1 MiB was met");
 }

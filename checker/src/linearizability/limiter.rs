@@ -7,6 +7,9 @@ const MOVES_IN_SLICE: u32 = 64;
 /// create many states, or a large one.
 const GROWTH_BYTES: usize = 1 << 18;
 
+/// Receives the size of a search in bytes, and returns whether it may continue.
+pub(crate) type MayRun<'a> = dyn FnMut(usize) -> bool + 'a;
+
 pub(crate) trait HeapSize {
     /// The size of unnamed states and of steps, in bytes.
     fn bytes(&self) -> usize;
@@ -31,17 +34,17 @@ impl<'a> Limiter<'a> {
         Limiter(None)
     }
 
-    /// `goes_on` receives the total size in bytes: that of the engine, that of the object with
-    /// these `steps`, and `beside`.
+    /// `may_run` receives the total size in bytes: that of the engine, that of the object with
+    /// these `steps`, and `base`.
     pub(crate) fn new(
         may_run: &'a mut dyn FnMut(usize) -> bool,
         steps: &'a dyn HeapSize,
-        beside: usize,
+        base: usize,
     ) -> Self {
         Limiter(Some(ActiveLimits {
             may_run,
             steps,
-            base: beside,
+            base,
             moves: MOVES_IN_SLICE,
             bytes: steps.bytes() + GROWTH_BYTES,
         }))
@@ -128,11 +131,9 @@ mod tests {
         (Arc::new(object), calls)
     }
 
-    /// Runs each engine, and all together, with a guard that asks `goes_on`; each
+    /// Runs each engine, and all together, with a limiter that asks `may_run`; each
     /// has to end before it knows.
-    fn run(
-        mut each: impl FnMut(&str, &mut dyn FnMut(&mut dyn FnMut(usize) -> bool) -> SearchStatus),
-    ) {
+    fn run(mut each: impl FnMut(&str, &mut dyn FnMut(&mut MayRun<'_>) -> SearchStatus)) {
         let timeline = |object: &Object, calls| Arc::new(Timeline::unlimited(object, calls));
         each("depth first", &mut |may_run| {
             let (object, calls) = hard();

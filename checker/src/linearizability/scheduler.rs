@@ -45,6 +45,10 @@ impl<'a> KeyJob<'a> {
         }
     }
 
+    pub(crate) fn is_refuted(&self) -> bool {
+        self.progress == SearchStatus::Refuted
+    }
+
     pub(crate) fn blamed_call(&self) -> Option<u32> {
         self.blame.last().copied()
     }
@@ -98,7 +102,7 @@ pub(crate) fn run(jobs: &mut [KeyJob<'_>], budget: &Budget<'_>) {
     let mut moves = MOVES_IN_FIRST_ROUND;
     while budget.may_run() && jobs.iter().any(KeyJob::needs_turn) {
         run_round(jobs, moves, budget);
-        if jobs.iter().any(|job| job.progress == SearchStatus::Refuted) {
+        if jobs.iter().any(KeyJob::is_refuted) {
             return;
         }
         moves = moves.saturating_mul(8);
@@ -109,12 +113,8 @@ fn run_round(jobs: &mut [KeyJob<'_>], moves: u64, budget: &Budget<'_>) {
     let threads = jobs.iter().filter(|job| job.needs_turn()).count();
     let threads = threads.min(budget.limits.threads);
     let waiting = Mutex::new(jobs.iter_mut().filter(|job| job.needs_turn()));
-    let next = || {
-        waiting
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .next()
-    };
+    let lock = || waiting.lock().unwrap_or_else(PoisonError::into_inner);
+    let next = || lock().next();
     let work = || std::iter::from_fn(next).for_each(|job| job.take_turn(moves, budget));
     std::thread::scope(|scope| {
         for _ in 1..threads {

@@ -5,13 +5,13 @@ mod gather;
 use rustc_hash::FxHashSet;
 
 use super::empty_intervals::{BusySpan, BusyUnion, min_cover};
-use super::{Decision, Interval, LimitReached, NEVER, NONE, Time};
+use super::{Aborted, Decision, Interval, NEVER, NONE, Time};
 use crate::linearizability::limiter::Limiter;
 use crate::sort::sort_by_u64;
 
 /// An operation on any container.
 #[derive(Clone, Copy)]
-pub(crate) enum ContainerOp {
+pub(crate) enum ItemOp {
     Put(u32),
     /// Takes the value, or finds the container empty.
     Take(Option<u32>),
@@ -19,13 +19,13 @@ pub(crate) enum ContainerOp {
     Peek(Option<u32>),
 }
 
-/// Translates a history. `None` if `guard` refuses the memory.
+/// Translates a history. `None` if `limiter` refuses the memory.
 pub(super) fn translate<O>(
     intervals: &[Interval<O>],
-    role: impl Fn(&O) -> ContainerOp,
+    role: impl Fn(&O) -> ItemOp,
     limiter: &mut Limiter<'_>,
-) -> Option<Vec<Interval<ContainerOp>>> {
-    if !limiter.reserve(intervals.len() * size_of::<Interval<ContainerOp>>()) {
+) -> Option<Vec<Interval<ItemOp>>> {
+    if !limiter.reserve(intervals.len() * size_of::<Interval<ItemOp>>()) {
         return None;
     }
     let roles = intervals.iter().map(|it| it.with(role(&it.operation)));
@@ -35,21 +35,21 @@ pub(super) fn translate<O>(
 /// Operations that have no valid order.
 pub(super) type Blame = Vec<u32>;
 
-pub(super) enum MonitorError {
+pub(super) enum Failure {
     NotDistinct,
     Refuted(Blame),
     Stopped,
 }
 
-impl From<Blame> for MonitorError {
+impl From<Blame> for Failure {
     fn from(blame: Blame) -> Self {
-        MonitorError::Refuted(blame)
+        Failure::Refuted(blame)
     }
 }
 
-impl From<LimitReached> for MonitorError {
-    fn from(_: LimitReached) -> Self {
-        MonitorError::Stopped
+impl From<Aborted> for Failure {
+    fn from(_: Aborted) -> Self {
+        Failure::Stopped
     }
 }
 
@@ -57,7 +57,7 @@ impl From<LimitReached> for MonitorError {
 pub(super) const OP_BYTES: usize = 100;
 
 /// Stands for one of the takes with an unknown outcome.
-const UNKNOWN_TAKE: u32 = NONE - 1;
+const PENDING: u32 = NONE - 1;
 
 /// A value and the operations on it.
 ///
@@ -87,7 +87,7 @@ impl Lifespan {
 
     /// Whether taking it is optional.
     pub(super) fn may_stay(&self) -> bool {
-        self.take == UNKNOWN_TAKE
+        self.take == PENDING
     }
 
     /// When it is certainly inside.
@@ -116,8 +116,8 @@ struct EmptyRead {
 }
 
 /// The history of a container, by value.
-#[derive(Clone)]
-pub(super) struct ContainerLog {
+#[derive(Clone, Default)]
+pub(super) struct Contents {
     /// Sorted by the earliest time at which they can be taken.
     pub values: Vec<Lifespan>,
     peeks: Vec<PeekOp>,
@@ -126,8 +126,7 @@ pub(super) struct ContainerLog {
     pending: Vec<(Time, u32)>,
 }
 
-pub(super) type OrderFn<'a> =
-    dyn Fn(&ContainerLog, &mut Limiter<'_>) -> Result<Vec<u32>, MonitorError> + 'a;
+pub(super) type OrderFn<'a> = dyn Fn(&Contents, &mut Limiter<'_>) -> Result<Vec<u32>, Failure> + 'a;
 
 /// Decides a history. `order` finds an order of contents, or operations that refute the history.
 ///
@@ -139,21 +138,21 @@ pub(super) type OrderFn<'a> =
 /// 3. Values leave one by one, each time one that is to blame. An order proves the history valid,
 ///    but a failure proves nothing.
 ///
-/// `None` if the result is unknown, or `guard` stops the search.
+/// `None` if the result is unknown, or `limiter` stops the search.
 pub(super) fn decide(
-    intervals: &[Interval<ContainerOp>],
+    intervals: &[Interval<ItemOp>],
     order: &OrderFn<'_>,
     limiter: &mut Limiter<'_>,
 ) -> Option<Decision> {
-    let mut contents = match ContainerLog::new(intervals, limiter) {
+    let mut contents = match Contents::new(intervals, limiter) {
         Ok(contents) => contents,
-        Err(MonitorError::NotDistinct | MonitorError::Stopped) => return None,
-        Err(MonitorError::Refuted(blame)) => return Some(Decision::refuted(blame)),
+        Err(Failure::NotDistinct | Failure::Stopped) => return None,
+        Err(Failure::Refuted(blame)) => return Some(Decision::refuted(blame)),
     };
-    let mut order = |contents: &ContainerLog| match order(contents, limiter) {
+    let mut order = |contents: &Contents| match order(contents, limiter) {
         Ok(order) => Some(Ok(order)),
-        Err(MonitorError::Refuted(blame)) => Some(Err(blame)),
-        Err(MonitorError::NotDistinct | MonitorError::Stopped) => None,
+        Err(Failure::Refuted(blame)) => Some(Err(blame)),
+        Err(Failure::NotDistinct | Failure::Stopped) => None,
     };
     let mut blame = match order(&contents)? {
         Ok(order) => return Some(Decision::Order(order)),
@@ -162,8 +161,7 @@ pub(super) fn decide(
     if contents.pending.is_empty() {
         return Some(Decision::refuted(blame));
     }
-    let puts =
-        |operation: u32| matches!(intervals[operation as usize].operation, ContainerOp::Put(_));
+    let puts = |operation: u32| matches!(intervals[operation as usize].operation, ItemOp::Put(_));
     let mut all_let_go = contents.clone();
     all_let_go.release_all();
     match order(&all_let_go)? {
@@ -190,7 +188,7 @@ pub(super) fn decide(
 /// Limits the third attempt to a few seconds, as the number of operations that are ordered again.
 const STEPS_MAX: usize = 4_000_000;
 
-impl ContainerLog {
+impl Contents {
     /// Lets every value that stays inside leave after the first take with an unknown outcome.
     fn release_all(&mut self) {
         let Some(&(first, _)) = self.pending.first() else {
@@ -198,7 +196,7 @@ impl ContainerLog {
         };
         for place in 0..self.values.len() {
             if !self.values[place].is_taken() {
-                self.take(place, UNKNOWN_TAKE, first);
+                self.take(place, PENDING, first);
             }
         }
         sort_by_u64(&mut self.values, |held| held.last);
@@ -230,10 +228,7 @@ impl ContainerLog {
 
     /// The begin and number of the take with an unknown outcome that comes after `used` others.
     pub(super) fn pending_take(&self, used: usize) -> (Time, u32) {
-        self.pending
-            .get(used)
-            .copied()
-            .unwrap_or((NEVER, UNKNOWN_TAKE))
+        self.pending.get(used).copied().unwrap_or((NEVER, PENDING))
     }
 
     /// The looks at a value, sorted by invocation.
@@ -250,7 +245,7 @@ impl ContainerLog {
             let held = &self.values[place];
             blame.extend_from_slice(&[held.put, held.take, held.seen_by, held.last_by]);
         }
-        blame.retain(|&operation| operation < UNKNOWN_TAKE);
+        blame.retain(|&operation| operation < PENDING);
         blame
     }
 
@@ -298,24 +293,22 @@ impl ContainerLog {
     /// there are too few, or they began too late.
     fn assign_pending(
         &self,
-        intervals: &[Interval<ContainerOp>],
+        intervals: &[Interval<ItemOp>],
         puts: &dyn Fn(u32) -> bool,
         mut order: Vec<u32>,
     ) -> Option<Vec<u32>> {
         // Takes after the last completed operation are not needed.
-        let needed = order
-            .iter()
-            .rposition(|&it| it != UNKNOWN_TAKE && !puts(it));
+        let needed = order.iter().rposition(|&it| it != PENDING && !puts(it));
         let mut place = 0;
         order.retain(|&operation| {
             place += 1;
-            operation != UNKNOWN_TAKE || needed.is_some_and(|needed| place <= needed)
+            operation != PENDING || needed.is_some_and(|needed| place <= needed)
         });
         let used: FxHashSet<u32> = order.iter().copied().collect();
         let mut left = self.pending.iter().filter(|lost| !used.contains(&lost.1));
         let mut begun = 0;
         for operation in &mut order {
-            if *operation == UNKNOWN_TAKE {
+            if *operation == PENDING {
                 *operation = left.next()?.1;
             }
             let interval = &intervals[*operation as usize];

@@ -11,7 +11,7 @@
 
 use rustc_hash::FxHashMap;
 
-use super::{Decision, Interval, LimitReached, NEVER, NONE, Time, check_limit};
+use super::{Aborted, Decision, Interval, NEVER, NONE, Time, check_limit};
 use crate::linearizability::limiter::Limiter;
 use crate::sort::sort_by_u64;
 
@@ -122,7 +122,7 @@ impl<'a, L: AsRef<[u32]>> GrowingSet<'a, L> {
     fn new(
         intervals: &'a [Interval<Operation<L>>],
         limiter: &mut Limiter<'_>,
-    ) -> Result<Self, LimitReached> {
+    ) -> Result<Self, Aborted> {
         let mut set = GrowingSet {
             intervals,
             elements: Vec::new(),
@@ -196,18 +196,13 @@ impl<'a, L: AsRef<[u32]>> GrowingSet<'a, L> {
     }
 
     /// Orders the reads by inclusion, or returns reads that contradict each other.
-    fn order_reads(
-        &mut self,
-        limiter: &mut Limiter<'_>,
-    ) -> Result<Result<(), Vec<u32>>, LimitReached> {
+    fn order_reads(&mut self, limiter: &mut Limiter<'_>) -> Result<Result<(), Vec<u32>>, Aborted> {
         let mut reads = std::mem::take(&mut self.reads);
         sort_by_u64(&mut reads, |&(read, _)| {
             (self.read_result(read).len() as u64) << 32 | u64::from(self.interval(read).invoked)
         });
         let (mut seen, mut group) = (0, 0);
-        let mut size = reads
-            .first()
-            .map_or(0, |&(read, _)| self.read_result(read).len());
+        let mut size = reads.first().map_or(0, |it| self.read_result(it.0).len());
         for (read, of) in &mut reads {
             let listed = self.read_result(*read);
             group += u32::from(size < listed.len());

@@ -18,7 +18,7 @@ use std::collections::{BinaryHeap, VecDeque};
 
 use rustc_hash::FxHashMap;
 
-use super::{Decision, Endpoint, Interval, LimitReached, NONE, Time, check_limit, endpoints};
+use super::{Aborted, Decision, Endpoint, Interval, NONE, Time, check_limit, endpoints};
 use crate::linearizability::limiter::Limiter;
 
 /// An operation on a list that is empty at first. `L` is any type of list.
@@ -81,7 +81,7 @@ pub(super) fn find_order<L: AsRef<[u32]>>(
     intervals: &[Interval<Operation<L>>],
     list: &[u32],
     limiter: &mut Limiter<'_>,
-) -> Result<Result<Vec<u32>, Vec<u32>>, LimitReached> {
+) -> Result<Result<Vec<u32>, Vec<u32>>, Aborted> {
     let mut sweep = match LogSweep::new(intervals, list) {
         Ok(sweep) => sweep,
         Err(blame) => return Ok(Err(blame)),

@@ -12,15 +12,13 @@ mod copies;
 
 use std::collections::BTreeSet;
 
-use super::container::{
-    self, ContainerLog, ContainerOp, Lifespan, MonitorError, OP_BYTES, translate,
-};
+use super::container::{self, Contents, Failure, ItemOp, Lifespan, OP_BYTES, translate};
 use super::empty_intervals::{BusySpan, min_cover};
 use super::segment_tree::CountTree;
 use super::{Decision, Interval, NEVER, NONE, Time, check_limit};
 use crate::linearizability::limiter::Limiter;
 use crate::sort::argsort;
-use copies::PollMatching;
+use copies::Matching;
 
 /// An operation on a priority queue that is empty at first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -55,12 +53,12 @@ pub(crate) fn decide_within(
         First::Smallest => value,
         First::Largest => u32::MAX - value,
     };
-    if PollMatching::has_duplicates(intervals) {
-        return PollMatching::new(intervals, limiter)?.decide(&rank, limiter);
+    if Matching::has_duplicates(intervals) {
+        return Matching::new(intervals, limiter)?.decide(&rank, limiter);
     }
     let role = |operation: &Operation| match *operation {
-        Operation::Insert(value) => ContainerOp::Put(value),
-        Operation::Poll(value) => ContainerOp::Take(value),
+        Operation::Insert(value) => ItemOp::Put(value),
+        Operation::Poll(value) => ItemOp::Take(value),
     };
     decide_distinct(&translate(intervals, role, limiter)?, &rank, limiter)
 }
@@ -68,21 +66,21 @@ pub(crate) fn decide_within(
 /// Decides a history in which every inserted value has its own number. `rank` orders them by priority,
 /// and may be the same for several.
 fn decide_distinct(
-    roles: &[Interval<ContainerOp>],
+    roles: &[Interval<ItemOp>],
     rank: &dyn Fn(u32) -> u32,
     limiter: &mut Limiter<'_>,
 ) -> Option<Decision> {
     let rank = |held: &Lifespan| rank(held.value);
     let order =
-        |contents: &ContainerLog, limiter: &mut Limiter<'_>| find_order(contents, &rank, limiter);
+        |contents: &Contents, limiter: &mut Limiter<'_>| find_order(contents, &rank, limiter);
     container::decide(roles, &order, limiter)
 }
 
 fn find_order(
-    contents: &ContainerLog,
+    contents: &Contents,
     rank: &dyn Fn(&Lifespan) -> u32,
     limiter: &mut Limiter<'_>,
-) -> Result<Vec<u32>, MonitorError> {
+) -> Result<Vec<u32>, Failure> {
     let held = &contents.values;
     let by_rank = argsort(held.len(), &|value| rank(&held[value]).into());
     let by_rank: Vec<usize> = by_rank.iter().map(|&value| value as usize).collect();
@@ -159,15 +157,11 @@ fn find_order(
 
 /// When a value is inside if no poll of unknown outcome takes it.
 fn busy_span(value: usize, held: &Lifespan) -> BusySpan {
-    let inside = held.inside(value);
-    BusySpan {
-        before: if held.may_stay() {
-            NEVER
-        } else {
-            inside.before
-        },
-        ..inside
+    let mut inside = held.inside(value);
+    if held.may_stay() {
+        inside.before = NEVER;
     }
+    inside
 }
 
 /// An event at a moment. Polls come first, by priority, then operations that found the queue empty.
@@ -196,7 +190,7 @@ struct FreeMoments {
 }
 
 impl FreeMoments {
-    fn new(contents: &ContainerLog) -> Self {
+    fn new(contents: &Contents) -> Self {
         let lasts = contents.values.iter().map(|held| held.last);
         let mut moments: Vec<Time> = lasts.chain(contents.pending_starts()).collect();
         moments.sort_unstable();

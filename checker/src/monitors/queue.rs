@@ -14,9 +14,7 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use super::container::{
-    self, Blame, ContainerLog, ContainerOp, Lifespan, MonitorError, OP_BYTES, translate,
-};
+use super::container::{self, Blame, Contents, Failure, ItemOp, Lifespan, OP_BYTES, translate};
 use super::{Decision, Interval, Time, check_limit};
 use crate::linearizability::limiter::Limiter;
 use crate::sort::{argsort, sort_by_u64};
@@ -36,25 +34,19 @@ pub enum Operation {
 /// some histories with dequeues of unknown outcome.
 pub fn decide(intervals: &[Interval<Operation>]) -> Option<Decision> {
     let role = |operation: &Operation| match *operation {
-        Operation::Enqueue(value) => ContainerOp::Put(value),
-        Operation::Dequeue(value) => ContainerOp::Take(value),
-        Operation::Peek(value) => ContainerOp::Peek(value),
+        Operation::Enqueue(value) => ItemOp::Put(value),
+        Operation::Dequeue(value) => ItemOp::Take(value),
+        Operation::Peek(value) => ItemOp::Peek(value),
     };
     let limiter = &mut Limiter::none();
-    decide_within(&translate(intervals, role, limiter)?, limiter)
+    decide_ops(&translate(intervals, role, limiter)?, limiter)
 }
 
-pub(crate) fn decide_within(
-    roles: &[Interval<ContainerOp>],
-    limiter: &mut Limiter<'_>,
-) -> Option<Decision> {
-    container::decide(roles, &find_order, limiter)
+pub(crate) fn decide_ops(ops: &[Interval<ItemOp>], limiter: &mut Limiter<'_>) -> Option<Decision> {
+    container::decide(ops, &find_order, limiter)
 }
 
-fn find_order(
-    contents: &ContainerLog,
-    limiter: &mut Limiter<'_>,
-) -> Result<Vec<u32>, MonitorError> {
+fn find_order(contents: &Contents, limiter: &mut Limiter<'_>) -> Result<Vec<u32>, Failure> {
     let moments = contents.empty_moments()?;
     let mut builder = OrderBuilder {
         contents,
@@ -110,7 +102,7 @@ impl FrontTime {
 }
 
 /// Computes when the values are in front, outside the times that belong to others.
-fn front_times(contents: &ContainerLog) -> Result<Vec<FrontTime>, Blame> {
+fn front_times(contents: &Contents) -> Result<Vec<FrontTime>, Blame> {
     let all = contents.values.iter().map(|held| {
         let loose = held.last <= held.seen;
         let time = match loose {
@@ -164,7 +156,7 @@ fn front_times(contents: &ContainerLog) -> Result<Vec<FrontTime>, Blame> {
 }
 
 struct OrderBuilder<'a> {
-    contents: &'a ContainerLog,
+    contents: &'a Contents,
     fronts: Vec<FrontTime>,
     /// The number of dequeues of unknown outcome that the order uses.
     lost_used: usize,
@@ -183,18 +175,17 @@ impl OrderBuilder<'_> {
         since: Time,
         is_last: bool,
         limiter: &mut Limiter<'_>,
-    ) -> Result<(), MonitorError> {
+    ) -> Result<(), Failure> {
         let contents = self.contents;
-        let values = self.sort_values(part, limiter)?;
+        let values = self.sort_part(part, limiter)?;
         // Values that may stay do so if none behind them comes to the front.
         let behind = values.iter().rposition(|&value| {
             let held = &contents.values[value];
             !held.may_stay() || !contents.peeks_of(held).is_empty()
         });
-        let gone = if is_last {
-            behind.unwrap_or(0)
-        } else {
-            values.len()
+        let gone = match is_last {
+            true => behind.unwrap_or(0),
+            false => values.len(),
         };
         let (mut put, mut seen) = (since, since);
         let mut puts = Vec::with_capacity(values.len());
@@ -232,11 +223,7 @@ impl OrderBuilder<'_> {
     }
 
     /// The values in the order in which they pass through the queue.
-    fn sort_values(
-        &self,
-        part: &[usize],
-        limiter: &mut Limiter<'_>,
-    ) -> Result<Vec<usize>, MonitorError> {
+    fn sort_part(&self, part: &[usize], limiter: &mut Limiter<'_>) -> Result<Vec<usize>, Failure> {
         let held = |value: usize| &self.contents.values[part[value]];
         let put = |value: &usize| TimeSpan {
             from: self.contents.values[*value].put_from,

@@ -62,19 +62,19 @@ impl MinTree {
         &self,
         from: usize,
         to: usize,
-        mut will_do: impl FnMut(usize) -> bool,
+        mut test: impl FnMut(usize) -> bool,
     ) -> Option<usize> {
         let (mut from, mut to) = (from + self.width, to + self.width);
         while from < to {
             if from % 2 == 1 {
-                if will_do(from) {
+                if test(from) {
                     return Some(from);
                 }
                 from += 1;
             }
             if to % 2 == 1 {
                 to -= 1;
-                if will_do(to) {
+                if test(to) {
                     return Some(to);
                 }
             }

@@ -118,9 +118,7 @@ pub(crate) fn decide_within(
             None => None,
         });
     }
-    sweep
-        .elements
-        .resize_with(places.len(), ElementBit::default);
+    sweep.elements.resize_with(places.len(), Default::default);
     for end in endpoints(intervals) {
         check_limit(limiter, OP_BYTES * intervals.len()).ok()?;
         let operation = end.operation as usize;
@@ -145,7 +143,7 @@ pub(crate) fn decide_within(
 }
 
 /// No operation is left that could flip the bit.
-struct NoFlipLeft;
+struct NoFlip;
 
 struct SetSweep<'a> {
     intervals: &'a [Interval<Operation>],
@@ -186,7 +184,7 @@ impl SetSweep<'_> {
         }
     }
 
-    fn complete(&mut self, element: usize, operation: u32, role: BitOp) -> Result<(), NoFlipLeft> {
+    fn complete(&mut self, element: usize, operation: u32, role: BitOp) -> Result<(), NoFlip> {
         let is_forced = !self.done[operation as usize];
         while !self.done[operation as usize] {
             self.flip(element)?;
@@ -200,13 +198,11 @@ impl SetSweep<'_> {
         Ok(())
     }
 
-    fn flip(&mut self, element: usize) -> Result<(), NoFlipLeft> {
+    fn flip(&mut self, element: usize) -> Result<(), NoFlip> {
         let this = &mut self.elements[element];
         let to = usize::from(!this.present);
         let first = this.flips[to].pop().map(|Reverse((_, flip))| flip);
-        let flip = first
-            .or_else(|| this.optional[to].pop())
-            .ok_or(NoFlipLeft)?;
+        let flip = first.or_else(|| this.optional[to].pop()).ok_or(NoFlip)?;
         this.present = !this.present;
         this.reason.push(flip);
         for operation in std::iter::once(flip).chain(this.sights[to].drain(..)) {

@@ -13,9 +13,7 @@
 //! Removing one value and deciding the rest is an idea of Lee and Mathur, "Efficient
 //! Decrease-and-Conquer Linearizability Monitoring", OOPSLA 2025.
 
-use super::container::{
-    self, ContainerLog, ContainerOp, Lifespan, MonitorError, OP_BYTES, translate,
-};
+use super::container::{self, Contents, Failure, ItemOp, Lifespan, OP_BYTES, translate};
 use super::empty_intervals::{BusySpan, min_cover};
 use super::segment_tree::{CountTree, MinTree};
 use super::{Decision, Interval, NEVER, Time, check_limit};
@@ -34,24 +32,18 @@ pub enum Operation {
 /// histories with pops of unknown outcome.
 pub fn decide(intervals: &[Interval<Operation>]) -> Option<Decision> {
     let role = |operation: &Operation| match *operation {
-        Operation::Push(value) => ContainerOp::Put(value),
-        Operation::Pop(value) => ContainerOp::Take(value),
+        Operation::Push(value) => ItemOp::Put(value),
+        Operation::Pop(value) => ItemOp::Take(value),
     };
     let limiter = &mut Limiter::none();
-    decide_within(&translate(intervals, role, limiter)?, limiter)
+    decide_ops(&translate(intervals, role, limiter)?, limiter)
 }
 
-pub(crate) fn decide_within(
-    roles: &[Interval<ContainerOp>],
-    limiter: &mut Limiter<'_>,
-) -> Option<Decision> {
-    container::decide(roles, &find_order, limiter)
+pub(crate) fn decide_ops(ops: &[Interval<ItemOp>], limiter: &mut Limiter<'_>) -> Option<Decision> {
+    container::decide(ops, &find_order, limiter)
 }
 
-fn find_order(
-    contents: &ContainerLog,
-    limiter: &mut Limiter<'_>,
-) -> Result<Vec<u32>, MonitorError> {
+fn find_order(contents: &Contents, limiter: &mut Limiter<'_>) -> Result<Vec<u32>, Failure> {
     let moments = contents.empty_moments()?;
     let mut stack = StackValues::new(&contents.values);
     // A stack of tasks, with the next one on top.

@@ -106,11 +106,8 @@ impl Specification for Lease {
             (Release(process, term), Some(Done)) => (*state == held(process, term)).then_some(over),
             (Release(process, term), None)
             | (Renew(process, term) | Release(process, term), Some(Refused)) => {
-                Some(if *state == held(process, term) {
-                    over
-                } else {
-                    *state
-                })
+                let is_held = *state == held(process, term);
+                Some(if is_held { over } else { *state })
             }
             (Acquire(_), Some(Done)) | (Renew(..) | Release(..), Some(LeaseReturn::Term(_))) => {
                 None

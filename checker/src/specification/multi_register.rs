@@ -317,7 +317,6 @@ impl Recorded for MultiRegister {
     }
 }
 
-/// The state in which one register has its own value.
 fn singleton(key: &Value, value: &Value) -> Registers {
     let mut registers = Registers::new();
     registers.insert(key.clone(), value.clone());

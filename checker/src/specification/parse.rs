@@ -4,7 +4,6 @@ use tribunal_histories::Value;
 
 use super::RawCall;
 
-/// The error for an unknown operation.
 pub(super) fn unknown_op(asked: RawCall<'_>, functions: &[&str]) -> String {
     let functions = functions.join(", ");
     format!("an operation ({functions}), found {:?}", asked.f)

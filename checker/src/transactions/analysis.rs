@@ -1,17 +1,18 @@
-//! Transactions before their judge: one level after the other.
+//! Checks transactions at one level after another.
 
 use std::cell::OnceCell;
 
 use tribunal_histories::transactions::{MicroEffect, ReadResult, Transactions, TxnOutcome};
 use tribunal_histories::{History, HistoryError, Nil};
 
-use super::anomaly::{Anomaly, TxnEvidence};
+use super::anomaly::{Anomaly, Evidence};
 use super::brute_force::SmallHistory;
-use super::cycles::{self, RO};
-use super::graph::{BareGraph, GraphBuilder, RW, TxnGraph};
+use super::cycles::{self, CycleResult, RO};
+use super::graph::{BareGraph, EdgeSink, RW, TxnGraph};
 use super::level::{ExtraOrder, Guarantee, Level, Levels};
+use super::order::{self, OrderResult};
 use super::versions::VersionIndex;
-use super::{Report, Witness, WitnessTxn, explain, lost_update, order, visible};
+use super::{Report, Witness, WitnessTxn, explain, lost_update, visible};
 use crate::linearizability::budget::Budget;
 use crate::{Limit, Limits, Verdict};
 
@@ -40,7 +41,7 @@ impl DuplicateAppend {
 /// What is known of a level.
 pub(super) enum LevelResult {
     Holds,
-    Broken(Anomaly, TxnEvidence),
+    Broken(Anomaly, Evidence),
     /// Neither is known; which limit was met, if one was.
     Open(Option<Limit>),
 }
@@ -114,7 +115,7 @@ impl<'a> Analysis<'a> {
     pub(super) fn versions_for(&self, level: Level) -> Option<&VersionIndex<'a>> {
         let versions = &self.versions;
         let is_free =
-            versions.findings.first_forbidden(level.guarantee).is_none() && !versions.is_broken;
+            versions.findings.forbidden_at(level.guarantee).is_none() && !versions.is_broken;
         let has_cycle = || cycles::may_exist(self.outline(level.keeps_to), level);
         (is_free && !has_cycle()).then_some(versions)
     }
@@ -128,7 +129,7 @@ impl<'a> Analysis<'a> {
         if self
             .versions
             .findings
-            .first_forbidden(level.guarantee)
+            .forbidden_at(level.guarantee)
             .is_some()
         {
             return Some(false);
@@ -142,14 +143,14 @@ impl<'a> Analysis<'a> {
 
     pub(super) fn check_level(&self, level: Level, budget: Option<&Budget<'_>>) -> Report {
         let VersionIndex { all, findings, .. } = &self.versions;
-        let finding = findings.first_forbidden(level.guarantee);
+        let finding = findings.forbidden_at(level.guarantee);
         // A search says no more where something is wrong already.
         let budget = budget.filter(|_| finding.is_none());
         let found = self.check_cycles(level, budget, true);
         let mut anomalies: Vec<Anomaly> = findings.0.iter().map(|(anomaly, _)| *anomaly).collect();
         let invoked = |txn: &u32| all.txns[*txn as usize].invoked;
         let show = |txn: &u32| WitnessTxn::new(all, *txn);
-        let witness = |(anomaly, evidence): &(Anomaly, TxnEvidence)| {
+        let witness = |(anomaly, evidence): &(Anomaly, Evidence)| {
             let transactions = evidence.transactions.iter();
             Witness {
                 anomaly: *anomaly,
@@ -204,22 +205,22 @@ impl<'a> Analysis<'a> {
         let mut is_open = false;
         if cycles::may_exist(outline, level) {
             if !explains && cycles::is_decided_by_kinds(level.guarantee) {
-                return LevelResult::Broken(Anomaly::NoOrder, TxnEvidence::default());
+                return LevelResult::Broken(Anomaly::NoOrder, Evidence::default());
             }
             let mut graph = versions.graph(level.keeps_to);
             self.mark_read_only(level, &mut graph);
             match cycles::find(&graph, level) {
-                cycles::CycleResult::Cycle(cycle) => {
+                CycleResult::Cycle(cycle) => {
                     let (anomaly, evidence) = explain::evidence(versions.all, &graph, &cycle);
                     return LevelResult::Broken(anomaly, evidence);
                 }
-                cycles::CycleResult::Ended => is_open = true,
-                cycles::CycleResult::None => {}
+                CycleResult::Ended => is_open = true,
+                CycleResult::None => {}
             }
         }
         match level.guarantee {
             // Any order of what depends on nothing else will do.
-            ReadUncommitted | ReadCommitted if !versions.has_ambiguity() => {
+            ReadUncommitted | ReadCommitted if !versions.is_ambiguous() => {
                 return LevelResult::Holds;
             }
             MonotonicAtomicView | ReadAtomic | Causal => {
@@ -252,7 +253,7 @@ impl<'a> Analysis<'a> {
             UpdateSerializable => (level, at(Serializable)),
             _ => (at(ParallelSnapshotIsolation), at(SnapshotIsolation)),
         };
-        let is_free = |level: Level| versions.findings.first_forbidden(level.guarantee).is_none();
+        let is_free = |level: Level| versions.findings.forbidden_at(level.guarantee).is_none();
         if is_free(guessed) && self.holds_in_time_order(guessed) {
             return LevelResult::Holds;
         }
@@ -266,7 +267,7 @@ impl<'a> Analysis<'a> {
             return match small.holds(&mut may_run) {
                 Some(true) => LevelResult::Holds,
                 Some(false) => {
-                    let evidence = TxnEvidence::without_order(small.blamed(&mut may_run));
+                    let evidence = Evidence::without_order(small.blamed(&mut may_run));
                     LevelResult::Broken(Anomaly::NoOrder, evidence)
                 }
                 None => LevelResult::Open(Some(Limit::from_budget(budget, UNSOUND))),
@@ -278,35 +279,33 @@ impl<'a> Analysis<'a> {
             return LevelResult::Open(None);
         }
         match order::find(versions, decided, budget) {
-            order::OrderResult::Order(_) => LevelResult::Holds,
-            order::OrderResult::None(anomaly, evidence) if decided == level => {
+            OrderResult::Order(_) => LevelResult::Holds,
+            OrderResult::None(anomaly, evidence) if decided == level => {
                 LevelResult::Broken(anomaly, evidence)
             }
-            order::OrderResult::None(..) => LevelResult::Open(None),
-            order::OrderResult::Unknown => {
-                LevelResult::Open(Some(Limit::from_budget(budget, UNSOUND)))
-            }
+            OrderResult::None(..) => LevelResult::Open(None),
+            OrderResult::Unknown => LevelResult::Open(Some(Limit::from_budget(budget, UNSOUND))),
         }
     }
 
     /// Whether a level holds if versions whose order nobody knows came in that of time.
     fn holds_in_time_order(&self, level: Level) -> bool {
         let versions = &self.versions;
-        if versions.has_ambiguity() {
+        if versions.is_ambiguous() {
             return false;
         }
-        let (count, guess) = (versions.all.txns.len(), |sink: &mut GraphBuilder| {
+        let (count, guess) = (versions.all.txns.len(), |sink: &mut EdgeSink| {
             versions.relate_guessed(level, sink)
         });
-        if !cycles::may_exist(&GraphBuilder::outline(count, &guess), level) {
+        if !cycles::may_exist(&EdgeSink::outline(count, &guess), level) {
             return true;
         }
         if cycles::is_decided_by_kinds(level.guarantee) {
             return false;
         }
-        let mut graph = GraphBuilder::graph(count, &guess);
+        let mut graph = EdgeSink::graph(count, &guess);
         self.mark_read_only(level, &mut graph);
-        matches!(cycles::find(&graph, level), cycles::CycleResult::None)
+        matches!(cycles::find(&graph, level), CycleResult::None)
     }
 
     /// Gives read-write edges of those that only read a kind of their own, where that matters.
@@ -349,10 +348,8 @@ fn base_report(all: &Transactions) -> Report {
         MicroEffect::Reads(ReadResult::Nothing) => all.nil == Nil::Initial,
         MicroEffect::Reads(_) => true,
     };
-    let committed = all
-        .txns
-        .iter()
-        .filter(|txn| txn.fate == TxnOutcome::Committed);
+    let fates = all.txns.iter().map(|txn| txn.fate);
+    let committed = fates.filter(|&fate| fate == TxnOutcome::Committed);
     Report {
         verdict: Verdict::Valid,
         anomalies: Vec::new(),

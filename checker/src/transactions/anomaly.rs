@@ -136,17 +136,17 @@ impl Serialize for Anomaly {
 /// What shows an anomaly, in words that call the transactions T1, T2 and so
 /// on.
 #[derive(Clone, Debug, Default)]
-pub(super) struct TxnEvidence {
+pub(super) struct Evidence {
     pub(super) why: Vec<String>,
     pub(super) transactions: Vec<u32>,
     /// The edges of a cycle, each with the sentence at its place.
     pub(super) links: Vec<Link>,
 }
 
-impl TxnEvidence {
+impl Evidence {
     /// That transactions have no order.
     pub(super) fn without_order(transactions: Vec<u32>) -> Self {
-        TxnEvidence {
+        Evidence {
             why: vec!["whichever write comes first, some read contradicts it".to_owned()],
             transactions,
             links: Vec::new(),
@@ -156,12 +156,12 @@ impl TxnEvidence {
 
 /// Anomalies in their order, each with what showed it first.
 #[derive(Debug, Default)]
-pub(super) struct AnomalyList(pub(super) Vec<(Anomaly, TxnEvidence)>);
+pub(super) struct AnomalyList(pub(super) Vec<(Anomaly, Evidence)>);
 
 impl AnomalyList {
     pub(super) fn add(&mut self, anomaly: Anomaly, transactions: &[u32], why: &dyn Fn() -> String) {
         if let Err(place) = self.search(anomaly) {
-            let evidence = TxnEvidence {
+            let evidence = Evidence {
                 why: vec![why()],
                 transactions: transactions.to_vec(),
                 links: Vec::new(),
@@ -171,13 +171,9 @@ impl AnomalyList {
     }
 
     /// The plainest that a guarantee does not allow.
-    pub(super) fn first_forbidden(&self, guarantee: Guarantee) -> Option<&(Anomaly, TxnEvidence)> {
-        let mut all = self.0.iter();
-        all.find(|(anomaly, _)| {
-            anomaly
-                .forbidden_by()
-                .is_none_or(|it| guarantee.implies(it))
-        })
+    pub(super) fn forbidden_at(&self, guarantee: Guarantee) -> Option<&(Anomaly, Evidence)> {
+        let forbids = |it: Anomaly| it.forbidden_by().is_none_or(|by| guarantee.implies(by));
+        self.0.iter().find(|(anomaly, _)| forbids(*anomaly))
     }
 
     /// Where an anomaly is, or belongs.

@@ -33,9 +33,11 @@ use tribunal_histories::{History, HistoryError, Operation, Outcome, Value};
 
 use crate::heap_size;
 use crate::linearizability::budget::Budget;
+use crate::linearizability::limiter::MayRun;
 use crate::sort::sort_by_u64;
 use crate::verdict::{Limit, began_at};
 use crate::{Limits, Verdict};
+use order::{BankKind, BankResult, StuckAt, TimedOp};
 
 /// The operation that moves money.
 pub const TRANSFER: &str = "transfer";
@@ -124,13 +126,8 @@ pub struct Witness {
 
 impl fmt::Display for Witness {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "{}: {} {}",
-            self.anomaly.name(),
-            self.why,
-            began_at(&self.operations)
-        )
+        let (name, began) = (self.anomaly.name(), began_at(&self.operations));
+        write!(f, "{name}: {} {began}", self.why)
     }
 }
 
@@ -410,11 +407,8 @@ impl BankChecker {
                 difference: total - self.total,
             });
         }
-        let overdrawn = read
-            .balances
-            .iter()
-            .find(|(_, it)| as_int(it).is_some_and(|it| it < 0));
-        match overdrawn {
+        let mut balances = read.balances.iter();
+        match balances.find(|(_, it)| as_int(it).is_some_and(|it| it < 0)) {
             Some((name, balance)) if !self.negative_balances => finding(
                 BankAnomaly::NegativeValue,
                 format!("a read found {balance} in account {name}"),
@@ -440,11 +434,9 @@ impl BankChecker {
         may_be_old: bool,
         budget: &Budget<'_>,
     ) -> Verdict<Witness> {
-        let accounts = (0..).zip(self.initial.keys());
-        let accounts: FxHashMap<&str, u32> = accounts
-            .map(|(number, name)| (name.as_str(), number))
-            .collect();
-        let mut named: Vec<(&Operation, order::TimedOp)> = Vec::new();
+        let names = self.initial.keys().map(String::as_str);
+        let accounts: FxHashMap<&str, u32> = names.zip(0..).collect();
+        let mut named: Vec<(&Operation, TimedOp)> = Vec::new();
         for transfer in transfers {
             let operation = transfer.operation;
             if operation.outcome == Outcome::Fail || transfer.changes_nothing() {
@@ -459,10 +451,10 @@ impl BankChecker {
             let amount = transfer.amount.saturating_abs();
             named.push((
                 operation,
-                order::TimedOp {
+                TimedOp {
                     invoked: operation.invoked,
                     completed: operation.completed.filter(|_| is_ok),
-                    kind: order::BankKind::Transfer(order::Transfer { from, to, amount }),
+                    kind: BankKind::Transfer(order::Transfer { from, to, amount }),
                 },
             ));
         }
@@ -473,15 +465,15 @@ impl BankChecker {
         for read in reads {
             named.push((
                 read.operation,
-                order::TimedOp {
+                TimedOp {
                     invoked: read.operation.invoked,
                     completed: read.operation.completed,
-                    kind: order::BankKind::Read(found(read)),
+                    kind: BankKind::Read(found(read)),
                 },
             ));
         }
         sort_by_u64(&mut named, |(operation, _)| operation.invoked);
-        let (named, all): (Vec<&Operation>, Vec<order::TimedOp>) = named.into_iter().unzip();
+        let (named, all): (Vec<&Operation>, Vec<TimedOp>) = named.into_iter().unzip();
         let starts = match reads.first() {
             _ if is_known => vec![self.initial.values().copied().collect()],
             Some(first) => self.initial_guesses(first.operation, found(first), &all, may_be_old),
@@ -492,13 +484,13 @@ impl BankChecker {
         let mut first_stuck = None;
         for start in &starts {
             let found = match may_be_old {
-                true => self.with_snapshots(start, &all, &mut may_run),
+                true => self.snapshot_order(start, &all, &mut may_run),
                 false => order::find(start, &all, self.negative_balances, &mut may_run),
             };
             match found {
-                order::BankResult::Order => return Verdict::Valid,
-                order::BankResult::None(stuck) => first_stuck = first_stuck.or(Some(stuck)),
-                order::BankResult::Ended => {
+                BankResult::Order => return Verdict::Valid,
+                BankResult::None(stuck) => first_stuck = first_stuck.or(Some(stuck)),
+                BankResult::Ended => {
                     return Verdict::Unknown(Limit::from_budget(budget, ""));
                 }
             }
@@ -523,13 +515,13 @@ impl BankChecker {
         &self,
         first: &Operation,
         found: Vec<i64>,
-        all: &[order::TimedOp],
+        all: &[TimedOp],
         may_be_old: bool,
     ) -> Vec<Vec<i64>> {
         let mut start = found;
         let mut others = Vec::new();
         for operation in all {
-            let order::BankKind::Transfer(transfer) = operation.kind else {
+            let BankKind::Transfer(transfer) = operation.kind else {
                 continue;
             };
             let is_over = operation.completed.is_some_and(|at| at < first.invoked);
@@ -561,23 +553,23 @@ impl BankChecker {
 
     /// Looks for an order of transfers in which each read finds what was there at some moment
     /// before it ended. Most found that while they ran, or not long before.
-    fn with_snapshots(
+    fn snapshot_order(
         &self,
         start: &[i64],
-        all: &[order::TimedOp],
-        may_run: &mut dyn FnMut(usize) -> bool,
-    ) -> order::BankResult {
+        all: &[TimedOp],
+        may_run: &mut MayRun<'_>,
+    ) -> BankResult {
         let may_overdraw = self.negative_balances;
         let mut found = order::find(start, all, may_overdraw, may_run);
         for age in AGES {
-            let order::BankResult::None(order::StuckAt { read, .. }) = found else {
+            let BankResult::None(StuckAt { read, .. }) = found else {
                 break;
             };
             // It may have found what never was there, whatever others found.
-            if matches!(all[read].kind, order::BankKind::Read(_)) {
+            if matches!(all[read].kind, BankKind::Read(_)) {
                 let alone = |place| (place == read).then_some(u64::MAX);
                 let alone = with_old_reads(start, all, &alone, true, may_run);
-                if matches!(alone, order::BankResult::None(_)) {
+                if matches!(alone, BankResult::None(_)) {
                     return alone;
                 }
             }
@@ -591,26 +583,25 @@ impl BankChecker {
 /// began; reads that have no such `age` are left out.
 fn with_old_reads(
     start: &[i64],
-    all: &[order::TimedOp],
+    all: &[TimedOp],
     age: &dyn Fn(usize) -> Option<u64>,
     may_overdraw: bool,
-    may_run: &mut dyn FnMut(usize) -> bool,
-) -> order::BankResult {
-    let older = |(place, operation): (usize, &order::TimedOp)| {
+    may_run: &mut MayRun<'_>,
+) -> BankResult {
+    let older = |(place, operation): (usize, &TimedOp)| {
         let age = match operation.kind {
-            order::BankKind::Read(_) => age(place)?,
-            order::BankKind::Transfer(_) => 0,
+            BankKind::Read(_) => age(place)?,
+            BankKind::Transfer(_) => 0,
         };
         let mut operation = operation.clone();
         operation.invoked = operation.invoked.saturating_sub(age);
         Some((place, operation))
     };
-    let mut older: Vec<(usize, order::TimedOp)> =
-        all.iter().enumerate().filter_map(older).collect();
+    let mut older: Vec<(usize, TimedOp)> = all.iter().enumerate().filter_map(older).collect();
     sort_by_u64(&mut older, |(_, operation)| operation.invoked);
-    let (places, older): (Vec<usize>, Vec<order::TimedOp>) = older.into_iter().unzip();
+    let (places, older): (Vec<usize>, Vec<TimedOp>) = older.into_iter().unzip();
     match order::find(start, &older, may_overdraw, may_run) {
-        order::BankResult::None(stuck) => order::BankResult::None(order::StuckAt {
+        BankResult::None(stuck) => BankResult::None(StuckAt {
             read: places[stuck.read],
             missing: None,
         }),
@@ -620,7 +611,7 @@ fn with_old_reads(
 
 /// What is wrong with a read that no order accounts for, perhaps since it lacks a
 /// transfer; or with a transfer.
-fn order_witness(operations: &[&Operation], stuck: &order::StuckAt) -> Witness {
+fn order_witness(operations: &[&Operation], stuck: &StuckAt) -> Witness {
     let missing = stuck.missing.map(|place| operations[place]);
     let (anomaly, why) = match missing {
         Some(transfer) => {
@@ -660,9 +651,7 @@ impl TransferOp<'_> {
 impl BadRead {
     fn witness(self, read: &BankRead<'_>, transfers: &[TransferOp<'_>]) -> Witness {
         let mut operations = vec![read.operation.invoked];
-        let torn = transfers
-            .iter()
-            .filter(|transfer| self.may_explain(transfer, read));
+        let torn = transfers.iter().filter(|it| self.may_explain(it, read));
         operations.extend(torn.map(|transfer| transfer.operation.invoked));
         Witness {
             anomaly: self.anomaly,

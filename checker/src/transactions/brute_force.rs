@@ -6,8 +6,6 @@
 //! that is known of the order only adds to them, and no level forgives more for that. So what
 //! some pairs break stays broken, and a pair that can only come one way round needs no trial.
 
-use tribunal_histories::transactions::TxnOutcome;
-
 use super::level::{ExtraOrder, Guarantee, Level};
 use super::versions::{INITIAL, VersionIndex};
 use crate::small::set_bits;
@@ -15,7 +13,6 @@ use crate::small::set_bits;
 /// So many transactions are few.
 const TRANSACTIONS_MAX: usize = 64;
 
-/// A set of transactions.
 type TxnSet = u64;
 
 /// The transactions that each one stands before.
@@ -134,9 +131,7 @@ impl SmallHistory {
         reads.sort_unstable_by_key(|read| read.place);
         let before = |&one: &u32| {
             let (first, later) = (&all.txns[one as usize], (0..).zip(&names));
-            let ended = first
-                .completed()
-                .filter(|_| first.fate == TxnOutcome::Committed);
+            let ended = super::commit_event(first);
             let is_before = |(_, other): &(usize, &u32)| {
                 let next = &all.txns[**other as usize];
                 let is_next = first.process == next.process && one < **other;
@@ -164,7 +159,7 @@ impl SmallHistory {
             later: self.later.clone(),
             seen: vec![None; self.reads.len()],
         };
-        self.search_from(order, may_run)
+        self.search(order, may_run)
     }
 
     /// As few of the transactions as have no order by themselves.
@@ -191,11 +186,7 @@ impl SmallHistory {
         left
     }
 
-    fn search_from(
-        &self,
-        mut order: VersionOrder,
-        may_run: &mut dyn FnMut() -> bool,
-    ) -> Option<bool> {
+    fn search(&self, mut order: VersionOrder, may_run: &mut dyn FnMut() -> bool) -> Option<bool> {
         if !may_run() {
             return None;
         }
@@ -208,7 +199,7 @@ impl SmallHistory {
             for &writer in &self.reads[place].writers {
                 let mut next = order.clone();
                 next.seen[place] = Some(writer);
-                if self.search_from(next, may_run)? {
+                if self.search(next, may_run)? {
                     return Some(true);
                 }
             }
@@ -246,7 +237,7 @@ impl SmallHistory {
             return Some(true);
         };
         for way in ways {
-            if self.search_from(way, may_run)? {
+            if self.search(way, may_run)? {
                 return Some(true);
             }
         }
@@ -345,13 +336,10 @@ impl SmallHistory {
                     let writers = self.writers.iter().fold(0, |all, writers| all | writers);
                     let of = |writes: bool| {
                         let rows = (0..).zip(rw);
-                        let row = |(txn, row): (usize, &TxnSet)| match (writers >> txn & 1 == 1)
-                            == writes
-                        {
-                            true => *row,
-                            false => 0,
-                        };
-                        rows.map(row).collect()
+                        let counts = |txn: usize| (writers >> txn & 1 == 1) == writes;
+                        let rows =
+                            rows.map(|(txn, row): (_, &TxnSet)| if counts(txn) { *row } else { 0 });
+                        rows.collect()
                     };
                     let updates = closure(union(&dependencies, &of(true)));
                     !is_irreflexive(&updates) || !is_irreflexive(&compose(&of(false), &updates))

@@ -8,7 +8,7 @@ use tribunal_histories::transactions::atoms::Atom;
 use tribunal_histories::transactions::{MicroEffect, ReadResult, Transactions, TxnOutcome};
 
 use super::level::{ExtraOrder, Guarantee, Level};
-use super::{Analysis, order};
+use super::{Analysis, OrderResult, order};
 use crate::Limits;
 use crate::linearizability::budget::Budget;
 
@@ -37,12 +37,8 @@ impl Analysis<'_> {
         };
         let versions = self.versions_for(level)?;
         match order::find(versions, level, &Budget::new(limits)) {
-            order::OrderResult::Order(order) => {
-                let halves = if level.guarantee.has_snapshots() {
-                    2
-                } else {
-                    1
-                };
+            OrderResult::Order(order) => {
+                let halves = 1 + u32::from(level.guarantee.has_snapshots());
                 let txns = order.iter().map(|&vertex| vertex / halves);
                 let took_effect = txns.filter(|&txn| versions.took_effect[txn as usize]);
                 let order = took_effect.map(|txn| versions.all.txns[txn as usize].invoked);
@@ -54,7 +50,6 @@ impl Analysis<'_> {
     }
 }
 
-/// A store while transactions are carried out.
 struct ReplayStore<'a> {
     all: &'a Transactions,
     nil: Nil,
@@ -69,9 +64,7 @@ impl Certificate {
     ///
     /// What is not as the history has it.
     pub fn check(&self, all: &Transactions, nil: Nil) -> Result<(), String> {
-        let numbers = (0..)
-            .zip(&all.txns)
-            .map(|(number, txn)| (txn.invoked, number));
+        let numbers = all.txns.iter().map(|txn| txn.invoked).zip(0..);
         let numbers: FxHashMap<u64, usize> = numbers.collect();
         let mut store = ReplayStore {
             all,
@@ -104,12 +97,8 @@ impl Certificate {
             if std::mem::replace(&mut ended[number], true) {
                 return wrong("it has taken effect before");
             }
-            let completed = txn
-                .completed()
-                .filter(|_| txn.fate == TxnOutcome::Committed);
-            if self.level.keeps_to == ExtraOrder::Time
-                && completed.is_some_and(|it| it < began_last)
-            {
+            let is_late = super::commit_event(txn).is_some_and(|it| it < began_last);
+            if self.level.keeps_to == ExtraOrder::Time && is_late {
                 return wrong("it had completed before another began that comes first");
             }
             if txn.fate == TxnOutcome::Aborted {
@@ -117,7 +106,7 @@ impl Certificate {
             }
             let since = begun[number].unwrap_or(now);
             let may_overlap = self.level.guarantee == Guarantee::Prefix;
-            if let Err(why) = store.execute(number as u32, since, now, may_overlap) {
+            if let Err(why) = store.apply(number as u32, since, now, may_overlap) {
                 return wrong(&why);
             }
         }
@@ -135,7 +124,7 @@ impl Certificate {
 
 impl ReplayStore<'_> {
     /// Carries a transaction out that sees what was there at one step, and writes at another.
-    fn execute(
+    fn apply(
         &mut self,
         txn: u32,
         since: usize,

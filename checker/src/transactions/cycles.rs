@@ -28,7 +28,6 @@ pub(super) const RO: EdgeMask = 128;
 /// Read-write edges of all.
 const ANY_RW: EdgeMask = RW | RO;
 
-/// What is said of the cycles that a level forbids.
 pub(super) enum CycleResult {
     /// There is none.
     None,
@@ -65,7 +64,7 @@ const fn dependencies(guarantee: Guarantee) -> EdgeMask {
 
 /// The closed ways that a guarantee forbids; of some guarantees not all of them, and of others
 /// more than it forbids.
-fn forbidden_walk(guarantee: Guarantee, extra: EdgeMask) -> WalkRule {
+fn walk_rule(guarantee: Guarantee, extra: EdgeMask) -> WalkRule {
     let back = dependencies(guarantee) | extra;
     match guarantee {
         // No two read-write edges in a row (Cerone & Gotsman 2018, theorem 10).
@@ -114,7 +113,7 @@ pub(super) const fn is_decided_by_kinds(guarantee: Guarantee) -> bool {
 pub(super) fn may_exist(links: &BareGraph, level: Level) -> bool {
     find_sccs(
         links,
-        &forbidden_walk(level.guarantee, extra_edges(level.keeps_to)),
+        &walk_rule(level.guarantee, extra_edges(level.keeps_to)),
     )
     .has_cycle
 }
@@ -135,17 +134,16 @@ pub(super) fn find(graph: &TxnGraph, level: Level) -> CycleResult {
 
 /// The plainest cycle, whatever it has of these kinds of edges.
 fn find_with(graph: &TxnGraph, extra: EdgeMask, guarantee: Guarantee) -> CycleResult {
-    let whole = find_sccs(&graph.outline(), &forbidden_walk(guarantee, extra));
+    let whole = find_sccs(&graph.outline(), &walk_rule(guarantee, extra));
     if !whole.has_cycle {
         return CycleResult::None;
     }
     let dependencies = dependencies(guarantee);
     for (closing, back) in [(WW | UW, dependencies & !WR), (WR, dependencies)] {
         let back = back | extra;
-        let components = graph.components(back);
-        if components.has_cycle
-            && let (Some(edges), _) =
-                CycleSearch::new(graph, &components, back, None).shortest(closing)
+        let sccs = graph.components(back);
+        if sccs.has_cycle
+            && let (Some(edges), _) = CycleSearch::new(graph, &sccs, back, None).shortest(closing)
         {
             return CycleResult::Cycle(edges);
         }
@@ -156,7 +154,7 @@ fn find_with(graph: &TxnGraph, extra: EdgeMask, guarantee: Guarantee) -> CycleRe
     let back = dependencies | extra;
     let whole = graph.components(back | ANY_RW);
     if guarantee == Guarantee::Prefix {
-        let edges = nonadjacent::find(graph, &whole, &forbidden_walk(guarantee, extra));
+        let edges = nonadjacent::find(graph, &whole, &walk_rule(guarantee, extra));
         return edges.map_or(CycleResult::None, CycleResult::Cycle);
     }
     let ranks_of_back = Some(topo_ranks(graph, back));
@@ -186,7 +184,7 @@ fn find_with(graph: &TxnGraph, extra: EdgeMask, guarantee: Guarantee) -> CycleRe
         }
         _ => {}
     }
-    let snapshots = forbidden_walk(Guarantee::SnapshotIsolation, extra);
+    let snapshots = walk_rule(Guarantee::SnapshotIsolation, extra);
     if let Some(edges) = nonadjacent::find(graph, &whole, &snapshots) {
         return CycleResult::Cycle(edges);
     }
@@ -235,13 +233,12 @@ pub(super) fn shortest_through(graph: &TxnGraph, closing: u32, back: EdgeMask) -
 /// closes.
 pub(super) fn shortest(
     graph: &TxnGraph,
-    components: &SccMap,
+    sccs: &SccMap,
     kinds: EdgeMask,
     closing: EdgeMask,
 ) -> Option<Vec<u32>> {
-    CycleSearch::new(graph, components, kinds, None)
-        .shortest(closing)
-        .0
+    let search = CycleSearch::new(graph, sccs, kinds, None);
+    search.shortest(closing).0
 }
 
 /// A place for each vertex, such that edges of these kinds, which make no
@@ -252,11 +249,10 @@ pub(super) fn topo_ranks(graph: &TxnGraph, kinds: EdgeMask) -> Vec<u32> {
     positions(&order, graph.vertices() as usize)
 }
 
-/// A search for the shortest cycle with an edge that closes it.
 struct CycleSearch<'a> {
     graph: &'a TxnGraph,
     /// No cycle leaves its component.
-    components: &'a SccMap,
+    sccs: &'a SccMap,
     /// What leads back to where the closing edge begins.
     back: EdgeMask,
     /// Where edges that lead back lead forward in this order.
@@ -276,15 +272,10 @@ struct BfsEntry {
 }
 
 impl<'a> CycleSearch<'a> {
-    fn new(
-        graph: &'a TxnGraph,
-        components: &'a SccMap,
-        back: EdgeMask,
-        ranks: Option<Vec<u32>>,
-    ) -> Self {
+    fn new(graph: &'a TxnGraph, sccs: &'a SccMap, back: EdgeMask, ranks: Option<Vec<u32>>) -> Self {
         CycleSearch {
             graph,
-            components,
+            sccs,
             back,
             ranks,
             reached: vec![BfsEntry::default(); graph.vertices() as usize],
@@ -300,7 +291,7 @@ impl<'a> CycleSearch<'a> {
         let mut length = u32::MAX;
         for (at, edge) in (0..).zip(&self.graph.edges) {
             let is_closing = edge.kind & closing != 0 && self.may_lead(edge.to, edge.from);
-            if !is_closing || !self.components.same_scc(edge.from, edge.to) {
+            if !is_closing || !self.sccs.same_scc(edge.from, edge.to) {
                 continue;
             }
             if let Some(transactions) = self.cycle_length(edge, length) {
@@ -338,7 +329,7 @@ impl<'a> CycleSearch<'a> {
                 let weight = self.weight(to);
                 let leads = kind & self.back != 0
                     && distance + weight < fewer
-                    && self.components.same_scc(to, closing.from)
+                    && self.sccs.same_scc(to, closing.from)
                     && (to == closing.from || self.may_lead(to, closing.from))
                     && self.is_nearer(to, distance + weight);
                 if !leads {

@@ -3,7 +3,7 @@
 use tribunal_histories::Value;
 use tribunal_histories::transactions::Transactions;
 
-use super::anomaly::{Anomaly, TxnEvidence};
+use super::anomaly::{Anomaly, Evidence};
 use super::cycles::{RO, classify};
 use super::graph::{Edge, EdgeMask, RT, RW, SO, TxnGraph, UW, WR, WW};
 use super::versions::show_write;
@@ -14,24 +14,20 @@ use crate::brief;
 pub(super) type CycleStep = [Edge; 2];
 
 /// The name of a cycle with these edges, and why each of its transactions stands before the next.
-pub(super) fn evidence(
-    all: &Transactions,
-    graph: &TxnGraph,
-    cycle: &[u32],
-) -> (Anomaly, TxnEvidence) {
+pub(super) fn evidence(all: &Transactions, graph: &TxnGraph, cycle: &[u32]) -> (Anomaly, Evidence) {
     let steps = merge_steps(all, cycle_steps(graph, cycle));
     (classify(graph, cycle), of_steps(all, &steps))
 }
 
 /// The same of steps that are known.
-pub(super) fn of_steps(all: &Transactions, steps: &[CycleStep]) -> TxnEvidence {
+pub(super) fn of_steps(all: &Transactions, steps: &[CycleStep]) -> Evidence {
     let count = steps.len();
     let explained = (0..).zip(steps).map(|(place, step)| {
         let (one, other) = (place + 1, (place + 1) % count + 1);
-        explain_step(all, step, one, other)
+        explain(all, step, one, other)
     });
     let (links, why) = explained.unzip();
-    TxnEvidence {
+    Evidence {
         why,
         transactions: steps.iter().map(|[front, _]| front.from).collect(),
         links,
@@ -61,7 +57,7 @@ pub(super) fn explain_path(
     let steps = between_transactions(graph, edges).into_iter();
     let explained = steps.map(|step| {
         let (one, other) = (labels.label(step[0].from), labels.label(step[1].to));
-        explain_step(all, &step, one, other).1
+        explain(all, &step, one, other).1
     });
     explained.collect()
 }
@@ -108,7 +104,7 @@ fn merge_steps(all: &Transactions, mut steps: Vec<CycleStep>) -> Vec<CycleStep> 
 }
 
 /// The edge that a step is, and why it is there.
-fn explain_step(
+fn explain(
     all: &Transactions,
     [front, back]: &CycleStep,
     from: usize,
@@ -138,18 +134,15 @@ fn explain_step(
     let places = [front.front, back.back];
     let key = all.micros[front.front as usize].key;
     let name = all.name(key);
-    let wrote = if all.is_list(key) {
-        "appended"
-    } else {
-        "wrote"
-    };
+    let is_list = all.is_list(key);
+    let wrote = if is_list { "appended" } else { "wrote" };
     let [first, second] = places.map(|place| show_write(all, place));
     let why = match link.kind {
         "wr" => format!("T{from} {wrote} {first} to key {name}, and T{to} read it"),
         "ww" => format!("T{from} {wrote} {first} to key {name} before T{to} {wrote} {second}"),
         _ => {
             let seen = match all.shown(front.front) {
-                Value::List(mut micro) if !all.is_list(key) => {
+                Value::List(mut micro) if !is_list => {
                     format!("{} from ", brief(&micro.pop().unwrap_or_default()))
                 }
                 _ => String::new(),

@@ -8,7 +8,7 @@
 
 use std::ops::Range;
 
-use tribunal_histories::transactions::{Transactions, TxnOutcome};
+use tribunal_histories::transactions::Transactions;
 
 use super::versions::TxnOp;
 use crate::sort::bucket_sort;
@@ -89,13 +89,10 @@ impl TxnGraph {
     }
 
     pub(super) fn outline(&self) -> BareGraph {
+        let links = self.edges.iter().map(|it| pack_link(it.to, it.kind));
         BareGraph {
             begins: self.begins.clone(),
-            links: self
-                .edges
-                .iter()
-                .map(|it| pack_link(it.to, it.kind))
-                .collect(),
+            links: links.collect(),
         }
     }
 
@@ -143,7 +140,7 @@ impl BareGraph {
 }
 
 /// The vertices in an order that edges of these kinds agree with, and otherwise as the transactions
-/// are `told`. What lies between transactions comes as soon as it can. Cycles are left out, with
+/// are in `txns`. What lies between transactions comes as soon as it can. Cycles are left out, with
 /// what follows them. The first graph has all vertices.
 pub(super) fn toposort(txns: &[u32], graphs: &[&BareGraph], along: EdgeMask) -> Vec<u32> {
     let leads = |vertex: u32| {
@@ -177,7 +174,6 @@ pub(super) fn toposort(txns: &[u32], graphs: &[&BareGraph], along: EdgeMask) -> 
     order
 }
 
-/// The place of each of so many vertices in an order.
 pub(super) fn positions(order: &[u32], vertices: usize) -> Vec<u32> {
     let mut positions = vec![0; vertices];
     for (place, &vertex) in (0..).zip(order) {
@@ -225,7 +221,6 @@ impl WalkRule {
     }
 }
 
-/// Strongly connected components.
 pub(super) struct SccMap {
     of: Vec<u32>,
     count: u32,
@@ -338,7 +333,7 @@ impl Tarjan<'_> {
 
 /// A graph or an outline that is being made.
 #[derive(Default)]
-pub(super) struct GraphBuilder {
+pub(super) struct EdgeSink {
     vertices: u32,
     is_outline: bool,
     edges: Vec<Edge>,
@@ -346,29 +341,25 @@ pub(super) struct GraphBuilder {
     links: Vec<(u32, u32)>,
 }
 
-impl GraphBuilder {
+impl EdgeSink {
     /// The graph of the edges that `relate` adds.
-    pub(super) fn graph(transactions: usize, relate: &dyn Fn(&mut GraphBuilder)) -> TxnGraph {
-        let built = GraphBuilder::run(transactions, false, relate);
+    pub(super) fn graph(transactions: usize, relate: &dyn Fn(&mut EdgeSink)) -> TxnGraph {
+        let built = EdgeSink::run(transactions, false, relate);
         TxnGraph::new(transactions as u32, built.vertices, built.edges)
     }
 
     /// The outline of the same.
-    pub(super) fn outline(transactions: usize, relate: &dyn Fn(&mut GraphBuilder)) -> BareGraph {
-        let built = GraphBuilder::run(transactions, true, relate);
+    pub(super) fn outline(transactions: usize, relate: &dyn Fn(&mut EdgeSink)) -> BareGraph {
+        let built = EdgeSink::run(transactions, true, relate);
         let (begins, links) = bucket_sort(built.vertices as usize, built.links.iter().copied());
         BareGraph { begins, links }
     }
 
-    fn run(
-        transactions: usize,
-        is_outline: bool,
-        relate: &dyn Fn(&mut GraphBuilder),
-    ) -> GraphBuilder {
-        let mut builder = GraphBuilder {
+    fn run(transactions: usize, is_outline: bool, relate: &dyn Fn(&mut EdgeSink)) -> EdgeSink {
+        let mut builder = EdgeSink {
             vertices: transactions as u32,
             is_outline,
-            ..GraphBuilder::default()
+            ..EdgeSink::default()
         };
         relate(&mut builder);
         builder
@@ -393,16 +384,10 @@ impl GraphBuilder {
 
 /// Tells that whoever completed before another began stands before it, of the transactions
 /// that took effect.
-pub(super) fn relate_by_time(all: &Transactions, took_effect: &[bool], sink: &mut GraphBuilder) {
+pub(super) fn relate_by_time(all: &Transactions, took_effect: &[bool], sink: &mut EdgeSink) {
     let took_effect = |number: &u32| took_effect[*number as usize];
     let numbers = (0..all.txns.len() as u32).filter(took_effect);
-    let ends = |number: u32| {
-        let txn = &all.txns[number as usize];
-        let completed = txn
-            .completed()
-            .filter(|_| txn.fate == TxnOutcome::Committed)?;
-        Some((completed, number))
-    };
+    let ends = |number: u32| Some((super::commit_event(&all.txns[number as usize])?, number));
     let mut ends: Vec<(u64, u32)> = numbers.clone().filter_map(ends).collect();
     ends.sort_unstable();
     let mut ends = ends.into_iter().peekable();

@@ -110,7 +110,6 @@ const ROWS: [LevelRow; 12] = rows! {
         "all transactions have one order";
 };
 
-/// How many levels there are.
 const COUNT: usize = 3 * ROWS.len();
 
 #[allow(non_upper_case_globals)]

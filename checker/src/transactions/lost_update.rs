@@ -1,20 +1,18 @@
 //! Updates that were overtaken: somebody wrote a key between a transaction's read of it and its
 //! write (Adya 1999, G-cursor, of every read).
 
-use super::anomaly::{Anomaly, CycleKind, TxnEvidence};
+use super::anomaly::{Anomaly, CycleKind, Evidence};
 use super::explain;
 use super::graph::{Edge, RW, WW};
 use super::versions::VersionIndex;
 
 /// An update of a list that was overtaken. Of registers the order of versions that shows one is
 /// known only from updates, and those that read the same version are found before.
-pub(super) fn find(versions: &VersionIndex<'_>) -> Option<(Anomaly, TxnEvidence)> {
+pub(super) fn find(versions: &VersionIndex<'_>) -> Option<(Anomaly, Evidence)> {
     let all = versions.all;
     let mut overtaken = versions.reads.iter().filter_map(|read| {
         let mine = versions.first_write(read)?;
-        let next = versions
-            .next_version(read)
-            .filter(|&next| next.txn != read.txn)?;
+        let next = versions.successor(read).filter(|it| it.txn != read.txn)?;
         (next.position < mine.position).then_some((read, mine, next))
     });
     let (read, mine, next) = overtaken.next()?;

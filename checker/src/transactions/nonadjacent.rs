@@ -8,7 +8,6 @@
 use super::cycles::shortest;
 use super::graph::{Edge, EdgeMask, RW, SccMap, TxnGraph, WalkRule};
 
-/// All kinds of edges.
 const ALL: EdgeMask = EdgeMask::MAX;
 
 /// The shortest cycle with a read-write edge in which each edge may follow the one before, by

@@ -31,19 +31,17 @@ mod refuted;
 mod snapshot_split;
 mod solver;
 
-use tribunal_histories::transactions::TxnOutcome;
-
-use super::anomaly::{Anomaly, TxnEvidence};
+use super::anomaly::{Anomaly, Evidence};
 use super::cycles::topo_ranks;
 use super::graph::{EdgeMask, ON, RT, RW, SO, TxnGraph, UW, WR, WW};
 use super::level::{ExtraOrder, Guarantee, Level};
 use super::versions::{INITIAL, VersionIndex};
 use crate::linearizability::budget::Budget;
+use crate::linearizability::limiter::MayRun;
 use implied::ImpliedEdges;
 use incremental_toposort::TopoOrder;
 use solver::{Literal, SatResult, SatSolver};
 
-/// All kinds of edges.
 const ALL: EdgeMask = WW | WR | RW | RT | ON | SO | UW;
 
 /// So many writes are told to the solver at a time that stand between a read and
@@ -53,13 +51,12 @@ const BETWEEN_MAX: usize = 8;
 /// So many times it is asked whether to go on with an order that keeps to time as well.
 const CHECKS_MAX: u32 = 4_000;
 
-/// What the search found.
 pub(super) enum OrderResult {
     /// There is an order, in which each transaction stands twice if it reads first and writes
     /// later.
     Order(Vec<u32>),
     /// There is none.
-    None(Anomaly, TxnEvidence),
+    None(Anomaly, Evidence),
     /// A limit was met, or the order does not hold.
     Unknown,
 }
@@ -106,8 +103,7 @@ pub(super) fn find(versions: &VersionIndex<'_>, level: Level, budget: &Budget<'_
         }
         PolyResult::Order(_) | PolyResult::Unknown => OrderResult::Unknown,
         PolyResult::Refuted(blamed) => {
-            let (anomaly, evidence) =
-                refuted::explain_refutation(all, &poly, &blamed, &mut may_run);
+            let (anomaly, evidence) = refuted::evidence(all, &poly, &blamed, &mut may_run);
             OrderResult::None(anomaly, evidence)
         }
     }
@@ -148,7 +144,6 @@ struct PolyWrite {
     since: u32,
 }
 
-/// How a puzzle ended.
 enum PolyResult {
     /// The transactions in order.
     Order(Vec<u32>),
@@ -221,9 +216,7 @@ impl Polygraph {
                 return true;
             }
             let txn = &versions.all.txns[txn as usize];
-            let completed = txn
-                .completed()
-                .filter(|_| ends && txn.fate == TxnOutcome::Committed);
+            let completed = super::commit_event(txn).filter(|_| ends);
             let agrees = completed.is_none_or(|completed| completed > began_last);
             if begins {
                 began_last = began_last.max(txn.invoked);
@@ -237,7 +230,7 @@ impl Polygraph {
         self.level.guarantee.has_snapshots()
     }
 
-    fn solve(&self, may_run: &mut dyn FnMut(usize) -> bool) -> PolyResult {
+    fn solve(&self, may_run: &mut MayRun<'_>) -> PolyResult {
         let (implied, cycle) = ImpliedEdges::infer(self, may_run);
         let whole = |vertices| PolyResult::Refuted(implied.with_causes(vertices));
         if let Some(cycle) = cycle {

@@ -139,7 +139,7 @@ impl<'a> VersionIndex<'a> {
     }
 
     /// Whether it is not known of some read what it saw.
-    pub(super) fn has_ambiguity(&self) -> bool {
+    pub(super) fn is_ambiguous(&self) -> bool {
         self.keys.iter().any(|key| !key.ambiguous.is_empty())
     }
 
@@ -328,10 +328,8 @@ impl<'a> VersionIndex<'a> {
     /// One write of each transaction that took effect, of those that fit.
     fn writers(&self, key: u32, fits: &dyn Fn(&KeyWrite) -> bool) -> Vec<TxnOp> {
         let writes = self.writes[self.writes_of(key)].iter();
-        let mut writers: Vec<TxnOp> = writes
-            .filter(|write| fits(write) && self.took_effect[write.txn as usize])
-            .map(|write| (write.txn, write.place))
-            .collect();
+        let writes = writes.filter(|write| fits(write) && self.took_effect[write.txn as usize]);
+        let mut writers: Vec<TxnOp> = writes.map(|write| (write.txn, write.place)).collect();
         writers.dedup_by_key(|(txn, _)| *txn);
         writers
     }
@@ -368,7 +366,7 @@ impl<'a> VersionIndex<'a> {
     }
 
     /// The version of a list after the one that was read, if anybody read it.
-    pub(super) fn next_version(&self, read: &KeyRead) -> Option<KeyWrite> {
+    pub(super) fn successor(&self, read: &KeyRead) -> Option<KeyWrite> {
         let next = self.keys[read.key as usize].order.get(read.length as usize);
         next.map(|&number| self.writes[number as usize])
     }

@@ -5,7 +5,7 @@
 //! that write is the version that was read, or an older one (Biswas & Enea 2019, fig. 3). Where
 //! the order of versions is known it must be so. Of others it follows, and what follows makes
 //! no cycle with all that is known, exactly if there is an order that fits. Such an order is
-//! guessed (`line`), and what it contradicts is taken into the next guess.
+//! guessed (`total_order`), and what it contradicts is taken into the next guess.
 //!
 //! Visible is who wrote what the reader saw (and under monotonic atomic view saw before), and,
 //! if sessions or times count, who came before. Causality goes on from there. What comes before
@@ -19,7 +19,7 @@ use rustc_hash::FxHashMap;
 use super::analysis::LevelResult;
 use super::cycles::{self, extra_edges};
 use super::explain::{self, TxnLabels};
-use super::graph::{BareGraph, EdgeMask, GraphBuilder, NOWHERE, RW, TxnGraph, WR, WW};
+use super::graph::{BareGraph, EdgeMask, EdgeSink, NOWHERE, RW, TxnGraph, WR, WW};
 use super::level::{ExtraOrder, Guarantee, Level};
 use super::versions::{INITIAL, KeyRead, VersionIndex, show_write};
 use crate::sort::bucket_sort;
@@ -56,11 +56,9 @@ pub(super) fn find(versions: &VersionIndex<'_>, outline: &BareGraph, level: Leve
     let mut check = VisibilityCheck::new(versions, level);
     let extra = extra_edges(level.keeps_to);
     for guess in 0.. {
-        let Some(order) = TotalOrder::new(
-            versions,
-            [outline, &check.inferred_graph()],
-            WW | WR | extra,
-        ) else {
+        let along = WW | WR | extra;
+        let order = TotalOrder::new(versions, [outline, &check.inferred_graph()], along);
+        let Some(order) = order else {
             return check.explain_cycle();
         };
         check.order = order;
@@ -70,7 +68,7 @@ pub(super) fn find(versions: &VersionIndex<'_>, outline: &BareGraph, level: Leve
         if let Some(missed) = check.missed {
             return check.explain_missed(missed);
         }
-        if !is_known || versions.has_ambiguity() {
+        if !is_known || versions.is_ambiguous() {
             break;
         }
         if check.follows.len() == known {
@@ -375,7 +373,7 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
 
     /// What follows of the order of registers, as a graph.
     fn inferred_graph(&self) -> BareGraph {
-        GraphBuilder::outline(self.versions.all.txns.len(), &|sink| {
+        EdgeSink::outline(self.versions.all.txns.len(), &|sink| {
             for &(one, other) in self.follows.keys() {
                 sink.add(WW, (one, NOWHERE), (other, NOWHERE));
             }
@@ -414,7 +412,7 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         )
     }
 
-    fn relate(&self, sink: &mut GraphBuilder) {
+    fn relate(&self, sink: &mut EdgeSink) {
         let versions = self.versions;
         versions.relate_all(self.level.keeps_to, sink);
         let mut follows: Vec<_> = self.follows.iter().collect();
@@ -429,7 +427,7 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
 
     fn graph(&self, missed: Option<MissedWrite>) -> TxnGraph {
         let all = self.versions.all;
-        GraphBuilder::graph(all.txns.len(), &|sink| {
+        EdgeSink::graph(all.txns.len(), &|sink| {
             self.relate(sink);
             if let Some(MissedWrite { read, write }) = missed {
                 sink.add(RW, (all.txn_of(read), read), (all.txn_of(write), write));

@@ -19,9 +19,7 @@ use crate::brief;
 
 /// Of more transactions than these the last ones of a cycle are left out, but for the very last.
 const DRAWN_MAX: usize = 8;
-/// So many operations of a transaction are shown in words.
 const MICROS_SHOWN: usize = 12;
-/// So wide is the drawing.
 const WIDTH: usize = 80;
 
 /// A transaction of a witness.
@@ -80,12 +78,8 @@ impl WitnessTxn {
             _ => ", outcome unknown",
         };
         *text += &format!("{first}T{number}  process {process}, event {index}{ended}\n");
-        let mut did: Vec<String> = self
-            .value
-            .iter()
-            .take(MICROS_SHOWN)
-            .filter_map(describe_micro)
-            .collect();
+        let shown = self.value.iter().take(MICROS_SHOWN);
+        let mut did: Vec<String> = shown.filter_map(show_micro).collect();
         let more = self.value.len().saturating_sub(MICROS_SHOWN);
         did.extend((more > 0).then(|| format!("and {more} more")));
         let inner = format!("{rest}    ");
@@ -93,8 +87,7 @@ impl WitnessTxn {
     }
 }
 
-/// A micro-operation in words.
-fn describe_micro(micro: &Value) -> Option<String> {
+fn show_micro(micro: &Value) -> Option<String> {
     let Value::List(parts) = micro else {
         return None;
     };
@@ -110,8 +103,13 @@ fn describe_micro(micro: &Value) -> Option<String> {
 }
 
 impl Witness {
-    /// The transactions with what each did, in a drawing of the cycle if they make one.
+    #[doc(hidden)] // former name
     pub fn told(&self) -> String {
+        self.describe()
+    }
+
+    /// The transactions with what each did, in a drawing of the cycle if they make one.
+    pub fn describe(&self) -> String {
         let count = self.links.len();
         let mut text = "\n".to_owned();
         if count > 0 {

@@ -10,7 +10,7 @@ use tribunal_histories::Value;
 use super::object::{PrefixStates, StateId, UNNAMED};
 use crate::interner::{Interner, Symbol};
 
-pub(super) enum AppendPrefixes {
+pub(super) enum Prefixes {
     Lists,
     Texts(TextPrefixes),
 }
@@ -26,27 +26,22 @@ pub(super) struct TextPrefixes {
     fronts: Vec<(Symbol, Symbol)>,
 }
 
-impl AppendPrefixes {
+impl Prefixes {
     /// The result of appending `last` to `state`, if a recorded value begins with it.
-    pub(super) fn append(
-        &self,
-        symbols: &Interner,
-        state: StateId,
-        last: Symbol,
-    ) -> Option<StateId> {
+    pub(super) fn append(&self, table: &Interner, state: StateId, last: Symbol) -> Option<StateId> {
         match self {
-            AppendPrefixes::Lists => symbols
+            Prefixes::Lists => table
                 .find_pushed(Symbol::numbered(state), last)
                 .map(Symbol::number),
-            AppendPrefixes::Texts(texts) => texts.append(symbols, state, symbols.text(last)?),
+            Prefixes::Texts(texts) => texts.append(table, state, table.text(last)?),
         }
     }
 
     /// If a value matters up to some moment, so do its prefixes.
-    pub(super) fn propagate(&self, symbols: &Interner, lasts: &mut Vec<u32>) {
+    pub(super) fn propagate(&self, table: &Interner, lasts: &mut Vec<u32>) {
         // The prefixes of a list have lower numbers, but those of a text need not.
-        if matches!(self, AppendPrefixes::Texts(_)) && !lasts.is_empty() {
-            lasts.resize(lasts.len().max(symbols.len()), 0);
+        if matches!(self, Prefixes::Texts(_)) && !lasts.is_empty() {
+            lasts.resize(lasts.len().max(table.len()), 0);
         }
         let spread = |(longer, shorter): (Symbol, Symbol)| {
             let last = |symbol: Symbol| symbol.number() as usize;
@@ -56,24 +51,24 @@ impl AppendPrefixes {
             }
         };
         match self {
-            AppendPrefixes::Lists => symbols.list_prefixes().for_each(spread),
-            AppendPrefixes::Texts(texts) => texts.fronts.iter().copied().for_each(spread),
+            Prefixes::Lists => table.list_prefixes().for_each(spread),
+            Prefixes::Texts(texts) => texts.fronts.iter().copied().for_each(spread),
         }
     }
 }
 
 impl TextPrefixes {
     /// `None` if the texts have more prefixes than there are states.
-    pub(super) fn new(symbols: &mut Interner) -> Option<Self> {
+    pub(super) fn new(table: &mut Interner) -> Option<Self> {
         // With a symbol wherever two texts part, all texts with a prefix begin with the first one.
-        let forks = sorted_texts(symbols);
+        let forks = sorted_texts(table);
         let forks = forks
             .windows(2)
             .map(|pair| common_prefix(pair[0].0, pair[1].0).into());
         for fork in forks.chain(["".into()]).collect::<Vec<Value>>() {
-            symbols.name(&fork);
+            table.name(&fork);
         }
-        let texts = sorted_texts(symbols);
+        let texts = sorted_texts(table);
         let (mut ends, mut fronts) = (vec![0; texts.len()], Vec::new());
         // The positions of the previous text and of its prefixes.
         let mut open: Vec<usize> = Vec::new();
@@ -106,28 +101,24 @@ impl TextPrefixes {
     }
 
     /// The value of a state, with the position of the first text that begins with it.
-    pub(super) fn text<'a>(
-        &self,
-        symbols: &'a Interner,
-        state: StateId,
-    ) -> Option<(usize, &'a str)> {
+    pub(super) fn text<'a>(&self, table: &'a Interner, state: StateId) -> Option<(usize, &'a str)> {
         let Some(position) = self.prefixes.position(state) else {
             let position = *self.positions.get(&state)?;
             return Some((
                 position,
-                symbols.text(Symbol::numbered(state)).unwrap_or_default(),
+                table.text(Symbol::numbered(state)).unwrap_or_default(),
             ));
         };
         let (first, text) = self.prefixes.0[position];
         Some((
             position,
-            &symbols.text(Symbol::numbered(text))?[..(state - first) as usize],
+            &table.text(Symbol::numbered(text))?[..(state - first) as usize],
         ))
     }
 
-    fn append(&self, symbols: &Interner, state: StateId, piece: &str) -> Option<StateId> {
-        let (position, front) = self.text(symbols, state)?;
-        let rest = |text| &symbols.text(Symbol::numbered(text)).unwrap_or_default()[front.len()..];
+    fn append(&self, table: &Interner, state: StateId, piece: &str) -> Option<StateId> {
+        let (position, front) = self.text(table, state)?;
+        let rest = |text| &table.text(Symbol::numbered(text)).unwrap_or_default()[front.len()..];
         let texts = &self.prefixes.0[position..self.ends[position]];
         let &(first, text) = texts.get(texts.partition_point(|&(_, text)| rest(text) < piece))?;
         Some(match rest(text).strip_prefix(piece)? {
@@ -137,13 +128,12 @@ impl TextPrefixes {
     }
 }
 
-fn sorted_texts(symbols: &Interner) -> Vec<(&str, Symbol)> {
-    let mut texts: Vec<(&str, Symbol)> = symbols.texts().collect();
+fn sorted_texts(table: &Interner) -> Vec<(&str, Symbol)> {
+    let mut texts: Vec<(&str, Symbol)> = table.texts().collect();
     texts.sort_unstable();
     texts
 }
 
-/// The longest common prefix.
 fn common_prefix<'a>(one: &'a str, other: &str) -> &'a str {
     let both = one.bytes().zip(other.bytes());
     let length = both.take_while(|(one, other)| one == other).count();

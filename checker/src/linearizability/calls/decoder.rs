@@ -54,18 +54,14 @@ pub(crate) trait OpDecoder {
     /// # Errors
     ///
     /// The expected input.
-    fn classify(
-        &mut self,
-        asked: RawCall<'_>,
-        answer: RawAnswer<'_>,
-    ) -> Result<OpClass, DecodeError>;
+    fn classify(&mut self, raw: RawCall<'_>, answer: RawAnswer<'_>)
+    -> Result<OpClass, DecodeError>;
     /// The part of the object that each class concerns.
     fn parts(&self) -> &[Option<Value>] {
         &[]
     }
     /// A part as a separate object, with the numbers of these classes there, if there are parts.
-    fn project(&self, part: &Value, classes: &[u32]) -> Option<(Arc<Object>, Vec<u32>)> {
-        let _ = (part, classes);
+    fn project(&self, _part: &Value, _classes: &[u32]) -> Option<(Arc<Object>, Vec<u32>)> {
         None
     }
     fn finish(self: Box<Self>) -> Arc<Object>;

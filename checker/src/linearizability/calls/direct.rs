@@ -22,17 +22,13 @@ pub enum Order {
     Unknown(Limit),
 }
 
-/// Searches for an order of calls that `specification` allows, and in which no call comes before
+/// Searches for an order of calls that `spec` allows, and in which no call comes before
 /// another that had completed when it was invoked.
 ///
 /// The times may be from one clock, or numbers of events. Ends at the same time overlap.
-pub fn check_calls<S: Specification>(
-    specification: &S,
-    calls: &[TimedCallOf<S>],
-    limits: &Limits,
-) -> Order {
+pub fn check_calls<S: Specification>(spec: &S, calls: &[TimedCallOf<S>], limits: &Limits) -> Order {
     let budget = Budget::new(limits);
-    let (object, numbered) = Object::of_calls(specification.clone(), calls);
+    let (object, numbered) = Object::of_calls(spec.clone(), calls);
     let mut judge = KeyChecker::new(&Arc::new(object), numbered, None);
     let progress = judge.decide_within(u64::MAX, &budget);
     let place = |call: u32| call as usize;

@@ -124,7 +124,7 @@ pub(crate) fn split_keys(
         let f = spec
             .canonical_name(&invocation.f)
             .map_err(DecodeError::in_call);
-        let asked = RawCall {
+        let raw = RawCall {
             process: match invocation.process {
                 Process::Client(process) => process,
                 Process::Nemesis => u64::MAX,
@@ -135,7 +135,7 @@ pub(crate) fn split_keys(
         let completion = pair.completed.map(|place| &history.events[place as usize]);
         let completion = completion.map(|event| (event.kind, &event.value));
         let completed = pair.completed.unwrap_or(NEVER);
-        let pushed = keys[place].push(number, asked, completion, pair.invoked, completed);
+        let pushed = keys[place].push(number, raw, completion, pair.invoked, completed);
         pushed.map_err(malformed)?;
     }
     Ok(keys.into_iter().flat_map(KeyReader::into_parts).collect())
@@ -174,7 +174,7 @@ impl<'a> KeyReader<'a> {
     pub(crate) fn push(
         &mut self,
         operation: u32,
-        asked: RawCall<'_>,
+        raw: RawCall<'_>,
         completion: Option<(Kind, &Value)>,
         invoked: u32,
         completed: u32,
@@ -184,7 +184,7 @@ impl<'a> KeyReader<'a> {
             Some((Kind::Fail, _)) => (RawAnswer::Failed, OpStatus::Failed),
             Some((Kind::Info | Kind::Invoke, _)) | None => (RawAnswer::Unknown, OpStatus::Unknown),
         };
-        let (class, ending) = match self.decoder.classify(asked, answer)? {
+        let (class, ending) = match self.decoder.classify(raw, answer)? {
             OpClass::Answered(class) => (class, OpStatus::Answered),
             OpClass::Unanswered(class) => (class, ending),
             OpClass::Nothing => (NONE, ending),

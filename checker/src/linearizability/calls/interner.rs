@@ -48,7 +48,7 @@ pub(crate) struct CallInterner<S: Specification> {
 }
 
 struct SpecSteps<S: Specification> {
-    specification: S,
+    spec: S,
     keys: Vec<ClassKeyOf<S>>,
     states: Mutex<StateTable<S::State>>,
     /// The states that calls name.
@@ -67,14 +67,14 @@ pub(crate) struct SpecHooks<S: Specification> {
 
 impl Object {
     pub(crate) fn of_calls<S: Specification>(
-        specification: S,
+        spec: S,
         calls: &[TimedCallOf<S>],
     ) -> (Object, Vec<Call>) {
         let hooks = SpecHooks {
             show: |_, state| Value::Text(format!("{state:?}")),
             monitored: |_| &Unmonitored,
         };
-        let mut interner = CallInterner::new(specification, hooks);
+        let mut interner = CallInterner::new(spec, hooks);
         let mut numbered = Vec::with_capacity(calls.len());
         for timed in calls {
             numbered.push(Call {
@@ -92,14 +92,14 @@ impl Object {
 }
 
 impl<S: Specification> CallInterner<S> {
-    pub(crate) fn new(specification: S, hooks: SpecHooks<S>) -> Self {
+    pub(crate) fn new(spec: S, hooks: SpecHooks<S>) -> Self {
         let mut states = StateTable::default();
-        states.intern(&specification, &specification.initial());
+        states.intern(&spec, &spec.initial());
         CallInterner {
             classes: Vec::new(),
             numbers: HashIndex::default(),
             steps: SpecSteps {
-                specification,
+                spec,
                 keys: Vec::new(),
                 states: Mutex::new(states),
                 baseline: TableSize::default(),
@@ -109,14 +109,14 @@ impl<S: Specification> CallInterner<S> {
         }
     }
 
-    pub(crate) fn specification(&self) -> &S {
-        &self.steps.specification
+    pub(crate) fn spec(&self) -> &S {
+        &self.steps.spec
     }
 
-    /// An object of `specification` with only these classes, and their numbers there.
-    pub(crate) fn subset(&self, specification: S, classes: &[u32]) -> (Object, Vec<u32>) {
+    /// An object of `spec` with only these classes, and their numbers there.
+    pub(crate) fn subset(&self, spec: S, classes: &[u32]) -> (Object, Vec<u32>) {
         let named = &self.steps;
-        named.subset(specification, classes, &|_, returned| returned.clone())
+        named.subset(spec, classes, &|_, returned| returned.clone())
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -185,7 +185,7 @@ impl<T: Clone + Eq + Hash> StateTable<T> {
         &self.list[state as usize]
     }
 
-    fn intern<S: Specification<State = T>>(&mut self, specification: &S, state: &T) -> StateId {
+    fn intern<S: Specification<State = T>>(&mut self, spec: &S, state: &T) -> StateId {
         let hash = hash_of(&state);
         if let Some(number) = self.numbers.find(hash, |number| self.get(number) == state) {
             return number;
@@ -193,7 +193,7 @@ impl<T: Clone + Eq + Hash> StateTable<T> {
         // Cloning removes the spare capacity that a step may have left.
         let state = Arc::new(state.clone());
         let counts = 2 * size_of::<usize>();
-        self.heap += heap_size::allocated(counts + size_of::<T>()) + specification.heap(&state);
+        self.heap += heap_size::allocated(counts + size_of::<T>()) + spec.heap(&state);
         self.list.push(state);
         self.numbers.add(hash)
     }
@@ -237,17 +237,17 @@ impl<S: Specification> SpecSteps<S> {
     }
 
     fn monitored(&self) -> &dyn Monitored<S> {
-        (self.hooks.monitored)(&self.specification)
+        (self.hooks.monitored)(&self.spec)
     }
 
     /// Like [`CallInterner::subset`], with the answer that `answer` makes of that of each class.
     fn subset(
         &self,
-        specification: S,
+        spec: S,
         classes: &[u32],
         answer: &dyn Fn(u32, &S::Return) -> S::Return,
     ) -> (Object, Vec<u32>) {
-        let mut interner = CallInterner::new(specification, self.hooks.clone());
+        let mut interner = CallInterner::new(spec, self.hooks.clone());
         let classes = map_cached(classes, &mut |class| {
             let key = &self.keys[class as usize];
             interner.intern(ClassKey {
@@ -262,9 +262,9 @@ impl<S: Specification> SpecSteps<S> {
     /// The declared effect of a call.
     fn effect(&mut self, key: &ClassKeyOf<S>) -> Effect<StateId> {
         let returned = key.returned.as_ref();
-        let effect = self.specification.effect(&key.call, returned);
+        let effect = self.spec.effect(&key.call, returned);
         let states = unlocked(&mut self.states);
-        match effect.map(|state| states.intern(&self.specification, &state)) {
+        match effect.map(|state| states.intern(&self.spec, &state)) {
             // In another state, the call changes nothing, but must still be in the order.
             Effect::Change { .. } if key.completes && returned.is_none() => Effect::Other,
             effect => effect,
@@ -274,9 +274,8 @@ impl<S: Specification> SpecSteps<S> {
 
 impl<S: Specification> HeapSize for SpecSteps<S> {
     fn bytes(&self) -> usize {
-        self.bytes
-            .load(Ordering::Relaxed)
-            .saturating_sub(self.baseline.bytes)
+        let bytes = self.bytes.load(Ordering::Relaxed);
+        bytes.saturating_sub(self.baseline.bytes)
     }
 }
 
@@ -287,10 +286,8 @@ impl<S: Specification> DynSteps for SpecSteps<S> {
             return next;
         }
         let ClassKey { call, returned, .. } = &self.keys[class as usize];
-        let next = self
-            .specification
-            .step(states.get(state), call, returned.as_ref());
-        let next = next.map(|next| states.intern(&self.specification, &next));
+        let next = self.spec.step(states.get(state), call, returned.as_ref());
+        let next = next.map(|next| states.intern(&self.spec, &next));
         states.cache.insert((state, class), next);
         self.bytes.store(states.bytes(), Ordering::Relaxed);
         next
@@ -303,8 +300,8 @@ impl<S: Specification> DynSteps for SpecSteps<S> {
             let ClassKey { call, returned, .. } = &self.keys[class as usize];
             (call, returned.as_ref())
         });
-        let held = self.specification.carry_out(held, &mut calls)?;
-        let left = states.intern(&self.specification, &held);
+        let held = self.spec.carry_out(held, &mut calls)?;
+        let left = states.intern(&self.spec, &held);
         self.bytes.store(states.bytes(), Ordering::Relaxed);
         Some(left)
     }
@@ -335,15 +332,10 @@ impl<S: Specification> DynSteps for SpecSteps<S> {
     fn elements(&self, limiter: &mut Limiter<'_>) -> Option<ElementIndex> {
         let about = |class: usize| {
             let key = &self.keys[class];
-            self.monitored()
-                .element_use(&key.call, key.returned.as_ref())
+            self.monitored().usage(&key.call, key.returned.as_ref())
         };
-        index_elements(
-            self.keys.len(),
-            self.monitored().lists_all(),
-            &about,
-            limiter,
-        )
+        let lists_all = self.monitored().lists_all();
+        index_elements(self.keys.len(), lists_all, &about, limiter)
     }
 
     fn project(
@@ -353,7 +345,7 @@ impl<S: Specification> DynSteps for SpecSteps<S> {
         keeps: &dyn Fn(u32, usize) -> bool,
     ) -> Option<(Object, Vec<u32>)> {
         let of_these = self.monitored().restrict_to(elements);
-        let of_these = of_these.unwrap_or_else(|| self.specification.clone());
+        let of_these = of_these.unwrap_or_else(|| self.spec.clone());
         Some(self.subset(of_these, classes, &|class, returned| {
             self.monitored()
                 .filter_answer(returned, &|place| keeps(class, place))
@@ -378,7 +370,7 @@ impl<S: Specification> DynSteps for SpecSteps<S> {
 
     fn show(&self, state: StateId) -> Value {
         let states = self.states();
-        (self.hooks.show)(&self.specification, states.get(state))
+        (self.hooks.show)(&self.spec, states.get(state))
     }
 }
 

@@ -1,13 +1,13 @@
 //! The steps of a register, or of one key of a store.
 //!
-//! [`CallInterner`](super::naming::Naming) does the same for any specification. But most histories are of
-//! registers, whose values are their states here, so that an append copies nothing.
+//! [`super::interner`] does the same for any specification. But most histories are of registers,
+//! whose values are their states here, so that an append copies nothing.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use tribunal_histories::Value;
 
-use super::append_prefixes::{AppendPrefixes, TextPrefixes};
+use super::append_prefixes::{Prefixes, TextPrefixes};
 use super::object::{CallClass, DynSteps, Object, PrefixStates, StateId, UNNAMED};
 use crate::interner::{Interner, InternerSize, Symbol};
 use crate::linearizability::limiter::HeapSize;
@@ -21,25 +21,23 @@ struct KvSteps {
     kv: Kv,
     calls: Vec<KvExchange>,
     appends: bool,
-    prefixes: Option<AppendPrefixes>,
+    prefixes: Option<Prefixes>,
     baseline: InternerSize,
     /// Their additional size now, which is checked before every move.
     grown: AtomicUsize,
 }
 
 /// The object with these classes, each with the number of the same call with an unknown answer.
-pub(super) fn build_object(
+pub(super) fn object_of(
     initial: Symbol,
     mut symbols: Interner,
     classes: &[(KvExchange, u32)],
 ) -> Object {
     let asked: Vec<KvExchange> = classes.iter().map(|&(exchange, _)| exchange).collect();
-    let appends = asked
-        .iter()
-        .any(|(call, _)| matches!(call, KvCall::Append(_)));
+    let appends = asked.iter().any(|it| matches!(it.0, KvCall::Append(_)));
     let steps = KvSteps {
         prefixes: appends
-            .then(|| find_prefixes(initial, &mut symbols, &asked))
+            .then(|| prefixes_of(initial, &mut symbols, &asked))
             .flatten(),
         baseline: symbols.size(),
         kv: Kv::new(initial, symbols),
@@ -47,13 +45,11 @@ pub(super) fn build_object(
         appends,
         grown: AtomicUsize::new(0),
     };
+    let effect = |call: &_, returned: Option<&_>| steps.kv.effect(call, returned);
     let class = |&((call, returned), unknown): &(KvExchange, u32)| CallClass {
         effect: match call {
             KvCall::Append(_) if steps.prefixes.is_some() => Effect::Total,
-            _ => steps
-                .kv
-                .effect(&call, returned.as_ref())
-                .map(Symbol::number),
+            _ => effect(&call, returned.as_ref()).map(Symbol::number),
         },
         is_known: returned.is_some(),
         unknown,
@@ -66,11 +62,7 @@ pub(super) fn build_object(
 }
 
 /// The prefixes of values, if no append can be refused: all values are lists, or all are texts.
-fn find_prefixes(
-    initial: Symbol,
-    symbols: &mut Interner,
-    asked: &[KvExchange],
-) -> Option<AppendPrefixes> {
+fn prefixes_of(initial: Symbol, symbols: &mut Interner, asked: &[KvExchange]) -> Option<Prefixes> {
     let (mut are_lists, mut are_texts) = (true, true);
     let first = KvCall::Register(RegisterCall::Write(initial));
     for call in asked.iter().map(|&(call, _)| call).chain([first]) {
@@ -85,8 +77,8 @@ fn find_prefixes(
         }
     }
     match (are_lists, are_texts) {
-        (true, _) => Some(AppendPrefixes::Lists),
-        (_, true) => TextPrefixes::new(symbols).map(AppendPrefixes::Texts),
+        (true, _) => Some(Prefixes::Lists),
+        (_, true) => TextPrefixes::new(symbols).map(Prefixes::Texts),
         _ => None,
     }
 }
@@ -94,8 +86,8 @@ fn find_prefixes(
 impl KvSteps {
     fn texts(&self) -> Option<&TextPrefixes> {
         match &self.prefixes {
-            Some(AppendPrefixes::Texts(texts)) => Some(texts),
-            Some(AppendPrefixes::Lists) | None => None,
+            Some(Prefixes::Texts(texts)) => Some(texts),
+            Some(Prefixes::Lists) | None => None,
         }
     }
 
@@ -133,9 +125,8 @@ impl DynSteps for KvSteps {
 
     fn step_exactly(&self, state: StateId, class: u32) -> Option<StateId> {
         let (call, returned) = &self.calls[class as usize];
-        let next = self
-            .kv
-            .step(&Symbol::numbered(state), call, returned.as_ref())?;
+        let state = Symbol::numbered(state);
+        let next = self.kv.step(&state, call, returned.as_ref())?;
         if matches!(call, KvCall::Append(_)) {
             self.update_size();
         }

@@ -31,9 +31,9 @@ impl RegisterParser {
         }
     }
 
-    fn parse_call(&mut self, asked: RawCall<'_>) -> Result<KvCall, String> {
-        let argument = asked.argument;
-        Ok(KvCall::Register(match asked.f {
+    fn parse_call(&mut self, raw: RawCall<'_>) -> Result<KvCall, String> {
+        let argument = raw.argument;
+        Ok(KvCall::Register(match raw.f {
             "read" => RegisterCall::Read,
             "write" => RegisterCall::Write(self.intern(argument)),
             "delete" => RegisterCall::Write(self.intern(&Value::Null)),
@@ -57,24 +57,24 @@ impl RegisterParser {
     /// The call of an operation, and its answer if it has one; `None` for a read without information.
     pub(crate) fn parse(
         &mut self,
-        asked: RawCall<'_>,
+        raw: RawCall<'_>,
         answer: RawAnswer<'_>,
     ) -> Result<Option<KvExchange>, DecodeError> {
         use RegisterReturn::{Done, Mismatch};
-        let call = self.parse_call(asked).map_err(DecodeError::in_call)?;
+        let call = self.parse_call(raw).map_err(DecodeError::in_call)?;
         let is_read = call == KvCall::Register(RegisterCall::Read);
         let is_cas = matches!(call, KvCall::Register(RegisterCall::Cas { .. }));
         let returned = match answer {
             RawAnswer::Ok(Value::Null) if is_read && self.nil == Nil::Unknown => return Ok(None),
             RawAnswer::Ok(value) if is_read => RegisterReturn::Value(self.intern(value)),
             RawAnswer::Ok(value) if is_cas => {
-                match done_or_refused(value, asked.argument).map_err(DecodeError::in_answer)? {
+                match done_or_refused(value, raw.argument).map_err(DecodeError::in_answer)? {
                     true => Done,
                     false => Mismatch,
                 }
             }
             RawAnswer::Ok(value) => {
-                expect_done(value, asked.argument).map_err(DecodeError::in_answer)?;
+                expect_done(value, raw.argument).map_err(DecodeError::in_answer)?;
                 Done
             }
             RawAnswer::Failed if is_cas && self.failed_cas == FailedCas::Observed => Mismatch,
@@ -115,10 +115,10 @@ impl KvDecoder {
 impl OpDecoder for KvDecoder {
     fn classify(
         &mut self,
-        asked: RawCall<'_>,
+        raw: RawCall<'_>,
         answer: RawAnswer<'_>,
     ) -> Result<OpClass, DecodeError> {
-        Ok(match self.parser.parse(asked, answer)? {
+        Ok(match self.parser.parse(raw, answer)? {
             Some(exchange @ (_, Some(_))) => OpClass::Answered(self.intern(exchange)),
             Some(exchange) => OpClass::Unanswered(self.intern(exchange)),
             None => OpClass::Nothing,
@@ -126,10 +126,7 @@ impl OpDecoder for KvDecoder {
     }
 
     fn finish(self: Box<Self>) -> Arc<Object> {
-        Arc::new(kv::build_object(
-            self.parser.initial,
-            self.parser.symbols,
-            &self.classes,
-        ))
+        let (initial, symbols) = (self.parser.initial, self.parser.symbols);
+        Arc::new(kv::object_of(initial, symbols, &self.classes))
     }
 }

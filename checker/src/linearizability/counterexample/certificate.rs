@@ -22,7 +22,7 @@ pub(crate) struct EvidenceCall {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RecheckResult {
+pub(crate) enum Recheck {
     /// There is no order.
     Holds,
     Fails,
@@ -40,9 +40,9 @@ pub(crate) fn recheck(
     calls: &[EvidenceCall],
     starts: &[StateId],
     limiter: &mut Limiter<'_>,
-) -> RecheckResult {
+) -> Recheck {
     if calls.len() > CALLS_MAX {
-        return RecheckResult::TooLarge;
+        return Recheck::TooLarge;
     }
     let set = |is_in: &dyn Fn(&EvidenceCall) -> bool| {
         let places = (0..).zip(calls).filter(|(_, it)| is_in(it));
@@ -64,12 +64,12 @@ pub(crate) fn recheck(
     for &start in starts {
         match search.has_order(0, start) {
             Some(false) => {}
-            Some(true) => return RecheckResult::Fails,
-            None if search.left > 0 => return RecheckResult::LimitMet,
-            None => return RecheckResult::TooLarge,
+            Some(true) => return Recheck::Fails,
+            None if search.left > 0 => return Recheck::LimitMet,
+            None => return Recheck::TooLarge,
         }
     }
-    RecheckResult::Holds
+    Recheck::Holds
 }
 
 /// The calls that must come before and after another.
@@ -125,7 +125,7 @@ mod tests {
     use super::*;
     use crate::specification::{Register, RegisterCall, RegisterReturn, TimedCall};
 
-    fn recheck_all(object: &Object, calls: &[EvidenceCall], starts: &[StateId]) -> RecheckResult {
+    fn recheck_all(object: &Object, calls: &[EvidenceCall], starts: &[StateId]) -> Recheck {
         recheck(object, calls, starts, &mut Limiter::none())
     }
 
@@ -151,37 +151,34 @@ mod tests {
     #[test]
     fn what_has_an_order_fails() {
         let (object, mut calls) = writes_and_a_read(2, 1);
-        assert_eq!(recheck_all(&object, &calls, &[0]), RecheckResult::Fails);
+        assert_eq!(recheck_all(&object, &calls, &[0]), Recheck::Fails);
         // After the other write it has none.
         calls[1].call.invoked = 201;
         calls[1].call.completed = 201;
         calls[2].call.invoked = 202;
-        assert_eq!(recheck_all(&object, &calls, &[0]), RecheckResult::Holds);
+        assert_eq!(recheck_all(&object, &calls, &[0]), Recheck::Holds);
         calls[1].needed = false;
-        assert_eq!(recheck_all(&object, &calls, &[0]), RecheckResult::Fails);
+        assert_eq!(recheck_all(&object, &calls, &[0]), Recheck::Fails);
     }
 
     #[test]
     fn every_start_counts() {
         let (object, calls) = writes_and_a_read(0, 0);
-        assert_eq!(recheck_all(&object, &calls, &[0]), RecheckResult::Fails);
+        assert_eq!(recheck_all(&object, &calls, &[0]), Recheck::Fails);
         let (object, calls) = writes_and_a_read(0, 1);
         assert_eq!(
             recheck_all(&object, &calls, &[object.initial]),
-            RecheckResult::Holds
+            Recheck::Holds
         );
         let seen = 1;
-        assert_eq!(
-            recheck_all(&object, &calls, &[0, seen]),
-            RecheckResult::Fails
-        );
+        assert_eq!(recheck_all(&object, &calls, &[0, seen]), Recheck::Fails);
     }
 
     #[test]
     fn too_many_orders_are_not_tried() {
         for writes in [30, 140] {
             let (object, calls) = writes_and_a_read(writes, 0);
-            assert_eq!(recheck_all(&object, &calls, &[0]), RecheckResult::TooLarge);
+            assert_eq!(recheck_all(&object, &calls, &[0]), Recheck::TooLarge);
         }
     }
 }

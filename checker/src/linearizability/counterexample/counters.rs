@@ -7,7 +7,7 @@
 //! number in the wrong direction make no difference, so of the calls that may have taken effect,
 //! only the others are included.
 
-use super::certificate::{EvidenceCall, RecheckResult, recheck};
+use super::certificate::{EvidenceCall, Recheck, recheck};
 use super::evidence::KeyEvidence;
 use crate::linearizability::budget::Budget;
 use crate::linearizability::calls::object::{Call, Object};
@@ -53,11 +53,9 @@ fn find_conflict(object: &Object, calls: &[Call], blamed: &[u32]) -> Option<KeyE
     let other = others.iter().copied().rfind(contradicts)?;
     Some(KeyEvidence {
         needed: vec![other.min(last), other.max(last)],
-        optional: Vec::new(),
-        elements: Vec::new(),
         start: StartState::Anywhere,
-        smallest: false,
-        rechecked: RecheckResult::Holds,
+        rechecked: Recheck::Holds,
+        ..KeyEvidence::NONE
     })
 }
 
@@ -120,11 +118,7 @@ impl BoundCheck<'_> {
             (!self.calls[call as usize].completed).into()
         });
         firsts.truncate(PAIRS_MAX);
-        firsts.extend(
-            blamed
-                .iter()
-                .filter(|&&call| self.value_after(call).is_some()),
-        );
+        firsts.extend(blamed.iter().filter(|&&it| self.value_after(it).is_some()));
         sort_by_u64(&mut firsts, |&call| (!call).into());
         let firsts = firsts.into_iter().map(Some).chain([None]);
         firsts
@@ -180,17 +174,14 @@ impl BoundCheck<'_> {
     }
 
     /// Tries all orders of a plain counter that begins with the answer of the first call.
-    fn recheck(&self, pair: &BoundingPair, budget: &Budget<'_>) -> RecheckResult {
+    fn recheck(&self, pair: &BoundingPair, budget: &Budget<'_>) -> Recheck {
         let initial = pair.first.and_then(|first| self.value_after(first));
         let needed = pair.needed.iter().map(|&call| (call, true));
         let all = needed.chain(pair.optional.iter().map(|&call| (call, false)));
         let later: Vec<_> = all.filter(|&(call, _)| Some(call) != pair.first).collect();
-        let timed: Option<Vec<_>> = later
-            .iter()
-            .map(|&(call, _)| self.as_counter_call(call))
-            .collect();
+        let timed: Option<Vec<_>> = later.iter().map(|it| self.to_counter(it.0)).collect();
         let Some(timed) = timed else {
-            return RecheckResult::OutOfBounds;
+            return Recheck::OutOfBounds;
         };
         let counter = Counter::from(initial.unwrap_or(self.initial));
         let (object, calls) = Object::of_calls(counter, &timed);
@@ -201,13 +192,13 @@ impl BoundCheck<'_> {
             recheck(&object, &claimed, &[object.initial], limiter)
         });
         match rechecked {
-            RecheckResult::TooLarge => RecheckResult::OutOfBounds,
+            Recheck::TooLarge => Recheck::OutOfBounds,
             other => other,
         }
     }
 
     /// The effect of a call on a plain counter; `None` if it adds too much.
-    fn as_counter_call(&self, call: u32) -> Option<TimedCall<CounterCall, CounterReturn>> {
+    fn to_counter(&self, call: u32) -> Option<TimedCall<CounterCall, CounterReturn>> {
         let Call {
             invoked, completed, ..
         } = self.calls[call as usize];

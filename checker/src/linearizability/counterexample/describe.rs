@@ -108,19 +108,15 @@ impl Witness {
 
     /// The state as a predicate: `holds 3`, `is free`.
     pub(crate) fn describe_state(&self, state: &Value) -> String {
-        match self.state_adjective(state) {
+        match self.adjective(state) {
             Some(how) => format!("is {how}"),
-            None => format!("holds {}", self.describe_value(state)),
+            None => format!("holds {}", self.in_words(state)),
         }
     }
 
     /// The results of the longest partial orders, as the end of a sentence.
     pub(crate) fn describe_ends(&self) -> String {
-        let how: Option<Vec<String>> = self
-            .states
-            .iter()
-            .map(|it| self.state_adjective(it))
-            .collect();
+        let how: Option<Vec<String>> = self.states.iter().map(|it| self.adjective(it)).collect();
         let phrase = match (how.is_some(), self.states.len()) {
             (_, 0) => return String::new(),
             (true, 1) => "order leaves it",
@@ -128,17 +124,12 @@ impl Witness {
             (false, 1) => "order ends with",
             (false, _) => "orders end with",
         };
-        let words = how.unwrap_or_else(|| {
-            self.states
-                .iter()
-                .map(|it| self.describe_value(it))
-                .collect()
-        });
+        let words = how.unwrap_or_else(|| self.states.iter().map(|it| self.in_words(it)).collect());
         format!("; the longest partial {phrase} {}", words.join(" or "))
     }
 
     /// An adjective for a state, if it is clearer than the value.
-    fn state_adjective(&self, state: &Value) -> Option<String> {
+    fn adjective(&self, state: &Value) -> Option<String> {
         let by = |holder: &Value| format!("held by process {holder}");
         Some(match (self.spec, state) {
             (Spec::Mutex, Value::Bool(true)) => "held".to_owned(),
@@ -171,7 +162,7 @@ impl Witness {
         })
     }
 
-    fn describe_value(&self, state: &Value) -> String {
+    fn in_words(&self, state: &Value) -> String {
         match (self.spec, state) {
             (Spec::Semaphore, Value::Int(1)) => "1 permit".to_owned(),
             (Spec::Semaphore, permits) => format!("{permits} permits"),

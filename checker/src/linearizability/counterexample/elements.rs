@@ -16,7 +16,7 @@ use tribunal_histories::Value;
 
 use crate::linearizability::budget::Budget;
 use crate::linearizability::calls::encode::KeyHistory;
-use crate::linearizability::calls::object::{Call, ElementIndex, ElementUse, Object};
+use crate::linearizability::calls::object::{Call, ElementIndex, Object, Usage};
 use crate::linearizability::engine_choice::KeyChecker;
 use crate::linearizability::engines::search::SearchStatus;
 
@@ -103,12 +103,7 @@ impl<'a> ElementSearch<'a> {
     }
 
     /// The first of these prefixes in which `part` has no order. It has none in the last one.
-    pub(crate) fn first_refuted(
-        &mut self,
-        key: &KeyHistory,
-        part: &ElementSet,
-        ends: &[u32],
-    ) -> usize {
+    pub(crate) fn bisect(&mut self, key: &KeyHistory, part: &ElementSet, ends: &[u32]) -> usize {
         self.left = CONFIGURATIONS_MAX;
         let ends = &ends[..ends.len().saturating_sub(1)];
         ends.partition_point(|&end| self.is_refuted(&key.calls(end).0, part) != Some(true))
@@ -133,14 +128,14 @@ impl<'a> ElementSearch<'a> {
         Some(subset)
     }
 
-    fn element_use(&self, call: &Call) -> &ElementUse<u32> {
+    fn usage(&self, call: &Call) -> &Usage<u32> {
         &self.index.uses[call.class as usize]
     }
 
     fn element(&self, call: &Call) -> Option<u32> {
-        match self.element_use(call) {
-            ElementUse::Element(element) => Some(*element),
-            ElementUse::Listed(_) | ElementUse::Any | ElementUse::None | ElementUse::Whole => None,
+        match self.usage(call) {
+            Usage::Element(element) => Some(*element),
+            Usage::Listed(_) | Usage::Any | Usage::None | Usage::Whole => None,
         }
     }
 
@@ -149,8 +144,8 @@ impl<'a> ElementSearch<'a> {
         let blamed = || blamed.iter().map(|&call| &calls[call as usize]);
         let mut elements: FxHashSet<u32> = blamed().filter_map(|call| self.element(call)).collect();
         let lists = || {
-            blamed().filter_map(|call| match self.element_use(call) {
-                ElementUse::Listed(listed) => Some((call, &listed[..])),
+            blamed().filter_map(|call| match self.usage(call) {
+                Usage::Listed(listed) => Some((call, &listed[..])),
                 _ => None,
             })
         };
@@ -172,11 +167,11 @@ impl<'a> ElementSearch<'a> {
 
     /// The calls that concern a part, by invocation.
     fn calls_of(&self, calls: &[Call], part: &ElementSet) -> Vec<u32> {
-        let is_of = |(_, call): &(u32, &Call)| match self.element_use(call) {
-            ElementUse::Element(element) => part.elements.contains(element),
-            ElementUse::Any | ElementUse::Listed(_) => true,
-            ElementUse::None => part.with_empty && !call.is_unknown(),
-            ElementUse::Whole => false,
+        let is_of = |(_, call): &(u32, &Call)| match self.usage(call) {
+            Usage::Element(element) => part.elements.contains(element),
+            Usage::Any | Usage::Listed(_) => true,
+            Usage::None => part.with_empty && !call.is_unknown(),
+            Usage::Whole => false,
         };
         let of = (0..).zip(calls).filter(is_of);
         of.map(|(number, _)| number).collect()
@@ -184,9 +179,8 @@ impl<'a> ElementSearch<'a> {
 
     /// Whether the calls on a part have no order; `None` if the limit was reached.
     fn is_refuted(&mut self, calls: &[Call], part: &ElementSet) -> Option<bool> {
-        self.left = self
-            .left
-            .saturating_sub(calls.len() as u64 / CALLS_PER_MOVE);
+        let cost = calls.len() as u64 / CALLS_PER_MOVE;
+        self.left = self.left.saturating_sub(cost);
         if self.left == 0 || !self.budget.may_run() {
             return None;
         }
@@ -205,7 +199,7 @@ impl<'a> ElementSearch<'a> {
         let of = || these.iter().map(|&call| calls[call as usize]);
         let classes: Vec<u32> = of().map(|call| call.class).collect();
         let listed = |class: u32| match &self.index.uses[class as usize] {
-            ElementUse::Listed(listed) => &listed[..],
+            Usage::Listed(listed) => &listed[..],
             _ => &[],
         };
         let keeps = |class, place| part.elements.contains(&listed(class)[place]);

@@ -20,7 +20,7 @@ use std::sync::Arc;
 use rustc_hash::FxHashSet;
 use tribunal_histories::Value;
 
-use super::certificate::{CALLS_MAX, RecheckResult, recheck};
+use super::certificate::{CALLS_MAX, Recheck, recheck};
 use super::counters::evidence_of_two;
 use super::elements::SubObject;
 use crate::linearizability::budget::Budget;
@@ -53,7 +53,7 @@ pub(crate) struct KeyEvidence {
     pub(crate) start: StartState,
     /// Whether every later window certainly has an order, and each needed call is necessary.
     pub(crate) smallest: bool,
-    pub(crate) rechecked: RecheckResult,
+    pub(crate) rechecked: Recheck,
 }
 
 impl KeyEvidence {
@@ -63,7 +63,7 @@ impl KeyEvidence {
         elements: Vec::new(),
         start: StartState::Initial,
         smallest: false,
-        rechecked: RecheckResult::LimitMet,
+        rechecked: Recheck::LimitMet,
     };
 }
 
@@ -92,15 +92,10 @@ fn evidence_of_all(
     budget: &Budget<'_>,
 ) -> KeyEvidence {
     let found = EvidenceShrinker::new(object, timeline, budget).run(blame);
-    if found.rechecked == RecheckResult::Holds && found.needed.len() <= SMALL_ENOUGH {
+    if found.rechecked == Recheck::Holds && found.needed.len() <= SMALL_ENOUGH {
         return found;
     }
-    let refutes = |it: &KeyEvidence| {
-        matches!(
-            it.rechecked,
-            RecheckResult::Holds | RecheckResult::OutOfBounds
-        )
-    };
+    let refutes = |it: &KeyEvidence| matches!(it.rechecked, Recheck::Holds | Recheck::OutOfBounds);
     let is_better = |other: &KeyEvidence| {
         let is_smaller = other.needed.len() < found.needed.len();
         refutes(other) && (is_smaller || !refutes(&found))
@@ -207,7 +202,7 @@ impl<'a> EvidenceShrinker<'a> {
                     let starts = part.starts(self.object);
                     recheck(self.object, &claimed, &starts, limiter)
                 }),
-                false => RecheckResult::Fails,
+                false => Recheck::Fails,
             },
         }
     }

@@ -7,10 +7,10 @@ use tribunal_histories::escape::brief;
 use tribunal_histories::faults::faults;
 use tribunal_histories::{Kind, Outcome, Value};
 
-use super::certificate::RecheckResult;
+use super::certificate::Recheck;
 use super::elements::{ElementSearch, ElementSet};
 use super::evidence::{KeyEvidence, find_evidence};
-use super::first_refuted::{RefutedPrefix, first_refuted, is_refuted, moves_for};
+use super::first_refuted::{RefutedPrefix, first_refuted, moves_for, refutes};
 use super::furthest::{FurthestOrders, find_furthest};
 use super::witness::{
     Fault, Order, Prefix, Step, Window, Witness, WitnessAnswer, WitnessOp, WitnessStatus,
@@ -28,15 +28,12 @@ use crate::linearizability::scheduler::KeyJob;
 use crate::sort::sort_by_u64;
 use crate::spec::Spec;
 
-/// The number of steps of the furthest order that are shown.
 const STEPS_SHOWN: usize = 12;
-/// The number of possible next operations that are shown.
 const NEXT_SHOWN: usize = 8;
 /// The maximum size of evidence that is shown.
 const NEEDED_SHOWN: usize = 64;
 const OPTIONAL_SHOWN: usize = 512;
 
-/// The number of refuted keys that are shown.
 const KEYS_SHOWN: usize = 10;
 
 /// The evidence for the `refuted` keys, or for some of many. The shortest prefix comes first.
@@ -55,7 +52,7 @@ pub(crate) fn witnesses<'a>(
         // A search may blame a late operation although the key is refuted earlier.
         let until = all.iter().map(|(_, first)| first.until).min().unwrap_or(0);
         let moves = moves_for(key.spec, key.operations.len()).to_show;
-        if is_refuted(key, until, moves, budget) == Some(true) {
+        if refutes(key, until, moves, budget) == Some(true) {
             all.push(prefix(job));
         }
     }
@@ -157,14 +154,14 @@ impl<'a> Refutation<'a> {
         let never_put = self.never_put();
         let never_written = never_put.is_some() || self.never_written();
         let not_rechecked = match self.evidence.rechecked {
-            RecheckResult::Holds | RecheckResult::Fails => None,
-            RecheckResult::TooLarge => Some("there are too many orders to check"),
-            RecheckResult::OutOfBounds => {
+            Recheck::Holds | Recheck::Fails => None,
+            Recheck::TooLarge => Some("there are too many orders to check"),
+            Recheck::OutOfBounds => {
                 Some("there are too many orders to check, but the value is out of range")
             }
-            RecheckResult::LimitMet => Some("a limit was reached first"),
+            Recheck::LimitMet => Some("a limit was reached first"),
         };
-        let holds = matches!(self.evidence.rechecked, RecheckResult::Holds);
+        let holds = matches!(self.evidence.rechecked, Recheck::Holds);
         // The needed operations mean nothing without the optional ones.
         let KeyEvidence {
             needed, optional, ..

@@ -77,9 +77,9 @@ pub(crate) fn first_refuted<'a>(
         && let calls = key.all_calls().collect::<Vec<_>>()
         && let Some(part) = elements.find(&calls, &job.blame)
     {
-        let first = elements.first_refuted(key, &part, &places);
+        let first = elements.bisect(key, &part, &places);
         let before = first.checked_sub(1).map(|before| places[before]);
-        let refuted = before.map(|until| is_refuted(key, until, moves.to_refute, budget));
+        let refuted = before.map(|until| refutes(key, until, moves.to_refute, budget));
         if refuted != Some(Some(true)) {
             return RefutedPrefix {
                 until: places[first],
@@ -123,7 +123,7 @@ fn shortest_refuted(
     let mut step = Some(1);
     while low < high {
         let judged = place.clamp(low, high - 1);
-        let refuted = is_refuted(key, places[judged], moves, budget);
+        let refuted = refutes(key, places[judged], moves, budget);
         match refuted {
             Some(true) => high = judged,
             decided => {
@@ -145,12 +145,7 @@ fn shortest_refuted(
 }
 
 /// Whether the prefix up to the event `at` is refuted; `None` if this needs more moves.
-pub(crate) fn is_refuted(
-    key: &KeyHistory,
-    at: u32,
-    moves: u64,
-    budget: &Budget<'_>,
-) -> Option<bool> {
+pub(crate) fn refutes(key: &KeyHistory, at: u32, moves: u64, budget: &Budget<'_>) -> Option<bool> {
     if !budget.may_run() {
         return None;
     }

@@ -104,10 +104,10 @@ fn fault_bands<'a>(
         let until = last.and_then(column).unwrap_or(end);
         Some((from, until.max(from + 1), fault.label.as_str()))
     };
-    let bands = faults.iter().rev().filter_map(band);
-    let mut bands: Vec<_> = bands.take(FAULTS_MAX).collect();
-    bands.reverse();
-    bands
+    let fault_bands = faults.iter().rev().filter_map(band);
+    let mut fault_bands: Vec<_> = fault_bands.take(FAULTS_MAX).collect();
+    fault_bands.reverse();
+    fault_bands
 }
 
 /// The furthest order in words, step by step.
@@ -123,11 +123,8 @@ fn describe_steps(witness: &Witness) -> String {
     line("", &before, &witness.describe_state(&witness.before));
     let did = |shown: &WitnessOp| format!("process {} {}", shown.process, witness.label(shown));
     for (place, step) in (witness.skipped + 1..).zip(&witness.steps) {
-        line(
-            &format!("#{place}"),
-            &did(&step.operation),
-            &witness.describe_state(&step.state),
-        );
+        let state = witness.describe_state(&step.state);
+        line(&format!("#{place}"), &did(&step.operation), &state);
     }
     if let Some(refuted) = &witness.refuted {
         line("!", &did(refuted), "does not fit");
@@ -149,10 +146,8 @@ fn order_bars(witness: &Witness) -> Vec<LaneBar<'_>> {
     let failed = witness.failed_writer.iter();
     let failed = failed.map(|shown| (shown, " failed".to_owned()));
     for (operation, mark) in refuted.chain(failed).chain(placed).chain(open) {
-        let drawn = bars
-            .iter()
-            .any(|bar| bar.operation.invoked == operation.invoked);
-        if !drawn {
+        let is_same = |bar: &LaneBar<'_>| bar.operation.invoked == operation.invoked;
+        if !bars.iter().any(is_same) {
             let label = format!("{}{mark}", witness.label(operation));
             bars.push(LaneBar { operation, label });
         }
@@ -193,10 +188,8 @@ fn layout_columns(bars: &[LaneBar<'_>]) -> EventColumns {
 impl LaneBar<'_> {
     /// The end of the bar. An operation with unknown outcome may take effect later, so it has none.
     fn completed(&self) -> Option<u64> {
-        let known = matches!(
-            self.operation.ending,
-            WitnessStatus::Ok | WitnessStatus::Fail
-        );
+        let ending = self.operation.ending;
+        let known = matches!(ending, WitnessStatus::Ok | WitnessStatus::Fail);
         self.operation.completed.filter(|_| known)
     }
 

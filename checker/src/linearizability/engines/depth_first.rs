@@ -8,7 +8,7 @@ use crate::linearizability::calls::object::{Object, StateId};
 use crate::linearizability::limiter::Limiter;
 
 pub(crate) trait DepthFirst: Send {
-    /// Tries at most `moves` more, while `guard` allows it, and subtracts them.
+    /// Tries at most `moves` more, while `limiter` allows it, and subtracts them.
     fn run(&mut self, moves: &mut u64, limiter: &mut Limiter<'_>) -> SearchStatus;
     /// The size in bytes, without the history.
     fn bytes(&self) -> usize;

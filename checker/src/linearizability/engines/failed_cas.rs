@@ -106,7 +106,7 @@ impl<'a> CasInserter<'a> {
         })
     }
 
-    /// The order with all avoiding calls; `None` if this is unknown, or if `guard` stops.
+    /// The order with all avoiding calls; `None` if this is unknown, or if `limiter` stops.
     ///
     /// # Errors
     ///
@@ -130,12 +130,8 @@ impl<'a> CasInserter<'a> {
                 over.push(placed);
                 earliest = earliest.max(self.placed[placed].place);
             }
-            let begin = self
-                .completed
-                .partition_point(|&ended| ended < call.invoked) as u32;
-            let last = self
-                .invoked
-                .partition_point(|&begun| begun <= call.completed) as u32;
+            let begin = self.completed.partition_point(|&it| it < call.invoked) as u32;
+            let last = self.invoked.partition_point(|&it| it <= call.completed) as u32;
             loop {
                 if !limiter.allows(|| self.placed.len() * INSERTED_BYTES) {
                     return None;
@@ -147,9 +143,7 @@ impl<'a> CasInserter<'a> {
                 let change = place.div_ceil(2).saturating_sub(1);
                 let place = match place / 2 <= last {
                     true => Some(place),
-                    false
-                        if place > from && change == last && self.insert_write(change, number) =>
-                    {
+                    false if place > from && change == last && self.add_write(change, number) => {
                         Some(2 * change + 1)
                     }
                     false => None,
@@ -168,10 +162,8 @@ impl<'a> CasInserter<'a> {
                     let is_seen = change > last || !self.is_overwritten(change);
                     return is_seen.then_some(Err(number));
                 }
-                let latest = over.iter().copied();
-                let latest: Vec<usize> = latest
-                    .filter(|&it| self.placed[it].place == earliest)
-                    .collect();
+                let is_latest = |&it: &usize| self.placed[it].place == earliest;
+                let latest: Vec<usize> = over.iter().copied().filter(is_latest).collect();
                 for placed in latest {
                     self.move_forward(placed)?;
                 }
@@ -211,13 +203,13 @@ impl<'a> CasInserter<'a> {
         if !waited || place % 2 == 1 {
             return None;
         }
-        let moves = self.insert_write(place / 2 - 1, call);
+        let moves = self.add_write(place / 2 - 1, call);
         self.placed[placed].place -= u32::from(moves);
         moves.then_some(())
     }
 
     /// Whether `call` can come after an unseen write at this position. Inserts one if possible.
-    fn insert_write(&mut self, before: u32, call: u32) -> bool {
+    fn add_write(&mut self, before: u32, call: u32) -> bool {
         if self.inserted.contains_key(&before) {
             return true;
         }

@@ -30,67 +30,67 @@ impl<B: SlotSet> OrderSearch<B> {
     /// Performs `next`, and everything after it that needs no decision.
     pub(super) fn apply_move(
         &mut self,
-        configuration: &mut SearchState<B>,
+        config: &mut SearchState<B>,
         next: Move,
         trace: &mut OrderTrace,
     ) {
         match next {
-            Move::Place(call) => self.place(configuration, call, trace),
+            Move::Place(call) => self.place(config, call, trace),
             Move::Use(kind) => {
-                let used = self.used_sets.count(configuration.used, kind) as usize;
+                let used = self.used_sets.count(config.used, kind) as usize;
                 let call = self.timeline.unknown.calls[kind as usize][used];
                 if !self.rules.unlimited {
-                    configuration.used = self.used_sets.add(configuration.used, kind);
+                    config.used = self.used_sets.add(config.used, kind);
                 }
-                self.replace_state(configuration, call, trace);
-                configuration.unseen = true;
+                self.replace_state(config, call, trace);
+                config.unseen = true;
             }
             Move::Pass => {
                 if let Some((_, CallEnd { slot, .. })) = self.completing() {
-                    configuration.optional.remove(slot);
+                    config.optional.remove(slot);
                     self.cursor.forward(&self.timeline);
                 }
             }
         }
-        self.settle(configuration, trace);
+        self.settle(config, trace);
     }
 
     /// Places possible reads, and passes explained completions, until a decision is needed.
-    pub(super) fn settle(&mut self, configuration: &mut SearchState<B>, trace: &mut OrderTrace) {
-        self.place_reads(configuration, trace);
+    pub(super) fn settle(&mut self, config: &mut SearchState<B>, trace: &mut OrderTrace) {
+        self.place_reads(config, trace);
         while let Some(&moment) = self.timeline.moments.get(self.cursor.at as usize) {
             match moment {
                 Moment::Begin(call) => {
                     self.cursor.forward(&self.timeline);
                     if self.is_optional(call) {
-                        configuration.optional.insert(self.end(call).slot);
+                        config.optional.insert(self.end(call).slot);
                     }
-                    self.place_if_read(configuration, call, trace);
+                    self.place_if_read(config, call, trace);
                 }
                 Moment::BeginUnknown(_) => self.cursor.forward(&self.timeline),
                 Moment::End(call) => {
-                    if !self.is_accounted_for(configuration, call) {
+                    if !self.is_accounted_for(config, call) {
                         break;
                     }
                     let CallEnd { slot, .. } = self.end(call);
-                    configuration.placed.remove(slot);
-                    configuration.optional.remove(slot);
+                    config.placed.remove(slot);
+                    config.optional.remove(slot);
                     self.cursor.forward(&self.timeline);
                 }
             }
         }
-        configuration.at = self.cursor.at;
+        config.at = self.cursor.at;
     }
 
     /// Lists the possible decisions, best last.
-    pub(super) fn list_moves(&mut self, configuration: &SearchState<B>) {
+    pub(super) fn list_moves(&mut self, config: &SearchState<B>) {
         let Some((completing, _)) = self.completing() else {
             return;
         };
-        self.find_goals(configuration);
-        self.list_unknown(configuration);
-        self.list_open(configuration, completing);
-        self.list_completing(configuration, completing);
+        self.find_goals(config);
+        self.list_unknown(config);
+        self.list_open(config, completing);
+        self.list_completing(config, completing);
     }
 
     fn completing(&self) -> Option<(u32, CallEnd)> {
@@ -121,150 +121,135 @@ impl<B: SlotSet> OrderSearch<B> {
         matches!(self.effect(call), Effect::Replace(_))
     }
 
-    fn place(&mut self, configuration: &mut SearchState<B>, call: u32, trace: &mut OrderTrace) {
+    fn place(&mut self, config: &mut SearchState<B>, call: u32, trace: &mut OrderTrace) {
         let CallEnd { moment, slot } = self.end(call);
-        let owed = !configuration.optional.contains(slot);
-        configuration.placed.insert(slot);
-        configuration.optional.remove(slot);
-        self.replace_state(configuration, call, trace);
+        let owed = !config.optional.contains(slot);
+        config.placed.insert(slot);
+        config.optional.remove(slot);
+        self.replace_state(config, call, trace);
         let is_write = self.is_write(call);
-        let must_be_here = owed && moment == configuration.at;
-        configuration.unseen = is_write && !must_be_here;
+        let must_be_here = owed && moment == config.at;
+        config.unseen = is_write && !must_be_here;
     }
 
-    fn replace_state(
-        &mut self,
-        configuration: &mut SearchState<B>,
-        call: u32,
-        trace: &mut OrderTrace,
-    ) {
+    fn replace_state(&mut self, config: &mut SearchState<B>, call: u32, trace: &mut OrderTrace) {
         if self.is_write(call) {
-            self.make_writes_optional(configuration, trace);
+            self.make_writes_optional(config, trace);
         }
-        if let Some(state) = self.step(call, configuration.state) {
-            configuration.state = state;
+        if let Some(state) = self.step(call, config.state) {
+            config.state = state;
         }
         trace.place(call);
     }
 
-    fn make_writes_optional(&self, configuration: &mut SearchState<B>, trace: &mut OrderTrace) {
-        let optional = &mut configuration.optional;
-        self.cursor
-            .open
-            .each_without(&configuration.placed, |slot| {
-                let call = self.cursor.call_in(slot);
-                if self.is_write(call) && !optional.contains(slot) {
-                    optional.insert(slot);
-                    trace.became_optional(call);
-                }
-            });
-    }
-
-    fn place_reads(&self, configuration: &mut SearchState<B>, trace: &mut OrderTrace) {
-        let before = configuration.placed.clone();
-        self.cursor.open.each_without(&before, |slot| {
-            self.place_if_read(configuration, self.cursor.call_in(slot), trace);
+    fn make_writes_optional(&self, config: &mut SearchState<B>, trace: &mut OrderTrace) {
+        let optional = &mut config.optional;
+        self.cursor.open.each_without(&config.placed, |slot| {
+            let call = self.cursor.call_in(slot);
+            if self.is_write(call) && !optional.contains(slot) {
+                optional.insert(slot);
+                trace.became_optional(call);
+            }
         });
     }
 
-    fn place_if_read(&self, configuration: &mut SearchState<B>, call: u32, trace: &mut OrderTrace) {
+    fn place_reads(&self, config: &mut SearchState<B>, trace: &mut OrderTrace) {
+        let before = config.placed.clone();
+        self.cursor.open.each_without(&before, |slot| {
+            self.place_if_read(config, self.cursor.call_in(slot), trace);
+        });
+    }
+
+    fn place_if_read(&self, config: &mut SearchState<B>, call: u32, trace: &mut OrderTrace) {
         let CallEnd { slot, .. } = self.end(call);
-        if self.effect(call).is_read_only() && self.step(call, configuration.state).is_some() {
-            configuration.placed.insert(slot);
-            configuration.unseen = false;
+        if self.effect(call).is_read_only() && self.step(call, config.state).is_some() {
+            config.placed.insert(slot);
+            config.unseen = false;
             trace.place(call);
         }
     }
 
     /// Whether the completion of `call`, which is at the cursor, needs no decision.
-    fn is_accounted_for(&self, configuration: &SearchState<B>, call: u32) -> bool {
+    fn is_accounted_for(&self, config: &SearchState<B>, call: u32) -> bool {
         let CallEnd { moment, slot } = self.end(call);
-        if configuration.placed.contains(slot) {
+        if config.placed.contains(slot) {
             return true;
         }
         let Effect::Replace(to) = self.effect(call) else {
             return false;
         };
-        if !configuration.optional.contains(slot) {
+        if !config.optional.contains(slot) {
             return false;
         }
         // An optional write is useful only if a later call sees its value, or if it replaces an
         // avoided one; and now only if it makes a difference, or after open calls that see an
         // earlier value.
-        let of_use_now = !configuration.unseen && self.makes_a_difference(configuration, to);
+        let of_use_now = !config.unseen && self.makes_a_difference(config, to);
         let matters =
-            self.timeline.may_be_seen(to, moment) || self.is_avoided_later(configuration, moment);
-        !matters || !of_use_now && !self.has_waiting_call(configuration)
+            self.timeline.may_be_seen(to, moment) || self.is_avoided_later(config, moment);
+        !matters || !of_use_now && !self.has_waiting_call(config)
     }
 
     /// Whether a write of `to` changes the state, or hides another write that still needs a place.
-    fn makes_a_difference(&self, configuration: &SearchState<B>, to: StateId) -> bool {
+    fn makes_a_difference(&self, config: &SearchState<B>, to: StateId) -> bool {
         let mut owed = false;
-        self.cursor
-            .open
-            .each_without(&configuration.placed, |slot| {
-                let is_write = self.is_write(self.cursor.call_in(slot));
-                owed |= is_write && !configuration.optional.contains(slot);
-            });
-        owed || to != configuration.state
+        self.cursor.open.each_without(&config.placed, |slot| {
+            let is_write = self.is_write(self.cursor.call_in(slot));
+            owed |= is_write && !config.optional.contains(slot);
+        });
+        owed || to != config.state
     }
 
     /// Whether a call after `moment` avoids the current state, or one to which an open call leads.
-    fn is_avoided_later(&self, configuration: &SearchState<B>, moment: u32) -> bool {
+    fn is_avoided_later(&self, config: &SearchState<B>, moment: u32) -> bool {
         let is_avoided = |state: StateId| self.timeline.avoided_until(state) > moment;
-        let mut leads_there = is_avoided(configuration.state);
+        let mut leads_there = is_avoided(config.state);
         let each = |slot| {
             let effect = self.effect(self.cursor.call_in(slot));
             let about = [effect.needs(), effect.leaves()];
             leads_there |= about.into_iter().flatten().any(is_avoided);
         };
-        self.cursor.open.each_without(&configuration.placed, each);
+        self.cursor.open.each_without(&config.placed, each);
         leads_there
     }
 
-    fn has_waiting_call(&self, configuration: &SearchState<B>) -> bool {
+    fn has_waiting_call(&self, config: &SearchState<B>) -> bool {
         let mut waits = false;
-        self.cursor
-            .open
-            .each_without(&configuration.placed, |slot| {
-                waits |= !self.is_write(self.cursor.call_in(slot));
-            });
+        self.cursor.open.each_without(&config.placed, |slot| {
+            waits |= !self.is_write(self.cursor.call_in(slot));
+        });
         waits
     }
 
-    fn find_goals(&mut self, configuration: &SearchState<B>) {
+    fn find_goals(&mut self, config: &SearchState<B>) {
         let mut goals = std::mem::take(&mut self.goals);
         goals.states.clear();
         goals.other = false;
         goals.any = false;
-        self.cursor
-            .open
-            .each_without(&configuration.placed, |slot| {
-                match self.effect(self.cursor.call_in(slot)) {
-                    Effect::Observe(Some(from)) | Effect::Change { from, .. } => {
-                        goals.add(from);
-                    }
-                    Effect::Avoid(_) => goals.other = true,
-                    Effect::Observe(None) | Effect::Total | Effect::Other => goals.any = true,
-                    Effect::Replace(_) => {}
+        self.cursor.open.each_without(&config.placed, |slot| {
+            match self.effect(self.cursor.call_in(slot)) {
+                Effect::Observe(Some(from)) | Effect::Change { from, .. } => {
+                    goals.add(from);
                 }
-            });
+                Effect::Avoid(_) => goals.other = true,
+                Effect::Observe(None) | Effect::Total | Effect::Other => goals.any = true,
+                Effect::Replace(_) => {}
+            }
+        });
         let others = &self.timeline.unknown.others;
-        goals.any |= others
-            .iter()
-            .any(|&kind| self.is_available(configuration, kind));
-        self.find_goals_through_unknown(configuration, &mut goals);
+        goals.any |= others.iter().any(|&kind| self.is_unused(config, kind));
+        self.find_goals_through_unknown(config, &mut goals);
         self.goals = goals;
     }
 
     /// If calls with unknown outcome lead from a state to a goal, the state is also a goal.
-    fn find_goals_through_unknown(&self, configuration: &SearchState<B>, goals: &mut GoalStates) {
+    fn find_goals_through_unknown(&self, config: &SearchState<B>, goals: &mut GoalStates) {
         let unknown = &self.timeline.unknown;
         let mut place = 0;
         while let Some(&goal) = goals.states.get(place).filter(|_| !goals.any) {
             for &kind in unknown.writers_of(goal) {
                 if let Effect::Change { from, .. } = unknown.effect(kind)
-                    && self.is_available(configuration, kind)
+                    && self.is_unused(config, kind)
                 {
                     goals.add(from);
                 }
@@ -274,24 +259,24 @@ impl<B: SlotSet> OrderSearch<B> {
     }
 
     /// Whether a call of this kind has begun and was not used.
-    fn is_available(&self, configuration: &SearchState<B>, kind: u32) -> bool {
+    fn is_unused(&self, config: &SearchState<B>, kind: u32) -> bool {
         let begun = self.cursor.begun(kind);
-        begun > 0 && begun > self.used_sets.count(configuration.used, kind)
+        begun > 0 && begun > self.used_sets.count(config.used, kind)
     }
 
-    fn list_unknown(&mut self, configuration: &SearchState<B>) {
+    fn list_unknown(&mut self, config: &SearchState<B>) {
         let mut moves = std::mem::take(&mut self.moves);
         let unknown = &self.timeline.unknown;
-        let is_left = |kind: u32| self.is_available(configuration, kind);
+        let is_left = |kind: u32| self.is_unused(config, kind);
         let mut consider = |kind: u32| {
-            if self.is_useful(configuration, unknown.calls[kind as usize][0]) && is_left(kind) {
+            if self.is_useful(config, unknown.calls[kind as usize][0]) && is_left(kind) {
                 moves.push(Move::Use(kind));
             }
         };
         if self.goals.any {
             (0..unknown.calls.len() as u32).for_each(&mut consider);
         } else if self.goals.other {
-            let state = configuration.state;
+            let state = config.state;
             let kinds = unknown.away_from(state, self.cursor.at, &self.timeline, is_left);
             kinds.for_each(&mut consider);
         } else {
@@ -304,25 +289,23 @@ impl<B: SlotSet> OrderSearch<B> {
     }
 
     /// Whether a later call could see the effect of this optional one.
-    fn is_useful(&self, configuration: &SearchState<B>, call: u32) -> bool {
-        let state = configuration.state;
+    fn is_useful(&self, config: &SearchState<B>, call: u32) -> bool {
+        let state = config.state;
         match self.effect(call) {
             Effect::Observe(_) | Effect::Avoid(_) => false,
             Effect::Replace(to) => {
-                !configuration.unseen
-                    && self.goals.contains(to)
-                    && self.makes_a_difference(configuration, to)
+                !config.unseen && self.goals.contains(to) && self.makes_a_difference(config, to)
             }
             Effect::Change { from, to } => from == state && to != from && self.goals.contains(to),
             Effect::Total | Effect::Other => {
                 let next = self.step(call, state);
-                next.is_some_and(|next| !self.is_equivalent(state, next, configuration.at))
+                next.is_some_and(|next| !self.is_alike(state, next, config.at))
             }
         }
     }
 
     /// Whether no call from the moment `at` on can distinguish two states or their successors.
-    fn is_equivalent(&self, one: StateId, other: StateId, at: u32) -> bool {
+    fn is_alike(&self, one: StateId, other: StateId, at: u32) -> bool {
         one == other || !self.is_seen(one, at) && !self.is_seen(other, at)
     }
 
@@ -331,23 +314,21 @@ impl<B: SlotSet> OrderSearch<B> {
         self.timeline.seen_until(state) >= at
     }
 
-    fn list_open(&mut self, configuration: &SearchState<B>, completing: u32) {
+    fn list_open(&mut self, config: &SearchState<B>, completing: u32) {
         let mut candidates = std::mem::take(&mut self.candidates);
         candidates.clear();
-        self.cursor
-            .open
-            .each_without(&configuration.placed, |slot| {
-                let call = self.cursor.call_in(slot);
-                let possible = match self.effect(call) {
-                    Effect::Observe(_) | Effect::Avoid(_) => false,
-                    Effect::Replace(_) => self.is_useful(configuration, call),
-                    _ if self.is_optional(call) => self.is_useful(configuration, call),
-                    _ => self.step(call, configuration.state).is_some(),
-                };
-                if possible && call != completing && !self.is_equal(call, completing) {
-                    self.keep_first_to_complete(&mut candidates, call);
-                }
-            });
+        self.cursor.open.each_without(&config.placed, |slot| {
+            let call = self.cursor.call_in(slot);
+            let possible = match self.effect(call) {
+                Effect::Observe(_) | Effect::Avoid(_) => false,
+                Effect::Replace(_) => self.is_useful(config, call),
+                _ if self.is_optional(call) => self.is_useful(config, call),
+                _ => self.step(call, config.state).is_some(),
+            };
+            if possible && call != completing && !self.is_equal(call, completing) {
+                self.keep_first_to_complete(&mut candidates, call);
+            }
+        });
         self.moves
             .extend(candidates.iter().map(|&call| Move::Place(call)));
         self.candidates = candidates;
@@ -355,10 +336,7 @@ impl<B: SlotSet> OrderSearch<B> {
 
     fn keep_first_to_complete(&self, candidates: &mut Vec<u32>, call: u32) {
         let moment = |call: u32| self.end(call).moment;
-        match candidates
-            .iter_mut()
-            .find(|other| self.is_equal(**other, call))
-        {
+        match candidates.iter_mut().find(|it| self.is_equal(**it, call)) {
             Some(other) if moment(call) < moment(*other) => *other = call,
             Some(_) => {}
             None => candidates.push(call),
@@ -371,18 +349,17 @@ impl<B: SlotSet> OrderSearch<B> {
             && self.is_optional(one) == self.is_optional(other)
     }
 
-    fn list_completing(&mut self, configuration: &SearchState<B>, call: u32) {
+    fn list_completing(&mut self, config: &SearchState<B>, call: u32) {
         let CallEnd { slot, .. } = self.end(call);
-        let optional = configuration.optional.contains(slot);
+        let optional = config.optional.contains(slot);
         let possible = match self.effect(call) {
             Effect::Observe(_) | Effect::Avoid(_) => false,
             Effect::Replace(to) => {
-                !configuration.unseen && (!optional || self.makes_a_difference(configuration, to))
+                !config.unseen && (!optional || self.makes_a_difference(config, to))
             }
             Effect::Change { .. } | Effect::Total | Effect::Other => {
-                let next = self.step(call, configuration.state);
-                let is_alike =
-                    |next| self.is_equivalent(configuration.state, next, configuration.at);
+                let next = self.step(call, config.state);
+                let is_alike = |next| self.is_alike(config.state, next, config.at);
                 next.is_some_and(|next| !optional || !is_alike(next))
             }
         };
@@ -392,7 +369,7 @@ impl<B: SlotSet> OrderSearch<B> {
         if possible {
             self.moves.push(Move::Place(call));
         }
-        if possible && optional && !self.is_wanted_next(configuration, call) {
+        if possible && optional && !self.is_wanted_next(config, call) {
             let last = self.moves.len() - 1;
             self.moves.swap(last - 1, last);
         }
@@ -400,7 +377,7 @@ impl<B: SlotSet> OrderSearch<B> {
 
     /// Whether the next call that needs a state needs the one that `call` writes, and not the
     /// current one. This only determines which decision is tried first.
-    fn is_wanted_next(&self, configuration: &SearchState<B>, call: u32) -> bool {
+    fn is_wanted_next(&self, config: &SearchState<B>, call: u32) -> bool {
         let Effect::Replace(to) = self.effect(call) else {
             return false;
         };
@@ -413,7 +390,7 @@ impl<B: SlotSet> OrderSearch<B> {
                 if from == to {
                     return true;
                 }
-                if from == configuration.state {
+                if from == config.state {
                     return false;
                 }
             }

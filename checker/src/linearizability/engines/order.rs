@@ -24,10 +24,8 @@ impl OrderTrace {
         let Some(optional) = self.optional.get_mut(call as usize) else {
             return;
         };
-        if let Some(place) = self
-            .calls
-            .get_mut(std::mem::replace(optional, NONE) as usize)
-        {
+        let earlier = std::mem::replace(optional, NONE);
+        if let Some(place) = self.calls.get_mut(earlier as usize) {
             *place = NONE;
         }
         self.calls.push(call);

@@ -98,7 +98,7 @@ pub(super) struct SearchState<B> {
 }
 
 struct SearchFrame<B> {
-    configuration: SearchState<B>,
+    config: SearchState<B>,
     depth: u32,
     moves_from: u32,
 }
@@ -164,9 +164,9 @@ impl<B: SlotSet> OrderSearch<B> {
         };
         for place in 0..search.rules.starts.len() {
             search.cursor.go_to(&search.timeline, 0);
-            let mut configuration = search.start(search.rules.starts[place]);
-            search.settle(&mut configuration, &mut OrderTrace::default());
-            search.enter(configuration);
+            let mut config = search.start(search.rules.starts[place]);
+            search.settle(&mut config, &mut OrderTrace::default());
+            search.enter(config);
             if search.progress == SearchStatus::Explained {
                 break;
             }
@@ -178,10 +178,10 @@ impl<B: SlotSet> OrderSearch<B> {
         let mut order = OrderTrace::new(self.timeline.calls.len());
         let trace = &mut order;
         self.cursor.go_to(&self.timeline, 0);
-        let mut configuration = self.start(self.object.initial);
-        self.settle(&mut configuration, trace);
+        let mut config = self.start(self.object.initial);
+        self.settle(&mut config, trace);
         for &next in moves {
-            self.apply_move(&mut configuration, next, trace);
+            self.apply_move(&mut config, next, trace);
         }
         order.into_calls()
     }
@@ -203,15 +203,15 @@ impl<B: SlotSet> OrderSearch<B> {
             return;
         };
         self.path.truncate(frame.depth as usize);
-        let mut configuration = frame.configuration.clone();
+        let mut config = frame.config.clone();
         if self.moves.len() == frame.moves_from as usize {
             self.frames.pop();
         }
-        self.cursor.go_to(&self.timeline, configuration.at);
-        self.apply_move(&mut configuration, next, &mut OrderTrace::default());
-        if self.is_at_end() || !self.seen.contains(&self.normalize(&configuration)) {
+        self.cursor.go_to(&self.timeline, config.at);
+        self.apply_move(&mut config, next, &mut OrderTrace::default());
+        if self.is_at_end() || !self.seen.contains(&self.normalize(&config)) {
             self.path.push(next);
-            self.enter(configuration);
+            self.enter(config);
         }
     }
 
@@ -219,27 +219,27 @@ impl<B: SlotSet> OrderSearch<B> {
         self.cursor.at as usize == self.timeline.moments.len()
     }
 
-    fn enter(&mut self, configuration: SearchState<B>) {
-        self.update_furthest(&configuration);
+    fn enter(&mut self, config: SearchState<B>) {
+        self.update_furthest(&config);
         if self.is_at_end() {
             self.progress = SearchStatus::Explained;
             self.seen = FxHashSet::default();
             return;
         }
-        if Some(configuration.at) == self.dead_end {
+        if Some(config.at) == self.dead_end {
             self.progress = SearchStatus::Refuted;
             return;
         }
         let moves_from = self.moves.len();
-        self.list_moves(&configuration);
+        self.list_moves(&config);
         let choices = self.moves.len() - moves_from;
         // Without a choice, the next one is near, unless calls can be used repeatedly.
-        if choices > 1 || self.rules.unlimited || configuration.at.is_multiple_of(CACHE_EVERY) {
-            self.seen.insert(self.normalize(&configuration));
+        if choices > 1 || self.rules.unlimited || config.at.is_multiple_of(CACHE_EVERY) {
+            self.seen.insert(self.normalize(&config));
         }
         if choices > 0 {
             self.frames.push(SearchFrame {
-                configuration,
+                config,
                 depth: self.path.len() as u32,
                 moves_from: moves_from as u32,
             });
@@ -247,16 +247,16 @@ impl<B: SlotSet> OrderSearch<B> {
     }
 
     /// Replaces a state that no call can see.
-    fn normalize(&self, configuration: &SearchState<B>) -> SearchState<B> {
-        let mut seen = configuration.clone();
+    fn normalize(&self, config: &SearchState<B>) -> SearchState<B> {
+        let mut seen = config.clone();
         if !self.is_seen(seen.state, seen.at) {
             seen.state = UNNAMED;
         }
         seen
     }
 
-    fn update_furthest(&mut self, configuration: &SearchState<B>) {
-        let SearchState { at, state, .. } = *configuration;
+    fn update_furthest(&mut self, config: &SearchState<B>) {
+        let SearchState { at, state, .. } = *config;
         let DeepestPoint { moment, states } = &mut self.furthest;
         if at > *moment {
             *moment = at;
@@ -322,10 +322,6 @@ impl<B: SlotSet> DepthFirst for OrderSearch<B> {
     }
 
     fn states(&self) -> Vec<StateId> {
-        self.furthest
-            .states
-            .iter()
-            .map(|(state, _)| *state)
-            .collect()
+        self.furthest.states.iter().map(|it| it.0).collect()
     }
 }

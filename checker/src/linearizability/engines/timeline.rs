@@ -13,7 +13,7 @@ use crate::specification::{Effect, Visibility};
 /// The limits are checked once for this many calls.
 const CALLS_IN_SLICE: usize = 1 << 12;
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Timeline {
     pub(crate) calls: Vec<Call>,
     /// The end of each call; [`CallEnd::NONE`] for a call with unknown outcome.
@@ -31,7 +31,6 @@ pub(crate) struct Timeline {
     prefixes: PrefixStates,
 }
 
-/// Relaxed rules for an order.
 #[derive(Clone, Debug)]
 pub(crate) struct SearchRules {
     /// The possible initial states.
@@ -66,7 +65,7 @@ pub(crate) enum Moment {
 }
 
 impl Timeline {
-    /// Prepares the calls of an object; returns them if `guard` stops. Calls that change nothing
+    /// Prepares the calls of an object; returns them if `limiter` stops. Calls that change nothing
     /// and have no known answer are left out, because they reveal nothing.
     pub(crate) fn new(
         object: &Object,
@@ -76,13 +75,7 @@ impl Timeline {
         let mut timeline = Timeline {
             ends: vec![CallEnd::NONE; calls.len()],
             calls,
-            moments: Vec::new(),
-            slots: 0,
-            unknown: PendingOps::default(),
-            seen_until: Vec::new(),
-            avoided_until: Vec::new(),
-            any_seen_until: 0,
-            prefixes: PrefixStates::default(),
+            ..Timeline::default()
         };
         if !timeline.build_moments(object, limiter) {
             return Err(timeline.calls);
@@ -134,10 +127,7 @@ impl Timeline {
     #[inline]
     fn last_moment(&self, lasts: &[u32], state: StateId) -> u32 {
         let text = || lasts.get(self.prefixes.0[self.prefixes.position(state)?].1 as usize);
-        lasts
-            .get(state as usize)
-            .or_else(text)
-            .map_or(0, |&last| last)
+        *lasts.get(state as usize).or_else(text).unwrap_or(&0)
     }
 
     #[inline]
@@ -145,7 +135,7 @@ impl Timeline {
         self.calls[call as usize].class
     }
 
-    /// Lists the moments in order, and assigns the slots. Returns false if `guard` stops.
+    /// Lists the moments in order, and assigns the slots. Returns false if `limiter` stops.
     fn build_moments(&mut self, object: &Object, limiter: &mut Limiter<'_>) -> bool {
         let mut order: Vec<u32> = Vec::new();
         if !self.calls.is_sorted_by_key(|call| call.invoked) {

@@ -36,14 +36,13 @@ pub(crate) enum ZoneResult {
 }
 
 /// A position in time. The initial value was written before the first.
-type ZoneTime = i64;
+type Tick = i64;
 
-const BEGINNING: ZoneTime = -1;
-const NO_END: ZoneTime = i64::MAX;
+const BEGINNING: Tick = -1;
+const NO_END: Tick = i64::MAX;
 
 /// The size in bytes of a cluster in the lists of zones and moments.
-const ZONE_BYTES: usize =
-    size_of::<(ZoneTime, ZoneTime, u32)>() + size_of::<(ZoneTime, bool, u32)>();
+const ZONE_BYTES: usize = size_of::<(Tick, Tick, u32)>() + size_of::<(Tick, bool, u32)>();
 
 const NONE: u32 = u32::MAX;
 
@@ -57,11 +56,11 @@ struct ValueCluster {
     /// The cluster of the cas that replaces this one.
     child: u32,
     /// The invocation of the write.
-    begun: ZoneTime,
+    begun: Tick,
     /// The first completion.
-    finish: ZoneTime,
+    finish: Tick,
     /// The last invocation.
-    start: ZoneTime,
+    start: Tick,
     /// The reads in order, linked by `ClusterSet::next`.
     first: u32,
     last: u32,
@@ -69,6 +68,7 @@ struct ValueCluster {
     needed: bool,
 }
 
+#[derive(Default)]
 struct ClusterSet {
     list: Vec<ValueCluster>,
     /// The cluster of each state.
@@ -83,13 +83,13 @@ struct ClusterSet {
 
 /// A chain of clusters, with their common zone.
 struct CasChain {
-    finish: ZoneTime,
-    start: ZoneTime,
+    finish: Tick,
+    start: Tick,
     length: usize,
 }
 
 /// Decides by zones if there are only reads, writes and cas, in the order of invocation, with
-/// distinct values other than the initial one, and if `guard` allows it.
+/// distinct values other than the initial one, and if `limiter` allows it.
 pub(crate) fn decide(
     object: &Object,
     calls: &[Call],
@@ -112,8 +112,8 @@ pub(crate) fn decide(
     if !clusters.link_cas() {
         return Some(ZoneResult::Refuted(None));
     }
-    let mut forward: Vec<(ZoneTime, ZoneTime, u32)> = Vec::new();
-    let mut backward: Vec<(ZoneTime, ZoneTime, u32)> = Vec::new();
+    let mut forward: Vec<(Tick, Tick, u32)> = Vec::new();
+    let mut backward: Vec<(Tick, Tick, u32)> = Vec::new();
     let mut chained = 0;
     for (number, cluster) in (0..).zip(&clusters.list) {
         if !cluster.needed || cluster.parent != NONE {
@@ -140,7 +140,7 @@ pub(crate) fn decide(
         return Some(clusters.refuted_by(calls, [pair[0].2, pair[1].2]));
     }
     // The moment of each cluster. At the same moment, a zone that begins comes after one that ends.
-    let mut moments: Vec<(ZoneTime, bool, u32)> = Vec::with_capacity(clusters.list.len());
+    let mut moments: Vec<(Tick, bool, u32)> = Vec::with_capacity(clusters.list.len());
     for (from, until, number) in backward {
         if !may_run() {
             return None;
@@ -153,11 +153,7 @@ pub(crate) fn decide(
             Some((.., around)) => return Some(clusters.refuted_by(calls, [around, number])),
         }
     }
-    moments.extend(
-        forward
-            .iter()
-            .map(|&(from, _, number)| (from, true, number)),
-    );
+    moments.extend(forward.iter().map(|zone| (zone.0, true, zone.2)));
     moments.sort_unstable();
     let order = clusters.order(&moments);
     if !clusters.avoids {
@@ -190,11 +186,8 @@ impl ClusterSet {
             return None;
         }
         let mut clusters = ClusterSet {
-            list: Vec::new(),
-            places: Vec::new(),
             next: vec![NONE; calls.len()],
-            cas: Vec::new(),
-            avoids: false,
+            ..ClusterSet::default()
         };
         clusters.add(object.initial, NONE, BEGINNING, BEGINNING, false);
         for (number, call) in (0..).zip(calls) {
@@ -224,23 +217,16 @@ impl ClusterSet {
 
     /// Returns whether the value is new.
     fn add_write(&mut self, value: StateId, number: u32, call: &Call) -> bool {
-        let begun = ZoneTime::from(call.invoked);
+        let begun = Tick::from(call.invoked);
         let (finish, needed) = match call.completed {
             NEVER => (NO_END, false),
-            completed => (ZoneTime::from(completed), true),
+            completed => (Tick::from(completed), true),
         };
         self.add(value, number, begun, finish, needed)
     }
 
     /// Returns whether the value is new.
-    fn add(
-        &mut self,
-        value: StateId,
-        write: u32,
-        begun: ZoneTime,
-        finish: ZoneTime,
-        needed: bool,
-    ) -> bool {
+    fn add(&mut self, value: StateId, write: u32, begun: Tick, finish: Tick, needed: bool) -> bool {
         let number = self.list.len() as u32;
         self.list.push(ValueCluster {
             write,
@@ -264,7 +250,7 @@ impl ClusterSet {
         heap_size::list(&self.list) + heap_size::list(&self.places) + heap_size::list(&self.cas)
     }
 
-    /// Adds the reads to their clusters; `None` if `goes_on` stops.
+    /// Adds the reads to their clusters; `None` if `may_run` stops.
     ///
     /// # Errors
     ///
@@ -283,7 +269,7 @@ impl ClusterSet {
                 continue;
             };
             let place = self.places.get(value as usize).copied().unwrap_or(NONE);
-            let completed = ZoneTime::from(call.completed);
+            let completed = Tick::from(call.completed);
             let Some(cluster) = self.list.get_mut(place as usize) else {
                 return Some(Err(number));
             };
@@ -371,7 +357,7 @@ impl ClusterSet {
                 return ZoneResult::Refuted(None);
             };
             let bounds = |it: &&Call| {
-                let (begun, ended) = (ZoneTime::from(it.invoked), ZoneTime::from(it.completed));
+                let (begun, ended) = (Tick::from(it.invoked), Tick::from(it.completed));
                 !it.is_unknown() && (chain.start == begun || chain.finish == ended)
             };
             for call in self.chain_calls(number) {
@@ -396,7 +382,7 @@ impl ClusterSet {
         })
     }
 
-    fn order(&self, moments: &[(ZoneTime, bool, u32)]) -> Vec<u32> {
+    fn order(&self, moments: &[(Tick, bool, u32)]) -> Vec<u32> {
         let mut order = Vec::with_capacity(self.next.len());
         for &(_, _, first) in moments {
             order.extend(self.chain_calls(first));

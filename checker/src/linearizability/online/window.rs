@@ -20,7 +20,7 @@ use crate::linearizability::Limits;
 use crate::linearizability::budget::Budget;
 use crate::linearizability::calls::encode::{KeyHistory, KeyReader};
 use crate::linearizability::calls::object::{Call, NEVER, Object, StateId};
-use crate::linearizability::counterexample::first_refuted::is_refuted;
+use crate::linearizability::counterexample::first_refuted::refutes;
 use crate::linearizability::engine_choice::KeyChecker;
 use crate::linearizability::engines::search::SearchStatus;
 use crate::spec::Spec;
@@ -157,10 +157,7 @@ impl KeyWindow {
                 f: it.f,
                 argument: &it.argument,
             };
-            let completion = it
-                .completion
-                .as_ref()
-                .map(|(kind, value, _)| (*kind, value));
+            let completion = it.completion.as_ref().map(|end| (end.0, &end.1));
             let pushed = reader.push(number, asked, completion, it.invoked, it.completed);
             pushed.map_err(|unexpected| unexpected.expected)?;
         }
@@ -180,12 +177,10 @@ impl KeyWindow {
         ends.sort_unstable();
         let first = ends.partition_point(|&(position, _)| {
             let mut parts = parts.iter();
-            parts.all(|part| is_refuted(part, position, moves, budget) != Some(true))
+            parts.all(|part| refutes(part, position, moves, budget) != Some(true))
         });
         let first = ends.get(first).or(ends.last());
-        first.map_or(WindowResult::GivenUp, |&(_, event)| {
-            WindowResult::Refuted(event)
-        })
+        first.map_or(WindowResult::GivenUp, |end| WindowResult::Refuted(end.1))
     }
 
     /// Forgets operations as the module describes. `order` is an order of the calls of `key`.
@@ -267,10 +262,8 @@ fn hidden_calls(object: &Object, calls: &[Call], open: u32) -> Vec<bool> {
         if !effect(call).is_read_only() {
             states.entry(effect(call).leaves()).or_default().0 += 1;
         }
-        if let Some(state) = effect(call)
-            .needs()
-            .filter(|_| call.completed < write.invoked)
-        {
+        let is_hidden = call.completed < write.invoked;
+        if let Some(state) = effect(call).needs().filter(|_| is_hidden) {
             states.entry(Some(state)).or_default().1 = true;
         }
     }

@@ -2,53 +2,46 @@
 
 use rustc_hash::FxHashMap;
 
-use super::{
-    Blame, ContainerLog, ContainerOp, EmptyRead, Lifespan, MonitorError, OP_BYTES, PeekOp,
-};
+use super::{Blame, Contents, EmptyRead, Failure, ItemOp, Lifespan, OP_BYTES, PeekOp};
 use crate::linearizability::limiter::Limiter;
 use crate::monitors::{Interval, NEVER, NONE, check_limit};
 use crate::sort::sort_by_u64;
 
-impl ContainerLog {
-    /// Fails if a value was put in twice, some operations have no valid order, or `guard` stops it.
+impl Contents {
+    /// Fails if a value was put in twice, some operations have no valid order, or `limiter` stops.
     pub(super) fn new(
-        intervals: &[Interval<ContainerOp>],
+        intervals: &[Interval<ItemOp>],
         limiter: &mut Limiter<'_>,
-    ) -> Result<Self, MonitorError> {
+    ) -> Result<Self, Failure> {
         let mut gathered = ValueIndex::default();
         for (operation, interval) in (0..).zip(intervals) {
             check_limit(limiter, OP_BYTES * operation as usize)?;
-            if let ContainerOp::Put(value) = interval.operation {
+            if let ItemOp::Put(value) = interval.operation {
                 gathered.put(value, operation, interval)?;
             }
         }
-        let mut contents = ContainerLog {
-            values: Vec::new(),
-            peeks: Vec::new(),
-            empties: Vec::new(),
-            pending: Vec::new(),
-        };
+        let mut contents = Contents::default();
         for (operation, interval) in (0..).zip(intervals) {
             check_limit(limiter, OP_BYTES * intervals.len())?;
             match (interval.operation, interval.completed) {
-                (ContainerOp::Put(_), _) | (ContainerOp::Peek(_), None) => {}
-                (ContainerOp::Take(_), None) => contents.pending.push((interval.from(), operation)),
-                (ContainerOp::Take(None) | ContainerOp::Peek(None), Some(_)) => {
+                (ItemOp::Put(_), _) | (ItemOp::Peek(_), None) => {}
+                (ItemOp::Take(_), None) => contents.pending.push((interval.from(), operation)),
+                (ItemOp::Take(None) | ItemOp::Peek(None), Some(_)) => {
                     contents.empties.push(EmptyRead {
                         from: interval.from(),
                         until: interval.until(),
                         operation,
                     })
                 }
-                (ContainerOp::Take(Some(value)), Some(_)) => {
+                (ItemOp::Take(Some(value)), Some(_)) => {
                     let held = gathered.find_value(value, operation, intervals)?;
                     if held.take != NONE {
-                        return Err(MonitorError::Refuted(vec![held.put, held.take, operation]));
+                        return Err(Failure::Refuted(vec![held.put, held.take, operation]));
                     }
                     held.record_read(operation, interval);
                     (held.take, held.take_until) = (operation, interval.until());
                 }
-                (ContainerOp::Peek(Some(value)), Some(_)) => {
+                (ItemOp::Peek(Some(value)), Some(_)) => {
                     let held = gathered.find_value(value, operation, intervals)?;
                     held.record_read(operation, interval);
                     contents.peeks.push(PeekOp {
@@ -88,7 +81,7 @@ impl ContainerLog {
 }
 
 impl Lifespan {
-    fn record_read(&mut self, operation: u32, interval: &Interval<ContainerOp>) {
+    fn record_read(&mut self, operation: u32, interval: &Interval<ItemOp>) {
         if interval.until() < self.seen {
             (self.seen, self.seen_by) = (interval.until(), operation);
         }
@@ -107,14 +100,9 @@ struct ValueIndex {
 }
 
 impl ValueIndex {
-    fn put(
-        &mut self,
-        value: u32,
-        put: u32,
-        interval: &Interval<ContainerOp>,
-    ) -> Result<(), MonitorError> {
+    fn put(&mut self, value: u32, put: u32, interval: &Interval<ItemOp>) -> Result<(), Failure> {
         if self.places.contains_key(&value) || self.unseen.contains_key(&value) {
-            return Err(MonitorError::NotDistinct);
+            return Err(Failure::NotDistinct);
         }
         match interval.completed {
             Some(_) => {
@@ -127,7 +115,7 @@ impl ValueIndex {
         Ok(())
     }
 
-    fn add(&mut self, value: u32, put: u32, interval: &Interval<ContainerOp>) -> usize {
+    fn add(&mut self, value: u32, put: u32, interval: &Interval<ItemOp>) -> usize {
         let place = self.held.len();
         self.places.insert(value, place as u32);
         self.held.push(Lifespan {
@@ -150,13 +138,13 @@ impl ValueIndex {
         &mut self,
         value: u32,
         by: u32,
-        intervals: &[Interval<ContainerOp>],
-    ) -> Result<&mut Lifespan, MonitorError> {
+        intervals: &[Interval<ItemOp>],
+    ) -> Result<&mut Lifespan, Failure> {
         let place = match self.places.get(&value) {
             Some(&place) => place as usize,
             None => match self.unseen.remove(&value) {
                 Some(put) => self.add(value, put, &intervals[put as usize]),
-                None => return Err(MonitorError::Refuted(vec![by])),
+                None => return Err(Failure::Refuted(vec![by])),
             },
         };
         Ok(&mut self.held[place])

@@ -11,7 +11,7 @@ use rustc_hash::FxHashMap;
 
 use super::Operation;
 use crate::linearizability::limiter::Limiter;
-use crate::monitors::container::ContainerOp;
+use crate::monitors::container::ItemOp;
 use crate::monitors::{Decision, Interval, NONE, Time};
 
 /// At most so many assignments of so many polls are tried at a time, and at most so many times.
@@ -26,14 +26,14 @@ const OP_BYTES: usize = 200;
 const SWAP_WINDOW: usize = 64;
 
 /// The operations on a queue, and the insert assigned to each poll.
-pub(super) struct PollMatching<'a> {
+pub(super) struct Matching<'a> {
     intervals: &'a [Interval<Operation>],
     /// The inserts and the polls of each value.
     values: FxHashMap<u32, (Vec<u32>, Vec<u32>)>,
     took: Vec<u32>,
 }
 
-impl<'a> PollMatching<'a> {
+impl<'a> Matching<'a> {
     /// Whether some value is inserted several times.
     pub(super) fn has_duplicates(intervals: &[Interval<Operation>]) -> bool {
         let value = |interval: &Interval<Operation>| match interval.operation {
@@ -45,7 +45,7 @@ impl<'a> PollMatching<'a> {
         values.windows(2).any(|both| both[0] == both[1])
     }
 
-    /// Assigns inserts to polls. `None` if `guard` refuses the memory.
+    /// Assigns inserts to polls. `None` if `limiter` refuses the memory.
     pub(super) fn new(
         intervals: &'a [Interval<Operation>],
         limiter: &mut Limiter<'_>,
@@ -65,7 +65,7 @@ impl<'a> PollMatching<'a> {
                 Operation::Poll(_) => {}
             }
         }
-        let mut copies = PollMatching {
+        let mut copies = Matching {
             took: vec![NONE; intervals.len()],
             intervals,
             values,
@@ -134,7 +134,7 @@ impl<'a> PollMatching<'a> {
         let all: Vec<u32> = (0..self.intervals.len() as u32).collect();
         let mut blamed = BTreeSet::new();
         for _ in 0..ROUNDS_MAX {
-            let blame = match self.decide_subset(&all, rank, limiter)? {
+            let blame = match self.decide_for(&all, rank, limiter)? {
                 Decision::Refuted { blame } => blame,
                 order @ Decision::Order(_) => return Some(order),
             };
@@ -179,7 +179,7 @@ impl<'a> PollMatching<'a> {
         let Some(&poll) = polls.get(place) else {
             *choices = choices.checked_sub(1)?;
             return Some(matches!(
-                self.decide_subset(few, rank, limiter)?,
+                self.decide_for(few, rank, limiter)?,
                 Decision::Order(_)
             ));
         };
@@ -199,7 +199,7 @@ impl<'a> PollMatching<'a> {
     }
 
     /// Decides some of the operations with the current assignment.
-    fn decide_subset(
+    fn decide_for(
         &self,
         some: &[u32],
         rank: &dyn Fn(u32) -> u32,
@@ -208,13 +208,11 @@ impl<'a> PollMatching<'a> {
         let role = |&number: &u32| {
             let interval = &self.intervals[number as usize];
             interval.with(match interval.operation {
-                Operation::Insert(_) => ContainerOp::Put(number),
-                Operation::Poll(value) => {
-                    ContainerOp::Take(value.map(|_| self.took[number as usize]))
-                }
+                Operation::Insert(_) => ItemOp::Put(number),
+                Operation::Poll(value) => ItemOp::Take(value.map(|_| self.took[number as usize])),
             })
         };
-        let roles: Vec<Interval<ContainerOp>> = some.iter().map(role).collect();
+        let roles: Vec<Interval<ItemOp>> = some.iter().map(role).collect();
         let rank = |put| self.value(put).map_or(NONE, rank);
         let decided = super::decide_distinct(&roles, &rank, limiter)?;
         Some(decided.renumber(|it| Some(some[it as usize])))

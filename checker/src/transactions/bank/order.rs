@@ -25,6 +25,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::heap_size;
 use crate::linearizability::engines::pending_set::{UsedSet, UsedSets};
+use crate::linearizability::limiter::MayRun;
 
 /// A transfer or a read.
 #[derive(Clone, Debug)]
@@ -77,7 +78,6 @@ enum Strategy {
     All,
 }
 
-/// How a search ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum BankResult {
     Order,
@@ -98,14 +98,14 @@ pub(super) struct StuckAt {
 }
 
 /// Looks for an order of the operations, which stand in the order of invocation, as
-/// long as `goes_on` says so; it is told how many bytes are held.
+/// long as `may_run` says so; it is told how many bytes are held.
 pub(super) fn find(
     initial: &[i64],
     operations: &[TimedOp],
     may_overdraw: bool,
-    may_run: &mut dyn FnMut(usize) -> bool,
+    may_run: &mut MayRun<'_>,
 ) -> BankResult {
-    let bank = BankTimeline::new(operations);
+    let bank = BankEvents::new(operations);
     let mut search = |strategy| {
         let mut search = BankSearch::new(&bank, initial, 0, strategy);
         let mut progress = search.run(may_run);
@@ -141,7 +141,7 @@ pub(super) fn find(
 /// What is tried of the transfers of unknown outcome that may take effect between two
 /// reads.
 #[derive(Clone, Copy)]
-struct EffortLevel {
+struct Effort {
     /// So many at a time.
     unknown: usize,
     /// So many ways to take some.
@@ -152,33 +152,23 @@ struct EffortLevel {
 
 /// Mostly few take effect at a time, and after a time without answers many do. More is
 /// tried where that leads nowhere; the last is everything.
-const EFFORTS: [EffortLevel; 5] = [
-    EffortLevel {
-        unknown: 1,
-        ways: usize::MAX,
-        steps: u32::MAX,
-    },
-    EffortLevel {
-        unknown: 3,
-        ways: 16,
-        steps: 1 << 14,
-    },
-    EffortLevel {
-        unknown: 6,
-        ways: 64,
-        steps: 1 << 18,
-    },
-    EffortLevel {
-        unknown: usize::MAX,
-        ways: 64,
-        steps: 1 << 18,
-    },
-    EffortLevel {
-        unknown: usize::MAX,
-        ways: usize::MAX,
-        steps: u32::MAX,
-    },
+const EFFORTS: [Effort; 5] = [
+    Effort::new(1, usize::MAX, u32::MAX),
+    Effort::new(3, 16, 1 << 14),
+    Effort::new(6, 64, 1 << 18),
+    Effort::new(usize::MAX, 64, 1 << 18),
+    Effort::new(usize::MAX, usize::MAX, u32::MAX),
 ];
+
+impl Effort {
+    const fn new(unknown: usize, ways: usize, steps: u32) -> Self {
+        Effort {
+            unknown,
+            ways,
+            steps,
+        }
+    }
+}
 
 /// So many events have one effort.
 const REGION: u32 = 256;
@@ -191,7 +181,6 @@ const IDLE_MAX: u32 = 1 << 17;
 const LIKELY_IDLE_MAX: u32 = 1 << 12;
 const NEAR_EVENTS: u32 = 32;
 
-/// How a search stands.
 enum BankStatus {
     Explained,
     Refuted,
@@ -202,7 +191,7 @@ enum BankStatus {
 }
 
 /// What happens, and which transfers are equal.
-struct BankTimeline<'a> {
+struct BankEvents<'a> {
     operations: &'a [TimedOp],
     events: Vec<BankEvent>,
     /// The different transfers.
@@ -220,9 +209,9 @@ struct BankEvent {
     ends: bool,
 }
 
-impl<'a> BankTimeline<'a> {
+impl<'a> BankEvents<'a> {
     fn new(operations: &'a [TimedOp]) -> Self {
-        let mut bank = BankTimeline {
+        let mut bank = BankEvents {
             operations,
             events: Vec::with_capacity(2 * operations.len()),
             kinds: Vec::new(),
@@ -286,7 +275,7 @@ impl BankState {
 }
 
 struct BankFrame {
-    configuration: BankState,
+    config: BankState,
     balances: Vec<i64>,
     /// What is left to try, the best at the end.
     choices: Vec<BankMove>,
@@ -317,22 +306,19 @@ struct BankMove {
 impl BankFrame {
     /// How many bytes it holds beside itself.
     fn heap_bytes(&self) -> usize {
-        let choices = self
-            .choices
-            .iter()
-            .map(|choice| list_bytes(&choice.transfers));
-        let own = list_bytes(&self.configuration.waiting) + list_bytes(&self.balances);
-        own + list_bytes(&self.choices) + choices.sum::<usize>()
+        let choices = self.choices.iter().map(|it| vec_bytes(&it.transfers));
+        let own = vec_bytes(&self.config.waiting) + vec_bytes(&self.balances);
+        own + vec_bytes(&self.choices) + choices.sum::<usize>()
     }
 }
 
 /// The bytes of a list that grows no more.
-fn list_bytes<T>(list: &Vec<T>) -> usize {
+fn vec_bytes<T>(list: &Vec<T>) -> usize {
     heap_size::allocated(list.capacity() * size_of::<T>())
 }
 
 struct BankSearch<'a> {
-    bank: &'a BankTimeline<'a>,
+    bank: &'a BankEvents<'a>,
     initial: &'a [i64],
     strategy: Strategy,
     /// By region, which effort is made.
@@ -358,7 +344,7 @@ struct BankSearch<'a> {
 
 impl<'a> BankSearch<'a> {
     fn new(
-        bank: &'a BankTimeline<'a>,
+        bank: &'a BankEvents<'a>,
         initial: &'a [i64],
         effort: usize,
         strategy: Strategy,
@@ -389,7 +375,7 @@ impl<'a> BankSearch<'a> {
     }
 
     /// Goes on until it is known whether there is an order, or it is told to end.
-    fn run(&mut self, may_run: &mut dyn FnMut(usize) -> bool) -> BankStatus {
+    fn run(&mut self, may_run: &mut MayRun<'_>) -> BankStatus {
         let mut steps = 0_u32;
         loop {
             steps = steps.wrapping_add(1);
@@ -407,7 +393,7 @@ impl<'a> BankSearch<'a> {
             let Some(frame) = self.frames.last_mut() else {
                 return BankStatus::Refuted;
             };
-            if frame.configuration.at as usize == self.bank.events.len() {
+            if frame.config.at as usize == self.bank.events.len() {
                 return BankStatus::Explained;
             }
             let Some(choice) = frame.choices.pop() else {
@@ -418,8 +404,8 @@ impl<'a> BankSearch<'a> {
                 }
                 continue;
             };
-            let (configuration, balances) = (frame.configuration.clone(), frame.balances.clone());
-            self.apply_move(configuration, balances, &choice);
+            let (config, balances) = (frame.config.clone(), frame.balances.clone());
+            self.apply_move(config, balances, &choice);
         }
     }
 
@@ -427,7 +413,7 @@ impl<'a> BankSearch<'a> {
     fn is_stuck(&self) -> bool {
         let is_all = self.efforts.iter().all(|&it| it + 1 == EFFORTS.len());
         let furthest = self.furthest.0.at;
-        let here = self.frames.last().map(|frame| frame.configuration.at);
+        let here = self.frames.last().map(|frame| frame.config.at);
         let is_far_behind = here.is_none_or(|here| here + REGION < furthest);
         self.is_cut && !is_all && (self.idle > IDLE_MAX || is_far_behind)
     }
@@ -447,11 +433,8 @@ impl<'a> BankSearch<'a> {
 
     /// Whether the search has made no progress for too long.
     fn is_unlikely(&self, most: u32) -> bool {
-        let extra = if self.near.contains(&self.furthest.0.at) {
-            64 * most
-        } else {
-            0
-        };
+        let is_near = self.near.contains(&self.furthest.0.at);
+        let extra = if is_near { 64 * most } else { 0 };
         self.frames.is_empty() || self.idle > LIKELY_IDLE_MAX + extra
     }
 
@@ -473,7 +456,7 @@ impl<'a> BankSearch<'a> {
     fn backtrack(&mut self, event: u32) {
         while self.frames.len() > 1
             && let Some(frame) = self.frames.last()
-            && frame.configuration.at > event
+            && frame.config.at > event
         {
             self.pop_frame();
         }
@@ -497,61 +480,55 @@ impl<'a> BankSearch<'a> {
             + self.used_sets.bytes()
     }
 
-    /// Gives up the last frame.
     fn pop_frame(&mut self) {
         let left = self.frames.pop();
         self.frames_heap -= left.map_or(0, |frame| frame.heap);
     }
 
-    fn apply_move(
-        &mut self,
-        mut configuration: BankState,
-        mut balances: Vec<i64>,
-        choice: &BankMove,
-    ) {
+    fn apply_move(&mut self, mut config: BankState, mut balances: Vec<i64>, choice: &BankMove) {
         for &kind in &choice.transfers {
             self.bank.kinds[kind].apply(&mut balances, 1);
             let completes = |&place: &usize| {
-                let operation = configuration.waiting[place];
+                let operation = config.waiting[place];
                 self.bank.operations[operation as usize].completed
             };
-            let equal = (0..configuration.waiting.len())
-                .filter(|&place| self.bank.kind_of[configuration.waiting[place] as usize] == kind);
+            let equal = (0..config.waiting.len())
+                .filter(|&place| self.bank.kind_of[config.waiting[place] as usize] == kind);
             match equal.min_by_key(completes) {
-                Some(place) => drop(configuration.waiting.remove(place)),
+                Some(place) => drop(config.waiting.remove(place)),
                 None => {
-                    configuration.used = self.used_sets.add(configuration.used, kind as u32);
+                    config.used = self.used_sets.add(config.used, kind as u32);
                 }
             }
         }
-        configuration.waiting.retain(|&it| Some(it) != choice.read);
-        self.enter(configuration, balances);
+        config.waiting.retain(|&it| Some(it) != choice.read);
+        self.enter(config, balances);
     }
 
     /// Does all that needs no decision, and begins to look from there if nobody has.
-    fn enter(&mut self, mut configuration: BankState, balances: Vec<i64>) {
+    fn enter(&mut self, mut config: BankState, balances: Vec<i64>) {
         let bank = self.bank;
         let finds = |operation: u32| bank.balances_read(operation) == Some(&balances);
-        configuration.waiting.retain(|&operation| !finds(operation));
-        while let Some(event) = bank.events.get(configuration.at as usize) {
-            let is_waiting = event.ends && configuration.waiting.contains(&event.operation);
+        config.waiting.retain(|&operation| !finds(operation));
+        while let Some(event) = bank.events.get(config.at as usize) {
+            let is_waiting = event.ends && config.waiting.contains(&event.operation);
             if is_waiting {
                 break;
             }
             if !event.ends && !finds(event.operation) {
-                configuration.waiting.push(event.operation);
+                config.waiting.push(event.operation);
             }
-            configuration.at += 1;
+            config.at += 1;
         }
-        if configuration.at > self.furthest.0.at {
-            self.furthest = (configuration.clone(), balances.clone());
+        if config.at > self.furthest.0.at {
+            self.furthest = (config.clone(), balances.clone());
             self.idle = 0;
             self.late.clear();
         }
-        if self.seen.insert(configuration.clone()) {
-            self.seen_heap += heap_size::allocated(size_of_val(&configuration.waiting[..]));
+        if self.seen.insert(config.clone()) {
+            self.seen_heap += heap_size::allocated(size_of_val(&config.waiting[..]));
             let mut frame = BankFrame {
-                configuration,
+                config,
                 balances,
                 choices: Vec::new(),
                 heap: 0,
@@ -564,7 +541,7 @@ impl<'a> BankSearch<'a> {
     }
 
     /// Lists the next choices; whether there are more to list. Nothing if it was told to end.
-    fn list_choices(&mut self, may_run: &mut dyn FnMut(usize) -> bool) -> Option<bool> {
+    fn list_choices(&mut self, may_run: &mut MayRun<'_>) -> Option<bool> {
         let mut bytes = self.bytes();
         let Some(frame) = self.frames.last_mut() else {
             return Some(false);
@@ -584,21 +561,21 @@ impl<'a> BankSearch<'a> {
             (true, Strategy::Overdrafts) => NextChoices::Nothing,
             (true, _) => NextChoices::Single,
         };
-        let configuration = &frame.configuration;
-        let effort = EFFORTS[self.efforts[(configuration.at / REGION) as usize]];
-        let ends = self.bank.events[configuration.at as usize].operation;
+        let config = &frame.config;
+        let effort = EFFORTS[self.efforts[(config.at / REGION) as usize]];
+        let ends = self.bank.events[config.at as usize].operation;
         // A read that does not see a transfer which ends now comes before it.
         let is_transfer = self.bank.balances_read(ends).is_none();
         let but = is_transfer.then_some(ends);
         let used = &self.used_sets;
-        let supply = OpenTransfers::new(self.bank, configuration, used, but, with_unknown);
+        let supply = Available::new(self.bank, config, used, but, with_unknown);
         if with_unknown && supply.unknown() == 0 {
             return Some(true);
         }
         let mut choices = Vec::new();
         let is_read = |read: &u32| self.bank.balances_read(*read).is_some();
         let completes = |read: &u32| self.bank.operations[*read as usize].completed;
-        let reads = configuration.waiting.iter().copied().filter(is_read);
+        let reads = config.waiting.iter().copied().filter(is_read);
         let mut reads: Vec<u32> = reads.collect();
         if with_unknown && effort.steps < u32::MAX && reads.len() > 1 {
             // The next that has to be right is the likeliest.
@@ -658,17 +635,16 @@ impl<'a> BankSearch<'a> {
 
     /// Lists transfers that are made only for the sake of others: those that pay for the one that ends
     /// now, and those that lack money later; or all.
-    fn list_single(&mut self, may_run: &mut dyn FnMut(usize) -> bool) {
+    fn list_single(&mut self, may_run: &mut MayRun<'_>) {
         let Some(frame) = self.frames.last_mut() else {
             return;
         };
-        let ends = self.bank.events[frame.configuration.at as usize].operation;
+        let ends = self.bank.events[frame.config.at as usize].operation;
         let kinds = &self.bank.kinds;
         let due = kinds.get(self.bank.kind_of[ends as usize]);
         let due = due.filter(|due| !due.is_covered(&frame.balances));
-        let is_near = self.near.contains(&frame.configuration.at);
-        let supply =
-            OpenTransfers::new(self.bank, &frame.configuration, &self.used_sets, None, true);
+        let is_near = self.near.contains(&frame.config.at);
+        let supply = Available::new(self.bank, &frame.config, &self.used_sets, None, true);
         let helps = |&&(kind, open, _): &&(usize, usize, usize)| {
             let pays = due.is_some_and(|due| due.from == kinds[kind].to);
             let is_tried = self.strategy == Strategy::All || is_near && open > 0;
@@ -685,13 +661,13 @@ impl<'a> BankSearch<'a> {
         frame.choices = single.into_iter().map(choice).collect();
         // A transfer that lacks money later may have it now. Together with others that cancel it out, it
         // leaves the balances as the reads found them.
-        for &operation in &frame.configuration.waiting {
+        for &operation in &frame.config.waiting {
             let kind = self.bank.kind_of[operation as usize];
             if !self.late.contains(&kind) {
                 continue;
             }
-            let (configuration, but) = (&frame.configuration, Some(operation));
-            let supply = OpenTransfers::new(self.bank, configuration, &self.used_sets, but, false);
+            let (config, but) = (&frame.config, Some(operation));
+            let supply = Available::new(self.bank, config, &self.used_sets, but, false);
             let mut wanted = vec![0; frame.balances.len()];
             kinds[kind].apply(&mut wanted, -1);
             let mut ways = SubsetSearch::new(self.bank, &supply, None);
@@ -709,11 +685,11 @@ impl<'a> BankSearch<'a> {
     }
 
     /// Where no order goes on.
-    fn stuck_at(&self, may_run: &mut dyn FnMut(usize) -> bool) -> StuckAt {
-        let (configuration, balances) = &self.furthest;
-        let read = self.bank.events[configuration.at as usize].operation;
+    fn stuck_at(&self, may_run: &mut MayRun<'_>) -> StuckAt {
+        let (config, balances) = &self.furthest;
+        let read = self.bank.events[config.at as usize].operation;
         let may_miss = self.strategy == Strategy::Overdrafts;
-        let missing = may_miss.then(|| self.find_missing(read, configuration, balances, may_run));
+        let missing = may_miss.then(|| self.find_missing(read, config, balances, may_run));
         StuckAt {
             read: read as usize,
             missing: missing.flatten(),
@@ -725,9 +701,9 @@ impl<'a> BankSearch<'a> {
     fn find_missing(
         &self,
         read: u32,
-        configuration: &BankState,
+        config: &BankState,
         balances: &[i64],
-        may_run: &mut dyn FnMut(usize) -> bool,
+        may_run: &mut MayRun<'_>,
     ) -> Option<usize> {
         let found = self.bank.balances_read(read)?;
         let began = self.bank.operations[read as usize].invoked;
@@ -735,7 +711,7 @@ impl<'a> BankSearch<'a> {
             let completed = self.bank.operations[*place].completed;
             self.bank.kind_of[*place] != usize::MAX && completed.is_some_and(|at| at < began)
         };
-        let supply = OpenTransfers::new(self.bank, configuration, &self.used_sets, None, false);
+        let supply = Available::new(self.bank, config, &self.used_sets, None, false);
         let bytes = self.bytes();
         let mut earlier = (0..read as usize).rev().filter(had_completed);
         earlier.find(|&place| {
@@ -773,25 +749,25 @@ fn order_covered(
 }
 
 /// The transfers that may be next.
-struct OpenTransfers {
+struct Available {
     /// By kind, how many are open, and how many more may have taken effect.
     kinds: Vec<(usize, usize, usize)>,
 }
 
-impl OpenTransfers {
+impl Available {
     /// Those that wait in a configuration, but not the one that is `ending`.
     fn new(
-        bank: &BankTimeline<'_>,
-        configuration: &BankState,
+        bank: &BankEvents<'_>,
+        config: &BankState,
         used: &UsedSets,
         ending: Option<u32>,
         with_unknown: bool,
-    ) -> OpenTransfers {
-        let at = bank.events[configuration.at as usize].at;
+    ) -> Available {
+        let at = bank.events[config.at as usize].at;
         let mut kinds: Vec<(usize, usize, usize)> = Vec::new();
         // Of those that are equal it would be the first to be taken.
         let but = ending.map(|ending| bank.kind_of[ending as usize]);
-        for &operation in &configuration.waiting {
+        for &operation in &config.waiting {
             let kind = bank.kind_of[operation as usize];
             if kind == usize::MAX || Some(kind) == but {
                 continue;
@@ -804,7 +780,7 @@ impl OpenTransfers {
         let unknown = (0..).zip(&bank.unknown).filter(|_| with_unknown);
         for (kind, began) in unknown.filter(|(kind, _)| Some(*kind) != but) {
             let begun = began.partition_point(|&began| began < at);
-            let left = begun - used.count(configuration.used, kind as u32) as usize;
+            let left = begun - used.count(config.used, kind as u32) as usize;
             match kinds.iter_mut().find(|it| it.0 == kind) {
                 _ if left == 0 => {}
                 Some((_, _, unknown)) => *unknown = left,
@@ -816,7 +792,7 @@ impl OpenTransfers {
             let Transfer { from, to, .. } = bank.kinds[kind];
             (from.min(to), from.max(to), kind)
         });
-        OpenTransfers { kinds }
+        Available { kinds }
     }
 
     fn unknown(&self) -> usize {
@@ -833,10 +809,10 @@ fn difference(found: &[i64], held: &[i64]) -> Vec<i64> {
 /// The transfers that make up for a difference. Whether each is among them is decided
 /// one after the other, as long as the rest can still make up for every account.
 struct SubsetSearch<'a> {
-    bank: &'a BankTimeline<'a>,
-    supply: &'a OpenTransfers,
+    bank: &'a BankEvents<'a>,
+    supply: &'a Available,
     /// Of those of unknown outcome there are some; without it none.
-    effort: Option<EffortLevel>,
+    effort: Option<Effort>,
     /// By account, what is still to be made up for.
     wanted: Vec<i64>,
     /// How many accounts that is not nothing of.
@@ -857,11 +833,7 @@ struct SubsetSearch<'a> {
 }
 
 impl<'a> SubsetSearch<'a> {
-    fn new(
-        bank: &'a BankTimeline<'a>,
-        supply: &'a OpenTransfers,
-        effort: Option<EffortLevel>,
-    ) -> Self {
+    fn new(bank: &'a BankEvents<'a>, supply: &'a Available, effort: Option<Effort>) -> Self {
         SubsetSearch {
             bank,
             supply,
@@ -879,7 +851,7 @@ impl<'a> SubsetSearch<'a> {
         }
     }
 
-    fn find(&mut self, wanted: Vec<i64>, may_run: &mut dyn FnMut(usize) -> bool) {
+    fn find(&mut self, wanted: Vec<i64>, may_run: &mut MayRun<'_>) {
         self.bounds = vec![(0, 0); wanted.len()];
         for &(kind, open, more) in &self.supply.kinds {
             let Transfer { from, to, amount } = self.bank.kinds[kind];
@@ -899,12 +871,11 @@ impl<'a> SubsetSearch<'a> {
     }
 
     /// Decides about the kind at this place, and all after it.
-    fn search_from(&mut self, place: usize, may_run: &mut dyn FnMut(usize) -> bool) {
+    fn search_from(&mut self, place: usize, may_run: &mut MayRun<'_>) {
         self.steps += 1;
         self.is_ended |= self.steps.is_multiple_of(1 << 12) && !may_run(self.bytes());
-        let is_enough = self
-            .effort
-            .is_some_and(|effort| self.steps > effort.steps || self.found.len() >= effort.ways);
+        let is_spent = |it: Effort| self.steps > it.steps || self.found.len() >= it.ways;
+        let is_enough = self.effort.is_some_and(is_spent);
         self.is_cut |= is_enough;
         if self.is_ended || is_enough {
             return;

@@ -18,6 +18,7 @@ use super::super::graph::{Edge, NOWHERE, ON, SO, TxnGraph};
 use super::super::level::Guarantee;
 use super::{ALL, PolyWrite, Polygraph};
 use crate::digraph::Digraph;
+use crate::linearizability::limiter::MayRun;
 
 /// No vertex, edge or write.
 const NONE: u32 = u32::MAX;
@@ -28,7 +29,7 @@ const CHAINS_MAX: usize = 64;
 /// After so many vertices it is asked whether there is time.
 const VERTICES_AT_ONCE: usize = 1 << 12;
 
-/// Edges that follow from a puzzle's reads.
+/// Edges that follow from a polygraph's reads.
 pub(super) struct ImpliedEdges {
     links: Digraph<()>,
     /// So many of them were given.
@@ -37,7 +38,6 @@ pub(super) struct ImpliedEdges {
     reasons: Vec<EdgeCause>,
 }
 
-/// Why an edge follows.
 #[derive(Clone, Copy)]
 struct EdgeCause {
     /// The way that there is between these.
@@ -50,10 +50,7 @@ struct EdgeCause {
 
 impl ImpliedEdges {
     /// All that follows, as far as there is time; the vertices of a cycle that it makes.
-    pub(super) fn infer(
-        poly: &Polygraph,
-        may_run: &mut dyn FnMut(usize) -> bool,
-    ) -> (Self, Option<Vec<u32>>) {
+    pub(super) fn infer(poly: &Polygraph, may_run: &mut MayRun<'_>) -> (Self, Option<Vec<u32>>) {
         let mut links = Digraph::new(poly.graph.vertices() as usize);
         for edge in &poly.graph.edges {
             links.add(edge.from, edge.to, ());
@@ -85,7 +82,7 @@ impl ImpliedEdges {
         poly: &Polygraph,
         chains: &ChainCover,
         seen_edges: &mut FxHashSet<(u32, u32)>,
-        may_run: &mut dyn FnMut(usize) -> bool,
+        may_run: &mut MayRun<'_>,
     ) -> Result<(), Vec<u32>> {
         let keys = KeyIndex::new(poly, chains);
         let mut clocks = ChainClocks::new(chains, poly.graph.vertices());
@@ -94,11 +91,11 @@ impl ImpliedEdges {
             let known = self.links.edges.len();
             let changed = std::mem::take(&mut clocks.changed);
             for some in changed.chunks(VERTICES_AT_ONCE) {
-                keys.infer_edges(&mut clocks, some, &mut |edge: (u32, u32), way, reader| {
+                keys.infer_edges(&mut clocks, some, &mut |edge: (u32, u32), path, reader| {
                     if seen_edges.insert(edge) {
                         self.links.add(edge.0, edge.1, ());
                         self.reasons.push(EdgeCause {
-                            path: way,
+                            path,
                             reader,
                             known,
                         });
@@ -118,7 +115,7 @@ impl ImpliedEdges {
         (size_of::<EdgeCause>() + 7 * size_of::<u32>()) * self.links.edges.len()
     }
 
-    /// The puzzle's graph with all that follows.
+    /// The polygraph's graph with all that follows.
     pub(super) fn graph(&self, poly: &Polygraph) -> TxnGraph {
         let mut edges = poly.graph.edges.clone();
         let implied = self.links.edges[self.given..].iter();
@@ -145,7 +142,7 @@ impl ImpliedEdges {
                     let reason = self.reasons[place];
                     let (first, last) = reason.path;
                     let path = self.links.shortest_path(first, last, reason.known as u32);
-                    more.extend(edge_sources(&self.links, path.unwrap_or_default()));
+                    more.extend(sources(&self.links, path.unwrap_or_default()));
                     more.extend([last, reason.reader]);
                 }
             }
@@ -159,11 +156,9 @@ impl ImpliedEdges {
 }
 
 /// The vertices at which these edges begin.
-fn edge_sources(links: &Digraph<()>, edges: Vec<u32>) -> Vec<u32> {
-    edges
-        .iter()
-        .map(|&at| links.edges[at as usize].from)
-        .collect()
+fn sources(links: &Digraph<()>, edges: Vec<u32>) -> Vec<u32> {
+    let from = |at: u32| links.edges[at as usize].from;
+    edges.into_iter().map(from).collect()
 }
 
 /// Chains of transactions, each of which stands before the next.
@@ -305,10 +300,7 @@ impl<'a> ChainClocks<'a> {
         let mut is_changed = vec![is_first; links.vertices()];
         let mut mine = Vec::new();
         self.changed.clear();
-        for vertex in links
-            .toposort()
-            .map_err(|cycle| edge_sources(links, cycle))?
-        {
+        for vertex in links.toposort().map_err(|cycle| sources(links, cycle))? {
             let is_new = is_changed[vertex as usize];
             if is_new && (vertex as usize) < self.chains.places.len() {
                 self.changed.push(vertex);

@@ -10,6 +10,7 @@ use std::collections::VecDeque;
 use super::super::graph::{Edge, TxnGraph};
 
 /// A graph without cycles, and an order that agrees with it.
+#[derive(Default)]
 pub(super) struct TopoOrder {
     /// By vertex, its place in the order.
     ranks: Vec<u32>,
@@ -41,21 +42,14 @@ impl TopoOrder {
     /// The graph, and an order that agrees with it.
     pub(super) fn new(graph: &TxnGraph, ranks: Vec<u32>) -> Self {
         let count = graph.vertices() as usize;
+        let (vertex, due_to) = (0, FIXED);
         let mut topology = TopoOrder {
             ranks,
             onward: vec![Vec::new(); count],
             backward: vec![Vec::new(); count],
-            added: Vec::new(),
-            searches: 0,
             stamps: vec![0; count],
-            from: vec![
-                HalfEdge {
-                    vertex: 0,
-                    due_to: FIXED
-                };
-                count
-            ],
-            looked_at: 0,
+            from: vec![HalfEdge { vertex, due_to }; count],
+            ..TopoOrder::default()
         };
         for &Edge { from, to, .. } in &graph.edges {
             topology.insert_edge(from, to, FIXED);
@@ -63,7 +57,6 @@ impl TopoOrder {
         topology
     }
 
-    /// The place of a vertex in the order.
     pub(super) fn rank(&self, vertex: u32) -> u32 {
         self.ranks[vertex as usize]
     }
@@ -95,7 +88,6 @@ impl TopoOrder {
         }
     }
 
-    /// How many bytes it holds, about.
     pub(super) fn bytes(&self) -> usize {
         let vertex = 2 * size_of::<Vec<HalfEdge>>() + size_of::<HalfEdge>() + 2 * size_of::<u32>();
         self.ranks.len() * (vertex + 8 * size_of::<HalfEdge>())

@@ -10,24 +10,25 @@ use std::collections::VecDeque;
 
 use tribunal_histories::transactions::Transactions;
 
-use super::super::anomaly::{Anomaly, TxnEvidence};
-use super::super::cycles;
+use super::super::anomaly::{Anomaly, Evidence};
+use super::super::cycles::{self, CycleResult};
 use super::super::explain::{self, TxnLabels};
 use super::super::graph::{Edge, RW, TxnGraph, WR, WW};
 use super::super::level::Guarantee;
 use super::{PolyRead, PolyResult, PolyWrite, Polygraph, snapshot_split};
 use crate::digraph::Digraph;
+use crate::linearizability::limiter::MayRun;
 
 /// Of more vertices than these no cycle is looked for.
 const VERTICES_MAX: u32 = 256;
 
 /// Anomaly and evidence that some of the `blamed` vertices show, which have no order.
-pub(super) fn explain_refutation(
+pub(super) fn evidence(
     all: &Transactions,
     poly: &Polygraph,
     blamed: &[u32],
-    may_run: &mut dyn FnMut(usize) -> bool,
-) -> (Anomaly, TxnEvidence) {
+    may_run: &mut MayRun<'_>,
+) -> (Anomaly, Evidence) {
     let mut vertices = minimize(poly, blamed.to_vec(), may_run);
     if poly.is_split() {
         vertices = snapshot_split::both_halves(&vertices);
@@ -41,7 +42,7 @@ pub(super) fn explain_refutation(
         Some(closed) => closed.evidence(all),
         None => {
             let transactions = (0..few.graph.transactions / halves).collect();
-            (Anomaly::NoOrder, TxnEvidence::without_order(transactions))
+            (Anomaly::NoOrder, Evidence::without_order(transactions))
         }
     };
     for txn in &mut evidence.transactions {
@@ -52,11 +53,7 @@ pub(super) fn explain_refutation(
 
 /// Leaves out what need not be there, in ever smaller parts (delta debugging, Zeller &
 /// Hildebrandt 2002), as long as there is time.
-fn minimize(
-    poly: &Polygraph,
-    mut left: Vec<u32>,
-    may_run: &mut dyn FnMut(usize) -> bool,
-) -> Vec<u32> {
+fn minimize(poly: &Polygraph, mut left: Vec<u32>, may_run: &mut MayRun<'_>) -> Vec<u32> {
     let mut size = left.len().div_ceil(2);
     loop {
         let mut begin = 0;
@@ -117,7 +114,7 @@ impl Polygraph {
     }
 }
 
-/// A puzzle whose edges become more until they close a cycle.
+/// A polygraph whose edges become more until they close a cycle.
 struct CycleFinder<'a> {
     poly: &'a Polygraph,
     graph: Digraph<Edge>,
@@ -125,7 +122,6 @@ struct CycleFinder<'a> {
     causes: Vec<Derivation>,
 }
 
-/// Why an edge is there.
 struct Derivation {
     /// From who wrote what was read to who read it, if it is due to a read.
     read: Option<Edge>,
@@ -172,7 +168,7 @@ impl<'a> CycleFinder<'a> {
                     continue;
                 };
                 for other in others {
-                    if let Some(closed) = self.relate(read, seen, other) {
+                    if let Some(closed) = self.infer(read, seen, other) {
                         return Some(closed);
                     }
                 }
@@ -184,7 +180,7 @@ impl<'a> CycleFinder<'a> {
     }
 
     /// Adds what follows for a read, the write that it saw and another one.
-    fn relate(
+    fn infer(
         &mut self,
         read: &PolyRead,
         seen: &PolyWrite,
@@ -233,17 +229,13 @@ impl<'a> CycleFinder<'a> {
         closes
     }
 
-    /// The shortest way from one vertex to another.
     fn shortest_path(&self, from: u32, to: u32) -> Option<Vec<Edge>> {
         let path = match from == to {
             true => Vec::new(),
             false => self.graph.shortest_path(from, to, u32::MAX)?,
         };
-        Some(
-            path.iter()
-                .map(|&at| self.graph.edges[at as usize].label)
-                .collect(),
-        )
+        let label = |at: u32| self.graph.edges[at as usize].label;
+        Some(path.into_iter().map(label).collect())
     }
 
     fn extract_cycle(&self) -> Option<DerivedCycle> {
@@ -254,10 +246,8 @@ impl<'a> CycleFinder<'a> {
             false => Some(*edge),
         };
         let edges = self.graph.edges.iter().map(|edge| &edge.label);
-        let causes = edges
-            .clone()
-            .skip(self.poly.graph.edges.len())
-            .zip(&self.causes);
+        let given = self.poly.graph.edges.len();
+        let causes = edges.clone().skip(given).zip(&self.causes);
         let causes = causes.filter_map(|(edge, cause)| {
             let cause = Derivation {
                 read: cause.read.as_ref().and_then(whole),
@@ -271,7 +261,7 @@ impl<'a> CycleFinder<'a> {
             self.poly.graph.vertices() / halves,
             edges.filter_map(whole).collect(),
         );
-        let cycles::CycleResult::Cycle(cycle) = cycles::find(&graph, self.poly.level) else {
+        let CycleResult::Cycle(cycle) = cycles::find(&graph, self.poly.level) else {
             return None;
         };
         Some(DerivedCycle {
@@ -284,7 +274,7 @@ impl<'a> CycleFinder<'a> {
 
 impl DerivedCycle {
     /// The cycle in words, and then why its edges are there where no read shows it.
-    fn evidence(&self, all: &Transactions) -> (Anomaly, TxnEvidence) {
+    fn evidence(&self, all: &Transactions) -> (Anomaly, Evidence) {
         let (anomaly, mut evidence) = explain::evidence(all, &self.graph, &self.cycle);
         let mut numbers = TxnLabels(std::mem::take(&mut evidence.transactions));
         let edges = self.cycle.iter();

@@ -15,6 +15,7 @@ use std::collections::BinaryHeap;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::incremental_toposort::{FIXED, HalfEdge, TopoOrder};
+use crate::linearizability::limiter::MayRun;
 
 /// A variable that holds, twice its number, or does not, and one more.
 pub(super) type Literal = u32;
@@ -30,6 +31,7 @@ const NONE: u32 = u32::MAX;
 const CONFLICTS_MIN: u64 = 64;
 
 /// What is to be decided, and how that stands.
+#[derive(Default)]
 pub(super) struct SatSolver {
     pub(super) topology: TopoOrder,
     variables: Vec<SatVariable>,
@@ -69,7 +71,6 @@ struct Clause {
     origin: ClauseOrigin,
 }
 
-/// Why a clause is true.
 enum ClauseOrigin {
     /// It was given, and is about these vertices.
     Given(Vec<u32>),
@@ -79,7 +80,6 @@ enum ClauseOrigin {
     Learned(Vec<u32>, Vec<u32>),
 }
 
-/// How a search ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SatResult {
     /// Everything is decided.
@@ -94,17 +94,7 @@ impl SatSolver {
     pub(super) fn new(topology: TopoOrder) -> Self {
         SatSolver {
             topology,
-            variables: Vec::new(),
-            pairs: FxHashMap::default(),
-            clauses: Vec::new(),
-            watches: Vec::new(),
-            trail: Vec::new(),
-            decisions: Vec::new(),
-            propagated: 0,
-            open: BinaryHeap::new(),
-            conflicts: 0,
-            length: 0,
-            broken: None,
+            ..SatSolver::default()
         }
     }
 
@@ -147,9 +137,9 @@ impl SatSolver {
         self.watch_clause(number);
     }
 
-    /// Decides everything, as long as `goes_on` says so; it is told how many bytes
+    /// Decides everything, as long as `may_run` says so; it is told how many bytes
     /// are held.
-    pub(super) fn solve(&mut self, may_run: &mut dyn FnMut(usize) -> bool) -> SatResult {
+    pub(super) fn solve(&mut self, may_run: &mut MayRun<'_>) -> SatResult {
         let mut restart_at = CONFLICTS_MIN;
         let mut looked_at = 0;
         let mut steps = 0_u32;
@@ -208,7 +198,6 @@ impl SatSolver {
         blamed
     }
 
-    /// How many bytes it holds, about.
     pub(super) fn bytes(&self) -> usize {
         let clause = size_of::<Clause>() + 4 * size_of::<u32>();
         let variable = size_of::<SatVariable>() + 8 * size_of::<Vec<u32>>();
@@ -288,9 +277,7 @@ impl SatSolver {
                 continue;
             }
             let rank = |vertex: u32| self.topology.rank(vertex);
-            let holds = variable
-                .pair
-                .is_some_and(|(one, other)| rank(one) < rank(other));
+            let holds = variable.pair.is_some_and(|it| rank(it.0) < rank(it.1));
             let edges = self.topology.added();
             self.decisions.push((self.trail.len(), edges));
             self.assume(2 * number + u32::from(!holds), NONE);

@@ -1,28 +1,26 @@
 //! Who must stand before whom.
 
-use tribunal_histories::transactions::TxnOutcome;
-
 use super::{INITIAL, KeyRead, TxnOp, VersionIndex};
 use crate::sort::sort_by_u64;
 use crate::transactions::graph::{
-    BareGraph, EdgeMask, GraphBuilder, NOWHERE, ON, RW, SO, TxnGraph, UW, WR, WW, relate_by_time,
+    BareGraph, EdgeMask, EdgeSink, NOWHERE, ON, RW, SO, TxnGraph, UW, WR, WW, relate_by_time,
 };
 use crate::transactions::level::{ExtraOrder, Level};
 
 impl VersionIndex<'_> {
     /// The graph of who must stand before whom.
     pub(in super::super) fn graph(&self, keeps_to: ExtraOrder) -> TxnGraph {
-        GraphBuilder::graph(self.all.txns.len(), &|sink| self.relate_all(keeps_to, sink))
+        EdgeSink::graph(self.all.txns.len(), &|sink| self.relate_all(keeps_to, sink))
     }
 
     /// The same without what shows it.
     pub(in super::super) fn outline(&self, keeps_to: ExtraOrder) -> BareGraph {
-        GraphBuilder::outline(self.all.txns.len(), &|sink| self.relate_all(keeps_to, sink))
+        EdgeSink::outline(self.all.txns.len(), &|sink| self.relate_all(keeps_to, sink))
     }
 
     /// Tells who must stand before whom if versions of which nobody knows the order came in
     /// that of time: most stores keep to it. It must be known which of them were read.
-    pub(in super::super) fn relate_guessed(&self, level: Level, sink: &mut GraphBuilder) {
+    pub(in super::super) fn relate_guessed(&self, level: Level, sink: &mut EdgeSink) {
         self.relate_all(level.keeps_to, sink);
         let keys = 0..self.all.keys.len() as u32;
         for key in keys.filter(|&key| self.is_unordered(key, level)) {
@@ -30,7 +28,7 @@ impl VersionIndex<'_> {
         }
     }
 
-    fn relate_by_guess(&self, key: u32, sink: &mut GraphBuilder) {
+    fn relate_by_guess(&self, key: u32, sink: &mut EdgeSink) {
         let is_list = self.all.is_list(key);
         let mut writers = self.writers(key, &|write| match is_list {
             true => !write.is_read,
@@ -38,10 +36,7 @@ impl VersionIndex<'_> {
         });
         sort_by_u64(&mut writers, |&(txn, _)| {
             let txn = &self.all.txns[txn as usize];
-            let completed = txn
-                .completed()
-                .filter(|_| txn.fate == TxnOutcome::Committed);
-            completed.unwrap_or(txn.invoked)
+            crate::transactions::commit_event(txn).unwrap_or(txn.invoked)
         });
         for pair in writers.windows(2) {
             sink.add(WW, pair[0], pair[1]);
@@ -55,9 +50,7 @@ impl VersionIndex<'_> {
         for read in reads.filter(|read| read.is_sound && read.version != INITIAL) {
             let writer = self.writes[read.version as usize].txn;
             let place = places.binary_search_by_key(&writer, |place| place.0);
-            let next = place
-                .ok()
-                .and_then(|place| writers.get(places[place].1 + 1));
+            let next = place.ok().and_then(|at| writers.get(places[at].1 + 1));
             if let Some(&next) = next {
                 sink.add(RW, (read.txn, read.place), next);
             }
@@ -65,7 +58,7 @@ impl VersionIndex<'_> {
     }
 
     /// Tells who must stand before whom, and whose order counts beside.
-    pub(in super::super) fn relate_all(&self, keeps_to: ExtraOrder, sink: &mut GraphBuilder) {
+    pub(in super::super) fn relate_all(&self, keeps_to: ExtraOrder, sink: &mut EdgeSink) {
         self.relate_keys(sink);
         if keeps_to >= ExtraOrder::Sessions {
             self.relate_sessions(sink);
@@ -76,7 +69,7 @@ impl VersionIndex<'_> {
     }
 
     /// Tells who must stand before whom, whatever the order of what nobody can tell.
-    fn relate_keys(&self, sink: &mut GraphBuilder) {
+    fn relate_keys(&self, sink: &mut EdgeSink) {
         for key in 0..self.all.keys.len() as u32 {
             match self.all.is_list(key) {
                 true => self.relate_list(key, sink),
@@ -85,8 +78,7 @@ impl VersionIndex<'_> {
         }
     }
 
-    /// The order of each client's own transactions.
-    fn relate_sessions(&self, sink: &mut GraphBuilder) {
+    fn relate_sessions(&self, sink: &mut EdgeSink) {
         let mut last = vec![None; self.all.clients.len()];
         let txns = (0..).zip(&self.all.txns);
         for (number, txn) in txns.filter(|(number, _)| self.took_effect[*number as usize]) {
@@ -97,7 +89,7 @@ impl VersionIndex<'_> {
         }
     }
 
-    fn relate_list(&self, key: u32, sink: &mut GraphBuilder) {
+    fn relate_list(&self, key: u32, sink: &mut EdgeSink) {
         let order = &self.keys[key as usize].order;
         for pair in order.windows(2) {
             self.add_edge(sink, WW, self.write_op(pair[0]), self.write_op(pair[1]));
@@ -115,15 +107,11 @@ impl VersionIndex<'_> {
             }
         }
         let unread = self.unread_appends(key);
-        self.relate_to_later(
-            sink,
-            order.last().map(|&it| self.write_op(it)),
-            &last,
-            &unread,
-        );
+        let wrote = order.last().map(|&it| self.write_op(it));
+        self.precede(sink, wrote, &last, &unread);
     }
 
-    fn relate_register(&self, key: u32, sink: &mut GraphBuilder) {
+    fn relate_register(&self, key: u32, sink: &mut EdgeSink) {
         let reads = self.reads[self.reads_of(key)].iter();
         let mut reads: Vec<&KeyRead> = reads.filter(|read| read.is_sound).collect();
         sort_by_u64(&mut reads, |read| u64::from(read.version.wrapping_add(1)));
@@ -131,7 +119,7 @@ impl VersionIndex<'_> {
             let readers: Vec<TxnOp> = same.iter().map(|read| (read.txn, read.place)).collect();
             if same[0].version == INITIAL {
                 let writers = self.writers(key, &|write| write.is_final);
-                self.relate_to_later(sink, None, &readers, &writers);
+                self.precede(sink, None, &readers, &writers);
                 continue;
             }
             let version = self.write_op(same[0].version);
@@ -148,13 +136,13 @@ impl VersionIndex<'_> {
                     self.add_edge(sink, RW, reader, writer);
                 }
             } else {
-                self.relate_to_later(sink, Some(version), &readers, &writers);
+                self.precede(sink, Some(version), &readers, &writers);
             }
         }
     }
 
     /// An edge between two transactions that took effect.
-    fn add_edge(&self, sink: &mut GraphBuilder, kind: EdgeMask, front: TxnOp, back: TxnOp) {
+    fn add_edge(&self, sink: &mut EdgeSink, kind: EdgeMask, front: TxnOp, back: TxnOp) {
         if self.took_effect[front.0 as usize] && self.took_effect[back.0 as usize] {
             sink.add(kind, front, back);
         }
@@ -162,13 +150,7 @@ impl VersionIndex<'_> {
 
     /// Whoever wrote or read a version stands before those who wrote any later
     /// one.
-    fn relate_to_later(
-        &self,
-        sink: &mut GraphBuilder,
-        wrote: Option<TxnOp>,
-        read: &[TxnOp],
-        later: &[TxnOp],
-    ) {
+    fn precede(&self, sink: &mut EdgeSink, wrote: Option<TxnOp>, read: &[TxnOp], later: &[TxnOp]) {
         if later.is_empty() {
             return;
         }
@@ -210,17 +192,14 @@ impl VersionIndex<'_> {
     }
 
     /// Each of some that read a version stands before all others among them, which wrote later ones.
-    fn precede_each_other(&self, sink: &mut GraphBuilder, both: &[TxnOp], later: &[TxnOp]) {
+    fn precede_each_other(&self, sink: &mut EdgeSink, both: &[TxnOp], later: &[TxnOp]) {
         let wrote = |txn: u32| later[later.partition_point(|op| op.0 < txn)];
         for is_forward in [true, false] {
             // Leads to all that were met.
             let mut chain: Option<TxnOp> = None;
             for place in 0..both.len() {
-                let reader = both[if is_forward {
-                    place
-                } else {
-                    both.len() - 1 - place
-                }];
+                let back = both.len() - 1 - place;
+                let reader = both[if is_forward { place } else { back }];
                 let next = sink.add_junction();
                 if let Some(chain) = chain {
                     sink.add(RW, reader, chain);

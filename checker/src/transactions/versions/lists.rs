@@ -22,10 +22,8 @@ impl VersionIndex<'_> {
             }
         }
         let reads = self.reads_of(key);
-        let Some(&longest) = self.reads[reads.clone()]
-            .iter()
-            .max_by_key(|read| read.length)
-        else {
+        let of_key = self.reads[reads.clone()].iter();
+        let Some(&longest) = of_key.max_by_key(|read| read.length) else {
             return Ok(());
         };
         let order = self.order_shown(&longest, by_value);
@@ -125,12 +123,10 @@ impl VersionIndex<'_> {
         let at = pairs.take_while(|(one, other)| one == other).count();
         let named = &[one.txn, other.txn];
         self.findings.add(Anomaly::IncompatibleOrder, named, &|| {
+            let (name, nth) = (all.name(one.key), at + 1);
+            let [a, b] = [first[at], second[at]].map(|it| all.value(it));
             format!(
-                "T1 and T2 read lists from key {} that differ at position {}: {} and {}",
-                all.name(one.key),
-                at + 1,
-                all.value(first[at]),
-                all.value(second[at])
+                "T1 and T2 read lists from key {name} that differ at position {nth}: {a} and {b}"
             )
         });
     }

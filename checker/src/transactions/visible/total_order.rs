@@ -42,10 +42,9 @@ impl TotalOrder {
         };
         for write in &versions.writes {
             let counts = write.is_final && versions.took_effect[write.txn as usize];
-            let place = if counts {
-                total.place(write.txn)
-            } else {
-                NOWHERE
+            let place = match counts {
+                true => total.place(write.txn),
+                false => NOWHERE,
             };
             total.writes.push((place, total.writes.len() as u32));
         }
@@ -88,9 +87,7 @@ impl TotalOrder {
             let between = self.between(versions, read);
             return between.first().map(|&(place, _)| place);
         }
-        let next = versions
-            .next_version(read)
-            .map(|write| self.place(write.txn));
+        let next = versions.successor(read).map(|write| self.place(write.txn));
         let unread = self.unread[read.key as usize];
         let first = next.map_or(unread, |next| next.min(unread));
         Some(first).filter(|&first| first < self.place(read.txn))

@@ -1,10 +1,10 @@
-//! The parts of a naming that need only numbers.
+//! The parts of an interner that need only numbers.
 
 use rustc_hash::FxHashMap;
 use tribunal_histories::Value;
 
 use crate::heap_size;
-use crate::linearizability::calls::object::{ElementIndex, ElementUse};
+use crate::linearizability::calls::object::{ElementIndex, Usage};
 use crate::linearizability::limiter::Limiter;
 
 /// The new `name` of each number, with a single call for equal numbers.
@@ -14,11 +14,11 @@ pub(super) fn map_cached(numbers: &[u32], name: &mut dyn FnMut(u32) -> u32) -> V
     numbers.iter().map(renamed).collect()
 }
 
-/// The elements that the classes concern; `None` if one of these is unknown, or if `guard` stops.
+/// The elements that the classes concern; `None` if one of these is unknown, or if `limiter` stops.
 pub(super) fn index_elements(
     classes: usize,
     is_seen_whole: bool,
-    about: &dyn Fn(usize) -> Option<ElementUse<Value>>,
+    about: &dyn Fn(usize) -> Option<Usage<Value>>,
     limiter: &mut Limiter<'_>,
 ) -> Option<ElementIndex> {
     let mut numbers: FxHashMap<Value, u32> = FxHashMap::default();
@@ -34,9 +34,9 @@ pub(super) fn index_elements(
     let each = (0..classes).map(|class| {
         let about = about(class)?;
         bytes += match &about {
-            ElementUse::Listed(listed) => heap_size::allocated(listed.len() * size_of::<u32>()),
-            ElementUse::Element(element) => 2 * (size_of::<Value>() + heap_size::value(element)),
-            ElementUse::Any | ElementUse::None | ElementUse::Whole => 0,
+            Usage::Listed(listed) => heap_size::allocated(listed.len() * size_of::<u32>()),
+            Usage::Element(element) => 2 * (size_of::<Value>() + heap_size::value(element)),
+            Usage::Any | Usage::None | Usage::Whole => 0,
         };
         limiter.allows(|| bytes).then(|| about.map(&mut number))
     });

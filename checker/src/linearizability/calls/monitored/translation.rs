@@ -29,8 +29,8 @@ pub(super) struct Translation<O> {
 
 impl<O> Translation<O> {
     /// Translates the calls of an object whose initial state is the result of the operations
-    /// `initial`; `None` if the monitor does not support a call, or if `guard` stops. `word` also
-    /// receives whether a call has completed.
+    /// `initial`; `None` if the monitor does not support a call, or if `limiter` stops. `translate`
+    /// also receives whether a call has completed.
     pub(super) fn new<C>(
         initial: Vec<O>,
         calls: &[Interval<C>],
