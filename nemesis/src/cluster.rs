@@ -4,7 +4,7 @@ use std::any::Any;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-pub use tribunal_adapter::{Members, NodeStatus as Standing, Transactions};
+pub use tribunal_adapter::{Members, NodeStatus, Transactions};
 
 pub use crate::mechanisms::commands::FaultCommand;
 pub use crate::mechanisms::corrupt_file::DamageTargets;
@@ -35,7 +35,7 @@ pub struct QuietPeriod {
 /// nodes.
 pub trait Administration: Send + Sync {
     /// The status of each node that reports one.
-    fn standings(&self) -> BoxFuture<'_, BTreeMap<Node, Standing>>;
+    fn standings(&self) -> BoxFuture<'_, BTreeMap<Node, NodeStatus>>;
 
     /// Asks the leader to remove a node from the cluster.
     fn remove(&self, leader: Node, node: Node) -> BoxFuture<'_, Result<(), String>>;
@@ -136,4 +136,7 @@ pub trait Cluster: Send + Sync {
 }
 
 #[doc(hidden)] // former names
-pub use self::{BoxFuture as Pending, DamageTargets as Damageable, FaultCommand as Commanded};
+pub use self::{
+    BoxFuture as Pending, DamageTargets as Damageable, FaultCommand as Commanded,
+    NodeStatus as Standing,
+};

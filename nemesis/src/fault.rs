@@ -1,17 +1,11 @@
-//! What a fault is: one `FaultDef` value, which holds everything that the product knows about it.
+//! The definition of a fault: everything that a schedule needs. `inject` carries it out.
 
-use std::path::PathBuf;
+use std::sync::LazyLock;
 
 use serde::Serialize;
 use tribunal_adapter::Capability;
 
-#[cfg(unix)]
-use crate::cluster::BoxFuture;
-#[cfg(unix)]
-use crate::disk::CallFilter;
-use crate::faults::{CUSTOM, FAULTS};
-#[cfg(unix)]
-use crate::inject::{HealResult, Injection};
+use crate::faults::FAULTS;
 use crate::rng::FaultRng;
 use crate::schedule::{ScheduleOptions, ScheduledFault};
 pub use crate::vocabulary::*;
@@ -83,23 +77,6 @@ pub enum FaultScope {
     Anything,
 }
 
-impl FaultScope {
-    /// Why this machine cannot let faults hit it in nodes with these programs, if it cannot.
-    pub fn lacking(self, programs: &[PathBuf]) -> Option<String> {
-        match self {
-            #[cfg(unix)]
-            FaultScope::Clocks => crate::clock::lacking(programs),
-            #[cfg(unix)]
-            FaultScope::Disks => crate::disk::lacking(),
-            FaultScope::Files if !cfg!(target_os = "linux") => Some("it needs Linux".to_owned()),
-            _ => {
-                let _ = programs;
-                cfg!(windows).then(|| "node processes take Linux or macOS".to_owned())
-            }
-        }
-    }
-}
-
 /// Whether node processes end because of a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ExitEffect {
@@ -113,12 +90,12 @@ pub enum ExitEffect {
 
 /// Every built-in fault.
 pub fn faults() -> &'static [FaultInfo] {
-    static ALL: std::sync::LazyLock<Vec<FaultInfo>> =
-        std::sync::LazyLock::new(|| FAULTS.iter().map(|fault| fault.info).collect());
+    static ALL: LazyLock<Vec<FaultInfo>> =
+        LazyLock::new(|| FAULTS.iter().map(|fault| fault.info).collect());
     &ALL
 }
 
-/// One fault. `faults/` has a file for each.
+/// One fault. `faults/` has all of them.
 pub(crate) struct FaultDef {
     pub info: FaultInfo,
     /// Whether it always hits the same node, while no other node is away.
@@ -128,21 +105,10 @@ pub(crate) struct FaultDef {
     /// Draws its options.
     pub draw: fn(&mut ScheduledFault, &mut FaultRng, &ScheduleOptions),
     /// The calls on files that the harness must intercept for it, if any.
-    #[cfg(unix)]
-    pub calls: fn(&ScheduledFault) -> Option<CallFilter>,
-    /// Carries it out on these nodes, from the claim to the check of its heal.
-    #[cfg(unix)]
-    pub strike: for<'a> fn(&'a mut Injection<'_>, &'a [Node]) -> BoxFuture<'a, HealResult>,
-    /// Heals it at the end of a run, if its own heal failed. By default it counts as healed once
-    /// its nodes run again.
-    #[cfg(unix)]
-    pub heal_again: Option<HealAgain>,
+    pub calls: fn(&ScheduledFault) -> Option<DiskCall>,
 }
 
-#[cfg(unix)]
-pub(crate) type HealAgain = for<'a> fn(&'a mut Injection<'_>, &'a [Node]) -> BoxFuture<'a, bool>;
-
-/// What most faults have in common. Each names itself, and has its own way to strike.
+/// The defaults of built-in faults, and the definition of those from a system's description.
 pub(crate) const BASE: FaultDef = FaultDef {
     info: FaultInfo {
         fault: FaultKind::Own(OwnFault("")),
@@ -163,19 +129,13 @@ pub(crate) const BASE: FaultDef = FaultDef {
     is_exclusive: false,
     check: |_, _| Ok(()),
     draw: |_, _, _| (),
-    #[cfg(unix)]
     calls: |_| None,
-    #[cfg(unix)]
-    strike: |_, _| Box::pin(async { Err("nothing carries it out".into()) }),
-    #[cfg(unix)]
-    heal_again: None,
 };
 
 impl FaultKind {
     pub(crate) fn def(self) -> &'static FaultDef {
         let mut all = FAULTS.iter().copied();
-        all.find(|fault| fault.info.fault == self)
-            .unwrap_or(&CUSTOM)
+        all.find(|fault| fault.info.fault == self).unwrap_or(&BASE)
     }
 
     /// What is known about it.
@@ -222,11 +182,6 @@ impl FaultKind {
     /// untouched.
     pub fn is_asked_for(self) -> bool {
         self.info().strikes == FaultScope::Cluster
-    }
-
-    /// Why this machine cannot inject it into nodes with these programs, if it cannot.
-    pub fn lacking(self, programs: &[PathBuf]) -> Option<String> {
-        self.info().strikes.lacking(programs)
     }
 
     /// Whether it ends node processes, which restart when it is over.

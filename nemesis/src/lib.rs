@@ -4,9 +4,9 @@
 //! | module | holds |
 //! |---|---|
 //! | [`vocabulary`] | the names of nodes, faults and their options |
-//! | [`mechanisms`] | how things are done: to processes, links, packets, clocks, disks |
-//! | [`fault`] | what a fault is; `faults/` has a file for each |
-//! | `inject` | the common course of a fault, and what several of them do |
+//! | [`mechanisms`] | control of processes, links, packets, clocks and disks |
+//! | [`fault`] | the definition of a fault; `faults/` has all of them |
+//! | `inject` | installs, observes and heals faults; `inject/faults/` has a file for each |
 //! | [`schedule`] | the faults of a run with their times and targets, drawn from the seed in advance |
 //! | [`nemesis`] | carries out a schedule |
 //! | [`cluster`] | the interface between a nemesis and a cluster |
@@ -19,8 +19,8 @@
 //!                         Supervisor    Links, Switch
 //! ```
 //!
-//! Windows only has [`vocabulary`], [`fault`], [`schedule`] and [`report`]. macOS has everything except
-//! [`switch`].
+//! Windows only has [`vocabulary`], [`fault`], [`schedule`] and [`report`]. macOS has everything
+//! except [`switch`].
 //!
 //! Nodes are numbers here, and this crate does not know any particular system.
 //!
@@ -40,6 +40,7 @@ mod inject;
 pub mod mechanisms;
 #[cfg(unix)]
 pub mod nemesis;
+mod platform;
 pub mod report;
 mod rng;
 pub mod schedule;
@@ -54,7 +55,7 @@ pub use mechanisms::{clock, commands, disk, hangup, links, loopback, ports, proc
 #[cfg(unix)]
 pub use cluster::{
     Administration, BoxFuture, Cluster, DamageTargets, FaultCommand, Leader, Members, Network,
-    Processes, Standing, Transactions,
+    NodeStatus, Processes, Transactions,
 };
 pub use fault::{
     Carrier, ClockChange, CrashAfter, CrashChoice, CrashOutput, CrashPlace, Cut, Damage, DiskCall,
@@ -65,13 +66,14 @@ pub use fault::{
 pub use nemesis::Nemesis;
 pub use report::{Edge, Evidence, FaultReport, Healing, Notice, Outcome, Times};
 
-#[cfg(target_os = "linux")]
-#[doc(hidden)] // former names
-pub use self::mechanisms as means;
 #[cfg(unix)]
 #[doc(hidden)] // former names
 pub use self::{
-    BoxFuture as Pending, DamageTargets as Damageable, FaultCommand as Commanded, commands as deeds,
+    BoxFuture as Pending, DamageTargets as Damageable, FaultCommand as Commanded,
+    NodeStatus as Standing, commands as deeds,
 };
 #[doc(hidden)] // former names
-pub use self::{ExitEffect as Ends, FaultScope as Struck, netns as inside, vocabulary as words};
+pub use self::{
+    ExitEffect as Ends, FaultScope as Struck, mechanisms as means, netns as inside,
+    vocabulary as words,
+};

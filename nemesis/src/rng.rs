@@ -9,11 +9,8 @@ use crate::vocabulary::Node;
 /// and the same for the same seed and name.
 pub fn stream(seed: u64, component: &str) -> ChaCha8Rng {
     // FNV-1a: the same on every build and platform.
-    let number = component
-        .bytes()
-        .fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
-            (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3)
-        });
+    let step = |hash: u64, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);
+    let number = component.bytes().fold(0xcbf2_9ce4_8422_2325, step);
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     rng.set_stream(number);
     rng

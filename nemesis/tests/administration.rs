@@ -13,7 +13,7 @@ use tribunal_nemesis::process::{
 use tribunal_nemesis::schedule::{FaultWindow, Schedule};
 use tribunal_nemesis::{
     Administration, BoxFuture, Cluster, CrashPlace, FaultReport, Leader, Members, Nemesis, Network,
-    Node, Outcome, Processes, Standing,
+    Node, NodeStatus, Outcome, Processes,
 };
 
 use crate::fake_links::Painted;
@@ -22,7 +22,7 @@ const NODES: usize = 3;
 
 /// Three nodes of which the first leads.
 struct Told {
-    standings: Mutex<BTreeMap<Node, Standing>>,
+    standings: Mutex<BTreeMap<Node, NodeStatus>>,
     /// Whether what is asked takes effect.
     obeys: bool,
     /// Until when nobody leads.
@@ -39,12 +39,12 @@ impl Told {
             voters: (1..=NODES as Node).collect(),
             ..Members::default()
         };
-        let standing = |node: Node| Standing {
+        let standing = |node: Node| NodeStatus {
             epoch: 4,
             leads: node == 1,
             compacted: 10,
             members: Some(members.clone()),
-            ..Standing::default()
+            ..NodeStatus::default()
         };
         let standings = (1..=NODES as Node).map(|node| (node, standing(node)));
         Told {
@@ -57,7 +57,7 @@ impl Told {
     }
 
     /// Changes what is said, if the cluster obeys, and answers that it did.
-    fn change(&self, change: impl FnOnce(&mut BTreeMap<Node, Standing>)) -> Result<(), String> {
+    fn change(&self, change: impl FnOnce(&mut BTreeMap<Node, NodeStatus>)) -> Result<(), String> {
         if self.obeys {
             change(&mut self.standings.lock().unwrap());
         }
@@ -78,7 +78,7 @@ impl Told {
 }
 
 impl Administration for Told {
-    fn standings(&self) -> BoxFuture<'_, BTreeMap<Node, Standing>> {
+    fn standings(&self) -> BoxFuture<'_, BTreeMap<Node, NodeStatus>> {
         let mut standings = self.standings.lock().unwrap().clone();
         if Instant::now() < *self.leaderless_until.lock().unwrap() {
             standings.values_mut().for_each(|said| said.leads = false);
@@ -357,7 +357,7 @@ async fn a_compaction_counts_by_where_the_log_begins_afterwards() {
 #[tokio::test]
 async fn one_that_is_not_back_is_left_unhealed() {
     let cluster = Told::new(false);
-    let change = |standings: &mut BTreeMap<Node, Standing>| {
+    let change = |standings: &mut BTreeMap<Node, NodeStatus>| {
         let leader = standings.get_mut(&1).expect("it leads");
         leader.members.as_mut().expect("it has some").is_changing = true;
     };

@@ -46,20 +46,18 @@ impl fmt::Display for CommandResult {
 
 /// Runs a command in `folder`, and appends its output to the file `output`.
 pub async fn run(line: &CommandLine, folder: &Path, output: &Path) -> CommandResult {
-    let ended = track_fds(spawn_and_wait(line, folder, output).await);
-    let (is_well, summary, from) = match ended {
+    let result = track_fds(spawn_and_wait(line, folder, output).await);
+    let (is_well, ended, from) = match result {
         Ok((Some(status), from)) => (status.success(), describe_exit(status), from),
         Ok((None, from)) => (false, format!("did not finish within {LIMIT:?}"), from),
         Err(error) => (false, format!("cannot be run: {error}"), u64::MAX),
     };
+    let tail = log_tail(lines_from(output, from), TAIL_MAX.0);
     CommandResult {
         command: display_line(line),
         is_well,
-        ended: summary,
-        last: log_tail(lines_from(output, from), TAIL_MAX.0)
-            .iter()
-            .map(|line| truncate(line.trim()))
-            .collect(),
+        ended,
+        last: tail.iter().map(|line| truncate(line.trim())).collect(),
     }
 }
 

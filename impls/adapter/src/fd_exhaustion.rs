@@ -25,9 +25,8 @@ pub fn ran_out() -> bool {
 
 /// Whether an error means that this process or the machine has too many open files.
 pub fn is_out_of_fds(error: &io::Error) -> bool {
-    error
-        .raw_os_error()
-        .is_some_and(|code| FD_ERRORS.contains(&code))
+    let code = error.raw_os_error();
+    code.is_some_and(|code| FD_ERRORS.contains(&code))
 }
 
 #[cfg(unix)]

@@ -3,7 +3,7 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | [`system`] | the traits [`System`] and [`OpHandler`], and their types |
+//! | [`system`] | the traits [`System`] and [`Client`], and their types |
 //! | [`contract`] | the faults that a system promises to survive |
 //! | [`manifest`], [`manifest_schema`] | reads and checks a `system.toml`; its fields |
 //! | [`settings`] | the settings of a manifest that users can choose |

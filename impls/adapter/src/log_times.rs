@@ -27,11 +27,8 @@ pub fn parse_time(line: &str, near: f64) -> Option<f64> {
     if let Some(at) = line.starts_with('{').then(|| from_json(line)).flatten() {
         return Some(at);
     }
-    let words: Vec<&str> = line
-        .split_whitespace()
-        .take(WORDS_BEFORE + 4)
-        .map(|word| word.trim_matches(['[', ']']))
-        .collect();
+    let words = line.split_whitespace().take(WORDS_BEFORE + 4);
+    let words: Vec<&str> = words.map(|word| word.trim_matches(['[', ']'])).collect();
     (0..=WORDS_BEFORE).find_map(|from| from_words(words.get(from..)?, near))
 }
 

@@ -145,7 +145,6 @@ fn read(text: &str, chosen: &Settings) -> Result<ManifestSchema, TomlError> {
     Ok(says)
 }
 
-/// The position of a top-level field or table.
 fn field_offset(text: &str, field: &str) -> Option<usize> {
     let mut at = 0;
     for line in text.split_inclusive('\n') {
@@ -159,7 +158,6 @@ fn field_offset(text: &str, field: &str) -> Option<usize> {
     None
 }
 
-/// The numbers in a path, for sorting by version.
 fn version_numbers(path: &Path) -> Vec<u64> {
     let text = path.to_string_lossy().into_owned();
     let numbers = text.split(|c: char| !c.is_ascii_digit());

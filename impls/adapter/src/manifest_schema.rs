@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serde::{Deserialize, Deserializer};
+use serde::{Deserialize, Deserializer, de};
 
 use crate::contract::Contract;
 use crate::readiness::NodeProbe;
@@ -205,7 +205,7 @@ macro_rules! checked {
 
         impl<'de> Deserialize<'de> for $name {
             fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-                $name::new(<$inner>::deserialize(deserializer)?).map_err(serde::de::Error::custom)
+                $name::new(<$inner>::deserialize(deserializer)?).map_err(de::Error::custom)
             }
         }
     };
@@ -265,7 +265,7 @@ impl<'de> Deserialize<'de> for Limit {
         let text = String::deserialize(deserializer)?;
         let given = parse_span(&text).filter(|given| !given.is_zero());
         given.map(Limit).ok_or_else(|| {
-            serde::de::Error::custom(format!("expected a time such as \"90s\", not {text:?}"))
+            de::Error::custom(format!("expected a time such as \"90s\", not {text:?}"))
         })
     }
 }
@@ -279,7 +279,7 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Command<T> {
         let words = Vec::deserialize(deserializer)?;
         match words.is_empty() {
             false => Ok(Command(words)),
-            true => Err(serde::de::Error::custom(
+            true => Err(de::Error::custom(
                 "expected a program and its arguments, such as [\"python3\", \"{here}/server.py\"]",
             )),
         }
@@ -313,35 +313,30 @@ impl Nodes {
 impl<'de> Deserialize<'de> for Nodes {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         struct Visitor;
-        impl<'de> serde::de::Visitor<'de> for Visitor {
+        impl<'de> de::Visitor<'de> for Visitor {
             type Value = Nodes;
 
             fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
                 f.write_str("a number of nodes, or a table such as n1 = \"10.0.0.1\"")
             }
 
-            fn visit_i64<E: serde::de::Error>(self, count: i64) -> Result<Nodes, E> {
+            fn visit_i64<E: de::Error>(self, count: i64) -> Result<Nodes, E> {
                 let known = u8::try_from(count).ok().filter(|count| *count > 0);
                 known
                     .map(Nodes::Count)
                     .ok_or_else(|| E::custom(format!("expected from 1 to 64 nodes, not {count}")))
             }
 
-            fn visit_map<A: serde::de::MapAccess<'de>>(
-                self,
-                mut fields: A,
-            ) -> Result<Nodes, A::Error> {
+            fn visit_map<A: de::MapAccess<'de>>(self, mut fields: A) -> Result<Nodes, A::Error> {
                 let mut places = BTreeMap::new();
-                while let Some((NodeName(node), place)) =
-                    fields.next_entry::<NodeName, NodeAddress>()?
-                {
+                while let Some((NodeName(node), place)) = fields.next_entry()? {
                     places.insert(node, place);
                 }
                 let missing =
                     (1..=places.len().max(1) as u8).find(|node| !places.contains_key(node));
                 match missing {
                     None => Ok(Nodes::Elsewhere(places.into_values().collect())),
-                    Some(node) => Err(serde::de::Error::custom(format!(
+                    Some(node) => Err(de::Error::custom(format!(
                         "expected an address for n{node}: nodes are numbered n1, n2 and so on"
                     ))),
                 }
@@ -357,13 +352,12 @@ struct NodeName(NodeNumber);
 impl<'de> Deserialize<'de> for NodeName {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
-        let digits = text
-            .strip_prefix('n')
-            .filter(|digits| !digits.starts_with(['0', '+']));
+        let digits = text.strip_prefix('n');
+        let digits = digits.filter(|digits| !digits.starts_with(['0', '+']));
         let node = digits.and_then(|digits| digits.parse().ok());
         let in_range = node.filter(|node| (1..=64).contains(node));
         in_range.map(NodeName).ok_or_else(|| {
-            serde::de::Error::custom(format!("expected a node from n1 to n64, not {text:?}"))
+            de::Error::custom(format!("expected a node from n1 to n64, not {text:?}"))
         })
     }
 }
@@ -372,7 +366,7 @@ impl<'de> Deserialize<'de> for NodeAddress {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
         NodeAddress::parse(&text).ok_or_else(|| {
-            serde::de::Error::custom(format!(
+            de::Error::custom(format!(
                 "expected an address such as \"10.0.0.1\" or \"localhost:7001\", not {text:?}"
             ))
         })
@@ -380,7 +374,6 @@ impl<'de> Deserialize<'de> for NodeAddress {
 }
 
 impl NodeAddress {
-    /// Parses an address.
     pub(crate) fn parse(text: &str) -> Option<NodeAddress> {
         let (host, port) = match (text.strip_prefix('['), text.split_once(':')) {
             (Some(rest), _) => {
@@ -402,7 +395,6 @@ impl NodeAddress {
     }
 }
 
-/// How to tell the messages between nodes apart.
 #[derive(Clone, Copy, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum MessageFraming {
@@ -446,23 +438,20 @@ enum StopField {
 impl<'de> Deserialize<'de> for StopField {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         struct Visitor;
-        impl<'de> serde::de::Visitor<'de> for Visitor {
+        impl<'de> de::Visitor<'de> for Visitor {
             type Value = StopField;
 
             fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
                 f.write_str("a signal, or a command if nodes run elsewhere")
             }
 
-            fn visit_str<E: serde::de::Error>(self, text: &str) -> Result<StopField, E> {
+            fn visit_str<E: de::Error>(self, text: &str) -> Result<StopField, E> {
                 let signal = StopSignal::new(text.to_owned());
                 signal.map(StopField::Signal).map_err(E::custom)
             }
 
-            fn visit_seq<A: serde::de::SeqAccess<'de>>(
-                self,
-                words: A,
-            ) -> Result<StopField, A::Error> {
-                let words = serde::de::value::SeqAccessDeserializer::new(words);
+            fn visit_seq<A: de::SeqAccess<'de>>(self, words: A) -> Result<StopField, A::Error> {
+                let words = de::value::SeqAccessDeserializer::new(words);
                 Command::deserialize(words).map(StopField::Command)
             }
         }

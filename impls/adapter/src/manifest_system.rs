@@ -161,19 +161,16 @@ impl System for ManifestSystem {
         let needs = &self.manifest.says.node.needs;
         let others = node.programs.iter();
         let others = others.map(|name| self.manifest.program(name, needs));
-        let all = [program_path(&self.manifest, &node.command)]
-            .into_iter()
-            .chain(others);
-        all.flatten().collect()
+        let main = program_path(&self.manifest, &node.command);
+        main.into_iter().chain(others.flatten()).collect()
     }
 
     fn status<'a>(&'a self, plan: &'a NodePlan) -> BoxFuture<'a, Result<NodeStatus, ClientError>> {
         Box::pin(async move {
             let context = self.context(plan);
             let node = &self.manifest.says.node;
-            self.run_probe(&node.ready, context)
-                .await
-                .map_err(ClientError::NotReady)?;
+            let ready = self.run_probe(&node.ready, context).await;
+            ready.map_err(ClientError::NotReady)?;
             let mut leads = false;
             if let Some(leader) = &node.leader {
                 let answer = self.run_probe(leader, context).await;
@@ -204,21 +201,16 @@ impl System for ManifestSystem {
 
     fn manners(&self, plan: &NodePlan) -> ProcessOptions {
         let context = self.context(plan);
-        let options = |program: &Program| ProcessOptions {
+        let Some(program) = self.manifest.says.program() else {
+            return ProcessOptions::default();
+        };
+        let logs = program.logs.iter().map(|log| log.fill(context).into());
+        ProcessOptions {
             stop: program.stop.as_ref().map(|signal| signal.0.clone()),
             user: program.user.clone(),
-            logs: program
-                .logs
-                .iter()
-                .map(|log| log.fill(context).into())
-                .collect(),
+            logs: logs.collect(),
             restarts: program.restarts.is_some(),
-        };
-        self.manifest
-            .says
-            .program()
-            .map(options)
-            .unwrap_or_default()
+        }
     }
 
     fn patience(&self) -> NodeTimeouts {
@@ -228,16 +220,14 @@ impl System for ManifestSystem {
             false => default.start,
         };
         let (schema, node) = (&self.manifest.says.limits, &self.manifest.says.node);
-        let questions = [Some(&node.ready), node.leader.as_ref()];
-        let probes = questions.into_iter().flatten();
+        let probes = [Some(&node.ready), node.leader.as_ref()];
+        let probes = probes.into_iter().flatten();
+        let probing: Duration = probes.map(|probe| self.probe_timeout(probe)).sum();
         NodeTimeouts {
             start: schema.start.map_or(default.start, |limit| limit.0),
             restart: schema.restart.map_or(restart, |limit| limit.0),
             // Each probe reports its own timeout, so this one must be longer.
-            status: default.status
-                + probes
-                    .map(|asked| self.probe_timeout(asked))
-                    .sum::<Duration>(),
+            status: default.status + probing,
         }
     }
 
@@ -286,6 +276,7 @@ impl System for ManifestSystem {
             let here = &self.manifest.here;
             let arguments = table.command.0[1..].iter();
             let environment = table.environment.iter();
+            let environment = environment.map(|(name, value)| (name.clone(), value.fill(here)));
             let access = table.speaks.as_ref().map(|access| Access {
                 port: self.manifest.says.node.ports.first().copied(),
                 ..access.clone()
@@ -294,10 +285,7 @@ impl System for ManifestSystem {
             let command = CommandLine {
                 program: self.driver.clone(),
                 arguments: arguments.map(|word| word.fill(here)).collect(),
-                environment: environment
-                    .map(|(name, value)| (name.clone(), value.fill(here)))
-                    .chain(access)
-                    .collect(),
+                environment: environment.chain(access).collect(),
             };
             let places = (folder.to_owned(), folder.join(DRIVER_LOG));
             let nodes = plans.iter().map(|plan| (plan.node, self.address(plan)));
@@ -324,12 +312,7 @@ impl System for ManifestSystem {
         self.running.get()?.gives_up()
     }
 
-    fn client(
-        &self,
-        plan: &NodePlan,
-        _plans: &[NodePlan],
-        options: &ClientOptions,
-    ) -> Box<dyn Client> {
+    fn client(&self, plan: &NodePlan, _: &[NodePlan], options: &ClientOptions) -> Box<dyn Client> {
         match self.running.get() {
             Some(driver) => {
                 let (driver, at) = (Arc::clone(driver), (plan.node, self.address(plan)));
@@ -340,7 +323,6 @@ impl System for ManifestSystem {
     }
 }
 
-/// The client of a system that was never prepared.
 struct UnpreparedClient(NodeNumber);
 
 impl Client for UnpreparedClient {

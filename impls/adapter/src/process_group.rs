@@ -16,6 +16,5 @@ pub fn new_process_group(command: &mut Command) -> &mut Command {
     std::os::windows::process::CommandExt::creation_flags(command, NEW_GROUP)
 }
 
-#[cfg(unix)]
 #[doc(hidden)] // former names
 pub use self::new_process_group as apart;

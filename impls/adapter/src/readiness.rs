@@ -98,16 +98,15 @@ impl<'de> Deserialize<'de> for NodeProbe {
                 ));
             }
         };
-        let mut asked = [
+        let given = [
             tcp,
             table.http.map(|at| NodeProbe::Http(at.0, at.1)),
             table.log.map(NodeProbe::Log),
             table.command.map(NodeProbe::Command),
-        ]
-        .into_iter()
-        .flatten();
-        match (asked.next(), asked.next()) {
-            (Some(question), None) => Ok(question),
+        ];
+        let mut given = given.into_iter().flatten();
+        match (given.next(), given.next()) {
+            (Some(probe), None) => Ok(probe),
             _ => Err(serde::de::Error::custom(
                 "expected one of tcp, http, log and command",
             )),
@@ -140,9 +139,7 @@ impl NodeProbe {
                 let log = plan.data.with_file_name("log");
                 let text = std::fs::read(&log).unwrap_or_default();
                 let text = String::from_utf8_lossy(&text);
-                let own = text
-                    .rfind(START_MARKER)
-                    .map_or(&*text, |start| &text[start..]);
+                let own = &text[text.rfind(START_MARKER).unwrap_or(0)..];
                 match own.lines().any(|line| pattern.0.is_match(line)) {
                     true => Ok(()),
                     false => Err(format!("no log line matches /{}/", pattern.0.as_str())),
@@ -165,14 +162,14 @@ async fn connect((host, port): &(String, u16)) -> Result<TcpStream, String> {
 async fn exchange(at: &(String, u16), request: &str, name: &str) -> Result<String, String> {
     let mut stream = connect(at).await?;
     let mut answer = Vec::new();
-    let asked: io::Result<usize> = async {
+    let read: io::Result<usize> = async {
         stream.write_all(request.as_bytes()).await?;
         // A server may write its first line in pieces.
         let mut first_line = BufReader::new(stream).take(STATUS_LINE_MAX);
         first_line.read_until(b'\n', &mut answer).await
     }
     .await;
-    asked.map_err(|error| format!("no answer to {name}: {error}"))?;
+    read.map_err(|error| format!("no answer to {name}: {error}"))?;
     Ok(String::from_utf8_lossy(&answer).into_owned())
 }
 
@@ -203,11 +200,8 @@ async fn run_command(words: &[String], here: &Path) -> Result<(), String> {
         return is_leader.then_some(()).ok_or("it does not lead".to_owned());
     }
     let mut command = tokio::process::Command::new(&words[0]);
-    command
-        .args(&words[1..])
-        .current_dir(here)
-        .stdin(Stdio::null())
-        .kill_on_drop(true);
+    command.args(&words[1..]).current_dir(here);
+    command.stdin(Stdio::null()).kill_on_drop(true);
     let output = track_fds(command.output().await);
     let output = output.map_err(|error| format!("`{}` cannot be run: {error}", words[0]))?;
     if output.status.success() {
@@ -250,7 +244,7 @@ mod tests {
         }
     }
 
-    fn question(text: &str) -> NodeProbe {
+    fn probe(text: &str) -> NodeProbe {
         crate::toml_fields::read::<std::collections::BTreeMap<String, NodeProbe>>(text)
             .unwrap()
             .remove("ready")
@@ -260,7 +254,7 @@ mod tests {
     #[tokio::test]
     async fn a_log_counts_from_the_last_start() {
         let folder = tempfile::tempdir().unwrap();
-        let ready = question("ready = { log = 'serv(es|ing)' }");
+        let ready = probe("ready = { log = 'serv(es|ing)' }");
         let plan = plan(folder.path());
         let log = folder.path().join("log");
         std::fs::write(&log, format!("{START_MARKER}\nserving\n")).unwrap();
@@ -273,15 +267,15 @@ mod tests {
     async fn a_command_says_why_not() {
         let folder = tempfile::tempdir().unwrap();
         let plan = plan(folder.path());
-        let asked =
-            |script: &str| question(&format!("ready = {{ command = ['sh', '-c', '{script}'] }}"));
+        let running =
+            |script: &str| probe(&format!("ready = {{ command = ['sh', '-c', '{script}'] }}"));
         assert_eq!(
-            asked("test {number} = 1")
+            running("test {number} = 1")
                 .ask(around(&plan, folder.path()))
                 .await,
             Ok(())
         );
-        let error = asked("echo asleep; exit 3")
+        let error = running("echo asleep; exit 3")
             .ask(around(&plan, folder.path()))
             .await;
         assert!(error.unwrap_err().ends_with("3: asleep"));
@@ -294,15 +288,15 @@ mod tests {
         let server = std::thread::spawn(move || {
             for answer in ["leader 7\r\n", "follower\n"] {
                 let (mut stream, _) = listener.accept().unwrap();
-                let mut asked = [0; 5];
-                stream.read_exact(&mut asked).unwrap();
-                assert_eq!(&asked, b"role\n");
+                let mut read = [0; 5];
+                stream.read_exact(&mut read).unwrap();
+                assert_eq!(&read, b"role\n");
                 stream.write_all(answer.as_bytes()).unwrap();
             }
         });
         let folder = tempfile::tempdir().unwrap();
         let plan = plan(folder.path());
-        let leads = question(&format!(
+        let leads = probe(&format!(
             "ready = {{ tcp = {port}, send = 'role', answer = '^leader' }}"
         ));
         assert_eq!(leads.ask(around(&plan, folder.path())).await, Ok(()));
@@ -318,15 +312,15 @@ mod tests {
         let server = std::thread::spawn(move || {
             for answer in ["200 OK", "503 Not yet"] {
                 let (mut stream, _) = listener.accept().unwrap();
-                let mut asked = [0; 256];
-                let length = stream.read(&mut asked).unwrap();
-                assert!(asked[..length].starts_with(b"GET /health HTTP/1.0\r\n"));
+                let mut read = [0; 256];
+                let length = stream.read(&mut read).unwrap();
+                assert!(read[..length].starts_with(b"GET /health HTTP/1.0\r\n"));
                 write!(stream, "HTTP/1.0 {answer}\r\n\r\n").unwrap();
             }
         });
         let folder = tempfile::tempdir().unwrap();
         let plan = plan(folder.path());
-        let ready = question(&format!("ready = {{ http = '{port}/health' }}"));
+        let ready = probe(&format!("ready = {{ http = '{port}/health' }}"));
         assert_eq!(ready.ask(around(&plan, folder.path())).await, Ok(()));
         let error = ready.ask(around(&plan, folder.path())).await.unwrap_err();
         assert!(error.contains("503 Not yet"), "{error}");

@@ -298,7 +298,7 @@ pub trait System: Send + Sync {
         NodeTimeouts::default()
     }
 
-    /// Whether its nodes run elsewhere, so that the harness controls them only through a [`AdminCommand`].
+    /// Whether its nodes run elsewhere, so that only an [`AdminCommand`] controls them.
     fn is_elsewhere(&self) -> bool {
         false
     }

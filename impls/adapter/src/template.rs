@@ -96,45 +96,42 @@ impl TemplateContext<'_> {
 impl Template {
     /// Parses a text; an error if it has an unknown placeholder.
     pub fn parse(text: &str) -> Result<Template, String> {
-        let mut parts = Vec::new();
+        let mut tokens = Vec::new();
         let mut plain = String::new();
         let mut rest = text;
         while let Some(brace) = rest.find('{') {
             plain += &rest[..brace];
             rest = &rest[brace..];
-            let (part, length) = parse_token(rest)?;
-            match part {
+            let (token, length) = parse_token(rest)?;
+            match token {
                 Token::Text(text) => plain += &text,
-                part => {
+                token => {
                     if !plain.is_empty() {
-                        parts.push(Token::Text(std::mem::take(&mut plain)));
+                        tokens.push(Token::Text(std::mem::take(&mut plain)));
                     }
-                    parts.push(part);
+                    tokens.push(token);
                 }
             }
             rest = &rest[length..];
         }
         plain += rest;
-        if !plain.is_empty() || parts.is_empty() {
-            parts.push(Token::Text(plain));
+        if !plain.is_empty() || tokens.is_empty() {
+            tokens.push(Token::Text(plain));
         }
-        Ok(Template(parts))
+        Ok(Template(tokens))
     }
 
     /// Whether it is the same for every node.
     pub fn is_for_all(&self) -> bool {
-        let same = |part: &Token| matches!(part, Token::Text(_) | Token::Here | Token::Tribunal);
+        let same = |token: &Token| matches!(token, Token::Text(_) | Token::Here | Token::Tribunal);
         self.0.iter().all(same)
     }
 
     /// Whether it depends on a single node.
     pub fn is_for_one(&self) -> bool {
-        let about_one = |part: &Token| match part {
+        let about_one = |token: &Token| match token {
             Token::Node | Token::Number | Token::Address | Token::Data | Token::Folder => true,
-            Token::Each {
-                skips_self: but_itself,
-                ..
-            } => *but_itself,
+            Token::Each { skips_self, .. } => *skips_self,
             Token::Text(_) | Token::AddressOf(_) | Token::Here | Token::Tribunal => false,
         };
         self.0.iter().any(about_one)
@@ -144,7 +141,7 @@ impl Template {
     pub fn fill(&self, context: TemplateContext<'_>) -> String {
         let own = |plan: &NodePlan| Some((plan.node, context.addresses(plan).remove(&plan.node)?));
         let listed = context.plan.and_then(own);
-        self.fill_for(context, listed.as_ref())
+        self.expand(context, listed.as_ref())
     }
 
     /// Replaces the placeholders that do not depend on a node.
@@ -153,20 +150,20 @@ impl Template {
         self.fill(TemplateContext { plan, here, nodes })
     }
 
-    fn fill_for(
+    fn expand(
         &self,
         context: TemplateContext<'_>,
         listed: Option<&(NodeNumber, String)>,
     ) -> String {
         let mut text = String::new();
-        for part in &self.0 {
-            text += &match (part, context.plan, listed) {
+        for token in &self.0 {
+            text += &match (token, context.plan, listed) {
                 (Token::Text(plain), ..) => plain.clone(),
                 (Token::Here, ..) => context.here.to_string_lossy().into_owned(),
-                (Token::Tribunal, ..) => std::env::current_exe()
-                    .unwrap_or_default()
-                    .to_string_lossy()
-                    .into_owned(),
+                (Token::Tribunal, ..) => {
+                    let program = std::env::current_exe().unwrap_or_default();
+                    program.to_string_lossy().into_owned()
+                }
                 (Token::Node, _, Some((node, _))) => format!("n{node}"),
                 (Token::Number, _, Some((node, _))) => node.to_string(),
                 (Token::Address, _, Some((_, address))) => address.clone(),
@@ -181,7 +178,7 @@ impl Template {
                 }
                 (
                     Token::Each {
-                        skips_self: but_itself,
+                        skips_self,
                         between,
                         of,
                     },
@@ -189,8 +186,8 @@ impl Template {
                     _,
                 ) => {
                     let nodes = context.addresses(plan).into_iter();
-                    let nodes = nodes.filter(|(node, _)| !but_itself || *node != plan.node);
-                    let each = nodes.map(|listed| of.fill_for(context, Some(&listed)));
+                    let nodes = nodes.filter(|(node, _)| !skips_self || *node != plan.node);
+                    let each = nodes.map(|listed| of.expand(context, Some(&listed)));
                     each.collect::<Vec<String>>().join(between)
                 }
                 // The manifest's checks refuse this case.
@@ -222,7 +219,7 @@ fn parse_token(text: &str) -> Result<(Token, usize), String> {
     };
     let (name, behind) = inner.split_at(end);
     if let Some(listed) = behind.strip_prefix(':') {
-        let (but_itself, between) = match name {
+        let (skips_self, between) = match name {
             "peers" => (false, ","),
             "others" => (true, ","),
             "lines" => (false, "\n"),
@@ -230,9 +227,9 @@ fn parse_token(text: &str) -> Result<(Token, usize), String> {
         };
         let length = closing_brace(listed).ok_or(format!("expected a }} after {{{name}:"))?;
         let of = Template::parse(&listed[..length])?;
-        let is_listed = |part: &Token| {
+        let is_listed = |token: &Token| {
             matches!(
-                part,
+                token,
                 Token::Text(_) | Token::Node | Token::Number | Token::Address
             )
         };
@@ -242,7 +239,7 @@ fn parse_token(text: &str) -> Result<(Token, usize), String> {
             ));
         }
         let each = Token::Each {
-            skips_self: but_itself,
+            skips_self,
             between,
             of,
         };
@@ -262,11 +259,7 @@ fn parse_token(text: &str) -> Result<(Token, usize), String> {
         "peers" => Token::Each {
             skips_self: false,
             between: ",",
-            of: Template(vec![
-                Token::Node,
-                Token::Text("=".to_owned()),
-                Token::Address,
-            ]),
+            of: Template(vec![Token::Node, Token::Text("=".into()), Token::Address]),
         },
         _ => match name.strip_prefix('n').map(str::parse) {
             Some(Ok(node)) if node > 0 => Token::AddressOf(node),
@@ -282,7 +275,6 @@ fn parse_token(text: &str) -> Result<(Token, usize), String> {
     Ok((found, end + 2))
 }
 
-/// The position of the brace that closes one before the text.
 fn closing_brace(text: &str) -> Option<usize> {
     let mut depth = 0;
     for (at, character) in text.char_indices() {

@@ -107,10 +107,8 @@ pub fn check_names(text: &str, known: &[&str]) -> Result<(), TomlError> {
 
 /// Like [`check_names`], for a parsed table.
 pub fn check_fields(fields: &DeTable<'_>, known: &[&str]) -> Result<(), TomlError> {
-    let unknown = fields
-        .keys()
-        .find(|name| !known.contains(&&**name.get_ref()));
-    match unknown {
+    let mut names = fields.keys();
+    match names.find(|name| !known.contains(&&**name.get_ref())) {
         None => Ok(()),
         Some(name) => Err(TomlError::unknown(name.get_ref(), known).or_at(name.span().start)),
     }

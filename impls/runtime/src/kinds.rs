@@ -53,7 +53,6 @@ pub fn kebab(name: &str) -> String {
     kind
 }
 
-/// Notes the variants that a type passes to its deserializer.
 struct VariantCollector<'a>(&'a mut &'static [&'static str]);
 
 impl<'de> Deserializer<'de> for VariantCollector<'_> {

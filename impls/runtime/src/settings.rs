@@ -59,9 +59,8 @@ impl ChosenSettings {
             return Ok(None);
         };
         let count = value.parse().ok().filter(|count| *count > 0);
-        count
-            .map(Some)
-            .ok_or_else(|| format!("expected a whole number from 1 in {name}={value}"))
+        let invalid = || format!("expected a whole number from 1 in {name}={value}");
+        count.map(Some).ok_or_else(invalid)
     }
 }
 

@@ -25,7 +25,6 @@ impl Bulk {
     }
 }
 
-/// The location of [`Bulk`] data during serialization.
 enum BulkTarget {
     /// In a file beside the journal, from `start` on when writing, or read up to `start`.
     File { start: u64, bytes: Vec<u8> },
@@ -54,7 +53,6 @@ pub(crate) fn bulk_position() -> u64 {
     })
 }
 
-/// Serializes a value without its [`Bulk`] data.
 pub(crate) fn without_bulk<T>(write: impl FnOnce() -> T) -> T {
     let before = TARGET.replace(Some(BulkTarget::Discard));
     let done = write();

@@ -1,10 +1,7 @@
-//! Disks that are broken, slow or full: syncs or writes fail, or take long.
+//! Faults on the syncs, writes and files of nodes.
 
 use super::*;
-#[cfg(unix)]
-use crate::disk::CallFilter;
-
-use crate::vocabulary::{DiskCall, DiskError};
+use crate::vocabulary::{Damage, DiskCall, DiskError};
 
 pub(super) static DISK_ERROR: FaultDef = FaultDef {
     info: FaultInfo {
@@ -24,18 +21,15 @@ pub(super) static DISK_ERROR: FaultDef = FaultDef {
         heal: "the calls work again; a node that has exited is restarted, as after a kill",
         ..BASE.info
     },
-    check: |line, _| {
-        line.error.get_or_insert(DiskError::Eio);
+    check: |fault, _| {
+        fault.error.get_or_insert(DiskError::Eio);
         Ok(())
     },
-    draw: |line, dice, _| {
-        line.error = Some(dice.one_of(DiskError::ALL));
-        line.call = Some(dice.one_of(DiskCall::ALL));
+    draw: |fault, dice, _| {
+        fault.error = Some(dice.one_of(DiskError::ALL));
+        fault.call = Some(dice.one_of(DiskCall::ALL));
     },
-    #[cfg(unix)]
-    calls: |line| Some(line.calls_of(line.call)),
-    #[cfg(unix)]
-    strike: |it, nodes| Box::pin(course::strike(it, nodes)),
+    calls: |fault| Some(fault.call.unwrap_or_default()),
     ..BASE
 };
 
@@ -53,10 +47,7 @@ pub(super) static SLOW_DISK: FaultDef = FaultDef {
         heal: "syncs begin at once again",
         ..BASE.info
     },
-    #[cfg(unix)]
-    calls: |line| Some(line.calls_of(None)),
-    #[cfg(unix)]
-    strike: |it, nodes| Box::pin(course::strike(it, nodes)),
+    calls: |_| Some(DiskCall::Sync),
     ..BASE
 };
 
@@ -76,68 +67,76 @@ pub(super) static FULL_DISK: FaultDef = FaultDef {
         heal: "writes work again; a node that has exited is restarted, as after a kill",
         ..BASE.info
     },
-    #[cfg(unix)]
-    calls: |line| {
-        Some(CallFilter {
-            only_longer: true,
-            ..line.calls_of(Some(DiskCall::Write))
-        })
-    },
-    #[cfg(unix)]
-    strike: |it, nodes| Box::pin(course::strike(it, nodes)),
+    calls: |_| Some(DiskCall::Write),
     ..BASE
 };
 
-#[cfg(unix)]
-mod course {
-    use super::*;
-    use crate::disk::DiskRule;
-    use crate::schedule::plural;
-    use nix::errno::Errno;
+pub(super) static POWER_LOSS: FaultDef = FaultDef {
+    info: FaultInfo {
+        fault: FaultKind::PowerLoss,
+        strikes: FaultScope::Disks,
+        options: &["sync"],
+        ends: ExitEffect::Always,
+        nodes_were: "without power",
+        about: concat!(
+            "nodes die at a sync, and lose all data written since the previous one; ",
+            any_target!(),
+            "; for nodes on Linux"
+        ),
+        install: "SIGKILL to all targets when one of them is about to begin its n-th sync from now \
+            on, or after half of the fault's time. Everything written to their data folders since \
+            the previous sync, or since the fault began, is taken back; sometimes a first part of \
+            it remains.",
+        evidence: "the wait status of each process, and how much each file lost",
+        heal: "as for kill",
+        ..BASE.info
+    },
+    check: |fault, _| {
+        if fault.sync == Some(0) {
+            return Err("expected a `sync` of 1 or more, found 0".to_owned());
+        }
+        // A power loss at a call needs no other sync.
+        if fault.waits_for_call().is_none() {
+            fault.sync.get_or_insert(1);
+        }
+        Ok(())
+    },
+    draw: |fault, dice, _| {
+        const SYNCS_LOG: u64 = 5;
+        let most = 1 << dice.below(SYNCS_LOG);
+        fault.sync = Some(dice.between(1, most));
+    },
+    calls: |fault| {
+        // The power fails at the call that the fault has waited for.
+        let is_there = fault.sync.is_none_or(|sync| sync == 1);
+        let awaited = fault.waits_for_call().filter(|_| is_there);
+        Some(awaited.unwrap_or_default())
+    },
+    ..BASE
+};
 
-    const POLL_INTERVAL: Duration = Duration::from_millis(10);
-
-    pub(super) async fn strike(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult {
-        let (nodes, disks) = it.claim_disks(nodes)?;
-        let fails = it.report.fault.info().ends == ExitEffect::Maybe;
-        if fails {
-            it.may_end(&nodes);
-        }
-        let (rule, calls) = (disk_rule(&it.plan), it.calls());
-        for (_, disk) in &disks {
-            disk.set(rule, calls.clone());
-        }
-        let is_hit = || disks.iter().any(|(_, disk)| disk.treated() > 0);
-        it.poll_until(POLL_INTERVAL, is_hit).await;
-        it.took_effect(is_hit());
-        it.await_heal().await;
-        let (call, mut counts) = (calls.call, Vec::new());
-        for (node, disk) in &disks {
-            let (name, count) = (node_name(*node), disk.treated());
-            disk.heal();
-            let what = if fails { "failed" } else { "delayed" };
-            it.say(format!("{} of {name} {what}", plural(count, call.name())));
-            counts.push((name, Value::Int(count as i64)));
-        }
-        it.fact(
-            &format!("{call}s"),
-            Value::Map(counts.into_iter().collect()),
-        );
-        Ok(!fails || it.restart_ended(&nodes).await)
-    }
-
-    fn disk_rule(line: &ScheduledFault) -> DiskRule {
-        if let Some(Strength::Late(ms)) = line.strength {
-            return DiskRule::Late(Duration::from_millis(ms.into()));
-        }
-        let (error, once) = match line.error {
-            Some(DiskError::Eio) => (Errno::EIO, false),
-            Some(DiskError::EioOnce) => (Errno::EIO, true),
-            Some(DiskError::EnospcOnce) => (Errno::ENOSPC, true),
-            // So does a full disk.
-            Some(DiskError::Enospc) | None => (Errno::ENOSPC, false),
-        };
-        let error = error as i32;
-        DiskRule::Fail { error, once }
-    }
-}
+pub(super) static DAMAGE: FaultDef = FaultDef {
+    info: FaultInfo {
+        fault: FaultKind::Damage,
+        strikes: FaultScope::Processes,
+        targets: &[Target::One],
+        options: &["damage"],
+        ends: ExitEffect::Always,
+        about: "damages a file of a node while the node is down: flips bits, cuts off the end, or \
+            deletes the file; target one, the same throughout a run; for systems that name files \
+            they can do without",
+        install: "when every node is up and has repaired all earlier damage: SIGKILL to the \
+            target, then the damage to one of the files that the system names",
+        evidence: "the wait status of the process, and the damage to the file",
+        heal: "as for kill. If the node exits soon after its restart, it has refused the damaged \
+            file: it gets the original file back, and the report says so",
+        ..BASE.info
+    },
+    is_exclusive: true,
+    check: |fault, _| {
+        fault.damage.get_or_insert(Damage::Flip);
+        Ok(())
+    },
+    draw: |fault, dice, _| fault.damage = Some(dice.one_of(Damage::ALL)),
+    ..BASE
+};

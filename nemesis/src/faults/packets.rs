@@ -74,79 +74,10 @@ const fn packet_fault(
             heal: "packets pass unchanged again, verified by a probe through each link",
             ..BASE.info
         },
-        #[cfg(unix)]
-        strike: |it, nodes| Box::pin(course::strike(it, nodes)),
         ..BASE
     }
 }
 
 const fn percent(least: u32, most: u32) -> (Strength, Strength) {
     (Strength::Percent(least), Strength::Percent(most))
-}
-
-#[cfg(unix)]
-mod course {
-    use super::*;
-    use crate::links::{Link, Probe};
-
-    const POLL_INTERVAL: Duration = Duration::from_millis(10);
-
-    pub(super) async fn strike(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult {
-        let (how, strength) = (it.report.fault, it.report.strength);
-        let links = links_of(nodes, &it.cluster().nodes());
-        if links.is_empty() {
-            return Err("there is no node on the other side".into());
-        }
-        it.begin(nodes);
-        let network = it.cluster().network();
-        let sum = || links.iter().map(|link| network.treated(*link)).sum::<u64>();
-        let before = sum();
-        for link in &links {
-            if let Err(error) = network.treat(*link, how, strength) {
-                it.mark_unsure(error.to_string());
-            }
-        }
-        it.poll_until(POLL_INTERVAL, || sum() > before).await;
-        it.took_effect(sum() > before);
-        it.await_heal().await;
-        for link in &links {
-            // A link that refused the fault also refuses its heal.
-            let _ = network.treat(*link, how, None);
-        }
-        let affected = sum() - before;
-        it.say(format!(
-            "{affected} packets affected on {} links",
-            links.len()
-        ));
-        it.fact("packets", affected as i64);
-        if affected == 0 {
-            it.because("no packet passed that the fault could affect");
-        }
-        // If the link is cut now, another fault did that and will heal it.
-        let passes = |probe: &Probe| probe.carried() || probe.stopped();
-        let healed = it.shared.probe(&links).await.iter().all(passes);
-        if !healed {
-            it.because("a link does not carry data");
-        }
-        Ok(healed)
-    }
-
-    /// The links between `nodes` and all others in both directions, or all links if `nodes` are all.
-    fn links_of(nodes: &[Node], all: &[Node]) -> Vec<Link> {
-        let is_hit = |link: &Link| nodes.contains(&link.from) || nodes.contains(&link.to);
-        Link::among(all).filter(is_hit).collect()
-    }
-
-    #[cfg(test)]
-    mod tests {
-        use super::*;
-
-        #[test]
-        fn every_link_of_a_node_is_meant_both_ways() {
-            let links = links_of(&[2], &[1, 2, 3]);
-            assert_eq!(links.len(), 4);
-            assert!(links.iter().all(|link| link.from == 2 || link.to == 2));
-            assert_eq!(links_of(&[1, 2, 3], &[1, 2, 3]).len(), 6);
-        }
-    }
 }

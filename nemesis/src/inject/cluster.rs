@@ -5,7 +5,7 @@ use std::future::Future;
 use std::time::{Duration, Instant};
 
 use super::{RetryUntil, join_all, within};
-use crate::cluster::{Administration, Leader, Members, Standing};
+use crate::cluster::{Administration, Leader, Members, NodeStatus};
 use crate::nemesis::NemesisCore;
 use crate::process::ProcessState;
 use crate::vocabulary::{FaultKind, Node};
@@ -13,6 +13,11 @@ use crate::vocabulary::{FaultKind, Node};
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl NemesisCore {
+    pub(crate) fn admin(&self) -> Result<&dyn Administration, &'static str> {
+        let admin = self.cluster.administration();
+        admin.ok_or("the cluster does not support such requests")
+    }
+
     pub(crate) async fn retry<T, F: Future<Output = Result<T, String>>>(
         &self,
         until: RetryUntil,
@@ -35,33 +40,23 @@ impl NemesisCore {
         Err(why)
     }
 
-    pub(crate) async fn leader_status(
-        &self,
-        cluster: &dyn Administration,
-    ) -> Result<(Leader, Standing), String> {
-        let statuses = self.statuses(cluster).await?;
+    pub(crate) async fn leader_status(&self) -> Result<(Leader, NodeStatus), String> {
+        let statuses = self.statuses().await?;
         let leaders = statuses.into_iter().filter(|(_, status)| status.leads);
-        let (node, status) = leaders
-            .max_by_key(|(_, status)| status.epoch)
-            .ok_or("no node reports that it leads")?;
+        let newest = leaders.max_by_key(|(_, status)| status.epoch);
+        let (node, status) = newest.ok_or("no node reports that it leads")?;
         let epoch = status.epoch;
         Ok((Leader { node, epoch }, status))
     }
 
-    pub(crate) async fn members(
-        &self,
-        cluster: &dyn Administration,
-    ) -> Result<(Leader, Members), String> {
-        let (leader, status) = self.leader_status(cluster).await?;
+    pub(crate) async fn members(&self) -> Result<(Leader, Members), String> {
+        let (leader, status) = self.leader_status().await?;
         let members = status.members.ok_or("the leader reports no members")?;
         Ok((leader, members))
     }
 
-    pub(crate) async fn statuses(
-        &self,
-        cluster: &dyn Administration,
-    ) -> Result<BTreeMap<Node, Standing>, String> {
-        let reply = within(self.limits.leader, cluster.standings()).await;
+    pub(crate) async fn statuses(&self) -> Result<BTreeMap<Node, NodeStatus>, String> {
+        let reply = within(self.limits.leader, self.admin()?.standings()).await;
         reply.ok_or("no node reported its status in time".to_owned())
     }
 
@@ -74,18 +69,15 @@ impl NemesisCore {
     }
 
     /// Adds a node again until it is a voter.
-    pub(crate) async fn rejoin(
-        &self,
-        cluster: &dyn Administration,
-        node: Node,
-    ) -> Result<(), String> {
+    pub(crate) async fn rejoin(&self, node: Node) -> Result<(), String> {
         let limit = Instant::now() + self.limits.rejoin;
         let attempt = || async move {
-            let (leader, members) = self.members(cluster).await?;
+            let (leader, members) = self.members().await?;
             if members.voters.contains(&node) && !members.is_changing {
                 return Ok(());
             }
-            self.await_reply(cluster.add(leader.node, node)).await?;
+            self.await_reply(self.admin()?.add(leader.node, node))
+                .await?;
             Err("it is not a voter yet".to_owned())
         };
         self.retry(RetryUntil::Heal(limit), attempt).await
@@ -94,11 +86,11 @@ impl NemesisCore {
     /// Adds every missing member again, and returns those for which that failed.
     pub(crate) async fn sweep_members(&self) -> Vec<(Node, String)> {
         let expelled = self.lock().removed.clone();
-        let Some(cluster) = self.cluster.administration() else {
+        if self.admin().is_err() {
             return Vec::new();
-        };
+        }
         let rejoining = expelled.into_iter().map(|node| async move {
-            let left = self.rejoin(cluster, node).await.err()?;
+            let left = self.rejoin(node).await.err()?;
             Some((node, format!("it is not a voter again: {left}")))
         });
         join_all(rejoining).await.into_iter().flatten().collect()

@@ -1,4 +1,4 @@
-//! The common course of a fault, and what several faults do.
+//! Carries out faults. All of them take the same steps:
 //!
 //! ```text
 //!   claim its nodes ──> begin ── install ── evidence ──┐
@@ -9,6 +9,7 @@
 //!
 //! | module | holds |
 //! |---|---|
+//! | `faults` | one file for each fault |
 //! | `processes` | ends, pauses and restarts nodes |
 //! | `cluster` | requests to the cluster, and the status of its nodes |
 //! | `deadlines` | time limits, stopping early |
@@ -18,22 +19,22 @@ use std::time::{Duration, Instant};
 
 use tribunal_histories::Value;
 
-use crate::cluster::{Administration, Cluster, Processes};
+use crate::cluster::{Cluster, Processes};
 use crate::disk::{CallFilter, FaultyDisk};
 pub(crate) use crate::mechanisms::join::{first, join_all};
 use crate::nemesis::NemesisCore;
 use crate::report::{FaultReport, Outcome};
 use crate::schedule::{ScheduledFault, Targets};
-use crate::vocabulary::{Edge, FaultKind, Node, node_name};
+use crate::vocabulary::{DiskCall, Edge, FaultKind, Node, node_name};
 
 mod cluster;
 mod deadlines;
+pub(crate) mod faults;
 mod processes;
 
 pub(crate) use deadlines::{FaultTiming, RetryUntil, within};
 pub(crate) use processes::RestartInfo;
 
-/// Nodes with their disks.
 pub(crate) type NodeDisks = Vec<(Node, Arc<FaultyDisk>)>;
 
 /// Whether the heal of a fault was verified, or why the fault was skipped before it began.
@@ -41,7 +42,7 @@ pub(crate) type HealResult = Result<bool, String>;
 
 /// A fault that is being carried out.
 pub(crate) struct Injection<'a> {
-    pub shared: &'a NemesisCore,
+    pub core: &'a NemesisCore,
     pub plan: ScheduledFault,
     pub report: FaultReport,
     pub timing: FaultTiming,
@@ -51,11 +52,11 @@ pub(crate) struct Injection<'a> {
 }
 
 impl<'a> Injection<'a> {
-    pub fn new(shared: &'a NemesisCore, id: u64, plan: ScheduledFault) -> Self {
+    pub fn new(core: &'a NemesisCore, id: u64, plan: ScheduledFault) -> Self {
         let now = Instant::now();
         Injection {
-            report: FaultReport::new(id, &plan, shared.now_ns()),
-            shared,
+            report: FaultReport::new(id, &plan, core.now_ns()),
+            core,
             plan,
             timing: FaultTiming {
                 end: now,
@@ -68,30 +69,26 @@ impl<'a> Injection<'a> {
     }
 
     /// A fault whose heal failed, to be healed again.
-    pub fn from_report(shared: &'a NemesisCore, report: FaultReport) -> Self {
+    pub fn from_report(core: &'a NemesisCore, report: FaultReport) -> Self {
         let plan = ScheduledFault::new(report.fault, Duration::ZERO, Duration::ZERO, Targets::All);
         Injection {
             report,
-            ..Injection::new(shared, 0, plan)
+            ..Injection::new(core, 0, plan)
         }
     }
 
     pub fn cluster(&self) -> &'a dyn Cluster {
-        &*self.shared.cluster
+        &*self.core.cluster
     }
 
     pub fn processes(&self) -> &'a dyn Processes {
-        self.shared.cluster.processes()
-    }
-
-    pub fn administration(&self) -> Result<&'a dyn Administration, &'static str> {
-        let cluster = self.cluster().administration();
-        cluster.ok_or("the cluster does not support such requests")
+        self.core.cluster.processes()
     }
 
     /// The calls on files that the fault affects.
     pub fn calls(&self) -> CallFilter {
-        (self.plan.fault.def().calls)(&self.plan).unwrap_or_default()
+        let call = (self.plan.fault.def().calls)(&self.plan);
+        call_filter(&self.plan, call.unwrap_or_default())
     }
 
     /// Adds an observation for people.
@@ -139,28 +136,28 @@ impl<'a> Injection<'a> {
     pub fn skip(&mut self, reason: impl AsRef<str>) {
         self.report.outcome = Outcome::Skipped;
         self.because(reason);
-        self.shared.announce(&self.report, Edge::Begin);
-        self.shared.announce(&self.report, Edge::End);
+        self.core.announce(&self.report, Edge::Begin);
+        self.core.announce(&self.report, Edge::End);
     }
 
     /// Announces that the fault is about to be installed on these nodes. Its time counts from now.
     pub fn begin(&mut self, nodes: &[Node]) {
         self.report.targets = nodes.iter().copied().map(node_name).collect();
-        self.report.times.began_ns = self.shared.now_ns();
+        self.report.times.began_ns = self.core.now_ns();
         self.heal_at = self.timing.heal_at();
-        self.shared.announce(&self.report, Edge::Begin);
+        self.core.announce(&self.report, Edge::Begin);
     }
 
     /// Notes whether the fault was seen to have an effect.
     pub fn took_effect(&mut self, effective: bool) {
         self.report.effective = effective;
-        self.report.times.effective_ns = effective.then(|| self.shared.now_ns());
-        self.shared.save_report(&self.report);
+        self.report.times.effective_ns = effective.then(|| self.core.now_ns());
+        self.core.save_report(&self.report);
     }
 
     /// Waits until the fault's time is over, and begins its heal.
     pub async fn await_heal(&mut self) {
-        self.shared.until(self.heal_at).await;
+        self.core.until(self.heal_at).await;
         self.begin_heal();
     }
 
@@ -171,14 +168,14 @@ impl<'a> Injection<'a> {
     }
 
     pub fn begin_heal(&mut self) {
-        self.report.times.heal_began_ns = Some(self.shared.now_ns());
+        self.report.times.heal_began_ns = Some(self.core.now_ns());
     }
 
     /// Looks until something has happened or the fault's time is over.
     pub async fn poll_until(&self, every: Duration, mut happened: impl FnMut() -> bool) {
         while !happened() && Instant::now() < self.heal_at {
             let next = self.heal_at.min(Instant::now() + every);
-            if !self.shared.until(next).await {
+            if !self.core.until(next).await {
                 break;
             }
         }
@@ -188,17 +185,27 @@ impl<'a> Injection<'a> {
     pub fn end(&mut self, healed: bool) {
         self.set_healed(healed);
         let of_others = |_: &Node, (id, _): &mut (u64, FaultKind)| *id != self.report.id;
-        self.shared.lock().claims.retain(of_others);
-        self.shared.announce(&self.report, Edge::End);
+        self.core.lock().claims.retain(of_others);
+        self.core.announce(&self.report, Edge::End);
     }
 
     pub fn set_healed(&mut self, healed: bool) {
         self.report.healed = healed;
-        self.report.times.healed_ns = healed.then(|| self.shared.now_ns());
+        self.report.times.healed_ns = healed.then(|| self.core.now_ns());
     }
 
     /// A seed for what the fault draws while it is carried out.
     pub fn seed(&self) -> u64 {
-        self.shared.lock().seed ^ self.plan.at.as_nanos() as u64
+        self.core.lock().seed ^ self.plan.at.as_nanos() as u64
+    }
+}
+
+/// Selects calls of this kind on the files that a fault names.
+pub(crate) fn call_filter(fault: &ScheduledFault, call: DiskCall) -> CallFilter {
+    CallFilter {
+        call,
+        // Schedules with an invalid pattern are refused.
+        file: fault.file.as_ref().and_then(|file| file.parse().ok()),
+        only_longer: false,
     }
 }

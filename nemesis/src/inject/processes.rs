@@ -39,7 +39,7 @@ impl Injection<'_> {
         let together = if is_rolling { 1 } else { nodes.len() };
         let mut healed = true;
         for nodes in nodes.chunks(together) {
-            if is_rolling && (self.shared.is_stopping() || !healed) {
+            if is_rolling && (self.core.is_stopping() || !healed) {
                 let name = node_name(nodes[0]);
                 self.because(format!("{name} and the nodes after it were not hit"));
                 let hit = self.report.targets.iter().position(|it| *it == name);
@@ -62,10 +62,8 @@ impl Injection<'_> {
             healed = self.restart(nodes).await;
             self.reads.extend(read_back.map(tokio::spawn));
             // Other faults need not wait for the rest.
-            self.shared
-                .lock()
-                .claims
-                .retain(|node, _| !nodes.contains(node));
+            let mut state = self.core.lock();
+            state.claims.retain(|node, _| !nodes.contains(node));
         }
         Ok(healed)
     }
@@ -84,13 +82,12 @@ impl Injection<'_> {
         let mut taken = Vec::new();
         for node in nodes.iter().copied() {
             let name = node_name(node);
-            let mut state = self.shared.lock();
+            let mut state = self.core.lock();
             let why = match (state.claims.get(&node), self.processes().state(node)) {
                 (Some((id, fault)), _) => format!("{name} is under fault {id} ({fault})"),
                 (None, ProcessState::Running { .. }) => {
-                    state
-                        .claims
-                        .insert(node, (self.report.id, self.report.fault));
+                    let claim = (self.report.id, self.report.fault);
+                    state.claims.insert(node, claim);
                     taken.push(node);
                     continue;
                 }
@@ -130,8 +127,8 @@ impl Injection<'_> {
         nodes: &[Node],
         end: impl Fn(Node) -> BoxFuture<'p, Result<KillInfo, ProcessError>>,
     ) -> Vec<Node> {
-        self.shared.lock().killed.extend(nodes);
-        let tries = nodes.iter().map(|node| self.shared.timed(end(*node)));
+        self.core.lock().killed.extend(nodes);
+        let tries = nodes.iter().map(|node| self.core.timed(end(*node)));
         let results = join_all(tries).await.into_iter();
         let results = results.map(|result| result.map(|it| (it.pid, it.exit.to_string())));
         self.report_signals(fact, nodes.iter().copied().zip(results).collect())
@@ -166,7 +163,7 @@ impl Injection<'_> {
 
     /// Restarts nodes, and returns whether all of them are ready again.
     pub async fn restart(&mut self, nodes: &[Node]) -> bool {
-        let tries = nodes.iter().map(|node| self.shared.restart_node(*node));
+        let tries = nodes.iter().map(|node| self.core.restart_node(*node));
         let tried = nodes.iter().copied().zip(join_all(tries).await);
         self.report_restarts(tried.collect())
     }
@@ -197,9 +194,7 @@ impl Injection<'_> {
     pub async fn pause(&mut self, nodes: &[Node]) -> Vec<Node> {
         self.extend_holds(nodes);
         let processes = self.processes();
-        let tries = nodes
-            .iter()
-            .map(|node| self.shared.timed(processes.pause(*node)));
+        let tries = nodes.iter().map(|it| self.core.timed(processes.pause(*it)));
         let results = join_all(tries).await;
         let stopped: usize = results.iter().flatten().map(|it| it.threads).sum();
         let describe = |it: PauseInfo| (it.pid, format!("stopped with all {} threads", it.threads));
@@ -211,7 +206,7 @@ impl Injection<'_> {
 
     /// Continues nodes, and returns whether all of them run again.
     pub async fn resume(&mut self, nodes: &[Node]) -> bool {
-        let tries = nodes.iter().map(|node| self.shared.resume_node(*node));
+        let tries = nodes.iter().map(|node| self.core.resume_node(*node));
         let (mut resumed, mut running) = (0, 0);
         for (node, result) in nodes.iter().copied().zip(join_all(tries).await) {
             let name = node_name(node);
@@ -237,27 +232,27 @@ impl Injection<'_> {
     pub fn may_end(&self, nodes: &[Node]) {
         for node in nodes {
             let _ = self.processes().may_end(*node);
-            self.shared.lock().killed.insert(*node);
+            self.core.lock().killed.insert(*node);
         }
     }
 
     /// Restarts nodes that ended because of the fault. Some first live on without answering.
     pub async fn restart_ended(&mut self, nodes: &[Node]) -> bool {
         let processes = self.processes();
-        let (shared, id) = (self.shared, self.report.id);
+        let (core, id) = (self.core, self.report.id);
         let goes_on = nodes.iter().map(|node| async move {
             let ended = within(ENDS_WITHIN, processes.ended(*node)).await;
-            let limit = shared.limits.ready;
-            ended.is_none() && shared.answers_again(id, *node, limit).await.is_ok()
+            let limit = core.limits.ready;
+            ended.is_none() && core.answers_again(id, *node, limit).await.is_ok()
         });
         let goes_on = join_all(goes_on).await;
-        shared.lock().answering.remove(&id);
+        core.lock().answering.remove(&id);
         let mut ended = Vec::new();
         for (node, goes_on) in nodes.iter().zip(goes_on) {
             let name = node_name(*node);
             // From now on, an exit is unexpected again.
             if processes.expect_exit(*node, None).is_ok() {
-                shared.lock().killed.remove(node);
+                core.lock().killed.remove(node);
                 // The fault is over, even if the node does not recover from it.
                 if !goes_on {
                     self.say(format!("{name} does not answer after the heal"));

@@ -13,26 +13,24 @@ use super::links::{Counters, DrainResult, Link, LinkError, Probe};
 use super::process::{Exit, KillInfo, PauseInfo, ProcessError, ProcessState, ResumeInfo};
 use crate::vocabulary::{Cut, FaultKind, Node, Strength};
 
+pub(super) type ProcessFuture<'a, T> = BoxFuture<'a, Result<T, ProcessError>>;
+
 /// Control of node processes.
 pub trait Processes: Send + Sync {
     /// The state of the node's process.
     fn state(&self, node: Node) -> ProcessState;
 
     /// Kills it with SIGKILL, and returns when its wait status is known.
-    fn kill(&self, node: Node) -> BoxFuture<'_, Result<KillInfo, ProcessError>>;
+    fn kill(&self, node: Node) -> ProcessFuture<'_, KillInfo>;
 
     /// Kills only its main process with SIGKILL. The others have a moment to end by themselves, and
     /// are then killed, too.
-    fn kill_main(&self, node: Node) -> BoxFuture<'_, Result<KillInfo, ProcessError>> {
+    fn kill_main(&self, node: Node) -> ProcessFuture<'_, KillInfo> {
         self.kill(node)
     }
 
     /// Asks it to shut down, and kills it if it still runs after `grace`.
-    fn terminate(
-        &self,
-        node: Node,
-        _grace: Duration,
-    ) -> BoxFuture<'_, Result<KillInfo, ProcessError>> {
+    fn terminate(&self, node: Node, _grace: Duration) -> ProcessFuture<'_, KillInfo> {
         unsupported(node, "terminate")
     }
 
@@ -47,11 +45,7 @@ pub trait Processes: Send + Sync {
     }
 
     /// Lets a stopped node run for this time, stops it again, and returns how long it ran.
-    fn run_for(
-        &self,
-        node: Node,
-        _time: Duration,
-    ) -> BoxFuture<'_, Result<Duration, ProcessError>> {
+    fn run_for(&self, node: Node, _time: Duration) -> ProcessFuture<'_, Duration> {
         unsupported(node, "starve")
     }
 
@@ -62,11 +56,7 @@ pub trait Processes: Send + Sync {
 
     /// Prevents its processes from opening more files, and returns how many they have open. Or
     /// restores their old limits, and checks them.
-    fn limit_files(
-        &self,
-        node: Node,
-        _is_limited: bool,
-    ) -> BoxFuture<'_, Result<usize, ProcessError>> {
+    fn limit_files(&self, node: Node, _is_limited: bool) -> ProcessFuture<'_, usize> {
         unsupported(node, "limit the open files of")
     }
 
@@ -79,11 +69,11 @@ pub trait Processes: Send + Sync {
     fn ended(&self, node: Node) -> BoxFuture<'_, Exit>;
 
     /// Starts it again with the same command, and returns the new process id.
-    fn restart(&self, node: Node) -> BoxFuture<'_, Result<u32, ProcessError>>;
+    fn restart(&self, node: Node) -> ProcessFuture<'_, u32>;
 
     /// Like [`Processes::restart`], with data that it may refuse. It may end in any way, until
     /// [`Processes::expect_exit`] is called.
-    fn restart_in_doubt(&self, node: Node) -> BoxFuture<'_, Result<u32, ProcessError>> {
+    fn restart_in_doubt(&self, node: Node) -> ProcessFuture<'_, u32> {
         self.restart(node)
     }
 
@@ -91,10 +81,10 @@ pub trait Processes: Send + Sync {
     fn expect_exit(&self, node: Node, code: Option<i32>) -> Result<(), ProcessError>;
 
     /// Stops it with SIGSTOP, and returns when every thread has stopped.
-    fn pause(&self, node: Node) -> BoxFuture<'_, Result<PauseInfo, ProcessError>>;
+    fn pause(&self, node: Node) -> ProcessFuture<'_, PauseInfo>;
 
     /// Continues it with SIGCONT, and returns when it runs.
-    fn resume(&self, node: Node) -> BoxFuture<'_, Result<ResumeInfo, ProcessError>>;
+    fn resume(&self, node: Node) -> ProcessFuture<'_, ResumeInfo>;
 
     /// The latest command for a node with its result, if commands control the nodes instead of
     /// signals.
@@ -103,10 +93,7 @@ pub trait Processes: Send + Sync {
     }
 }
 
-fn unsupported<T: Send + 'static>(
-    node: Node,
-    what: &'static str,
-) -> BoxFuture<'static, Result<T, ProcessError>> {
+fn unsupported<T: Send + 'static>(node: Node, what: &'static str) -> ProcessFuture<'static, T> {
     let done = "not supported here".to_owned();
     Box::pin(ready(Err(ProcessError::Command { node, what, done })))
 }
@@ -125,12 +112,7 @@ pub trait Network: Send + Sync {
 
     /// Begins or ends a fault on the packets of a link. Returns an error if the network does not
     /// see packets.
-    fn treat(
-        &self,
-        link: Link,
-        _how: FaultKind,
-        _strength: Option<Strength>,
-    ) -> Result<(), LinkError> {
+    fn treat(&self, link: Link, _: FaultKind, _level: Option<Strength>) -> Result<(), LinkError> {
         Err(LinkError::NotPossible { link })
     }
 

@@ -42,10 +42,10 @@ impl DamageTargets {
 
 pub(crate) struct DamagedFile {
     file: PathBuf,
-    undo: DamageUndo,
+    undo: Undo,
 }
 
-enum DamageUndo {
+enum Undo {
     /// The old and new values of changed bytes, by position.
     Bytes(BTreeMap<u64, (u8, u8)>),
     /// The new length, and the removed bytes.
@@ -57,30 +57,27 @@ impl DamagedFile {
     /// Repairs the file, unless it was written since: then nobody knows its right content.
     pub(crate) fn repair(&self) -> Result<(), String> {
         let is_left = match &self.undo {
-            DamageUndo::Bytes(bytes) => File::open(&self.file).is_ok_and(|file| {
-                bytes
-                    .iter()
-                    .all(|(at, (_, left))| byte_at(&file, *at).is_ok_and(|now| now == *left))
+            Undo::Bytes(bytes) => File::open(&self.file).is_ok_and(|file| {
+                let mut bytes = bytes.iter();
+                bytes.all(|(at, (_, left))| byte_at(&file, *at).is_ok_and(|now| now == *left))
             }),
-            DamageUndo::End(left, _) => {
-                fs::metadata(&self.file).is_ok_and(|now| now.len() == *left)
-            }
+            Undo::End(left, _) => fs::metadata(&self.file).is_ok_and(|now| now.len() == *left),
             // The node may have created an empty one.
-            DamageUndo::Aside(_) => fs::metadata(&self.file).map_or(true, |now| now.len() == 0),
+            Undo::Aside(_) => fs::metadata(&self.file).map_or(true, |now| now.len() == 0),
         };
         let file = self.file.display();
         if !is_left {
             return Err(format!("{file} has changed since, so it stays as it is"));
         }
         let repaired = match &self.undo {
-            DamageUndo::Bytes(bytes) => {
+            Undo::Bytes(bytes) => {
                 write_bytes(&self.file, bytes.iter().map(|(at, (was, _))| (*at, *was)))
             }
-            DamageUndo::End(left, bytes) => {
+            Undo::End(left, bytes) => {
                 let file = File::options().write(true).open(&self.file);
                 file.and_then(|file| file.write_all_at(bytes, *left))
             }
-            DamageUndo::Aside(aside) => fs::rename(aside, &self.file),
+            Undo::Aside(aside) => fs::rename(aside, &self.file),
         };
         repaired.map_err(|error| format!("{file} could not be restored: {error}"))
     }
@@ -88,7 +85,7 @@ impl DamagedFile {
 
 impl Drop for DamagedFile {
     fn drop(&mut self) {
-        if let DamageUndo::Aside(aside) = &self.undo {
+        if let Undo::Aside(aside) = &self.undo {
             let _ = fs::remove_file(aside);
         }
     }
@@ -105,11 +102,7 @@ pub(crate) fn damage(
         return Err(format!("no file has content: {}", of.files.join(", ")));
     }
     let file = &files[rng.below(files.len() as u64) as usize];
-    let name = file
-        .strip_prefix(&of.folder)
-        .unwrap_or(file)
-        .display()
-        .to_string();
+    let name = file.strip_prefix(&of.folder).unwrap_or(file).display();
     let (undo, done) = apply_damage(of, file, how, &mut rng)
         .map_err(|error| format!("{name} could not be damaged: {error}"))?;
     let file = file.clone();
@@ -122,7 +115,7 @@ fn apply_damage(
     file: &Path,
     how: Damage,
     rng: &mut FaultRng,
-) -> io::Result<(DamageUndo, String)> {
+) -> io::Result<(Undo, String)> {
     let length = fs::metadata(file)?.len();
     Ok(match how {
         Damage::Flip => {
@@ -143,7 +136,7 @@ fn apply_damage(
                 1 => format!("has a flipped bit in byte {first}"),
                 count => format!("has {count} flipped bits, the first in byte {first}"),
             };
-            (DamageUndo::Bytes(bytes), done)
+            (Undo::Bytes(bytes), done)
         }
         Damage::Cut => {
             let lost = 1 + rng.below(length.min(END_MAX));
@@ -153,17 +146,14 @@ fn apply_damage(
             opened.read_exact_at(&mut end, left)?;
             opened.set_len(left)?;
             let done = format!("was cut to {left} of {length} bytes");
-            (DamageUndo::End(left, end), done)
+            (Undo::End(left, end), done)
         }
         Damage::Delete => {
             let name = of.folder.file_name().unwrap_or_default();
             let aside = format!("{}-deleted", name.to_string_lossy());
             let aside = of.folder.with_file_name(aside);
             fs::rename(file, &aside)?;
-            (
-                DamageUndo::Aside(aside),
-                format!("was deleted ({length} bytes)"),
-            )
+            (Undo::Aside(aside), format!("was deleted ({length} bytes)"))
         }
     })
 }

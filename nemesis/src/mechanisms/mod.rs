@@ -1,9 +1,9 @@
-//! How things are done to nodes and links, whatever fault asks for it. These modules know only the
-//! [words](crate::words), random numbers and each other.
+//! Control of nodes and links, for any fault. These modules depend only on the
+//! [vocabulary](crate::vocabulary), random numbers and each other.
 
 #[cfg(unix)]
-#[cfg_attr(target_os = "linux", path = "claim/names.rs")]
-#[cfg_attr(not(target_os = "linux"), path = "claim/datagrams.rs")]
+#[cfg_attr(target_os = "linux", path = "claim/abstract_sockets.rs")]
+#[cfg_attr(not(target_os = "linux"), path = "claim/udp.rs")]
 mod claim;
 #[cfg(unix)]
 pub mod clock;

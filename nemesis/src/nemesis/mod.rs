@@ -4,8 +4,6 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | `inject` | the common course of a fault |
-//! | `faults` | one file for each fault |
 //! | `final_fault` | the fault that stays when all others are healed |
 //! | `roles` | finds the node with a role |
 //! | `trigger` | waits for the event of a fault |
@@ -22,8 +20,8 @@ use tokio::sync::watch;
 
 use crate::cluster::{BoxFuture, Cluster};
 use crate::disk::HeldCall;
-pub use crate::faults::PUT_BACK;
-use crate::inject::{FaultTiming, HealResult, Injection, join_all};
+pub use crate::inject::faults::PUT_BACK;
+use crate::inject::{FaultTiming, HealResult, Injection, faults, join_all};
 use crate::links::{Link, Probe};
 use crate::process::ProcessState;
 use crate::report::{FaultReport, Healing, Notice, Outcome};
@@ -34,9 +32,8 @@ mod final_fault;
 mod roles;
 mod trigger;
 
-/// The latest times to install a fault.
 #[derive(Clone, Copy)]
-struct StartDeadlines {
+struct LatestStart {
     usual: Instant,
     /// The same if no other fault of its kind has taken effect.
     if_only: Instant,
@@ -84,7 +81,7 @@ impl Default for Limits {
 /// Installs and heals the faults of a schedule. Clones share the same nemesis.
 #[derive(Clone)]
 pub struct Nemesis {
-    shared: Arc<NemesisCore>,
+    core: Arc<NemesisCore>,
 }
 
 /// What the faults of a run share.
@@ -96,7 +93,7 @@ pub(crate) struct NemesisCore {
     state: Mutex<NemesisState>,
     stop: watch::Sender<bool>,
     /// The faults that cut each link.
-    pub cuts: watch::Sender<crate::faults::CutClaims>,
+    pub cuts: watch::Sender<faults::CutClaims>,
     /// The task of each fault holds a receiver until it ends, even if it panics.
     running: watch::Sender<()>,
 }
@@ -139,7 +136,7 @@ impl Nemesis {
         sink: impl Fn(Notice) + Send + Sync + 'static,
         limits: Limits,
     ) -> Self {
-        let shared = NemesisCore {
+        let core = NemesisCore {
             cluster,
             origin,
             limits,
@@ -150,7 +147,7 @@ impl Nemesis {
             running: watch::Sender::new(()),
         };
         Nemesis {
-            shared: Arc::new(shared),
+            core: Arc::new(core),
         }
     }
 
@@ -165,42 +162,32 @@ impl Nemesis {
     }
 
     /// Like [`Nemesis::run`], but a fault that has to wait for a leader can start late.
-    pub fn run_within<'a>(
-        &'a self,
-        schedule: &'a Schedule,
-        window: FaultWindow,
-    ) -> BoxFuture<'a, ()> {
-        Box::pin(self.inject_all(schedule, window))
+    pub fn run_within<'a>(&'a self, plan: &'a Schedule, window: FaultWindow) -> BoxFuture<'a, ()> {
+        Box::pin(self.inject_all(plan, window))
     }
 
     async fn inject_all(&self, schedule: &Schedule, window: FaultWindow) {
         let begin = Instant::now();
-        self.shared.lock().seed = schedule.seed;
+        self.core.lock().seed = schedule.seed;
         for (id, fault) in schedule.faults.iter().enumerate() {
-            let deadlines = StartDeadlines {
+            let latest = LatestStart {
                 usual: begin + schedule.last_call(fault, window),
                 if_only: begin + window.end.saturating_sub(fault.lasts / 2),
             };
-            self.spawn_fault(id as u64, fault.clone(), begin, deadlines);
+            self.spawn_fault(id as u64, fault.clone(), begin, latest);
         }
-        self.shared.running.closed().await;
+        self.core.running.closed().await;
     }
 
-    fn spawn_fault(
-        &self,
-        id: u64,
-        fault: ScheduledFault,
-        begin: Instant,
-        deadlines: StartDeadlines,
-    ) {
-        let (shared, running) = (Arc::clone(&self.shared), self.shared.running.subscribe());
+    fn spawn_fault(&self, id: u64, fault: ScheduledFault, begin: Instant, latest: LatestStart) {
+        let (core, running) = (Arc::clone(&self.core), self.core.running.subscribe());
         let task: BoxFuture<'static, ()> = Box::pin(async move {
-            let is_due = shared.until(begin + fault.at).await;
+            let is_due = core.until(begin + fault.at).await;
             // Schedules that were not read from a file were not checked.
-            let checked = schedule::check_fault(fault.clone(), shared.cluster.nodes().len());
-            let mut it = Injection::new(&shared, id, checked.clone().unwrap_or(fault));
+            let checked = schedule::validate(fault.clone(), core.cluster.nodes().len());
+            let mut it = Injection::new(&core, id, checked.clone().unwrap_or(fault));
             let healed = match checked {
-                Ok(fault) if is_due => shared.inject(&mut it, &fault, begin, deadlines).await,
+                Ok(fault) if is_due => core.inject(&mut it, &fault, begin, latest).await,
                 Ok(_) => Err("the load ended before the fault was due".to_owned()),
                 Err(why) => Err(why),
             };
@@ -209,7 +196,7 @@ impl Nemesis {
                 Err(why) => it.skip(why),
             }
             join_all(it.reads).await;
-            shared.lock().requested.remove(&id);
+            core.lock().requested.remove(&id);
             drop(running);
         });
         tokio::spawn(task);
@@ -223,11 +210,11 @@ impl Nemesis {
     }
 
     async fn end_all(&self) -> Healing {
-        self.shared.stop.send_replace(true);
-        let limit = self.shared.limits.all;
-        let over = tokio::time::timeout(limit, self.shared.running.closed());
+        self.core.stop.send_replace(true);
+        let limit = self.core.limits.all;
+        let over = tokio::time::timeout(limit, self.core.running.closed());
         let late = over.await.is_err();
-        let mut unhealed = self.shared.sweep().await;
+        let mut unhealed = self.core.sweep().await;
         if late {
             unhealed.push(format!(
                 "faults were still being healed after {} s",
@@ -236,13 +223,13 @@ impl Nemesis {
         }
         Healing {
             unhealed,
-            healed_ns: self.shared.now_ns(),
+            healed_ns: self.core.now_ns(),
         }
     }
 
     /// Whether a request to the cluster is open for a kind of fault that has not taken effect yet.
     pub fn awaits_effect(&self) -> bool {
-        let state = self.shared.lock();
+        let state = self.core.lock();
         let took_effect = |kind: FaultKind| {
             let mut reports = state.reports.values();
             reports.any(|report| report.fault == kind && report.effective)
@@ -252,18 +239,14 @@ impl Nemesis {
 
     /// The reports of all faults so far, in the order of the schedule.
     pub fn reports(&self) -> Vec<FaultReport> {
-        self.shared.lock().reports.values().cloned().collect()
+        self.core.lock().reports.values().cloned().collect()
     }
 
     /// The faults that are in place now.
     pub fn open(&self) -> Vec<FaultReport> {
-        let state = self.shared.lock();
-        state
-            .open
-            .iter()
-            .filter_map(|id| state.reports.get(id))
-            .cloned()
-            .collect()
+        let state = self.core.lock();
+        let open = state.open.iter().filter_map(|id| state.reports.get(id));
+        open.cloned().collect()
     }
 }
 
@@ -274,9 +257,9 @@ impl NemesisCore {
         it: &mut Injection<'_>,
         fault: &ScheduledFault,
         begin: Instant,
-        deadlines: StartDeadlines,
+        latest: LatestStart,
     ) -> HealResult {
-        let (id, mut due, mut last_call) = (it.report.id, begin + fault.at, deadlines.usual);
+        let (id, mut due, mut last_call) = (it.report.id, begin + fault.at, latest.usual);
         if let Some(event) = fault.after {
             let of = fault.file.iter().map(|file| format!(" of {file}"));
             let after: String = [event.to_string()].into_iter().chain(of).collect();
@@ -301,7 +284,7 @@ impl NemesisCore {
             if !self.lock().reports.values().any(took_effect) {
                 // The load lasts longer for it.
                 self.lock().requested.insert(id, fault.fault);
-                last_call = last_call.max(deadlines.if_only);
+                last_call = last_call.max(latest.if_only);
                 self.are_free_by(&nodes, last_call).await;
             }
         }
@@ -313,7 +296,7 @@ impl NemesisCore {
         if fault.fault.is_asked_for() {
             self.lock().requested.insert(id, fault.fault);
         }
-        (fault.fault.def().strike)(it, &nodes).await
+        faults::inject(it, &nodes).await
     }
 
     /// Waits while another fault has these nodes: one that takes long to start delays its heal.
@@ -367,23 +350,18 @@ impl NemesisCore {
         let swept = join_all(nodes.into_iter().map(|node| self.sweep_node(node))).await;
         let mut trouble: BTreeMap<Node, String> = swept.into_iter().flatten().collect();
         trouble.extend(self.sweep_members().await);
-        let mut left: Vec<String> = trouble
-            .iter()
-            .map(|(node, why)| format!("{}: {why}", node_name(*node)))
-            .collect();
+        let describe = |(node, why): (&Node, _)| format!("{}: {why}", node_name(*node));
+        let mut left: Vec<String> = trouble.iter().map(describe).collect();
         for report in self.unhealed() {
             let mut hit = self.cluster.nodes();
             hit.retain(|node| report.targets.contains(&node_name(*node)));
             let mut it = Injection::from_report(self, report);
-            let healed = match it.report.fault.def().heal_again {
-                Some(heal) => heal(&mut it, &hit).await,
-                None => !hit.iter().any(|node| trouble.contains_key(node)),
-            };
-            if healed {
+            let healed = faults::heal_again(&mut it, &hit).await;
+            if healed.unwrap_or_else(|| !hit.iter().any(|node| trouble.contains_key(node))) {
                 it.because("healed only at the end, with everything else");
                 it.set_healed(true);
                 self.announce(&it.report, Edge::End);
-            } else if it.report.fault.def().heal_again.is_some() {
+            } else if healed.is_some() {
                 let FaultReport { id, fault, .. } = it.report;
                 let reason = it.report.reason.unwrap_or_default();
                 left.push(format!("fault {id} ({fault}): {reason}"));

@@ -29,6 +29,7 @@ impl NemesisCore {
         fault: u64,
         last_call: Instant,
     ) -> Result<Node, String> {
+        let does = role.predicate();
         let is_taken = |node: &Node| self.lock().claims.contains_key(node);
         loop {
             let began = Instant::now();
@@ -42,12 +43,9 @@ impl NemesisCore {
                     };
                     tokio::time::sleep(poll_pause(least, began.elapsed())).await;
                 }
-                Some(_) => return Err(format!("no node reports that it {}", role.predicate())),
+                Some(_) => return Err(format!("no node reports that it {does}")),
                 None => {
-                    return Err(format!(
-                        "no node reported in time that it {}",
-                        role.predicate()
-                    ));
+                    return Err(format!("no node reported in time that it {does}"));
                 }
             }
         }

@@ -7,7 +7,7 @@ use super::NemesisCore;
 use super::roles::poll_pause;
 use crate::cluster::Leader;
 use crate::disk::{CallFilter, FaultyDisk, HeldCall};
-use crate::inject::{first, within};
+use crate::inject::{call_filter, first, within};
 use crate::schedule::{AwaitedLeader, ScheduledFault, Targets, TriggerEvent};
 
 /// The time between two checks of fast counters. It misses at most a few operations.
@@ -27,7 +27,7 @@ impl NemesisCore {
         let Some((call, count)) = event.at_call() else {
             return Ok(self.poll_event(event, id, last_call).await);
         };
-        let (calls, targets) = (fault.calls_of(Some(call)), &fault.targets);
+        let (calls, targets) = (call_filter(fault, call), &fault.targets);
         self.await_call(calls, count, id, targets, last_call).await
     }
 

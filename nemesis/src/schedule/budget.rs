@@ -108,22 +108,15 @@ fn overlaps<'a>(
         None => one.end() + guard,
     };
     let is_in_place = |one: &ScheduledFault, at: Duration| one.at <= at && at < until(one);
-    let others = beside.iter().copied();
-    let others: Vec<_> = others
-        .filter(|other| !std::ptr::eq(*other, fault))
-        .collect();
+    let mut others = beside.to_vec();
+    others.retain(|other| !std::ptr::eq(*other, fault));
     let begins = others.iter().map(|other| other.at);
-    let moments = begins
-        .filter(|at| is_in_place(fault, *at))
-        .chain([fault.at]);
+    let moments = begins.filter(|at| is_in_place(fault, *at));
     let now = |at| {
-        let others = others.iter().copied();
-        others
-            .filter(|other| is_in_place(other, at))
-            .chain([fault])
-            .collect()
+        let others = others.iter().filter(|other| is_in_place(other, at));
+        others.copied().chain([fault]).collect()
     };
-    moments.map(now).collect()
+    moments.chain([fault.at]).map(now).collect()
 }
 
 pub(super) fn cut_off(shape: Shape, nodes: usize) -> usize {

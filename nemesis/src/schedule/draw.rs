@@ -74,13 +74,11 @@ fn draw_with(seed: u64, options: &ScheduleOptions, may_roll: bool) -> Result<Sch
         kinds[slot.kind].lengthen(slot);
     }
     slots.sort_by_key(|slot| (!slot.sure, if slot.sure { 0 } else { slot.at }, slot.kind));
-    let mut placed = PlacedFaults {
+    let lengths = slots.iter().map(|slot| slot.lasts);
+    let mut placed = Placement {
         faults: Vec::new(),
         guard: kinds.first().map_or(0, |kind| kind.pace.guard),
-        longest: slots
-            .iter()
-            .map(|slot| slot.lasts)
-            .fold(LASTS_MS_MIN, u64::max),
+        longest: lengths.fold(LASTS_MS_MIN, u64::max),
     };
     for (index, kind) in kinds.iter_mut().enumerate() {
         let count = slots.iter().filter(|slot| slot.kind == index).count();
@@ -105,10 +103,8 @@ fn draw_with(seed: u64, options: &ScheduleOptions, may_roll: bool) -> Result<Sch
 /// kill.
 fn make_first_kills_quiet(faults: &mut [ScheduledFault], nodes: usize) {
     let can_be_quiet = |fault: &&mut ScheduledFault| fault.fault.has("quiet");
-    if faults
-        .iter()
-        .any(|fault| fault.quiet && fault.targets == Targets::Rolling)
-    {
+    let is_rolling = |fault: &ScheduledFault| fault.quiet && fault.targets == Targets::Rolling;
+    if faults.iter().any(is_rolling) {
         return;
     }
     let mut known: BTreeSet<Node> = BTreeSet::new();
@@ -164,45 +160,40 @@ fn turn_slots(seed: u64, kinds: &[KindDraw], turn: u64) -> Vec<TimeSlot> {
 
 /// Whom a fault hits: some nodes, or those on one side of a partition.
 #[derive(Clone, Copy)]
-enum TargetChoice {
+enum HitKind {
     Nodes(Target),
     Side(Shape),
 }
 
-impl TargetChoice {
+impl HitKind {
     /// Everything that was asked for, or that the system supports.
-    fn allowed(fault: FaultKind, options: &ScheduleOptions) -> Vec<TargetChoice> {
-        let shapes = || options.allowed_shapes().into_iter().map(TargetChoice::Side);
-        let targets = || {
-            options
-                .allowed_targets(fault)
-                .into_iter()
-                .map(TargetChoice::Nodes)
-        };
+    fn allowed(fault: FaultKind, options: &ScheduleOptions) -> Vec<HitKind> {
+        let shapes = || options.allowed_shapes().into_iter().map(HitKind::Side);
+        let targets = || options.allowed_targets(fault).into_iter();
         match fault.has("shape") {
             true => shapes().collect(),
-            false => targets().collect(),
+            false => targets().map(HitKind::Nodes).collect(),
         }
     }
 
     fn name(self) -> &'static str {
         match self {
-            TargetChoice::Nodes(target) => target.name(),
-            TargetChoice::Side(shape) => shape.name(),
+            HitKind::Nodes(target) => target.name(),
+            HitKind::Side(shape) => shape.name(),
         }
     }
 
     fn role(self) -> Option<Role> {
         match self {
-            TargetChoice::Nodes(target) => target.role(),
-            TargetChoice::Side(shape) => shape.role(),
+            HitKind::Nodes(target) => target.role(),
+            HitKind::Side(shape) => shape.role(),
         }
     }
 
     fn sizes(self, nodes: usize) -> Option<RangeInclusive<usize>> {
         match self {
-            TargetChoice::Nodes(target) => target.sizes(nodes),
-            TargetChoice::Side(shape) => shape.side_sizes(nodes),
+            HitKind::Nodes(target) => target.sizes(nodes),
+            HitKind::Side(shape) => shape.side_sizes(nodes),
         }
     }
 
@@ -216,27 +207,27 @@ impl TargetChoice {
     /// The minimum number of nodes that the others must do without.
     fn least_nodes(self, fault: FaultKind, options: &ScheduleOptions) -> usize {
         match self {
-            TargetChoice::Nodes(target) => options.budget.least(fault, target, options.nodes),
-            TargetChoice::Side(shape) => cut_off(shape, options.nodes),
+            HitKind::Nodes(target) => options.budget.least(fault, target, options.nodes),
+            HitKind::Side(shape) => cut_off(shape, options.nodes),
         }
     }
 
     /// Whether it names the nodes that the others must do without. The bridge keeps its links.
     fn is_by_name(self) -> bool {
-        self.role().is_none() && !matches!(self, TargetChoice::Side(Shape::Bridge))
+        self.role().is_none() && !matches!(self, HitKind::Side(Shape::Bridge))
     }
 
     fn is_rolling(self) -> bool {
-        matches!(self, TargetChoice::Nodes(Target::Rolling))
+        matches!(self, HitKind::Nodes(Target::Rolling))
     }
 
     /// Prefers roles, on which most guarantees depend. Rarely hits all, which stops all service.
     fn weight(self) -> u64 {
         match self {
             _ if self.role().is_some() => 4,
-            TargetChoice::Nodes(Target::One | Target::Minority)
-            | TargetChoice::Side(Shape::MajorityMinority) => 3,
-            TargetChoice::Nodes(Target::All | Target::Rolling) => 1,
+            HitKind::Nodes(Target::One | Target::Minority)
+            | HitKind::Side(Shape::MajorityMinority) => 3,
+            HitKind::Nodes(Target::All | Target::Rolling) => 1,
             _ => 2,
         }
     }
@@ -246,7 +237,7 @@ struct KindDraw<'a> {
     options: &'a ScheduleOptions,
     fault: FaultKind,
     rng: FaultRng,
-    choices: Vec<TargetChoice>,
+    choices: Vec<HitKind>,
     only: Option<Node>,
     coverage: NodeCoverage,
     pace: FaultPace,
@@ -260,7 +251,7 @@ impl<'a> KindDraw<'a> {
         may_roll: bool,
     ) -> Result<Self, DrawError> {
         let (nodes, most) = (options.nodes, options.budget.of(fault));
-        let mut choices = TargetChoice::allowed(fault, options);
+        let mut choices = HitKind::allowed(fault, options);
         let names: Vec<&str> = choices.iter().map(|hit| hit.name()).collect();
         let allowed = names.join(", ");
         let is_enough = nodes >= usize::from(fault.info().nodes_min);
@@ -339,7 +330,7 @@ impl<'a> KindDraw<'a> {
         slots
     }
 
-    fn rolling(&self) -> Option<TargetChoice> {
+    fn rolling(&self) -> Option<HitKind> {
         let mut menu = self.choices.iter().copied();
         menu.find(|hit| hit.is_rolling())
     }
@@ -355,7 +346,7 @@ impl<'a> KindDraw<'a> {
     }
 
     /// Finds targets for a slot. A sure one is moved and shortened to fit; others are left out.
-    fn place(&mut self, slot: TimeSlot, placed: &mut PlacedFaults) -> Result<(), DrawError> {
+    fn place(&mut self, slot: TimeSlot, placed: &mut Placement) -> Result<(), DrawError> {
         let rolling = self.rolling().filter(|_| slot.sure);
         let tries = rolling.into_iter().map(Some).chain([None; TRIES]);
         let is_placed = tries.into_iter().any(|hit| self.try_at(slot, hit, placed));
@@ -369,7 +360,7 @@ impl<'a> KindDraw<'a> {
     }
 
     /// Moves a fault, and shortens it, until it fits.
-    fn find_room(&mut self, slot: TimeSlot, placed: &mut PlacedFaults) -> bool {
+    fn find_room(&mut self, slot: TimeSlot, placed: &mut Placement) -> bool {
         let pace = self.pace;
         // Too few packets pass in the shortest time.
         let shorter = match self.fault.is_on_packets() {
@@ -382,37 +373,31 @@ impl<'a> KindDraw<'a> {
             _ if !slot.sure => (pace.start, 300, shorter),
             _ => (pace.start, 50, shorter),
         };
-        [slot.lasts, shorter, LASTS_MS_MIN]
-            .into_iter()
-            .any(|lasts| {
-                let mut places = (from..=pace.end - lasts).step_by(step as usize);
-                places.any(|at| self.try_at(TimeSlot { at, lasts, ..slot }, None, placed))
-            })
+        let lengths = [slot.lasts, shorter, LASTS_MS_MIN];
+        lengths.into_iter().any(|lasts| {
+            let mut places = (from..=pace.end - lasts).step_by(step as usize);
+            places.any(|at| self.try_at(TimeSlot { at, lasts, ..slot }, None, placed))
+        })
     }
 
-    fn try_at(
-        &mut self,
-        slot: TimeSlot,
-        hit: Option<TargetChoice>,
-        placed: &mut PlacedFaults,
-    ) -> bool {
+    fn try_at(&mut self, slot: TimeSlot, hit: Option<HitKind>, placed: &mut Placement) -> bool {
         let hit = hit.unwrap_or_else(|| self.draw_hit(slot.sure));
         let cut = self.draw_cut();
-        let Some(targets) = self.draw_targets(hit, slot, placed) else {
+        let Some(targets) = self.draw_nodes(hit, slot, placed) else {
             return false;
         };
         let (at, lasts) = (slot.at, slot.lasts);
         let (at, lasts) = (Duration::from_millis(at), Duration::from_millis(lasts));
         let mut fault = ScheduledFault::new(self.fault, at, lasts, targets);
         fault.cut = cut;
-        if let TargetChoice::Side(shape) = hit {
+        if let HitKind::Side(shape) = hit {
             fault.shape = Some(shape);
         }
         fault.strength = self.draw_strength();
         (self.fault.def().draw)(&mut fault, &mut self.rng, self.options);
         let fits = !self.fault.claims_nodes() || placed.fits(slot, &fault);
         let fits = fits && placed.is_visible(slot, self.fault);
-        let fits = fits && placed.fits_budget(&fault, slot, self.options);
+        let fits = fits && placed.in_budget(&fault, slot, self.options);
         if fits {
             if hit.is_by_name() {
                 self.coverage.record_hit(&fault.targets);
@@ -424,25 +409,24 @@ impl<'a> KindDraw<'a> {
 
     fn draw_strength(&mut self) -> Option<Strength> {
         let (least, most) = self.fault.strengths()?;
-        let drawn = self
-            .rng
-            .between(least.number().into(), most.number().into());
+        let (low, high) = (least.number(), most.number());
+        let drawn = self.rng.between(low.into(), high.into());
         let given = self.options.strengths.get(&self.fault).copied();
         Some(given.unwrap_or(least.with(drawn as u32)))
     }
 
     /// A sure fault avoids roles if it can name its nodes, and so does one that must hit some.
-    fn draw_hit(&mut self, sure: bool) -> TargetChoice {
+    fn draw_hit(&mut self, sure: bool) -> HitKind {
         let by_name = self.choices.iter().filter(|hit| hit.is_by_name());
-        let most = |hit: &TargetChoice| hit.most_nodes(self.fault, self.options);
+        let most = |hit: &HitKind| hit.most_nodes(self.fault, self.options);
         let largest = by_name.map(most).max().unwrap_or(0);
         let least = self.coverage.least().min(largest);
-        let is_enough = |hit: &TargetChoice| match least {
+        let is_enough = |hit: &HitKind| match least {
             0 => hit.role().is_none(),
             _ => hit.is_by_name() && most(hit) >= least,
         };
         let is_choosy = (sure || least > 0) && self.choices.iter().any(is_enough);
-        let weigh = |hit: &TargetChoice| match is_choosy && !is_enough(hit) {
+        let weigh = |hit: &HitKind| match is_choosy && !is_enough(hit) {
             true => 0,
             false => hit.weight(),
         };
@@ -452,7 +436,7 @@ impl<'a> KindDraw<'a> {
 
     fn draw_cut(&mut self) -> Option<Cut> {
         let cuts = match &*self.options.cuts {
-            [] => Cut::USUAL,
+            [] => Cut::DEFAULT,
             given => given,
         };
         // Half of the cuts should lose nothing.
@@ -462,12 +446,7 @@ impl<'a> KindDraw<'a> {
     }
 
     /// Draws nodes among those that are free, if there are enough.
-    fn draw_targets(
-        &mut self,
-        hit: TargetChoice,
-        slot: TimeSlot,
-        placed: &PlacedFaults,
-    ) -> Option<Targets> {
+    fn draw_nodes(&mut self, hit: HitKind, slot: TimeSlot, placed: &Placement) -> Option<Targets> {
         let nodes = self.options.nodes;
         let sizes = hit.sizes(nodes)?;
         if let Some(role) = hit.role() {
@@ -479,8 +458,8 @@ impl<'a> KindDraw<'a> {
         }
         free.retain(|node| self.only.is_none_or(|only| only == *node));
         let all = match hit {
-            TargetChoice::Nodes(Target::All) => Some(Targets::All),
-            TargetChoice::Nodes(Target::Rolling) => Some(Targets::Rolling),
+            HitKind::Nodes(Target::All) => Some(Targets::All),
+            HitKind::Nodes(Target::Rolling) => Some(Targets::Rolling),
             _ => None,
         };
         if all.is_some() {
@@ -507,13 +486,13 @@ impl<'a> KindDraw<'a> {
 }
 
 /// The faults with a place, by start time, and whether each is sure.
-struct PlacedFaults {
+struct Placement {
     faults: Vec<(ScheduledFault, bool)>,
     guard: u64,
     longest: u64,
 }
 
-impl PlacedFaults {
+impl Placement {
     fn add(&mut self, fault: ScheduledFault, sure: bool) {
         let place = self.faults.partition_point(|(it, _)| it.at <= fault.at);
         self.faults.insert(place, (fault, sure));
@@ -559,12 +538,7 @@ impl PlacedFaults {
         !kind.is_on_links() || !self.overlapping(slot, 0).any(|(fault, _)| hides(fault))
     }
 
-    fn fits_budget(
-        &self,
-        fault: &ScheduledFault,
-        slot: TimeSlot,
-        options: &ScheduleOptions,
-    ) -> bool {
+    fn in_budget(&self, fault: &ScheduledFault, slot: TimeSlot, options: &ScheduleOptions) -> bool {
         let budget = &options.budget;
         budget.is_unlimited() || {
             let beside = self.overlapping(slot, self.guard).map(|(other, _)| other);

@@ -33,8 +33,8 @@ impl TriggerEvent {
     /// The kind and number of the call on files, if the event is one.
     pub fn at_call(self) -> Option<(DiskCall, u64)> {
         match self {
-            TriggerEvent::Sync(count) => Some((DiskCall::Sync, count)),
-            TriggerEvent::Write(count) => Some((DiskCall::Write, count)),
+            Self::Sync(count) => Some((DiskCall::Sync, count)),
+            Self::Write(count) => Some((DiskCall::Write, count)),
             _ => None,
         }
     }
@@ -42,9 +42,9 @@ impl TriggerEvent {
     /// The role that the system must support for it, if any.
     pub fn role(self) -> Option<Role> {
         match self {
-            TriggerEvent::Leader(_) => Some(Role::Leader),
-            TriggerEvent::Role(role) => Some(role),
-            TriggerEvent::Ok(_) | TriggerEvent::Sync(_) | TriggerEvent::Write(_) => None,
+            Self::Leader(_) => Some(Role::Leader),
+            Self::Role(role) => Some(role),
+            Self::Ok(_) | Self::Sync(_) | Self::Write(_) => None,
         }
     }
 }
@@ -63,14 +63,14 @@ as_typed!(AwaitedLeader);
 impl fmt::Display for TriggerEvent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            TriggerEvent::Ok(count) => write!(f, "{count} operations took effect"),
-            TriggerEvent::Leader(AwaitedLeader::New) => f.write_str("there is a new leader"),
-            TriggerEvent::Leader(AwaitedLeader::Node(node)) => {
+            Self::Ok(count) => write!(f, "{count} operations took effect"),
+            Self::Leader(AwaitedLeader::New) => f.write_str("there is a new leader"),
+            Self::Leader(AwaitedLeader::Node(node)) => {
                 write!(f, "{} leads", node_name(*node))
             }
-            TriggerEvent::Role(role) => write!(f, "a node {}", role.predicate()),
-            TriggerEvent::Sync(count) => write!(f, "a node reaches sync {count}"),
-            TriggerEvent::Write(count) => write!(f, "a node reaches write {count}"),
+            Self::Role(role) => write!(f, "a node {}", role.predicate()),
+            Self::Sync(count) => write!(f, "a node reaches sync {count}"),
+            Self::Write(count) => write!(f, "a node reaches write {count}"),
         }
     }
 }

@@ -25,7 +25,9 @@ impl LastFault {
     /// none.
     pub fn draw(seed: u64, kinds: &[FaultKind], nodes: Node, count: usize) -> Option<LastFault> {
         let mut rng = FaultRng(stream(seed, "nemesis/last"));
-        let can_stay = kinds.iter().filter(|kind| FaultKind::USUAL.contains(kind));
+        let can_stay = kinds
+            .iter()
+            .filter(|kind| FaultKind::DEFAULT.contains(kind));
         let can_stay: Vec<FaultKind> = can_stay.copied().collect();
         if can_stay.is_empty() || count == 0 {
             return None;
@@ -47,7 +49,7 @@ impl LastFault {
         let hit = self.nodes();
         hit.iter().try_for_each(|node| check_node(*node, nodes))?;
         let is_minority = !hit.is_empty() && 2 * hit.len() < nodes;
-        match is_minority && FaultKind::USUAL.contains(&self.fault) {
+        match is_minority && FaultKind::DEFAULT.contains(&self.fault) {
             true => Ok(()),
             false => Err(format!(
                 "expected a kill, pause or partition of fewer than half of the nodes, found a {} of {}",
@@ -95,9 +97,9 @@ mod tests {
             assert_eq!(read, schedule, "{text}");
             seen.insert(last.unwrap().fault);
         }
-        assert!(seen.iter().eq(FaultKind::USUAL));
+        assert!(seen.iter().eq(FaultKind::DEFAULT));
         assert_eq!(LastFault::draw(1, &[FaultKind::Loss], 5, 2), None);
-        assert_eq!(LastFault::draw(1, FaultKind::USUAL, 2, 0), None);
+        assert_eq!(LastFault::draw(1, FaultKind::DEFAULT, 2, 0), None);
     }
 
     #[test]

@@ -27,7 +27,7 @@
 //!
 //! Next to `faults`, `"last": {"fault":"kill","targets":["n2"]}` is a [`LastFault`].
 //!
-//! With `"after": {"ok": 500}`, a fault waits for an [`TriggerEvent`] from its time on; `at` is then
+//! With `"after": {"ok": 500}`, a fault waits for a [`TriggerEvent`] from its time on; `at` is then
 //! optional.
 //!
 //! The targets of a partition are the nodes on one side, or the node that keeps its links in a
@@ -46,9 +46,6 @@ use crate::fault::{
     Strength, node_name, parse_node,
 };
 
-#[cfg(unix)]
-use crate::disk::CallFilter;
-
 mod budget;
 mod draw;
 mod event;
@@ -65,7 +62,7 @@ pub(crate) use options::plural;
 pub use options::{DrawError, LASTS_MS_MIN, ScheduleOptions};
 pub use read::ScheduleError;
 #[cfg(unix)]
-pub(crate) use read::check_fault;
+pub(crate) use read::validate;
 pub(crate) use tribunal_adapter::span;
 pub use tribunal_adapter::span::{Seconds, parse_span};
 
@@ -185,11 +182,8 @@ impl Schedule {
 
     /// The planned end of the last fault.
     pub fn end(&self) -> Duration {
-        self.faults
-            .iter()
-            .map(ScheduledFault::end)
-            .max()
-            .unwrap_or_default()
+        let ends = self.faults.iter().map(ScheduledFault::end);
+        ends.max().unwrap_or_default()
     }
 
     /// How long a fault may wait for a role or for its request to take effect. It then lasts half
@@ -201,11 +195,8 @@ impl Schedule {
             return window.quiet.max(fault.end()) - fault.lasts;
         }
         let is_asked_for = fault.fault.is_asked_for();
-        let end = if is_asked_for {
-            window.end
-        } else {
-            window.quiet
-        };
+        let FaultWindow { quiet, end } = window;
+        let end = if is_asked_for { end } else { quiet };
         let in_the_way = |other: &&ScheduledFault| match is_asked_for {
             true => other.fault == fault.fault,
             false => !other.fault.is_asked_for(),
@@ -225,7 +216,7 @@ impl Schedule {
     #[cfg(unix)]
     pub fn asks(&self) -> Option<DiskCall> {
         let of_fault = |fault: &ScheduledFault| {
-            let own = (fault.fault.def().calls)(fault).map(|calls| calls.call);
+            let own = (fault.fault.def().calls)(fault);
             fault.waits_for_call().into_iter().chain(own)
         };
         self.faults.iter().flat_map(of_fault).max()
@@ -266,15 +257,11 @@ impl ScheduledFault {
     fn options(&self) -> Vec<String> {
         const OF_ALL: [&str; 6] = ["at", "after", "for", "fault", "file", "targets"];
         let fields = serde_json::to_value(self).expect("a fault is plain data");
-        let fields = fields
-            .as_object()
-            .into_iter()
-            .flat_map(|fields| fields.keys());
+        let fields = fields.as_object().into_iter().flat_map(|all| all.keys());
         let own = fields.filter(|name| !OF_ALL.contains(&&***name));
         own.cloned().collect()
     }
 
-    /// The kind of calls on files that it waits for, if it does.
     pub(crate) fn waits_for_call(&self) -> Option<DiskCall> {
         Some(self.after?.at_call()?.0)
     }
@@ -282,17 +269,6 @@ impl ScheduledFault {
     /// Its planned end, if it does not have to wait.
     pub fn end(&self) -> Duration {
         self.at + self.lasts
-    }
-
-    /// Calls of this kind on the files that it names; syncs if not given.
-    #[cfg(unix)]
-    pub(crate) fn calls_of(&self, call: Option<DiskCall>) -> CallFilter {
-        CallFilter {
-            call: call.unwrap_or_default(),
-            // Schedules with an invalid pattern are refused.
-            file: self.file.as_ref().and_then(|file| file.parse().ok()),
-            ..CallFilter::default()
-        }
     }
 
     fn to_json(&self) -> String {

@@ -150,7 +150,6 @@ impl ScheduleOptions {
         Duration::from_millis(calm + turns * self.whole_turn_ms())
     }
 
-    /// Whether a length for faults of this kind was requested.
     pub(crate) fn has_length(&self, fault: FaultKind) -> bool {
         let own = self.paces.get(&fault).is_some_and(|pace| pace.1.is_some());
         own || self.lasts.is_some()

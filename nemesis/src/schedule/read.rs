@@ -81,15 +81,12 @@ impl Schedule {
             line_and_column(text, place)
         };
         let unread = |part, error: serde_json::Error| {
-            malformed(
-                error_position(start(part), &error),
-                explain("a fault", &error),
-            )
+            malformed(position(start(part), &error), explain("a fault", &error))
         };
         let mut faults = Vec::new();
         for part in file.faults {
             let fault = serde_json::from_str(part.get()).map_err(|error| unread(part, error))?;
-            let checked = check_fault(fault, nodes);
+            let checked = validate(fault, nodes);
             faults.push(checked.map_err(|expected| malformed(start(part), expected))?);
         }
         faults.sort_by_key(|fault| fault.at);
@@ -109,7 +106,7 @@ impl Schedule {
     }
 }
 
-fn error_position((line, column): (usize, usize), error: &serde_json::Error) -> (usize, usize) {
+fn position((line, column): (usize, usize), error: &serde_json::Error) -> (usize, usize) {
     match error.line() {
         0 | 1 => (line, column + error.column().saturating_sub(1)),
         later => (line + later - 1, error.column()),
@@ -128,10 +125,7 @@ fn explain(what: &str, error: &serde_json::Error) -> String {
 }
 
 /// Refuses a fault that is impossible with `nodes` nodes, and fills in defaults.
-pub(crate) fn check_fault(
-    mut fault: ScheduledFault,
-    nodes: usize,
-) -> Result<ScheduledFault, String> {
+pub(crate) fn validate(mut fault: ScheduledFault, nodes: usize) -> Result<ScheduledFault, String> {
     if let Targets::Nodes(list) = &fault.targets {
         if list.is_empty() {
             return Err("expected at least one target, found []".to_owned());

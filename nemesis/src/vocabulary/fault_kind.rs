@@ -72,15 +72,11 @@ impl OwnFault {
         if FaultKind::ALL.iter().any(|kind| kind.name() == name) {
             return None;
         }
-        let known = OwnFault::find(name);
-        Some(known.unwrap_or_else(|| {
-            let name: &'static str = name.to_owned().leak();
-            DECLARED
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .insert(name);
-            OwnFault(name)
-        }))
+        let mut declared = DECLARED.lock().unwrap_or_else(PoisonError::into_inner);
+        if !declared.contains(name) {
+            declared.insert(name.to_owned().leak());
+        }
+        declared.get(name).copied().map(OwnFault)
     }
 
     /// The name.
@@ -102,8 +98,11 @@ impl OwnFault {
 impl FaultKind {
     /// The default faults of a campaign. They work for every system whose processes and links the
     /// harness controls.
-    pub const USUAL: &'static [FaultKind] =
+    pub const DEFAULT: &'static [FaultKind] =
         &[FaultKind::Kill, FaultKind::Pause, FaultKind::Partition];
+
+    #[doc(hidden)] // former name
+    pub const USUAL: &'static [FaultKind] = FaultKind::DEFAULT;
 
     /// The faults on nodes, but not on their links or the cluster.
     pub const ON_NODES: &'static [FaultKind] = &[

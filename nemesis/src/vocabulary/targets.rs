@@ -95,7 +95,10 @@ words! {
 
 impl Cut {
     /// The cuts that every network supports.
-    pub const USUAL: &'static [Cut] = &[Cut::Hold, Cut::Reset];
+    pub const DEFAULT: &'static [Cut] = &[Cut::Hold, Cut::Reset];
+
+    #[doc(hidden)] // former name
+    pub const USUAL: &'static [Cut] = Cut::DEFAULT;
 
     /// Whether links from the named side are cut, and whether links to it are.
     pub fn ways(self) -> (bool, bool) {

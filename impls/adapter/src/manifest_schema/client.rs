@@ -51,7 +51,6 @@ struct ClientFields {
     needs: String,
 }
 
-/// The name of a protocol that this program speaks.
 struct ProtocolName(&'static ClientProtocol);
 
 impl<'de> Deserialize<'de> for ProtocolName {
@@ -127,8 +126,7 @@ impl ManifestSchema {
     /// Adds the operations of a built-in driver if none are given, and checks those that are.
     pub(crate) fn check_operations(&mut self) -> Result<(), (&'static str, String)> {
         let speaks = self.client.speaks.as_ref();
-        let Some(protocol) = speaks.and_then(|access| protocols::protocol(&access.speaks).ok())
-        else {
+        let Some(protocol) = speaks.and_then(|it| protocols::protocol(&it.speaks).ok()) else {
             return match self.operations.is_empty() {
                 true => Err((
                     "operations",
@@ -141,10 +139,8 @@ impl ManifestSchema {
         if self.operations.is_empty() {
             self.operations = known.iter().map(|f| (*f).to_owned()).collect();
         }
-        let unknown = self
-            .operations
-            .iter()
-            .find(|f| !known.contains(&f.as_str()));
+        let mut given = self.operations.iter();
+        let unknown = given.find(|f| !known.contains(&f.as_str()));
         unknown.map_or(Ok(()), |f| {
             let (name, known) = (protocol.name, known.join(", "));
             Err((

@@ -11,7 +11,7 @@ use serde_json::{Value as Json, json};
 use tribunal_histories::Value;
 
 use super::protocols::Access;
-use super::{DriverOp, HostPort, OpError, OpHandler, connect, host_port, lock_token};
+use super::{DriverOp, HostPort, OpError, OpHandler, connect, host_port, lock_token, parse_stored};
 
 const PORT: u16 = 2379;
 
@@ -68,7 +68,7 @@ fn perform(at: &HostPort, op: &DriverOp, serializable: bool) -> Result<Value, Op
             let body = json!({ "key": key, "serializable": serializable });
             let answer = post(at, "kv/range", &body)?;
             match answer["kvs"][0]["value"].as_str() {
-                Some(text) => decode(text),
+                Some(text) => parse_stored(STANDARD.decode(text).unwrap_or_default()),
                 None => Ok(Value::Null),
             }
         }
@@ -101,12 +101,6 @@ pub fn is_leader(address: &str) -> bool {
 
 fn encode(value: &Value) -> String {
     STANDARD.encode(value.to_string())
-}
-
-fn decode(text: &str) -> Result<Value, OpError> {
-    let bytes = STANDARD.decode(text).unwrap_or_default();
-    serde_json::from_slice(&bytes)
-        .map_err(|_| OpError::Failed("the stored value is not JSON".to_owned()))
 }
 
 /// Asks a node, wherever its version has the gateway.

@@ -59,13 +59,11 @@ pub const SYSTEMS: [(&str, &str); 7] = [
     ),
 ];
 
-/// How long a connection may take.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long an answer may take: less than a client waits.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// What is asked of a driver.
 #[derive(Deserialize)]
 struct RequestLine {
     #[serde(rename = "type")]
@@ -81,7 +79,6 @@ struct RequestLine {
     asked: DriverOp,
 }
 
-/// An operation.
 #[derive(Deserialize)]
 struct DriverOp {
     #[serde(default)]
@@ -94,7 +91,6 @@ struct DriverOp {
     value: Value,
 }
 
-/// Why an operation was not answered.
 #[derive(Debug)]
 enum OpError {
     /// It did not take effect, and never will.
@@ -108,7 +104,6 @@ enum OpError {
 /// Performs operations at a node, one after the other.
 type OpHandler = Box<dyn FnMut(&DriverOp) -> Result<Value, OpError>>;
 
-/// Where a server is: a host and a port.
 type HostPort = (String, u16);
 
 /// Runs as the driver of a system until its input ends. With the arguments `leads` and an address,
@@ -205,7 +200,6 @@ fn host_port(address: &str, port: u16) -> HostPort {
     }
 }
 
-/// Opens a connection.
 fn connect((host, port): &HostPort) -> Result<TcpStream, OpError> {
     let opened = (host.as_str(), *port).to_socket_addrs().and_then(|found| {
         let mut opened = Err(io::Error::other("the name has no address"));
@@ -227,6 +221,12 @@ fn connect((host, port): &HostPort) -> Result<TcpStream, OpError> {
         Ok(stream)
     });
     opened.map_err(|error| OpError::Failed(format!("no connection: {error}")))
+}
+
+/// Parses a value that a server has stored.
+fn parse_stored(bytes: impl AsRef<[u8]>) -> Result<Value, OpError> {
+    let value = serde_json::from_slice(bytes.as_ref());
+    value.map_err(|_| OpError::Failed("the stored value is not JSON".to_owned()))
 }
 
 #[doc(hidden)] // former names

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use tribunal_histories::Value;
 
 use super::protocols::Access;
-use super::{DriverOp, HostPort, OpError, OpHandler, host_port};
+use super::{DriverOp, HostPort, OpError, OpHandler, host_port, parse_stored};
 use connection::{PgConnection, PgError, QueryResult};
 
 mod connection;
@@ -143,11 +143,8 @@ fn scan(on: &mut PgConnection, micros: &[Value]) -> Result<Value, OpError> {
         Value::List(parts) if parts.first() == Some(&"r".into()) => parts.get(1).cloned(),
         _ => None,
     };
-    let all: Vec<String> = micros
-        .iter()
-        .filter_map(sought)
-        .map(|key| quoted(&key))
-        .collect();
+    let keys = micros.iter().filter_map(sought);
+    let all: Vec<String> = keys.map(|key| quoted(&key)).collect();
     let search = format!(
         "SELECT value FROM tribunal WHERE value IN ({})",
         all.join(", ")
@@ -168,7 +165,7 @@ fn read(on: &mut PgConnection, key: &str) -> Result<Value, OpError> {
     let answer = execute(on, &format!("SELECT value FROM tribunal WHERE key = {key}"))?;
     match answer.rows.into_iter().next().flatten() {
         None => Ok(Value::Null),
-        Some(text) => parse_value(&match text.strip_suffix(',') {
+        Some(text) => parse_stored(match text.strip_suffix(',') {
             Some(elements) => format!("[{elements}]"),
             None => text,
         }),
@@ -203,7 +200,7 @@ fn balances(on: &mut PgConnection, accounts: &BTreeMap<String, Value>) -> Result
     let rows = execute(on, &pair)?.rows.into_iter().flatten();
     let pairs = rows.filter_map(|row| {
         let (key, value) = row.split_once(' ')?;
-        Some(parse_value(value).map(|value| (key.to_owned(), value)))
+        Some(parse_stored(value).map(|value| (key.to_owned(), value)))
     });
     pairs.collect::<Result<_, _>>().map(Value::Map)
 }
@@ -223,11 +220,6 @@ fn transfer(on: &mut PgConnection, parts: &BTreeMap<String, Value>) -> Result<Va
         )?;
     }
     Ok(Value::Null)
-}
-
-fn parse_value(text: &str) -> Result<Value, OpError> {
-    let value = serde_json::from_str(text);
-    value.map_err(|_| OpError::Failed("the stored value is not JSON".to_owned()))
 }
 
 fn quoted(value: &Value) -> String {

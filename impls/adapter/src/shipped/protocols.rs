@@ -96,7 +96,6 @@ pub enum Isolation {
 }
 
 impl Isolation {
-    /// As SQL has it.
     pub(super) fn as_sql(self) -> &'static str {
         match self {
             Isolation::ReadCommitted => "READ COMMITTED",
@@ -138,9 +137,7 @@ impl Access {
     /// client takes it.
     pub(super) fn password(&self, variable: &str) -> String {
         let given = self.password.clone();
-        given
-            .or_else(|| std::env::var(variable).ok())
-            .unwrap_or_default()
+        given.unwrap_or_else(|| std::env::var(variable).unwrap_or_default())
     }
 }
 

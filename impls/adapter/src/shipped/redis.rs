@@ -10,7 +10,7 @@ use std::net::TcpStream;
 use tribunal_histories::Value;
 
 use super::protocols::Access;
-use super::{DriverOp, HostPort, OpError, OpHandler, connect, host_port, lock_token};
+use super::{DriverOp, HostPort, OpError, OpHandler, connect, host_port, lock_token, parse_stored};
 
 const PORT: u16 = 6379;
 
@@ -31,7 +31,6 @@ pub fn is_leader(address: &str) -> bool {
 const RELEASE: &str =
     "return redis.call('get', KEYS[1]) == ARGV[1] and redis.call('del', KEYS[1]) or 0";
 
-/// The key that counts the ids.
 const IDS: &str = "tribunal-ids";
 
 /// Reads and writes at whoever leads.
@@ -59,8 +58,7 @@ fn perform(access: &Access, at: &HostPort, token: &str, op: &DriverOp) -> Result
                 list.map_err(|_| OpError::Failed("an element is not JSON".to_owned()))
             }
             answer => match answer?.into_iter().next() {
-                Some(Some(text)) => serde_json::from_str(&text)
-                    .map_err(|_| OpError::Failed("the stored value is not JSON".to_owned())),
+                Some(Some(text)) => parse_stored(text),
                 _ => Ok(Value::Null),
             },
         },
@@ -98,7 +96,6 @@ fn perform(access: &Access, at: &HostPort, token: &str, op: &DriverOp) -> Result
     }
 }
 
-/// Sends a command that answers with a number.
 fn call_int(stream: &mut TcpStream, words: &[&str]) -> Result<i64, OpError> {
     let reply = call(stream, words)?;
     let text = reply.first().and_then(Option::as_deref);
@@ -121,9 +118,8 @@ fn dial_leader(access: &Access, at: &HostPort) -> Result<TcpStream, OpError> {
     // A Sentinel may not have heard yet that it leads no more; a copy would answer reads.
     match role.first() {
         Some(role) if role != "master" => {
-            let peer = server
-                .peer_addr()
-                .map_or("the node".to_owned(), |at| at.to_string());
+            let peer = server.peer_addr();
+            let peer = peer.map_or("the node".to_owned(), |at| at.to_string());
             Err(OpError::Failed(format!(
                 "{peer} does not lead: its role is {role}"
             )))
@@ -182,11 +178,9 @@ fn is_definite(error: &str) -> bool {
 fn call(stream: &mut TcpStream, words: &[&str]) -> Result<Vec<Option<String>>, OpError> {
     let unknown = |error: std::io::Error| OpError::Unknown(format!("no answer: {error}"));
     let mut command = format!("*{}\r\n", words.len());
-    command.extend(
-        words
-            .iter()
-            .map(|word| format!("${}\r\n{word}\r\n", word.len())),
-    );
+    for word in words {
+        command += &format!("${}\r\n{word}\r\n", word.len());
+    }
     stream.write_all(command.as_bytes()).map_err(unknown)?;
     let mut answer = BufReader::new(stream);
     let mut all = Vec::new();

@@ -19,7 +19,7 @@ use tribunal_histories::Value;
 
 pub use self::connection::Connection;
 pub use self::object::ObjectClient;
-use self::outcome::{Attempt, OpOutcome, RetryState};
+use self::outcome::{Attempt, OpOutcome};
 use self::retry::Requester;
 pub use self::suspects::{SUSPECTS, SuspectsClient};
 pub use self::transactions::{TXN, TransactionsClient};
@@ -75,7 +75,7 @@ impl StoreClient {
             body.insert("session".into(), session.into());
             body.insert("serial".into(), serial.into());
         }
-        let retry = RetryState::new(false, ticket.is_some(), self.requester.redirects_max());
+        let retry = self.requester.retry_state(false, ticket.is_some());
         let verdict = self.requester.send(retry, &body, deadline).await;
         if matches!(&verdict, OpOutcome::Info(_)) {
             // The session may have executed this command or not, so the client needs a new one.
@@ -88,11 +88,8 @@ impl StoreClient {
     }
 
     async fn read(&mut self, body: Body, deadline: Instant) -> Completion {
-        let retry = RetryState::new(
-            true,
-            self.requester.options.retry,
-            self.requester.redirects_max(),
-        );
+        let retries = self.requester.options.retry;
+        let retry = self.requester.retry_state(true, retries);
         match self.requester.send(retry, &body, deadline).await {
             OpOutcome::Ok(reply) => value_in(&reply).map_or_else(Completion::Fail, Completion::Ok),
             other => other.completion(|_| Value::Null),
@@ -102,11 +99,8 @@ impl StoreClient {
     /// Reads the copy of a single node, which must refuse if it is behind this client.
     async fn read_local(&mut self, mut body: Body, deadline: Instant) -> Completion {
         body.insert("seen".into(), self.seen.into());
-        let retry = RetryState::new(
-            true,
-            self.requester.options.retry,
-            self.requester.redirects_max(),
-        );
+        let retries = self.requester.options.retry;
+        let retry = self.requester.retry_state(true, retries);
         let verdict = self.requester.send(retry, &body, deadline).await;
         self.with_position(verdict, value_in)
     }
@@ -146,7 +140,7 @@ impl StoreClient {
     /// Opens a session. If the answer is lost, the session is never used, and evicted in time.
     async fn register(&mut self, deadline: Instant) -> Result<u64, String> {
         let body = one_field("type", "register");
-        let retry = RetryState::new(true, true, self.requester.redirects_max());
+        let retry = self.requester.retry_state(true, true);
         match self.requester.send(retry, &body, deadline).await {
             OpOutcome::Ok(reply) => {
                 let session = reply.get("session").and_then(Json::as_u64);
@@ -208,12 +202,11 @@ fn parse_reply(request: &Body, reply: Body) -> Attempt<Body> {
         // The result of the read is that there is no value.
         return Attempt::Done(Body::new());
     }
+    let leader = text("leader").strip_prefix('n');
     Attempt::Refused {
         code,
         text: text("text").to_owned(),
-        leader: text("leader")
-            .strip_prefix('n')
-            .and_then(|number| number.parse().ok()),
+        leader: leader.and_then(|number| number.parse().ok()),
     }
 }
 

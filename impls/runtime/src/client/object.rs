@@ -10,7 +10,7 @@ use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 use tribunal_histories::Value;
 
-use super::outcome::{OpOutcome, RetryState};
+use super::outcome::OpOutcome;
 use super::retry::Requester;
 use crate::adapter::{BoxFuture, Client, ClientOptions, Completion, Invocation, NodeNumber};
 use crate::service::{Body, one_field};
@@ -45,18 +45,16 @@ impl ObjectClient {
         }
         let reads = self.read.as_ref() == Some(&invocation.f);
         let retries = reads && self.requester.options.retry;
-        let retry = RetryState::new(reads, retries, self.requester.redirects_max());
+        let retry = self.requester.retry_state(reads, retries);
         let deadline = Instant::now() + self.requester.options.timeout;
         match self.requester.send(retry, &body, deadline).await {
-            OpOutcome::Ok(reply) => {
-                reply_value(&reply).map_or_else(Completion::Info, Completion::Ok)
-            }
+            OpOutcome::Ok(reply) => value_of(&reply).map_or_else(Completion::Info, Completion::Ok),
             other => other.completion(|_| Value::Null),
         }
     }
 }
 
-fn reply_value(reply: &Body) -> Result<Value, String> {
+fn value_of(reply: &Body) -> Result<Value, String> {
     let value = reply.get("value").cloned().unwrap_or(Json::Null);
     serde_json::from_value(value).map_err(|why| format!("the node answered {why}"))
 }

@@ -110,7 +110,7 @@ impl RetryState {
                 self.last_error = why;
                 self.again_or_give_up()
             }
-            Attempt::Refused { code, text, leader } => self.on_refusal(code, text, leader),
+            Attempt::Refused { code, text, leader } => self.refused(code, &text, leader),
         }
     }
 
@@ -123,13 +123,8 @@ impl RetryState {
         }
     }
 
-    fn on_refusal<T>(
-        &mut self,
-        code: Code,
-        text: String,
-        leader: Option<NodeNumber>,
-    ) -> NextAttempt<T> {
-        let why = format!("{text} ({})", code.0);
+    fn refused<T>(&mut self, code: Code, why: &str, leader: Option<NodeNumber>) -> NextAttempt<T> {
+        let why = format!("{why} ({})", code.0);
         match code {
             Code::TEMPORARILY_UNAVAILABLE | Code::ABORT => self.not_accepted(why, leader),
             // Another attempt would also fail: a cas did not match, or the request is wrong.

@@ -14,7 +14,6 @@ use super::parse_reply;
 use crate::adapter::{ClientOptions, NodeNumber};
 use crate::service::Body;
 
-/// The pause between two attempts.
 const RETRY_PAUSE: Duration = Duration::from_millis(25);
 
 /// The time after which another node is asked, unless retries are disabled.
@@ -105,8 +104,8 @@ impl Requester {
             .map_or(node, |(node, _)| *node)
     }
 
-    /// The number of redirects that a client follows without a pause.
-    pub(super) fn redirects_max(&self) -> u32 {
-        self.nodes.len() as u32
+    /// A client follows one redirect for each node without a pause.
+    pub(super) fn retry_state(&self, read: bool, retry: bool) -> RetryState {
+        RetryState::new(read, retry, self.nodes.len() as u32)
     }
 }

@@ -112,10 +112,8 @@ impl TxnRequest {
                     ]))
                 };
                 let micros = balances.keys().map(read).collect::<Option<_>>()?;
-                (
-                    micros,
-                    ResultShape::Balances(balances.keys().cloned().collect()),
-                )
+                let accounts = balances.keys().cloned().collect();
+                (micros, ResultShape::Balances(accounts))
             }
             _ => return None,
         };

@@ -157,10 +157,8 @@ async fn read_requests(
     let mut line = Vec::new();
     loop {
         line.clear();
-        (&mut reader)
-            .take(LINE_MAX)
-            .read_until(b'\n', &mut line)
-            .await?;
+        let mut limited = (&mut reader).take(LINE_MAX);
+        limited.read_until(b'\n', &mut line).await?;
         if line.last() != Some(&b'\n') {
             return match line.len() as u64 {
                 LINE_MAX => Err(io::Error::other("a line is longer than any request")),
@@ -237,11 +235,8 @@ fn crash_point(machine: &MachineType, body: &Body) -> Result<Option<CrashPoint>,
     let Some(after) = body.get("after") else {
         return Ok(None);
     };
-    let after: CrashAfter = after
-        .as_str()
-        .unwrap_or_default()
-        .parse()
-        .map_err(|expected: String| Refusal::malformed(&expected, "after"))?;
+    let after = after.as_str().unwrap_or_default().parse::<CrashAfter>();
+    let after = after.map_err(|expected| Refusal::malformed(&expected, "after"))?;
     let ordinal = body.get("ordinal").and_then(Json::as_u64);
     let ordinal = ordinal.filter(|ordinal| *ordinal > 0);
     let ordinal = ordinal.ok_or_else(|| Refusal::malformed("a number from 1", "ordinal"))?;

@@ -29,7 +29,7 @@ pub(super) struct NodeClock {
 impl NodeClock {
     pub(super) fn new(uses: ClockUse, options: ClockOptions) -> Self {
         let frozen = None;
-        NodeClock {
+        Self {
             uses,
             options,
             frozen,

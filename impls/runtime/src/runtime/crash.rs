@@ -97,7 +97,7 @@ impl CrashPoint {
         self.kind.as_ref().is_none_or(|of| *of == kind_of(value))
     }
 
-    /// Notes an output of [the right kind](Self::is_of). Returns whether the node should crash now.
+    /// Notes an output of [the right kind](Self::matches). Returns whether the node should crash now.
     pub(super) fn count(&mut self, output: CrashAfter, early: bool) -> bool {
         let counts = self.after == output
             || match self.after {

@@ -4,9 +4,9 @@
 //! Nothing here depends on a protocol or the types of its machine, so all of it is compiled once.
 //!
 //! ```text
-//!   peers.rs    links to other nodes ──┐                     ┌── gate.rs ──> peers, clients
-//!   sessions.rs (where order counts)   ├─ events ─> host.rs ─┤
-//!   port.rs     the client port ───────┘            machine  └── writer.rs ──> journal/
+//!   peers.rs         links to other nodes ──┐                     ┌── gate.rs ──> peers, clients
+//!   sessions.rs      (where order counts)   ├─ events ─> host.rs ─┤
+//!   client_server.rs the client port ───────┘            machine  └── writer.rs ──> journal/
 //! ```
 
 mod accept;
@@ -40,7 +40,7 @@ pub use self::journal::{
 };
 use self::node::ServerNode;
 pub use self::process::serve;
-pub(crate) use self::process::{run_node, run_scripted};
+pub(crate) use self::process::{run_node, run_script};
 pub use crate::kinds::kinds;
 pub use crate::options::{
     CHECKPOINT_BYTES, ClockOptions, EXIT_CRASH_AT, EXIT_DISK, EXIT_PANIC, EXIT_REFUSED, Mutant,
@@ -106,13 +106,8 @@ pub async fn run<M: Service>(
     ready: impl FnOnce(&ReadyNode),
     stop: impl Future<Output = ()>,
 ) -> Result<(), NodeError> {
-    let node = ServerNode::start(
-        options,
-        untyped::service_type::<M>(),
-        Box::new(config),
-        None,
-    )
-    .await?;
+    let service = untyped::service_type::<M>();
+    let node = ServerNode::start(options, service, Box::new(config), None).await?;
     ready(&node.ready);
     node.run(stop).await
 }

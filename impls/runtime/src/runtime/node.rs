@@ -114,7 +114,6 @@ impl ServerNode {
         }
     }
 
-    /// Serves until `stop`, or until the disk fails.
     pub(super) async fn run(self, stop: impl Future<Output = ()>) -> Result<(), NodeError> {
         // Each caller has another type for `stop`. The notification keeps it out of the host's
         // large loop, which is compiled once.

@@ -145,7 +145,6 @@ pub(super) struct OutLink {
 }
 
 impl OutLink {
-    /// Sends the messages of an outbox until the connection fails.
     pub(super) async fn send_all(&mut self, outbox: &Outbox) -> io::Error {
         tokio::select! {
             error = outbox.write_to(&mut self.writer) => error,
@@ -177,7 +176,6 @@ pub(super) enum DialError {
 }
 
 impl DialError {
-    /// Reports the error, and pauses according to its kind.
     pub(super) async fn back_off(&self, peer: NodeId) {
         if let DialError::Refused(why) = self {
             tracing::error!(%peer, why, "the peer refuses this node");
@@ -199,9 +197,8 @@ pub(super) async fn dial(
     let stream = TcpStream::connect(address).await?;
     configure(&stream)?;
     let (mut reader, mut writer) = stream.into_split();
-    writer
-        .write_all(&framing::encode(&identity.hello(peer, session))?)
-        .await?;
+    let hello = framing::encode(&identity.hello(peer, session))?;
+    writer.write_all(&hello).await?;
     match framing::read(&mut reader).await? {
         Some(HelloReply::Welcome) => Ok(OutLink { writer, reader }),
         Some(HelloReply::Refused(why)) => Err(DialError::Refused(why)),

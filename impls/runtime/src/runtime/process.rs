@@ -81,11 +81,7 @@ pub(crate) fn run_node(
 }
 
 /// Runs a node that follows the orders of a harness on standard input, and returns the exit code.
-pub(crate) fn run_scripted(
-    options: Options,
-    machine: &'static ServiceType,
-    config: DynConfig,
-) -> u8 {
+pub(crate) fn run_script(options: Options, machine: &'static ServiceType, config: DynConfig) -> u8 {
     exit_on_panic();
     let ended = block_on(Box::pin(async {
         let Some(first) = scripted::read_input()? else {
@@ -106,7 +102,6 @@ fn block_on(
     builder.enable_all().build()?.block_on(node)
 }
 
-/// Reports the error in one line, and returns the exit code.
 fn report_error(error: &NodeError) -> u8 {
     log_line(&format!("error: failed to {}", error_chain(error)));
     match error {

@@ -56,9 +56,7 @@ impl<T: PartialEq> TimerQueue<T> {
     /// Removes the timer that expired first, if there is one.
     pub fn pop(&mut self, now: Instant) -> Option<T> {
         let deadlines = self.deadlines.iter().map(|(_, deadline)| *deadline);
-        let (first, deadline) = deadlines
-            .enumerate()
-            .min_by_key(|(_, deadline)| *deadline)?;
+        let (first, deadline) = deadlines.enumerate().min_by_key(|(_, at)| *at)?;
         (deadline <= now).then(|| self.deadlines.remove(first).0)
     }
 }

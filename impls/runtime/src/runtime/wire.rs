@@ -47,7 +47,6 @@ pub(super) enum HelloReply {
     Refused(String),
 }
 
-/// The identity of a node, which its peers check.
 #[derive(Clone, Debug)]
 pub(super) struct PeerIdentity {
     pub(super) cluster: String,
@@ -58,16 +57,11 @@ pub(super) struct PeerIdentity {
 }
 
 impl PeerIdentity {
-    pub(super) fn new(
-        machine: &MachineType,
-        cluster: &str,
-        node: NodeId,
-        incarnation: u64,
-    ) -> Self {
+    pub(super) fn new(kind: &MachineType, cluster: &str, node: NodeId, incarnation: u64) -> Self {
         PeerIdentity {
             cluster: cluster.to_owned(),
-            machine: machine.name,
-            format: machine.format,
+            machine: kind.name,
+            format: kind.format,
             node,
             incarnation,
         }
@@ -87,7 +81,6 @@ impl PeerIdentity {
         }
     }
 
-    /// The reason to refuse a connection, if there is one.
     pub(super) fn refusal(&self, hello: &PeerHello, is_peer: bool) -> Option<String> {
         let expected = self.hello(self.node, None);
         if (hello.magic, hello.version) != (expected.magic, expected.version) {

@@ -26,10 +26,7 @@ pub(super) async fn ask_status(plan: &NodePlan) -> Result<NodeStatus, ClientErro
         digest: reply.get("digest").and_then(Json::as_u64),
         compacted: number("compacted")?,
         members: reply.get("members").map(parse_members).transpose()?,
-        transactions: reply
-            .get("transactions")
-            .map(parse_transactions)
-            .transpose()?,
+        transactions: reply.get("transactions").map(parse_txns).transpose()?,
         led_for: number("led_ms").ok().map(Duration::from_millis),
         time_of_day: number("time_of_day_ms").ok().map(Duration::from_millis),
     })
@@ -37,10 +34,8 @@ pub(super) async fn ask_status(plan: &NodePlan) -> Result<NodeStatus, ClientErro
 
 /// Fails while further damage could lose data.
 pub(super) async fn ask_repaired(plan: &NodePlan) -> Result<(), ClientError> {
-    match call(plan, json!({ "type": "status" }))
-        .await?
-        .get("repairs")
-    {
+    let status = call(plan, json!({ "type": "status" })).await?;
+    match status.get("repairs") {
         Some(_) => Err(ClientError::NotReady(
             "data is being repaired, or no other node has it".to_owned(),
         )),
@@ -66,13 +61,12 @@ pub(super) async fn ask_crash(
     call_checked(plan, body).await
 }
 
-/// Sends an administrative request, and waits for the reply.
 pub(super) async fn administer(
     plan: &NodePlan,
-    operation: Administration,
+    request: Administration,
 ) -> Result<(), ClientError> {
     let reconfigure = |change: &str, node| json!({ "type": "reconfigure", "change": change, "node": node_name(node) });
-    let body = match operation {
+    let body = match request {
         Administration::Compact => json!({ "type": "compact" }),
         Administration::Transfer(to) => json!({ "type": "transfer", "to": node_name(to) }),
         Administration::Remove(node) => reconfigure("remove", node),
@@ -90,7 +84,6 @@ pub(super) async fn administer(
     call_checked(plan, body).await
 }
 
-/// Sends a request that is either completed or refused.
 async fn call_checked(plan: &NodePlan, body: Json) -> Result<(), ClientError> {
     let reply = call(plan, body).await?;
     match reply.get("type").and_then(Json::as_str) {
@@ -131,7 +124,7 @@ fn parse_members(json: &Json) -> Result<Members, ClientError> {
     })
 }
 
-fn parse_transactions(json: &Json) -> Result<Transactions, ClientError> {
+fn parse_txns(json: &Json) -> Result<Transactions, ClientError> {
     let expected =
         || ClientError::Protocol("expected numbers and names in `transactions`".to_owned());
     let in_doubt = json.get("in_doubt").and_then(Json::as_object);
@@ -171,10 +164,8 @@ mod tests {
             undecided: 2,
             in_doubt: BTreeMap::from([("7.n3.1".to_owned(), 3)]),
         };
-        assert_eq!(parse_transactions(&json).unwrap(), expected);
-        assert!(parse_transactions(&json!({ "undecided": 2 })).is_err());
-        assert!(
-            parse_transactions(&json!({ "undecided": 2, "in_doubt": { "7.n3.1": 3 } })).is_err()
-        );
+        assert_eq!(parse_txns(&json).unwrap(), expected);
+        assert!(parse_txns(&json!({ "undecided": 2 })).is_err());
+        assert!(parse_txns(&json!({ "undecided": 2, "in_doubt": { "7.n3.1": 3 } })).is_err());
     }
 }

@@ -187,18 +187,13 @@ impl System for LocalSystem {
     fn administer<'a>(
         &'a self,
         plan: &'a NodePlan,
-        operation: Administration,
+        request: Administration,
     ) -> BoxFuture<'a, Result<(), ClientError>> {
-        Box::pin(administer(plan, operation))
+        Box::pin(administer(plan, request))
     }
 
-    fn client(
-        &self,
-        plan: &NodePlan,
-        plans: &[NodePlan],
-        options: &ClientOptions,
-    ) -> Box<dyn Client> {
-        (self.system.client)(plan, plans, options)
+    fn client(&self, to: &NodePlan, all: &[NodePlan], options: &ClientOptions) -> Box<dyn Client> {
+        (self.system.client)(to, all, options)
     }
 
     /// Nodes send one heartbeat per interval.

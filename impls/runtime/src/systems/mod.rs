@@ -147,13 +147,13 @@ impl BuiltIn {
         Ok(code)
     }
 
-    /// Runs a node whose every input comes from a harness on standard input, as an [`ScriptedInput`], and
-    /// returns the exit code. `config` must have the machine's own type.
+    /// Runs a node whose every input comes from a harness on standard input, as a
+    /// [`ScriptedInput`], and returns the exit code. `config` must have the machine's own type.
     ///
-    /// [`ScriptedInput`]: crate::runtime::Order
+    /// [`ScriptedInput`]: crate::runtime::ScriptedInput
     #[cfg(unix)]
     pub fn follow(&self, options: Options, config: Box<dyn std::any::Any + Send>) -> u8 {
-        runtime::run_scripted(options, self.machine, config)
+        runtime::run_script(options, self.machine, config)
     }
 
     /// Checks the traces of a run's nodes against the machine.

@@ -82,7 +82,7 @@ pub struct TraceCounts {
     pub persists: usize,
 }
 
-/// What a disk must contain, and what it may.
+/// The data that a disk must contain, and the data that it may.
 struct ReplayDisk {
     memory: Box<dyn DynDurable>,
     /// The persists handed over since, oldest first.
@@ -205,11 +205,7 @@ impl<'a> DynReplay<'a> {
 impl ReplayDisk {
     /// The data must be the durable part, with a prefix of the persists handed over since. Returns
     /// whether data outside the journal is damaged.
-    fn recover(
-        &mut self,
-        kind: &'static MachineType,
-        start: &TraceStart,
-    ) -> Result<bool, Mismatch> {
+    fn recover(&mut self, kind: &MachineType, start: &TraceStart) -> Result<bool, Mismatch> {
         let found = start.found;
         let mut whole = (kind.new_memory)();
         if let Some(bytes) = &start.whole {

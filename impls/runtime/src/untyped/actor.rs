@@ -9,7 +9,7 @@ use crate::trace::line::{Fingerprint, hash_of};
 use crate::trace::{NodeConfig, Recorder};
 
 /// The data for the record of a start: the trace, the role and the incarnation.
-pub(crate) type StartRecord<'a> = (&'a Recorder, &'a NodeConfig, u64);
+pub(crate) type StartInfo<'a> = (&'a Recorder, &'a NodeConfig, u64);
 
 pub(crate) trait DynMachine: Send + Sync {
     /// Takes an input, and records the step.
@@ -27,7 +27,7 @@ pub(crate) trait DynMachine: Send + Sync {
     fn repairs(&self) -> bool;
 }
 
-/// [`tribunal_machine::DynInput`] without types.
+/// [`tribunal_machine::Input`] without types.
 #[derive(Debug)]
 pub(crate) enum DynInput {
     Message { from: NodeId, message: BoxValue },
@@ -37,7 +37,7 @@ pub(crate) enum DynInput {
     Persisted(usize),
 }
 
-/// [`tribunal_machine::DynOutput`] without types.
+/// [`tribunal_machine::Output`] without types.
 pub(crate) enum DynOutput {
     Persist(BoxValue),
     Send {

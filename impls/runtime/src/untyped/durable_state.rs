@@ -4,7 +4,7 @@ use std::any::Any;
 
 use tribunal_machine::{Clock, Context, Machine, Outputs};
 
-use super::actor::{DynMachine, StartRecord, TypedMachine};
+use super::actor::{DynMachine, StartInfo, TypedMachine};
 use super::value::{AnyValue, downcast, downcast_ref};
 
 pub(crate) type DynConfig = Box<dyn Any + Send>;
@@ -22,12 +22,7 @@ pub(crate) trait DynDurable: Send {
     fn read_durable(&mut self, bytes: &[u8]) -> postcard::Result<()>;
 
     /// Recovers the machine from the data.
-    fn recover(
-        &self,
-        config: DynConfig,
-        clock: Clock,
-        start: StartRecord<'_>,
-    ) -> Box<dyn DynMachine>;
+    fn recover(&self, config: DynConfig, clock: Clock, start: StartInfo) -> Box<dyn DynMachine>;
 }
 
 pub(super) struct TypedDurable<M: Machine>(pub M::Durable);
@@ -56,12 +51,7 @@ impl<M: Machine> DynDurable for TypedDurable<M> {
         Ok(())
     }
 
-    fn recover(
-        &self,
-        config: DynConfig,
-        clock: Clock,
-        start: StartRecord<'_>,
-    ) -> Box<dyn DynMachine> {
+    fn recover(&self, config: DynConfig, clock: Clock, start: StartInfo) -> Box<dyn DynMachine> {
         let config: M::Config = downcast(config);
         let mut outputs = Outputs::new();
         let context = Context {

@@ -61,7 +61,6 @@ impl PartialEq for dyn DynTimer {
     }
 }
 
-/// Returns a value to its machine, with its type.
 pub(super) fn downcast<T: 'static>(value: Box<dyn Any>) -> T {
     match value.downcast() {
         Ok(value) => *value,

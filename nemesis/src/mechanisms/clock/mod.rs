@@ -14,7 +14,7 @@
 //! |---|---|
 //! | `preload.rs` | the library; `build.rs` compiles it separately from this crate |
 //! | `page.rs` | the layout of the page |
-//! | `reach.rs` | detects programs that do not load the library |
+//! | `preload_support.rs` | detects programs that do not load the library |
 //!
 //! Monotonic clocks are untouched.
 
@@ -48,7 +48,7 @@ const PAGE_VARIABLE: &str = "TRIBUNAL_CLOCK";
 
 const PRELOAD: &str = "LD_PRELOAD";
 
-/// The clock of one node. It is correct until it is [set](Clock::set).
+/// The clock of one node. It is correct until it is [set](FakeClock::set).
 #[derive(Debug)]
 pub struct FakeClock {
     library: PathBuf,
@@ -136,8 +136,8 @@ impl FakeClock {
         };
         let now = clock_gettime(ClockId::CLOCK_MONOTONIC)?;
         let since = now.tv_sec() * 1_000 * MS + now.tv_nsec();
-        let version = self.read_word(page::TURN)?;
-        self.write_word(page::TURN, version + 1)?;
+        let version = self.read_word(page::VERSION)?;
+        self.write_word(page::VERSION, version + 1)?;
         for (place, value) in [
             (page::AHEAD, ahead),
             (page::GAIN, gain),
@@ -146,7 +146,7 @@ impl FakeClock {
         ] {
             self.write_word(place, value as u64)?;
         }
-        self.write_word(page::TURN, version + 2)
+        self.write_word(page::VERSION, version + 2)
     }
 
     /// How often the node's processes have read the time so far.
@@ -158,8 +158,8 @@ impl FakeClock {
         let readers = words[page::READERS..].chunks_exact(3);
         let mut seen = ClockReads::default();
         for reader in readers.take(page::READERS_MAX) {
-            let moved = reader[page::MOVED];
-            seen.told += reader[page::TOLD];
+            let moved = reader[page::SKEWED];
+            seen.told += reader[page::READS];
             seen.moved += moved;
             if moved > 0 {
                 seen.by.insert(reader[page::PID] as u32, moved);

@@ -2,7 +2,7 @@
 //! these indices.
 
 /// Odd while the next four words are being written.
-pub const TURN: usize = 0;
+pub const VERSION: usize = 0;
 /// The offset of the time of day, in nanoseconds.
 pub const AHEAD: usize = 1;
 /// The gain in nanoseconds per million.
@@ -16,9 +16,9 @@ pub const SINCE: usize = 4;
 pub const READERS: usize = 8;
 pub const PID: usize = 0;
 /// How often the process read the time of day.
-pub const TOLD: usize = 1;
+pub const READS: usize = 1;
 /// How often that was wrong.
-pub const MOVED: usize = 2;
+pub const SKEWED: usize = 2;
 /// A new process may take the place of an ended one.
 pub const READERS_MAX: usize = 160;
 

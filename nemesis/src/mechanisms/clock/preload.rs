@@ -73,7 +73,7 @@ const ABSOLUTE: c_int = 1;
 /// Other clocks of the time of day: coarse, alarm and TAI.
 const OF_DAY: [c_int; 4] = [REALTIME, 5, 8, 11];
 
-const NOT_THERE: c_int = 38;
+const ENOSYS: c_int = 38;
 const SECOND: i64 = 1_000_000_000;
 
 #[cfg(target_arch = "x86_64")]
@@ -128,23 +128,23 @@ extern "C" fn begin() {
         close(file);
         if page as isize != -1 {
             PAGE.store(page.cast(), Relaxed);
-            pthread_atfork(None, None, Some(count_anew));
+            pthread_atfork(None, None, Some(reset_reader));
         }
     }
 }
 
 /// A forked process has its own counters.
-extern "C" fn count_anew() {
+extern "C" fn reset_reader() {
     READER.store(0, Relaxed);
 }
 
 /// A function of the C library, found at the start: a look-up may allocate, and an allocator may
 /// ask for the time.
-struct Real(&'static CStr, AtomicPtr<c_void>);
+struct RealFn(&'static CStr, AtomicPtr<c_void>);
 
-impl Real {
-    const fn new(name: &'static CStr) -> Real {
-        Real(name, AtomicPtr::new(null_mut()))
+impl RealFn {
+    const fn new(name: &'static CStr) -> RealFn {
+        RealFn(name, AtomicPtr::new(null_mut()))
     }
 
     fn find(&self) -> *mut c_void {
@@ -167,15 +167,15 @@ impl Real {
     }
 }
 
-static CLOCK_GETTIME: Real = Real::new(c"clock_gettime");
-static CLOCK_NANOSLEEP: Real = Real::new(c"clock_nanosleep");
-static TIMERFD_SETTIME: Real = Real::new(c"timerfd_settime");
-static TIMER_SETTIME: Real = Real::new(c"timer_settime");
+static CLOCK_GETTIME: RealFn = RealFn::new(c"clock_gettime");
+static CLOCK_NANOSLEEP: RealFn = RealFn::new(c"clock_nanosleep");
+static TIMERFD_SETTIME: RealFn = RealFn::new(c"timerfd_settime");
+static TIMER_SETTIME: RealFn = RealFn::new(c"timer_settime");
 
 macro_rules! real {
     ($real:ident($($value:expr),*): $function:ty) => {
         match $real.found().unwrap_or_else(|| $real.find()) {
-            found if found.is_null() => NOT_THERE.into(),
+            found if found.is_null() => ENOSYS.into(),
             // SAFETY: the function has this name, and the arguments come from its caller.
             found => unsafe { transmute::<*mut c_void, $function>(found)($($value),*) },
         }
@@ -186,12 +186,12 @@ fn read(clock: c_int, time: *mut Timespec) -> c_int {
     type Read = extern "C" fn(c_int, *mut Timespec) -> c_int;
     match CLOCK_GETTIME.found() {
         Some(_) => real!(CLOCK_GETTIME(clock, time): Read),
-        None => kernel(READ_CLOCK, [clock.into(), time as c_long, 0, 0, 0, 0]) as c_int,
+        None => raw_syscall(READ_CLOCK, [clock.into(), time as c_long, 0, 0, 0, 0]) as c_int,
     }
 }
 
 /// Asks the kernel without the C library. What is below zero is an error.
-fn kernel(number: c_long, [one, two, three, four, five, six]: [c_long; 6]) -> c_long {
+fn raw_syscall(number: c_long, [one, two, three, four, five, six]: [c_long; 6]) -> c_long {
     let done: c_long;
     // SAFETY: the arguments are those of a call that the program makes.
     unsafe {
@@ -231,25 +231,25 @@ fn ahead(words: *const AtomicU64) -> i64 {
     // SAFETY: the page covers all indices and is never unmapped.
     let word = |place: usize| unsafe { &*words.add(place) };
     loop {
-        let turn = word(page::TURN).load(Acquire);
-        let told = |place| word(place).load(Relaxed) as i64;
+        let version = word(page::VERSION).load(Acquire);
+        let value = |place| word(place).load(Relaxed) as i64;
         let now = now.seconds * SECOND + now.nanoseconds;
         let ahead = page::ahead(
-            told(page::AHEAD),
-            told(page::GAIN),
-            told(page::SWAY),
-            told(page::SINCE),
+            value(page::AHEAD),
+            value(page::GAIN),
+            value(page::SWAY),
+            value(page::SINCE),
             now,
         );
         fence(Acquire);
-        if turn % 2 == 0 && word(page::TURN).load(Relaxed) == turn {
+        if version % 2 == 0 && word(page::VERSION).load(Relaxed) == version {
             return ahead;
         }
         core::hint::spin_loop();
     }
 }
 
-fn count(words: *const AtomicU64, is_moved: bool) {
+fn count(words: *const AtomicU64, is_skewed: bool) {
     // SAFETY: as above.
     let word = |place: usize| unsafe { &*words.add(place) };
     let mut reader = READER.load(Relaxed);
@@ -260,13 +260,13 @@ fn count(words: *const AtomicU64, is_moved: bool) {
         word(reader + page::PID).store(pid as u64, Relaxed);
         READER.store(reader, Relaxed);
     }
-    if is_moved {
-        word(reader + page::MOVED).fetch_add(1, Relaxed);
+    if is_skewed {
+        word(reader + page::SKEWED).fetch_add(1, Relaxed);
     }
-    word(reader + page::TOLD).fetch_add(1, Relaxed);
+    word(reader + page::READS).fetch_add(1, Relaxed);
 }
 
-fn later(time: Timespec, by: i64) -> Timespec {
+fn add_nanos(time: Timespec, by: i64) -> Timespec {
     let nanoseconds = time.nanoseconds + by % SECOND;
     Timespec {
         seconds: time.seconds + by / SECOND + nanoseconds.div_euclid(SECOND),
@@ -279,7 +279,7 @@ fn of_day(clock: c_int, time: &mut Timespec) -> c_int {
     let words = PAGE.load(Relaxed);
     if done == 0 && !words.is_null() {
         let ahead = ahead(words);
-        *time = later(*time, ahead);
+        *time = add_nanos(*time, ahead);
         count(words, ahead != 0);
     }
     done
@@ -331,22 +331,22 @@ pub extern "C" fn timespec_get(time: *mut Timespec, base: c_int) -> c_int {
 }
 
 /// Converts a deadline of the node to the kernel's time.
-fn truly(until: *const Timespec) -> Timespec {
+fn real_time(until: *const Timespec) -> Timespec {
     // SAFETY: the pointer belongs to the caller, and the C library would read it too.
     let until = unsafe { *until };
     let words = PAGE.load(Relaxed);
     match until.seconds < LONG_AGO || words.is_null() {
         true => until,
-        false => later(until, -ahead(words)),
+        false => add_nanos(until, -ahead(words)),
     }
 }
 
 /// Functions whose last argument is an absolute deadline.
 macro_rules! waits {
     ($($real:ident = $name:ident($($value:ident: $kind:ty),+) -> $result:ty;)*) => {
-        static WAITS: &[&Real] = &[$(&$real),*];
+        static WAITS: &[&RealFn] = &[$(&$real),*];
         $(
-        static $real: Real = Real::new(match CStr::from_bytes_with_nul(
+        static $real: RealFn = RealFn::new(match CStr::from_bytes_with_nul(
             concat!(stringify!($name), "\0").as_bytes(),
         ) {
             Ok(name) => name,
@@ -355,8 +355,8 @@ macro_rules! waits {
 
         #[unsafe(no_mangle)]
         pub extern "C" fn $name($($value: $kind,)+ until: *const Timespec) -> $result {
-            let truly = (!until.is_null()).then(|| truly(until));
-            let until = truly.as_ref().map_or(null(), from_ref);
+            let real_time = (!until.is_null()).then(|| real_time(until));
+            let until = real_time.as_ref().map_or(null(), from_ref);
             real!($real($($value,)+ until): extern "C" fn($($kind,)+ *const Timespec) -> $result)
         }
         )*
@@ -374,8 +374,8 @@ waits! {
     PTHREAD_MUTEX_CLOCKLOCK = pthread_mutex_clocklock(mutex: *mut c_void, clock: c_int) -> c_int;
     PTHREAD_RWLOCK_CLOCKRDLOCK = pthread_rwlock_clockrdlock(lock: *mut c_void, clock: c_int) -> c_int;
     PTHREAD_RWLOCK_CLOCKWRLOCK = pthread_rwlock_clockwrlock(lock: *mut c_void, clock: c_int) -> c_int;
-    PTHREAD_TIMEDJOIN = pthread_timedjoin_np(thread: c_long, told: *mut c_void) -> c_int;
-    PTHREAD_CLOCKJOIN = pthread_clockjoin_np(thread: c_long, told: *mut c_void, clock: c_int) -> c_int;
+    PTHREAD_TIMEDJOIN = pthread_timedjoin_np(thread: c_long, value: *mut c_void) -> c_int;
+    PTHREAD_CLOCKJOIN = pthread_clockjoin_np(thread: c_long, value: *mut c_void, clock: c_int) -> c_int;
     CND_TIMEDWAIT = cnd_timedwait(condition: *mut c_void, mutex: *mut c_void) -> c_int;
     MTX_TIMEDLOCK = mtx_timedlock(mutex: *mut c_void) -> c_int;
     MQ_TIMEDSEND = mq_timedsend(queue: c_int, text: *mut c_void, length: usize, rank: c_int) -> c_int;
@@ -396,9 +396,9 @@ pub extern "C" fn syscall(
 ) -> c_long {
     const BY_TIME_OF_DAY: c_long = 256;
     let is_until = number == FUTEX && two & BY_TIME_OF_DAY != 0 && four != 0;
-    let truly = is_until.then(|| truly(four as *const Timespec));
-    let four = truly.as_ref().map_or(four, |it| from_ref(it) as c_long);
-    match kernel(number, [one, two, three, four, five, six]) {
+    let real_time = is_until.then(|| real_time(four as *const Timespec));
+    let four = real_time.as_ref().map_or(four, |it| from_ref(it) as c_long);
+    match raw_syscall(number, [one, two, three, four, five, six]) {
         error @ -4095..0 => {
             // SAFETY: each thread has this word.
             unsafe { *__errno_location() = -error as c_int };
@@ -416,8 +416,8 @@ pub extern "C" fn clock_nanosleep(
     left: *mut Timespec,
 ) -> c_int {
     let is_until = flags & ABSOLUTE != 0 && !time.is_null();
-    let truly = is_until.then(|| truly(time));
-    let time = truly.as_ref().map_or(time, from_ref);
+    let real_time = is_until.then(|| real_time(time));
+    let time = real_time.as_ref().map_or(time, from_ref);
     real!(CLOCK_NANOSLEEP(clock, flags, time, left):
         extern "C" fn(c_int, c_int, *const Timespec, *mut Timespec) -> c_int)
 }
@@ -432,8 +432,8 @@ macro_rules! timers {
             new: *const Itimerspec,
             old: *mut Itimerspec,
         ) -> c_int {
-            let truly = in_truth(flags, new);
-            let new = truly.as_ref().map_or(new, from_ref);
+            let real_time = real_timer(flags, new);
+            let new = real_time.as_ref().map_or(new, from_ref);
             real!($real(timer, flags, new, old):
                 extern "C" fn($timer, c_int, *const Itimerspec, *mut Itimerspec) -> c_int)
         }
@@ -446,13 +446,13 @@ timers! {
 }
 
 /// What a timer is set to, if that is a time of day.
-fn in_truth(flags: c_int, new: *const Itimerspec) -> Option<Itimerspec> {
+fn real_timer(flags: c_int, new: *const Itimerspec) -> Option<Itimerspec> {
     let is_until = flags & ABSOLUTE != 0 && !new.is_null();
     // SAFETY: the pointer belongs to the caller, and the C library would read it too.
     is_until.then(|| unsafe {
         Itimerspec {
             interval: (*new).interval,
-            value: truly(&(*new).value),
+            value: real_time(&(*new).value),
         }
     })
 }

@@ -1,9 +1,9 @@
 //! Disk faults for nodes on this machine.
 //!
-//! Every process of the node stops before each sync and asks the harness (`asks`). If a fault needs
-//! it, it also stops before each write. So a call can fail, be delayed, or be the moment of a power
-//! loss: then the node is killed, and its files lose everything written since the last sync
-//! (`safe`).
+//! Every process of the node stops before each sync and asks the harness (`seccomp`). If a fault
+//! needs it, it also stops before each write. So a call can fail, be delayed, or be the moment of a
+//! power loss: then the node is killed, and its files lose everything written since the last sync
+//! (`synced`).
 //!
 //! ```text
 //!   node ── fsync? ──> Disk ── by its rule ──> go on │ fail │ later │ never
@@ -23,17 +23,16 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-#[cfg_attr(target_os = "linux", path = "asks/linux.rs")]
-#[cfg_attr(not(target_os = "linux"), path = "asks/elsewhere.rs")]
-mod asks;
 mod calls;
 mod pages;
+#[cfg_attr(not(target_os = "linux"), path = "unsupported.rs")]
+mod seccomp;
 mod synced;
 mod torn;
 
-pub(crate) use asks::SeccompFilter;
 pub use calls::CallFilter;
 use calls::FileCall;
+pub(crate) use seccomp::SeccompFilter;
 pub use synced::LostData;
 use synced::SyncedData;
 use torn::TornWrite;
@@ -382,7 +381,7 @@ impl Drop for HeldCall {
 pub fn lacking() -> Option<String> {
     // The answer is the same for the whole run.
     static LACKING: LazyLock<Option<String>> =
-        LazyLock::new(|| Some(asks::probe().err()?.to_string()));
+        LazyLock::new(|| Some(seccomp::probe().err()?.to_string()));
     LACKING.clone()
 }
 

@@ -1,8 +1,8 @@
 //! The gate of a link: cuts it, and counts the data it holds back.
 //!
 //! Cuts are counted, so several faults can cut the same link and heal it separately. Writers hold
-//! the lock of the cuts for reading ([`LinkGate::pass`]) and new cuts take it for writing, so no write
-//! is in progress when a cut returns.
+//! the lock of the cuts for reading ([`LinkGate::pass`]) and new cuts take it for writing, so no
+//! write is in progress when a cut returns.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -28,7 +28,6 @@ pub(super) struct LinkGate {
     pub messages: Option<MessageLink>,
 }
 
-/// The present cuts of a link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(in crate::mechanisms) struct CutCounts {
     holds: u32,

@@ -47,17 +47,16 @@ impl MessageLog {
     ///
     /// If that is not possible.
     pub fn create(path: &Path, seed: u64) -> std::io::Result<MessageLog> {
+        let (began, unix) = (Instant::now(), SystemTime::now().duration_since(UNIX_EPOCH));
         Ok(MessageLog {
-            began: Instant::now(),
-            began_unix: SystemTime::now()
-                .duration_since(UNIX_EPOCH)
-                .unwrap_or_default(),
+            began,
+            began_unix: unix.unwrap_or_default(),
             file: File::create(path)?,
             seed,
         })
     }
 
-    fn record(&self, link: Link, queued: &QueuedMessage, arrives: bool) {
+    fn record(&self, link: Link, queued: &QueuedLine, arrives: bool) {
         let ms = |at: Instant| {
             let since = self.began_unix + at.saturating_duration_since(self.began);
             since.as_secs_f64() * 1e3
@@ -72,7 +71,8 @@ impl MessageLog {
             Err(_) => serde_json::Value::from(text.trim_end()).to_string(),
         };
         let (from, to, sent) = (link.from, link.to, ms(queued.sent));
-        let copy = if queued.is_copy { "\"copy\":true," } else { "" };
+        let is_copy = queued.is_copy;
+        let copy = if is_copy { "\"copy\":true," } else { "" };
         let line = format!(
             "{{\"from\":\"n{from}\",\"to\":\"n{to}\",\"sent\":{sent:.3},\"arrived\":{arrived},{copy}\"message\":{message}}}\n"
         );
@@ -81,7 +81,6 @@ impl MessageLog {
     }
 }
 
-/// The messages of a link.
 #[derive(Debug)]
 pub(super) struct MessageLink {
     link: Link,
@@ -92,7 +91,7 @@ pub(super) struct MessageLink {
 
 /// A message that waits until it is due. Those that are due at the same time keep their order.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct QueuedMessage {
+struct QueuedLine {
     due: Instant,
     number: u64,
     sent: Instant,
@@ -115,7 +114,7 @@ impl MessageLink {
     pub async fn carry(&self, client: TcpStream, target: SocketAddr, gate: &Arc<LinkGate>) {
         let mut lines = BufReader::new(client);
         let mut line = Vec::new();
-        let mut waiting: BinaryHeap<Reverse<QueuedMessage>> = BinaryHeap::new();
+        let mut waiting: BinaryHeap<Reverse<QueuedLine>> = BinaryHeap::new();
         let (mut number, mut is_open) = (0, true);
         let mut ledger = HeldBytes::new(gate);
         let mut server = None;
@@ -165,13 +164,13 @@ impl MessageLink {
         &self,
         bytes: Vec<u8>,
         number: &mut u64,
-        waiting: &mut BinaryHeap<Reverse<QueuedMessage>>,
+        waiting: &mut BinaryHeap<Reverse<QueuedLine>>,
     ) {
         let mut rng = self.rng.lock().unwrap_or_else(PoisonError::into_inner);
         let mut netem = self.netem.lock().unwrap_or_else(PoisonError::into_inner);
         let (times, due) = netem.decide(bytes.len(), &mut rng);
         let sent = Instant::now();
-        let queued = |number, is_copy| QueuedMessage {
+        let queued = |number, is_copy| QueuedLine {
             due: due.unwrap_or(sent),
             number,
             sent,

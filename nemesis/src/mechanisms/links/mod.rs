@@ -240,9 +240,7 @@ impl Links {
                 let failed = |source| LinkError::Listen { link, source };
                 let listener = TcpListener::bind(route.listen).await.map_err(failed)?;
                 let address = listener.local_addr().map_err(failed)?;
-                let messages = journal
-                    .as_ref()
-                    .map(|journal| MessageLink::new(link, journal));
+                let messages = journal.as_ref().map(|log| MessageLink::new(link, log));
                 let gate = Arc::new(LinkGate {
                     messages,
                     ..LinkGate::default()
@@ -284,7 +282,7 @@ impl Links {
 impl Network for Links {
     fn cut(&self, link: Link, how: Cut) -> Result<(), LinkError> {
         let gate = self.gate(link)?;
-        if !Cut::USUAL.contains(&how) && gate.messages.is_none() {
+        if !Cut::DEFAULT.contains(&how) && gate.messages.is_none() {
             return Err(LinkError::NotPossible { link });
         }
         gate.cuts.send_modify(|cuts| cuts.add(how));
@@ -306,15 +304,10 @@ impl Network for Links {
         }
     }
 
-    fn treat(
-        &self,
-        link: Link,
-        how: FaultKind,
-        strength: Option<Strength>,
-    ) -> Result<(), LinkError> {
+    fn treat(&self, link: Link, how: FaultKind, level: Option<Strength>) -> Result<(), LinkError> {
         match self.gate(link)?.netem() {
             Some(mut netem) if how != FaultKind::Corrupt => {
-                netem.set(how, strength);
+                netem.set(how, level);
                 Ok(())
             }
             _ => Err(LinkError::NotPossible { link }),

@@ -33,7 +33,7 @@ pub(super) async fn serve(listener: TcpListener, target: SocketAddr, gate: Arc<L
         tokio::select! {
             accepted = listener.accept() => match track_fds(accepted) {
                 Ok((client, from)) => {
-                    let carry = serve_connection(client, from, target, Arc::clone(&gate));
+                    let carry = relay(client, from, target, Arc::clone(&gate));
                     connections.spawn(Box::pin(carry) as BoxFuture<'static, ()>);
                 }
                 Err(error) => {
@@ -47,12 +47,7 @@ pub(super) async fn serve(listener: TcpListener, target: SocketAddr, gate: Arc<L
     }
 }
 
-async fn serve_connection(
-    mut client: TcpStream,
-    from: SocketAddr,
-    target: SocketAddr,
-    gate: Arc<LinkGate>,
-) {
+async fn relay(mut client: TcpStream, from: SocketAddr, target: SocketAddr, gate: Arc<LinkGate>) {
     if let Some(answer) = gate.take_probe(from.port()) {
         return probe::answer(client, target, &gate, answer).await;
     }

@@ -329,7 +329,7 @@ async fn cuts_and_heals_in_any_order_end_as_they_are_counted() {
         let mut rng = stream(seed, "links");
         let mut counts = BTreeMap::from([(Cut::Hold, 0), (Cut::Reset, 0)]);
         for _ in 0..20 {
-            let how = Cut::USUAL[rng.next_u32() as usize % 2];
+            let how = Cut::DEFAULT[rng.next_u32() as usize % 2];
             let count = counts.entry(how).or_insert(0);
             if rng.next_u32().is_multiple_of(2) {
                 pair.links.cut(OUT, how).unwrap();
@@ -338,7 +338,11 @@ async fn cuts_and_heals_in_any_order_end_as_they_are_counted() {
                 pair.links.heal(OUT, how).unwrap();
                 *count -= 1;
             }
-            let expected = Cut::USUAL.iter().rev().copied().find(|how| counts[how] > 0);
+            let expected = Cut::DEFAULT
+                .iter()
+                .rev()
+                .copied()
+                .find(|how| counts[how] > 0);
             assert_eq!(pair.links.cut_of(OUT), expected, "seed {seed}");
         }
         pair.links.heal_all();

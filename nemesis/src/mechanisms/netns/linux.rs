@@ -33,7 +33,7 @@ use crate::mechanisms::switch::device;
 const INSIDE: &str = "TRIBUNAL_INSIDE";
 
 /// The command that would allow it. A container must be started differently instead.
-pub(super) fn mend() -> &'static str {
+pub(super) fn hint() -> &'static str {
     let is_there = |path| fs::exists(path).unwrap_or(false);
     if is_there("/.dockerenv") || is_there("/run/.containerenv") {
         return "docker run --cap-add SYS_ADMIN --cap-add NET_ADMIN --cap-add SETFCAP --security-opt seccomp=unconfined --security-opt apparmor=unconfined …";
@@ -56,7 +56,6 @@ pub(super) fn mend() -> &'static str {
     }
 }
 
-/// Names the step in which an error came.
 fn in_step<E: Into<io::Error>>(step: &str) -> impl Fn(E) -> NetnsError + '_ {
     move |error| NetnsError {
         step: step.to_owned(),
@@ -107,7 +106,6 @@ pub fn probe() -> Result<Kind, NetnsError> {
     })
 }
 
-/// Does this in a child process, and waits for its end.
 fn in_child(work: impl FnOnce()) -> Result<(), NetnsError> {
     // SAFETY: the child only has this thread, and ends here.
     match unsafe { fork() }.map_err(in_step("start a process"))? {

@@ -2,7 +2,7 @@
 //! Linux.
 
 #[cfg_attr(target_os = "linux", path = "linux.rs")]
-#[cfg_attr(not(target_os = "linux"), path = "elsewhere.rs")]
+#[cfg_attr(not(target_os = "linux"), path = "unsupported.rs")]
 mod system;
 
 pub use self::system::{is_inside, probe, run_again};
@@ -19,14 +19,19 @@ pub struct NetnsError {
 
 impl NetnsError {
     /// The command that would allow it, or a hint.
+    pub fn hint(&self) -> &'static str {
+        hint()
+    }
+
+    #[doc(hidden)] // former name
     pub fn mend(&self) -> &'static str {
-        mend()
+        hint()
     }
 }
 
 /// The command that would allow own namespaces on this machine, or a hint.
-pub fn mend() -> &'static str {
-    system::mend()
+pub fn hint() -> &'static str {
+    system::hint()
 }
 
 /// The command that lets programs without root create networks on Ubuntu, such as GitHub's runners.
@@ -44,4 +49,4 @@ tribunal_histories::named_enum! {
 }
 
 #[doc(hidden)] // former names
-pub use self::NetnsError as Obstacle;
+pub use self::{NetnsError as Obstacle, hint as mend};

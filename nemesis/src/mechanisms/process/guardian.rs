@@ -61,9 +61,8 @@ impl Guardian {
 
     pub fn announcer(&self) -> Option<GuardianPipe> {
         let pipe = self.pipe.lock().unwrap_or_else(PoisonError::into_inner);
-        Some(GuardianPipe(
-            pipe.as_ref()?.as_fd().try_clone_to_owned().ok()?,
-        ))
+        let copy = pipe.as_ref()?.as_fd().try_clone_to_owned();
+        copy.ok().map(GuardianPipe)
     }
 
     pub fn guard(&self, group: u32) {

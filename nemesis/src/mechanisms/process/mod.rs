@@ -5,7 +5,7 @@
 //! | `supervisor` | controls the nodes on this machine |
 //! | `remote` | controls nodes that run elsewhere, with commands |
 //! | `spawn` | the thread that starts all nodes |
-//! | `place` | the namespaces and the user of a node |
+//! | `sandbox` | the namespaces and the user of a node |
 //! | `child` | one process: its wait status, and signals that cannot hit another process |
 //! | `wait` | reads a wait status |
 //! | `inspect` | finds all processes and threads of a node, and sends them signals |
@@ -45,18 +45,18 @@ mod child;
 mod guardian;
 mod inspect;
 mod mark;
-#[cfg_attr(target_os = "linux", path = "place/linux.rs")]
-#[cfg_attr(target_os = "macos", path = "place/macos.rs")]
-mod place;
 mod remote;
+#[cfg_attr(target_os = "linux", path = "sandbox/linux.rs")]
+#[cfg_attr(target_os = "macos", path = "sandbox/macos.rs")]
+mod sandbox;
 mod spawn;
 mod supervisor;
 mod wait;
 
-#[cfg(target_os = "linux")]
-pub(super) use place::FakeUser;
-pub use place::{end_with_parent, try_user};
 pub use remote::RemoteNodes;
+#[cfg(target_os = "linux")]
+pub(super) use sandbox::FakeUser;
+pub use sandbox::{end_with_parent, try_user};
 pub use supervisor::Supervisor;
 
 /// Controls all nodes of a cluster.

@@ -20,6 +20,7 @@ use tribunal_adapter::{AdminCommand, NodePlan, System};
 use super::child::last_lines_of;
 use super::{Exit, KillInfo, NodeHost, PauseInfo, ProcessError, ProcessState, ResumeInfo};
 use crate::mechanisms::commands;
+use crate::mechanisms::control::ProcessFuture;
 use crate::mechanisms::join::join_all;
 use crate::mechanisms::{BoxFuture, Processes};
 use crate::vocabulary::{Node, node_name};
@@ -76,9 +77,7 @@ impl RemoteNodes {
         let mut last = "was already running".to_owned();
         let has = |action| self.system.deed(action, plan).is_some();
         if !self.is_ready(plan).await && has(AdminCommand::Start) {
-            let done = self
-                .run_action(plan.node, AdminCommand::Start, "start")
-                .await?;
+            let done = self.run(plan.node, AdminCommand::Start, "start").await?;
             last = done.to_string();
             let ours = has(AdminCommand::Stop).then_some(plan.node);
             self.ours.send_modify(|all| all.extend(ours));
@@ -97,7 +96,7 @@ impl RemoteNodes {
         plan.ok_or(ProcessError::Absent { node })
     }
 
-    async fn run_action(
+    async fn run(
         &self,
         node: Node,
         action: AdminCommand<'_>,
@@ -135,7 +134,7 @@ impl RemoteNodes {
         what: &'static str,
         state: ProcessState,
     ) -> Result<(), ProcessError> {
-        let done = self.run_action(node, action, what).await?;
+        let done = self.run(node, action, what).await?;
         self.set_state(node, state, done.to_string());
         Ok(())
     }
@@ -170,7 +169,7 @@ impl NodeHost for RemoteNodes {
                     // If this fails, the node cannot shut down, and `stop` fails too.
                     let _ = self.resume(node).await;
                 }
-                let done = self.run_action(node, AdminCommand::Stop, "stop").await;
+                let done = self.run(node, AdminCommand::Stop, "stop").await;
                 (node, done.map(|_| Exit::Code(0)))
             });
             join_all(stopped).await
@@ -191,7 +190,7 @@ impl NodeHost for RemoteNodes {
             }
             // The command always prints the whole log.
             let _ = std::fs::remove_file(self.output(plan, LOG));
-            if let Err(error) = self.run_action(node, AdminCommand::Logs, LOG).await {
+            if let Err(error) = self.run(node, AdminCommand::Logs, LOG).await {
                 tracing::warn!(%error, "a node's log could not be saved");
             }
         })
@@ -205,7 +204,7 @@ impl Processes for RemoteNodes {
         known.map_or(ProcessState::Absent, |known| known.state)
     }
 
-    fn kill(&self, node: Node) -> BoxFuture<'_, Result<KillInfo, ProcessError>> {
+    fn kill(&self, node: Node) -> ProcessFuture<'_, KillInfo> {
         Box::pin(async move {
             let plan = self.plan(node)?;
             // Another supervisor may restart the node at once, so watch it from the start.
@@ -214,7 +213,7 @@ impl Processes for RemoteNodes {
                     sleep(POLL_INTERVAL).await;
                 }
             });
-            let mut order = pin!(self.run_action(node, AdminCommand::Kill, "kill"));
+            let mut order = pin!(self.run(node, AdminCommand::Kill, "kill"));
             let (done, was_down) = tokio::select! {
                 done = &mut order => (done?, false),
                 () = &mut down => (order.await?, true),
@@ -232,7 +231,7 @@ impl Processes for RemoteNodes {
         })
     }
 
-    fn terminate(&self, node: Node, _: Duration) -> BoxFuture<'_, Result<KillInfo, ProcessError>> {
+    fn terminate(&self, node: Node, _: Duration) -> ProcessFuture<'_, KillInfo> {
         Box::pin(async move {
             let (pid, exit) = (0, Exit::Code(0));
             let state = ProcessState::Exited { pid, exit };
@@ -256,7 +255,7 @@ impl Processes for RemoteNodes {
         })
     }
 
-    fn restart(&self, node: Node) -> BoxFuture<'_, Result<u32, ProcessError>> {
+    fn restart(&self, node: Node) -> ProcessFuture<'_, u32> {
         Box::pin(async move {
             self.transition(node, AdminCommand::Start, "start", RUNNING)
                 .await?;
@@ -269,7 +268,7 @@ impl Processes for RemoteNodes {
         self.plan(node).map(drop)
     }
 
-    fn pause(&self, node: Node) -> BoxFuture<'_, Result<PauseInfo, ProcessError>> {
+    fn pause(&self, node: Node) -> ProcessFuture<'_, PauseInfo> {
         Box::pin(async move {
             let state = ProcessState::Stopped { pid: 0 };
             self.transition(node, AdminCommand::Pause, "pause", state)
@@ -282,7 +281,7 @@ impl Processes for RemoteNodes {
         })
     }
 
-    fn resume(&self, node: Node) -> BoxFuture<'_, Result<ResumeInfo, ProcessError>> {
+    fn resume(&self, node: Node) -> ProcessFuture<'_, ResumeInfo> {
         Box::pin(async move {
             let was_stopped = matches!(self.state(node), ProcessState::Stopped { .. });
             self.transition(node, AdminCommand::Resume, "resume", RUNNING)
@@ -296,9 +295,6 @@ impl Processes for RemoteNodes {
     }
 
     fn commanded(&self, node: Node) -> Option<String> {
-        self.nodes
-            .borrow()
-            .get(&node)
-            .map(|known| known.last.clone())
+        Some(self.nodes.borrow().get(&node)?.last.clone())
     }
 }

@@ -18,7 +18,7 @@ use tribunal_adapter::readiness::START_MARKER;
 use super::guardian::{Guardian, GuardianPipe};
 use super::inspect::ProcessTree;
 use super::mark;
-use super::place::{ENDS_WITH_PARENT, Sandbox};
+use super::sandbox::{ENDS_WITH_PARENT, Sandbox};
 use super::{NodeCommand, NodeSetup};
 
 pub(super) struct SpawnedNode {
@@ -27,7 +27,7 @@ pub(super) struct SpawnedNode {
     pub log_start: u64,
 }
 
-struct SpawnRequest {
+struct SpawnJob {
     command: NodeCommand,
     setup: NodeSetup,
     answer: oneshot::Sender<io::Result<SpawnedNode>>,
@@ -35,18 +35,18 @@ struct SpawnRequest {
 
 #[derive(Debug)]
 pub(super) struct Spawner {
-    requests: Option<mpsc::Sender<SpawnRequest>>,
+    requests: Option<mpsc::Sender<SpawnJob>>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl Spawner {
     pub fn new(guardian: Option<Arc<Guardian>>, mark_prefix: String) -> io::Result<Self> {
-        let (requests, inbox) = mpsc::channel::<SpawnRequest>();
+        let (requests, inbox) = mpsc::channel::<SpawnJob>();
         let serve = move || {
-            for (number, request) in (1_u64..).zip(inbox) {
+            for (number, job) in (1_u64..).zip(inbox) {
                 let mark = format!("{mark_prefix}{number}");
-                let spawned = spawn(&request, guardian.as_deref(), mark);
-                if let Err(Ok(mut unwanted)) = request.answer.send(spawned) {
+                let spawned = spawn(&job, guardian.as_deref(), mark);
+                if let Err(Ok(mut unwanted)) = job.answer.send(spawned) {
                     // The requester is gone, so nobody would ever stop the process.
                     let _ = unwanted.child.kill();
                     let _ = unwanted.child.wait();
@@ -67,7 +67,7 @@ impl Spawner {
         let (answer, answered) = oneshot::channel();
         let requests = self.requests.as_ref().ok_or_else(ended)?;
         requests
-            .send(SpawnRequest {
+            .send(SpawnJob {
                 command,
                 setup,
                 answer,
@@ -86,17 +86,11 @@ impl Drop for Spawner {
     }
 }
 
-fn spawn(
-    request: &SpawnRequest,
-    guardian: Option<&Guardian>,
-    mark: String,
-) -> io::Result<SpawnedNode> {
-    let command = &request.command;
-    let log = OpenOptions::new()
-        .create(true)
-        .append(true)
-        .open(&command.log)?;
-    if request.setup.marks_log && log.metadata()?.len() > 0 {
+fn spawn(job: &SpawnJob, guardian: Option<&Guardian>, mark: String) -> io::Result<SpawnedNode> {
+    let command = &job.command;
+    let mut options = OpenOptions::new();
+    let log = options.create(true).append(true).open(&command.log)?;
+    if job.setup.marks_log && log.metadata()?.len() > 0 {
         // Output after this line belongs to this start of the node.
         writeln!(&log, "{START_MARKER}")?;
     }
@@ -113,15 +107,15 @@ fn spawn(
         // In its own group, the node does not receive Ctrl-C from the terminal, and signals reach
         // all its children.
         .process_group(0);
-    if let Some(clock) = &request.setup.clock {
+    if let Some(clock) = &job.setup.clock {
         clock.give_to(&mut builder);
     }
     let announcer = guardian.and_then(Guardian::announcer);
     if announcer.is_none() && !ENDS_WITH_PARENT {
         return Err(io::Error::other("it could outlive the harness"));
     }
-    let sandbox = Sandbox::new(&request.setup)?;
-    let disk = request.setup.disk.as_ref();
+    let sandbox = Sandbox::new(&job.setup)?;
+    let disk = job.setup.disk.as_ref();
     let filter = disk.map(|disk| disk.serve()).transpose()?;
     // SAFETY: only async-signal-safe functions may run between fork and exec. These make a few
     // system calls and do not allocate.
@@ -146,7 +140,7 @@ fn spawn(
     }
     let child = child?;
     Ok(SpawnedNode {
-        tree: ProcessTree::new(child.id(), request.setup.namespace.as_deref(), mark),
+        tree: ProcessTree::new(child.id(), job.setup.namespace.as_deref(), mark),
         child,
         log_start,
     })

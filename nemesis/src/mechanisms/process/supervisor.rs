@@ -13,13 +13,14 @@ use super::child::{NodeProcess, last_lines_of};
 use super::guardian::Guardian;
 use super::inspect::{ProcessTree, ThreadCounts};
 use super::mark;
-use super::place::ENDS_WITH_PARENT;
+use super::sandbox::ENDS_WITH_PARENT;
 use super::spawn::Spawner;
 use super::{
     Exit, ExitEvent, ExitRequest, KillInfo, NodeCommand, NodeHost, NodeSetup, PauseInfo,
     ProcessError, ProcessState, ResumeInfo,
 };
 use crate::mechanisms::clock::FakeClock;
+use crate::mechanisms::control::ProcessFuture;
 use crate::mechanisms::disk::FaultyDisk;
 use crate::mechanisms::join::join_all;
 use crate::mechanisms::{BoxFuture, Processes};
@@ -78,11 +79,7 @@ impl Supervisor {
     }
 
     /// Starts a node and returns its process id. [`Processes::restart`] uses the same command.
-    pub fn start(
-        &self,
-        node: Node,
-        command: NodeCommand,
-    ) -> BoxFuture<'_, Result<u32, ProcessError>> {
+    pub fn start(&self, node: Node, command: NodeCommand) -> ProcessFuture<'_, u32> {
         self.start_at(node, command, NodeSetup::default())
     }
 
@@ -92,7 +89,7 @@ impl Supervisor {
         node: Node,
         command: NodeCommand,
         setup: NodeSetup,
-    ) -> BoxFuture<'_, Result<u32, ProcessError>> {
+    ) -> ProcessFuture<'_, u32> {
         Box::pin(self.start_one(node, command, setup, ExitRequest::Nothing))
     }
 
@@ -130,18 +127,13 @@ impl Supervisor {
 
     /// Shuts down a node: with SIGTERM, and after `grace` with SIGKILL. Continues a paused node
     /// first. Does nothing if the node is already dead.
-    pub fn stop(&self, node: Node, grace: Duration) -> BoxFuture<'_, Result<Exit, ProcessError>> {
+    pub fn stop(&self, node: Node, grace: Duration) -> ProcessFuture<'_, Exit> {
         Box::pin(self.stop_by(self.stop_signal(node), node, grace))
     }
 
-    async fn stop_by(
-        &self,
-        signal: Signal,
-        node: Node,
-        grace: Duration,
-    ) -> Result<Exit, ProcessError> {
+    async fn stop_by(&self, by: Signal, node: Node, grace: Duration) -> Result<Exit, ProcessError> {
         let child = self.child(node)?;
-        for signal in [signal, Signal::SIGCONT] {
+        for signal in [by, Signal::SIGCONT] {
             match child.signal(signal, Some(ExitRequest::Stop)) {
                 Ok(()) | Err(Errno::ESRCH) => {}
                 Err(source) => return Err(ProcessError::Signal { node, source }),
@@ -237,7 +229,7 @@ impl Processes for Supervisor {
             .map_or(ProcessState::Absent, |child| child.state())
     }
 
-    fn kill(&self, node: Node) -> BoxFuture<'_, Result<KillInfo, ProcessError>> {
+    fn kill(&self, node: Node) -> ProcessFuture<'_, KillInfo> {
         Box::pin(async move {
             let child = self.living(node)?;
             self.send(&child, Signal::SIGKILL, Some(ExitRequest::Kill))
@@ -246,7 +238,7 @@ impl Processes for Supervisor {
         })
     }
 
-    fn kill_main(&self, node: Node) -> BoxFuture<'_, Result<KillInfo, ProcessError>> {
+    fn kill_main(&self, node: Node) -> ProcessFuture<'_, KillInfo> {
         Box::pin(async move {
             let child = self.living(node)?;
             let sent = child.kill_main();
@@ -255,11 +247,7 @@ impl Processes for Supervisor {
         })
     }
 
-    fn terminate(
-        &self,
-        node: Node,
-        grace: Duration,
-    ) -> BoxFuture<'_, Result<KillInfo, ProcessError>> {
+    fn terminate(&self, node: Node, grace: Duration) -> ProcessFuture<'_, KillInfo> {
         Box::pin(async move {
             let pid = self.living(node)?.pid;
             // Nodes that must be killed to stop all of them can still shut down one by one.
@@ -280,7 +268,7 @@ impl Processes for Supervisor {
         self.lock().get(&node)?.setup.disk.clone()
     }
 
-    fn run_for(&self, node: Node, time: Duration) -> BoxFuture<'_, Result<Duration, ProcessError>> {
+    fn run_for(&self, node: Node, time: Duration) -> ProcessFuture<'_, Duration> {
         Box::pin(async move {
             let tree = Arc::clone(&self.living(node)?.tree);
             let ran = tokio::task::spawn_blocking(move || tree.run_for(time)).await;
@@ -292,11 +280,7 @@ impl Processes for Supervisor {
         self.child(node).ok()?.tree.cpu_time()
     }
 
-    fn limit_files(
-        &self,
-        node: Node,
-        is_limited: bool,
-    ) -> BoxFuture<'_, Result<usize, ProcessError>> {
+    fn limit_files(&self, node: Node, is_limited: bool) -> ProcessFuture<'_, usize> {
         Box::pin(async move {
             let tree = Arc::clone(&self.living(node)?.tree);
             let limit = move || match is_limited {
@@ -328,11 +312,11 @@ impl Processes for Supervisor {
         })
     }
 
-    fn restart(&self, node: Node) -> BoxFuture<'_, Result<u32, ProcessError>> {
+    fn restart(&self, node: Node) -> ProcessFuture<'_, u32> {
         Box::pin(self.restart(node, ExitRequest::Nothing))
     }
 
-    fn restart_in_doubt(&self, node: Node) -> BoxFuture<'_, Result<u32, ProcessError>> {
+    fn restart_in_doubt(&self, node: Node) -> ProcessFuture<'_, u32> {
         Box::pin(self.restart(node, ExitRequest::Try))
     }
 
@@ -341,7 +325,7 @@ impl Processes for Supervisor {
         self.living(node).map(|child| child.expect(asked))
     }
 
-    fn pause(&self, node: Node) -> BoxFuture<'_, Result<PauseInfo, ProcessError>> {
+    fn pause(&self, node: Node) -> ProcessFuture<'_, PauseInfo> {
         Box::pin(async move {
             let child = self.living(node)?;
             let deadline = Instant::now() + CONFIRM;
@@ -375,7 +359,7 @@ impl Processes for Supervisor {
         })
     }
 
-    fn resume(&self, node: Node) -> BoxFuture<'_, Result<ResumeInfo, ProcessError>> {
+    fn resume(&self, node: Node) -> ProcessFuture<'_, ResumeInfo> {
         Box::pin(async move {
             let child = self.living(node)?;
             let late = || unconfirmed(node, "running");
@@ -454,9 +438,8 @@ async fn until_counts(
     let deadline = Instant::now() + limit;
     loop {
         let tree = Arc::clone(tree);
-        let seen = tokio::task::spawn_blocking(move || tree.census())
-            .await
-            .ok()?;
+        let census = tokio::task::spawn_blocking(move || tree.census());
+        let seen = census.await.ok()?;
         if wanted(&seen) {
             return Some(seen);
         }

@@ -145,11 +145,8 @@ pub fn remove() {
 /// The device belongs to the namespace of the thread that opens the file.
 fn open_tun(stays: bool) -> Result<File> {
     let mut options = OpenOptions::new();
-    options
-        .read(true)
-        .write(true)
-        .custom_flags(libc::O_NONBLOCK);
-    let tun = options.open("/dev/net/tun")?;
+    options.custom_flags(libc::O_NONBLOCK);
+    let tun = options.read(true).write(true).open("/dev/net/tun")?;
     let mut request = if_request(DEVICE);
     request.ifr_ifru.ifru_flags =
         (libc::IFF_TUN | libc::IFF_NO_PI | libc::IFF_VNET_HDR) as libc::c_short;

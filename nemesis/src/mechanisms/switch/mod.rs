@@ -22,7 +22,7 @@
 //! | `rules` | decides what happens to the packets of a link |
 //! | `packet` | reads and writes packets |
 //!
-//! The harness must run in its own namespaces: see [`inside`](crate::inside).
+//! The harness must run in its own namespaces: see [`netns`](crate::netns).
 //!
 //! After a cut, TCP stays silent until its next retransmission, for another third of the cut's
 //! length. To avoid that, the switch keeps the first missing packet of every stopped connection and
@@ -83,17 +83,17 @@ fn address_in(network: u16, node: Node) -> Ipv4Addr {
 
 impl Switch {
     /// Creates the network with the number 0. The process must run in its own namespaces; see
-    /// [`inside`](crate::inside).
+    /// [`netns`](crate::netns).
     ///
     /// # Errors
     ///
     /// If the kernel refuses a step.
-    pub fn lay(nodes: &[Node]) -> io::Result<Switch> {
-        Switch::lay_numbered(0, nodes)
+    pub fn set_up(nodes: &[Node]) -> io::Result<Switch> {
+        Switch::set_up_numbered(0, nodes)
     }
 
-    /// Like [`Switch::lay`]. Networks with different numbers have different addresses.
-    pub fn lay_numbered(network: u16, nodes: &[Node]) -> io::Result<Switch> {
+    /// Like [`Switch::set_up`]. Networks with different numbers have different addresses.
+    pub fn set_up_numbered(network: u16, nodes: &[Node]) -> io::Result<Switch> {
         let kind = device::usable()?;
         let far_side = device::far_side(kind)?;
         device::remove();
@@ -101,7 +101,7 @@ impl Switch {
         let made = thread::scope(|scope| {
             let make = |node: &Node| {
                 let (node, far_side) = (*node, &far_side);
-                scope.spawn(move || create_netns(address_in(network, node), kind, far_side))
+                scope.spawn(move || new_netns(address_in(network, node), kind, far_side))
             };
             let making: Vec<_> = nodes.iter().map(make).collect();
             let made = making.into_iter().map(|room| {
@@ -124,6 +124,16 @@ impl Switch {
             network,
             netns,
         })
+    }
+
+    #[doc(hidden)] // former name
+    pub fn lay(nodes: &[Node]) -> io::Result<Switch> {
+        Switch::set_up(nodes)
+    }
+
+    #[doc(hidden)] // former name
+    pub fn lay_numbered(network: u16, nodes: &[Node]) -> io::Result<Switch> {
+        Switch::set_up_numbered(network, nodes)
     }
 
     /// The address of a node.
@@ -165,11 +175,7 @@ impl Switch {
     }
 }
 
-fn create_netns(
-    address: Ipv4Addr,
-    kind: Kind,
-    far_side: &OwnedFd,
-) -> io::Result<(NodeNetns, Port)> {
+fn new_netns(address: Ipv4Addr, kind: Kind, far_side: &OwnedFd) -> io::Result<(NodeNetns, Port)> {
     unshare(CloneFlags::CLONE_NEWNET)?;
     let port = Port::open(kind, address, far_side, true)?;
     let probes = UdpSocket::bind((address, PROBE_PORT))?;
@@ -194,14 +200,9 @@ impl Network for Switch {
         self.fabric.heal_all();
     }
 
-    fn treat(
-        &self,
-        link: Link,
-        how: FaultKind,
-        strength: Option<Strength>,
-    ) -> Result<(), LinkError> {
+    fn treat(&self, link: Link, how: FaultKind, level: Option<Strength>) -> Result<(), LinkError> {
         self.fabric
-            .with_rules(link, |rules| rules.netem.set(how, strength))?;
+            .with_rules(link, |rules| rules.netem.set(how, level))?;
         self.fabric.pass_segments(link.from);
         Ok(())
     }

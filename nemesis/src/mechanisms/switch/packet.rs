@@ -4,7 +4,6 @@
 
 use super::device::HEADER;
 
-/// Where the IP packet begins.
 const IP: usize = HEADER;
 
 const TCP: u8 = 6;
@@ -166,7 +165,6 @@ impl TcpSegment {
         Some(ended)
     }
 
-    /// Writes both checksums.
     fn fill_checksums(self, packet: &mut [u8]) {
         packet[..HEADER].fill(0);
         packet[IP + 10..IP + 12].fill(0);

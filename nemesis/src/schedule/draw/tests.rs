@@ -217,7 +217,7 @@ fn only_what_is_allowed_is_drawn() {
 
 #[test]
 fn faults_on_links_never_hide_each_other() {
-    let faults = [FaultKind::USUAL, FaultKind::ON_PACKETS].concat();
+    let faults = [FaultKind::DEFAULT, FaultKind::ON_PACKETS].concat();
     for (nodes, seconds) in [(3, 20), (3, 60), (5, 20)] {
         let duration = Duration::from_secs(seconds);
         let mut options = ScheduleOptions::new(&faults, &[], nodes, duration);
@@ -294,7 +294,7 @@ fn what_is_asked_of_the_cluster_is_drawn_beside_everything_else() {
 fn everything_there_is_gets_drawn() {
     let mut seen = std::collections::BTreeSet::new();
     for seed in 0..200 {
-        let options = ScheduleOptions::new(FaultKind::USUAL, LEADER, 5, Duration::from_secs(20));
+        let options = ScheduleOptions::new(FaultKind::DEFAULT, LEADER, 5, Duration::from_secs(20));
         for fault in draw(seed, &options).unwrap().faults {
             let size = match &fault.targets {
                 Targets::Nodes(nodes) => nodes.len().to_string(),
@@ -315,7 +315,7 @@ fn everything_there_is_gets_drawn() {
 fn every_node_is_hit_by_every_kind_of_fault() {
     let missed = |nodes: usize, recovery: u64| {
         let of_seed = |seed| {
-            let usual = FaultKind::USUAL;
+            let usual = FaultKind::DEFAULT;
             let mut options = ScheduleOptions::new(usual, LEADER, nodes, Duration::from_secs(20));
             options.recovery = Duration::from_secs(recovery);
             if recovery > 0 {
@@ -418,23 +418,23 @@ fn asking_for_one_more_kind_leaves_the_times_of_links_as_they_are() {
 #[test]
 fn what_cannot_be_is_refused() {
     let refused = |options: ScheduleOptions| draw(1, &options).unwrap_err().to_string();
-    let lone = ScheduleOptions::new(FaultKind::USUAL, LEADER, 1, Duration::from_secs(20));
+    let lone = ScheduleOptions::new(FaultKind::DEFAULT, LEADER, 1, Duration::from_secs(20));
     expect!["expected a target of partition that fits 1 node, found isolate-one, isolate-leader, majority-minority, halves, bridge"]
         .assert_eq(&refused(lone));
     let linked = ScheduleOptions::new(&[FaultKind::Delay], &[], 1, Duration::from_secs(20));
     expect!["expected a target of delay that fits 1 node, found one, minority, majority, all"]
         .assert_eq(&refused(linked));
-    let short = ScheduleOptions::new(FaultKind::USUAL, LEADER, 5, Duration::from_millis(200));
+    let short = ScheduleOptions::new(FaultKind::DEFAULT, LEADER, 5, Duration::from_millis(200));
     expect!["expected a load time of at least 0.248s, so that a fault fits, found 0.2s"]
         .assert_eq(&refused(short));
-    let mut dense = ScheduleOptions::new(FaultKind::USUAL, LEADER, 5, Duration::from_secs(20));
+    let mut dense = ScheduleOptions::new(FaultKind::DEFAULT, LEADER, 5, Duration::from_secs(20));
     dense.interval = Some(Duration::from_secs(1));
     dense.lasts = Some(Duration::from_secs(1));
     expect![
         "expected a mean interval between faults of more than the mean fault duration, 1s, found 1s"
     ]
     .assert_eq(&refused(dense));
-    let mut long = ScheduleOptions::new(FaultKind::USUAL, LEADER, 5, Duration::from_secs(20));
+    let mut long = ScheduleOptions::new(FaultKind::DEFAULT, LEADER, 5, Duration::from_secs(20));
     long.lasts = Some(Duration::from_secs(30));
     expect!["expected a mean fault duration of at most 16.143s, found 30s"]
         .assert_eq(&refused(long));
@@ -442,7 +442,7 @@ fn what_cannot_be_is_refused() {
 
 #[test]
 fn a_seed_gives_this_very_schedule() {
-    let options = ScheduleOptions::new(FaultKind::USUAL, LEADER, 5, Duration::from_secs(12));
+    let options = ScheduleOptions::new(FaultKind::DEFAULT, LEADER, 5, Duration::from_secs(12));
     expect![[r#"
         {
           "seed": 7,
@@ -543,8 +543,8 @@ fn a_short_run_has_room_for_the_usual_faults() {
     for seed in 0..300 {
         for nodes in [3, 5] {
             let duration = Duration::from_secs(2);
-            let options = ScheduleOptions::new(FaultKind::USUAL, LEADER, nodes, duration);
-            assert_eq!(draw(seed, &options).unwrap().kinds(), FaultKind::USUAL);
+            let options = ScheduleOptions::new(FaultKind::DEFAULT, LEADER, nodes, duration);
+            assert_eq!(draw(seed, &options).unwrap().kinds(), FaultKind::DEFAULT);
         }
     }
 }

@@ -28,7 +28,6 @@ const PORT: u16 = 7000;
 /// The environment variable with the workload, which decides what an operation is called.
 const WORKLOAD: &str = "TRIBUNAL_MAELSTROM";
 
-/// A message between two processes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Message {
     src: String,
@@ -46,7 +45,6 @@ impl Message {
         Message { src, dest, body }
     }
 
-    /// The reply to this message.
     fn reply(&self, mut body: Json) -> Message {
         body["in_reply_to"] = self.body.get("msg_id").cloned().unwrap_or_default();
         Message::new(&self.dest, &self.src, body)
@@ -94,7 +92,6 @@ pub(super) fn client(access: Access, address: &str) -> OpHandler {
     })
 }
 
-/// What a workload calls an operation.
 fn request_body(workload: &str, op: &DriverOp) -> Result<Json, OpError> {
     let (key, value) = (&op.key, &op.value);
     let pair = |place: usize| match value {
@@ -160,10 +157,8 @@ fn call(
         _ => OpError::Unknown(format!("no answer: {error}")),
     };
     let request = Message::new(name, "", body).line();
-    stream
-        .get_mut()
-        .write_all(request.as_bytes())
-        .map_err(unknown)?;
+    let sent = stream.get_mut().write_all(request.as_bytes());
+    sent.map_err(unknown)?;
     loop {
         let mut line = String::new();
         if stream.read_line(&mut line).map_err(unknown)? == 0 {

@@ -56,7 +56,6 @@ struct NodeBridge {
     requests: Mutex<HashMap<String, ClientRequests>>,
 }
 
-/// What a client has asked.
 #[derive(Default)]
 struct ClientRequests {
     /// The last msg_id.
@@ -89,10 +88,8 @@ pub fn run(arguments: &[String]) -> io::Result<bool> {
         let why = format!("expected --topology to be one of {known}, not `{topology}`");
         return Err(io::Error::other(why));
     }
-    let peers: Vec<(&str, &str)> = peers
-        .split(',')
-        .filter_map(|it| it.split_once('='))
-        .collect();
+    let peers = peers.split(',').filter_map(|it| it.split_once('='));
+    let peers: Vec<(&str, &str)> = peers.collect();
     let copy = create_input_log()?;
     let mut child = Command::new(&program[0])
         .args(&program[1..])
@@ -100,11 +97,8 @@ pub fn run(arguments: &[String]) -> io::Result<bool> {
         .stdout(Stdio::piped())
         .spawn()
         .unwrap_or_else(|error| {
-            eprintln!(
-                "cannot start {}: {}",
-                program[0],
-                explain_spawn(&program[0], &error)
-            );
+            let why = explain_spawn(&program[0], &error);
+            eprintln!("cannot start {}: {why}", program[0]);
             std::process::exit(1)
         });
     let (input, output) = (child.stdin.take(), child.stdout.take());
@@ -336,10 +330,7 @@ impl NodeBridge {
                     continue;
                 }
                 clients.insert(message.src.clone(), back.try_clone()?);
-                known = NAMES
-                    .iter()
-                    .all(|name| *name != message.src)
-                    .then(|| message.src.clone());
+                known = (!NAMES.contains(&&*message.src)).then(|| message.src.clone());
             }
             if let (Some(client), Some(number)) = (&known, message.body.get("msg_id")) {
                 let mut requests = self.requests.lock().unwrap_or_else(PoisonError::into_inner);
@@ -365,16 +356,11 @@ fn spawn_link(address: &str) -> SyncSender<TimedLine> {
         let mut stream: Option<TcpStream> = None;
         for (at, line) in due {
             thread::sleep(at.saturating_duration_since(Instant::now()));
-            if stream.is_none() {
-                let opened = address
-                    .as_ref()
-                    .map(|at| TcpStream::connect_timeout(at, DIAL_TIMEOUT));
-                stream = opened.ok().and_then(Result::ok);
+            if let (None, Ok(address)) = (&stream, &address) {
+                stream = TcpStream::connect_timeout(address, DIAL_TIMEOUT).ok();
                 stream.as_ref().map(|stream| stream.set_nodelay(true));
             }
-            let sent = stream
-                .as_mut()
-                .map(|stream| stream.write_all(line.as_bytes()));
+            let sent = stream.as_mut().map(|to| to.write_all(line.as_bytes()));
             if sent.is_some_and(|sent| sent.is_err()) {
                 stream = None;
             }
@@ -385,7 +371,6 @@ fn spawn_link(address: &str) -> SyncSender<TimedLine> {
 
 const TOPOLOGIES: [&str; 7] = ["grid", "line", "tree", "tree2", "tree3", "tree4", "total"];
 
-/// The neighbours of each node.
 fn topology_of(topology: &str, names: &[&str]) -> Json {
     let count = names.len();
     let width = (count as f64).sqrt().ceil() as usize;

@@ -22,7 +22,6 @@ pub(super) const ALL: &str = "services";
 /// How long to wait before connecting again to a node that is down.
 const REDIAL: Duration = Duration::from_millis(100);
 
-/// The copies of `lww-kv`.
 const COPIES: usize = 2;
 
 /// How many states of `seq-kv` a node can meet, as in Maelstrom.
@@ -77,7 +76,6 @@ fn answer(mut stream: TcpStream, services: &Mutex<KvServices>) -> std::io::Resul
     Ok(())
 }
 
-/// The number of the error, and what it says.
 type KvError = (u32, &'static str);
 
 type KvResult = Result<Json, KvError>;

@@ -18,7 +18,6 @@ use crate::shipped::{HostPort, OpError, connect};
 /// The version of the protocol that everybody speaks, 3.0.
 const VERSION: i32 = 3 << 16;
 
-/// The longest message that is read.
 const MESSAGE_BYTES_MAX: usize = 1 << 28;
 
 /// A connection after its login.
@@ -54,22 +53,15 @@ impl From<io::Error> for PgError {
 
 impl PgConnection {
     /// Logs in.
-    pub fn open(
-        at: &HostPort,
-        user: &str,
-        password: &str,
-        database: &str,
-    ) -> Result<Self, OpError> {
+    pub fn open(at: &HostPort, user: &str, password: &str, db: &str) -> Result<Self, OpError> {
         let stream = BufReader::new(connect(at)?);
         let mut connection = PgConnection {
             stream,
             is_lost: false,
         };
-        let login = connection.log_in(user, password, database);
-        login.map_err(|failure| match failure {
-            PgError::Refused(_, why) | PgError::Lost(why) => {
-                OpError::Failed(format!("no login: {why}"))
-            }
+        let login = connection.log_in(user, password, db);
+        login.map_err(|(PgError::Refused(_, why) | PgError::Lost(why))| {
+            OpError::Failed(format!("no login: {why}"))
         })?;
         Ok(connection)
     }
@@ -90,9 +82,8 @@ impl PgConnection {
         .concat();
         self.send(None, &hello)?;
         let mut nonce = [0; 18];
-        SysRng
-            .try_fill_bytes(&mut nonce)
-            .map_err(io::Error::other)?;
+        let filled = SysRng.try_fill_bytes(&mut nonce);
+        filled.map_err(io::Error::other)?;
         let scram = ScramLogin::new("", password, &STANDARD.encode(nonce));
         let mut expected = None;
         loop {
@@ -167,10 +158,8 @@ impl PgConnection {
     /// Sends a message; the first of all has no kind.
     fn send(&mut self, kind: Option<u8>, body: &[u8]) -> io::Result<()> {
         let length = (body.len() as i32 + 4).to_be_bytes();
-        let kind = kind.as_slice();
-        self.stream
-            .get_mut()
-            .write_all(&[kind, &length, body].concat())
+        let message = [kind.as_slice(), &length, body].concat();
+        self.stream.get_mut().write_all(&message)
     }
 
     fn receive(&mut self) -> Result<(u8, Vec<u8>), PgError> {
@@ -187,7 +176,6 @@ impl PgConnection {
     }
 }
 
-/// The text up to the byte that ends it.
 fn c_string(body: &[u8]) -> String {
     let text = body.split(|byte| *byte == 0).next().unwrap_or_default();
     String::from_utf8_lossy(text).into_owned()

@@ -42,7 +42,6 @@ impl Outgoing {
     }
 }
 
-/// A node that has reached the place of its crash.
 pub(super) struct PendingCrash {
     place: CrashPoint,
     /// The queue of the last answer, if the last output was one.

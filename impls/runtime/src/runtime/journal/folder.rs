@@ -112,9 +112,8 @@ impl DataFolder {
 
     pub(super) fn read(&self, name: &str) -> Result<Vec<u8>, JournalError> {
         let path = self.path(name);
-        self.disk
-            .read(&path)
-            .map_err(JournalError::io("read", &path))
+        let bytes = self.disk.read(&path);
+        bytes.map_err(JournalError::io("read", &path))
     }
 
     /// Reads a file, and checks that its preamble has this kind and the folder's owner.
@@ -152,8 +151,8 @@ impl DataFolder {
         self.sync()
     }
 
-    /// Removes files. This is durable only after the next [`DataFolder::sync`], but the files are never
-    /// needed again, so they may reappear.
+    /// Removes files. This is durable only after the next [`DataFolder::sync`], but the files are
+    /// never needed again, so they may reappear.
     pub(super) fn remove(&self, name: &str) -> Result<(), JournalError> {
         let path = self.path(name);
         let removed = self.disk.remove(&path);
@@ -187,17 +186,14 @@ impl DataFolder {
 
     pub(super) fn append(&self, name: &str) -> Result<Box<dyn DiskFile>, JournalError> {
         let path = self.path(name);
-        self.disk
-            .append(&path)
-            .map_err(JournalError::io("open", &path))
+        let file = self.disk.append(&path);
+        file.map_err(JournalError::io("open", &path))
     }
 }
 
 /// Creates a folder and missing ones above it. Returns the folders in which one was created.
 fn create_all(disk: &dyn Disk, path: &Path) -> io::Result<Vec<PathBuf>> {
-    let missing = path
-        .ancestors()
-        .take_while(|folder| !disk.is_folder(folder));
+    let missing = path.ancestors().take_while(|it| !disk.is_folder(it));
     let missing: Vec<&Path> = missing.collect();
     let mut created_in = Vec::new();
     for folder in missing.into_iter().rev() {
@@ -223,7 +219,6 @@ fn is_not_ours(error: &io::Error) -> bool {
 /// The extension of an incomplete file.
 pub(super) const TEMPORARY: &str = ".tmp";
 
-/// A file with a valid preamble.
 pub(super) struct CheckedFile {
     pub path: PathBuf,
     pub bytes: Vec<u8>,

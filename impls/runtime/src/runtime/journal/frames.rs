@@ -24,7 +24,6 @@ const MARKER: [u8; 4] = *b"TRBF";
 const END: u8 = 0xe5;
 const SECTOR: usize = 512;
 
-/// The content at a position of the journal.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum FrameRead<'a> {
     Frame {
@@ -156,11 +155,8 @@ fn find_later(bytes: &[u8], sequence: u64) -> Option<(usize, u64)> {
 /// Whether an incomplete header can belong to frame `sequence`, of any length.
 fn begins_a_header(piece: &[u8], sequence: u64) -> bool {
     let same = |from: usize, expected: &[u8]| {
-        piece
-            .iter()
-            .skip(from)
-            .zip(expected)
-            .all(|(byte, expected)| byte == expected)
+        let mut pairs = piece.iter().skip(from).zip(expected);
+        pairs.all(|(byte, expected)| byte == expected)
     };
     same(0, &MARKER) && same(8, &sequence.to_le_bytes())
 }

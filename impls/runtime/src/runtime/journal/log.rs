@@ -34,7 +34,7 @@ pub(in crate::runtime) struct DynJournal {
 impl DynJournal {
     /// Opens a data folder like [`Journal::open_on`](super::Journal::open_on), and reads it into
     /// the empty memory of a machine.
-    pub(in crate::runtime) fn open(
+    pub fn open(
         disk: Arc<dyn Disk>,
         path: &Path,
         identity: &Identity,
@@ -42,23 +42,21 @@ impl DynJournal {
         mut memory: Box<dyn DynDurable>,
     ) -> Result<Self, JournalError> {
         let folder = DataFolder::open(disk, path, identity, settings.mutant)?;
-        let mut generations = FolderListing::list(&folder, path)?;
-        let incarnation = generations.read_incarnation(&folder)?;
-        if generations.generations(JOURNAL).count() + generations.generations(CHECKPOINT).count()
-            == 0
-        {
+        let mut listing = FolderListing::list(&folder, path)?;
+        let incarnation = listing.read_incarnation(&folder)?;
+        if listing.generations(JOURNAL).count() + listing.generations(CHECKPOINT).count() == 0 {
             if incarnation.is_some() {
                 let gone = "the node was started before, but its journal is missing";
                 return Err(JournalError::damaged(path, 0, gone));
             }
             folder.replace(&file_name(JOURNAL, 0), &folder.preamble(JOURNAL, 1))?;
-            generations = FolderListing::list(&folder, path)?;
+            listing = FolderListing::list(&folder, path)?;
         }
-        let generation = generations.newest();
-        let (side_file, bytes) = SideFile::open(&folder, &generations)?;
+        let generation = listing.newest();
+        let (side_file, bytes) = SideFile::open(&folder, &listing)?;
         let read = read_bulk(bytes, || read_generation(&folder, generation, &mut *memory))?;
         let path = folder.path(&file_name(JOURNAL, generation));
-        generations.check_unfinished(&folder)?;
+        listing.check_unfinished(&folder)?;
         if incarnation.is_none() && (generation > 0 || read.frames > 0) {
             let why = "the node has written data before, but the number of its starts is missing";
             return Err(JournalError::damaged(&folder.path(INCARNATION), 0, why));
@@ -95,15 +93,14 @@ impl DynJournal {
                 torn_bytes: read.torn_bytes,
             },
         };
-        journal.finish_recovery(&generations)?;
+        journal.finish_recovery(&listing)?;
         Ok(journal)
     }
 
     /// Syncs the data that recovery trusted, deletes unused files, and counts the start.
-    fn finish_recovery(&mut self, generations: &FolderListing) -> Result<(), JournalError> {
-        self.file
-            .sync()
-            .map_err(JournalError::io("sync", &self.path))?;
+    fn finish_recovery(&mut self, listing: &FolderListing) -> Result<(), JournalError> {
+        let synced = self.file.sync();
+        synced.map_err(JournalError::io("sync", &self.path))?;
         if self.generation > 0 {
             let checkpoint = file_name(CHECKPOINT, self.generation);
             let path = self.folder.path(&checkpoint);
@@ -112,7 +109,7 @@ impl DynJournal {
         }
         // The replacement's name must be durable before the old files go, or both could disappear.
         self.folder.sync()?;
-        for superfluous in generations.stale_files() {
+        for superfluous in listing.stale_files() {
             self.folder.remove(&superfluous)?;
         }
         let incarnation = self.recovery.incarnation;
@@ -124,18 +121,14 @@ impl DynJournal {
         self.folder.replace(INCARNATION, &bytes)
     }
 
-    pub(in crate::runtime) fn append(
-        &mut self,
-        persists: &[&dyn AnyValue],
-    ) -> Result<(), JournalError> {
+    pub fn append(&mut self, persists: &[&dyn AnyValue]) -> Result<(), JournalError> {
         let write = || encode(&self.path, persists);
         let (payload, bulk) = write_bulk(self.side_file.length, write);
         let payload = payload?;
         self.side_file.append(&self.folder, &bulk)?;
         let frame = frames::encode(self.sequence, &payload);
-        self.file
-            .write(&frame)
-            .map_err(JournalError::io("write", &self.path))?;
+        let written = self.file.write(&frame);
+        written.map_err(JournalError::io("write", &self.path))?;
         let synced = match self.file.sync() {
             Err(_) if self.settings.mutant == Some(Mutant::SyncRetried) => self.file.sync(),
             first => first,
@@ -149,11 +142,11 @@ impl DynJournal {
         Ok(())
     }
 
-    pub(in crate::runtime) fn checkpoint_is_due(&self) -> bool {
+    pub fn checkpoint_is_due(&self) -> bool {
         self.bytes > self.bytes_max
     }
 
-    pub(in crate::runtime) fn checkpoint(&mut self) -> Result<(), JournalError> {
+    pub fn checkpoint(&mut self) -> Result<(), JournalError> {
         let next = self.generation + 1;
         let journal = self.folder.preamble(JOURNAL, self.sequence);
         self.folder.replace(&file_name(JOURNAL, next), &journal)?;
@@ -186,9 +179,7 @@ impl DynJournal {
 /// The format of a list of lists of records, which begins with its length.
 fn encode(path: &Path, persists: &[&dyn AnyValue]) -> Result<Vec<u8>, JournalError> {
     let length = postcard::to_extend(&persists.len(), Vec::new());
-    let bytes = persists
-        .iter()
-        .fold(length, |bytes, persist| persist.write(bytes?));
+    let bytes = persists.iter().fold(length, |bytes, it| it.write(bytes?));
     check_size(path, bytes)
 }
 

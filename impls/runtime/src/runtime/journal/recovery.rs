@@ -23,7 +23,7 @@ pub(super) struct GenerationScan {
     pub(super) last_frame: Vec<u8>,
 }
 
-/// Reads a generation into an empty memory.
+/// Reads a generation into an empty state.
 pub(super) fn read_generation(
     folder: &DataFolder,
     generation: u64,
@@ -75,7 +75,6 @@ pub(super) fn read_generation(
     Ok(read)
 }
 
-/// The files in a folder.
 #[derive(Debug, Default)]
 pub(super) struct FolderListing {
     /// The kind and generation of each complete file.
@@ -110,7 +109,6 @@ impl FolderListing {
         Ok(found)
     }
 
-    /// The generations that have a file of this kind.
     pub(super) fn generations(&self, kind: &'static str) -> impl Iterator<Item = u64> {
         let files = self.numbered.iter().filter(move |file| file.0 == kind);
         files.map(|(_, generation)| *generation)

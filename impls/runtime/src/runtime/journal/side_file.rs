@@ -28,15 +28,12 @@ impl SideFile {
     /// Opens the existing file, and returns its content.
     pub(super) fn open(
         folder: &DataFolder,
-        generations: &FolderListing,
+        listing: &FolderListing,
     ) -> Result<(Self, Vec<u8>), JournalError> {
-        let generation = generations.newest();
+        let generation = listing.newest();
         let mut side = SideFile::empty(generation);
         let mut bytes = Vec::new();
-        if generations
-            .generations(BULK)
-            .any(|found| found == generation)
-        {
+        if listing.generations(BULK).any(|found| found == generation) {
             bytes = folder.read(&side.name)?;
             side.file = Some(folder.append(&side.name)?);
             side.length = bytes.len() as u64;

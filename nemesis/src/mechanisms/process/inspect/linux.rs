@@ -1,7 +1,7 @@
 //! Finds the processes of a node in `/proc`.
 //!
 //! A node consists of all descendants of its command, whatever their group or session: PostgreSQL
-//! gives each of its processes a separate one. The node's first process adopts orphans (`place`),
+//! gives each of its processes a separate one. The node's first process adopts orphans (`sandbox`),
 //! so parents lead to it while it lives. Processes with the node's mark in their environment, or in
 //! its own network namespace, belong to it too.
 //!
@@ -222,9 +222,8 @@ fn select_members(
         all.iter().partition(|it| is_ours(it));
     let mut parents: BTreeSet<u32> = found.iter().map(|process| process.pid).collect();
     loop {
-        let (children, rest): (Vec<ProcStat>, Vec<ProcStat>) = others
-            .into_iter()
-            .partition(|process| parents.contains(&process.parent));
+        let is_child = |process: &ProcStat| parents.contains(&process.parent);
+        let (children, rest): (Vec<_>, Vec<_>) = others.into_iter().partition(is_child);
         if children.is_empty() {
             return found;
         }
@@ -251,17 +250,14 @@ impl ProcStat {
         let (pid, _) = text.split_once(' ')?;
         let fields = text.get(text.rfind(')')? + 1..)?;
         let fields: Vec<&str> = fields.split_ascii_whitespace().collect();
+        let times = fields.get(11..15)?.iter();
         Some(ProcStat {
             pid: pid.parse().ok()?,
             state: fields.first()?.chars().next()?,
             parent: fields.get(1)?.parse().ok()?,
             group: fields.get(2)?.parse().ok()?,
             started: fields.get(19)?.parse().ok()?,
-            ticks: fields
-                .get(11..15)?
-                .iter()
-                .flat_map(|it| it.parse::<u64>())
-                .sum(),
+            ticks: times.flat_map(|it| it.parse::<u64>()).sum(),
         })
     }
 

@@ -24,7 +24,7 @@ pub(in crate::process) struct ProcessTree {
 }
 
 impl ProcessTree {
-    pub fn of(first: u32, _: Option<&OwnedFd>, _: String) -> ProcessTree {
+    pub fn new(first: u32, _: Option<&OwnedFd>, _: String) -> ProcessTree {
         ProcessTree {
             group: first,
             released: AtomicBool::new(false),
@@ -35,7 +35,7 @@ impl ProcessTree {
         self.released.store(true, Ordering::Relaxed);
     }
 
-    pub fn look(&self) {}
+    pub fn scan(&self) {}
 
     pub fn send(&self, signal: Signal) {
         if !self.released.load(Ordering::Relaxed) {
@@ -43,7 +43,7 @@ impl ProcessTree {
         }
     }
 
-    pub fn go_on(&self) {
+    pub fn resume(&self) {
         let stopped = self.living().filter(|&(_, status)| status == libc::SSTOP);
         for (pid, _) in stopped {
             // It may have ended in between.
@@ -64,7 +64,7 @@ impl ProcessTree {
 
     pub fn run_for(&self, time: Duration) -> Duration {
         let began = Instant::now();
-        self.go_on();
+        self.resume();
         thread::sleep(time);
         self.send(Signal::SIGSTOP);
         began.elapsed()
@@ -75,7 +75,7 @@ impl ProcessTree {
     }
 
     /// On macOS, a process can only limit itself.
-    pub fn keep_files(&self) -> io::Result<usize> {
+    pub fn limit_files(&self) -> io::Result<usize> {
         Err(io::ErrorKind::Unsupported.into())
     }
 
@@ -122,10 +122,10 @@ fn threads(pid: c_int) -> usize {
 }
 
 fn about<T: Copy>(pid: c_int, question: c_int) -> Option<T> {
-    let mut told = MaybeUninit::<T>::zeroed();
+    let mut info = MaybeUninit::<T>::zeroed();
     let size = size_of::<T>() as c_int;
     // SAFETY: the call writes at most `size` bytes, which fit.
-    let written = unsafe { libc::proc_pidinfo(pid, question, 0, told.as_mut_ptr().cast(), size) };
+    let written = unsafe { libc::proc_pidinfo(pid, question, 0, info.as_mut_ptr().cast(), size) };
     // SAFETY: the struct only contains numbers, and all of it was written.
-    (written == size).then(|| unsafe { told.assume_init() })
+    (written == size).then(|| unsafe { info.assume_init() })
 }

@@ -30,6 +30,6 @@ pub fn run_again(_: Vec<OsString>) -> Result<i32, NetnsError> {
     probe().map(|_| 0)
 }
 
-pub(super) fn mend() -> &'static str {
+pub(super) fn hint() -> &'static str {
     "run the same command on Linux, in a virtual machine or a container"
 }

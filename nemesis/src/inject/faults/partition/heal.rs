@@ -17,22 +17,22 @@ fn is_claimed(claims: &CutClaims, link: &Link) -> bool {
 
 /// A fault that cuts links, until this is dropped.
 pub(super) struct CutClaim<'a> {
-    shared: &'a NemesisCore,
+    core: &'a NemesisCore,
     fault: u64,
 }
 
 impl<'a> CutClaim<'a> {
-    pub fn new(shared: &'a NemesisCore, fault: u64, links: &[Link]) -> Self {
+    pub fn new(core: &'a NemesisCore, fault: u64, links: &[Link]) -> Self {
         let claim = |cuts: &mut CutClaims| cuts.entry(fault).or_default().extend(links);
-        shared.cuts.send_modify(claim);
-        CutClaim { shared, fault }
+        core.cuts.send_modify(claim);
+        CutClaim { core, fault }
     }
 }
 
 impl Drop for CutClaim<'_> {
     fn drop(&mut self) {
         let release = |cuts: &mut CutClaims| drop(cuts.remove(&self.fault));
-        self.shared.cuts.send_modify(release);
+        self.core.cuts.send_modify(release);
     }
 }
 
@@ -60,7 +60,7 @@ struct HealCheck {
 pub(super) async fn verify(it: &mut Injection<'_>, links: &[Link]) -> bool {
     let begin = Instant::now();
     let mut check = HealCheck::default();
-    check_links(it.shared, &mut check, links).await;
+    check_links(it.core, &mut check, links).await;
     let (carry, took_us) = (check.carry, begin.elapsed().as_micros());
     let after = milliseconds(took_us);
     it.say(format!("{carry} links carry data again after {after}"));
@@ -78,19 +78,19 @@ pub(super) async fn verify(it: &mut Injection<'_>, links: &[Link]) -> bool {
 }
 
 async fn wait_for_others(it: &mut Injection<'_>, check: &mut HealCheck, mut cut: Vec<Link>) {
-    let mut cuts = it.shared.cuts.subscribe();
+    let mut cuts = it.core.cuts.subscribe();
     while !cut.is_empty() {
         report_other_cuts(it, &cut);
-        it.shared.save_report(&it.report);
+        it.core.save_report(&it.report);
         let free = |cuts: &CutClaims| cut.iter().all(|link| !is_claimed(cuts, link));
         let _ = cuts.wait_for(free).await;
-        check_links(it.shared, check, &cut).await;
+        check_links(it.core, check, &cut).await;
         cut = std::mem::take(&mut check.cut);
     }
 }
 
-async fn check_links(shared: &NemesisCore, check: &mut HealCheck, links: &[Link]) {
-    let verified = join_all(links.iter().map(|link| verify_link(shared, *link))).await;
+async fn check_links(core: &NemesisCore, check: &mut HealCheck, links: &[Link]) {
+    let verified = join_all(links.iter().map(|link| verify_link(core, *link))).await;
     for (link, result) in links.iter().zip(verified) {
         match result {
             LinkState::Carries { node, waiting } => {
@@ -104,9 +104,9 @@ async fn check_links(shared: &NemesisCore, check: &mut HealCheck, links: &[Link]
     }
 }
 
-async fn verify_link(shared: &NemesisCore, link: Link) -> LinkState {
-    let (network, limits) = (shared.cluster.network(), shared.limits);
-    let is_cut_by_any = || is_claimed(&shared.cuts.borrow(), &link);
+async fn verify_link(core: &NemesisCore, link: Link) -> LinkState {
+    let (network, limits) = (core.cluster.network(), core.limits);
+    let is_cut_by_any = || is_claimed(&core.cuts.borrow(), &link);
     loop {
         let waiting = match network.settled(link, limits.settle).await {
             DrainResult::Delivered => 0,
@@ -130,7 +130,7 @@ async fn verify_link(shared: &NemesisCore, link: Link) -> LinkState {
 }
 
 fn report_other_cuts(it: &mut Injection<'_>, links: &[Link]) {
-    let claims = it.shared.cuts.borrow().clone();
+    let claims = it.core.cuts.borrow().clone();
     let mut facts = BTreeMap::new();
     for (fault, claimed) in claims {
         let links = links.iter().filter(|link| claimed.contains(link));

@@ -17,12 +17,12 @@ pub(in crate::mechanisms::process) struct Sandbox {
 
 impl Sandbox {
     /// Refuses a network namespace.
-    pub fn of(home: &NodeSetup) -> io::Result<Sandbox> {
+    pub fn new(setup: &NodeSetup) -> io::Result<Sandbox> {
         let lacks = |what: String| Err(io::Error::new(io::ErrorKind::Unsupported, what));
-        if home.namespace.is_some() {
+        if setup.namespace.is_some() {
             return lacks("a network for each node needs Linux".to_owned());
         }
-        match &home.user {
+        match &setup.user {
             Some(user) if geteuid().is_root() => lacks(format!(
                 "it refuses to run as root, and only Linux can run it as {user}; run tribunal as \
                  another user"

@@ -35,9 +35,9 @@ use crate::vocabulary::DiskCall;
 
 /// The kernel's name for this architecture: system call numbers depend on it.
 #[cfg(target_arch = "x86_64")]
-const AUDIT_ARCH: u32 = 0xc000_003e;
+const OWN_ARCH: u32 = 0xc000_003e;
 #[cfg(not(target_arch = "x86_64"))]
-const AUDIT_ARCH: u32 = 0xc000_00b7;
+const OWN_ARCH: u32 = 0xc000_00b7;
 
 const IO_URING: &str = "it writes through io_uring, whose syncs cannot be intercepted";
 const BY_FLAG: &str = "it has files open that sync at every write";
@@ -203,14 +203,9 @@ fn build_filter(asks: DiskCall) -> Vec<sock_filter> {
     let (ask, pass) = (libc::SECCOMP_RET_USER_NOTIF, libc::SECCOMP_RET_ALLOW);
     // Offsets in `seccomp_data`.
     const NUMBER: u32 = 0;
-    const MACHINE_OF: u32 = 4;
+    const ARCH: u32 = 4;
     const ARGUMENTS: u32 = 16;
-    let mut steps = vec![
-        load(MACHINE_OF),
-        is(AUDIT_ARCH, 1, 0),
-        end(pass),
-        load(NUMBER),
-    ];
+    let mut steps = vec![load(ARCH), is(OWN_ARCH, 1, 0), end(pass), load(NUMBER)];
     // Intercepted writes come first, because their flags no longer matter then.
     let writes = WRITES.into_iter().filter(|_| asks == DiskCall::Write);
     for WatchedCall(number, flag) in writes.chain(SYNCS) {
@@ -242,8 +237,8 @@ impl NotifyFd {
         thread::scope(|threads| {
             let take = move |notice: libc::seccomp_notif, call| match answer(call, CallPhase::First)
             {
-                CallReply::Wait(turn) => {
-                    threads.spawn(move || self.respond(&notice, answer(call, turn)));
+                CallReply::Wait(phase) => {
+                    threads.spawn(move || self.respond(&notice, answer(call, phase)));
                 }
                 reply => self.respond(&notice, reply),
             };
@@ -399,7 +394,6 @@ fn path_in(process: u32, folder: Option<i32>, at: u64) -> PathBuf {
     folder.join(OsStr::from_bytes(&text[..length.unwrap_or(0)]))
 }
 
-/// What a process has in its memory there.
 fn read_memory<const N: usize>(process: u32, at: u64) -> Option<[u8; N]> {
     let mut bytes = [0; N];
     let memory = File::open(format!("/proc/{process}/mem")).ok()?;

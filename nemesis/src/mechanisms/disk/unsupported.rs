@@ -17,7 +17,7 @@ impl SeccompFilter {
         Err(io::Error::other("that needs Linux"))
     }
 
-    pub fn begin(&self) -> io::Result<()> {
+    pub fn install(&self) -> io::Result<()> {
         match *self {}
     }
 }

@@ -1,0 +1,135 @@
+//! Faults that end, pause or limit the processes of nodes.
+
+use super::*;
+use crate::schedule::Targets;
+
+pub(super) static KILL: FaultDef = FaultDef {
+    info: FaultInfo {
+        fault: FaultKind::Kill,
+        strikes: FaultScope::Processes,
+        ends: ExitEffect::Always,
+        nodes_were: "killed",
+        options: &["quiet", "main-process"],
+        about: concat!(
+            "kills nodes with SIGKILL and restarts them with the same data; ",
+            any_target!(),
+            "; rolling, one node after the other"
+        ),
+        targets: Target::ALL,
+        install: "SIGKILL to every process of each target, or only to its main process. Data that a \
+            node has written survives, synced or not; data that it had only in memory is lost. \
+            Before about half of the kills, clients pause, and the last acknowledged write is read \
+            again after the restart.",
+        evidence: "the wait status of each process: killed by signal 9",
+        heal: "a restart with the same command line and data folder, verified by the node's own \
+            readiness check; a node that exits again is not healed",
+        ..BASE.info
+    },
+    draw: draw_kill,
+    ..BASE
+};
+
+/// Some nodes are back before another one can take their place, and some leave processes behind.
+fn draw_kill(fault: &mut ScheduledFault, rng: &mut FaultRng, options: &ScheduleOptions) {
+    let [is_quiet, is_main_process, is_brief] = [2, 4, 4].map(|in_all| rng.below(in_all) == 0);
+    let is_rolling = fault.targets == Targets::Rolling;
+    fault.quiet = is_quiet || is_rolling;
+    fault.main_process = is_main_process;
+    if is_brief && !is_rolling && !options.has_length(fault.fault) {
+        fault.lasts = Duration::ZERO;
+    }
+}
+
+pub(super) static PAUSE: FaultDef = FaultDef {
+    info: FaultInfo {
+        fault: FaultKind::Pause,
+        strikes: FaultScope::Processes,
+        nodes_were: "paused",
+        about: concat!(
+            "stops nodes with SIGSTOP and continues them later; ",
+            any_target!()
+        ),
+        install: "SIGSTOP to every process of each target. Its sockets stay open, data from its \
+            peers piles up in the kernel, and its clocks keep running.",
+        evidence: "the kernel reports the process as stopped, and every thread is in state T",
+        heal: "SIGCONT, verified by the kernel's report that the process runs again, and by no \
+            thread being in state T",
+        ..BASE.info
+    },
+    ..BASE
+};
+
+pub(super) static TERMINATE: FaultDef = FaultDef {
+    info: FaultInfo {
+        fault: FaultKind::Terminate,
+        strikes: FaultScope::Processes,
+        ends: ExitEffect::Always,
+        nodes_were: "shut down",
+        about: concat!(
+            "asks nodes to shut down, and restarts them later with the same data; ",
+            any_target!(),
+            "; rolling, one node after the other"
+        ),
+        targets: Target::ALL,
+        install: "each target gets the signal for an orderly shutdown: SIGTERM, unless the \
+            system's description has another. A node that still runs after 5 s gets SIGKILL",
+        evidence: "the wait status of each process, and how long the shutdown took",
+        heal: "as for kill",
+        ..BASE.info
+    },
+    ..BASE
+};
+
+pub(super) static RESTART_STORM: FaultDef = FaultDef {
+    info: FaultInfo {
+        fault: FaultKind::RestartStorm,
+        strikes: FaultScope::Processes,
+        ends: ExitEffect::Always,
+        about: concat!(
+            "kills and restarts nodes again and again, sometimes before they are ready; ",
+            any_target!()
+        ),
+        install: "SIGKILL to every process of each target, and a restart with the same data. After \
+            at most half a second this repeats, until the fault's time is over",
+        evidence: "the wait status of each process, and the number of kills",
+        heal: "as for kill",
+        ..BASE.info
+    },
+    ..BASE
+};
+
+pub(super) static STARVE: FaultDef = FaultDef {
+    info: FaultInfo {
+        fault: FaultKind::Starve,
+        strikes: FaultScope::Means,
+        options: &["strength"],
+        strengths: Some((Strength::Percent(5), Strength::Percent(30))),
+        about: concat!("nodes get little processor time; ", any_target!()),
+        install: "SIGSTOP and SIGCONT in turn: of every 100 ms, the node runs for 5 to 30% (or the \
+            share in --strength)",
+        evidence: "the kernel reports the node as stopped; the share of the time in which it could \
+            run, and the processor time that it used",
+        heal: "as for pause",
+        ..BASE.info
+    },
+    ..BASE
+};
+
+pub(super) static FEW_FILES: FaultDef = FaultDef {
+    info: FaultInfo {
+        fault: FaultKind::FewFiles,
+        strikes: FaultScope::Files,
+        ends: ExitEffect::Maybe,
+        about: concat!(
+            "nodes cannot open any more files or sockets; ",
+            any_target!(),
+            "; for nodes on Linux"
+        ),
+        install: "each process of the node can keep its open files, but cannot open more \
+            (RLIMIT_NOFILE): that fails with EMFILE. A node may exit because of that.",
+        evidence: "a new connection to the node gets no answer",
+        heal: "the old limits are back; a node that has exited is restarted, as after a kill",
+        ..BASE.info
+    },
+    ..BASE
+};

@@ -1,0 +1,58 @@
+//! Asks nodes to compact their logs.
+
+use super::*;
+use crate::inject::RetryUntil;
+
+pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult {
+    it.core.admin()?;
+    let (core, deadline) = (it.core, it.timing.deadline());
+    let up = core.retry(deadline, || async {
+        let is_up = nodes.iter().any(|node| core.is_healthy(*node));
+        is_up.then_some(()).ok_or("no target is up".to_owned())
+    });
+    up.await?;
+    it.begin(nodes);
+    let tries = |deadline: RetryUntil| {
+        let attempt = move |node: &Node| compact(core, *node);
+        let nodes = nodes.iter();
+        nodes.map(move |node| core.retry(deadline, move || attempt(node)))
+    };
+    let mut results = join_all(tries(RetryUntil::Install(it.timing.end))).await;
+    if results.iter().all(Result::is_err) && Instant::now() < it.timing.last_call {
+        // After the planned time, one success is enough.
+        let (place, result) = first(tries(deadline)).await;
+        results[place] = result;
+    }
+    let is_done = results.iter().any(Result::is_ok);
+    for (node, result) in nodes.iter().zip(results) {
+        let name = node_name(*node);
+        match result {
+            Ok((before, after)) => {
+                it.say(format!(
+                    "{name} compacted its log up to {after} (before: {before})"
+                ));
+                it.fact(&format!("{name}_before"), before as i64);
+                it.fact(&format!("{name}_after"), after as i64);
+            }
+            Err(why) => it.mark_unsure(format!("{name}: {why}")),
+        }
+    }
+    it.took_effect(is_done);
+    Ok(true)
+}
+
+/// The position up to which a node's log was compacted before, and is now.
+async fn compact(core: &NemesisCore, node: Node) -> Result<(u64, u64), String> {
+    let position = || async {
+        let statuses = core.statuses().await?;
+        let status = statuses.get(&node).ok_or("it reports no status")?;
+        Ok::<u64, String>(status.compacted)
+    };
+    let before = position().await?;
+    core.await_reply(core.admin()?.compact(node)).await?;
+    let after = position().await?;
+    match after > before {
+        true => Ok((before, after)),
+        false => Err(format!("its log is still compacted up to {after}")),
+    }
+}

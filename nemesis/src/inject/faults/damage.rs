@@ -1,0 +1,121 @@
+//! Kills a node, and damages one of its files.
+//!
+//! ```text
+//!   every node up and whole ──> kill ── damage a file ── restart
+//!                                                          │ ends, soon
+//!                                             restart ── repair it <──┘
+//! ```
+//!
+//! A node may refuse a damaged file. The file is then repaired, unless it was written in the
+//! meantime.
+
+use super::*;
+use crate::cluster::DamageTargets;
+use crate::inject::RestartInfo;
+use crate::mechanisms::corrupt_file::{self, DamagedFile};
+use crate::process::ProcessState;
+
+/// The name of the fact that a node refused its damaged file and got the original back.
+pub const PUT_BACK: &str = "put_back";
+
+/// How long a started node may take to notice a damaged file.
+const WATCH_TIME: Duration = Duration::from_millis(500);
+
+pub(super) async fn inject(it: &mut Injection<'_>, wanted: Node) -> HealResult {
+    let found = pick_node(it, wanted);
+    let (node, data) = found.ok_or("the system names no files that it can do without")?;
+    let (core, cluster, deadline) = (it.core, it.cluster(), it.timing.deadline());
+    core.retry(deadline, || cluster.may_damage()).await?;
+    let nodes = it.claim(&[node])?;
+    it.kill(&nodes).await;
+    let is_down = matches!(it.processes().state(node), ProcessState::Exited { .. });
+    let (how, seed) = (it.plan.damage.unwrap_or(Damage::Flip), it.seed());
+    let damaged = tokio::task::spawn_blocking(move || match is_down {
+        true => corrupt_file::damage(&data, how, seed),
+        false => Err("the node is not down".to_owned()),
+    });
+    let damaged = damaged.await.unwrap_or_else(|error| Err(error.to_string()));
+    let name = node_name(node);
+    let damaged = match damaged {
+        Ok((damaged, done)) => {
+            // The proof that the process was killed stays among the facts.
+            it.report.evidence.says.clear();
+            it.say(format!("{name}: {done}"));
+            it.fact("damaged", done.as_str());
+            Some(damaged)
+        }
+        Err(why) => {
+            it.because(format!("{name}: {why}"));
+            None
+        }
+    };
+    it.took_effect(damaged.is_some());
+    // Watching the node is part of the fault's time.
+    it.heal_at = it.heal_at.checked_sub(WATCH_TIME).unwrap_or(it.heal_at);
+    it.await_heal().await;
+    Ok(match damaged {
+        None => it.restart(&nodes).await,
+        Some(damaged) => {
+            let started = restart_damaged(it, node, &damaged).await;
+            it.report_restarts(vec![(node, started)])
+        }
+    })
+}
+
+/// The wanted node or the next one with files. Later faults use the same replacement.
+fn pick_node(it: &Injection<'_>, wanted: Node) -> Option<(Node, DamageTargets)> {
+    let cluster = it.cluster();
+    let substitute = it.core.lock().substitutes.get(&wanted).copied();
+    let (before, from): (Vec<Node>, Vec<Node>) =
+        cluster.nodes().into_iter().partition(|node| *node < wanted);
+    let order = substitute.into_iter().chain(from).chain(before);
+    let all = order.filter_map(|node| Some((node, cluster.damageable(node)?)));
+    let all: Vec<(Node, DamageTargets)> = all.collect();
+    let has_some =
+        |(_, data): &&(Node, DamageTargets)| data.found().is_ok_and(|files| !files.is_empty());
+    let found = all.iter().find(has_some).or(all.first()).cloned();
+    if let Some((node, _)) = &found {
+        it.core.lock().substitutes.insert(wanted, *node);
+    }
+    found
+}
+
+/// Starts a node with its damaged file, and again with the repaired file if it ends.
+async fn restart_damaged(
+    it: &mut Injection<'_>,
+    node: Node,
+    damaged: &DamagedFile,
+) -> Result<RestartInfo, String> {
+    let why = match try_restart(it.core, node).await {
+        Ok(restarted) => return Ok(restarted),
+        Err(why) => why,
+    };
+    if !matches!(it.processes().state(node), ProcessState::Exited { .. }) {
+        return Err(why);
+    }
+    let repaired = damaged.repair();
+    repaired.map_err(|error| format!("it refused its damaged file ({why}), and {error}"))?;
+    let name = node_name(node);
+    it.say(format!(
+        "{name} refused the damaged file ({why}), and got the original back"
+    ));
+    it.fact(PUT_BACK, why.as_str());
+    it.core.restart_node(node).await
+}
+
+/// Starts a node that may refuse its data, and watches it for a while.
+async fn try_restart(core: &NemesisCore, node: Node) -> Result<RestartInfo, String> {
+    let processes = core.cluster.processes();
+    let begin = Instant::now();
+    let pid = core.timed(processes.restart_in_doubt(node)).await?;
+    core.await_ready(node).await?;
+    let ready_after = begin.elapsed();
+    if let Some(exit) = within(WATCH_TIME, processes.ended(node)).await {
+        return Err(format!("{exit} soon after its restart"));
+    }
+    // From now on, an exit is unexpected again.
+    let goes_on = processes.expect_exit(node, None);
+    goes_on.map_err(|_| "ended soon after its restart".to_owned())?;
+    core.lock().killed.remove(&node);
+    Ok(RestartInfo { pid, ready_after })
+}

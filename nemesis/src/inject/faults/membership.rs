@@ -1,0 +1,87 @@
+//! Removes a member, and adds it again.
+
+use super::*;
+use crate::cluster::{Leader, Members};
+use crate::inject::RetryUntil;
+
+pub(super) async fn inject(it: &mut Injection<'_>, node: Node) -> HealResult {
+    it.core.admin()?;
+    let (core, deadline, name) = (it.core, it.timing.deadline(), node_name(node));
+    let may = core.retry(deadline, || may_remove(core, node));
+    may.await?;
+    it.begin(&[node]);
+    core.lock().removed.insert(node);
+    let gone = core.retry(deadline, || remove(core, node));
+    let mut gone = gone.await;
+    let seen_in_time = gone.is_ok();
+    if !seen_in_time && let Some(seen) = confirm_removal(core, node).await {
+        gone = Ok(seen);
+    }
+    match &gone {
+        Ok((leader, members)) => {
+            let (left, epoch) = (members.voters.len(), leader.epoch);
+            let leader = node_name(leader.node);
+            it.say(format!(
+                "{name} is no longer a member, as committed by {leader} in epoch {epoch}; {left} voters remain"
+            ));
+            it.fact("epoch", epoch as i64);
+            it.fact("voters_left", left as i64);
+            it.fact("said_by", &*leader);
+        }
+        Err(why) => it.mark_unsure(why),
+    }
+    it.took_effect(gone.is_ok());
+    if seen_in_time {
+        core.until(it.timing.heal_at()).await;
+    }
+    it.begin_heal();
+    let began = Instant::now();
+    let back = core.rejoin(node).await;
+    match &back {
+        Ok(()) => {
+            let ms = began.elapsed().as_millis();
+            it.say(format!("{name} is a voter again after {ms} ms"));
+            it.fact("rejoined_after_ms", ms as i64);
+        }
+        Err(why) => it.because(format!("{name} did not rejoin: {why}")),
+    }
+    Ok(back.is_ok())
+}
+
+async fn may_remove(core: &NemesisCore, node: Node) -> Result<(), String> {
+    let (_, members) = core.members().await?;
+    let name = node_name(node);
+    if !members.voters.contains(&node) {
+        return Err(format!("{name} is not a voter"));
+    }
+    let stay = members.voters.iter().filter(|voter| **voter != node);
+    let fit = stay.clone().filter(|voter| core.is_healthy(**voter));
+    let (fit, stay) = (fit.count(), stay.count());
+    match stay >= 2 && 2 * fit > stay {
+        true => Ok(()),
+        false => Err(format!(
+            "without {name}, only {fit} of {stay} voters would be up"
+        )),
+    }
+}
+
+async fn remove(core: &NemesisCore, node: Node) -> Result<(Leader, Members), String> {
+    let (leader, members) = core.members().await?;
+    if is_member(&members, node) {
+        core.await_reply(core.admin()?.remove(leader.node, node))
+            .await?;
+        return Err("it is still a member".to_owned());
+    }
+    Ok((leader, members))
+}
+
+/// Whether a removal took effect while no leader could confirm it.
+async fn confirm_removal(core: &NemesisCore, node: Node) -> Option<(Leader, Members)> {
+    let deadline = RetryUntil::Heal(Instant::now() + core.limits.rejoin);
+    let members = core.retry(deadline, || core.members()).await;
+    members.ok().filter(|(_, all)| !is_member(all, node))
+}
+
+fn is_member(members: &Members, node: Node) -> bool {
+    members.voters.contains(&node) || members.learners.contains(&node)
+}

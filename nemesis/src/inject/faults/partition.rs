@@ -1,0 +1,164 @@
+//! Cuts links, and probes them.
+
+use self::heal::CutClaim;
+use super::*;
+use crate::links::{Counters, Link};
+use crate::schedule::plural;
+
+pub(super) mod heal;
+
+/// Cuts the links between `side` and all other nodes. If `side` is a bridge, cuts those between the
+/// halves that it connects.
+pub(super) async fn inject(it: &mut Injection<'_>, side: &[Node]) -> HealResult {
+    let (core, network) = (it.core, it.cluster().network());
+    let nodes = it.cluster().nodes();
+    let how = it.report.cut.unwrap_or(Cut::Hold);
+    let links = match it.report.shape {
+        Some(Shape::Bridge) => beside_bridge(side, &nodes, how),
+        _ => links_across(side, &nodes, how),
+    };
+    if links.is_empty() {
+        return Err("there is no node on the other side".into());
+    }
+    it.begin(side);
+    let count = || links.iter().map(|link| network.counters(*link));
+    let before: Vec<Counters> = count().collect();
+    let claim = CutClaim::new(core, it.report.id, &links);
+    let mut cut = Vec::new();
+    for link in &links {
+        match network.cut(*link, how) {
+            Ok(()) => cut.push(*link),
+            Err(error) => it.mark_unsure(error.to_string()),
+        }
+    }
+    let probes = core.probe(&links).await;
+    let stopped: Vec<bool> = probes.iter().map(|probe| probe.stopped()).collect();
+    it.took_effect(stopped.contains(&true));
+    it.await_heal().await;
+    let kept: Vec<Counters> = before.iter().zip(count()).map(difference).collect();
+    judge_effect(it, how, &stopped, &kept);
+    for link in cut {
+        if let Err(error) = network.heal(link, how) {
+            it.because(error.to_string());
+        }
+    }
+    drop(claim);
+    Ok(heal::verify(it, &links).await)
+}
+
+/// A link counts as cut if its probe or other traffic was stopped. All links must be cut, and some
+/// traffic must have been stopped: nodes may reach each other in other ways.
+fn judge_effect(it: &mut Injection<'_>, how: Cut, stopped: &[bool], kept: &[Counters]) {
+    let shown = |(stopped, kept): (&bool, &Counters)| {
+        *stopped || kept.streams_held + kept.connections_reset > 0
+    };
+    let links = stopped.len();
+    let cut = stopped.iter().zip(kept).filter(|pair| shown(*pair)).count();
+    let probes = stopped.iter().filter(|stopped| **stopped).count();
+    let sum = |of: fn(&Counters) -> u64| kept.iter().map(of).sum::<u64>();
+    let (bytes, streams) = (sum(|c| c.bytes_held), sum(|c| c.streams_held));
+    let resets = sum(|c| c.connections_reset);
+    it.report.evidence.says = match how {
+        Cut::Reset => format!(
+            "{probes} of {links} probes reset, {} reset",
+            plural(resets, "connection")
+        ),
+        _ => format!(
+            "{probes} of {links} probes held, {bytes} bytes held in {}",
+            plural(streams, "stream")
+        ),
+    };
+    for (name, value) in [
+        ("links_cut", links as u64),
+        ("probes_stopped", probes as u64),
+        ("bytes_held", bytes),
+        ("streams_held", streams),
+        ("connections_reset", resets),
+    ] {
+        it.fact(name, value as i64);
+    }
+    // Another partition may have held them before this one.
+    let has_traffic = bytes + streams + resets + sum(|c| c.bytes_held_now) > 0;
+    if cut < links {
+        let whole = links - cut;
+        it.because(format!("{whole} of {links} links show no sign of the cut"));
+    } else if !has_traffic {
+        it.because("no node sent anything over the cut links");
+    }
+    let seen = it.report.times.effective_ns;
+    it.report.effective = cut == links && has_traffic;
+    let now = || it.core.now_ns();
+    it.report.times.effective_ns = it.report.effective.then(|| seen.unwrap_or_else(now));
+}
+
+pub(super) async fn all_links_carry(it: &mut Injection<'_>) -> bool {
+    let links: Vec<Link> = Link::among(&it.cluster().nodes()).collect();
+    let probes = it.core.probe(&links).await;
+    let carry = probes.iter().all(|probe| probe.carried());
+    if !carry {
+        it.because("some links do not carry data");
+    }
+    carry
+}
+
+/// The links between `side` and the other nodes, in the directions of the cut.
+fn links_across(side: &[Node], nodes: &[Node], how: Cut) -> Vec<Link> {
+    let (out, back) = how.ways();
+    let others = nodes.iter().filter(|node| !side.contains(node));
+    let pairs = others.flat_map(|other| side.iter().map(move |own| (*own, *other)));
+    let links = pairs.flat_map(|(a, b)| {
+        let there = out.then_some(Link { from: a, to: b });
+        let back = back.then_some(Link { from: b, to: a });
+        there.into_iter().chain(back)
+    });
+    links.collect()
+}
+
+/// The links between the halves beside a bridge. A cut in one direction affects the first half.
+fn beside_bridge(bridge: &[Node], nodes: &[Node], how: Cut) -> Vec<Link> {
+    let is_bridge = |node: &Node| bridge.contains(node);
+    let others: Vec<Node> = nodes.iter().copied().filter(|n| !is_bridge(n)).collect();
+    links_across(&others[..others.len() / 2], &others, how)
+}
+
+fn difference((before, after): (&Counters, Counters)) -> Counters {
+    Counters {
+        bytes_forwarded: after.bytes_forwarded - before.bytes_forwarded,
+        bytes_held: after.bytes_held - before.bytes_held,
+        streams_held: after.streams_held - before.streams_held,
+        connections_reset: after.connections_reset - before.connections_reset,
+        ..after
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bridge_keeps_every_link_and_joins_two_halves_that_have_none() {
+        let links = beside_bridge(&[2], &[1, 2, 3, 4, 5], Cut::Hold);
+        assert_eq!(links.len(), 8);
+        let across = |link: &Link| {
+            let (one, other) = (link.from.min(link.to), link.from.max(link.to));
+            [1, 3].contains(&one) && [4, 5].contains(&other)
+        };
+        assert!(links.iter().all(across), "{links:?}");
+        assert_eq!(beside_bridge(&[3], &[1, 2, 3], Cut::Hold), across_two());
+    }
+
+    #[test]
+    fn a_cut_of_one_way_is_never_empty() {
+        let side = [1];
+        for (how, from) in [(Cut::Mute, 1), (Cut::Out, 1), (Cut::Deaf, 2), (Cut::In, 2)] {
+            let link = Link { from, to: 3 - from };
+            assert_eq!(links_across(&side, &[1, 2], how), [link], "{how}");
+            // The bridge is on neither side.
+            assert_eq!(beside_bridge(&[3], &[1, 2, 3], how), [link], "{how}");
+        }
+    }
+
+    fn across_two() -> Vec<Link> {
+        vec![Link { from: 1, to: 2 }, Link { from: 2, to: 1 }]
+    }
+}

@@ -1,0 +1,99 @@
+//! Kills nodes at a sync, and drops their unsynced data.
+//!
+//! ```text
+//!   watch the syncs ──> the n-th begins ── kill ── take what was not synced ── restart
+//!                  '──> half of the time is over ──^
+//! ```
+
+use super::*;
+use crate::disk::{DiskRule, FaultyDisk, LostData};
+use crate::process::ProcessState;
+use crate::rng::{FaultRng, stream};
+use std::sync::Arc;
+
+/// The files whose loss the report names.
+const SHOWN_MAX: usize = 3;
+
+pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult {
+    let unseen = |node: &Node| Some((*node, it.processes().disk(*node)?.unseen()?));
+    if let Some((node, why)) = nodes.iter().find_map(unseen) {
+        let name = node_name(node);
+        return Err(format!("the syncs of {name} are not known: {why}"));
+    }
+    let (nodes, disks) = it.claim_disks(nodes)?;
+    let before = it.plan.sync.unwrap_or(1).saturating_sub(1);
+    let calls = it.calls();
+    let call = calls.call;
+    let watched: Vec<Arc<FaultyDisk>> = disks.iter().map(|(_, disk)| Arc::clone(disk)).collect();
+    let watch = move || {
+        let never = |disk: &Arc<FaultyDisk>| disk.set(DiskRule::Never(before), calls.clone());
+        watched.iter().for_each(never);
+    };
+    let _ = tokio::task::spawn_blocking(watch).await;
+    let now = Instant::now();
+    let by = now + it.heal_at.saturating_duration_since(now) / 2;
+    let at_sync = tokio::select! {
+        (place, ()) = first(disks.iter().map(|(_, disk)| disk.reached())) => Some(nodes[place]),
+        _ = it.core.until(by) => None,
+    };
+    it.kill(&nodes).await;
+    let number = before + 1;
+    it.say(match at_sync.map(node_name) {
+        Some(name) if call == DiskCall::Write => format!("{name} was about to write"),
+        Some(name) => format!("{name} was about to begin {call} {number}"),
+        None => format!("no target reached {call} {number}"),
+    });
+    let mut lost = 0;
+    for (node, disk) in disks {
+        lost += drop_unsynced(it, node, disk).await;
+    }
+    if lost == 0 {
+        it.because("nothing had been written since the last sync");
+    }
+    it.took_effect(lost > 0);
+    Ok(it.restart_later(&nodes).await)
+}
+
+/// Takes back what a dead node had not synced. Returns the number of files that it changed.
+async fn drop_unsynced(it: &mut Injection<'_>, node: Node, disk: Arc<FaultyDisk>) -> usize {
+    let name = node_name(node);
+    if !matches!(it.processes().state(node), ProcessState::Exited { .. }) {
+        disk.heal();
+        it.because(format!("{name} is not down"));
+        return 0;
+    }
+    // It may have found another way to sync since the fault began.
+    if let Some(why) = disk.unseen() {
+        disk.heal();
+        it.because(format!("the syncs of {name} are not known: {why}"));
+        return 0;
+    }
+    let mut rng = FaultRng(stream(it.seed() ^ u64::from(node), "power-loss"));
+    let lost = tokio::task::spawn_blocking(move || disk.drop_unsynced(&mut rng)).await;
+    match lost.map_err(std::io::Error::from).flatten() {
+        Ok(lost) => {
+            report_lost(it, &name, &lost);
+            lost.len()
+        }
+        Err(error) => {
+            it.because(format!("files of {name} could not be changed: {error}"));
+            0
+        }
+    }
+}
+
+fn report_lost(it: &mut Injection<'_>, name: &str, lost: &[LostData]) {
+    let shown =
+        |it: &LostData| format!("{} lost {} of {} bytes", it.file.display(), it.bytes, it.of);
+    let all: Vec<String> = lost.iter().map(shown).collect();
+    let more = match all.len().saturating_sub(SHOWN_MAX) {
+        0 => String::new(),
+        more => format!(", and {more} more"),
+    };
+    if !all.is_empty() {
+        let some = all[..all.len().min(SHOWN_MAX)].join(", ");
+        it.say(format!("{name}: {some}{more}"));
+    }
+    let all = all.iter().map(|it| Value::from(&**it)).collect();
+    it.fact(&format!("{name}_lost"), Value::List(all));
+}
