@@ -42,7 +42,7 @@ fn probe_switch() -> Diagnostic {
         Ok(Kind::Tun) => diagnostic("switch", &format!("{what} (through /dev/net/tun)"), None),
         Ok(Kind::Packet) => diagnostic("switch", &format!("{what} (through packet sockets)"), None),
         Err(obstacle) => Diagnostic {
-            mend: Some(obstacle.mend().to_owned()),
+            mend: Some(obstacle.hint().to_owned()),
             ..diagnostic("switch", what, Some(obstacle.to_string()))
         },
     }
@@ -90,7 +90,7 @@ fn probe_addresses() -> Option<Diagnostic> {
 fn probe_user() -> Option<Diagnostic> {
     let what = "`user` under [node] in a system.toml, for servers that refuse to run as root";
     Some(Diagnostic {
-        mend: Some(netns::mend().to_owned()),
+        mend: Some(netns::hint().to_owned()),
         ..diagnostic("user", what, Some(lacking_user()?))
     })
 }

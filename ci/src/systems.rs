@@ -202,7 +202,7 @@ fn default_faults(manifest: &Manifest) -> anyhow::Result<Vec<FaultKind>> {
         Deployment::Here(_) if manifest.says.name.0 == maelstrom::NAME => {
             vec![FaultKind::Pause, FaultKind::Partition]
         }
-        Deployment::Here(_) => FaultKind::USUAL.to_vec(),
+        Deployment::Here(_) => FaultKind::DEFAULT.to_vec(),
         Deployment::Elsewhere(commands) => {
             let kill = commands.kill.as_ref().map(|_| FaultKind::Kill);
             let pause = commands.pause.as_ref().map(|_| FaultKind::Pause);
@@ -294,7 +294,7 @@ impl SystemInfo {
             capabilities: server.capabilities,
             workload: server.workload,
             nodes: 5,
-            faults: FaultKind::USUAL.to_vec(),
+            faults: FaultKind::DEFAULT.to_vec(),
             contract: Contract::default(),
             source: SystemSource::BuiltIn(server),
         }

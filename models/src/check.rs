@@ -196,8 +196,8 @@ impl<'a> ClusterCheck<'a> {
         }
         // Allow paths as long as the known one: if several properties can break in that many steps,
         // the report then always names the same one, whichever the first search found.
-        let config = self.run.shortening_config(short.len());
-        if let (_, Some(path)) = search(self.model.fresh_copy(), config, progress)? {
+        let model = self.model.fresh_copy();
+        if let (_, Some(path)) = self.run.search_shortest(model, short.len(), progress)? {
             let (walk, broken) = self.verify_path(&path)?;
             let same = broken.property == violations[0].broken.property;
             let nearest = PathViolation {

@@ -1,6 +1,7 @@
 //! The part of a check that all kinds of models share: limits, and the report that follows from
 //! the end of the search.
 
+use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
 use tribunal_machine::bugs::Bug;
@@ -11,9 +12,15 @@ use crate::engine::{Checkpoint, Engine, SpillConfig};
 use crate::growth::depth_max;
 use crate::limits::{Limits, Stop, installed_memory, resident};
 use crate::report::{PropertyReport, Report, Verdict};
-use crate::search::{Order, SearchConfig, SearchEnd};
+use crate::search::{
+    OnProgress, Order, SearchConfig, SearchEnd, SearchModel, SearchOutput, search,
+};
 
 pub(crate) const SHORTENING_TIME_MAX: Duration = Duration::from_secs(2);
+/// A search for a shortest path gets this many states even after its time is over, up to
+/// `SHORTENING_DEADLINE`. So the path of a small model does not depend on how busy the machine is.
+const SHORTENING_STATES_MIN: u64 = 20_000;
+const SHORTENING_DEADLINE: Duration = Duration::from_secs(15);
 const SHORTENING_MEMORY_MAX: u64 = 2 << 30;
 
 pub(crate) struct CheckRun<'a> {
@@ -100,10 +107,26 @@ impl<'a> CheckRun<'a> {
         all.map(|(name, value)| (name.to_owned(), value)).collect()
     }
 
-    pub(crate) fn shortening_config(&self, actions_max: usize) -> SearchConfig {
+    /// Searches breadth first for a violation within `actions_max` steps.
+    pub(crate) fn search_shortest<M: SearchModel>(
+        &self,
+        model: M,
+        actions_max: usize,
+        progress: OnProgress<'_>,
+    ) -> SearchOutput<M> {
+        let begin = Instant::now();
+        search(model, self.shortening_config(actions_max), &mut |now| {
+            let is_enough = now.states_unique >= SHORTENING_STATES_MIN;
+            match is_enough && begin.elapsed() >= SHORTENING_TIME_MAX {
+                true => ControlFlow::Break(()),
+                false => progress(now),
+            }
+        })
+    }
+
+    fn shortening_config(&self, actions_max: usize) -> SearchConfig {
         let mine = self.limits();
-        let now = Instant::now();
-        let deadline = now + SHORTENING_TIME_MAX;
+        let deadline = Instant::now() + SHORTENING_DEADLINE;
         let memory = resident().map(|held| held + SHORTENING_MEMORY_MAX);
         SearchConfig {
             engine: Engine::Stateright,

@@ -361,8 +361,7 @@ impl<P: PlainModel> System for PlainSystem<P> {
         let always = |it: &PlainProperty<P>| PropertyReport::always(it.name, it.about, exhausted);
         let mut properties: Vec<_> = plain.judged_properties().map(always).collect();
         if let Some(path) = path {
-            let config = run.shortening_config(path.len());
-            let (_, nearest) = search(plain.fresh_copy(), config, progress)?;
+            let (_, nearest) = run.search_shortest(plain.fresh_copy(), path.len(), progress)?;
             let walk = plain.replay(nearest.as_ref().unwrap_or(&path));
             let (broken, steps) = walk.ok_or_else(replay_error)?;
             let reports = properties.iter_mut();

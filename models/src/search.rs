@@ -177,7 +177,7 @@ pub(crate) struct SearchEnd {
 }
 
 /// The end of a search, and the path to a violation if there is one.
-type SearchOutput<M> = CheckResult<(SearchEnd, Option<Vec<<M as SearchModel>::Step>>)>;
+pub(crate) type SearchOutput<M> = CheckResult<(SearchEnd, Option<Vec<<M as SearchModel>::Step>>)>;
 
 /// The progress of a search.
 #[derive(Clone, Copy, Debug)]

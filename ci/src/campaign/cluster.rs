@@ -23,7 +23,7 @@ use tribunal_nemesis::commands;
 use tribunal_nemesis::process::{NodeHost, ProcessState};
 use tribunal_nemesis::{
     Administration, BoxFuture, Cluster, CrashPlace, DamageTargets, Edge, FaultCommand, Leader,
-    Network, Node, Processes, Standing, Transactions, node_name,
+    Network, Node, Processes, Transactions, node_name,
 };
 use tribunal_runtime::adapter::{
     Administration as Asked, Capability, Completion, CrashPlace as Asking, NodePlan, NodeStatus,
@@ -294,7 +294,7 @@ impl Cluster for LiveCluster {
 }
 
 impl Administration for LiveCluster {
-    fn standings(&self) -> BoxFuture<'_, BTreeMap<Node, Standing>> {
+    fn standings(&self) -> BoxFuture<'_, BTreeMap<Node, NodeStatus>> {
         Box::pin(self.statuses())
     }
 

@@ -138,7 +138,7 @@ fn fault_table(report: &RunReport) -> String {
         let seconds = |ns: u64| Duration::from_nanos(ns).as_secs_f64();
         let began = seconds(fault.times.began_ns);
         let lasted = fault.times.healed_ns.map(|healed| seconds(healed) - began);
-        let cut = fault.cut.filter(|cut| !Cut::USUAL.contains(cut));
+        let cut = fault.cut.filter(|cut| !Cut::DEFAULT.contains(cut));
         let how = [
             to_text(fault.shape),
             to_text(fault.crash.as_ref()),

@@ -183,7 +183,7 @@ impl Driver {
         }
     }
 
-    /// Like [`Driver::exits`], if the driver keeps failing and never performed an operation.
+    /// Like [`Driver::troubles`], if the driver keeps failing and never performed an operation.
     pub fn gives_up(&self) -> Option<String> {
         let is_hopeless = |troubles: &ExitLog| !troubles.has_served && troubles.count >= EXITS_MAX;
         let hopeless = is_hopeless(&lock(&self.exits));

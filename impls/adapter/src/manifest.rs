@@ -198,6 +198,13 @@ command = ["sh", "{here}/driver"]
 
     #[test]
     fn every_mistake_has_its_place() {
+        let known = crate::shipped::protocols::PROTOCOLS
+            .each_ref()
+            .map(|it| it.name);
+        let misspelt = format!(
+            "system.toml:12:10: expected one of {}, not \"postgers\"; did you mean \"postgres\"?",
+            known.join(", ")
+        );
         for (from, to, expected) in [
             (
                 "version = 1",
@@ -248,8 +255,7 @@ command = ["sh", "{here}/driver"]
             (
                 "command = [\"sh\", \"{here}/driver\"]",
                 "speaks = \"postgers\"",
-                "system.toml:12:10: expected one of postgres, redis, etcd, etcd-serializable, maelstrom, not \
-                 \"postgers\"; did you mean \"postgres\"?",
+                &*misspelt,
             ),
             (
                 "command = [\"sh\", \"{here}/driver\"]",

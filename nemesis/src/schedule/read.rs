@@ -260,10 +260,13 @@ mod tests {
 
     #[test]
     fn an_error_names_the_place_and_what_was_expected() {
+        let known: Vec<&str> = crate::FaultKind::ALL.iter().map(|it| it.name()).collect();
+        let known = known.join(", ");
+        let unknown = format!("s.json:2:39: expected a fault, one of {known}; found \"flood\"");
         let cases = [
             (
                 r#"{"at":"1s","for":"1s","fault":"flood","targets":"all"}"#,
-                "s.json:2:39: expected a fault, one of kill, pause, partition, crash-at, membership, transfer, compact, delay, loss, duplicate, reorder, rate, corrupt, damage, terminate, clock, power-loss, disk-error, slow-disk, restart-storm, starve, few-files, full-disk; found \"flood\"",
+                &*unknown,
             ),
             (
                 r#"{"at":"1s","for":"1s","fault":"kill","targets":["n9"]}"#,

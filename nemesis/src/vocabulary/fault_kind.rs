@@ -146,13 +146,11 @@ mod tests {
 
     #[test]
     fn an_unknown_fault_names_the_known_ones_and_the_nearest() {
-        let error = "partion".parse::<FaultKind>().unwrap_err().to_string();
-        let expected = "expected a fault, one of kill, pause, partition, crash-at, membership, transfer, compact, delay, loss, duplicate, reorder, rate, corrupt, damage, terminate, clock, power-loss, disk-error, slow-disk, restart-storm, starve, few-files, full-disk; found \"partion\" (did you mean partition?)";
-        assert_eq!(error, expected);
-        let error = "flood".parse::<FaultKind>().unwrap_err().to_string();
-        assert_eq!(
-            error,
-            "expected a fault, one of kill, pause, partition, crash-at, membership, transfer, compact, delay, loss, duplicate, reorder, rate, corrupt, damage, terminate, clock, power-loss, disk-error, slow-disk, restart-storm, starve, few-files, full-disk; found \"flood\""
-        );
+        let known: Vec<&str> = FaultKind::ALL.iter().map(|kind| kind.name()).collect();
+        let expected = format!("expected a fault, one of {}; found", known.join(", "));
+        let error = |name: &str| name.parse::<FaultKind>().unwrap_err().to_string();
+        let nearest = "\"partion\" (did you mean partition?)";
+        assert_eq!(error("partion"), format!("{expected} {nearest}"));
+        assert_eq!(error("flood"), format!("{expected} \"flood\""));
     }
 }

@@ -102,7 +102,7 @@ fn choose_net(campaign: &mut Campaign, leave_running: bool) -> anyhow::Result<()
             let who = special.unwrap_or_else(|| name.clone());
             refuse!(
                 "{who} needs a network of its own (--net switch), and {obstacle}; try: {}",
-                obstacle.mend()
+                obstacle.hint()
             )
         }
         Err(obstacle) => {
@@ -110,7 +110,7 @@ fn choose_net(campaign: &mut Campaign, leave_running: bool) -> anyhow::Result<()
             eprintln!(
                 "note: the nodes are linked by proxies, and bypass them if they tell each other their own \
                  addresses; a network of their own is not possible here: {obstacle}; try: {}",
-                obstacle.mend()
+                obstacle.hint()
             );
             Ok(())
         }

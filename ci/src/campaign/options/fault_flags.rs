@@ -158,7 +158,7 @@ impl Campaign {
             );
         }
         let any = match faults.0.is_empty() {
-            true => FaultKind::USUAL,
+            true => FaultKind::DEFAULT,
             false => &faults.0,
         };
         let strengths = List::items(&draw.strength);

@@ -319,7 +319,7 @@ impl Campaign {
         let faults = schedule.faults.iter();
         let mut faults = faults.filter(|it| !knows_messages || it.fault == FaultKind::Corrupt);
         faults.find_map(|fault| {
-            let cut = fault.cut.filter(|cut| !Cut::USUAL.contains(cut));
+            let cut = fault.cut.filter(|cut| !Cut::DEFAULT.contains(cut));
             let cut = cut.map(|cut| format!("partitions cut by {cut}"));
             let is_on_packets = fault.fault.is_on_packets();
             cut.or_else(|| is_on_packets.then(|| format!("a {}", fault.fault)))

@@ -466,7 +466,7 @@ mod tests {
         let refused = campaign.check_support(&DEAF, &[FaultKind::CrashAt]);
         let error = refused.unwrap_err().to_string();
         assert!(error.contains("the nodes of deaf cannot"), "{error}");
-        assert!(campaign.check_support(&DEAF, FaultKind::USUAL).is_ok());
+        assert!(campaign.check_support(&DEAF, FaultKind::DEFAULT).is_ok());
     }
 
     #[test]
@@ -495,7 +495,7 @@ mod tests {
     #[test]
     fn what_only_some_systems_can_do_is_asked_for_by_name() {
         let usual = campaign("raft", 5).faults;
-        assert_eq!(usual.0, FaultKind::USUAL);
+        assert_eq!(usual.0, FaultKind::DEFAULT);
         assert!(usual.0.iter().all(|kind| kind.info().needs.is_none()));
     }
 
@@ -520,7 +520,7 @@ mod tests {
             compact_after: Some(5),
             ..campaign.clone()
         };
-        let error = compacting.check_support(&DEAF, FaultKind::USUAL);
+        let error = compacting.check_support(&DEAF, FaultKind::DEFAULT);
         let error = error.unwrap_err().to_string();
         assert!(error.contains("leave out --compact-after 5"), "{error}");
     }

@@ -23,7 +23,7 @@ pub fn set_up(
     // Nothing that a client of one run has sent may reach a node of the next one.
     static NEXT: AtomicU16 = AtomicU16::new(0);
     let network = NEXT.fetch_add(1, Ordering::Relaxed);
-    let switch = Switch::lay_numbered(network, nodes).context("lay a network of its own")?;
+    let switch = Switch::set_up_numbered(network, nodes).context("lay a network of its own")?;
     let (peers_port, clients_port) = match ports {
         [] => PORTS,
         [first, ..] => (*first, *first),
