@@ -278,7 +278,7 @@ fn run_searches(
                 let left = eta.time_left(commands, index, now, time);
                 let most = limit.map_or(Duration::MAX, |all| time_left(all, began));
                 let left = left.map(|left| left.min(most));
-                title.clone() + &status(&progress, visited + now, began.elapsed(), left)
+                title.clone() + &progress_text(&progress, visited + now, began.elapsed(), left)
             });
             interrupt.flow()
         })?;
@@ -663,7 +663,12 @@ pub(crate) fn setting_flags(set: &[(String, u8)]) -> impl Iterator<Item = String
     words.map(|(name, value)| format!("--set {name}={value}"))
 }
 
-fn status(progress: &Progress, states: u64, time: Duration, left: Option<Duration>) -> String {
+fn progress_text(
+    progress: &Progress,
+    states: u64,
+    time: Duration,
+    left: Option<Duration>,
+) -> String {
     let mib = progress.memory.map(|bytes| bytes >> 20);
     let memory = mib.map(|mib| format!(", {mib} MiB"));
     let kept = match progress.is_unkept {

@@ -227,7 +227,7 @@ fn explain_order(history: &History, witness: &Witness) -> Option<String> {
         }
         Spec::Mutex | Spec::OwnedMutex | Spec::ReentrantMutex | Spec::FencedLock => {
             let is_owned = witness.spec != Spec::Mutex;
-            let holder = holder(&on_key, refuted, witness.prefix.last, is_owned)?;
+            let holder = lock_holder(&on_key, refuted, witness.prefix.last, is_owned)?;
             Some(format!(
                 "Two clients hold {} at once: process {holder} had it when process {} got it.",
                 named("lock"),
@@ -387,7 +387,12 @@ fn is_acquired(operation: &Operation) -> bool {
 }
 
 /// The process that held a lock while another one acquired it, and had not begun to release it.
-fn holder(on_key: &[&Operation], second: &Operation, last: u64, is_owned: bool) -> Option<u64> {
+fn lock_holder(
+    on_key: &[&Operation],
+    second: &Operation,
+    last: u64,
+    is_owned: bool,
+) -> Option<u64> {
     let is_first = |it: &&&Operation| {
         it.process != second.process && is_acquired(it) && it.completed.is_some_and(|at| at <= last)
     };
@@ -432,7 +437,7 @@ mod tests {
 
     /// The sentence about a history, of which each line is an event: process, kind,
     /// operation and value.
-    fn said(workload: &str, oracle: Checker, events: &[(u64, &str, &str, &str)]) -> String {
+    fn said(workload: &str, checker: Checker, events: &[(u64, &str, &str, &str)]) -> String {
         let mut text = format!(
             "{{\"format\":\"tribunal-history\",\"version\":1,\"workload\":\"{workload}\"}}\n"
         );
@@ -445,7 +450,7 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), text).unwrap();
         let history = History::open(file.path()).unwrap();
-        let judged = oracle.judge(&history, None, None, Limits::default());
+        let judged = checker.judge(&history, None, None, Limits::default());
         sentence(&history, &judged.unwrap()).unwrap_or_default()
     }
 

@@ -197,13 +197,13 @@ fn workload_item(entry: &workload::WorkloadInfo) -> ListItem {
     item("workload", entry.name, entry.about, more)
 }
 
-fn checker_items(kind: &'static str, oracles: &[Checker]) -> Vec<ListItem> {
-    let one = |oracle: &Checker| {
-        let source = oracle.source().map(|source| json!({ "source": source }));
+fn checker_items(kind: &'static str, checkers: &[Checker]) -> Vec<ListItem> {
+    let one = |checker: &Checker| {
+        let source = checker.source().map(|source| json!({ "source": source }));
         let more = source.unwrap_or(json!({}));
-        item(kind, oracle.name(), oracle.about(), more)
+        item(kind, checker.name(), checker.about(), more)
     };
-    oracles.iter().map(one).collect()
+    checkers.iter().map(one).collect()
 }
 
 fn engine_item(engine: Engine) -> ListItem {

@@ -8,7 +8,7 @@ use serde::Serialize;
 use serde_json::{Value as Json, json};
 
 use crate::exit::page_error;
-use crate::html::{self, FRAMED, HtmlPage, THEIR_TEXT, fill_template};
+use crate::html::{self, FOREIGN_TEXT, FRAMED, HtmlPage, fill_template};
 use crate::output::{self, shell_path};
 use crate::program;
 
@@ -65,7 +65,7 @@ fn render(title: &str, data: &Json) -> String {
         "data" => html::script_json(data),
         other => unreachable!("the page asks for {other}"),
     });
-    let script = format!("{THEIR_TEXT}{SCRIPT}{FRAMED}");
+    let script = format!("{FOREIGN_TEXT}{SCRIPT}{FRAMED}");
     HtmlPage::offline(title, STYLE, &body, &script).render()
 }
 

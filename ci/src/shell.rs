@@ -50,7 +50,7 @@ pub fn completions(
     let mut text = Vec::new();
     clap_complete::generate(args.shell, &mut with_names(all), NAME, &mut text);
     let text = complete_lists(args.shell, &String::from_utf8_lossy(&text), &fault_names());
-    print("completions", format, text.into_bytes())
+    print_text("completions", format, text.into_bytes())
 }
 
 fn fault_names() -> Vec<&'static str> {
@@ -124,16 +124,20 @@ pub fn man(args: &ManArgs, all: Command, format: OutputFormat) -> anyhow::Result
     let Some(folder) = &args.folder else {
         let mut text = Vec::new();
         Man::new(all).render(&mut text)?;
-        return print("man", format, text);
+        return print_text("man", format, text);
     };
     std::fs::create_dir_all(folder)
         .and_then(|()| clap_mangen::generate_to(all, folder))
         .with_context(|| format!("cannot write manual pages to {}", folder.display()))?;
     let text = format!("pages: {}\n", folder.display());
-    print("man", format, text.into_bytes())
+    print_text("man", format, text.into_bytes())
 }
 
-fn print(command: &'static str, format: OutputFormat, text: Vec<u8>) -> anyhow::Result<Conclusion> {
+fn print_text(
+    command: &'static str,
+    format: OutputFormat,
+    text: Vec<u8>,
+) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
     if format == OutputFormat::Human {
         let mut stdout = io::stdout().lock();

@@ -143,14 +143,14 @@ fn run_seeds(
     let (interrupt, _runtime) = Interrupt::listen_blocking(first)?;
     let (began, mut line) = (Instant::now(), ProgressLine::new());
     let report = system.simulate_under(faults, fixed, options, &mut |progress| {
-        line.show(|| status(&progress, options.seeds, began.elapsed()));
+        line.show(|| progress_text(&progress, options.seeds, began.elapsed()));
         interrupt.flow()
     });
     line.finish();
     report.map_err(check_error)
 }
 
-fn status(progress: &Progress, seeds: Seeds, time: Duration) -> String {
+fn progress_text(progress: &Progress, seeds: Seeds, time: Duration) -> String {
     if progress.shortening {
         return "found a seed that fails, looking for a shorter path".to_owned();
     }

@@ -259,7 +259,7 @@ pub fn run(args: VerifyArgs, format: output::OutputFormat) -> anyhow::Result<Con
         return trace::run(&args.files, format);
     }
     let begun = Instant::now();
-    let oracle = args.oracle()?;
+    let checker = args.checker()?;
     args.engine()?;
     certificate::check(&args)?;
     oom::report_as_unknown(format);
@@ -273,7 +273,7 @@ pub fn run(args: VerifyArgs, format: output::OutputFormat) -> anyhow::Result<Con
     // What cannot be judged without an answer is judged with each.
     let mut ambiguous = Vec::new();
     for (number, file) in args.files.iter().enumerate() {
-        let case = load_file(file, &args, oracle)
+        let case = load_file(file, &args, checker)
             .and_then(|case| sessions::adapt_level(case, &args))
             .map(|case| match args.own_writes_unseen {
                 true => own_writes::put_reads_first(case),
@@ -320,10 +320,14 @@ pub fn run(args: VerifyArgs, format: output::OutputFormat) -> anyhow::Result<Con
     print_report(format, &report, &set_aside, shown, rows)
 }
 
-fn load_file(file: &Path, args: &VerifyArgs, oracle: Option<Checker>) -> anyhow::Result<InputFile> {
+fn load_file(
+    file: &Path,
+    args: &VerifyArgs,
+    checker: Option<Checker>,
+) -> anyhow::Result<InputFile> {
     let path = input::history_path(file, "verify")?;
     let again = format!("{}{}", show::command(file), args.to_flags());
-    if let Some(case) = transactions_only::read(file, &path, args, oracle, &again)? {
+    if let Some(case) = transactions_only::read(file, &path, args, checker, &again)? {
         return Ok(case);
     }
     let (mut history, format) = input::read(&path, args.from, args.read_options(), &again)?;
@@ -332,7 +336,7 @@ fn load_file(file: &Path, args: &VerifyArgs, oracle: Option<Checker>) -> anyhow:
     }
     infer_spec::order_events(&mut history, args.order.as_deref(), &path, &again)?;
     let warning = infer_spec::unify_numbers(&mut history, args.as_numbers);
-    let judge = judge_for(oracle, &mut history, &path, &again)?;
+    let judge = judge_for(checker, &mut history, &path, &again)?;
     infer_spec::rename_operations(judge, &mut history);
     infer_spec::ask_clients(judge, &history, &path, &again)?;
     if judge == Judge::Detection && !file.is_dir() {
@@ -357,13 +361,13 @@ fn load_file(file: &Path, args: &VerifyArgs, oracle: Option<Checker>) -> anyhow:
 /// The judge of a history: the requested one, or by its header or its operations, at the level of
 /// its run. Refuses a level that does not apply to its workload.
 fn judge_for(
-    oracle: Option<Checker>,
+    checker: Option<Checker>,
     history: &mut History,
     path: &Path,
     again: &str,
 ) -> anyhow::Result<Judge> {
-    let judge = match oracle {
-        Some(oracle) => Judge::History(oracle.meant_for(history)),
+    let judge = match checker {
+        Some(checker) => Judge::History(checker.meant_for(history)),
         None => {
             let judge = infer_spec::infer_judge(history, path, again)?;
             level_of(path).map_or(judge, |level| judge.at_level(&level))
@@ -372,7 +376,7 @@ fn judge_for(
     let mut entries = workload::WORKLOADS.iter();
     let entry = entries.find(|entry| entry.name == history.header.workload);
     match (judge, entry) {
-        (Judge::History(oracle), Some(entry)) => match entry.level_error(oracle) {
+        (Judge::History(checker), Some(entry)) => match entry.level_error(checker) {
             Some(why) => Err(usage(why)),
             None => Ok(judge),
         },
@@ -382,7 +386,7 @@ fn judge_for(
 
 impl VerifyArgs {
     /// What is to judge every file, if that is said.
-    fn oracle(&self) -> anyhow::Result<Option<Checker>> {
+    fn checker(&self) -> anyhow::Result<Option<Checker>> {
         match (&self.spec, &self.level) {
             (Some(name), _) => lookup::specification(name).map(Some),
             (None, Some(name)) => lookup::level(name).map(Some),
@@ -403,19 +407,20 @@ impl VerifyArgs {
 
     /// Lets flags about values outrank the header, and refuses those that do not apply to `judge`.
     fn apply_flags(&self, mut judge: Judge, history: &mut History) -> anyhow::Result<Judge> {
-        let oracle = match judge {
-            Judge::History(oracle) => Some(oracle),
+        let checker = match judge {
+            Judge::History(checker) => Some(checker),
             Judge::Detection => None,
         };
-        let spec = match oracle {
+        let spec = match checker {
             Some(Checker::Order(spec)) => Some(spec),
             _ => None,
         };
-        let is_level = matches!(oracle, Some(Checker::Level(_)));
-        let is_bank = matches!(oracle, Some(Checker::Bank { .. }));
+        let is_level = matches!(checker, Some(Checker::Level(_)));
+        let is_bank = matches!(checker, Some(Checker::Bank { .. }));
         let is_txn = is_level || spec == Some(Spec::MultiRegister);
-        let has_keys = is_level || spec.is_some() || matches!(oracle, Some(Checker::Weaker { .. }));
-        let is_stale = oracle.is_some_and(|it| it.name() == Property::KAtomicity.name());
+        let has_keys =
+            is_level || spec.is_some() || matches!(checker, Some(Checker::Weaker { .. }));
+        let is_stale = checker.is_some_and(|it| it.name() == Property::KAtomicity.name());
         let may_be_unknown = spec.is_none_or(Spec::has_unknown_values);
         let is_unknown = self.nil() == Some(Nil::Unknown);
         let has_conditions = spec.is_some_and(Spec::has_conditions);
@@ -458,8 +463,8 @@ impl VerifyArgs {
             Some(_) => header.failed_cas = FailedCas::Observed,
             None => {}
         }
-        if let (Some(initial), Some(oracle)) = (&self.initial, oracle) {
-            initial_values::apply(history, initial, oracle).map_err(usage)?;
+        if let (Some(initial), Some(checker)) = (&self.initial, checker) {
+            initial_values::apply(history, initial, checker).map_err(usage)?;
         }
         if spec == Some(Spec::Counter) && !is_unknown {
             initial_values::fill_nil_counts(history);
@@ -561,7 +566,7 @@ impl VerifyArgs {
 
 fn judge_file(case: &InputFile, args: &VerifyArgs) -> anyhow::Result<FileReport> {
     match case.judge {
-        Judge::History(oracle) => judge_history(case, oracle, args),
+        Judge::History(checker) => judge_history(case, checker, args),
         Judge::Detection => judge_detection(case, args),
     }
 }
@@ -629,7 +634,7 @@ fn read_again(case: &InputFile, args: &VerifyArgs) -> anyhow::Result<History> {
 
 fn judge_history(
     case: &InputFile,
-    oracle: Checker,
+    checker: Checker,
     args: &VerifyArgs,
 ) -> anyhow::Result<FileReport> {
     let begun = Instant::now();
@@ -640,8 +645,8 @@ fn judge_history(
         ..Limits::default()
     };
     let engine = args.engine()?;
-    let judge = |history: &History, nil| oracle.judge(history, nil, engine, limits.clone());
-    let mut judged = match (&case.transactions, oracle) {
+    let judge = |history: &History, nil| checker.judge(history, nil, engine, limits.clone());
+    let mut judged = match (&case.transactions, checker) {
         (Some(all), Checker::Level(level)) => match of_transactions(all, level, nil, &limits) {
             Ok(judged) => judged,
             // What is wrong with it is told with its place.
@@ -650,7 +655,7 @@ fn judge_history(
         _ => judge(&case.history, nil).map_err(read_error)?,
     };
     let (mut readings, mut more) = (Vec::new(), None);
-    match interpretations::compare(case, oracle, &judged, args) {
+    match interpretations::compare(case, checker, &judged, args) {
         Some(Agreement::Agree(where_to_look)) => more = Some(where_to_look),
         Some(Agreement::Differ(reason, differing)) => {
             judged.verdict = Conclusion::Unknown;
@@ -670,7 +675,7 @@ fn judge_history(
     // A page has the clients' numbers.
     let named = |text: String| clients::with_names(&text, &case.history.clients);
     let says = says.map(named);
-    certificate::write(case, oracle, &judged, args, &limits)?;
+    certificate::write(case, checker, &judged, args, &limits)?;
     let (mut verdict, mut reason) = match judged.verdict {
         Conclusion::Valid if judged.operations == 0 => {
             let reason = "it contains no operations, so there was nothing to check";
@@ -706,8 +711,8 @@ fn judge_history(
         format: case.format.name(),
         operations: judged.operations,
         keys: judged.keys,
-        spec: oracle.name(),
-        checker: oracle.checker(),
+        spec: checker.name(),
+        checker: checker.checker(),
         engine: engine.map(Engine::name),
         verdict,
         reason,

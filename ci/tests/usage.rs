@@ -380,10 +380,16 @@ fn everything_is_listed_by_the_names_that_flags_take() {
     assert!(names("systems").contains(&"raft".to_owned()));
     let faults: Vec<&str> = FaultKind::ALL.iter().map(|kind| kind.name()).collect();
     assert_eq!(names("faults"), faults);
-    // Built-in ones come first, and those of protocols last.
-    let workloads = names("workloads");
-    assert_eq!(workloads[0], "register");
-    assert!(workloads.contains(&"balancer".to_owned()));
+    // Released names keep working. New ones need no entry here.
+    let released = "kill pause partition crash-at membership transfer compact delay loss duplicate \
+        reorder rate corrupt damage terminate clock power-loss disk-error slow-disk restart-storm \
+        starve few-files full-disk register set total-queue counter g-set g-counter pn-counter echo \
+        lock unique-ids log local-reads list-append snapshots rw-register long-fork predicates \
+        write-skew bank suspects erasure balancer files";
+    let listed = [names("faults"), names("workloads")].concat();
+    for name in released.split(' ') {
+        assert!(listed.iter().any(|it| it == name), "{name}");
+    }
     assert!(names("bugs").len() >= 12);
     assert!(names("specs").contains(&"cas-register".to_owned()));
     assert!(names("properties").contains(&"Election Safety".to_owned()));

@@ -21,7 +21,7 @@ pub(crate) struct StatePath {
 }
 
 impl AnyModel {
-    /// Follows `path` until a property breaks. If `strict`, an impossible one ends the walk.
+    /// Follows `path` until a property breaks. If `strict`, an impossible step ends the walk.
     pub(crate) fn replay(&self, path: &[(ReplayStep, bool)], strict: bool) -> StatePath {
         let mut walk = StatePath::new(self);
         for step in path {

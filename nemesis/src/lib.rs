@@ -6,7 +6,7 @@
 //! | [`vocabulary`] | the names of nodes, faults and their options |
 //! | [`mechanisms`] | control of processes, links, packets, clocks and disks |
 //! | [`fault`] | the definition of a fault; `faults/` has all of them |
-//! | `inject` | installs, observes and heals faults; `inject/faults/` has a file for each |
+//! | `inject` | installs, observes and heals faults |
 //! | [`schedule`] | the faults of a run with their times and targets, drawn from the seed in advance |
 //! | [`nemesis`] | carries out a schedule |
 //! | [`cluster`] | the interface between a nemesis and a cluster |

@@ -21,7 +21,7 @@ use crate::fake_links::Painted;
 const NODES: usize = 3;
 
 /// Three nodes of which the first leads.
-struct Told {
+struct FakeCluster {
     standings: Mutex<BTreeMap<Node, NodeStatus>>,
     /// Whether what is asked takes effect.
     obeys: bool,
@@ -33,8 +33,8 @@ struct Told {
     absent: BTreeSet<Node>,
 }
 
-impl Told {
-    fn new(obeys: bool) -> Told {
+impl FakeCluster {
+    fn new(obeys: bool) -> FakeCluster {
         let members = Members {
             voters: (1..=NODES as Node).collect(),
             ..Members::default()
@@ -47,7 +47,7 @@ impl Told {
             ..NodeStatus::default()
         };
         let standings = (1..=NODES as Node).map(|node| (node, standing(node)));
-        Told {
+        FakeCluster {
             standings: Mutex::new(standings.collect()),
             obeys,
             leaderless_until: Mutex::new(Instant::now()),
@@ -77,7 +77,7 @@ impl Told {
     }
 }
 
-impl Administration for Told {
+impl Administration for FakeCluster {
     fn standings(&self) -> BoxFuture<'_, BTreeMap<Node, NodeStatus>> {
         let mut standings = self.standings.lock().unwrap().clone();
         if Instant::now() < *self.leaderless_until.lock().unwrap() {
@@ -122,7 +122,7 @@ impl Administration for Told {
     }
 }
 
-impl Cluster for Told {
+impl Cluster for FakeCluster {
     fn nodes(&self) -> Vec<Node> {
         (1..=NODES as Node).collect()
     }
@@ -149,7 +149,7 @@ impl Cluster for Told {
     }
 }
 
-impl Processes for Told {
+impl Processes for FakeCluster {
     fn state(&self, node: Node) -> ProcessState {
         match self.absent.contains(&node) {
             true => ProcessState::Absent,
@@ -180,28 +180,28 @@ impl Processes for Told {
 const DEADLINE: Duration = Duration::from_secs(60);
 
 /// What becomes of one fault; and of the nemesis, for what it heals at last.
-async fn report(cluster: Told, fault: &str) -> (FaultReport, Nemesis, Arc<Told>) {
+async fn report(cluster: FakeCluster, fault: &str) -> (FaultReport, Nemesis, Arc<FakeCluster>) {
     report_until(Duration::ZERO, cluster, fault).await
 }
 
 /// The same for a cluster that obeys, however long that takes.
-async fn report_success(fault: &str) -> (FaultReport, Nemesis, Arc<Told>) {
-    report_until(DEADLINE, Told::new(true), fault).await
+async fn report_success(fault: &str) -> (FaultReport, Nemesis, Arc<FakeCluster>) {
+    report_until(DEADLINE, FakeCluster::new(true), fault).await
 }
 
 /// The same, where there is time for faults until `end`.
 async fn report_until(
     end: Duration,
-    cluster: Told,
+    cluster: FakeCluster,
     fault: &str,
-) -> (FaultReport, Nemesis, Arc<Told>) {
+) -> (FaultReport, Nemesis, Arc<FakeCluster>) {
     let (nemesis, schedule, cluster) = unleashed(cluster, fault);
     let room = FaultWindow { quiet: end, end };
     nemesis.run_within(&schedule, room).await;
     (nemesis.reports().remove(0), nemesis, cluster)
 }
 
-fn unleashed(cluster: Told, fault: &str) -> (Nemesis, Schedule, Arc<Told>) {
+fn unleashed(cluster: FakeCluster, fault: &str) -> (Nemesis, Schedule, Arc<FakeCluster>) {
     let text = format!(r#"{{"faults": [{{"at":"1ms","for":"200ms",{fault}}}]}}"#);
     let schedule = Schedule::parse(Path::new("test"), &text, NODES).unwrap();
     let limits = Limits {
@@ -252,7 +252,7 @@ async fn what_is_answered_and_not_seen_has_not_taken_effect() {
         r#""fault":"transfer","targets":["n3"]"#,
         r#""fault":"compact","targets":["n2"]"#,
     ] {
-        let (report, ..) = report(Told::new(false), fault).await;
+        let (report, ..) = report(FakeCluster::new(false), fault).await;
         assert_eq!(report.outcome, Outcome::Indeterminate, "{report:?}");
         assert!(!report.effective, "{report:?}");
         assert!(report.reason.is_some(), "{report:?}");
@@ -261,7 +261,7 @@ async fn what_is_answered_and_not_seen_has_not_taken_effect() {
 
 #[tokio::test]
 async fn nobody_is_removed_whom_the_others_cannot_do_without() {
-    let mut cluster = Told::new(true);
+    let mut cluster = FakeCluster::new(true);
     cluster.absent.insert(2);
     let fault = r#""fault":"membership","targets":["n3"]"#;
     let (report, _, cluster) = report(cluster, fault).await;
@@ -279,7 +279,7 @@ async fn who_finds_no_leader_waits_for_one_while_there_is_time() {
         r#""fault":"transfer","targets":["n3"]"#,
     ] {
         let leaderless = || {
-            let mut cluster = Told::new(true);
+            let mut cluster = FakeCluster::new(true);
             *cluster.leaderless_until.get_mut().unwrap() += DEADLINE;
             cluster
         };
@@ -301,7 +301,7 @@ async fn who_finds_no_leader_waits_for_one_while_there_is_time() {
 
 #[tokio::test]
 async fn a_kind_of_fault_is_awaited_until_it_takes_effect() {
-    let mut cluster = Told::new(true);
+    let mut cluster = FakeCluster::new(true);
     *cluster.leaderless_until.get_mut().unwrap() += DEADLINE;
     let fault = r#""fault":"transfer","targets":["n3"]"#;
     let (nemesis, schedule, cluster) = unleashed(cluster, fault);
@@ -323,7 +323,7 @@ async fn a_kind_of_fault_is_awaited_until_it_takes_effect() {
 
 #[tokio::test]
 async fn a_removal_counts_that_nobody_could_tell_of_in_time() {
-    let mut cluster = Told::new(true);
+    let mut cluster = FakeCluster::new(true);
     cluster.leaderless_after = Duration::from_millis(300);
     let fault = r#""fault":"membership","targets":["n3"]"#;
     let (report, ..) = report(cluster, fault).await;
@@ -356,7 +356,7 @@ async fn a_compaction_counts_by_where_the_log_begins_afterwards() {
 
 #[tokio::test]
 async fn one_that_is_not_back_is_left_unhealed() {
-    let cluster = Told::new(false);
+    let cluster = FakeCluster::new(false);
     let change = |standings: &mut BTreeMap<Node, NodeStatus>| {
         let leader = standings.get_mut(&1).expect("it leads");
         leader.members.as_mut().expect("it has some").is_changing = true;

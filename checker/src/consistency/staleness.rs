@@ -190,8 +190,8 @@ impl<'a> KeyStaleness<'a> {
             at_least: None,
             at_most: None,
         };
-        if let Some(op_of) = self.impossible {
-            let proof = witness::thin_air_or_early(self.history, Property::KAtomicity, op_of);
+        if let Some(op) = self.impossible {
+            let proof = witness::thin_air_or_early(self.history, Property::KAtomicity, op);
             return (none, Some(proof));
         }
         let (mut least, mut proof) = self.lower_bound(budget);

@@ -254,10 +254,10 @@ async fn find_closed_port(run: &RunState) -> Option<String> {
 /// Checks the answers to a single client. If they make no sense, the driver is the likely reason,
 /// but it can be the system.
 async fn check_answers(campaign: &Campaign, folder: &RunFolder) -> anyhow::Result<StepResult> {
-    let Judge::History(oracle) = campaign.judge() else {
+    let Judge::History(checker) = campaign.judge() else {
         return Ok(("not judged".to_owned(), None));
     };
-    let check = history::check(oracle, campaign, folder, |_, _| None).await?;
+    let check = history::check(checker, campaign, folder, |_, _| None).await?;
     let note = (check.verdict == Conclusion::Invalid).then(|| {
         let shown = check.shown.unwrap_or_default();
         format!(

@@ -116,9 +116,13 @@ impl LiveCluster {
         }
     }
 
-    /// Like [`Self::statuses`], with a time limit. With `is_brief`, does not wait long for the others
+    /// Like [`Self::statuses`], with a time limit. With `until_leader`, does not wait long for the others
     /// once a node has reported that it leads.
-    async fn statuses_within(&self, limit: Duration, is_brief: bool) -> BTreeMap<Node, NodeStatus> {
+    async fn statuses_within(
+        &self,
+        limit: Duration,
+        until_leader: bool,
+    ) -> BTreeMap<Node, NodeStatus> {
         let mut requests = JoinSet::new();
         for index in 0..self.run.plans.len() {
             if !self.is_running(self.run.plans[index].node) {
@@ -137,7 +141,7 @@ impl LiveCluster {
         let mut until = soon + limit;
         while let Ok(Some(answer)) = timeout_at(until, requests.join_next()).await {
             if let Ok(Some((node, status))) = answer {
-                if is_brief && status.leads {
+                if until_leader && status.leads {
                     until = soon;
                 }
                 statuses.insert(node, status);

@@ -120,10 +120,10 @@ async fn run_checks(
     record: &RunRecord,
 ) -> anyhow::Result<Vec<Check>> {
     let mut checks = vec![match campaign.judge() {
-        Judge::History(oracle) => {
+        Judge::History(checker) => {
             let leaders = record.leaders.clone();
             let role = move |history: &_, judged: &_| role_of_node(&leaders, history, judged);
-            history::check(oracle, campaign, folder, role).await?
+            history::check(checker, campaign, folder, role).await?
         }
         Judge::Detection => judge::check_detection(run, record, folder)?,
     }];

@@ -218,13 +218,14 @@ pub fn trace_of(run: &Path, node: u8) -> PathBuf {
 /// The isolation level that was requested for the run with this history.
 pub fn level_of(history: &Path) -> Option<String> {
     #[derive(serde::Deserialize)]
-    struct Asked {
+    struct LevelField {
         level: Option<String>,
     }
     let is_ours = history.ends_with(HISTORY);
     // Errors in the file are reported where it is needed.
-    let asked = is_ours.then(|| toml_fields::read_file::<Asked>(&history.with_file_name(CAMPAIGN)));
-    asked?.ok()?.level
+    let field =
+        is_ours.then(|| toml_fields::read_file::<LevelField>(&history.with_file_name(CAMPAIGN)));
+    field?.ok()?.level
 }
 
 fn last_number(out: &Path, system: &str) -> io::Result<u64> {

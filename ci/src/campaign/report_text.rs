@@ -98,7 +98,7 @@ fn operation_table(report: &RunReport) -> String {
     let titles = ["ok", "fail", "info", "p50 ms", "p95 ms", "p99 ms", "max ms"];
     let rows = report.by_operation.iter().map(|it| {
         let latencies = latency_cells(it.latency_ms);
-        [&[it.f.clone()][..], &counts(it.counts), &latencies].concat()
+        [&[it.f.clone()][..], &count_cells(it.counts), &latencies].concat()
     });
     number_table("operation", &titles, rows)
 }
@@ -108,7 +108,7 @@ fn phase_table(report: &RunReport) -> String {
     let rows = report.phases.iter().map(|it| {
         let time = HumanTime::secs(it.seconds.max(0.0)).to_string();
         let (phase, available) = (phase_label(it.phase).to_owned(), [percent(it.availability)]);
-        [&[phase, time][..], &counts(it.counts), &available].concat()
+        [&[phase, time][..], &count_cells(it.counts), &available].concat()
     });
     number_table("phase", &titles, rows)
 }
@@ -117,7 +117,12 @@ fn availability_table(report: &RunReport) -> String {
     let titles = ["ok", "fail", "info", "available"];
     let rows = report.by_fault.iter().map(|it| {
         let available = [percent(it.availability)];
-        [&[it.during.clone()][..], &counts(it.counts), &available].concat()
+        [
+            &[it.during.clone()][..],
+            &count_cells(it.counts),
+            &available,
+        ]
+        .concat()
     });
     number_table("asked during", &titles, rows)
 }
@@ -215,7 +220,7 @@ fn number_table(what: &str, titles: &[&str], rows: impl Iterator<Item = Vec<Stri
     output::fit_table(table)
 }
 
-fn counts(counts: OpCounts) -> [String; 3] {
+fn count_cells(counts: OpCounts) -> [String; 3] {
     [counts.ok, counts.fail, counts.info].map(|count| count.to_string())
 }
 

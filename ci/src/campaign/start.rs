@@ -59,7 +59,7 @@ pub fn soak(args: &SoakArgs, format: OutputFormat) -> anyhow::Result<Conclusion>
     let mut campaign = Campaign::resolve(&options)?;
     fd_limit::raise(&campaign)?;
     net::enter_namespace(&mut campaign, false)?;
-    let series = block_on(async { series::soak(&campaign, args, listen()?).await })??;
+    let series = block_on(async { series::soak(&campaign, args, listen_for_interrupt()?).await })??;
     output::emit(format, &series, || series.own.show())?;
     if series.verdict == Conclusion::Valid {
         campaign.print_bug_hint()?;
@@ -110,7 +110,7 @@ fn run_and_show(
     began: Instant,
 ) -> anyhow::Result<Conclusion> {
     block_on(async {
-        let mut interrupt = listen()?;
+        let mut interrupt = listen_for_interrupt()?;
         let progress = RunProgress::new(began, None);
         let run = execute::run(campaign, out, leave_running, interrupt.clone(), progress);
         let (report, running) = run.await?;
@@ -131,12 +131,13 @@ fn run_series(
     times: (u32, u32),
     format: OutputFormat,
 ) -> anyhow::Result<Conclusion> {
-    let series = block_on(async { series::run(campaign, out, times, listen()?).await })??;
+    let series =
+        block_on(async { series::run(campaign, out, times, listen_for_interrupt()?).await })??;
     output::emit(format, &series, || series.own.show())?;
     Ok(series.verdict)
 }
 
-fn listen() -> anyhow::Result<Interrupt> {
+fn listen_for_interrupt() -> anyhow::Result<Interrupt> {
     let first = "healing, stopping and checking what was recorded";
     let second = "; `tribunal verify` checks the history";
     Interrupt::listen(first, second)

@@ -1,7 +1,7 @@
 //! Operations and values in few characters.
 
 pub use tribunal_checker::brief;
-use tribunal_histories::{Operation, Outcome, Value};
+use tribunal_histories::{Operation, Outcome, Value, objects};
 
 /// The maximum length of a long value or error.
 const FULL_MAX: usize = 2_000;
@@ -27,10 +27,7 @@ pub fn returned(operation: &Operation) -> Option<&Value> {
     let Outcome::Ok(value) = &operation.outcome else {
         return None;
     };
-    let f = operation.f.as_str();
-    let takes = ["dequeue", "pop", "peek", "poll"];
-    let reads = matches!(f, "read" | "get") || takes.iter().any(|word| f.starts_with(word));
-    (reads || *value != operation.argument).then_some(value)
+    (objects::signature(&operation.f).is_query || *value != operation.argument).then_some(value)
 }
 
 pub fn full_text(value: &Value) -> String {

@@ -48,7 +48,7 @@ const TIMELINE: PageAssets = PageAssets {
     body: include_str!("page.html"),
     style: include_str!("page.css"),
     scripts: &[
-        THEIR_TEXT,
+        FOREIGN_TEXT,
         include_str!("model.js"),
         include_str!("view.js"),
         include_str!("timeline.js"),
@@ -63,12 +63,12 @@ const TIMELINE: PageAssets = PageAssets {
 const BOXES: PageAssets = PageAssets {
     body: include_str!("boxes.html"),
     style: include_str!("boxes.css"),
-    scripts: &[THEIR_TEXT, include_str!("boxes.js"), FRAMED],
+    scripts: &[FOREIGN_TEXT, include_str!("boxes.js"), FRAMED],
 };
 
 pub const FRAMED: &str = include_str!("framed.js");
 
-pub const THEIR_TEXT: &str = include_str!("theirs.js");
+pub const FOREIGN_TEXT: &str = include_str!("theirs.js");
 
 const FRAME: &str = include_str!("frame.html");
 const BASE: &str = include_str!("base.css");

@@ -148,8 +148,8 @@ fn of_transactions(value: &str) -> HistoryPage {
         );
     }
     let history = History::read(text.as_bytes(), Path::new("h.jsonl")).expect("a history");
-    let oracle = Checker::Level("serializable".parse().expect("a level"));
-    let judged = oracle.judge(&history, None, None, Limits::default());
+    let checker = Checker::Level("serializable".parse().expect("a level"));
+    let judged = checker.judge(&history, None, None, Limits::default());
     let judged = judged.expect("transactions");
     let proof = judged.proof().expect("a proof");
     let says = explain_proof(&history, proof);

@@ -35,7 +35,7 @@ use self::logs::LogExcerpt;
 pub use self::terminal::sparkline;
 use crate::campaign::folder::{CAMPAIGN, HISTORY, PAGE, VERDICT, no_run_error};
 use crate::exit::{Conclusion, usage};
-use crate::html::{HtmlPage, THEIR_TEXT, escape, fill_template, script_json};
+use crate::html::{FOREIGN_TEXT, HtmlPage, escape, fill_template, script_json};
 use crate::output::{self, CliOutput, OutputFormat, shell_path};
 use crate::{input, messages, program};
 
@@ -44,7 +44,7 @@ pub const REPORT: &str = "report.html";
 const BODY: &str = include_str!("run.html");
 const STYLE: &str = include_str!("run.css");
 const SCRIPTS: [&str; 3] = [
-    THEIR_TEXT,
+    FOREIGN_TEXT,
     include_str!("plots.js"),
     include_str!("tables.js"),
 ];

@@ -22,12 +22,12 @@ pub(super) fn check(args: &VerifyArgs) -> anyhow::Result<()> {
 
 pub(super) fn write(
     case: &InputFile,
-    oracle: Checker,
+    checker: Checker,
     judged: &CheckerReport,
     args: &VerifyArgs,
     limits: &Limits,
 ) -> anyhow::Result<()> {
-    let (Some(path), Checker::Level(level)) = (&args.certificate, oracle) else {
+    let (Some(path), Checker::Level(level)) = (&args.certificate, checker) else {
         return Ok(());
     };
     if judged.verdict != Conclusion::Valid {

@@ -41,13 +41,13 @@ pub fn infer_judge(history: &mut History, path: &Path, again: &str) -> anyhow::R
     let names = joined(&functions, ", ");
     let has_tokens = client_events(history).any(|it| matches!(it.value, Value::Int(_)));
     // Only some locks give out tokens, and a semaphore never does.
-    let is_lock = |oracle: &Checker| match oracle {
+    let is_lock = |checker: &Checker| match checker {
         Checker::Order(Spec::FencedLock | Spec::Lease) => has_tokens,
         Checker::Order(Spec::Semaphore) => !has_tokens,
         _ => true,
     };
-    let fits = |oracle: &&Checker| {
-        !functions.is_empty() && has_operations(oracle, &functions) && is_lock(oracle)
+    let fits = |checker: &&Checker| {
+        !functions.is_empty() && has_operations(checker, &functions) && is_lock(checker)
     };
     match Checker::SPECS.iter().filter(fits).collect::<Vec<_>>()[..] {
         [] => {
@@ -83,8 +83,8 @@ pub fn ask_user(
     })
 }
 
-fn has_operations(oracle: &Checker, functions: &BTreeSet<String>) -> bool {
-    functions.iter().all(|f| match oracle {
+fn has_operations(checker: &Checker, functions: &BTreeSet<String>) -> bool {
+    functions.iter().all(|f| match checker {
         Checker::Order(spec) => spec.allows(f),
         Checker::Drained => matches!(&**f, "enqueue" | "dequeue"),
         _ => false,
@@ -99,13 +99,13 @@ pub fn ask_clients(
     path: &Path,
     again: &str,
 ) -> anyhow::Result<()> {
-    let (Judge::History(oracle), Some(fields)) = (judge, &history.may_be_clients) else {
+    let (Judge::History(checker), Some(fields)) = (judge, &history.may_be_clients) else {
         return Ok(());
     };
-    if !oracle.goes_by_clients() {
+    if !checker.goes_by_clients() {
         return Ok(());
     }
-    let name = oracle.name();
+    let name = checker.name();
     let why =
         format!("{name} needs the client of each operation, and no field is known to name it");
     if fields.is_empty() {
@@ -137,7 +137,7 @@ fn why_no_spec(workload: &str, functions: &BTreeSet<String>) -> String {
             flag("none")
         );
     }
-    let names = joined(Checker::SPECS.iter().map(|oracle| oracle.name()), ", ");
+    let names = joined(Checker::SPECS.iter().map(|checker| checker.name()), ", ");
     format!(
         "there is no check for the workload `{workload}`; choose a specification with --spec: \
          {names}; or, for transactions, a level with --level, such as serializable"

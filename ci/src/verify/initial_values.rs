@@ -44,9 +44,9 @@ impl std::fmt::Display for InitialArg {
 }
 
 /// Flags for what the keys may have held; none if all that was found was written before.
-pub fn candidate_flags(history: &History, oracle: Checker) -> Option<Vec<String>> {
+pub fn candidate_flags(history: &History, checker: Checker) -> Option<Vec<String>> {
     let mut first = InitialScan::new(history);
-    if oracle == Checker::Order(Spec::Counter) {
+    if checker == Checker::Order(Spec::Counter) {
         first.held.retain(|_, value| *value != Value::Int(0));
     }
     // Where nobody writes, nothing would be left to check.
@@ -59,7 +59,7 @@ pub fn candidate_flags(history: &History, oracle: Checker) -> Option<Vec<String>
     if let [value] = values.into_iter().collect::<Vec<_>>()[..] {
         ways.push(flag(InitialArg::Value(value.clone())));
     }
-    if write_op(oracle).is_some() {
+    if write_op(checker).is_some() {
         let each = first.held.iter();
         let named = each.map(|(key, value)| Some((key_name(key.as_ref()?), value.clone())));
         let named: Option<BTreeMap<String, Value>> = named.collect();
@@ -80,8 +80,8 @@ fn key_name(key: &Value) -> String {
 }
 
 /// What lets a key of such an object hold a value.
-fn write_op(oracle: Checker) -> Option<&'static str> {
-    let spec = match oracle {
+fn write_op(checker: Checker) -> Option<&'static str> {
+    let spec = match checker {
         Checker::Order(spec) => spec,
         Checker::Weaker { .. } => Spec::Register,
         Checker::Level(_) => return Some("txn"),
@@ -251,10 +251,10 @@ fn all_keys(history: &History) -> BTreeSet<Value> {
 
 /// Lets the keys hold what was said. One value is that of every key; else each is written before
 /// all that the file has.
-pub fn apply(history: &mut History, initial: &InitialArg, oracle: Checker) -> Result<(), String> {
+pub fn apply(history: &mut History, initial: &InitialArg, checker: Checker) -> Result<(), String> {
     let held = match initial {
         InitialArg::Unknown => InitialScan::new(history).held,
-        InitialArg::Value(Value::Map(each)) if write_op(oracle).is_some() && !each.is_empty() => {
+        InitialArg::Value(Value::Map(each)) if write_op(checker).is_some() && !each.is_empty() => {
             let keys = all_keys(history);
             let mut held = BTreeMap::new();
             for (named, value) in each {
@@ -272,10 +272,10 @@ pub fn apply(history: &mut History, initial: &InitialArg, oracle: Checker) -> Re
             return Ok(());
         }
     };
-    let Some(f) = write_op(oracle) else {
+    let Some(f) = write_op(checker) else {
         return Err(format!(
             "--initial unknown is about keys that hold one value, but the history is checked as {}",
-            oracle.name()
+            checker.name()
         ));
     };
     let clients = history.events.iter().map(|event| event.process);

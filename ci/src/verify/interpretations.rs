@@ -50,7 +50,7 @@ pub fn try_answers(
     let (mut found, mut wrong) = (None, None);
     let of = |flags: &String| {
         let judged = args.with_flags(flags).map(|args| {
-            let case = load_file(file, &args, args.oracle()?)?;
+            let case = load_file(file, &args, args.checker()?)?;
             judge_file(&case, &args)
         });
         let verdict = match judged? {
@@ -121,7 +121,7 @@ pub enum Agreement {
 /// What a file comes to that may be read in other ways, if that matters.
 pub fn compare(
     case: &InputFile,
-    oracle: Checker,
+    checker: Checker,
     judged: &CheckerReport,
     args: &VerifyArgs,
 ) -> Option<Agreement> {
@@ -131,12 +131,12 @@ pub fn compare(
     }
     let mut ambiguities = Vec::new();
     if judged.verdict == Conclusion::Invalid {
-        ambiguities.extend(ambiguous_nil(case, oracle, args));
-        ambiguities.extend(ambiguous_initial(case, oracle, args));
+        ambiguities.extend(ambiguous_nil(case, checker, args));
+        ambiguities.extend(ambiguous_initial(case, checker, args));
         ambiguities.extend(ambiguous_keys(case));
     }
     ambiguities.extend(ambiguous_retries(case));
-    ambiguities.extend(ambiguous_offsets(case, oracle));
+    ambiguities.extend(ambiguous_offsets(case, checker));
     for Ambiguity { on, flags } in ambiguities {
         let reading = |(index, flags): (usize, String)| {
             let verdict = match index {
@@ -167,7 +167,7 @@ pub fn compare(
 fn judge_with(case: &InputFile, flags: &str, args: &VerifyArgs) -> Option<FileReport> {
     let args = args.with_flags(flags)?;
     let other = match case.file.is_file() || case.file.is_dir() {
-        true => load_file(&case.file, &args, args.oracle().ok()?).ok()?,
+        true => load_file(&case.file, &args, args.checker().ok()?).ok()?,
         // What came through a pipe is gone, but not what its values are.
         false if flags.starts_with("--field") => return None,
         false => {
@@ -186,14 +186,14 @@ fn is_foreign(case: &InputFile) -> bool {
 }
 
 /// A register that is refuted since a read of nothing found something.
-fn ambiguous_nil(case: &InputFile, oracle: Checker, args: &VerifyArgs) -> Option<Ambiguity> {
+fn ambiguous_nil(case: &InputFile, checker: Checker, args: &VerifyArgs) -> Option<Ambiguity> {
     let found_nothing = |event: &Event| {
         event.kind == Kind::Ok && event.value == Value::Null && matches!(&*event.f, "read" | "get")
     };
     let is_open = args.nil.is_none()
         && args.from.is_none()
         && matches!(
-            oracle,
+            checker,
             Checker::Order(Spec::Register | Spec::CasRegister | Spec::Kv | Spec::Counter)
         )
         && is_foreign(case)
@@ -210,14 +210,14 @@ fn ambiguous_nil(case: &InputFile, oracle: Checker, args: &VerifyArgs) -> Option
 const AT_FIRST: &str = "what the keys held at first";
 
 /// An object that is refuted though it may have held something at first.
-fn ambiguous_initial(case: &InputFile, oracle: Checker, args: &VerifyArgs) -> Option<Ambiguity> {
+fn ambiguous_initial(case: &InputFile, checker: Checker, args: &VerifyArgs) -> Option<Ambiguity> {
     let is_said = args.initial.is_some() || args.from.is_some();
     if is_said || !is_foreign(case) {
         return None;
     }
     let whole = case.transactions.as_ref().map(|_| read_again(case, args));
     let whole = whole.transpose().ok()?;
-    let flags = initial_values::candidate_flags(whole.as_ref().unwrap_or(&case.history), oracle)?;
+    let flags = initial_values::candidate_flags(whole.as_ref().unwrap_or(&case.history), checker)?;
     let usual = &case.history.header.initial;
     let usual = shell_flag("--initial", usual.to_string());
     Some(Ambiguity {
@@ -258,10 +258,10 @@ fn ambiguous_retries(case: &InputFile) -> Option<Ambiguity> {
 }
 
 /// A log whose appends returned numbers.
-fn ambiguous_offsets(case: &InputFile, oracle: Checker) -> Option<Ambiguity> {
+fn ambiguous_offsets(case: &InputFile, checker: Checker) -> Option<Ambiguity> {
     let name = case.history.numbers.as_ref()?;
     let flag = |what: &str| shell_flag("--field", format!("{name}={what}"));
-    (oracle == Checker::Order(Spec::Log)).then(|| Ambiguity {
+    (checker == Checker::Order(Spec::Log)).then(|| Ambiguity {
         on: "whether the numbers that appends returned are offsets, or say nothing (none)",
         flags: vec![flag("none"), flag("offset")],
     })

@@ -15,7 +15,7 @@ pub fn read(
     file: &Path,
     path: &Path,
     args: &VerifyArgs,
-    oracle: Option<Checker>,
+    checker: Option<Checker>,
     again: &str,
 ) -> anyhow::Result<Option<InputFile>> {
     let has_flags = !args.meanings.to_flags().is_empty()
@@ -23,8 +23,8 @@ pub fn read(
         || args.as_numbers
         || args.initial.is_some()
         || args.engine.is_some();
-    let is_level = |oracle: &Checker| matches!(oracle, Checker::Level(_));
-    if has_flags || !path.is_file() || !oracle.iter().all(is_level) {
+    let is_level = |checker: &Checker| matches!(checker, Checker::Level(_));
+    if has_flags || !path.is_file() || !checker.iter().all(is_level) {
         return Ok(None);
     }
     let read = transactions::read(path, args.from, &args.read_options()).map_err(read_error)?;
@@ -40,7 +40,7 @@ pub fn read(
     if format != Format::Jsonl {
         history.because = Some("its operations are lists of micro-operations".to_owned());
     }
-    let judge = judge_for(oracle, &mut history, path, again)?;
+    let judge = judge_for(checker, &mut history, path, again)?;
     let is_level = matches!(judge, Judge::History(Checker::Level(_)));
     Ok(is_level.then(|| InputFile {
         transactions: Some(transactions),

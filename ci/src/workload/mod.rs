@@ -268,10 +268,10 @@ impl Judge {
         }
     }
 
-    /// The name in lists: the oracle's, or the checker's.
+    /// The name in lists.
     pub fn name(self) -> &'static str {
         match self {
-            Judge::History(oracle) => oracle.name(),
+            Judge::History(checker) => checker.name(),
             Judge::Detection => "detection",
         }
     }
@@ -667,7 +667,10 @@ mod tests {
                         ("write" | "cas" | "add" | "enqueue" | "transfer", _) => &request.value,
                         ("read", Value::Null) if entry.name == "counter" => &Value::Int(0),
                         ("txn" | "scan" | "read" | "set", Value::Null) => &request.value,
-                        _ => &answer,
+                        ("txn" | "scan" | "read" | "set" | "get" | "dequeue", _) => &answer,
+                        ("increment" | "generate" | "echo" | "send" | "poll", _) => &answer,
+                        (SUSPECTS, _) => &answer,
+                        _ => panic!("say here, and in `SIGNATURES`, what {f} returns"),
                     };
                     let recorded = entry.recorded_value(request, &returned);
                     assert_eq!(recorded, expected, "{}: {f} -> {answer}", entry.name);

@@ -475,13 +475,13 @@ impl DriverClient {
             value: &invocation.value,
         };
         let reply = session.request(RequestKey::Invoke(id), &request);
+        let is_ack = signature(&invocation.f).answer == AnswerKind::Ack;
+        let keeps_argument = is_ack && invocation.value != Value::Null;
         match tokio::time::timeout_at(deadline, reply).await {
             Ok(Ok(completion)) => {
                 lock(&self.driver.exits).has_served = true;
                 match completion {
-                    Completion::Ok(_) if signature(&invocation.f).answer == AnswerKind::Ack => {
-                        Completion::Ok(Value::Null)
-                    }
+                    Completion::Ok(_) if keeps_argument => Completion::Ok(Value::Null),
                     completion => completion,
                 }
             }

@@ -275,6 +275,7 @@ fn parse_token(text: &str) -> Result<(Token, usize), String> {
     Ok((found, end + 2))
 }
 
+/// `text` begins after the opening brace.
 fn closing_brace(text: &str) -> Option<usize> {
     let mut depth = 0;
     for (at, character) in text.char_indices() {

@@ -40,7 +40,7 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
     type Message: Wire;
     /// The timers of a node; `()` for a single timer or none.
     type Timer: Plain + Copy;
-    /// The data that survives a crash: [`LastValue`](crate::Last), [`Log`](crate::Log), `()` or another.
+    /// The data that survives a crash: [`LastValue`](crate::LastValue), [`Log`](crate::Log), `()` or another.
     type Disk: Disk;
     /// The service that clients use: one of [`objects`](crate::objects), or your own.
     type Object: Object;

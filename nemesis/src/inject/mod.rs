@@ -9,7 +9,7 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | `faults` | one file for each fault |
+//! | `faults` | the injection of each fault |
 //! | `processes` | ends, pauses and restarts nodes |
 //! | `cluster` | requests to the cluster, and the status of its nodes |
 //! | `deadlines` | time limits, stopping early |

@@ -13,6 +13,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use crate::mechanisms::claim::{self, Claim};
 
 const PORT_MIN: u16 = 10_000;
+/// The kernel's default range for outgoing connections.
 const EPHEMERAL_DEFAULT: (u16, u16) = match cfg!(target_os = "linux") {
     true => (32_768, 60_999),
     // macOS follows IANA.

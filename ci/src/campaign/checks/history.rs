@@ -18,7 +18,7 @@ use tribunal_checker::checkers::{Checker, CheckerReport};
 /// describes the role of the node that gave the refuted answer. An error is a harness failure,
 /// because the recorder wrote an invalid history.
 pub async fn check(
-    oracle: Checker,
+    checker: Checker,
     campaign: &Campaign,
     folder: &RunFolder,
     role: impl FnOnce(&History, &CheckerReport) -> Option<String> + Send + 'static,
@@ -33,7 +33,7 @@ pub async fn check(
     let target = folder.page();
     let judging = tokio::task::spawn_blocking(move || {
         let history = History::open(&path)?;
-        let judged = oracle.judge(&history, None, None, limits)?;
+        let judged = checker.judge(&history, None, None, limits)?;
         let mut says = diagnosis::sentence(&history, &judged);
         if let Some((says, role)) = says.as_mut().zip(role(&history, &judged)) {
             *says += &format!(" {role}");
@@ -44,7 +44,7 @@ pub async fn check(
     });
     let judging = judging.await.context("a checker panicked")?;
     let (judged, page, says) = judging.context("read back the history")?;
-    let (name, about) = (oracle.checker(), judged.about);
+    let (name, about) = (checker.checker(), judged.about);
     Ok(match (judged.witness, judged.reason) {
         (Some((witness, shown)), _) => Check {
             page,

@@ -286,7 +286,13 @@ fn check_recovery(record: &RunRecord) -> Option<Check> {
     let says = format!("The cluster {about}{healed}.");
     let stalled = Some(*stalled).filter(|stalled| *stalled > *time / STALL_DIVISOR);
     let evidence = (json!({ "why": why }), why.clone());
-    Some(outage(about, record.is_healed(), stalled, says, evidence))
+    Some(outage_result(
+        about,
+        record.is_healed(),
+        stalled,
+        says,
+        evidence,
+    ))
 }
 
 /// Checks that the other nodes serve while a few stay broken. `None` if they did.
@@ -300,7 +306,13 @@ fn check_minority(survivors: &MinorityLoss, is_healed: bool) -> Option<Check> {
     let says = "The remaining nodes do not serve while a few others are gone.".to_owned();
     let witness = json!({ "away": survivors.last, "why": survivors.missing });
     let evidence = (witness, shown);
-    Some(outage(about, is_healed, survivors.stalled, says, evidence))
+    Some(outage_result(
+        about,
+        is_healed,
+        survivors.stalled,
+        says,
+        evidence,
+    ))
 }
 
 /// Checks that every node that ever served clients does so after the heal. Others may be standbys.
@@ -318,7 +330,7 @@ fn check_final_reads(unanswered: &[MissedReads], nodes: usize, stalled: Duration
     let stalled = Some(stalled).filter(|stalled| *stalled > silent.time / STALL_DIVISOR);
     let why = silent.why.clone().unwrap_or_default();
     let evidence = (json!({ "node": node, "why": why }), why);
-    Some(outage(about, true, stalled, says, evidence))
+    Some(outage_result(about, true, stalled, says, evidence))
 }
 
 fn does_any_serve(unanswered: &[MissedReads], nodes: usize) -> bool {
@@ -327,7 +339,7 @@ fn does_any_serve(unanswered: &[MissedReads], nodes: usize) -> bool {
 }
 
 /// A violation, unless something is still broken or the harness was stalled for too long.
-fn outage(
+fn outage_result(
     about: String,
     is_healed: bool,
     stalled: Option<Duration>,

@@ -31,7 +31,7 @@ pub struct View {
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
-pub struct Written {
+pub struct Version {
     view: u64,
     times: u64,
     value: Option<i64>,
@@ -43,7 +43,7 @@ pub struct Written {
 )]
 pub struct Durable {
     view: View,
-    written: Written,
+    written: Version,
     /// In how many of its starts the node has served.
     starts: u64,
 }
@@ -58,7 +58,7 @@ pub enum Message {
     /// I am, in the view of this number, and its backup has all that I have.
     Alive(u64, bool),
     /// The primary of a view: have this.
-    Copy(u64, Round, Written),
+    Copy(u64, Round, Version),
     /// The backup of the view: I do.
     Copied(u64, Round),
 }
@@ -118,7 +118,7 @@ impl Protocol for PrimaryBackup {
         }
         self.asked += 1;
         if let RegisterCall::Write(value) = call {
-            self.kept.written = Written {
+            self.kept.written = Version {
                 view: self.kept.view.number,
                 times: self.kept.written.times + 1,
                 value: Some(value),

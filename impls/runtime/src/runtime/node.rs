@@ -106,7 +106,7 @@ impl ServerNode {
         })
     }
 
-    /// Follows the orders of a harness, with `first` as the first one.
+    /// Takes its inputs from a harness, with `first` as the first one.
     pub(super) async fn follow(self, first: ScriptedInput) -> Result<(), NodeError> {
         match self.disk {
             Some(disk) => self.host.follow(first, disk).await,

@@ -80,7 +80,7 @@ pub(crate) fn run_node(
     }
 }
 
-/// Runs a node that follows the orders of a harness on standard input, and returns the exit code.
+/// Runs a node that takes its inputs from a harness on standard input, and returns the exit code.
 pub(crate) fn run_script(options: Options, machine: &'static ServiceType, config: DynConfig) -> u8 {
     exit_on_panic();
     let ended = block_on(Box::pin(async {

@@ -8,7 +8,7 @@ use super::value::{BoxValue, DynTimer, downcast};
 use crate::trace::line::{Fingerprint, hash_of};
 use crate::trace::{NodeConfig, Recorder};
 
-/// The data for the record of a start: the trace, the role and the incarnation.
+/// The data for the record of a start: the trace, the node's configuration and the incarnation.
 pub(crate) type StartInfo<'a> = (&'a Recorder, &'a NodeConfig, u64);
 
 pub(crate) trait DynMachine: Send + Sync {

@@ -1,4 +1,4 @@
-//! Stops and continues nodes in turn.
+//! Stops and continues nodes in turn, as in a container with a quota.
 
 use super::*;
 

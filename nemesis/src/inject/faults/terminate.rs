@@ -1,4 +1,4 @@
-//! Shuts down nodes.
+//! Shuts down nodes, as in a rolling upgrade.
 
 use super::*;
 use crate::process::ProcessState;

@@ -16,6 +16,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json, json};
 use tribunal_histories::Value;
+use tribunal_histories::objects::{AnswerKind, signature};
 
 use super::protocols::Access;
 use super::{DriverOp, HostPort, OpError, OpHandler, REPLY_TIMEOUT, connect, host_port};
@@ -131,7 +132,8 @@ fn reply_value(op: &DriverOp, answer: &Json) -> Result<Value, OpError> {
         "txn" => &answer["txn"],
         "send" => &answer["offset"],
         "poll" => &answer["msgs"][&key],
-        _ => return Ok(Value::Null),
+        f if signature(f).answer == AnswerKind::Ack => return Ok(Value::Null),
+        f => return Err(OpError::Unknown(format!("{f} has no known answer"))),
     };
     let unknown = |error| OpError::Unknown(format!("{error} in the answer {answer}"));
     serde_json::from_value(field.clone()).map_err(unknown)

@@ -76,6 +76,7 @@ fn answer(mut stream: TcpStream, services: &Mutex<KvServices>) -> std::io::Resul
     Ok(())
 }
 
+/// Maelstrom's error code, and its text.
 type KvError = (u32, &'static str);
 
 type KvResult = Result<Json, KvError>;

@@ -37,7 +37,7 @@ pub(super) enum Step {
 
 /// What a node has let others see by some moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct Said {
+pub(super) struct Exposure {
     /// Every persist that was handed over, oldest first.
     handed: Vec<Persist>,
     /// How many of them must survive: an output relied on them.
@@ -81,7 +81,7 @@ impl From<Stop> for Broken {
     }
 }
 
-pub(super) type Disk = Arc<Simulated<Said>>;
+pub(super) type Disk = Arc<Simulated<Exposure>>;
 
 /// Explores scripts, with the right journal or a wrong one.
 #[derive(Default)]
@@ -89,7 +89,7 @@ pub(super) struct Explorer {
     mutant: Option<Mutant>,
     looked: Looked,
     /// What was looked at, so that it is once.
-    seen: HashSet<(State, Said, u8)>,
+    seen: HashSet<(State, Exposure, u8)>,
 }
 
 impl Explorer {
@@ -132,11 +132,11 @@ impl Explorer {
 
     /// Carries a script out on an empty disk, up to the first error.
     fn perform(&self, script: &[Step], failing: Option<(usize, Failure)>) -> Result<Disk, Broken> {
-        let disk = Simulated::new(State::empty(), Said::default());
+        let disk = Simulated::new(State::empty(), Exposure::default());
         if let Some((operation, how)) = failing {
             disk.fail(operation, how);
         }
-        match self.perform_on(&disk, script, Said::default()) {
+        match self.perform_on(&disk, script, Exposure::default()) {
             // What fails ends the process; what follows is the crash's business.
             Err(Stop::Ended(_)) if failing.is_some() => Ok(disk),
             Err(stop) => Err(stop.into()),
@@ -149,7 +149,7 @@ impl Explorer {
         &self,
         disk: &Disk,
         script: &[Step],
-        mut said: Said,
+        mut said: Exposure,
     ) -> Result<(), Stop> {
         let mut journal = self.start(disk, &mut said)?;
         for step in script {
@@ -166,7 +166,7 @@ impl Explorer {
     /// what was handed over, no persist split, and holds all that an output
     /// relied on; the incarnation is one that never spoke. From then on it
     /// speaks of what it has found.
-    fn start(&self, disk: &Disk, said: &mut Said) -> Result<Journal<Lists>, Stop> {
+    fn start(&self, disk: &Disk, said: &mut Exposure) -> Result<Journal<Lists>, Stop> {
         let journal = self.open(disk)?;
         let found = journal.durable();
         let prefixes = said.released..=said.handed.len();
@@ -195,7 +195,7 @@ impl Explorer {
         &self,
         journal: &mut Journal<Lists>,
         disk: &Disk,
-        said: &mut Said,
+        said: &mut Exposure,
         persists: &[Persist],
     ) -> Result<(), Stop> {
         said.handed.extend_from_slice(persists);
@@ -221,14 +221,19 @@ impl Explorer {
     }
 
     /// The node starts from this state, keeps its word and goes on.
-    pub(super) fn resumes(&self, disk: &Disk, said: &Said) -> Result<(), Broken> {
+    pub(super) fn resumes(&self, disk: &Disk, said: &Exposure) -> Result<(), Broken> {
         let more = vec![vec![Record::Push(99)], vec![Record::Push(98)]];
         Ok(self.perform_on(disk, &[Step::Commit(more)], said.clone())?)
     }
 
     /// Crashes here in every way, and recovers; with `depth` left, crashes in
     /// the recovery as well.
-    pub(super) fn crash(&mut self, state: &State, said: &Said, depth: u8) -> Result<(), Broken> {
+    pub(super) fn crash(
+        &mut self,
+        state: &State,
+        said: &Exposure,
+        depth: u8,
+    ) -> Result<(), Broken> {
         if !self.seen.insert((state.clone(), said.clone(), depth)) {
             return Ok(());
         }
@@ -242,7 +247,7 @@ impl Explorer {
             .map_err(|broken| Broken(format!("after a kill {}", broken.0)))
     }
 
-    fn recover(&mut self, state: State, said: &Said, depth: u8) -> Result<(), Broken> {
+    fn recover(&mut self, state: State, said: &Exposure, depth: u8) -> Result<(), Broken> {
         if !self.seen.insert((state.clone(), said.clone(), depth + 100)) {
             return Ok(());
         }

@@ -7,7 +7,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::disk::{Failure, Simulated, State};
-use super::explore::{Explorer, Said, Step, Stop};
+use super::explore::{Explorer, Exposure, Step, Stop};
 use super::images::after_power_loss;
 use super::{Record, long, push};
 use crate::runtime::Mutant;
@@ -57,7 +57,7 @@ fn persist(random: &mut ChaCha8Rng) -> Vec<Record> {
 fn live(seed: u64, mutant: Option<Mutant>) -> Result<(), String> {
     let mut random = ChaCha8Rng::seed_from_u64(seed);
     let explorer = Explorer::of(mutant);
-    let (mut state, mut said) = (State::empty(), Said::default());
+    let (mut state, mut said) = (State::empty(), Exposure::default());
     for start in 0..STARTS {
         let disk = Simulated::new(state, said.clone());
         if random.random_range(0..2) == 0 {
