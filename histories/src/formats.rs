@@ -17,7 +17,7 @@
 //! | `polylin` | [`polylin`] | operations with a start and an end, from PolyLin and fptlin |
 //!
 //! Only Tribunal's own format has a header. In all others, the operations show the workload, and
-//! the rest is as in [`Header::new`]. Files that people and their programs write in EDN, JSON or
+//! the rest is as in [`Header::new`](crate::Header::new). Files that people and their programs write in EDN, JSON or
 //! tables go through four passes:
 //!
 //! | pass | module | makes |

@@ -7,7 +7,7 @@
 //! | `stable-from` | both bounds hold from this time on, by every clock; before it, only loss is excluded |
 //!
 //! No two clocks differ by more than one unit (`--drift`). A node fails by stopping forever
-//! (`--halts`). [`Timing::longest_silence`] is the longest silence that a timeout must allow; with a `delay`
+//! (`--halts`). `Timing::longest_silence` is the longest silence that a timeout must allow; with a `delay`
 //! one unit longer, accuracy is violated.
 //!
 //! A bounded model ends, so "eventually" needs a deadline. Each detector states from which time on
