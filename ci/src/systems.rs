@@ -162,7 +162,10 @@ pub fn find_with(system: &str, chosen: &Settings) -> anyhow::Result<SystemInfo> 
 
 fn from_manifest(manifest: Manifest) -> anyhow::Result<SystemInfo> {
     let operations = &manifest.says.operations;
-    let mut fitting: Vec<_> = WORKLOADS.iter().filter(|it| it.fits(operations)).collect();
+    let mut fitting: Vec<_> = WORKLOADS
+        .iter()
+        .filter(|it| it.is_supported_by(operations))
+        .collect();
     fitting.sort_by_key(|entry| !entry.operations.contains(&operations[0].as_str()));
     let Some(workload) = fitting.first() else {
         let asked = |entry: &&workload::WorkloadInfo| entry.needs.is_none();
@@ -431,7 +434,7 @@ impl SystemInfo {
 
     pub fn supports(&self, workload: &workload::WorkloadInfo) -> bool {
         match self.manifest() {
-            Some(manifest) => workload.fits(&manifest.says.operations),
+            Some(manifest) => workload.is_supported_by(&manifest.says.operations),
             None => {
                 let mut all = workload::all().into_iter();
                 let usual = all.find(|entry| entry.name == self.workload);

@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use rustc_hash::FxHashMap;
 
-use self::AnswerKind::{Ack, Optional, Required};
+use self::AnswerKind::{Ack, NilIsAnswer, NilIsArgument};
 use crate::Event;
 use crate::synonyms::{self, normalize};
 
@@ -149,9 +149,9 @@ pub enum AnswerKind {
     /// It only acknowledges. The history has the argument, whatever a driver returned.
     Ack,
     /// The history has the answer, or the argument if the answer is nil.
-    Optional,
+    NilIsArgument,
     /// The history has the answer, even if it is nil.
-    Required,
+    NilIsAnswer,
 }
 
 /// Arguments, `is_query`, the answer, and the operations that have them, as `normalize` spells them.
@@ -159,11 +159,11 @@ const SIGNATURES: [(usize, bool, AnswerKind, &str); 8] = [
     (1, false, Ack, "write put append add enqueue"),
     (2, false, Ack, CAS_NAMES),
     (3, false, Ack, "transfer"),
-    (1, false, Optional, "txn"),
-    (1, false, Required, "send echo"),
-    (0, true, Required, "poll"),
-    (0, true, Optional, QUERY_NAMES),
-    (0, false, Optional, NO_ARGUMENT_NAMES),
+    (1, false, NilIsArgument, "txn"),
+    (1, false, NilIsAnswer, "send echo"),
+    (0, true, NilIsAnswer, "poll"),
+    (0, true, NilIsArgument, QUERY_NAMES),
+    (0, false, NilIsArgument, NO_ARGUMENT_NAMES),
 ];
 const CAS_NAMES: &str = "cas compareandset compareandswap compareexchange checkandset testandset";
 const QUERY_NAMES: &str = "generate read get r load fetch select value balance list members \
@@ -184,7 +184,7 @@ pub fn signature(f: &str) -> Signature {
         rows.collect()
     });
     let row = ROWS.get(f).or_else(|| ROWS.get(&*normalize(f)));
-    let &(arguments, is_query, answer) = row.unwrap_or(&(1, false, Optional));
+    let &(arguments, is_query, answer) = row.unwrap_or(&(1, false, NilIsArgument));
     Signature {
         arguments,
         is_query,

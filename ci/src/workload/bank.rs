@@ -87,13 +87,13 @@ impl Workload for BankWorkload {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::workload::tests::shape;
+    use crate::workload::tests::test_params;
 
     fn bank(seed: u64) -> BankWorkload {
         BankWorkload::new(&LoadParams {
             workers: 6,
             keys: 5,
-            ..shape(seed)
+            ..test_params(seed)
         })
     }
 

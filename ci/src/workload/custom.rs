@@ -67,7 +67,7 @@ fn describe(added: Registration) -> WorkloadInfo {
         make: Box::leak(Box::new(move |params| -> Box<dyn Workload> {
             Box::new(CustomWorkload::new(calls, params))
         })),
-        ..super::SET
+        ..super::BASE
     }
 }
 

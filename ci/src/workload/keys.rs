@@ -101,7 +101,7 @@ impl KeyPool {
     }
 
     /// A new key that is never drawn.
-    pub fn fresh(&mut self) -> i64 {
+    pub fn allocate(&mut self) -> i64 {
         self.next += 1;
         self.next - 1
     }
@@ -144,7 +144,7 @@ impl KeyPool {
     }
 
     /// A key that no operation uses.
-    pub fn unused(&self) -> i64 {
+    pub fn probe_key(&self) -> i64 {
         self.unused
     }
 }
@@ -154,12 +154,12 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::workload::tests::shape;
+    use crate::workload::tests::test_params;
 
     #[test]
     fn some_keys_are_left_early_and_half_of_them_not_read_before_the_end() {
-        let mut keys = KeyPool::new(&shape(3));
-        let mut stream = shape(3).stream(1);
+        let mut keys = KeyPool::new(&test_params(3));
+        let mut stream = test_params(3).stream(1);
         let mut asked: BTreeMap<i64, u64> = BTreeMap::new();
         let mut visited = BTreeMap::new();
         for at in 0..20_000 {

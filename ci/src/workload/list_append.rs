@@ -70,7 +70,7 @@ impl Workload for ListAppend {
     }
 
     fn write_to_fresh_key(&mut self) -> Option<[Invocation; 2]> {
-        let key = self.keys.fresh();
+        let key = self.keys.allocate();
         Some([txn(vec![self.write(key)]), txn(vec![read(key)])])
     }
 
@@ -88,10 +88,10 @@ mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
     use super::*;
-    use crate::workload::tests::shape;
+    use crate::workload::tests::test_params;
 
     fn workload(seed: u64) -> ListAppend {
-        ListAppend::new(shape(seed))
+        ListAppend::new(test_params(seed))
     }
 
     /// The parts of every micro-operation of so many transactions.

@@ -86,18 +86,18 @@ impl Workload for LockWorkload {
 
     /// The first client acquires this lock, and the others are refused. Both are answers.
     fn probe(&self) -> Invocation {
-        op(ACQUIRE, self.keys.unused(), Value::Null)
+        op(ACQUIRE, self.keys.probe_key(), Value::Null)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::workload::tests::shape;
+    use crate::workload::tests::test_params;
 
     #[test]
     fn who_holds_a_lock_releases_it_and_who_may_be_gone_is_not_waited_for() {
-        let mut lock = LockWorkload::new(shape(3));
+        let mut lock = LockWorkload::new(test_params(3));
         let got = lock.next(0);
         assert_eq!(got.f, ACQUIRE);
         lock.observe(0, &got, &Completion::Ok(Value::Null));

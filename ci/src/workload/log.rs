@@ -72,18 +72,18 @@ impl Workload for LogWorkload {
     }
 
     fn probe(&self) -> Invocation {
-        poll(self.keys.unused(), 0)
+        poll(self.keys.probe_key(), 0)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::workload::tests::shape;
+    use crate::workload::tests::test_params;
 
     #[test]
     fn logs_are_polled_near_their_end_and_whole_when_all_is_over() {
-        let mut log = LogWorkload::new(shape(3));
+        let mut log = LogWorkload::new(test_params(3));
         let sent = (0..).map(|at| log.next(at % 4)).find(|it| it.f == SEND);
         let sent = sent.expect("a message");
         log.observe(0, &sent, &Completion::Ok(Value::Int(40)));

@@ -82,13 +82,13 @@ mod tests {
 
     use super::*;
     use crate::workload::TxnParams;
-    use crate::workload::tests::shape;
+    use crate::workload::tests::test_params;
 
     #[test]
     fn who_searches_does_so_before_it_adds() {
         let mut workload = LongFork::predicates(LoadParams {
             txns: TxnParams::new(2, 0),
-            ..shape(3)
+            ..test_params(3)
         });
         let asked = workload.next(0);
         assert_eq!(asked.f, SCAN);
@@ -104,7 +104,7 @@ mod tests {
         let mut workload = LongFork::new(LoadParams {
             keys: 6,
             txns: TxnParams::new(3, 50),
-            ..shape(3)
+            ..test_params(3)
         });
         let (mut written, mut reads) = (BTreeSet::new(), 0);
         for at in 0..500 {

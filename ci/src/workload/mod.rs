@@ -295,8 +295,8 @@ pub fn all() -> Vec<&'static WorkloadInfo> {
     WORKLOADS.iter().chain(own).collect()
 }
 
-/// The plainest one. Others say only what is different.
-const SET: WorkloadInfo = WorkloadInfo {
+/// The workload `set`. Other rows say only what is different.
+const BASE: WorkloadInfo = WorkloadInfo {
     name: "set",
     about: "each element is added to a set once, and whole sets are read",
     operations: &["add", "read"],
@@ -306,7 +306,7 @@ const SET: WorkloadInfo = WorkloadInfo {
     object: ObjectKind::Sets,
     needs: None,
     defaults: RunDefaults::BASE,
-    make: &|shape| Box::new(reads_and_updates::ReadsAndUpdates::of_sets(shape)),
+    make: &|params| Box::new(reads_and_updates::ReadsAndUpdates::of_sets(params)),
 };
 
 const LIST_APPEND: WorkloadInfo = WorkloadInfo {
@@ -316,8 +316,8 @@ const LIST_APPEND: WorkloadInfo = WorkloadInfo {
     judge: Judge::History(Checker::Level(Level::StrictSerializable)),
     object: ObjectKind::Transactions,
     defaults: RunDefaults::of_transactions(4, 65),
-    make: &|shape| Box::new(list_append::ListAppend::new(shape)),
-    ..SET
+    make: &|params| Box::new(list_append::ListAppend::new(params)),
+    ..BASE
 };
 
 /// Every workload that is shipped.
@@ -329,18 +329,18 @@ pub static WORKLOADS: &[WorkloadInfo] = &[
         optional: &["cas"],
         judge: Judge::History(Checker::Order(Spec::CasRegister)),
         object: ObjectKind::Keys,
-        make: &|shape| Box::new(register::RegisterWorkload::new(shape)),
-        ..SET
+        make: &|params| Box::new(register::RegisterWorkload::new(params)),
+        ..BASE
     },
-    SET,
+    BASE,
     WorkloadInfo {
         name: "total-queue",
         about: "each element is enqueued once and dequeued; the queues are emptied at the end",
         operations: &[queues::ENQUEUE, queues::DEQUEUE],
         judge: Judge::History(Checker::Drained),
         object: ObjectKind::Queues,
-        make: &|shape| Box::new(total_queue::TotalQueue::new(&shape)),
-        ..SET
+        make: &|params| Box::new(total_queue::TotalQueue::new(&params)),
+        ..BASE
     },
     WorkloadInfo {
         name: "counter",
@@ -348,29 +348,29 @@ pub static WORKLOADS: &[WorkloadInfo] = &[
         operations: &[INCREMENT, "read"],
         judge: Judge::History(Checker::Order(Spec::Counter)),
         object: ObjectKind::Counters,
-        make: &|shape| Box::new(reads_and_updates::ReadsAndUpdates::of_counters(shape)),
-        ..SET
+        make: &|params| Box::new(reads_and_updates::ReadsAndUpdates::of_counters(params)),
+        ..BASE
     },
     WorkloadInfo {
         name: "g-set",
         about: "elements are added to one set; in the end, every node has all of them",
         judge: Judge::History(Checker::Converging(CrdtKind::Set)),
-        make: &|shape| Box::new(crdt::CrdtWorkload::new(&shape, CrdtKind::Set, 1)),
-        ..SET
+        make: &|params| Box::new(crdt::CrdtWorkload::new(&params, CrdtKind::Set, 1)),
+        ..BASE
     },
     WorkloadInfo {
         name: "g-counter",
         about: "numbers are added to one counter; in the end, every node has the sum",
         judge: Judge::History(Checker::Converging(CrdtKind::Counter)),
-        make: &|shape| Box::new(crdt::CrdtWorkload::new(&shape, CrdtKind::Counter, 1)),
-        ..SET
+        make: &|params| Box::new(crdt::CrdtWorkload::new(&params, CrdtKind::Counter, 1)),
+        ..BASE
     },
     WorkloadInfo {
         name: "pn-counter",
         about: "like g-counter, with numbers below 0",
         judge: Judge::History(Checker::Converging(CrdtKind::Counter)),
-        make: &|shape| Box::new(crdt::CrdtWorkload::new(&shape, CrdtKind::Counter, -5)),
-        ..SET
+        make: &|params| Box::new(crdt::CrdtWorkload::new(&params, CrdtKind::Counter, -5)),
+        ..BASE
     },
     WorkloadInfo {
         name: "echo",
@@ -379,7 +379,7 @@ pub static WORKLOADS: &[WorkloadInfo] = &[
         judge: Judge::History(Checker::Echo),
         object: ObjectKind::Ids,
         make: &|_| Box::new(echo::EchoWorkload::default()),
-        ..SET
+        ..BASE
     },
     WorkloadInfo {
         name: "lock",
@@ -392,8 +392,8 @@ pub static WORKLOADS: &[WorkloadInfo] = &[
             keys: 3,
             ..RunDefaults::BASE
         },
-        make: &|shape| Box::new(lock::LockWorkload::new(shape)),
-        ..SET
+        make: &|params| Box::new(lock::LockWorkload::new(params)),
+        ..BASE
     },
     WorkloadInfo {
         name: "unique-ids",
@@ -402,7 +402,7 @@ pub static WORKLOADS: &[WorkloadInfo] = &[
         judge: Judge::History(Checker::UniqueIds),
         object: ObjectKind::Ids,
         make: &|_| Box::new(unique_ids::UniqueIds),
-        ..SET
+        ..BASE
     },
     WorkloadInfo {
         name: "log",
@@ -411,8 +411,8 @@ pub static WORKLOADS: &[WorkloadInfo] = &[
         // Of a history whose header says so; see `judge_of_run`.
         judge: Judge::History(Checker::Order(Spec::Log)),
         object: ObjectKind::Logs,
-        make: &|shape| Box::new(log::LogWorkload::new(shape)),
-        ..SET
+        make: &|params| Box::new(log::LogWorkload::new(params)),
+        ..BASE
     },
     WorkloadInfo {
         name: "local-reads",
@@ -423,8 +423,8 @@ pub static WORKLOADS: &[WorkloadInfo] = &[
         judge: Judge::History(Checker::LocalReads),
         object: ObjectKind::Keys,
         needs: Some(Capability::LocalReads),
-        make: &|shape| Box::new(reads_and_updates::ReadsAndUpdates::with_local_reads(shape)),
-        ..SET
+        make: &|params| Box::new(reads_and_updates::ReadsAndUpdates::with_local_reads(params)),
+        ..BASE
     },
     LIST_APPEND,
     WorkloadInfo {
@@ -436,14 +436,14 @@ pub static WORKLOADS: &[WorkloadInfo] = &[
     WorkloadInfo {
         name: "rw-register",
         about: "transactions that write registers and read them",
-        make: &|shape| Box::new(list_append::ListAppend::registers(shape)),
+        make: &|params| Box::new(list_append::ListAppend::registers(params)),
         ..LIST_APPEND
     },
     WorkloadInfo {
         name: "long-fork",
         about: "keys are written one after the other and read together",
         defaults: RunDefaults::of_transactions(2, 80),
-        make: &|shape| Box::new(long_fork::LongFork::new(shape)),
+        make: &|params| Box::new(long_fork::LongFork::new(params)),
         ..LIST_APPEND
     },
     WorkloadInfo {
@@ -452,14 +452,14 @@ pub static WORKLOADS: &[WorkloadInfo] = &[
         operations: &[SCAN],
         object: ObjectKind::Searches,
         defaults: RunDefaults::of_transactions(2, 50),
-        make: &|shape| Box::new(long_fork::LongFork::predicates(shape)),
+        make: &|params| Box::new(long_fork::LongFork::predicates(params)),
         ..LIST_APPEND
     },
     WorkloadInfo {
         name: "write-skew",
         about: "transactions that read a pair of keys and write one of them",
         defaults: RunDefaults::of_transactions(2, 25),
-        make: &|shape| Box::new(write_skew::WriteSkew::new(shape)),
+        make: &|params| Box::new(write_skew::WriteSkew::new(params)),
         ..LIST_APPEND
     },
     WorkloadInfo {
@@ -473,8 +473,8 @@ pub static WORKLOADS: &[WorkloadInfo] = &[
             keys_max: 256,
             ..RunDefaults::OF_TRANSACTIONS
         },
-        make: &|shape| Box::new(bank::BankWorkload::new(&shape)),
-        ..SET
+        make: &|params| Box::new(bank::BankWorkload::new(&params)),
+        ..BASE
     },
     WorkloadInfo {
         name: "suspects",
@@ -488,14 +488,14 @@ pub static WORKLOADS: &[WorkloadInfo] = &[
             faults: Some((Duration::from_secs(14), Duration::from_secs(5))),
             ..RunDefaults::BASE
         },
-        make: &|shape| Box::new(suspects::Suspects::new(&shape)),
-        ..SET
+        make: &|params| Box::new(suspects::Suspects::new(&params)),
+        ..BASE
     },
 ];
 
 impl WorkloadInfo {
     /// Whether a system with these operations supports it.
-    pub fn fits(&self, operations: &[String]) -> bool {
+    pub fn is_supported_by(&self, operations: &[String]) -> bool {
         let has = |f: &&str| operations.iter().any(|own| own == f);
         let must = self.operations.iter();
         self.needs.is_none() && must.filter(|f| !self.optional.contains(f)).all(has)
@@ -530,7 +530,7 @@ impl WorkloadInfo {
     /// The answer as recorded in the history. A nil answer usually stands for the argument.
     pub fn recorded_value<'a>(&self, request: &'a Invocation, answer: &'a Value) -> &'a Value {
         // Only the specification of an object of one's own knows what nil means.
-        let keeps_nil = self.is_own() || signature(&request.f).answer == AnswerKind::Required;
+        let keeps_nil = self.is_own() || signature(&request.f).answer == AnswerKind::NilIsAnswer;
         match (answer, self.object) {
             (Value::Null, ObjectKind::Counters) if request.f == "read" => &Value::Int(0),
             (Value::Bool(false), ObjectKind::Locks) => answer,
@@ -600,8 +600,8 @@ mod tests {
 
     use super::*;
 
-    /// A shape as small as tests like it.
-    pub fn shape(seed: u64) -> LoadParams {
+    /// Parameters as small as tests like them.
+    pub fn test_params(seed: u64) -> LoadParams {
         LoadParams {
             seed,
             nodes: 3,
@@ -618,7 +618,7 @@ mod tests {
     fn the_same_seed_draws_the_same_operations() {
         for entry in WORKLOADS {
             let drawn = |seed| {
-                let mut workload = (entry.make)(shape(seed));
+                let mut workload = (entry.make)(test_params(seed));
                 let drawn = (0..500).map(|at| workload.next(at % 4));
                 drawn.collect::<Vec<Invocation>>()
             };
@@ -637,7 +637,7 @@ mod tests {
             while read -r l; do echo "{\"type\":\"ok\",\"id\":$id,\"value\":$0}"; id=$((id+1)); done"#;
         let command = CommandLine {
             program: "/bin/sh".into(),
-            arguments: vec!["-c".into(), script.into(), answer.to_string().into()],
+            arguments: vec!["-c".into(), script.into(), answer.to_string()],
             environment: Default::default(),
         };
         let (node, paths) = ((1, String::new()), (folder.into(), folder.join("log")));
@@ -651,7 +651,7 @@ mod tests {
         for answer in [Value::Int(-77), Value::Null] {
             let mut client = client_answering(folder.path(), &answer);
             for entry in WORKLOADS {
-                let mut workload = (entry.make)(shape(1));
+                let mut workload = (entry.make)(test_params(1));
                 let drawn = (0..500).map(|at| workload.next(at % 4));
                 let mut requests: BTreeMap<_, _> = drawn.map(|it| (it.f.clone(), it)).collect();
                 if entry.object == ObjectKind::Locks {

@@ -74,7 +74,7 @@ impl Workload for ReadsAndUpdates {
     }
 
     fn write_to_fresh_key(&mut self) -> Option<[Invocation; 2]> {
-        let key = self.keys.fresh();
+        let key = self.keys.allocate();
         let read = op(self.operations[0], key, Value::Null);
         Some([self.update(key), read])
     }
@@ -87,7 +87,7 @@ impl Workload for ReadsAndUpdates {
 
     /// Never a local read, which any node that runs would answer.
     fn probe(&self) -> Invocation {
-        read(self.keys.unused())
+        read(self.keys.probe_key())
     }
 }
 
@@ -96,11 +96,11 @@ mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
     use super::*;
-    use crate::workload::tests::shape;
+    use crate::workload::tests::test_params;
 
     #[test]
     fn every_element_is_added_once_and_every_set_read_in_the_end() {
-        let mut set = ReadsAndUpdates::of_sets(shape(3));
+        let mut set = ReadsAndUpdates::of_sets(test_params(3));
         let asked: Vec<Invocation> = (0..1_000).map(|at| set.next(at % 4)).collect();
         let adds = asked.iter().filter(|asked| asked.f == "add");
         let elements: BTreeSet<&Value> = adds.clone().map(|add| &add.value).collect();
@@ -112,7 +112,7 @@ mod tests {
     }
 
     fn drawn(seed: u64, count: usize) -> Vec<Invocation> {
-        let mut workload = ReadsAndUpdates::with_local_reads(shape(seed));
+        let mut workload = ReadsAndUpdates::with_local_reads(test_params(seed));
         (0..count).map(|at| workload.next(at % 4)).collect()
     }
 
@@ -135,7 +135,7 @@ mod tests {
             workers: 1,
             keys: 2,
             operations_per_key: 5,
-            ..shape(1)
+            ..test_params(1)
         });
         let asked: BTreeSet<Value> = (0..100).map(|_| workload.next(0).key).collect();
         let read = workload.final_reads().into_iter().map(|read| read.key);

@@ -96,7 +96,7 @@ impl Workload for RegisterWorkload {
     }
 
     fn write_to_fresh_key(&mut self) -> Option<[Invocation; 2]> {
-        let key = self.keys.fresh();
+        let key = self.keys.allocate();
         self.next_value += 1;
         Some([op("write", key, Value::Int(self.next_value)), read(key)])
     }
@@ -106,7 +106,7 @@ impl Workload for RegisterWorkload {
     }
 
     fn probe(&self) -> Invocation {
-        read(self.keys.unused())
+        read(self.keys.probe_key())
     }
 }
 
@@ -115,10 +115,10 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::workload::tests::shape;
+    use crate::workload::tests::test_params;
 
     fn register(seed: u64) -> RegisterWorkload {
-        RegisterWorkload::new(shape(seed))
+        RegisterWorkload::new(test_params(seed))
     }
 
     fn drawn(seed: u64, count: usize) -> Vec<Invocation> {
@@ -197,7 +197,7 @@ mod tests {
         let mut register = RegisterWorkload::new(LoadParams {
             keys: 200,
             operations_per_key: 3,
-            ..shape(2)
+            ..test_params(2)
         });
         let used: BTreeSet<Value> = (0..300).map(|at| register.next(at % 4).key).collect();
         let read: BTreeSet<Value> = register.final_reads().into_iter().map(|i| i.key).collect();

@@ -71,11 +71,11 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::workload::tests::shape;
+    use crate::workload::tests::test_params;
 
     #[test]
     fn every_element_is_put_in_once_and_every_queue_emptied_in_the_end() {
-        let mut workload = TotalQueue::new(&shape(3));
+        let mut workload = TotalQueue::new(&test_params(3));
         let asked: Vec<Invocation> = (0..1_000).map(|at| workload.next(at % 4)).collect();
         let put = asked.iter().filter(|asked| asked.f == ENQUEUE);
         let elements: BTreeSet<&Value> = put.clone().map(|put| &put.value).collect();

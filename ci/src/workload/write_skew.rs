@@ -61,13 +61,13 @@ mod tests {
 
     use super::*;
     use crate::workload::TxnParams;
-    use crate::workload::tests::shape;
+    use crate::workload::tests::test_params;
 
     fn workload(seed: u64) -> WriteSkew {
         WriteSkew::new(LoadParams {
             keys: 4,
             txns: TxnParams::new(2, 25),
-            ..shape(seed)
+            ..test_params(seed)
         })
     }
 
