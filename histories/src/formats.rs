@@ -357,7 +357,7 @@ fn sessions_history(all: Transactions) -> History {
 }
 
 #[doc(hidden)] // former names
-pub use self::WriteFormat as Written;
+pub use self::{WriteFormat as Written, jepsen_edn as jepsen, jepsen_log as porcupine_etcd};
 
 #[cfg(test)]
 mod tests {
