@@ -386,10 +386,10 @@ fn everything_is_listed_by_the_names_that_flags_take() {
         starve few-files full-disk register set total-queue counter g-set g-counter pn-counter echo \
         lock unique-ids log local-reads list-append snapshots rw-register long-fork predicates \
         write-skew bank suspects erasure balancer files";
-    let listed = [names("faults"), names("workloads")].concat();
-    for name in released.split(' ') {
-        assert!(listed.iter().any(|it| it == name), "{name}");
-    }
+    let released: Vec<&str> = released.split(' ').collect();
+    let mut listed = [names("faults"), names("workloads")].concat();
+    listed.retain(|name| released.contains(&name.as_str()));
+    assert_eq!(listed, released);
     assert!(names("bugs").len() >= 12);
     assert!(names("specs").contains(&"cas-register".to_owned()));
     assert!(names("properties").contains(&"Election Safety".to_owned()));

@@ -132,7 +132,7 @@ pub fn canonicalize(event: &mut Event, object: &[&'static str]) {
     }
 }
 
-/// What an operation takes and returns. Readers of files, drivers and campaigns all go by this.
+/// What an operation takes and returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Signature {
     /// The number of arguments besides the key, in a file that lists them.
@@ -154,16 +154,34 @@ pub enum AnswerKind {
     NilIsAnswer,
 }
 
-/// Arguments, `is_query`, the answer, and the operations that have them, as `normalize` spells them.
-const SIGNATURES: [(usize, bool, AnswerKind, &str); 8] = [
-    (1, false, Ack, "write put append add enqueue"),
-    (2, false, Ack, CAS_NAMES),
-    (3, false, Ack, "transfer"),
-    (1, false, NilIsArgument, "txn"),
-    (1, false, NilIsAnswer, "send echo"),
-    (0, true, NilIsAnswer, "poll"),
-    (0, true, NilIsArgument, QUERY_NAMES),
-    (0, false, NilIsArgument, NO_ARGUMENT_NAMES),
+impl Signature {
+    const fn update(arguments: usize, answer: AnswerKind) -> Signature {
+        Signature {
+            arguments,
+            is_query: false,
+            answer,
+        }
+    }
+
+    const fn query(answer: AnswerKind) -> Signature {
+        Signature {
+            arguments: 0,
+            is_query: true,
+            answer,
+        }
+    }
+}
+
+/// Each signature with its operations, as `normalize` spells them.
+const SIGNATURES: [(Signature, &str); 8] = [
+    (Signature::update(1, Ack), "write put append add enqueue"),
+    (Signature::update(2, Ack), CAS_NAMES),
+    (Signature::update(3, Ack), "transfer"),
+    (Signature::update(1, NilIsArgument), "txn"),
+    (Signature::update(1, NilIsAnswer), "send echo"),
+    (Signature::update(0, NilIsArgument), NO_ARGUMENT_NAMES),
+    (Signature::query(NilIsAnswer), "poll"),
+    (Signature::query(NilIsArgument), QUERY_NAMES),
 ];
 const CAS_NAMES: &str = "cas compareandset compareandswap compareexchange checkandset testandset";
 const QUERY_NAMES: &str = "generate read get r load fetch select value balance list members \
@@ -177,19 +195,13 @@ const NO_ARGUMENT_NAMES: &str = "delete del unset rm acquire lock trylock tryacq
 
 /// The signature of an operation. An unlisted one takes one argument, and its answer is kept.
 pub fn signature(f: &str) -> Signature {
-    static ROWS: LazyLock<FxHashMap<&str, (usize, bool, AnswerKind)>> = LazyLock::new(|| {
-        let rows = SIGNATURES.iter().flat_map(|&(count, query, kind, names)| {
-            names.split(' ').map(move |f| (f, (count, query, kind)))
-        });
-        rows.collect()
+    static BY_NAME: LazyLock<FxHashMap<&str, Signature>> = LazyLock::new(|| {
+        let rows = SIGNATURES.iter();
+        rows.flat_map(|&(signature, names)| names.split(' ').map(move |f| (f, signature)))
+            .collect()
     });
-    let row = ROWS.get(f).or_else(|| ROWS.get(&*normalize(f)));
-    let &(arguments, is_query, answer) = row.unwrap_or(&(1, false, NilIsArgument));
-    Signature {
-        arguments,
-        is_query,
-        answer,
-    }
+    let listed = BY_NAME.get(f).or_else(|| BY_NAME.get(&*normalize(f)));
+    *listed.unwrap_or(&Signature::update(1, NilIsArgument))
 }
 
 /// Short for [`Signature::is_query`].

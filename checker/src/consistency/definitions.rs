@@ -135,32 +135,12 @@ fn any_order(
     before: &dyn Fn(&ModelOp, &ModelOp) -> bool,
     is_right: &mut dyn FnMut(&[&ModelOp]) -> bool,
 ) -> bool {
-    fn rest<'a>(
-        ops: &'a [ModelOp],
-        placed: &mut Vec<usize>,
-        before: &dyn Fn(&ModelOp, &ModelOp) -> bool,
-        is_right: &mut dyn FnMut(&[&'a ModelOp]) -> bool,
-    ) -> bool {
-        if placed.len() == ops.len() {
-            let order: Vec<&ModelOp> = placed.iter().map(|&at| &ops[at]).collect();
-            return is_right(&order);
-        }
-        for next in 0..ops.len() {
-            let waits =
-                (0..ops.len()).any(|at| !placed.contains(&at) && before(&ops[at], &ops[next]));
-            if placed.contains(&next) || waits {
-                continue;
-            }
-            placed.push(next);
-            let found = rest(ops, placed, before, is_right);
-            placed.pop();
-            if found {
-                return true;
-            }
-        }
-        false
-    }
-    rest(ops, &mut Vec::new(), before, is_right)
+    let all: Vec<usize> = (0..ops.len()).collect();
+    any_permutation(
+        &all,
+        &|one, other| before(&ops[one], &ops[other]),
+        &mut |order| is_right(&order.iter().map(|&at| &ops[at]).collect::<Vec<_>>()),
+    )
 }
 
 /// How stale the stalest read of an order is; none if one saw what was not

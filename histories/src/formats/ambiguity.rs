@@ -50,15 +50,12 @@ pub(super) fn ask_operations<T>(place: Position, names: &[String]) -> ParseResul
 /// Fields, each with what it would mean.
 type FieldFlags<'a> = Vec<(&'a str, &'a str)>;
 
-/// Asks what fields are, unless there is no answer to offer.
-pub(super) fn ask_fields(
+/// Asks what fields are.
+pub(super) fn ask_fields<T>(
     place: Position,
     question: &str,
     answers: &[FieldFlags<'_>],
-) -> ParseResult<()> {
-    if answers.is_empty() {
-        return Ok(());
-    }
+) -> ParseResult<T> {
     let flag = |(name, known): &(&str, &str)| shell_flag("--field", format!("{name}={known}"));
     let answers = answers.iter().map(|all| {
         let flags: Vec<String> = all.iter().map(flag).collect();

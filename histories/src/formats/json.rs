@@ -13,7 +13,7 @@ use super::rows::{RecordReader, are_records};
 use super::source::{ByteReader, ParseResult, Position, TEXT_MAX, TOKEN_MAX, into_string, utf8};
 use super::times;
 use crate::Value;
-use crate::synonyms::{self};
+use crate::synonyms;
 
 pub(super) struct JsonReader<R> {
     source: ByteReader<R>,

@@ -303,8 +303,7 @@ fn unit_beside(
             let question = format!("what is the unit of `{name}`: seconds, milliseconds, …?");
             let units = ["duration_s", "duration_ms", "duration_us", "duration_ns"];
             let answers = units.map(|unit| vec![(&**name, unit)]);
-            ambiguity::ask_fields(record.place, &question, &answers)?;
-            unreachable!("a question with answers is an error")
+            ambiguity::ask_fields(record.place, &question, &answers)
         }
     }
 }

@@ -137,6 +137,9 @@ impl UnmappedFields {
             |it: &&UnmappedField| matches!(&it.sample, Value::Text(text) if !text.contains(' '));
         let words = self.fields.iter().filter(is_word).take(4);
         let answers: Vec<_> = words.map(|it| vec![(&*it.name, "op")]).collect();
+        if answers.is_empty() {
+            return Ok(());
+        }
         let question = "operations have no name, such as read or write; which field is it?";
         ambiguity::ask_fields(place, question, &answers)
     }
@@ -146,6 +149,9 @@ impl UnmappedFields {
         let fields = self.client_fields();
         let answers = fields.iter().take(4).map(|name| vec![(&**name, "client")]);
         let answers: Vec<_> = answers.collect();
+        if answers.is_empty() {
+            return Ok(());
+        }
         let question = "operations overlap, so they come from several clients; which field names \
                         the client?";
         ambiguity::ask_fields(place, question, &answers)

@@ -232,7 +232,10 @@ impl Vocabulary {
 
     /// What somebody said that a field is; empty if it means nothing.
     pub fn field_meaning(&self, name: &str) -> Option<&str> {
-        let fields = Some(&self.meanings.fields).filter(|all| !all.is_empty())?;
+        let fields = &self.meanings.fields;
+        if fields.is_empty() {
+            return None;
+        }
         fields.get(&normalize(name)).map(String::as_str)
     }
 
@@ -256,7 +259,10 @@ impl Vocabulary {
     }
 
     pub fn user_outcome(&self, word: &str) -> Option<Kind> {
-        let words = Some(&self.meanings.words).filter(|all| !all.is_empty())?;
+        let words = &self.meanings.words;
+        if words.is_empty() {
+            return None;
+        }
         words.get(&normalize(truncate(word))).copied()
     }
 
