@@ -19,7 +19,7 @@ use crate::search::{
 pub(crate) const SHORTENING_TIME_MAX: Duration = Duration::from_secs(2);
 /// A search for a shortest path gets this many states even after its time is over, up to
 /// `SHORTENING_DEADLINE`. So the path of a small model does not depend on how busy the machine is.
-const SHORTENING_STATES_MIN: u64 = 20_000;
+const SHORTENING_STATES_MIN: u64 = 50_000;
 const SHORTENING_DEADLINE: Duration = Duration::from_secs(15);
 const SHORTENING_MEMORY_MAX: u64 = 2 << 30;
 
