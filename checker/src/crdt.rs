@@ -11,7 +11,8 @@
 //!
 //! Operations are those of [`Set`] and [`Counter`]. Reads count as those of the end if they begin
 //! [`SETTLE_TIME`] after the last update of any key ended. Where the history is shorter, or has no
-//! times, it is the last read of each key after the last update. An update of unknown outcome may
+//! times, it is the last read of each key after the last update. If a file marks reads as final,
+//! only these are. An update of unknown outcome may
 //! have taken effect or not, unless somebody saw it. An element that is added while it is taken out
 //! may be there or not. The size of a set says nothing here.
 
@@ -92,8 +93,12 @@ trait Crdt: Recorded {
     fn is_read(call: &Self::Call) -> bool;
 
     /// What is wrong with the operations on one key: a property, a sentence, and who shows it.
-    /// `ends` is the event after which reads are those of the end.
-    fn check_key<'a>(&self, ops: &[ParsedOp<'a, Self>], ends: Option<u64>) -> Option<Breach<'a>>;
+    /// `finals` has the invocations of the reads that must be complete.
+    fn check_key<'a>(
+        &self,
+        ops: &[ParsedOp<'a, Self>],
+        finals: &FxHashSet<u64>,
+    ) -> Option<Breach<'a>>;
 }
 
 type Breach<'a> = (&'static str, String, Vec<&'a Operation>);
@@ -131,28 +136,33 @@ fn check_as<S: Crdt>(history: &History) -> Result<Report, HistoryError> {
         Some(updated) if !is_short => Some(last_unsettled_event(history, updated)),
         other => other,
     };
+    let marked = history.final_reads();
     let mut sorted: Vec<_> = keys
         .iter()
         .map(|(key, ops)| {
-            let reads = ops.iter().filter(|_| is_short).filter(is_answered);
-            let last = reads.map(|(op, ..)| op.invoked).max();
+            let reads = ops.iter().filter(is_answered).map(|(op, ..)| op.invoked);
+            let last = reads.clone().max().filter(|_| is_short);
             let ends = last.and_then(|last| last.checked_sub(1)).max(settled);
-            (*key, ops, ends)
+            let is_final = |read: &u64| match marked.is_empty() {
+                true => Some(*read) > ends,
+                false => marked.contains(read) && Some(*read) > last_update,
+            };
+            (
+                *key,
+                ops,
+                reads.filter(is_final).collect::<FxHashSet<u64>>(),
+            )
         })
         .collect();
     sorted.sort_unstable_by_key(|(key, ..)| *key);
-    let wrong = sorted.iter().find_map(|(key, ops, ends)| {
-        let (property, why, acts) = object.check_key(ops, *ends)?;
+    let wrong = sorted.iter().find_map(|(key, ops, finals)| {
+        let (property, why, acts) = object.check_key(ops, finals)?;
         let acts = acts.into_iter().take(LISTED_MAX);
         let acts = acts.map(|op| op.invoked);
         Some(Witness::new(property, key, why, acts))
     });
     let is_ok = |operation: &&Operation| matches!(operation.outcome, Outcome::Ok(_));
-    let of_end = sorted.iter().map(|(_, ops, ends)| {
-        let reads = ops.iter().filter(is_answered);
-        reads.filter(|(op, ..)| Some(op.invoked) > *ends).count()
-    });
-    let reads_at_the_end = of_end.sum();
+    let reads_at_the_end = sorted.iter().map(|(.., finals)| finals.len()).sum();
     let verdict = match wrong {
         Some(wrong) => Verdict::Invalid(wrong),
         None if reads_at_the_end == 0 => Verdict::unknown(format!(
@@ -227,7 +237,11 @@ impl Crdt for Set {
         matches!(call, ElementsCall::Read | ElementsCall::Contains(_))
     }
 
-    fn check_key<'a>(&self, ops: &[ParsedOp<'a, Self>], ends: Option<u64>) -> Option<Breach<'a>> {
+    fn check_key<'a>(
+        &self,
+        ops: &[ParsedOp<'a, Self>],
+        finals: &FxHashSet<u64>,
+    ) -> Option<Breach<'a>> {
         let mut elements: FxHashMap<&Value, ElementOps<'a>> = FxHashMap::default();
         for (op, call, returned) in ops.iter().filter(|(op, ..)| may_count(op)) {
             match call {
@@ -286,10 +300,15 @@ impl Crdt for Set {
             }
             let seen = elements_read(call, returned.as_ref());
             if let Some(strange) = seen.iter().find(|element| is_strange(element, read)) {
-                let why = format!("a read returned {strange}, which was never added");
+                let when = if elements.get(strange).is_some_and(|it| !it.added.is_empty()) {
+                    " before it was"
+                } else {
+                    ", which was never"
+                };
+                let why = format!("a read returned {strange}{when} added");
                 return Some(("unexpected", why, vec![read]));
             }
-            if Some(read.invoked) <= ends {
+            if !finals.contains(&read.invoked) {
                 continue;
             }
             let mut undone = seen.iter().filter_map(|it| gone.get_key_value(it));
@@ -328,7 +347,11 @@ impl Crdt for Counter {
         *call == CounterCall::Read
     }
 
-    fn check_key<'a>(&self, ops: &[ParsedOp<'a, Self>], ends: Option<u64>) -> Option<Breach<'a>> {
+    fn check_key<'a>(
+        &self,
+        ops: &[ParsedOp<'a, Self>],
+        finals: &FxHashSet<u64>,
+    ) -> Option<Breach<'a>> {
         let initial = crate::Specification::initial(self);
         let updates = ops
             .iter()
@@ -370,7 +393,7 @@ impl Crdt for Counter {
         let open: Vec<i128> = open.map(|(_, call, _)| call.delta()).collect();
         open.iter().for_each(|delta| sums.add(*delta));
         for (read, value) in reads {
-            if Some(read.invoked) > ends && !sums.contains(value) {
+            if finals.contains(&read.invoked) && !sums.contains(value) {
                 let unknown = match open.len() {
                     0 => String::new(),
                     count => format!("; {count} updates of unknown outcome do not explain it"),

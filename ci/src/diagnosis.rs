@@ -175,6 +175,23 @@ fn explain_order(history: &History, witness: &Witness) -> Option<String> {
         Some(key) => format!("{what} {}", brief(key)),
         None => format!("the {what}"),
     };
+    let is_later = |it: &&Operation| {
+        it.key == witness.key
+            && it.invoked > witness.prefix.last
+            && it.argument == *answer
+            && it.outcome != Outcome::Fail
+    };
+    if let Some(later) = all
+        .iter()
+        .find(is_later)
+        .filter(|_| witness.never_written && witness.failed_writer.is_none())
+    {
+        let (f, value) = (&refuted.f, brief(answer));
+        return Some(format!(
+            "A value from the future: a {f} returned {value} before the {} of that value began.",
+            later.f
+        ));
+    }
     match witness.spec {
         Spec::Register | Spec::CasRegister | Spec::Kv if witness.never_written => {
             let (key, value) = (named("key"), brief(answer));

@@ -37,6 +37,8 @@ pub struct FileQuestion {
     pub again: String,
     /// For each answer.
     pub flags: Vec<String>,
+    /// Whether the answers are only proposals.
+    pub is_open_ended: bool,
 }
 
 impl fmt::Display for FileQuestion {

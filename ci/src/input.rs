@@ -70,7 +70,7 @@ fn parse_field(text: &str) -> Result<WordMeaning, String> {
 #[derive(clap::Args, Clone, Debug, Default)]
 pub struct MeaningArgs {
     /// What a word for an outcome means: ok, fail (it never happened) or info (unknown); repeat
-    /// the flag for several words
+    /// the flag for several words; FIELD:VALUE in place of a word selects operations by an unknown field
     #[arg(long, value_parser = parse_outcome, allow_hyphen_values = true, value_name = "WORD=MEANING")]
     pub outcome: Vec<WordMeaning>,
     /// What an unclear name of an operation means, such as 0=read; repeat the flag for several
@@ -81,6 +81,14 @@ pub struct MeaningArgs {
     /// end, duration_ms, status, …, or none; repeat the flag for several fields
     #[arg(long, value_parser = parse_field, allow_hyphen_values = true, value_name = "NAME=WHAT")]
     pub field: Vec<WordMeaning>,
+    /// Compare answers with written values as they are [default: if no answer is a written value, try
+    /// notations such as base64]
+    #[arg(long)]
+    pub as_written: bool,
+    /// Whether a line that repeats another, times included, is another operation [default: ask, if the
+    /// verdict depends on it]
+    #[arg(long, value_parser = ["keep", "drop"], value_name = "WHAT")]
+    pub duplicates: Option<String>,
 }
 
 impl MeaningArgs {
@@ -96,6 +104,8 @@ impl MeaningArgs {
         for WordMeaning { word, meaning } in &self.field {
             meanings.say_field(word, meaning);
         }
+        meanings.is_literal = self.as_written;
+        meanings.drops_duplicates = self.duplicates.as_ref().map(|it| it == "drop");
         reading
     }
 
@@ -103,6 +113,8 @@ impl MeaningArgs {
         self.outcome.extend(more.outcome);
         self.op.extend(more.op);
         self.field.extend(more.field);
+        self.as_written |= more.as_written;
+        self.duplicates = more.duplicates.or(self.duplicates);
         self
     }
 
@@ -117,6 +129,12 @@ impl MeaningArgs {
             let all = all.iter().map(|it| shell_flag(flag, it.to_string()));
             typed.extend(all.map(|flag| format!(" {flag}")));
         }
+        typed.extend(self.as_written.then_some(" --as-written"));
+        typed.extend(
+            self.duplicates
+                .iter()
+                .map(|it| format!(" --duplicates {it}")),
+        );
         typed
     }
 }
@@ -182,6 +200,7 @@ pub fn read(
             text: format!("{}:{line}:{column}: {question}", path.display()),
             again: again.to_owned(),
             flags: answers.clone(),
+            is_open_ended: false,
         }),
         _ => read_error(error),
     })?;

@@ -11,6 +11,7 @@
 //! | [`clients`] | the names that a file has for its clients |
 //! | [`initial_values`] | what the keys held at first |
 //! | [`infer_spec`] | the specification of a file that does not name one, and questions |
+//! | [`outside_accounts`] | transfers that leave a bank |
 //! | [`own_writes`] | transactions that do not see their own writes |
 //! | [`transactions_only`] | files that contain only transactions |
 //! | [`pages`] | the pages of refuted histories |
@@ -27,6 +28,7 @@ mod infer_spec;
 mod initial_values;
 mod interpretations;
 mod joint;
+mod outside_accounts;
 mod own_writes;
 mod pages;
 mod progress;
@@ -96,7 +98,7 @@ pub struct VerifyArgs {
     #[arg(long)]
     pub negative_balances: bool,
     /// Check what the nodes of a run did instead, from the traces that `tribunal run --trace` records
-    #[arg(long, conflicts_with_all = ["spec", "level", "staleness", "negative_balances", "from", "nil", "failed_cas", "initial", "engine", "outcome", "op", "field", "timeout", "memory", "order", "as_numbers", "html", "certificate"])]
+    #[arg(long, conflicts_with_all = ["spec", "level", "staleness", "negative_balances", "from", "nil", "failed_cas", "initial", "engine", "outcome", "op", "field", "as_written", "duplicates", "timeout", "memory", "order", "as_numbers", "html", "certificate"])]
     pub trace: bool,
     /// The format of the files [default: detected for each file]
     #[arg(long, value_parser = input::format_parser(), value_name = "FORMAT")]
@@ -145,6 +147,9 @@ pub struct VerifyArgs {
     /// How many answers were tried to come here, where several ways to read a file are compared.
     #[arg(skip)]
     pub tried: usize,
+    /// When the first of these ways was tried.
+    #[arg(skip)]
+    pub tried_since: Option<Instant>,
 }
 
 /// What was concluded about one.
@@ -235,8 +240,6 @@ struct InputFile {
     judge: Judge,
     /// Where its page goes, if one is asked for.
     page: Option<PathBuf>,
-    /// What may make the verdict say less than it seems to.
-    warning: Option<String>,
 }
 
 impl InputFile {
@@ -248,7 +251,6 @@ impl InputFile {
             format,
             judge,
             page: None,
-            warning: None,
         }
     }
 }
@@ -273,19 +275,13 @@ pub fn run(args: VerifyArgs, format: output::OutputFormat) -> anyhow::Result<Con
     // What cannot be judged without an answer is judged with each.
     let mut ambiguous = Vec::new();
     for (number, file) in args.files.iter().enumerate() {
-        let case = load_file(file, &args, checker)
-            .and_then(|case| sessions::adapt_level(case, &args))
-            .map(|case| match args.own_writes_unseen {
-                true => own_writes::put_reads_first(case),
-                false => case,
-            });
-        let read = match case {
+        let read = match load_file(file, &args, checker) {
             Err(error) if let Some(&HistoryError::Ended { ended, .. }) = error.downcast_ref() => {
                 unread.push(cut_short_report(file, ended, &args));
                 continue;
             }
             Err(error) if error.is::<FileQuestion>() => {
-                ambiguous.push((file, error));
+                ambiguous.push((file, error, pages.get(number)));
                 continue;
             }
             other => other,
@@ -296,7 +292,7 @@ pub fn run(args: VerifyArgs, format: output::OutputFormat) -> anyhow::Result<Con
         }
     }
     let names = cases.iter().map(|case| case.file.as_path());
-    let names = names.chain(ambiguous.iter().map(|(file, _)| file.as_path()));
+    let names = names.chain(ambiguous.iter().map(|(file, ..)| file.as_path()));
     let names: Vec<&Path> = names.collect();
     let mut files = progress::show_during(&names, |current| {
         let mut files = Vec::new();
@@ -304,10 +300,11 @@ pub fn run(args: VerifyArgs, format: output::OutputFormat) -> anyhow::Result<Con
             current.store(number, Ordering::Relaxed);
             files.extend(set_aside.catch_panic(&case.file, || judge_file(case, &args)));
         }
-        for (number, (file, error)) in ambiguous.iter_mut().enumerate() {
+        for (number, (file, error, page)) in ambiguous.iter_mut().enumerate() {
             current.store(cases.len() + number, Ordering::Relaxed);
             let question = error.downcast_mut::<FileQuestion>().map(std::mem::take);
-            let settle = || interpretations::try_answers(file, question.unwrap_or_default(), &args);
+            let settle =
+                || interpretations::try_answers(file, question.unwrap_or_default(), *page, &args);
             files.extend(set_aside.catch_panic(file, settle));
         }
         anyhow::Ok(files)
@@ -327,18 +324,35 @@ fn load_file(
 ) -> anyhow::Result<InputFile> {
     let path = input::history_path(file, "verify")?;
     let again = format!("{}{}", show::command(file), args.to_flags());
-    if let Some(case) = transactions_only::read(file, &path, args, checker, &again)? {
-        return Ok(case);
-    }
-    let (mut history, format) = input::read(&path, args.from, args.read_options(), &again)?;
+    let case = match transactions_only::read(file, &path, args, checker, &again)? {
+        Some(case) => case,
+        None => load_history(file, &path, args, checker, &again)?,
+    };
+    let case = sessions::adapt_level(case, args)?;
+    Ok(match args.own_writes_unseen {
+        true => own_writes::put_reads_first(case),
+        false => case,
+    })
+}
+
+fn load_history(
+    file: &Path,
+    path: &Path,
+    args: &VerifyArgs,
+    checker: Option<Checker>,
+    again: &str,
+) -> anyhow::Result<InputFile> {
+    let (mut history, format) = input::read(path, args.from, args.read_options(), again)?;
     if args.tried == 0 {
-        input::print_notes(&history, &path);
+        input::print_notes(&history, path);
     }
-    infer_spec::order_events(&mut history, args.order.as_deref(), &path, &again)?;
+    infer_spec::order_events(&mut history, args.order.as_deref(), path, again)?;
     let warning = infer_spec::unify_numbers(&mut history, args.as_numbers);
-    let judge = judge_for(checker, &mut history, &path, &again)?;
-    infer_spec::rename_operations(judge, &mut history);
-    infer_spec::ask_clients(judge, &history, &path, &again)?;
+    history.warning = history.warning.take().or(warning);
+    infer_spec::ask_about_size(&history, path, again)?;
+    let judge = judge_for(checker, &mut history, path, again)?;
+    infer_spec::adapt_operations(judge, &mut history)?;
+    infer_spec::ask_clients(judge, &history, path, again)?;
     if judge == Judge::Detection && !file.is_dir() {
         refuse!(
             "{}: a failure detector is checked against the faults of its run; pass the run's folder",
@@ -350,12 +364,12 @@ fn load_file(
     if is_semaphore && history.header.initial == Value::Null {
         let question = "the initial number of permits is unknown; is it 1?";
         let answers = ["--initial 1".to_owned()];
-        return Err(infer_spec::ask_user(&path, question, &again, answers));
+        return Err(infer_spec::ask_user(path, question, again, answers));
     }
-    Ok(InputFile {
-        warning,
-        ..InputFile::new(file, history, format, judge)
-    })
+    if matches!(judge, Judge::History(Checker::Bank { .. })) {
+        outside_accounts::add_to_reads(&mut history);
+    }
+    Ok(InputFile::new(file, history, format, judge))
 }
 
 /// The judge of a history: the requested one, or by its header or its operations, at the level of
@@ -508,6 +522,7 @@ impl VerifyArgs {
             certificate: None,
             html: None,
             tried: self.tried + 1,
+            tried_since: self.tried_since.or(Some(Instant::now())),
             ..self.clone()
         })
     }
@@ -656,7 +671,8 @@ fn judge_history(
     };
     let (mut readings, mut more) = (Vec::new(), None);
     match interpretations::compare(case, checker, &judged, args) {
-        Some(Agreement::Agree(where_to_look)) => more = Some(where_to_look),
+        Some(Agreement::Agree(note)) => more = Some(note),
+        Some(Agreement::BetterProof(report)) => return Ok(*report),
         Some(Agreement::Differ(reason, differing)) => {
             judged.verdict = Conclusion::Unknown;
             judged.reason = Some(reason);
@@ -727,7 +743,7 @@ fn judge_history(
         recorded,
         because: case.history.because.clone().filter(|_| !is_asked),
         left_out: case.history.left_out.clone(),
-        warning: truncated.or(idle).or(case.warning.clone()).or(more),
+        warning: truncated.or(idle).or(case.history.warning.clone()).or(more),
         ..FileReport::new(&case.file, args)
     })
 }
@@ -758,6 +774,7 @@ mod tests {
             own_writes_unseen: false,
             html: None,
             tried: 0,
+            tried_since: None,
         }
     }
 

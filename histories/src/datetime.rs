@@ -69,14 +69,16 @@ fn epoch_days([year, month, day]: [i64; 3]) -> i64 {
 }
 
 /// The offset of a zone such as `+01:00`, in seconds.
-fn utc_offset(zone: &str) -> i64 {
+pub(crate) fn utc_offset(zone: &str) -> i64 {
     let sign = match zone.as_bytes().first() {
         Some(b'+') => 1,
         Some(b'-') => -1,
         _ => return 0,
     };
-    let digits: String = zone.chars().filter(char::is_ascii_digit).take(4).collect();
-    let number: i64 = format!("{digits:0<4}").parse().unwrap_or(0);
+    let digits = zone[1..].chars().filter(|it| *it != ':');
+    let digits: String = digits.take_while(char::is_ascii_digit).take(4).collect();
+    let number: i64 = digits.parse().unwrap_or(0);
+    let number = number * if digits.len() > 2 { 1 } else { 100 };
     sign * (number / 100 * 3600 + number % 100 * 60)
 }
 

@@ -37,8 +37,10 @@ mod ambiguity;
 mod calls;
 pub mod dbcop;
 pub mod edn;
+mod envelope;
 pub mod etcd_robustness;
 mod fields;
+mod ignored;
 mod import;
 pub mod jepsen_edn;
 pub mod jepsen_log;
@@ -118,7 +120,8 @@ impl Format {
     /// Guesses the format of a file from its first bytes, or else from its name; the default is
     /// `jsonl`. The guess is never `knossos`, which looks like `edn`.
     pub fn guess(prefix: &[u8], path: &Path) -> Format {
-        let prefix = String::from_utf8_lossy(prefix);
+        let prefix = envelope::unwrap_start(prefix);
+        let prefix = String::from_utf8_lossy(&prefix);
         let mut lines = prefix.split(['\n', '\r']).map(str::trim);
         if dbcop::is_dbcop(&prefix) {
             return Format::Dbcop;
@@ -168,9 +171,6 @@ fn detect_format(line: &str) -> Option<Format> {
     }
     if plume::is_line(line) {
         return Some(Format::Plume);
-    }
-    if jepsen_log::is_json(line) {
-        return Some(Format::JepsenLog);
     }
     if rest("{").is_some_and(|rest| rest.starts_with('"')) {
         return Some(match line.contains("\"format\"") {
@@ -285,6 +285,8 @@ fn read_with(
         Format::Jsonl => Box::new(source),
         _ => Box::new(decompress::decode_code_page(source, &has_code_page)),
     };
+    let (source, envelope) =
+        envelope::unwrap(source).map_err(|it| HistoryError::of_io(path, it))?;
     let words = Vocabulary::new(meanings);
     let history = match format {
         Format::Jsonl => jsonl::read(BufReader::new(source)),
@@ -296,7 +298,7 @@ fn read_with(
         Format::Dbcop => dbcop::read_sessions(source).map(sessions_history),
         Format::Plume => plume::read_sessions(BufReader::new(source)).map(sessions_history),
         Format::EtcdRobustness => etcd_robustness::read(source),
-        Format::PorcupineKv => porcupine_kv::read(source),
+        Format::PorcupineKv => porcupine_kv::read(source, words),
         Format::JepsenLog | Format::PorcupineEtcd => {
             jepsen_log::read(BufReader::new(source), words)
         }
@@ -305,6 +307,7 @@ fn read_with(
     };
     let mut history = history.map_err(|error| error_in(path, error))?;
     history.path = Some(path.to_owned());
+    history.notes.extend(envelope);
     if format == Format::Knossos {
         // Whatever the file says to others.
         history.header.nil = Nil::Unknown;

@@ -1,6 +1,6 @@
 //! A whole history, and the errors of its file. [`crate::formats`] has the file formats.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
@@ -40,10 +40,51 @@ pub struct History {
     pub request: Option<String>,
     /// The field with the numbers that appends returned, if they were not checked.
     pub numbers: Option<String>,
+    /// Other ways to read the file, which may change its verdict.
+    pub questions: Vec<OpenQuestion>,
+    /// Why a verdict says less than it seems to.
+    pub warning: Option<String>,
+    /// The reads that the file marks as final, by the line and the time of their invocation.
+    pub(crate) final_reads: BTreeSet<(usize, u64)>,
     /// The path of the file, for errors.
     pub(crate) path: Option<PathBuf>,
     /// The line of each event; empty if it was not read from a file.
     pub(crate) lines: Vec<usize>,
+}
+
+/// Something that a file leaves open.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OpenQuestion {
+    /// Completes the sentence "The verdict depends on …".
+    pub topic: String,
+    /// The flags for each answer. The history was read as the first one says.
+    pub answers: Vec<String>,
+    /// Whether it matters only if the history is valid, or only if it is invalid.
+    pub if_valid: Option<bool>,
+    /// Whether other answers are possible, so that the listed ones cannot settle it.
+    pub is_open_ended: bool,
+}
+
+impl OpenQuestion {
+    /// A question that matters for either verdict, with all its answers.
+    pub fn new(topic: impl Into<String>, answers: impl IntoIterator<Item: Into<String>>) -> Self {
+        OpenQuestion {
+            topic: topic.into(),
+            answers: answers.into_iter().map(Into::into).collect(),
+            if_valid: None,
+            is_open_ended: false,
+        }
+    }
+
+    /// The same question, for one verdict only.
+    pub(crate) fn limited_to(self, is_valid: bool, is_open_ended: bool) -> Self {
+        let if_valid = Some(is_valid);
+        OpenQuestion {
+            if_valid,
+            is_open_ended,
+            ..self
+        }
+    }
 }
 
 /// A last line that was cut off.
@@ -147,6 +188,9 @@ impl History {
             says_nothing: false,
             request: None,
             numbers: None,
+            questions: Vec::new(),
+            warning: None,
+            final_reads: BTreeSet::new(),
             path: None,
             lines: Vec::new(),
         }
@@ -249,6 +293,13 @@ impl History {
             column: 1,
             expected,
         }
+    }
+
+    /// The indices of the invocations of reads that the file marks as final.
+    pub fn final_reads(&self) -> BTreeSet<u64> {
+        let events = self.events.iter().zip(&self.lines);
+        let marked = events.filter(|(it, line)| self.final_reads.contains(&(**line, it.time)));
+        marked.map(|(event, _)| event.index).collect()
     }
 
     /// The events of the nemesis.

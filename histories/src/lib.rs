@@ -8,6 +8,7 @@
 //! | [`operation`] | operations: each invocation with its completion |
 //! | [`faults`] | the faults of a history, each with its start and end |
 //! | [`objects`] | the names and signatures of operations |
+//! | [`split`] | splits operations on several elements or keys into one for each |
 //! | [`recorder`] | records a history while it happens |
 //! | [`transactions`] | transactions in flat arrays, for histories with millions of them |
 //! | [`escape`] | makes untrusted text safe for terminals and shells |
@@ -32,6 +33,7 @@ mod named;
 pub mod objects;
 pub mod operation;
 pub mod recorder;
+pub mod split;
 #[cfg(feature = "strategies")]
 pub mod strategies;
 mod synonyms;
@@ -41,7 +43,7 @@ pub mod value;
 pub use event::{Event, FailedCas, Header, Kind, Nil, Order, Process};
 pub use faults::FaultSpan;
 pub use formats::{Format, Input, Meanings, WriteFormat};
-pub use history::{History, HistoryError, Truncated};
+pub use history::{History, HistoryError, OpenQuestion, Truncated};
 pub use limits::{LimitReached, ReadOptions};
 pub use operation::{Operation, Outcome, Pair};
 pub use recorder::{Invocation, Recorder};

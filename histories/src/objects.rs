@@ -186,8 +186,8 @@ const SIGNATURES: [(Signature, &str); 8] = [
 const CAS_NAMES: &str = "cas compareandset compareandswap compareexchange checkandset testandset";
 const QUERY_NAMES: &str = "generate read get r load fetch select value balance list members \
     smembers size scard len length peek pop dequeue deq take receive consume shift lpop rpop \
-    popfront popback peekfront peekback pollmin peekmin drain";
-const NO_ARGUMENT_NAMES: &str = "delete del unset rm acquire lock trylock tryacquire \
+    popfront popback peekfront peekback pollmin peekmin drain getall";
+const NO_ARGUMENT_NAMES: &str = "clear delete del unset rm acquire lock trylock tryacquire \
     tryacquirelock acquirelock release unlock releaselock renew guarded increment incr inc \
     decrement decr dec getandincrement getanddecrement incrementandget decrementandget begin \
     commit rollback rlock runlock readlock readunlock wlock wunlock writelock writeunlock \

@@ -181,7 +181,7 @@ fn what_nobody_put_in_is_called_so() {
         Spec::Stack,
         "null",
         text,
-        &expect!["process 1's pop of the stack returned 2, which was never added"],
+        &expect!["process 1's pop of the stack returned 2, which had not been added"],
     );
     let text = "
         0 invoke insert 2
@@ -345,7 +345,7 @@ fn values_are_what_an_object_holds() {
         "null",
         text,
         &expect![[
-            r#"process 1's txn of register "x" returned [["r","x",2]], which was never written"#
+            r#"process 1's txn of register "x" returned [["r","x",2]], which had not been written"#
         ]],
     );
     let text = r#"
@@ -366,7 +366,7 @@ fn values_are_what_an_object_holds() {
         Spec::VersionedRegister,
         "null",
         text,
-        &expect!["process 1's read of the register returned [1,9], which was never written"],
+        &expect!["process 1's read of the register returned [1,9], which had not been written"],
     );
     let text = "
         0 write 7 -> [1,7]

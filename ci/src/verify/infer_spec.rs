@@ -1,16 +1,18 @@
 //! Infers the specification of a file that does not name one.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::path::Path;
 
 use tribunal_adapter::did_you_mean::did_you_mean;
 use tribunal_checker::Spec;
 use tribunal_checker::checkers::Checker;
 use tribunal_histories::formats::workload::CHOICES;
-use tribunal_histories::{Event, History, Kind, Process, Value, objects};
+use tribunal_histories::{Event, History, Kind, Process, Value, objects, split};
 
-use crate::exit::FileQuestion;
+use crate::exit::{FileQuestion, usage};
+use crate::input::read_error;
 use crate::output::{joined, shell_flag};
+use crate::program;
 use crate::workload::{self, Judge};
 
 /// What judges a history, by its header or what its operations show. `again` is the line
@@ -50,10 +52,7 @@ pub fn infer_judge(history: &mut History, path: &Path, again: &str) -> anyhow::R
         !functions.is_empty() && has_operations(checker, &functions) && is_lock(checker)
     };
     match Checker::SPECS.iter().filter(fits).collect::<Vec<_>>()[..] {
-        [] => {
-            let why = why_no_spec(workload, &functions);
-            refuse!("{}: {why}", path.display())
-        }
+        [] => Err(no_spec_error(history, &functions, path, again)),
         [only] => {
             let because = format!("its operations are {names}");
             history.because.get_or_insert(because);
@@ -80,6 +79,7 @@ pub fn ask_user(
         text: format!("{}: {question}", path.display()),
         again: again.to_owned(),
         flags: flags.into_iter().collect(),
+        is_open_ended: false,
     })
 }
 
@@ -120,37 +120,119 @@ pub fn ask_clients(
     Err(ask_user(path, &question, again, flags))
 }
 
-fn why_no_spec(workload: &str, functions: &BTreeSet<String>) -> String {
+/// A question whose answers are only proposals.
+fn propose(path: &Path, question: &str, again: &str, flags: Vec<String>) -> anyhow::Error {
+    let (text, again) = (format!("{}: {question}", path.display()), again.to_owned());
+    anyhow::Error::new(FileQuestion {
+        text,
+        again,
+        flags,
+        is_open_ended: true,
+    })
+}
+
+fn no_spec_error(
+    history: &History,
+    functions: &BTreeSet<String>,
+    path: &Path,
+    again: &str,
+) -> anyhow::Error {
+    let unknown: Vec<&String> = functions.iter().filter(|f| !objects::is_known(f)).collect();
+    let (Some(first), Ok(operations), Some(_)) =
+        (unknown.first(), history.operations(), &history.because)
+    else {
+        return usage(format!(
+            "{}: there is no check for the workload `{}`; choose a specification with --spec (`{} list \
+             specs` shows all), or, for transactions, a level with --level, such as serializable",
+            path.display(),
+            history.header.workload,
+            program::name()
+        ));
+    };
     let objects = Spec::ALL.iter().flat_map(|spec| spec.functions());
     let known: Vec<&str> = objects.copied().chain(["transfer"]).collect();
-    let unknown = || functions.iter().filter(|f| !objects::is_known(f));
-    if let Some((f, near)) = unknown().find_map(|f| Some((f, did_you_mean(f, &known)?))) {
-        return format!("no specification has the operation `{f}`; did you mean `{near}`?");
+    // A read has no argument, or else repeats the value of an earlier operation of another name.
+    let (mut latest, mut votes) = (HashMap::new(), HashMap::<_, (i64, bool)>::new());
+    for op in &operations {
+        let earlier = latest.entry((&op.key, &op.argument)).or_insert(&op.f);
+        let (reads, has_pairs) = votes.entry(&op.f).or_default();
+        *reads += if op.argument == Value::Null || **earlier != op.f {
+            1
+        } else {
+            -1
+        };
+        *has_pairs |= matches!(&op.argument, Value::List(both) if both.len() == 2);
     }
-    let is_some_known = unknown().count() < functions.len();
-    if let Some(f) = unknown().next().filter(|_| is_some_known) {
-        let flag = |meaning: &str| shell_flag("--op", format!("{f}={meaning}"));
-        return format!(
-            "no specification has the operation `{f}`; {} says what it does, such as read, and {} \
-             leaves it out",
-            flag("NAME"),
-            flag("none")
-        );
-    }
-    let names = joined(Checker::SPECS.iter().map(|checker| checker.name()), ", ");
-    format!(
-        "there is no check for the workload `{workload}`; choose a specification with --spec: \
-         {names}; or, for transactions, a level with --level, such as serializable"
+    let most_reads = votes
+        .values()
+        .map(|it| it.0)
+        .max()
+        .filter(|most| *most >= 0);
+    let guess = |f: &String| match votes.get(f) {
+        Some((_, true)) => "cas",
+        Some((reads, _)) if Some(*reads) == most_reads => "read",
+        _ => "write",
+    };
+    let flags = |meaning: &dyn Fn(&String) -> String| {
+        joined(
+            unknown
+                .iter()
+                .take(8)
+                .map(|f| shell_flag("--op", format!("{f}={}", meaning(f)))),
+            " ",
+        )
+    };
+    let near = did_you_mean(first, &known);
+    let mut answers = vec![flags(&|f| {
+        did_you_mean(f, &known).unwrap_or(guess(f)).to_owned()
+    })];
+    answers.extend((unknown.len() < functions.len()).then(|| flags(&|_| "none".to_owned())));
+    let hint = match near {
+        Some(near) => format!("did you mean `{near}`?"),
+        None => "--op says what it does, such as read, write or enqueue; `none` leaves it out"
+            .to_owned(),
+    };
+    propose(
+        path,
+        &format!("no specification has the operation `{first}`; {hint}"),
+        again,
+        answers,
     )
 }
 
-pub fn client_events(history: &History) -> impl Iterator<Item = &Event> {
+/// Asks about the size of a whole key-value store, which no specification has.
+pub fn ask_about_size(history: &History, path: &Path, again: &str) -> anyhow::Result<()> {
+    let is_size = |it: &&Event| objects::canonical_name(&["size"], &it.f).is_some();
+    let mut invocations = client_events(history).filter(|it| it.kind == Kind::Invoke);
+    let is_put = |it: &Event| it.key.is_some();
+    match invocations
+        .clone()
+        .filter(|it| it.key.is_none())
+        .find(is_size)
+    {
+        Some(size) if history.because.is_some() && invocations.any(is_put) => {
+            let question = format!(
+                "`{}` is about all keys of a store, which cannot be checked; leave it out?",
+                size.f
+            );
+            Err(propose(
+                path,
+                &question,
+                again,
+                vec![shell_flag("--op", format!("{}=none", size.f))],
+            ))
+        }
+        _ => Ok(()),
+    }
+}
+
+pub fn client_events(history: &History) -> impl Iterator<Item = &Event> + Clone {
     let events = history.events.iter();
     events.filter(|event| event.process != Process::Nemesis)
 }
 
 /// Calls operations as what judges them does: `put` is `enqueue` to a queue.
-pub fn rename_operations(judge: Judge, history: &mut History) {
+pub fn adapt_operations(judge: Judge, history: &mut History) -> anyhow::Result<()> {
     let object = match judge {
         Judge::History(Checker::Order(spec)) => spec.functions(),
         Judge::History(Checker::Drained) => objects::DRAINED,
@@ -166,18 +248,30 @@ pub fn rename_operations(judge: Judge, history: &mut History) {
             objects::canonicalize(event, object);
         }
     }
-    // An increment is by one; one that is asked for by how much is an `add`.
-    let by_how_much = |event: &Event| {
-        event.kind == Kind::Invoke && event.f == "increment" && matches!(event.value, Value::Int(_))
-    };
-    let is_counter = judge == Judge::History(Checker::Order(Spec::Counter));
-    if is_counter && client_events(history).any(by_how_much) {
-        for event in &mut history.events {
-            if event.f == "increment" {
-                event.f = "add".to_owned();
+    if history.because.is_some() && object.contains(&"dequeue") {
+        split::split_batches(history).map_err(read_error)?;
+    }
+    // An increment is by one; one with an amount is an `add`.
+    let mut adding = HashMap::new();
+    for event in history
+        .events
+        .iter_mut()
+        .filter(|_| object.contains(&"increment"))
+    {
+        let sign = i64::from(event.f == "increment") - i64::from(event.f == "decrement");
+        match (event.kind, &event.value) {
+            (Kind::Invoke, Value::Int(by)) if sign != 0 => drop(adding.insert(event.process, *by)),
+            (Kind::Invoke, _) => drop(adding.remove(&event.process)),
+            _ => {}
+        }
+        if let Some(&by) = adding.get(&event.process) {
+            event.f = "add".to_owned();
+            if event.value == Value::Int(by) {
+                event.value = Value::Int(by.saturating_mul(sign));
             }
         }
     }
+    Ok(())
 }
 
 /// Puts the events into the order that is asked for; asks where it is in doubt.

@@ -3,10 +3,13 @@
 //! Where a file does not say what something means, it is judged in each way. If all agree, that is
 //! the verdict; else the user is told what each would come to, with the line to type.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use serde::Serialize;
-use tribunal_histories::{Event, Format, Kind, Nil, Value};
+use tribunal_checker::Spec;
+use tribunal_checker::checkers::{Checker, CheckerReport};
+use tribunal_histories::{Event, Format, Kind, Nil, OpenQuestion, Value};
 
 use super::infer_spec::client_events;
 use super::{
@@ -14,8 +17,14 @@ use super::{
 };
 use crate::exit::{Conclusion, FileQuestion, UsageError, usage};
 use crate::output::{joined, shell_flag};
-use tribunal_checker::Spec;
-use tribunal_checker::checkers::{Checker, CheckerReport};
+use crate::units::Time;
+
+/// The most answers in one command line, and the most lines that are shown.
+const ANSWERS_MAX: usize = 12;
+const LINES_MAX: usize = 6;
+
+/// The time for a reading in which many outcomes are unknown, which can take very long.
+const DOUBT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A way to read a file.
 #[derive(Clone, Debug, Serialize)]
@@ -26,88 +35,220 @@ pub struct FlagVerdict {
     pub verdict: Option<Conclusion>,
 }
 
-/// Each way on a line that can be typed.
+/// The result of one answer to a question.
+#[derive(Default)]
+struct AnswerResult {
+    /// Its readings: several if it leads to further questions.
+    readings: Vec<FlagVerdict>,
+    /// The report, if it has a verdict that depends on nothing else.
+    report: Option<FileReport>,
+}
+
+impl AnswerResult {
+    fn verdicts(&self) -> Vec<Option<Conclusion>> {
+        self.readings.iter().map(|it| it.verdict).collect()
+    }
+}
+
+/// A file that is judged with the answers to its questions.
+struct Explorer<'a> {
+    file: &'a Path,
+    /// What was read, for a pipe, which cannot be read again.
+    case: Option<&'a InputFile>,
+    page: Option<&'a PathBuf>,
+}
+
+impl Explorer<'_> {
+    fn judge(&self, args: &VerifyArgs, page: Option<&PathBuf>) -> anyhow::Result<FileReport> {
+        let mut case = match self.case.filter(|_| !can_reread(self.file)) {
+            None => load_file(self.file, args, args.checker()?)?,
+            Some(case) => {
+                let mut history = case.history.clone();
+                let judge = args.apply_flags(case.judge, &mut history)?;
+                InputFile::new(self.file, history, case.format, judge)
+            }
+        };
+        case.page = page.cloned();
+        judge_file(&case, args)
+    }
+
+    /// Tries an answer, and all answers to the questions that follow. Fails if the file cannot be read
+    /// in this way.
+    fn try_answer(&self, args: &VerifyArgs, flags: &str) -> anyhow::Result<AnswerResult> {
+        let is_about_values = flags.starts_with("--nil") || flags.starts_with("--initial");
+        let has_time = args
+            .tried_since
+            .is_none_or(|since| since.elapsed() < args.time());
+        let can_try =
+            has_time && args.tried < ANSWERS_MAX && (is_about_values || can_reread(self.file));
+        let mut args = args.with_flags(flags).filter(|_| can_try);
+        if let Some(args) = args.as_mut().filter(|_| flags.contains("=info")) {
+            args.timeout = Some(Time(args.time().min(DOUBT_TIMEOUT)));
+        }
+        let (mut readings, mut report) = (Vec::new(), None);
+        match args.as_ref().map(|args| (args, self.judge(args, None))) {
+            Some((_, Ok(judged))) if judged.readings.is_empty() => report = Some(judged),
+            Some((_, Ok(judged))) => readings = judged.readings,
+            Some((_, Err(error))) if error.is::<UsageError>() => return Err(error),
+            Some((args, Err(ref error)))
+                if let Some(next) = error.downcast_ref::<FileQuestion>() =>
+            {
+                let results = self.try_each(args, &next.flags)?;
+                readings.extend(results.into_iter().flat_map(|(_, it)| it.readings));
+            }
+            _ => {}
+        }
+        if readings.is_empty() {
+            let verdict = report.as_ref().map(|it| it.verdict);
+            readings.push(FlagVerdict {
+                flags: String::new(),
+                verdict,
+            });
+        }
+        prepend(flags, &mut readings);
+        report.take_if(|it| it.verdict == Conclusion::Unknown);
+        Ok(AnswerResult { readings, report })
+    }
+
+    /// Tries each answer. Leaves out those that do not fit the file, and fails if none does.
+    fn try_each(
+        &self,
+        args: &VerifyArgs,
+        answers: &[String],
+    ) -> anyhow::Result<Vec<(String, AnswerResult)>> {
+        let (mut results, mut misfit) = (Vec::new(), None);
+        for flags in answers {
+            match self.try_answer(args, flags) {
+                Ok(result) => results.push((flags.clone(), result)),
+                Err(error) => misfit = misfit.or(Some(error)),
+            }
+            // One reading that cannot be decided leaves the question open.
+            if results.last().is_some_and(|it| {
+                it.0.contains("=info") && it.1.verdicts() == [Some(Conclusion::Unknown)]
+            }) {
+                break;
+            }
+        }
+        misfit
+            .filter(|_| results.is_empty())
+            .map_or(Ok(results), Err)
+    }
+
+    /// The report that explains the most, with its page; of equal ones the first.
+    fn best_report(
+        &self,
+        args: &VerifyArgs,
+        results: Vec<(String, AnswerResult)>,
+    ) -> Option<(String, FileReport)> {
+        let reports = results
+            .into_iter()
+            .filter_map(|(flags, it)| Some((flags, it.report?)));
+        let progress = |it: &FileReport| explained(it.witness.as_ref(), it.operations);
+        let (flags, report) = reports.rev().max_by_key(|(_, report)| progress(report))?;
+        let drawn = self
+            .page
+            .and_then(|page| self.judge(&args.with_flags(&flags)?, Some(page)).ok());
+        Some((flags, drawn.unwrap_or(report)))
+    }
+}
+
+/// How far a proof gets: minus the number of events after the first that no order explains.
+fn explained(witness: Option<&serde_json::Value>, operations: usize) -> Option<i64> {
+    Some(witness?["prefix"]["last"].as_i64()? - 2 * operations as i64)
+}
+
+fn can_reread(file: &Path) -> bool {
+    file.is_file() || file.is_dir()
+}
+
+fn prepend(flags: &str, readings: &mut [FlagVerdict]) {
+    for reading in readings {
+        reading.flags = format!("{flags} {}", reading.flags).trim().to_owned();
+    }
+}
+
+/// Each way on a line that can be typed. Of many, the first few with each verdict.
 fn command_lines(file: &Path, args: &VerifyArgs, readings: &[FlagVerdict]) -> String {
     let again = format!("{}{}", show::command(file), args.to_flags());
-    let line = |reading: &FlagVerdict| {
-        let verdict = reading.verdict.map_or("", |verdict| verdict.word());
-        let verdict = format!("{verdict}{}", if verdict.is_empty() { "" } else { ":" });
+    let is_early = |(at, it): &(usize, &FlagVerdict)| {
+        let same = readings[..*at]
+            .iter()
+            .filter(|other| other.verdict == it.verdict);
+        readings.len() <= LINES_MAX
+            || same.count()
+                < if it.verdict.is_some() {
+                    LINES_MAX / 2
+                } else {
+                    1
+                }
+    };
+    let line = |(_, reading): (usize, &FlagVerdict)| {
+        let verdict = reading
+            .verdict
+            .map(|it| format!("{}:", it.word()))
+            .unwrap_or_default();
         format!("\n  {verdict:<8} {again} {}", reading.flags)
     };
-    readings.iter().map(line).collect()
+    let shown = readings.iter().enumerate().filter(is_early).take(LINES_MAX);
+    shown
+        .filter(|(_, it)| !it.flags.is_empty())
+        .map(line)
+        .collect()
 }
 
 /// Settles a question about a file that could not be judged without its answer.
 pub fn try_answers(
     file: &Path,
     question: FileQuestion,
+    page: Option<&PathBuf>,
     args: &VerifyArgs,
 ) -> anyhow::Result<FileReport> {
-    // What came through a pipe is gone.
-    if args.tried > 0 || !(file.is_file() || file.is_dir()) {
+    if !can_reread(file) {
         return Err(question.into());
     }
-    let (mut found, mut wrong) = (None, None);
-    let of = |flags: &String| {
-        let judged = args.with_flags(flags).map(|args| {
-            let case = load_file(file, &args, args.checker()?)?;
-            judge_file(&case, &args)
-        });
-        let verdict = match judged? {
-            Ok(report) => {
-                let verdict = report.verdict;
-                found.get_or_insert(report);
-                Some(verdict)
-            }
-            // What cannot be read in this way is not meant.
-            Err(error) if error.is::<UsageError>() => {
-                wrong = Some(error);
-                return None;
-            }
-            Err(_) => None,
-        };
-        let flags = flags.clone();
-        Some(FlagVerdict { flags, verdict })
+    let explorer = Explorer {
+        file,
+        case: None,
+        page,
     };
-    let readings: Vec<FlagVerdict> = question.flags.iter().filter_map(of).collect();
+    let mut results = explorer.try_each(args, &question.flags)?;
+    let readings: Vec<FlagVerdict> = results
+        .iter()
+        .flat_map(|(_, it)| it.readings.clone())
+        .collect();
     // What a lock may do, a semaphore may, too, and what a queue may, one without an order.
-    let is_allowed = |it: &FlagVerdict| {
-        matches!(&*it.flags, "--spec semaphore" | "--spec total-queue")
-            && readings[0].verdict == Some(Conclusion::Valid)
-    };
-    let is_same = |it: &FlagVerdict| it.verdict == readings[0].verdict || is_allowed(it);
-    let are_same = readings.iter().all(is_same);
-    let known = match &readings[..] {
-        // The others cannot be meant; one answer to a question that has no other would be a guess.
-        [only] if wrong.is_some() => Some(format!("Only {} fits.", only.flags)),
-        [_, _, ..] if are_same => Some("The verdict is the same for each answer.".to_owned()),
-        _ => None,
-    };
-    match (found, wrong, known) {
-        (None, Some(error), _) if readings.is_empty() => Err(error),
-        (Some(report), _, Some(known)) if report.verdict != Conclusion::Unknown => {
-            // The file is named beside it.
-            let asked = question.text.split_once(": ");
-            let asked = asked.map_or(&*question.text, |(_, it)| it);
-            Ok(FileReport {
-                because: None,
-                warning: Some(format!("{asked} {known}")),
-                ..report
-            })
-        }
-        _ => {
-            let lines = command_lines(file, args, &readings);
-            Err(usage(question.text + &lines))
-        }
+    if readings
+        .first()
+        .is_some_and(|it| it.verdict == Some(Conclusion::Valid))
+    {
+        results.retain(|it| !matches!(&*it.0, "--spec semaphore" | "--spec total-queue"));
     }
-}
-
-/// A file that was judged in one of several ways, which may decide its verdict.
-struct Ambiguity {
-    /// What it depends on.
-    on: &'static str,
-    /// The flags of each way; the first is the one in which it was judged.
-    flags: Vec<String>,
+    let is_same =
+        |(_, it): &(_, AnswerResult)| it.report.is_some() && it.verdicts() == [readings[0].verdict];
+    // One answer to a question that has no other would be a guess.
+    let is_settled =
+        !question.is_open_ended && question.flags.len() > 1 && results.iter().all(is_same);
+    let Some((flags, report)) = is_settled
+        .then(|| explorer.best_report(args, results))
+        .flatten()
+    else {
+        return Err(usage(question.text + &command_lines(file, args, &readings)));
+    };
+    // The file is named beside it.
+    let asked = question
+        .text
+        .split_once(": ")
+        .map_or(&*question.text, |(_, it)| it);
+    let answer = match readings.len() {
+        1 => format!("{asked} Only {flags} fits."),
+        _ => format!("{asked} The verdict is the same for each answer."),
+    };
+    let warning = Some(joined([answer].iter().chain(&report.warning), " Also, "));
+    Ok(FileReport {
+        because: None,
+        warning,
+        ..report
+    })
 }
 
 /// What several ways to read a file come to.
@@ -116,6 +257,8 @@ pub enum Agreement {
     Differ(String, Vec<FlagVerdict>),
     /// They agree, and this says where to see more.
     Agree(String),
+    /// All are invalid, and this one explains more than the usual one.
+    BetterProof(Box<FileReport>),
 }
 
 /// What a file comes to that may be read in other ways, if that matters.
@@ -125,58 +268,86 @@ pub fn compare(
     judged: &CheckerReport,
     args: &VerifyArgs,
 ) -> Option<Agreement> {
-    // An answer may leave one more question, and then there is no verdict under it.
-    if args.tried > 1 || judged.verdict == Conclusion::Unknown {
-        return None;
-    }
-    let mut ambiguities = Vec::new();
-    if judged.verdict == Conclusion::Invalid {
-        ambiguities.extend(ambiguous_nil(case, checker, args));
-        ambiguities.extend(ambiguous_initial(case, checker, args));
-        ambiguities.extend(ambiguous_keys(case));
-    }
-    ambiguities.extend(ambiguous_retries(case));
-    ambiguities.extend(ambiguous_offsets(case, checker));
-    for Ambiguity { on, flags } in ambiguities {
-        let reading = |(index, flags): (usize, String)| {
-            let verdict = match index {
-                0 => Some(judged.verdict),
-                _ => judge_with(case, &flags, args).map(|report| report.verdict),
-            };
-            FlagVerdict { flags, verdict }
-        };
-        let readings: Vec<FlagVerdict> = flags.into_iter().enumerate().map(reading).collect();
-        let differs =
-            |it: &FlagVerdict| it.verdict.is_some_and(|verdict| verdict != judged.verdict);
-        if readings.iter().any(differs) {
-            let lines = command_lines(&case.file, args, &readings);
-            let why = format!("it depends on {on}:{lines}");
-            return Some(Agreement::Differ(why, readings));
+    let mut questions = Vec::new();
+    match judged.verdict {
+        Conclusion::Unknown => return None,
+        Conclusion::Valid => {}
+        Conclusion::Invalid => {
+            questions.extend(ambiguous_nil(case, checker, args));
+            questions.extend(ambiguous_initial(case, checker, args));
+            questions.extend(ambiguous_convergence(case, checker, args));
         }
-        if let (AT_FIRST, Some(last)) = (on, readings.last()) {
-            return Some(Agreement::Agree(format!(
-                "it is invalid whatever the keys held at first; {} shows what else is wrong",
-                last.flags
+    }
+    questions.extend(ambiguous_retries(case));
+    questions.extend(ambiguous_offsets(case, checker));
+    let is_valid = judged.verdict == Conclusion::Valid;
+    let of_file = case
+        .history
+        .questions
+        .iter()
+        .filter(|it| it.if_valid.is_none_or(|it| it == is_valid));
+    questions.extend(of_file.cloned());
+
+    let explorer = Explorer {
+        file: &case.file,
+        case: Some(case),
+        page: case.page.as_ref(),
+    };
+    let verdict = Some(judged.verdict);
+    let mut readings = vec![FlagVerdict {
+        flags: String::new(),
+        verdict,
+    }];
+    let (mut topics, mut best) = (Vec::new(), None);
+    let mut progress = explained(judged.witness.as_ref().map(|it| &it.0), judged.operations);
+    // Each answer is combined with the usual answers to earlier questions, and with all to later ones.
+    while let Some(question) = questions.pop() {
+        let earlier = joined(questions.iter().filter_map(|it| it.answers.first()), " ");
+        let base = args.with_flags(&earlier)?;
+        let others = question.answers.get(1..).unwrap_or_default();
+        let mut results = explorer.try_each(&base, others).unwrap_or_default();
+        let usual: Vec<_> = readings.iter().map(|it| it.verdict).collect();
+        let is_same = |it: &AnswerResult| {
+            it.verdicts() == usual && (it.report.is_some() || !topics.is_empty())
+        };
+        if question.is_open_ended || !results.iter().all(|(_, it)| is_same(it)) {
+            prepend(question.answers.first().map_or("", |it| it), &mut readings);
+            readings.extend(results.into_iter().flat_map(|(_, it)| it.readings));
+            topics.insert(0, question.topic);
+            continue;
+        }
+        // A proof is not better because it doubts some operations.
+        let further = |it: &FileReport| explained(it.witness.as_ref(), it.operations) > progress;
+        results.retain(|(flags, it)| {
+            !flags.contains("=info") && it.report.as_ref().is_some_and(further)
+        });
+        if let Some((flags, mut report)) = explorer
+            .best_report(&base, results)
+            .filter(|_| topics.is_empty())
+        {
+            progress = explained(report.witness.as_ref(), report.operations);
+            report.warning = Some(format!(
+                "it is invalid however it is read; this proof is for {flags}, which explains the most"
+            ));
+            best = Some(Agreement::BetterProof(Box::new(report)));
+        } else if let (AT_FIRST, Some(last), None) = (&*question.topic, others.last(), &best) {
+            best = Some(Agreement::Agree(format!(
+                "it is invalid whatever the keys held at first; {last} shows what else is wrong"
             )));
         }
     }
-    None
-}
-
-/// What is concluded of a file that is read in another way.
-fn judge_with(case: &InputFile, flags: &str, args: &VerifyArgs) -> Option<FileReport> {
-    let args = args.with_flags(flags)?;
-    let other = match case.file.is_file() || case.file.is_dir() {
-        true => load_file(&case.file, &args, args.checker().ok()?).ok()?,
-        // What came through a pipe is gone, but not what its values are.
-        false if flags.starts_with("--field") => return None,
-        false => {
-            let mut history = case.history.clone();
-            let judge = args.apply_flags(case.judge, &mut history).ok()?;
-            InputFile::new(&case.file, history, case.format, judge)
-        }
-    };
-    judge_file(&other, &args).ok()
+    if topics.is_empty() {
+        return best;
+    }
+    let (topics, lines) = (
+        topics.join("; and on "),
+        command_lines(&case.file, args, &readings),
+    );
+    let colon = if lines.is_empty() { "" } else { ":" };
+    Some(Agreement::Differ(
+        format!("it depends on {topics}{colon}{lines}"),
+        readings,
+    ))
 }
 
 /// Whether a file leaves open what its values mean: those with a header say it.
@@ -186,7 +357,7 @@ fn is_foreign(case: &InputFile) -> bool {
 }
 
 /// A register that is refuted since a read of nothing found something.
-fn ambiguous_nil(case: &InputFile, checker: Checker, args: &VerifyArgs) -> Option<Ambiguity> {
+fn ambiguous_nil(case: &InputFile, checker: Checker, args: &VerifyArgs) -> Option<OpenQuestion> {
     let found_nothing = |event: &Event| {
         event.kind == Kind::Ok && event.value == Value::Null && matches!(&*event.f, "read" | "get")
     };
@@ -200,17 +371,19 @@ fn ambiguous_nil(case: &InputFile, checker: Checker, args: &VerifyArgs) -> Optio
         && case.history.header.nil == Nil::Initial
         && !case.history.says_nothing
         && client_events(&case.history).any(found_nothing);
-    is_open.then(|| Ambiguity {
-        on: "whether a read of nil found an empty key (initial), or says nothing of the value, as in \
-             Knossos (unknown)",
-        flags: vec!["--nil initial".to_owned(), "--nil unknown".to_owned()],
-    })
+    let topic = "whether a read of nil found an empty key (initial), or says nothing of the value, as in \
+                 Knossos (unknown)";
+    is_open.then(|| OpenQuestion::new(topic, ["--nil initial", "--nil unknown"]))
 }
 
 const AT_FIRST: &str = "what the keys held at first";
 
 /// An object that is refuted though it may have held something at first.
-fn ambiguous_initial(case: &InputFile, checker: Checker, args: &VerifyArgs) -> Option<Ambiguity> {
+fn ambiguous_initial(
+    case: &InputFile,
+    checker: Checker,
+    args: &VerifyArgs,
+) -> Option<OpenQuestion> {
     let is_said = args.initial.is_some() || args.from.is_some();
     if is_said || !is_foreign(case) {
         return None;
@@ -220,49 +393,39 @@ fn ambiguous_initial(case: &InputFile, checker: Checker, args: &VerifyArgs) -> O
     let flags = initial_values::candidate_flags(whole.as_ref().unwrap_or(&case.history), checker)?;
     let usual = &case.history.header.initial;
     let usual = shell_flag("--initial", usual.to_string());
-    Some(Ambiguity {
-        on: AT_FIRST,
-        flags: [usual].into_iter().chain(flags).collect(),
-    })
+    Some(OpenQuestion::new(
+        AT_FIRST,
+        [usual].into_iter().chain(flags),
+    ))
 }
 
-/// An object that is refuted where several may have been taken for one.
-fn ambiguous_keys(case: &InputFile) -> Option<Ambiguity> {
-    let fields = &case.history.may_be_keys;
-    if fields.is_empty() {
-        return None;
-    }
-    let client = case.history.may_be_clients.iter().flatten().next();
-    let flag = |name: &String, what: &str| shell_flag("--field", format!("{name}={what}"));
-    let none = fields.iter().map(|name| match client == Some(name) {
-        true => flag(name, "client"),
-        false => flag(name, "none"),
-    });
-    let none = joined(none, " ");
-    let each = fields.iter().take(4).map(|name| flag(name, "key"));
-    Some(Ambiguity {
-        on: "whether a field names the key",
-        flags: [none].into_iter().chain(each).collect(),
-    })
+/// A counter or a set whose last reads are marked as final.
+fn ambiguous_convergence(
+    case: &InputFile,
+    checker: Checker,
+    args: &VerifyArgs,
+) -> Option<OpenQuestion> {
+    let may_converge = matches!(checker, Checker::Order(Spec::Counter | Spec::Set));
+    let is_open = may_converge && args.spec.is_none() && !case.history.final_reads().is_empty();
+    let topic = "whether every read must be up to date, or only those that are marked as final";
+    let answers = ["", "converging-"].map(|it| format!("--spec {it}{}", checker.name()));
+    is_open.then(|| OpenQuestion::new(topic, answers))
 }
 
 /// Requests that have the id of an earlier one.
-fn ambiguous_retries(case: &InputFile) -> Option<Ambiguity> {
+fn ambiguous_retries(case: &InputFile) -> Option<OpenQuestion> {
     let name = case.history.request.as_ref()?;
     let flag = |what: &str| shell_flag("--field", format!("{name}={what}"));
-    Some(Ambiguity {
-        on: "whether a request and its retries take effect once, since the store knows their id \
-             again (request_id), or each of them (none)",
-        flags: vec![flag("request_id"), flag("none")],
-    })
+    let topic = "whether a request and its retries take effect once, since the store knows their id \
+                 again (request_id), or each of them (none)";
+    Some(OpenQuestion::new(topic, ["request_id", "none"].map(flag)))
 }
 
 /// A log whose appends returned numbers.
-fn ambiguous_offsets(case: &InputFile, checker: Checker) -> Option<Ambiguity> {
+fn ambiguous_offsets(case: &InputFile, checker: Checker) -> Option<OpenQuestion> {
     let name = case.history.numbers.as_ref()?;
     let flag = |what: &str| shell_flag("--field", format!("{name}={what}"));
-    (checker == Checker::Order(Spec::Log)).then(|| Ambiguity {
-        on: "whether the numbers that appends returned are offsets, or say nothing (none)",
-        flags: vec![flag("none"), flag("offset")],
-    })
+    let topic = "whether the numbers that appends returned are offsets, or say nothing (none)";
+    (checker == Checker::Order(Spec::Log))
+        .then(|| OpenQuestion::new(topic, ["none", "offset"].map(flag)))
 }

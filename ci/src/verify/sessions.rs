@@ -32,7 +32,7 @@ pub fn adapt_level(mut case: InputFile, args: &VerifyArgs) -> anyhow::Result<Inp
         }
         (Some(_), ExtraOrder::Sessions) => {}
         (Some(_), ExtraOrder::Nothing) => {
-            case.warning = Some(format!(
+            case.history.warning = Some(format!(
                 "checked as {kept}, because tools for this format include the order in each session \
                  in {level}"
             ));

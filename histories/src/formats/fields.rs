@@ -6,9 +6,8 @@
 mod accounts;
 mod keys;
 mod record;
-mod unmapped;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::LazyLock;
 
 use serde::Deserialize;
@@ -16,14 +15,13 @@ use serde::de::IntoDeserializer;
 use serde::de::value::StrDeserializer;
 
 use self::RecordPart::{Begin, End, Whole};
-use self::record::RowFields;
+use self::record::{RowField, RowFields};
 pub(super) use self::record::{is_cas, is_transaction, micro_name};
-pub(super) use self::unmapped::UnmappedFields;
 use super::ambiguity;
 use super::outcome::{Meaning, StatusField, StatusKind, Vocabulary};
 use super::rows::RawRow;
 use super::source::{ParseError, ParseResult, Position};
-use super::times::{self, DateOrder, RawDuration};
+use super::times::{self, Clock, RawDuration, RawTime};
 use crate::objects::{is_known, is_query};
 use crate::synonyms::normalize;
 use crate::{Kind, Process, Value, synonyms};
@@ -37,6 +35,8 @@ pub(super) enum Field {
     Type,
     Op,
     Key,
+    /// The key, or a part of it, because the user says so.
+    KeyPart,
     /// Which object it is, where there is no key.
     Name,
     /// In what the key is one of many.
@@ -75,8 +75,18 @@ pub(super) enum Field {
     Parts,
     Node,
     Index,
+    /// Marks a read that must be complete.
+    Final,
+    /// The start and the end at once. This and the next two have no usual names.
+    Instant,
+    /// The value that a write must find.
+    Condition,
+    /// The time to live of a key.
+    Expiry,
     /// It is known, and says nothing.
     Aside,
+    #[serde(skip)]
+    Unknown,
     /// How it ended.
     #[serde(skip)]
     Status(StatusKind),
@@ -114,12 +124,31 @@ impl Field {
         known(&plain).or_else(of_time).or_else(with_unit)
     }
 
-    /// Whether what is no value is refused here, and not left out.
-    fn is_strict(self) -> bool {
-        use Field::{Amount, Args, Input, Key, New, Old, Parts, Result, Type, Value};
+    /// The meaning of `--field NAME=WHAT`.
+    pub(super) fn declared(what: &str) -> Option<Field> {
+        match what {
+            "none" => Some(Field::Aside),
+            "key" => Some(Field::KeyPart),
+            "instant" | "condition" | "expiry" => Field::of_list(what),
+            _ => Field::named(what),
+        }
+    }
+
+    /// Whether it only says who did an operation, or when.
+    pub(super) fn is_inert(self) -> bool {
+        use Field::{Aside, Client, Duration, End, Final, Index, Node, Start, Time};
         matches!(
             self,
-            Key | Value | Input | Result | Old | New | Args | Amount | Parts | Type
+            Aside | Client | Duration | End | Final | Index | Node | Start | Time
+        )
+    }
+
+    /// Whether what is no value is refused here, and not left out.
+    fn is_strict(self) -> bool {
+        use Field::{Amount, Args, Input, Key, KeyPart, New, Old, Parts, Result, Type, Value};
+        matches!(
+            self,
+            Key | KeyPart | Value | Input | Result | Old | New | Args | Amount | Parts | Type
         )
     }
 }
@@ -147,8 +176,8 @@ pub(super) struct OpRecord {
     pub(super) value: Option<Value>,
     /// What a whole operation was answered.
     pub(super) answer: Option<Value>,
-    pub(super) begin: Option<u64>,
-    pub(super) end: Option<u64>,
+    pub(super) begin: Option<RawTime>,
+    pub(super) end: Option<RawTime>,
     pub(super) extras: Option<Box<RecordExtras>>,
 }
 
@@ -166,13 +195,25 @@ pub(super) struct RecordExtras {
     pub(super) replayed: Option<bool>,
     /// The id of the transaction of which this is a step.
     pub(super) transaction: Option<Value>,
-    /// Numbers that may be the balances of accounts, by their fields.
-    pub(super) columns: BTreeMap<String, Value>,
+    pub(super) is_final: bool,
+    pub(super) ignored: IgnoredFields,
 }
+
+/// Fields that had no effect on an operation, with their names.
+pub(super) type IgnoredFields = Vec<(String, Value)>;
 
 impl OpRecord {
     pub(super) fn is_nemesis(&self) -> bool {
         self.client == Some(Process::Nemesis)
+    }
+
+    /// The answer of a whole operation, or of the end of one.
+    pub(super) fn result(&self) -> Option<&Value> {
+        match self.part {
+            Begin => None,
+            End => self.value.as_ref(),
+            Whole => self.answer.as_ref(),
+        }
     }
 
     pub(super) fn client_number(&self) -> Option<u64> {
@@ -196,13 +237,12 @@ impl OpRecord {
 #[derive(Default)]
 pub(super) struct RecordSet {
     /// What each field is, by its number.
-    kinds: Vec<Option<Field>>,
+    kinds: Vec<Field>,
     pub(super) words: Vocabulary,
     pub(super) records: Vec<OpRecord>,
     /// The numbers of clients that have names.
     pub(super) clients: HashMap<String, u64>,
-    pub(super) unknown: UnmappedFields,
-    dates: DateOrder,
+    pub(super) clock: Clock,
     /// Records that are no operations, and what was expected of the first.
     others: usize,
     other: Option<ParseError>,
@@ -246,29 +286,22 @@ impl RecordSet {
 
     /// Reads a row, whose fields have these names.
     pub(super) fn add_row(&mut self, row: RawRow, names: &[String]) -> ParseResult<()> {
+        let meanings = &*self.words.meanings.clone();
         let paired = |name: &String| synonyms::meaning("paired", &normalize(name));
         let are_paired = || names.iter().any(|name| paired(name) == Some("start"));
         for name in &names[self.kinds.len()..] {
-            self.kinds
-                .push(match (self.words.field_meaning(name), paired(name)) {
-                    (Some(known), _) => Field::named(known).or(Some(Field::Aside)),
-                    (None, Some("start")) => Some(Field::Start),
-                    (None, Some(_)) if are_paired() => Some(Field::End),
-                    _ => Field::named(name),
-                });
-        }
-        if self.unknown.first.is_empty() {
-            self.unknown.first = names.to_vec();
+            self.kinds.push(match (meanings.field(name), paired(name)) {
+                (None, Some("start")) => Field::Start,
+                (None, Some(_)) if are_paired() => Field::End,
+                _ => meanings.role(name).unwrap_or(Field::Unknown),
+            });
         }
         let place = row.place;
         let (mut fields, mut typed) = (RowFields::default(), TypeField::default());
-        let (mut client, mut invalid, mut unknown) = (None, None, Vec::new());
+        fields.meanings = Some(meanings);
+        let (mut client, mut invalid) = (None, None);
         for field in row.fields {
-            let name = &names[field.name];
-            let Some(role) = self.kinds[field.name] else {
-                unknown.push((name.as_str(), field.value));
-                continue;
-            };
+            let (name, role) = (&*names[field.name], self.kinds[field.name]);
             if role.is_strict() {
                 invalid = invalid.or(field.invalid);
             }
@@ -277,7 +310,6 @@ impl RecordSet {
                     let parsed = self.parse_client(field.place, field.value, name)?;
                     client = parsed.or(client);
                 }
-                Field::Client => {}
                 Field::Type if name == "type" || typed.part.is_none() && typed.word.is_none() => {
                     match field.value {
                         Value::Null => {}
@@ -296,19 +328,22 @@ impl RecordSet {
                         }
                     }
                 }
-                Field::Type => {}
+                Field::Type => fields.add(Field::Unknown, name, field.value),
                 // The unit may be in what it was said to be.
                 Field::Duration => {
-                    let name = self.words.field_meaning(name).unwrap_or(name);
-                    fields.add(role, name, field.value);
+                    fields.add(role, meanings.field(name).unwrap_or(name), field.value)
+                }
+                Field::Instant => {
+                    fields.add(Field::Start, name, field.value.clone());
+                    fields.add(Field::End, name, field.value);
                 }
                 Field::Request | Field::Result => {
                     let known = match role {
                         Field::Request => &mut self.request,
                         _ => &mut self.result,
                     };
-                    if self.words.field_meaning(name).is_none() {
-                        known.get_or_insert_with(|| name.clone());
+                    if meanings.field(name).is_none() {
+                        known.get_or_insert_with(|| name.to_owned());
                     }
                     fields.add(role, name, field.value);
                 }
@@ -320,9 +355,11 @@ impl RecordSet {
             return Err(place.expected(expected));
         }
         self.is_indexed |= fields.has(Field::Index);
-        let names_it = fields.has_some(Field::Op, |f| *f != Value::Null);
+        let names_it = fields
+            .get(Field::Op)
+            .is_some_and(|f| f.value != Value::Null);
         let f = self.operation_name(&mut fields, &mut typed, place);
-        self.expire |= fields.expires;
+        self.expire |= fields.take_some(Field::Expiry).is_some();
         if f.as_deref() == Some("none") {
             return Ok(());
         }
@@ -344,31 +381,28 @@ impl RecordSet {
             f: f.unwrap_or_default(),
             ..OpRecord::default()
         };
-        if part.is_none() && !is_known(&record.f) {
-            // A phase of the run, a fault or a line of a log.
-            unknown.clear();
-        }
-        self.fill_values(&mut record, &mut fields, unknown);
-        // What a write expected, say.
-        if let Some(old) = fields.take_some(Field::Old) {
-            let at = self.kinds.iter().position(|it| *it == Some(Field::Old));
-            let name = at.map_or("old", |at| &names[at]);
-            self.unknown.observe(name, old, &record.f, false);
-        }
+        self.fill_values(&mut record, &mut fields);
         let is_named = !record.f.is_empty() || record.part == End && client.is_some();
         let (error, is_operation) = match part {
             Some(_) if is_named => {
                 self.fill_times(&mut record, &mut fields)?;
+                let ignored = fields.into_ignored();
+                if !ignored.is_empty() && !is_nemesis {
+                    record.extras_mut().ignored = ignored;
+                }
                 self.records.push(record);
                 return Ok(());
             }
             Some(_) => {
-                let question = self.unknown.ask_for_function(place);
+                let question = ambiguity::ask_for_function(place, &fields.into_ignored());
                 let missing = || missing_field(place, "f", "what is done, such as read");
                 (question.err().unwrap_or_else(missing), client.is_some())
             }
             None => {
-                let question = self.unknown.ask_for_times(place, fields.time.as_deref());
+                let may_be_time = |role: Field| role == Field::Time || !role.is_inert();
+                let left = fields.fields.into_iter().filter(|it| may_be_time(it.role));
+                let left: Vec<_> = left.map(|it| (it.name.into_owned(), it.value)).collect();
+                let question = ambiguity::ask_for_times(place, &left);
                 let missing = || {
                     let shown = "invoke, ok, fail or info; or with its times, `start` and `end`";
                     missing_field(place, "type", shown)
@@ -482,12 +516,7 @@ impl RecordSet {
     }
 
     /// Fills in what was asked and answered of which object.
-    fn fill_values(
-        &mut self,
-        record: &mut OpRecord,
-        fields: &mut RowFields,
-        mut unknown: Vec<(&str, Value)>,
-    ) {
+    fn fill_values(&mut self, record: &mut OpRecord, fields: &mut RowFields) {
         let f = &record.f;
         self.named = self.named.or(fields.named);
         fields.retain_statuses(f);
@@ -500,61 +529,49 @@ impl RecordSet {
             value = value.or_else(|| fields.take(Field::Item));
         }
         let mut value = value.or_else(|| fields.take(Field::Input));
-        let mut answer = fields.take(Field::Result);
-        let plain = match fields.has_extras() {
-            true => normalize(f),
-            false => String::new(),
+        // An end that has a value has no other answer.
+        let mut answer = fields.take_if(Field::Result, |_| record.part != End || value.is_none());
+        let is_plain = ![Field::Offset, Field::Partition, Field::Token]
+            .iter()
+            .any(|it| fields.has(*it));
+        let plain = if is_plain {
+            String::new()
+        } else {
+            normalize(f)
         };
-        if let Some(token) = fields.take_some(Field::Token) {
-            match synonyms::means("call", "acquire", &plain) || plain == "acquire" {
-                true => answer = Some(token),
-                false => unknown.push(("token", token)),
-            }
+        if plain == "acquire" || !is_plain && synonyms::means("call", "acquire", &plain) {
+            answer = fields.take_some(Field::Token).or(answer);
         }
-        if let Some(part) = fields.take_some(Field::Partition) {
-            let is_log = matches!(&*plain, "send" | "produce" | "append" | "poll" | "consume");
-            match record.key.take() {
-                Some(key) if is_log => record.key = Some(Value::List(vec![key, part])),
-                None if is_log => record.key = Some(part),
-                key => {
-                    record.key = key;
-                    unknown.push(("partition", part));
-                }
-            }
-        }
-        if let Some(offset) = fields.take_some(Field::Offset) {
-            match (&*plain, &value) {
-                ("append", Some(entry)) => {
+        if matches!(&*plain, "send" | "produce" | "append" | "poll" | "consume") {
+            record.key = match (record.key.take(), fields.take_some(Field::Partition)) {
+                (Some(key), Some(part)) => Some(Value::List(vec![key, part])),
+                (key, part) => key.or(part),
+            };
+            match (&*plain, &value, fields.take_some(Field::Offset)) {
+                ("append", Some(entry), Some(offset)) => {
                     answer = Some(Value::List(vec![offset, entry.clone()]));
                 }
-                ("send" | "produce", _) => answer = Some(offset),
-                ("poll" | "consume", _) if record.part != Begin => {
+                ("send" | "produce", _, Some(offset)) => answer = Some(offset),
+                ("poll" | "consume", _, Some(offset)) if record.part != Begin => {
                     let entry = answer.take().or_else(|| value.take());
                     let entry = vec![offset, entry.unwrap_or_default()];
                     answer = Some(Value::List(vec![Value::List(entry)]));
                 }
-                _ => unknown.push(("offset", offset)),
+                _ => {}
             }
         }
         if record.f.is_empty() && value.as_ref().is_some_and(is_transaction) {
             record.f = "txn".to_owned();
         }
-        unknown.extend(fields.take(Field::Id).map(|value| ("id", value)));
-        unknown.extend(fields.take_some(Field::Item).map(|it| ("item", it)));
-        let is_row = record.f == "read" && value.is_none() && answer.is_none();
-        if is_row && unknown.len() > 1 {
-            // They may be the balances of accounts.
-            let numbers = unknown
-                .iter()
-                .filter(|(_, value)| matches!(value, Value::Int(_)));
-            let numbers = numbers.map(|(name, value)| ((*name).to_owned(), value.clone()));
-            record.extras_mut().columns = numbers.collect();
+        if fields.has(Field::Condition)
+            && micro_name(&record.f) == Some("w")
+            && let Some(old) = fields.take_some(Field::Condition)
+        {
+            record.f = "cas".to_owned();
+            value = Some(Value::List(vec![old, value.unwrap_or_default()]));
         }
-        if !record.is_nemesis() {
-            for (name, value) in unknown {
-                self.unknown
-                    .observe(name, value, &record.f, record.part != End);
-            }
+        if fields.take(Field::Final) == Some(Value::Bool(true)) {
+            record.extras_mut().is_final = true;
         }
         (record.value, record.answer) = match record.part {
             Begin => (value, None),
@@ -610,54 +627,49 @@ impl RecordSet {
     }
 
     fn fill_times(&mut self, record: &mut OpRecord, fields: &mut RowFields) -> ParseResult<()> {
+        let place = record.place;
         if record.part != Whole {
-            let time = fields.take(Field::Time);
-            record.begin = time.as_ref().and_then(times::parse_time);
+            // Events are in the order of the file, so they need no times.
+            let time = fields.take(Field::Time).unwrap_or_default();
+            record.begin = self.clock.read(&time, place).ok().flatten();
             return Ok(());
         }
-        let place = record.place;
-        let dates = &mut self.dates;
-        let mut time = |role, name| match fields.take_some(role) {
+        let named_time = fields.get(Field::Start).or(fields.get(Field::End));
+        let scale = named_time.filter(|_| fields.has(Field::Duration));
+        let scale = scale.and_then(|it| times::unit_of_field(&it.name));
+        let mut time = |role, name| {
+            match fields.take_some(role) {
             None => Ok(None),
             Some(Value::Text(text)) if super::outcome::is_nothing(&text) => Ok(None),
-            Some(value) => {
-                let Some(time) = times::parse_time(&value) else {
-                    let expected = format!(
-                        "`{name}` to be a number or a time such as 2026-12-20T03:14:51.2Z, found \
-                         {value}"
-                    );
-                    return Err(place.expected(expected));
-                };
-                if let Value::Text(text) = &value {
-                    dates.check(text, place)?;
-                }
-                Ok(Some(time))
-            }
+            Some(value) => self.clock.read(&value, place)?.map(Some).ok_or_else(|| {
+                place.expected(format!(
+                    "`{name}` to be a number or a time such as 2026-12-20T03:14:51.2Z, found {value}"
+                ))
+            }),
+        }
         };
         (record.begin, record.end) = (time(Field::Start, "start")?, time(Field::End, "end")?);
-        match (record.begin, record.end) {
-            (None, None) => return Err(missing_field(place, "start", "a number")),
-            (Some(begin), Some(end)) if times::is_before(end, begin) => {
-                let expected = "an end that is not before the start";
-                return Err(place.expected(expected));
+        let duration = fields
+            .get(Field::Duration)
+            .filter(|it| it.value != Value::Null);
+        match (record.begin, record.end, duration) {
+            (None, None, _) => return Err(missing_field(place, "start", "a number")),
+            (Some(begin), Some(end), _) if end < begin => {
+                return Err(place.expected("an end that is not before the start"));
             }
-            (Some(_), Some(_)) => {}
-            _ => {
-                let name = fields.duration_field.take().unwrap_or_default();
-                let value = fields.take_some(Field::Duration);
-                let time = value.as_ref().and_then(times::parse_time);
-                // A `responseTime` may be the time of the response.
-                let begin = record.begin;
-                let is_end = |time: &u64| begin.is_some_and(|it| times::is_timestamp(it, *time));
-                if let Some(end) = time.filter(is_end) {
-                    record.end = Some(end);
-                } else if let Some(value) = value {
-                    let duration = RawDuration::new(&value, &name, fields.scale);
-                    let expected =
-                        || format!("`{name}` to be a duration such as 5ms, found {value}");
-                    let duration = duration.ok_or_else(|| place.expected(expected()))?;
-                    record.extras_mut().duration = Some(duration);
-                }
+            (Some(_), Some(_), _) | (.., None) => {}
+            // A `responseTime` may be the time of the response.
+            (Some(begin), _, Some(it))
+                if times::parse_time(&it.value)
+                    .is_some_and(|end| times::is_timestamp(begin, end)) =>
+            {
+                record.end = self.clock.read(&it.value, place)?;
+            }
+            (.., Some(RowField { name, value, .. })) => {
+                let expected = || format!("`{name}` to be a duration such as 5ms, found {value}");
+                let duration = RawDuration::new(value, name, scale);
+                record.extras_mut().duration =
+                    Some(duration.ok_or_else(|| place.expected(expected()))?);
             }
         }
         Ok(())
@@ -685,7 +697,7 @@ impl RecordSet {
         {
             return Err(error);
         }
-        accounts::fill_balances(&mut self.records, &mut self.unknown);
+        accounts::fill_balances(&mut self.records);
         keys::split_tuples(&mut self.records);
         Ok(match self.others {
             0 => vec![],

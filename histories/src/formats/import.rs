@@ -2,7 +2,7 @@
 //! [fields](super::fields), [pairs](super::pairs) and [outcomes](super::outcome). Then its operations
 //! become a history.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use super::calls::{self, TimedOp};
 use super::fields::RecordPart::Begin;
@@ -10,9 +10,10 @@ use super::fields::{FIRST_NAMED, OpRecord, RecordSet};
 use super::outcome::{self, Vocabulary};
 use super::rows::{RecordReader, RowReader};
 use super::source::{ParseError, ParseResult, Position};
-use super::{ambiguity, merge_records, pairs, workload};
+use super::{ambiguity, ignored, merge_records, pairs, times, workload};
 use crate::escape::in_line;
-use crate::{Event, Header, History, Kind, Nil, Process, Truncated};
+use crate::objects::is_query;
+use crate::{Event, Header, History, Kind, OpenQuestion, Process, Truncated, Value, split};
 
 /// So many names are told with their numbers.
 const NAMES_SHOWN: usize = 8;
@@ -52,9 +53,38 @@ pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
     let mut history = History::new(Header::new("register"), Vec::new());
     history.notes = parsed.finish()?;
     let mut pairs = pairs::pair_records(&mut parsed)?;
+    let meanings = parsed.words.meanings.clone();
     history.says_nothing = outcome::resolve_outcomes(&mut pairs, &mut parsed)?;
-    history.notes.extend(pairs.notes);
-    history.doubt = pairs.doubt;
+    history.notes.append(&mut pairs.notes);
+    history.doubt = pairs.doubt.take();
+    if !meanings.is_literal {
+        outcome::decode_answers(&mut pairs.records, &mut history);
+    }
+    if parsed.expire {
+        let is_miss = |it: &&mut OpRecord| is_query(&it.f) && it.result() == Some(&Value::Null);
+        pairs
+            .records
+            .iter_mut()
+            .filter(is_miss)
+            .for_each(|it| it.kind = Some(Kind::Fail));
+        history.add_note("keys expire; since that is not checked, a read of nil says nothing");
+    }
+    let clients = pairs
+        .has_made_up
+        .then(|| ambiguity::client_fields(&pairs.records));
+    history.may_be_clients = clients.map(|all| all.into_iter().map(str::to_owned).collect());
+    ignored::add_questions(&pairs, &meanings, &mut history);
+    for (record, begin) in pairs.records.iter().zip(&pairs.begins) {
+        let begin = begin
+            .filter(|_| record.extras().is_final)
+            .map(|at| &pairs.records[at]);
+        history
+            .final_reads
+            .extend(begin.map(|it| (it.place.line, event_time(it.begin))));
+    }
+    if pairs.are_whole {
+        check_times(&mut pairs.records, meanings.drops_duplicates, &mut history);
+    }
     let (records, are_whole) = (pairs.records, pairs.are_whole);
     let sessions = match are_whole {
         true => add_timed(&mut history, records, parsed.request.take())?,
@@ -63,23 +93,54 @@ pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
     if !parsed.clients.is_empty() {
         number_names(&mut history, &parsed.clients, &sessions);
     }
+    // A mistake in the events is reported when they are checked.
+    let _ = split::split_whole_store(&mut history);
     workload::guess(&mut history, parsed.named);
-    if parsed.expire {
-        history.header.nil = Nil::Unknown;
-        let note = "keys expire; since that is not checked, a read of nil says nothing";
-        history.add_note(note);
-    }
     if parsed.has_rows {
         ask_for_rows(&history)?;
     }
     history.numbers = parsed.result;
-    history.left_out = parsed.unknown.names();
-    let mut events = history.events.iter();
-    if events.all(|event| event.key.is_none() && event.f != "txn") {
-        history.may_be_keys = parsed.unknown.key_fields(are_whole);
-    }
-    history.may_be_clients = pairs.has_made_up.then(|| parsed.unknown.client_fields());
     Ok(history)
+}
+
+/// Looks for lines that were collected twice, and for times that order too little.
+fn check_times(records: &mut Vec<OpRecord>, drops_duplicates: Option<bool>, history: &mut History) {
+    let mut seen = HashSet::new();
+    let is_new = records.iter().map(|it| {
+        let (ignored, request) = (&it.extras().ignored, &it.extras().request);
+        let data = (&it.f, &it.key, &it.value, &it.answer, ignored, request);
+        seen.insert((it.client, it.begin, it.end, it.kind, data))
+    });
+    let is_new: Vec<bool> = is_new.collect();
+    match (is_new.iter().position(|it| !it), drops_duplicates) {
+        (Some(_), Some(true)) => {
+            let mut is_new = is_new.into_iter();
+            records.retain(|_| is_new.next() == Some(true));
+        }
+        (Some(first), None) => {
+            let topic = format!(
+                "whether line {}, which repeats another with its times, is another operation (keep), \
+                 or was collected twice (drop)",
+                records[first].place.line
+            );
+            let answers = ["--duplicates keep", "--duplicates drop"];
+            history.questions.push(OpenQuestion::new(topic, answers));
+        }
+        _ => {}
+    }
+    match times::coarseness(records) {
+        Some((how, true)) => {
+            let topic = format!("the order of the operations: {how}");
+            let question = OpenQuestion::new(topic, [""; 0]);
+            history.questions.push(question.limited_to(true, true));
+        }
+        coarse => history.warning = coarse.map(|(how, _)| how),
+    }
+}
+
+/// A time after [`Clock::normalize`](times::Clock::normalize).
+fn event_time(time: Option<times::RawTime>) -> u64 {
+    time.unwrap_or(0) as u64
 }
 
 /// Processes that are a later session of another one.
@@ -117,7 +178,7 @@ fn to_timed_op(record: OpRecord) -> TimedOp {
     let process = record.client_number();
     let extras = record.extras.unwrap_or_default();
     let outcome = record.kind.unwrap_or(Kind::Ok);
-    let begin = record.begin.unwrap_or(0);
+    let (begin, end) = (event_time(record.begin), record.end.map(|end| end as u64));
     let argument = record.value.unwrap_or_default();
     TimedOp {
         process,
@@ -129,7 +190,7 @@ fn to_timed_op(record: OpRecord) -> TimedOp {
         error: extras.error.filter(|_| outcome != Kind::Ok),
         begin,
         // What never happened is over, whenever that was known.
-        end: record.end.or((outcome == Kind::Fail).then_some(begin)),
+        end: end.or((outcome == Kind::Fail).then_some(begin)),
         line: record.place.line,
     }
 }
@@ -166,7 +227,7 @@ fn to_event(record: OpRecord) -> Event {
     let extras = record.extras.unwrap_or_default();
     Event {
         index: 0,
-        time: record.begin.unwrap_or(0),
+        time: event_time(record.begin),
         process: record.client.unwrap_or(Process::Client(0)),
         kind: match record.part {
             Begin => Kind::Invoke,

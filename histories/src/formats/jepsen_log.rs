@@ -33,19 +33,6 @@ pub(super) fn is_etcd(line: &str) -> bool {
     line.starts_with("INFO") && find_operation(line).is_some()
 }
 
-pub(super) fn is_json(line: &str) -> bool {
-    line.starts_with('{') && line.contains("\"logger_name\":") && line.contains("\"message\":")
-}
-
-fn json_message(line: &str) -> Option<String> {
-    #[derive(serde::Deserialize)]
-    struct Logged {
-        message: String,
-    }
-    let logged: Logged = serde_json::from_str(line).ok()?;
-    Some(logged.message)
-}
-
 pub(super) fn is_line(line: &str) -> bool {
     find_operation(line).is_some() || line.contains("{GMT}\t") && line.contains("[jepsen ")
 }
@@ -55,7 +42,10 @@ fn find_operation(line: &str) -> Option<usize> {
     let rest = match line.find(LOGGER) {
         Some(logger) => {
             let rest = line[logger + LOGGER.len()..].trim_start();
-            rest.strip_prefix([':', '-'])?.trim_start()
+            let after = rest
+                .strip_prefix([':', '-'])
+                .filter(|_| !rest.starts_with(":nemesis"));
+            after.unwrap_or(rest).trim_start()
         }
         None => line,
     };
@@ -69,18 +59,14 @@ fn find_operation(line: &str) -> Option<usize> {
 
 pub(super) fn read(source: impl BufRead, words: Vocabulary) -> ParseResult<History> {
     let mut lines = LineReader::new(source);
+    let names = COLUMNS.map(str::to_owned);
     let mut parsed = RecordSet::new(words);
     while lines.next()? {
         // The lines of other loggers need not be UTF-8.
-        let line = String::from_utf8_lossy(&lines.line);
-        let logged = is_json(&line).then(|| json_message(&line)).flatten();
-        if find_operation(logged.as_deref().unwrap_or(&line)).is_none() {
+        if find_operation(&String::from_utf8_lossy(&lines.line)).is_none() {
             continue;
         }
-        let line = match &logged {
-            Some(logged) => logged,
-            None => lines.text()?,
-        };
+        let line = lines.text()?;
         let Some(at) = find_operation(line) else {
             continue;
         };
@@ -89,7 +75,7 @@ pub(super) fn read(source: impl BufRead, words: Vocabulary) -> ParseResult<Histo
             column: at + 1,
         };
         let edn = EdnReader::new(ByteReader::of_line(&line.as_bytes()[at..], place));
-        parsed.add_row(parse_row(edn, place)?, &COLUMNS.map(str::to_owned))?;
+        parsed.add_row(parse_row(edn, place)?, &names)?;
     }
     if parsed.records.is_empty() {
         let expected = "a line such as `0 :invoke :read nil`".to_owned();

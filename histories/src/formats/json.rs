@@ -239,14 +239,15 @@ impl<R: Read> JsonReader<R> {
         {
             return Ok(Value::Int(whole));
         }
-        // Some languages write whole numbers as `1.0`.
-        if let Some(Ok(whole)) = number.strip_suffix(".0").map(str::parse)
-            && (unsigned == "0.0" || !unsigned.starts_with('0'))
-        {
-            return Ok(Value::Int(whole));
-        }
-        if serde_json::from_str::<serde_json::Number>(number).is_err() {
+        let Ok(float) = serde_json::from_str::<f64>(number) else {
             return Err(place.expected(format!("a number, found {number}")));
+        };
+        // Some languages write whole numbers as `1.0`, and spreadsheets as `1.00E+00`. From twelve digits
+        // on, spreadsheets round.
+        let is_small = float.abs() < 1e11 && float.fract() == 0.0 && number.len() < 16;
+        let whole = number.strip_suffix(".0").and_then(|it| it.parse().ok());
+        if let Some(whole) = whole.or(is_small.then_some(float as i64)) {
+            return Ok(Value::Int(whole));
         }
         if self.invalid.is_none() && number.contains(['e', 'E']) {
             let expected = format!("a whole number of 64 bits, found {number}");
@@ -497,12 +498,13 @@ mod tests {
     fn numbers_that_are_no_values_are_remembered() {
         for (text, is_odd) in [
             ("1.5", false),
-            ("1e3", true),
+            ("1.78143E+18", true),
             ("9223372036854775808", false),
         ] {
             assert_eq!(read(text), Ok((Value::Text(text.to_owned()), is_odd)));
         }
         assert_eq!(read("-0"), Ok((Value::Int(0), false)));
+        assert_eq!(read("3.00E+01"), Ok((Value::Int(30), false)));
     }
 
     #[test]

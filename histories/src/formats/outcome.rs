@@ -5,11 +5,14 @@
 //! elsewhere; so is an object where objects are written.
 
 mod answer;
+mod notation;
 mod status_words;
 
 use std::collections::BTreeMap;
 
 use self::answer::AnswerStyle;
+pub(super) use self::answer::is_count;
+pub(super) use self::notation::decode_answers;
 pub(super) use self::status_words::{
     Meaning, StatusField, StatusKind, Vocabulary, is_about, is_nothing,
 };
@@ -26,15 +29,25 @@ use crate::{Kind, Value};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Meanings {
     words: BTreeMap<String, Kind>,
-    /// By their names; empty where they mean nothing.
+    /// The outcomes of operations whose field has a value, or any (`*`).
+    marks: BTreeMap<(String, String), Kind>,
     fields: BTreeMap<String, String>,
     /// What operations are, by what the file calls them.
     operations: BTreeMap<String, String>,
+    /// Whether answers are compared as they are, and never decoded.
+    pub is_literal: bool,
+    /// Whether a line that repeats another is left out; by default it counts, and is a question.
+    pub drops_duplicates: Option<bool>,
 }
 
 impl Meanings {
-    /// `word` stands for this outcome, whatever it usually means.
+    /// `word` stands for this outcome, whatever it usually means. `FIELD:VALUE` gives the outcome to
+    /// operations whose unknown field has that value, and `FIELD:*` to all that have the field.
     pub fn say(&mut self, word: &str, outcome: Kind) {
+        if let Some((field, value)) = word.split_once(':') {
+            self.marks
+                .insert((normalize(field), value.to_owned()), outcome);
+        }
         self.words
             .insert(normalize(ambiguity::truncate(word)), outcome);
     }
@@ -42,9 +55,8 @@ impl Meanings {
     /// The field `name` has the meaning of `known`, such as `value` or `start`; with `none`, it is
     /// ignored. Returns false if there is no field `known`.
     pub fn say_field(&mut self, name: &str, known: &str) -> bool {
-        let is_known = known == "none" || Field::named(known).is_some();
+        let is_known = Field::declared(known).is_some();
         if is_known {
-            let known = if known == "none" { "" } else { known };
             self.fields.insert(normalize(name), known.to_owned());
         }
         is_known
@@ -54,6 +66,46 @@ impl Meanings {
     pub fn say_operation(&mut self, word: &str, name: &str) {
         self.operations.insert(word.to_owned(), name.to_owned());
     }
+
+    /// The user's word for the meaning of a field.
+    pub(super) fn field(&self, name: &str) -> Option<&str> {
+        let has_any = !self.fields.is_empty();
+        has_any
+            .then(|| self.fields.get(&normalize(name)))?
+            .map(String::as_str)
+    }
+
+    /// The meaning of a field: the user's, or else the usual one.
+    pub(super) fn role(&self, name: &str) -> Option<Field> {
+        self.field(name)
+            .map_or_else(|| Field::named(name), Field::declared)
+    }
+
+    /// Whether the user has said what an ignored field means.
+    pub(super) fn explains(&self, name: &str) -> bool {
+        let plain = normalize(name);
+        self.field(name) == Some("none") || self.marks.keys().any(|(field, _)| *field == plain)
+    }
+
+    /// Gives operations the outcomes that the user named for the values of their fields.
+    fn apply_marks(&self, pairs: &mut PairedRecords) {
+        let mark = |(name, value): &(String, Value)| {
+            let mut both = [value.to_text(), "*".to_owned()]
+                .into_iter()
+                .filter(|_| *value != Value::Null);
+            both.find_map(|value| self.marks.get(&(normalize(name), value)).copied())
+        };
+        for (end, begin) in pairs
+            .begins
+            .iter()
+            .enumerate()
+            .filter(|_| !self.marks.is_empty())
+        {
+            let both = [end, begin.unwrap_or(end)].map(|at| &pairs.records[at].extras().ignored);
+            let marked = both.into_iter().flatten().find_map(mark);
+            pairs.records[end].kind = marked.or(pairs.records[end].kind);
+        }
+    }
 }
 
 /// Settles the outcome and the answer of every operation. Tells whether reads that found nothing
@@ -62,6 +114,7 @@ pub(super) fn resolve_outcomes(
     pairs: &mut PairedRecords,
     parsed: &mut RecordSet,
 ) -> ParseResult<bool> {
+    parsed.words.meanings.apply_marks(pairs);
     let mut style = AnswerStyle::infer(&pairs.records);
     let mut says_nothing = false;
     // Whether an operation of each name says what was asked or answered, and where the first stands.
@@ -126,6 +179,9 @@ pub(super) fn resolve_outcomes(
         let value = style.resolve_answer(&it, answer, &mut outcome, &mut parsed.words)?;
         let sum = style.delta(&it, &value).filter(|_| outcome == Kind::Ok);
         record.kind = Some(outcome);
+        if !style.ignored.is_empty() {
+            record.extras_mut().ignored.append(&mut style.ignored);
+        }
         record.f = match sum {
             Some(_) => "add-and-get".to_owned(),
             None => it.f,
@@ -138,15 +194,17 @@ pub(super) fn resolve_outcomes(
             pairs.records[begun].value = sum.or(it.argument);
         }
     }
+    // Now the fields of answers are known, too.
+    parsed.words.meanings.apply_marks(pairs);
     let mut has_data: Vec<_> = has_data.into_iter().collect();
     has_data.sort_by_key(|(_, (place, _))| place.line);
     for (f, (place, is_given)) in has_data {
         if !is_given && (signature(&f).arguments > 0 || is_query(&f)) {
-            parsed.unknown.ask_for_value(&f, place)?;
+            ambiguity::ask_for_value(&pairs.records, &f, place)?;
         }
     }
-    parsed.result.take_if(|_| !style.has_numbers());
-    pairs.notes.extend(style.notes());
+    parsed.result.take_if(|_| !style.has_append_numbers);
+    pairs.notes.extend(style.note());
     pairs.notes.extend(parsed.words.summary());
     Ok(says_nothing)
 }

@@ -9,7 +9,8 @@ use std::collections::HashMap;
 use super::fields::RecordPart::{Begin, End, Whole};
 use super::fields::{OpRecord, RecordSet, is_transaction, missing_field};
 use super::source::{ParseResult, Position};
-use super::times::{self, TimeUnit};
+use super::times::RawTime;
+use super::{ambiguity, times};
 use crate::objects::is_query;
 use crate::{Process, Value};
 
@@ -87,23 +88,12 @@ impl PairedRecords {
     /// those that cannot be meant.
     fn resolve_times(&mut self, parsed: &RecordSet) -> ParseResult<()> {
         let records = &mut self.records;
-        let unit_of_durations = times::apply_durations(records)?;
-        let all = records.iter().flat_map(|it| [it.begin, it.end]);
-        let unit = TimeUnit::infer(all.flatten());
-        for record in &mut *records {
-            let both = [&mut record.begin, &mut record.end];
-            both.into_iter()
-                .flatten()
-                .for_each(|time| unit.convert(time));
-            if record.end.is_some_and(|end| Some(end) < record.begin) {
-                let expected = "an end that is not before the start";
-                return Err(record.place.expected(expected));
-            }
-        }
+        let unit_of_durations = times::apply_durations(records, &parsed.clock)?;
+        parsed.clock.normalize(records);
         if let [first, _, ..] = &**records
             && records.iter().all(|it| it.end.is_none())
         {
-            parsed.unknown.ask_for_ends(first.place)?;
+            ambiguity::ask_for_ends(records, first.place)?;
         }
         let count = records.iter().filter(|it| !it.is_nemesis()).count();
         let filled = times::fill_missing(records);
@@ -117,16 +107,13 @@ impl PairedRecords {
     fn resolve_events(&mut self, parsed: &RecordSet, is_nobodys: bool) -> ParseResult<()> {
         let records = &mut self.records;
         let is_untimed = records.iter().any(|it| it.begin.is_none());
-        let unit = TimeUnit::infer(records.iter().filter_map(|it| it.begin));
-        for time in records.iter_mut().filter_map(|it| it.begin.as_mut()) {
-            unit.convert(time);
-        }
+        parsed.clock.normalize(records);
         let is_begin = |it: &OpRecord| it.part == Begin;
         let have_begins = records.iter().any(is_begin);
         if is_nobodys {
             let mut both = records.windows(2);
             if let Some([_, second]) = both.find(|both| both.iter().all(is_begin)) {
-                parsed.unknown.ask_for_clients(second.place)?;
+                ambiguity::ask_for_clients(records, second.place)?;
             }
             for (number, record) in records.iter_mut().enumerate() {
                 let number = if have_begins { 0 } else { number as u64 };
@@ -178,14 +165,14 @@ impl PairedRecords {
         let clients = records().filter(|(_, it)| !it.is_nemesis());
         let last: HashMap<_, _> = clients.map(|(place, it)| (it.client, place)).collect();
         // The last place of the clients of the log that is read, and its times.
-        let (mut until, mut begun, mut ended) = (0, u64::MAX, 0_u64);
+        let (mut until, mut begun, mut ended) = (0, RawTime::MAX, 0);
         let mut joined = 0;
         for (place, record) in records() {
-            let back = ended.saturating_sub(time(record));
+            let back = ended - time(record);
             // Less is a clock that several threads read.
-            if place > until && back > 0 && back >= ended.saturating_sub(begun) / 2 {
+            if place > until && back > 0 && back >= (ended - begun) / 2 {
                 joined += 1;
-                (begun, ended) = (u64::MAX, 0);
+                (begun, ended) = (RawTime::MAX, 0);
             }
             (begun, ended) = (begun.min(time(record)), ended.max(time(record)));
             until = until.max(last.get(&record.client).copied().unwrap_or(0));
@@ -204,13 +191,13 @@ impl PairedRecords {
 }
 
 /// Shorter files say nothing of their clock.
-const JITTER: u64 = 100_000_000;
+const JITTER: RawTime = 100_000_000;
 
 /// Where times run back so far that no clock does it, if they do somewhere.
 fn running_back(records: &[OpRecord]) -> Option<String> {
     let times = || records.iter().filter_map(|it| it.begin);
     let span = times().max()? - times().min()?;
-    let mut latest = 0_u64;
+    let mut latest = 0;
     let back = times().position(|time| {
         latest = latest.max(time);
         latest - time > span / 4 && span >= JITTER

@@ -18,9 +18,9 @@ pub(super) fn is_line(line: &str) -> bool {
     has(":key \"") && (has(":f :get") || has(":f :put") || has(":f :append"))
 }
 
-pub(super) fn read(source: impl Read) -> ParseResult<History> {
+pub(super) fn read(source: impl Read, words: Vocabulary) -> ParseResult<History> {
     let edn = EdnReader::new(ByteReader::new(source));
-    let mut history = import::read(edn, Vocabulary::default())?;
+    let mut history = import::read(edn, words)?;
     for (event, &line) in history.events.iter_mut().zip(&history.lines) {
         // Here, an empty text is a value and not nil.
         if event.f == "get" && event.kind == Kind::Ok && event.value == Value::Null {

@@ -107,7 +107,31 @@ impl<N: RecordReader> RowReader<N> {
     }
 
     /// The row, or the first of the records in it.
-    fn split(&mut self, row: RawRow) -> ParseResult<Option<RawRow>> {
+    fn split(&mut self, mut row: RawRow) -> ParseResult<Option<RawRow>> {
+        // A logger may keep the whole operation in one field, such as `fields`.
+        let is_op = |name: &String| Field::named(name) == Some(Field::Op);
+        let is_whole = |it: &BTreeMap<_, _>| {
+            it.keys().any(is_op)
+                && it
+                    .keys()
+                    .any(|it| times::is_time_field(it) || Field::named(it) == Some(Field::Client))
+        };
+        if let Some(at) = row
+            .fields
+            .iter()
+            .position(|it| it.value.as_map().is_some_and(is_whole))
+            && !row.fields.iter().any(|it| is_op(&self.names[it.name]))
+            && matches!(
+                Field::named(&self.names[row.fields[at].name]),
+                None | Some(Field::Content)
+            )
+            && let Value::Map(inner) = row.fields.remove(at).value
+        {
+            for (name, value) in inner {
+                let name = intern_name(&mut self.names, name.as_bytes(), 0);
+                row.fields.insert(0, RawField::new(name, row.place, value));
+            }
+        }
         let kind = |field: &RawField| Field::named(&self.names[field.name]);
         let holds =
             |field: &RawField| are_records(&field.value) && kind(field) == Some(Field::Parts);

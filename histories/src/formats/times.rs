@@ -1,8 +1,7 @@
 //! When operations began and ended, as people write it.
 //!
-//! Whole numbers stay as they are until the unit of the file is known. What is not known of a call
-//! is taken so wide that it may have been at any time that was possible: then no order is excluded
-//! that there was.
+//! Times are held in millionths of the file's unit until all are known. A missing start or end is
+//! assumed to be as far away as possible, so that no possible order is excluded.
 
 use std::collections::HashMap;
 
@@ -12,11 +11,11 @@ use super::source::{ParseResult, Position};
 use crate::synonyms::{self, normalize};
 use crate::{Value, datetime};
 
-/// Marks a time that was written with a fraction, and is held in millionths.
-const FRACTION: u64 = 1 << 63;
+/// A time in millionths of the unit of its file; after [`Clock::normalize`], that of an event.
+pub(super) type RawTime = i128;
 
-/// What a million times a number must be below to be held.
-const MICROS_MAX: f64 = 9.2e18;
+const MILLION: RawTime = 1_000_000;
+const DAY: RawTime = 86_400 * MILLION;
 
 /// How many seconds the units have that names end with.
 const SCALES: [(&str, f64); 4] = [("ms", 1e-3), ("us", 1e-6), ("ns", 1e-9), ("s", 1.0)];
@@ -46,137 +45,143 @@ pub(super) fn is_time_field(name: &str) -> bool {
     )
 }
 
-pub(super) fn parse_time(value: &Value) -> Option<u64> {
+pub(super) fn parse_time(value: &Value) -> Option<RawTime> {
     match value {
-        Value::Int(number) => Some(u64::try_from(*number).unwrap_or(0)),
+        Value::Int(number) => Some(RawTime::from(*number) * MILLION),
         Value::Text(text) => {
             // As PowerShell writes dates.
-            let millis = text
-                .strip_prefix("/Date(")
-                .and_then(|it| it.strip_suffix(")/"));
-            if let Some(millis) = millis {
-                return millis.parse().ok();
-            }
-            if let Some(micros) = datetime::parse_datetime(text.trim()) {
-                return Some(FRACTION | micros);
+            let text = text
+                .trim()
+                .trim_start_matches("/Date(")
+                .trim_end_matches(")/");
+            if let Ok(whole) = text.parse() {
+                return parse_time(&Value::Int(whole));
             }
             // A comma is what some spreadsheets write.
-            let Ok(number) = text.trim().replace(',', ".").parse::<f64>() else {
-                return datetime::parse_cell(text).map(|micros| FRACTION | micros);
-            };
-            let number = number.max(0.0);
-            Some(match number * 1e6 < MICROS_MAX {
-                true => FRACTION | (number * 1e6).round() as u64,
-                false => number as u64,
-            })
+            if let Ok(number) = text.replace(',', ".").parse::<f64>() {
+                return (number.abs() < 1e20).then(|| (number * 1e6).round() as RawTime);
+            }
+            let (local, zone) = split_zone(text)?;
+            let micros = datetime::parse_cell(local).or_else(|| datetime::parse_datetime(local))?;
+            Some(RawTime::from(micros) - RawTime::from(zone_offset(zone).unwrap_or(0)) * MILLION)
         }
         // MongoDB's dates and numbers, and what Rust and protocol buffers write.
         Value::Map(fields) => {
             let inner = ["$date", "$numberLong", "$numberInt"];
             if let Some(inner) = inner.iter().find_map(|name| fields.get(*name)) {
-                return parse_time(&match inner {
-                    Value::Text(text) => text.parse().map_or_else(|_| inner.clone(), Value::Int),
-                    other => other.clone(),
-                });
+                return parse_time(inner);
             }
             let number = |begins: &str| {
                 let found = fields.iter().find(|(name, _)| name.starts_with(begins));
                 found?.1.as_u64()
             };
-            let seconds = number("sec")?;
-            let nanos = number("nano").unwrap_or(0);
-            Some(seconds.saturating_mul(1_000_000_000).saturating_add(nanos))
+            let (seconds, nanos) = (number("sec")?, number("nano").unwrap_or(0));
+            Some((RawTime::from(seconds) * 1_000_000_000 + RawTime::from(nanos)) * MILLION)
         }
         _ => None,
     }
 }
 
-/// Whether a time is certainly before another, whatever their unit is.
-pub(super) fn is_before(time: u64, other: u64) -> bool {
-    time & FRACTION == other & FRACTION && time < other
+/// Splits a date or a time of day from its zone, which may be empty.
+fn split_zone(text: &str) -> Option<(&str, &str)> {
+    let rest = text[text.find(':')?..].trim_start_matches(|it: char| "0123456789:., ".contains(it));
+    let halves = ["AM", "PM", "am", "pm", "A.M.", "P.M.", "a.m.", "p.m."];
+    let zone = halves.iter().find_map(|half| rest.strip_prefix(half));
+    let zone = zone.unwrap_or(rest).trim_start();
+    let is_zone = !zone.starts_with(char::is_lowercase) || zone_offset(zone).is_some();
+    is_zone.then(|| (&text[..text.len() - zone.len()], zone))
+}
+
+/// The seconds by which a zone is ahead of UTC, unless its name is unknown or ambiguous.
+fn zone_offset(zone: &str) -> Option<i64> {
+    let by_name = || synonyms::meaning("zone", &normalize(zone));
+    let offset = zone.find(['+', '-']).map(|sign| &zone[sign..]);
+    offset.or_else(by_name).map(datetime::utc_offset)
 }
 
 /// Whether a number beside a time of today is one as well, and not before it.
-pub(super) fn is_timestamp(begin: u64, number: u64) -> bool {
-    as_float(begin) >= 1e8 && as_float(number) >= as_float(begin)
+pub(super) fn is_timestamp(begin: RawTime, number: RawTime) -> bool {
+    begin >= 100_000_000 * MILLION && number >= begin
 }
 
-/// What the times of a file count. Only their order decides anything, so that all that matters is
-/// that one unit holds for all.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum TimeUnit {
-    /// Nobody writes fractions: nanoseconds.
-    Whole,
-    /// Fractions are of seconds.
-    Seconds,
-    /// Numbers are too large for that, and keep their millionths.
-    Millionths,
-    /// Or not even these.
-    Ones,
-}
-
-impl TimeUnit {
-    pub(super) fn infer(times: impl Iterator<Item = u64>) -> TimeUnit {
-        let (mut has_fraction, mut most) = (false, 0);
-        for time in times {
-            let is_fraction = time & FRACTION != 0;
-            has_fraction |= is_fraction;
-            most = most.max(match is_fraction {
-                true => (time & !FRACTION) / 1_000_000,
-                false => time,
-            });
-        }
-        match most {
-            _ if !has_fraction => TimeUnit::Whole,
-            0..9_200_000_000 => TimeUnit::Seconds,
-            9_200_000_000..9_200_000_000_000 => TimeUnit::Millionths,
-            _ => TimeUnit::Ones,
-        }
-    }
-
-    /// A time in the unit of its file.
-    pub(super) fn convert(self, time: &mut u64) {
-        let number = *time & !FRACTION;
-        let is_fraction = *time & FRACTION != 0;
-        *time = match (self, is_fraction) {
-            (TimeUnit::Whole, _) | (TimeUnit::Ones, false) => number,
-            (TimeUnit::Ones, true) => number / 1_000_000,
-            (TimeUnit::Millionths, true) => number,
-            (TimeUnit::Millionths, false) => number * 1_000_000,
-            (TimeUnit::Seconds, true) => number * 1_000,
-            (TimeUnit::Seconds, false) => number * 1_000_000_000,
-        };
-    }
-}
-
-/// The dates of a file that do not say which of their numbers is the month.
+/// What the times of a file have in common. Only their order decides a verdict.
 #[derive(Debug, Default)]
-pub(super) struct DateOrder {
-    first: Option<String>,
-    unclear: Option<String>,
+pub(super) struct Clock {
+    has_fractions: bool,
+    /// The first date with slashes, and the first in which either number may be the month.
+    first_date: Option<String>,
+    unclear_date: Option<String>,
+    first_zone: Option<String>,
+    /// The previous time of day without a date.
+    previous: Option<RawTime>,
 }
 
-impl DateOrder {
-    /// Looks at a time. Refuses unclear dates where there are several: of one day it does not
-    /// matter.
-    pub(super) fn check(&mut self, time: &str, place: Position) -> ParseResult<()> {
+impl Clock {
+    /// Parses a time. Refuses one that cannot be compared with the earlier ones.
+    pub(super) fn read(&mut self, value: &Value, place: Position) -> ParseResult<Option<RawTime>> {
+        let Some(mut time) = parse_time(value) else {
+            return Ok(None);
+        };
+        let text = value.field("$date").unwrap_or(value).as_text();
+        self.has_fractions |= text.is_some();
+        let Some((local, zone)) = text.and_then(split_zone) else {
+            return Ok(Some(time));
+        };
+        let first = self.first_zone.get_or_insert_with(|| zone.to_owned());
+        if first != zone && zone_offset(first).and(zone_offset(zone)).is_none() {
+            return Err(place.expected(format!(
+                "an offset such as +01:00 or Z in every time, because {value} cannot be compared \
+                 with an earlier time {}",
+                match first.is_empty() {
+                    true => "without a zone".to_owned(),
+                    false => format!("in {first}"),
+                }
+            )));
+        }
+        self.check_date(local, place)?;
+        // A time of day belongs to the day that puts it closest to the previous one.
+        if time < 2 * DAY {
+            time += (self.previous.unwrap_or(time) - time + DAY / 2).div_euclid(DAY) * DAY;
+            self.previous = Some(time);
+        }
+        Ok(Some(time))
+    }
+
+    /// Refuses unclear dates if there are several days.
+    fn check_date(&mut self, time: &str, place: Position) -> ParseResult<()> {
         let date = time.split_whitespace().next().unwrap_or_default();
-        let mut parts = date
-            .split('/')
-            .map(|part| part.parse::<u32>().unwrap_or(99));
+        let mut parts = date.split('/').map(|part| part.parse().unwrap_or(99_u32));
         let (Some(one), Some(two), Some(_)) = (parts.next(), parts.next(), parts.next()) else {
             return Ok(());
         };
         if one <= 12 && two <= 12 && one != two {
-            self.unclear.get_or_insert_with(|| date.to_owned());
+            self.unclear_date.get_or_insert_with(|| date.to_owned());
         }
-        let first = self.first.get_or_insert_with(|| date.to_owned());
-        match &self.unclear {
+        let first = self.first_date.get_or_insert_with(|| date.to_owned());
+        match &self.unclear_date {
             Some(unclear) if first != date => Err(place.expected(format!(
-                "dates such as 2026-12-20, because it is unclear which number in {unclear} is \
-                     the month"
+                "dates such as 2026-12-20, because it is unclear which number in {unclear} is the month"
             ))),
             _ => Ok(()),
+        }
+    }
+
+    /// Converts all times to those of events, which are whole and not negative. Times with fractions
+    /// count as seconds, unless they are too large for that.
+    pub(super) fn normalize(&self, records: &mut [OpRecord]) {
+        let times = || records.iter().flat_map(|it| [it.begin, it.end]).flatten();
+        let zero = times().fold(0, RawTime::min);
+        let factor = match (times().fold(zero, RawTime::max) - zero) / MILLION {
+            0..9_200_000_000 if self.has_fractions => 1_000 * MILLION,
+            0..9_200_000_000_000 if self.has_fractions => MILLION,
+            _ => 1,
+        };
+        for time in records
+            .iter_mut()
+            .flat_map(|it| [&mut it.begin, &mut it.end])
+            .flatten()
+        {
+            *time = ((*time - zero) * factor / MILLION).min(u64::MAX.into());
         }
     }
 }
@@ -201,7 +206,7 @@ impl RawDuration {
                 let number = text.trim().replace(',', ".").parse().ok();
                 number.filter(|number| *number >= 0.0 && *number < 1e15)
             }
-            Value::Map(_) => parse_time(value).map(|nanos| nanos as f64 / 1e9),
+            Value::Map(_) => parse_time(value).map(|time| time as f64 / 1e15),
             _ => None,
         })?;
         Some(RawDuration {
@@ -236,39 +241,25 @@ fn parse_seconds(text: &str) -> Option<f64> {
 }
 
 /// Gives whole operations their other end of which it is known how long they took.
-pub(super) fn apply_durations(records: &mut [OpRecord]) -> ParseResult<Option<String>> {
+pub(super) fn apply_durations(
+    records: &mut [OpRecord],
+    clock: &Clock,
+) -> ParseResult<Option<String>> {
     let duration = |record: &OpRecord| record.extras().duration.clone();
     let Some((first, sample)) = records.iter().find_map(|it| Some((it, duration(it)?))) else {
         return Ok(None);
     };
-    let (scale, note) = unit_beside(records, first, &sample)?;
-    let times = records.iter().flat_map(|it| [it.begin, it.end]).flatten();
-    let have_fractions = times.into_iter().any(|time| time & FRACTION != 0);
+    let (scale, note) = unit_beside(records, first, &sample, clock)?;
     for record in records {
         let Some(duration) = duration(record) else {
             continue;
         };
-        // A whole second among others with fractions is one of them.
-        if have_fractions {
-            for time in [&mut record.begin, &mut record.end].into_iter().flatten() {
-                if *time & FRACTION == 0 {
-                    *time = time.saturating_mul(1_000_000) | FRACTION;
-                }
-            }
-        }
-        let number = duration.number * scale;
-        let span = |time: u64| match time & FRACTION {
-            0 => number.ceil() as u64,
-            _ => (number * 1e6).ceil() as u64,
+        let span = match clock.has_fractions {
+            true => (duration.number * scale * 1e6).ceil() as RawTime,
+            false => (duration.number * scale).ceil() as RawTime * MILLION,
         };
-        match (record.begin, record.end) {
-            (Some(begin), None) => record.end = Some(begin.saturating_add(span(begin))),
-            (None, Some(end)) => {
-                let number = (end & !FRACTION).saturating_sub(span(end));
-                record.begin = Some(number | end & FRACTION);
-            }
-            _ => {}
-        }
+        record.begin = record.begin.or(record.end.map(|end| end - span.max(0)));
+        record.end = record.end.or(record.begin.map(|begin| begin + span.max(0)));
     }
     Ok(note)
 }
@@ -279,11 +270,11 @@ fn unit_beside(
     records: &[OpRecord],
     record: &OpRecord,
     duration: &RawDuration,
+    clock: &Clock,
 ) -> ParseResult<(f64, Option<String>)> {
     let time = record.begin.or(record.end).unwrap_or(0);
-    let number = as_float(time) as u64;
-    let of_times = duration.scale.or(match number {
-        0..100_000_000 if time & FRACTION == 0 => None,
+    let of_times = duration.scale.or(match time.abs() / MILLION {
+        0..100_000_000 if !clock.has_fractions => None,
         0..100_000_000_000 => Some(1.0),
         100_000_000_000..100_000_000_000_000 => Some(1e-3),
         100_000_000_000_000..100_000_000_000_000_000 => Some(1e-6),
@@ -308,13 +299,6 @@ fn unit_beside(
     }
 }
 
-fn as_float(time: u64) -> f64 {
-    match time & FRACTION {
-        0 => time as f64,
-        _ => (time & !FRACTION) as f64 / 1e6,
-    }
-}
-
 /// The only unit in which operations fill a good part of the time until their client begins the next,
 /// and not more than that; as a multiple of that of the times, which have so many seconds.
 fn infer_unit(records: &[OpRecord], times: f64) -> Option<(&'static str, f64)> {
@@ -322,7 +306,11 @@ fn infer_unit(records: &[OpRecord], times: f64) -> Option<(&'static str, f64)> {
         .iter()
         .filter_map(|it| {
             let duration = it.extras().duration.as_ref()?;
-            Some((it.client?, as_float(it.begin.or(it.end)?), duration.number))
+            Some((
+                it.client?,
+                it.begin.or(it.end)? as f64 / 1e6,
+                duration.number,
+            ))
         })
         .collect();
     calls.sort_by(|one, other| one.0.cmp(&other.0).then(one.1.total_cmp(&other.1)));
@@ -344,7 +332,7 @@ pub(super) fn fill_missing(records: &mut [OpRecord]) -> Option<String> {
     if missing > 0 {
         order.sort_by_key(|place| records[*place].end);
         // When each client was free.
-        let mut free: HashMap<u64, u64> = HashMap::new();
+        let mut free: HashMap<u64, RawTime> = HashMap::new();
         for place in order {
             let record = &mut records[place];
             let free = record
@@ -370,7 +358,7 @@ pub(super) fn fill_missing(records: &mut [OpRecord]) -> Option<String> {
     }
     order.sort_by_key(|place| records[*place].begin);
     let latest = order.last().and_then(|place| records[*place].begin)?;
-    let mut next: HashMap<u64, u64> = HashMap::new();
+    let mut next: HashMap<u64, RawTime> = HashMap::new();
     for place in order.into_iter().rev() {
         let record = &mut records[place];
         let next = record
@@ -385,6 +373,29 @@ pub(super) fn fill_missing(records: &mut [OpRecord]) -> Option<String> {
     Some(how.to_owned())
 }
 
+/// Describes a clock that orders little, because most operations share their start and their end
+/// with those of another client. The flag is set if it orders next to nothing.
+pub(super) fn coarseness(records: &[OpRecord]) -> Option<(String, bool)> {
+    let mut calls: Vec<_> = records
+        .iter()
+        .map(|it| (it.begin, it.end, it.client))
+        .collect();
+    calls.sort_unstable();
+    let ticks = calls.chunk_by(|one, other| (one.0, one.1) == (other.0, other.1));
+    let is_tie = |tick: &&[(_, _, Option<_>)]| {
+        let ((begin, end, client), last) = (tick[0], tick[tick.len() - 1]);
+        begin == end && tick.len() > 1 && (client.is_none() || client != last.2)
+    };
+    let tied: usize = ticks.clone().filter(is_tie).map(<[_]>::len).sum();
+    let ordered = calls.windows(2).filter(|both| both[0].1 < both[1].0);
+    let (all, ordered) = (calls.len(), ordered.count());
+    let text = format!(
+        "the times are so coarse that only {ordered} of {all} operations began after the previous \
+         one had ended; finer times may show a violation"
+    );
+    (all > 2 && tied * 2 > all).then(|| (text, ticks.count() <= 3))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -393,13 +404,16 @@ mod tests {
     fn all_times_of_a_file_have_one_unit() {
         let settled = |written: &[&str]| {
             let value = |text: &&str| text.parse().map_or_else(|_| Value::from(*text), Value::Int);
-            let mut times: Vec<u64> = written
-                .iter()
-                .filter_map(|it| parse_time(&value(it)))
-                .collect();
-            let unit = TimeUnit::infer(times.iter().copied());
-            times.iter_mut().for_each(|time| unit.convert(time));
-            times
+            let mut clock = Clock::default();
+            let record = |text| OpRecord {
+                begin: clock
+                    .read(&value(text), Position::default())
+                    .expect("comparable"),
+                ..OpRecord::default()
+            };
+            let mut records: Vec<OpRecord> = written.iter().map(record).collect();
+            clock.normalize(&mut records);
+            records.iter().filter_map(|it| it.begin).collect::<Vec<_>>()
         };
         assert_eq!(settled(&["3", "4"]), [3, 4]);
         assert_eq!(settled(&["3.5", "4"]), [3_500_000_000, 4_000_000_000]);
@@ -413,5 +427,23 @@ mod tests {
         let moments = settled(&["2026-12-20T03:14:51Z", "2026-12-20 03:14:50,5"]);
         assert!(moments[0] > moments[1], "{moments:?}");
         assert_eq!(settled(&["noon"]), [0; 0]);
+        assert_eq!(settled(&["-30", "-5", "2"]), [0, 25, 32]);
+        for (earlier, later) in [
+            ("23:59:59", "00:00:01"),
+            ("11:59:59 PM", "12:00:01 AM"),
+            ("2026-02-03 11:59:59 AM", "2026-02-03 12:00:01 PM"),
+            ("2026-02-03 12:59:59 PM", "2026-02-03 01:00:01 PM"),
+            ("2026-02-03 15:00:00 CET", "2026-02-03 14:00:02 WET"),
+            ("2026-02-03 15:00:00 +0100 CET", "2026-02-03T14:00:02Z"),
+            ("2026-02-03 15:00:00 UTC+1", "2026-02-03 09:00:02 EST"),
+            ("2026-02-03 15:00:00 IST", "2026-02-03 15:00:02 IST"),
+        ] {
+            let (forth, back) = (settled(&[earlier, later]), settled(&[later, earlier]));
+            assert_eq!(
+                [forth[1] - forth[0], back[0] - back[1]],
+                [2_000_000_000; 2],
+                "{earlier}"
+            );
+        }
     }
 }

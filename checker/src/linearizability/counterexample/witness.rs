@@ -204,8 +204,8 @@ impl Witness {
             Some(WitnessOp { process, f, .. }) => {
                 format!("{claim}, but the only {f} of that value, by process {process}, failed")
             }
-            None if self.never_written && added => format!("{claim}, which was never added"),
-            None if self.never_written => format!("{claim}, which was never written"),
+            None if self.never_written && added => format!("{claim}, which had not been added"),
+            None if self.never_written => format!("{claim}, which had not been written"),
             None => format!("no order explains that {claim}{}", self.describe_ends()),
         }
     }

@@ -1,41 +1,29 @@
 //! Banks whose reads have a column for each account.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use super::{OpRecord, UnmappedFields};
+use super::OpRecord;
 use crate::Value;
 
 /// Answers reads with what each account holds, if transfers name the columns.
-pub(super) fn fill_balances(records: &mut [OpRecord], unknown: &mut UnmappedFields) {
-    if records.iter().all(|it| it.extras().columns.is_empty()) {
-        return;
-    }
-    // As transfers write them, by how they are called in small letters.
-    let mut accounts: BTreeMap<String, String> = BTreeMap::new();
-    for record in records
+pub(super) fn fill_balances(records: &mut [OpRecord]) {
+    let transfers = records
         .iter()
-        .filter(|it| it.f.eq_ignore_ascii_case("transfer"))
-    {
-        let ends = ["from", "to"].map(|end| record.value.as_ref()?.field(end));
-        for name in ends.into_iter().flatten().map(Value::to_text) {
-            accounts.insert(name.to_lowercase(), name);
+        .filter(|it| it.f.eq_ignore_ascii_case("transfer"));
+    let ends = transfers.flat_map(|it| ["from", "to"].map(|end| it.value.as_ref()?.field(end)));
+    // As transfers write them, by how they are called in small letters.
+    let names = ends.flatten().map(Value::to_text);
+    let accounts: BTreeMap<String, String> = names.map(|it| (it.to_lowercase(), it)).collect();
+    let is_open = |it: &&mut OpRecord| it.f == "read" && it.value.is_none() && it.answer.is_none();
+    for record in records.iter_mut().filter(is_open) {
+        let mut balances = BTreeMap::new();
+        for extras in record.extras.iter_mut() {
+            extras.ignored.retain(|(column, value)| {
+                let account = accounts.get(&column.to_lowercase());
+                balances.extend(account.map(|it| (it.clone(), value.clone())));
+                account.is_none()
+            });
         }
+        record.answer = (!balances.is_empty()).then_some(Value::Map(balances));
     }
-    let mut known = BTreeSet::new();
-    for record in records {
-        let extras = record.extras.as_mut();
-        let columns = extras.map(|extras| std::mem::take(&mut extras.columns));
-        let named = |(column, value): (String, Value)| {
-            let column = column.to_lowercase();
-            let account = accounts.get(&column)?.clone();
-            known.insert(column);
-            Some((account, value))
-        };
-        let columns = columns.into_iter().flatten();
-        let balances: BTreeMap<_, _> = columns.filter_map(named).collect();
-        if !balances.is_empty() {
-            record.answer = Some(Value::Map(balances));
-        }
-    }
-    unknown.mark_known(&known);
 }

@@ -3,105 +3,85 @@
 //! The parts of an operation stand in fields of their own, in an object that is one field, such as
 //! Porcupine's `Input`, in the variant of an enum, or in one text such as `SET x 1`.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use super::Field;
+use super::{Field, IgnoredFields};
 use crate::Value;
-use crate::formats::outcome::{self, StatusField, StatusKind};
+use crate::formats::outcome::{self, Meanings, StatusField, StatusKind};
 use crate::formats::times;
 use crate::objects::{self, ArgumentChange, is_known};
 use crate::synonyms;
 
-/// What the fields of a record say.
+/// The fields of a record. Those that nothing takes are ignored in the end.
 #[derive(Debug, Default)]
-pub(super) struct RowFields {
-    fields: Vec<(Field, Value)>,
+pub(super) struct RowFields<'a> {
+    pub(super) fields: Vec<RowField<'a>>,
     /// All that says how it ended.
     pub(super) statuses: Vec<StatusField>,
     /// Which kind of object it is, if a field is called so.
     pub(super) named: Option<&'static str>,
-    /// The field that says how long it took.
-    pub(super) duration_field: Option<String>,
-    /// In how many seconds its times are counted, if a name says it.
-    pub(super) scale: Option<f64>,
-    /// The field that tells a time of which nobody says whether it is the begin.
-    pub(super) time: Option<String>,
     /// Whether the key is the number of a row.
     pub(super) is_row: bool,
-    /// Whether the key is there for a time only.
-    pub(super) expires: bool,
+    /// The user's meanings, for fields in nested objects.
+    pub(super) meanings: Option<&'a Meanings>,
 }
 
-impl RowFields {
+#[derive(Debug)]
+pub(super) struct RowField<'a> {
+    pub(super) role: Field,
+    pub(super) name: Cow<'a, str>,
+    pub(super) value: Value,
+}
+
+impl<'a> RowFields<'a> {
     /// Keeps a field. Jepsen's own name outranks others for the same; else the first counts.
-    pub(super) fn add(&mut self, role: Field, name: &str, value: Value) {
-        match role {
-            Field::Status(kind) => return self.statuses.push(StatusField::new(kind, name, value)),
-            Field::Name => {
-                let plain = synonyms::normalize(name);
-                self.named = ["queue", "stack"].into_iter().find(|kind| *kind == plain);
-                // Each node may have its own address for the same object.
-                let url = value.as_text().and_then(|url| url.split_once("://"));
-                if let Some((_, path)) = url.and_then(|(_, it)| it.split_once('/')) {
-                    let path = Value::Text(format!("/{path}"));
-                    return self.put(role, false, path);
-                }
-            }
-            Field::Duration => self.duration_field = Some(name.to_owned()),
-            Field::Time => self.time = Some(name.to_owned()),
-            Field::Start | Field::End => {
-                self.scale = self.scale.or_else(|| times::unit_of_field(name))
-            }
-            _ => {}
+    pub(super) fn add(&mut self, role: Field, name: impl Into<Cow<'a, str>>, mut value: Value) {
+        let name = name.into();
+        if let Field::Status(kind) = role {
+            return self.statuses.push(StatusField::new(kind, &name, value));
         }
-        let is_jepsens = matches!(name, "process" | "type" | "f" | "key" | "value" | "time");
-        self.put(role, is_jepsens, value);
+        if role == Field::Name {
+            let plain = synonyms::normalize(&name);
+            self.named = ["queue", "stack"].into_iter().find(|kind| *kind == plain);
+            // Each node may have its own address for the same object.
+            let url = value.as_text().and_then(|url| url.split_once("://"));
+            if let Some((_, path)) = url.and_then(|(_, it)| it.split_once('/')) {
+                value = Value::Text(format!("/{path}"));
+            }
+        }
+        let is_jepsens = matches!(&*name, "type" | "f" | "key" | "value" | "time");
+        let gives_way = |it: &RowField| it.role == role && (is_jepsens || it.value == Value::Null);
+        let at = self.fields.iter().position(gives_way);
+        let at = at.unwrap_or(self.fields.len());
+        self.fields.insert(at, RowField { role, name, value });
     }
 
-    fn put(&mut self, role: Field, is_jepsens: bool, value: Value) {
-        match self.fields.iter_mut().find(|(known, _)| *known == role) {
-            Some((_, kept)) if is_jepsens || *kept == Value::Null => *kept = value,
-            Some(_) => {}
-            None => self.fields.push((role, value)),
-        }
+    pub(super) fn get(&self, role: Field) -> Option<&RowField<'a>> {
+        self.fields.iter().find(|it| it.role == role)
     }
 
     pub(super) fn has(&self, role: Field) -> bool {
-        self.has_some(role, |_| true)
-    }
-
-    /// Whether a field is there, and as it should be.
-    pub(super) fn has_some(&self, role: Field, is: impl Fn(&Value) -> bool) -> bool {
-        let mut fields = self.fields.iter();
-        fields.any(|(known, value)| *known == role && is(value))
+        self.get(role).is_some()
     }
 
     /// Takes a `timestamp` for the start, where a later `responseTime` is beside it.
     pub(super) fn detect_times(&mut self) {
-        let time = |role| {
-            let mut fields = self.fields.iter();
-            times::parse_time(&fields.find(|(known, _)| *known == role)?.1)
-        };
         if self.has(Field::Start) || self.has(Field::End) || !self.has(Field::Duration) {
             return;
         }
-        let (Some(begin), Some(end)) = (time(Field::Time), time(Field::Duration)) else {
-            return;
-        };
-        if times::is_timestamp(begin, end) {
-            for (role, _) in &mut self.fields {
-                match role {
-                    Field::Time => *role = Field::Start,
-                    Field::Duration => *role = Field::End,
+        let time = |role| times::parse_time(&self.get(role)?.value);
+        if let (Some(begin), Some(end)) = (time(Field::Time), time(Field::Duration))
+            && times::is_timestamp(begin, end)
+        {
+            for field in &mut self.fields {
+                match field.role {
+                    Field::Time => field.role = Field::Start,
+                    Field::Duration => field.role = Field::End,
                     _ => {}
                 }
             }
         }
-    }
-
-    /// Whether a field says more of an answer: an offset, a partition or a token.
-    pub(super) fn has_extras(&self) -> bool {
-        self.has(Field::Offset) || self.has(Field::Partition) || self.has(Field::Token)
     }
 
     pub(super) fn take(&mut self, role: Field) -> Option<Value> {
@@ -110,9 +90,9 @@ impl RowFields {
 
     /// Takes a field if it is as it should be.
     pub(super) fn take_if(&mut self, role: Field, is: impl Fn(&Value) -> bool) -> Option<Value> {
-        let is_it = |(known, value): &(Field, Value)| *known == role && is(value);
+        let is_it = |it: &RowField| it.role == role && is(&it.value);
         let at = self.fields.iter().position(is_it)?;
-        Some(self.fields.swap_remove(at).1)
+        Some(self.fields.remove(at).value)
     }
 
     /// Takes a field unless it is nil.
@@ -120,14 +100,22 @@ impl RowFields {
         self.take_if(role, |value| *value != Value::Null)
     }
 
+    /// The fields that are left, and that may say something about the operation.
+    pub(super) fn into_ignored(self) -> IgnoredFields {
+        // Numbers of rows, and what stands before the first bar of a table, have no name.
+        let counts = |it: &RowField| !it.role.is_inert() && !it.name.is_empty();
+        let left = self.fields.into_iter().filter(counts);
+        let left = left.filter(|it| it.role == Field::Unknown || it.value != Value::Null);
+        left.map(|it| (it.name.into_owned(), it.value)).collect()
+    }
+
     /// Takes in the fields of an object that stands in the record.
     fn add_nested(&mut self, fields: BTreeMap<String, Value>) {
         for (name, value) in fields {
-            if let Some(role) = Field::named(&name)
-                && !self.has(role)
-            {
-                self.add(role, &name, value);
-            }
+            let role = self
+                .meanings
+                .map_or(Field::named(&name), |it| it.role(&name));
+            self.add(role.unwrap_or(Field::Unknown), name, value);
         }
     }
 
@@ -211,7 +199,7 @@ impl RowFields {
                 "nx" => *name = "setnx".to_owned(),
                 "xx" => *name = "setxx".to_owned(),
                 "get" => *name = "getset".to_owned(),
-                "ex" | "px" | "exat" | "pxat" => self.expires = true,
+                "ex" | "px" | "exat" | "pxat" => self.add(Field::Expiry, "expiry", option),
                 _ => {}
             }
         }
@@ -221,8 +209,13 @@ impl RowFields {
     pub(super) fn take_key(&mut self) -> Option<Value> {
         let is_name = |value: &Value| matches!(value, Value::Text(_) | Value::Int(_));
         let is_text = |value: &Value| matches!(value, Value::Text(_));
-        let key = self.take_some(Field::Key);
-        let mut key = key.or_else(|| self.take_if(Field::Name, is_text));
+        let mut parts: Vec<Value> = std::iter::from_fn(|| self.take_some(Field::KeyPart)).collect();
+        parts.extend(self.take_some(Field::Key));
+        let mut key = match parts.len() {
+            0 => self.take_if(Field::Name, is_text),
+            1 => parts.pop(),
+            _ => Some(Value::List(parts)),
+        };
         let within = self.take_if(Field::Within, is_name);
         // A number of a row says nothing without its table.
         if within.is_some() && key.is_none() {
@@ -247,7 +240,7 @@ impl RowFields {
             Some(Value::List(all)) if all.is_empty() || !are_micros(&all) => {
                 let (key, rest) = split_arguments(f, all);
                 if let Some(key) = key.filter(|_| !self.has(Field::Key)) {
-                    self.fields.push((Field::Key, key));
+                    self.add(Field::Key, "args", key);
                 }
                 value = value.or(Some(rest));
             }
@@ -261,8 +254,7 @@ impl RowFields {
         // A cas may have its new value beside the one that it expects.
         let is_scalar = matches!(value, Some(Value::Int(_) | Value::Text(_) | Value::Bool(_)));
         if is_scalar && is_cas(f) && self.has(Field::Old) && !self.has(Field::New) {
-            self.fields
-                .extend(value.take().map(|new| (Field::New, new)));
+            self.add(Field::New, "new", value.take().unwrap_or_default());
         }
         if value.as_ref().is_none_or(|value| *value == Value::Null)
             && let Some(parts) = self.take_parts(f)
@@ -309,10 +301,9 @@ impl RowFields {
             return;
         }
         let has_element = objects::canonical_name(objects::SET, f) == Some("contains");
-        for found in self.statuses.extract_if(.., |status| is_found(status)) {
-            if has_element && !self.fields.iter().any(|(role, _)| *role == Field::Result) {
-                self.fields.push((Field::Result, found.value));
-            }
+        let found = self.statuses.extract_if(.., |it| is_found(it)).last();
+        if let Some(found) = found.filter(|_| has_element && !self.has(Field::Result)) {
+            self.add(Field::Result, found.name, found.value);
         }
     }
 }

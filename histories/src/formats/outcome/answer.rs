@@ -9,9 +9,9 @@ use super::status_words::{
 };
 use crate::formats::ambiguity;
 use crate::formats::fields::RecordPart::{Begin, End, Whole};
-use crate::formats::fields::{Field, OpRecord, is_cas};
+use crate::formats::fields::{Field, IgnoredFields, OpRecord, is_cas};
 use crate::formats::source::{ParseResult, Position};
-use crate::objects::is_query;
+use crate::objects::{is_known, is_query};
 use crate::synonyms::normalize;
 use crate::{Kind, Value, synonyms};
 
@@ -34,12 +34,13 @@ pub(super) struct AnswerStyle {
     has_sums: bool,
     /// Messages are polled with their offsets.
     has_offsets: bool,
-    /// Numbers that were written are read as texts, as some clients return all they read.
-    reads_texts: bool,
+
     /// The field with the value of answers that are objects.
     value_field: Option<String>,
-    /// What was answered and does not count, by operation.
-    unchecked: BTreeMap<String, Value>,
+    /// Appends were answered with numbers that were not checked.
+    pub(super) has_append_numbers: bool,
+    /// The parts of the last answer that were not checked.
+    pub(super) ignored: IgnoredFields,
 }
 
 /// Whether a text may be a word or a sentence about how it ended; most values are none.
@@ -73,7 +74,7 @@ fn may_be_refused(f: &str) -> bool {
     )
 }
 
-fn is_count(f: &str) -> bool {
+pub fn is_count(f: &str) -> bool {
     let plain = normalize(f);
     ["increment", "decrement"]
         .iter()
@@ -88,24 +89,6 @@ fn is_lock(f: &str) -> bool {
 fn is_word(text: &str) -> bool {
     let is_part = |byte: u8| byte.is_ascii_alphabetic() || b"_- ".contains(&byte);
     text.len() > 1 && text.bytes().all(is_part)
-}
-
-/// Sees whether there are numbers in a value, and texts that look like some.
-fn scan_numbers(value: &Value, seen: &mut [bool; 2]) {
-    match value {
-        Value::Int(_) => seen[0] = true,
-        Value::Text(text) => seen[1] |= text.parse::<i64>().is_ok(),
-        Value::List(all) => all.iter().for_each(|one| scan_numbers(one, seen)),
-        _ => {}
-    }
-}
-
-fn make_numbers(value: &mut Value) {
-    match value {
-        Value::Text(text) if let Ok(number) = text.parse() => *value = Value::Int(number),
-        Value::List(all) => all.iter_mut().for_each(make_numbers),
-        _ => {}
-    }
 }
 
 fn are_offsets(value: &Value) -> bool {
@@ -154,32 +137,18 @@ impl AnswerStyle {
         let has_more = clients.clone().any(|record| answer(&record));
         let (mut http, mut has_others) = (None, false);
         let (mut counts, mut sums) = (Vec::new(), Vec::new());
-        // Numbers, and texts that look like some, that were written and read.
-        let (mut written, mut read) = ([false; 2], [false; 2]);
+
         for record in clients.by_ref() {
             if has_more && record.part != End {
                 it.writes_objects |= record.f.eq_ignore_ascii_case("transfer");
                 record.value.iter().for_each(|value| it.add_written(value));
             }
-            let is_query = is_query(&record.f);
-            match (record.part, is_query, &record.value, &record.answer) {
-                (Begin | Whole, false, Some(value), _) => scan_numbers(value, &mut written),
-                (End, true, Some(value), _) | (Whole, true, _, Some(value)) => {
-                    scan_numbers(value, &mut read);
-                    let is_poll = matches!(&*record.f, "poll" | "Poll" | "consume");
-                    it.has_offsets |= is_poll && are_offsets(value);
-                }
-                _ => {}
-            }
-            if is_count(&record.f) {
-                written[0] = true;
-            }
+            let is_poll = matches!(&*record.f, "poll" | "Poll" | "consume");
+            it.has_offsets |= is_poll && record.result().is_some_and(are_offsets);
             let Some(answer) = &record.answer else {
                 continue;
             };
-            if record.f == "swap" {
-                scan_numbers(answer, &mut read);
-            }
+
             if is_cas(&record.f) {
                 match parse_bool(answer) {
                     Some(truth) => it.cas_answers[usize::from(truth)] = true,
@@ -198,7 +167,6 @@ impl AnswerStyle {
                 sums.push(*number);
             }
         }
-        it.reads_texts = written == [true, false] && read == [false, true];
         // A set answers how many elements are new.
         it.has_sums = !sums
             .iter()
@@ -206,13 +174,6 @@ impl AnswerStyle {
         it.speaks_http = http.filter(|_| !has_others);
         it.has_counts = !counts.into_iter().all(is_http);
         it
-    }
-
-    fn as_written(&self, mut answer: Value) -> Value {
-        if self.reads_texts {
-            make_numbers(&mut answer);
-        }
-        answer
     }
 
     fn add_written(&mut self, value: &Value) {
@@ -244,24 +205,10 @@ impl AnswerStyle {
         (it.is_whole && is_told).then(|| Value::Int(if is_less { -by } else { *by }))
     }
 
-    /// Whether appends were answered with numbers that were not checked.
-    pub(super) fn has_numbers(&self) -> bool {
-        let mut unchecked = self.unchecked.iter();
-        unchecked.any(|(f, answer)| normalize(f) == "append" && matches!(answer, Value::Int(_)))
-    }
-
     /// How answers were taken, in words.
-    pub(super) fn notes(&self) -> impl Iterator<Item = String> {
-        let wrapped = self.value_field.as_ref();
-        let wrapped =
-            wrapped.map(|name| format!("answers are objects; their `{name}` is the value"));
-        let texts = self
-            .reads_texts
-            .then(|| "numbers were read as text, so \"1\" counts as 1 in what was read".to_owned());
-        let unchecked = self.unchecked.iter().take(4);
-        let unchecked =
-            unchecked.map(|(f, answer)| format!("{f} returned {answer}, which was not checked"));
-        wrapped.into_iter().chain(texts).chain(unchecked)
+    pub(super) fn note(&self) -> Option<String> {
+        let name = self.value_field.as_ref()?;
+        Some(format!("answers are objects; their `{name}` is the value"))
     }
 
     /// What an operation was answered; `outcome` is what became of it, which the answer may say.
@@ -332,7 +279,7 @@ impl AnswerStyle {
         };
         match answer {
             None if it.is_whole && !is_cas(&f) => Ok(argument.clone()),
-            Some(answer) if it.is_read => Ok(self.as_written(answer)),
+            Some(answer) if it.is_read => Ok(answer),
             answer if !it.is_whole && answer.as_ref().is_none_or(is_its_own) => {
                 Ok(answer.unwrap_or_default())
             }
@@ -360,7 +307,7 @@ impl AnswerStyle {
             let wrapped = WrappedAnswer::parse(fields);
             let may_be_there = wrapped
                 .as_ref()
-                .is_none_or(|it| it.name.is_none() && it.has_others);
+                .is_none_or(|it| it.name.is_none() && !it.others.is_empty());
             let meaning = match &wrapped {
                 Some(wrapped) => words.combine(&wrapped.statuses, place)?,
                 None => Meaning::Nothing,
@@ -389,6 +336,7 @@ impl AnswerStyle {
             };
             self.value_field = self.value_field.take().or(wrapped.name);
             *answer = wrapped.value;
+            self.ignored.extend(wrapped.others);
             return match answer {
                 Value::Map(_) | Value::Text(_) => {
                     self.unwrap_answer(f, is_query, answer, place, words)
@@ -467,7 +415,7 @@ impl AnswerStyle {
             Value::Int(_) if self.has_offsets && matches!(f, "send" | "produce") => answer,
             // Of a queue it is what was first, and of a swap what was there before.
             answer if f == "remove" && *argument == Value::Null => answer,
-            answer if f == "swap" => self.as_written(answer),
+            answer if f == "swap" => answer,
             Value::Int(_) if is_lock(f) => answer,
             Value::Text(ref word) if is_lock(f) && is_no(word) => Value::Bool(false),
             answer if is_lock(f) && meaning.is_some() => match meaning {
@@ -477,6 +425,7 @@ impl AnswerStyle {
             answer if is_write(f) && parse_bool(&answer) == Some(false) && !is_written(&answer) => {
                 return asks_for(&answer);
             }
+            answer if !is_known(f) => answer,
             answer if meaning == Some(Meaning::Unknown) && !is_written(&answer) && it.is_whole => {
                 return asks_for(&answer);
             }
@@ -487,7 +436,11 @@ impl AnswerStyle {
                     && answer != *argument
                     && !matches!(meaning, Some(Meaning::Outcome(_)))
                 {
-                    self.unchecked.entry(it.f.clone()).or_insert(answer);
+                    self.has_append_numbers |= f == "append" && matches!(answer, Value::Int(_));
+                    match answer {
+                        Value::Map(fields) => self.ignored.extend(fields),
+                        answer => self.ignored.push((format!("{f}.answer"), answer)),
+                    }
                 }
                 argument.clone()
             }
@@ -536,8 +489,7 @@ struct WrappedAnswer {
     name: Option<String>,
     value: Value,
     statuses: Vec<StatusField>,
-    /// Whether there are fields of which nobody knows what they are.
-    has_others: bool,
+    others: IgnoredFields,
 }
 
 impl WrappedAnswer {
@@ -573,7 +525,7 @@ impl WrappedAnswer {
                             .push(status(StatusKind::Status, value.clone())),
                     }
                 }
-                _ => wrapped.has_others = true,
+                _ => wrapped.others.push((name.clone(), value.clone())),
             }
         }
         (wrapped.name.is_some() || !wrapped.statuses.is_empty()).then_some(wrapped)

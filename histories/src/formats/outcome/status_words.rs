@@ -5,12 +5,13 @@
 //! `info`.
 
 use std::collections::BTreeSet;
+use std::rc::Rc;
 
 use serde::Deserialize;
 
 use super::Meanings;
 use crate::formats::ambiguity::{ask_outcome, truncate};
-use crate::formats::fields::{Field, is_cas};
+use crate::formats::fields::is_cas;
 use crate::formats::source::{ParseResult, Position};
 use crate::synonyms::{self, normalize};
 use crate::{Kind, Value};
@@ -215,7 +216,7 @@ fn message_outcome(text: &str, plain: &str) -> Option<Kind> {
 /// Words as they occur in a file, with what they were taken for.
 #[derive(Debug, Default)]
 pub struct Vocabulary {
-    meanings: Meanings,
+    pub meanings: Rc<Meanings>,
     taken: BTreeSet<(Kind, String)>,
 }
 
@@ -225,32 +226,24 @@ const SHOWN_MAX: usize = 8;
 impl Vocabulary {
     pub fn new(meanings: Meanings) -> Self {
         Vocabulary {
-            meanings,
+            meanings: meanings.into(),
             ..Vocabulary::default()
         }
-    }
-
-    /// What somebody said that a field is; empty if it means nothing.
-    pub fn field_meaning(&self, name: &str) -> Option<&str> {
-        let fields = &self.meanings.fields;
-        if fields.is_empty() {
-            return None;
-        }
-        fields.get(&normalize(name)).map(String::as_str)
     }
 
     /// That the user named fields which no record has.
     pub fn unused_note(&self, names: &[String]) -> Option<String> {
         let names: BTreeSet<_> = names.iter().map(|name| normalize(name)).collect();
         let mut fields = self.meanings.fields.keys();
-        let name = fields.find(|it| !names.contains(*it))?;
+        // Those of answers and of nested objects are not among the names.
+        let name = fields.find(|it| !names.contains(*it) && self.meanings.fields[*it] != "none")?;
         Some(format!(
             "no record has a field `{name}`, so --field says nothing of it"
         ))
     }
 
     pub fn knows_field(&self, name: &str) -> bool {
-        Field::named(self.field_meaning(name).unwrap_or(name)).is_some()
+        self.meanings.field(name) != Some("none") && self.meanings.role(name).is_some()
     }
 
     /// What somebody said that an operation is that the file calls so.
