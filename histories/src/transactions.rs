@@ -273,18 +273,24 @@ impl Transactions {
 
     /// A micro-operation in Elle's format. A read has the value that it returned.
     pub fn shown(&self, place: u32) -> Value {
-        let Micro { key, .. } = self.micros[place as usize];
-        let (f, value) = match self.does(place) {
-            MicroEffect::Writes(value) if self.is_list(key) => ("append", self.value(value)),
-            MicroEffect::Writes(value) => ("w", self.value(value)),
-            MicroEffect::Reads(ReadResult::Unknown | ReadResult::Nothing) => ("r", Value::Null),
-            MicroEffect::Reads(ReadResult::Value(value)) => ("r", self.value(value)),
-            MicroEffect::Reads(ReadResult::List(list)) => {
-                let list = list.iter().map(|&atom| self.value(atom)).collect();
-                ("r", Value::List(list))
-            }
+        let Micro { key, tag, .. } = self.micros[place as usize];
+        let f = match tag {
+            MicroTag::Writes if self.is_list(key) => "append",
+            MicroTag::Writes => "w",
+            _ => "r",
         };
-        Value::List(vec![f.into(), self.name(key), value])
+        Value::List(vec![f.into(), self.name(key), self.value_at(place)])
+    }
+
+    /// The value that a micro-operation wrote or read.
+    fn value_at(&self, place: u32) -> Value {
+        match self.does(place) {
+            MicroEffect::Reads(ReadResult::List(list)) => {
+                Value::List(list.iter().map(|&atom| self.value(atom)).collect())
+            }
+            // A read of nil, or without a result, has `Atom::NIL`.
+            _ => self.value(self.micros[place as usize].value),
+        }
     }
 
     /// The approximate memory use in bytes.

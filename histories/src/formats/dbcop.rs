@@ -13,7 +13,7 @@ use std::io::{BufReader, Cursor, Read};
 
 use super::json::JsonReader;
 use super::rows::RecordReader;
-use super::source::{ByteReader, ParseError, ParseResult, Position};
+use super::source::{ByteReader, ParseResult, Position};
 use super::{SNIFF_BYTES, without_blanks};
 use crate::Value;
 use crate::decompress::read_prefix;
@@ -49,89 +49,50 @@ fn read_json(source: impl Read) -> ParseResult<Transactions> {
     if let Some((place, expected)) = json.invalid_mut().take() {
         return Err(place.expected(expected));
     }
-    let sessions = match whole {
-        Value::Map(mut fields) => fields.remove("data").unwrap_or_default(),
-        other => other,
-    };
-    let mut all = SessionBuilder::new();
-    for (session, transactions) in (1..).zip(expect_list(sessions)?) {
-        for transaction in expect_list(transactions)? {
-            add_transaction(&mut all, session, transaction).ok_or_else(shape_error)?;
-        }
-    }
-    Ok(all.finish())
-}
-
-fn shape_error() -> ParseError {
     let expected = "sessions of transactions, such as \
                     [[{\"events\":[{\"Write\":{\"variable\":0,\"version\":1}}],\"committed\":true}]]";
-    Position::of_line(1).expected(expected)
+    let sessions = whole.field("data").unwrap_or(&whole);
+    parse_sessions(sessions).ok_or_else(|| Position::of_line(1).expected(expected))
 }
 
-fn expect_list(value: Value) -> ParseResult<Vec<Value>> {
-    match value {
-        Value::List(all) => Ok(all),
-        _ => Err(shape_error()),
-    }
-}
-
-struct DbcopEvent {
-    writes: bool,
-    variable: Value,
-    version: Value,
-}
-
-/// Returns `None` if the value is not a transaction.
-fn add_transaction(all: &mut SessionBuilder, session: u64, value: Value) -> Option<()> {
-    let events = value.field("events")?.as_list()?;
-    let &Value::Bool(is_committed) = value.field("committed").or(value.field("success"))? else {
-        return None;
-    };
-    all.begin(session, is_committed);
-    for event in events.iter().filter(|event| !is_failed(event)) {
-        DbcopEvent::parse(event)?.add_to(all);
-    }
-    Some(())
-}
-
-fn is_failed(event: &Value) -> bool {
-    event.field("success") == Some(&Value::Bool(false))
-}
-
-impl DbcopEvent {
-    fn add_to(&self, all: &mut SessionBuilder) {
-        let variable = all.atom(&self.variable);
-        let version = all.atom(&self.version);
-        match self.writes {
-            true => all.add_write(variable, version),
-            false => all.add_read(variable, version),
+fn parse_sessions(sessions: &Value) -> Option<Transactions> {
+    let mut all = SessionBuilder::new();
+    let is_failed = |event: &Value| event.field("success") == Some(&Value::Bool(false));
+    for (session, transactions) in (1..).zip(sessions.as_list()?) {
+        for txn in transactions.as_list()? {
+            let &Value::Bool(is_committed) = txn.field("committed").or(txn.field("success"))?
+            else {
+                return None;
+            };
+            all.begin(session, is_committed);
+            let events = txn.field("events")?.as_list()?;
+            for event in events.iter().filter(|event| !is_failed(event)) {
+                let (writes, variable, version) = parse_event(event)?;
+                if matches!(version, Value::List(_) | Value::Map(_)) {
+                    return None;
+                }
+                let (variable, version) = (all.atom(variable), all.atom(version));
+                all.add_micro(writes, variable, version);
+            }
         }
     }
+    Some(all.finish())
+}
 
-    fn parse(event: &Value) -> Option<DbcopEvent> {
-        let (writes, variable, version) = match (event.as_list(), event.field("write")) {
-            (Some([Value::Text(f), key, version]), _) if f == "r" || f == "w" => {
-                (f == "w", key, version)
-            }
-            (_, Some(Value::Bool(writes))) => {
-                (*writes, event.field("variable")?, event.field("value")?)
-            }
-            _ => {
-                let (name, inner) = event.as_map()?.first_key_value()?;
-                let writes = match &**name {
-                    "Write" => true,
-                    "Read" => false,
-                    _ => return None,
-                };
-                let version = inner.field("version").unwrap_or(&Value::Null);
-                (writes, inner.field("variable")?, version)
-            }
-        };
-        let is_plain = !matches!(version, Value::List(_) | Value::Map(_));
-        is_plain.then(|| DbcopEvent {
-            writes,
-            variable: variable.clone(),
-            version: version.clone(),
-        })
+/// Returns true for a write, with the variable and the version.
+fn parse_event(event: &Value) -> Option<(bool, &Value, &Value)> {
+    match (event.as_list(), event.field("write")) {
+        (Some([Value::Text(f), key, version]), _) if f == "r" || f == "w" => {
+            Some((f == "w", key, version))
+        }
+        (_, Some(Value::Bool(writes))) => {
+            Some((*writes, event.field("variable")?, event.field("value")?))
+        }
+        _ => {
+            let (name, inner) = event.as_map()?.first_key_value()?;
+            let version = inner.field("version").unwrap_or(&Value::Null);
+            let is_known = name == "Write" || name == "Read";
+            is_known.then_some((name == "Write", inner.field("variable")?, version))
+        }
     }
 }

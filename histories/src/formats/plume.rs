@@ -16,7 +16,8 @@ use crate::transactions::sessions::SessionBuilder;
 const ABORTED: i64 = -1;
 
 pub(super) fn is_line(line: &str) -> bool {
-    PlumeOp::parse(line.as_bytes()).is_ok()
+    let rest = line.as_bytes();
+    PlumeCursor { rest }.parse_op().is_ok()
 }
 
 pub(super) fn read_sessions(source: impl BufRead) -> ParseResult<Transactions> {
@@ -25,7 +26,9 @@ pub(super) fn read_sessions(source: impl BufRead) -> ParseResult<Transactions> {
     let mut begun: FxHashMap<u64, SessionTxns> = FxHashMap::default();
     let mut current = None;
     while lines.next()? {
-        let operation = PlumeOp::parse(&lines.line).map_err(|(column, expected)| {
+        let mut cursor = PlumeCursor { rest: &lines.line };
+        let operation = cursor.parse_op().map_err(|expected| {
+            let column = lines.line.len() - cursor.rest.len() + 1;
             let example = "an operation is r(5,1,0,3) or w(5,1,0,3), with its key, value, session and \
                            transaction";
             lines.expected(column, format!("{expected}: {example}"))
@@ -43,10 +46,7 @@ pub(super) fn read_sessions(source: impl BufRead) -> ParseResult<Transactions> {
         }
         let key = intern_number(&mut sessions, operation.key);
         let value = intern_number(&mut sessions, operation.value);
-        match operation.writes {
-            true => sessions.add_write(key, value),
-            false => sessions.add_read(key, value),
-        }
+        sessions.add_micro(operation.writes, key, value);
     }
     Ok(sessions.finish())
 }
@@ -95,14 +95,6 @@ struct PlumeOp {
     value: u64,
     session: u64,
     transaction: i64,
-}
-
-impl PlumeOp {
-    fn parse(line: &[u8]) -> Result<PlumeOp, (usize, &'static str)> {
-        let mut text = PlumeCursor { rest: line };
-        let read = text.parse_op();
-        read.map_err(|expected| (line.len() - text.rest.len() + 1, expected))
-    }
 }
 
 struct PlumeCursor<'a> {

@@ -19,8 +19,8 @@ pub(super) struct TxnBuilder {
 }
 
 /// A list while it is read.
+#[derive(Default)]
 pub(super) struct ListRead {
-    key: u32,
     length: usize,
     other: Option<Vec<Atom>>,
 }
@@ -42,11 +42,8 @@ impl TxnBuilder {
             },
             keys: FxHashMap::default(),
             processes: FxHashMap::default(),
-            is_empty_at_first: match &header.initial {
-                Value::Null => true,
-                Value::List(list) => list.is_empty(),
-                _ => false,
-            },
+            is_empty_at_first: header.initial == Value::Null
+                || header.initial == Value::List(Vec::new()),
             is_in_time: header.order == Order::Time,
         }
     }
@@ -67,17 +64,14 @@ impl TxnBuilder {
             return Err(EXPECTED.to_owned());
         }
         let txn = self.begin(process, invocation.index);
-        let mut completed: Option<&[Value]> = None;
+        let mut completed = None;
         if let Some(completion) = completion {
-            match (completion.kind, &completion.value) {
-                (Kind::Ok, Value::List(values)) if values.len() == invoked.len() => {
-                    completed = Some(values);
-                }
-                (Kind::Ok, _) => {
-                    let count = invoked.len();
+            if completion.kind == Kind::Ok {
+                let count = invoked.len();
+                completed = completion.value.as_list().filter(|all| all.len() == count);
+                if completed.is_none() {
                     return Err(format!("a completion with {count} micro-operations"));
                 }
-                _ => {}
             }
             self.end(txn, completion.kind, completion.index);
         }
@@ -104,10 +98,10 @@ impl TxnBuilder {
                 match seen {
                     None => {}
                     Some(Value::List(list)) => {
-                        let mut reading = self.start_list(key);
+                        let mut reading = ListRead::default();
                         for value in list {
                             let atom = self.all.atoms.intern(value);
-                            self.push_element(&mut reading, atom);
+                            self.push_element(key, &mut reading, atom);
                         }
                         self.saw_list(place, reading);
                     }
@@ -184,21 +178,15 @@ impl TxnBuilder {
             let name = self.all.name(key);
             return Err(format!("key {name} to be written or appended to"));
         }
-        self.all.micros.push(Micro {
-            key,
-            tag: MicroTag::Writes,
-            value,
-        });
+        let tag = MicroTag::Writes;
+        self.all.micros.push(Micro { key, tag, value });
         Ok(())
     }
 
     /// Adds a read without a result.
     pub(super) fn add_read(&mut self, key: u32) -> u32 {
-        self.all.micros.push(Micro {
-            key,
-            tag: MicroTag::Reads,
-            value: Atom::NIL,
-        });
+        let (tag, value) = (MicroTag::Reads, Atom::NIL);
+        self.all.micros.push(Micro { key, tag, value });
         self.all.micros.len() as u32 - 1
     }
 
@@ -215,17 +203,9 @@ impl TxnBuilder {
         (micro.tag, micro.value) = (tag, value);
     }
 
-    pub(super) fn start_list(&self, key: u32) -> ListRead {
-        ListRead {
-            key,
-            length: 0,
-            other: None,
-        }
-    }
-
     #[inline]
-    pub(super) fn push_element(&mut self, reading: &mut ListRead, atom: Atom) {
-        let longest = &mut self.all.keys[reading.key as usize].longest;
+    pub(super) fn push_element(&mut self, key: u32, reading: &mut ListRead, atom: Atom) {
+        let longest = &mut self.all.keys[key as usize].longest;
         match (&mut reading.other, longest.get(reading.length)) {
             (Some(other), _) => other.push(atom),
             (None, Some(&known)) if known == atom => {}
@@ -255,30 +235,17 @@ impl TxnBuilder {
 
     /// Returns all transactions. Only now is it clear whether keys that were only read have lists.
     pub(super) fn finish(mut self) -> Result<Transactions, String> {
-        let all = &mut self.all;
-        for place in 0..all.micros.len() {
-            let Micro { key, tag, .. } = all.micros[place];
-            let holds = &mut all.keys[key as usize].holds;
-            if !matches!(tag, MicroTag::SawBeginning | MicroTag::SawOther) {
-                continue;
-            }
-            if *holds.get_or_insert(KeyType::List) == KeyType::Register {
-                let Value::List(parts) = all.shown(place as u32) else {
-                    continue;
-                };
-                let value = all.atoms.intern(&parts[2]);
-                let micro = &mut all.micros[place];
-                (micro.tag, micro.value) = (MicroTag::SawValue, value);
+        for place in 0..self.all.micros.len() as u32 {
+            let Micro { key, tag, .. } = self.all.micros[place as usize];
+            let holds = &mut self.all.keys[key as usize].holds;
+            if matches!(tag, MicroTag::SawBeginning | MicroTag::SawOther)
+                && *holds.get_or_insert(KeyType::List) == KeyType::Register
+            {
+                let list = self.atom(&self.all.value_at(place));
+                self.saw_value(place, list);
             }
         }
         Ok(self.all)
-    }
-}
-
-impl Micro {
-    /// The value that it writes or appends.
-    pub(super) fn written(&self) -> Option<Atom> {
-        (self.tag == MicroTag::Writes).then_some(self.value)
     }
 }
 

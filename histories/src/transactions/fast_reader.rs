@@ -7,10 +7,10 @@
 use std::io::{self, BufRead};
 
 use super::atoms::Atom;
-use super::builder::TxnBuilder;
-use super::{KeyType, TXN, Transactions, sessions};
+use super::builder::{ListRead, TxnBuilder};
+use super::{KeyType, MicroTag, TXN, Transactions, sessions};
 use crate::operation::{ProcessState, ProcessStates};
-use crate::{Format, Header, Kind, Value, formats};
+use crate::{Format, Header, Kind, formats};
 
 /// Leaves files with higher numbers to the general readers.
 const PROCESSES_MAX: u64 = 1 << 20;
@@ -111,13 +111,9 @@ impl FastReader {
             match text.name()? {
                 b"process" => fields.process = Some(text.process()?),
                 b"type" => {
-                    fields.kind = Some(match text.name()? {
-                        b"invoke" => Kind::Invoke,
-                        b"ok" => Kind::Ok,
-                        b"fail" => Kind::Fail,
-                        b"info" => Kind::Info,
-                        _ => return None,
-                    });
+                    let name = text.name()?;
+                    let is_named = |kind: &Kind| kind.name().as_bytes() == name;
+                    fields.kind = Some(Kind::ALL.into_iter().find(is_named)?);
                 }
                 b"f" => fields.is_txn = text.name()? == TXN.as_bytes(),
                 b"index" => fields.index = Some(text.int()?),
@@ -126,12 +122,10 @@ impl FastReader {
                     let is_known =
                         fields.process.is_some() && fields.kind.is_some() && fields.is_txn;
                     is_done = is_known && (fields.index.is_some() || !self.has_indices);
+                    value = Some(text.at);
                     match is_done {
                         true => self.read_operation(&fields, &mut text)?,
-                        false => {
-                            value = Some(text.at);
-                            text.skip_value()?;
-                        }
+                        false => text.skip_value()?,
                     }
                 }
                 b"error" | b"node" | b"fault" | b"exception" | b"clock-offsets" => {
@@ -202,11 +196,8 @@ impl FastReader {
             text.expect(b']')?;
             let key = self.builder.intern_key(name);
             let holds = match f {
-                b"r" => {
+                b"r" if value == Atom::NIL => {
                     self.builder.add_read(key);
-                    if value != Atom::NIL {
-                        return None;
-                    }
                     continue;
                 }
                 b"append" => KeyType::List,
@@ -233,23 +224,23 @@ impl FastReader {
             if self.builder.all.keys[asked.key as usize].name != name {
                 return None;
             }
-            match asked.written() {
-                Some(written) => {
-                    let is_same = f != b"r" && text.atom(&mut self.builder)? == written;
-                    is_same.then_some(())?;
-                }
-                None if f != b"r" => return None,
-                None if text.peek() == b'[' => {
+            let is_write = asked.tag == MicroTag::Writes;
+            if is_write == (f == b"r") {
+                return None;
+            }
+            match text.peek() {
+                _ if is_write => (text.atom(&mut self.builder)? == asked.value).then_some(())?,
+                b'[' => {
                     text.at += 1;
-                    let mut list = self.builder.start_list(asked.key);
+                    let mut list = ListRead::default();
                     while text.peek() != b']' {
                         let atom = text.atom(&mut self.builder)?;
-                        self.builder.push_element(&mut list, atom);
+                        self.builder.push_element(asked.key, &mut list, atom);
                     }
                     text.at += 1;
                     self.builder.saw_list(place, list);
                 }
-                None => {
+                _ => {
                     let value = text.atom(&mut self.builder)?;
                     self.builder.saw_value(place, value);
                 }
@@ -372,23 +363,10 @@ impl<'a> LineCursor<'a> {
                 self.at += length;
                 self.is_over().then_some(Atom::NIL)
             }
-            b'"' => self.text_atom(LineCursor::quoted, builder),
-            b':' => self.text_atom(LineCursor::name, builder),
+            b'"' => text_atom(self.quoted()?, builder),
+            b':' => text_atom(self.name()?, builder),
             _ => None,
         }
-    }
-
-    fn text_atom(
-        &mut self,
-        read: fn(&mut Self) -> Option<&'a [u8]>,
-        builder: &mut TxnBuilder,
-    ) -> Option<Atom> {
-        let text = std::str::from_utf8(read(self)?).ok()?;
-        // Strings with a number need a warning, which the general readers give.
-        if text.parse::<i64>().is_ok() {
-            return None;
-        }
-        Some(builder.atom(&Value::from(text)))
     }
 
     /// Skips a value.
@@ -417,4 +395,11 @@ impl<'a> LineCursor<'a> {
             }
         }
     }
+}
+
+fn text_atom(text: &[u8], builder: &mut TxnBuilder) -> Option<Atom> {
+    let text = std::str::from_utf8(text).ok()?;
+    // Strings with a number need a warning, which the general readers give.
+    let is_number = text.parse::<i64>().is_ok();
+    (!is_number).then(|| builder.atom(&text.into()))
 }

@@ -1,6 +1,6 @@
 //! Transactions whose order is known only within a session.
 //!
-//! Their events have no real times, so the history has [`Order::SessionBuilder`]. In such formats, every
+//! Their events have no real times, so the history has [`Order::Sessions`]. In such formats, every
 //! key begins with version 0. A read of 0 found the initial value, unless a transaction wrote 0.
 
 use super::atoms::Atom;
@@ -19,7 +19,6 @@ pub(crate) fn header() -> Header {
 /// Collects transactions in the order of each session.
 pub(crate) struct SessionBuilder {
     builder: TxnBuilder,
-    count: u32,
     is_aborted: bool,
     /// Places where an interrupted transaction continues.
     resumed: Vec<(u32, u32)>,
@@ -34,7 +33,6 @@ impl SessionBuilder {
         SessionBuilder {
             version_0: builder.atom(&Value::Int(0)),
             builder,
-            count: 0,
             is_aborted: false,
             resumed: Vec::new(),
             has_written_0: Vec::new(),
@@ -43,12 +41,11 @@ impl SessionBuilder {
 
     /// Begins the next transaction of a session. Later reads and writes belong to it.
     pub(crate) fn begin(&mut self, session: u64, is_committed: bool) -> u32 {
-        let index = 2 * u64::from(self.count);
+        let index = 2 * self.builder.all.txns.len() as u64;
         let txn = self.builder.begin(session, index);
         let kind = if is_committed { Kind::Ok } else { Kind::Fail };
         self.builder.end(txn, kind, index + 1);
         self.is_aborted = !is_committed;
-        self.count += 1;
         txn
     }
 
@@ -63,24 +60,23 @@ impl SessionBuilder {
         self.builder.atom(value)
     }
 
+    /// Adds a write of `value`, or a read that returned it.
     #[inline]
-    pub(crate) fn add_read(&mut self, key: Atom, seen: Atom) {
+    pub(crate) fn add_micro(&mut self, writes: bool, key: Atom, value: Atom) {
         let key = self.builder.intern_key(key);
-        let place = self.builder.add_read(key);
-        // The reads of an aborted transaction prove nothing.
-        if !self.is_aborted {
-            self.builder.saw_value(place, seen);
+        if writes {
+            if value == self.version_0 && !self.is_aborted {
+                self.has_written_0.push(key);
+            }
+            let written = self.builder.add_write(key, value, KeyType::Register);
+            written.expect("every key is a register");
+        } else {
+            let place = self.builder.add_read(key);
+            // The reads of an aborted transaction prove nothing.
+            if !self.is_aborted {
+                self.builder.saw_value(place, value);
+            }
         }
-    }
-
-    #[inline]
-    pub(crate) fn add_write(&mut self, key: Atom, value: Atom) {
-        let key = self.builder.intern_key(key);
-        if value == self.version_0 && !self.is_aborted {
-            self.has_written_0.push(key);
-        }
-        let written = self.builder.add_write(key, value, KeyType::Register);
-        written.expect("every key is a register");
     }
 
     pub(crate) fn finish(mut self) -> Transactions {
@@ -126,29 +122,23 @@ fn join_parts(all: &mut Transactions, resumed: &[(u32, u32)]) {
 }
 
 pub(crate) fn events(all: &Transactions) -> impl Iterator<Item = Event> {
-    let ends = (0..).zip(&all.txns).flat_map(|(number, txn)| {
+    (0..).zip(&all.txns).flat_map(move |(number, txn)| {
         let completed = match txn.fate {
             TxnOutcome::Committed => Kind::Ok,
             TxnOutcome::Aborted => Kind::Fail,
             TxnOutcome::Open => Kind::Info,
         };
-        let invoked = (txn.invoked, Kind::Invoke);
-        [invoked, (txn.invoked + 1, completed)].map(|(index, kind)| (number, index, kind))
-    });
-    ends.map(|(number, index, kind)| {
-        let micros = all.micros_of(number).map(|place| {
-            let mut micro = all.shown(place);
-            if let Value::List(parts) = &mut micro
-                && kind == Kind::Invoke
-                && all.micros[place as usize].written().is_none()
-            {
-                parts[2] = Value::Null;
-            }
-            micro
-        });
-        let client = all.clients[all.txns[number as usize].process as usize];
-        let value = Value::List(micros.collect());
-        let event = Event::new(Process::Client(client), kind, TXN, value);
-        Event { index, ..event }
+        let client = Process::Client(all.clients[txn.process as usize]);
+        [(txn.invoked, Kind::Invoke), (txn.invoked + 1, completed)].map(|(index, kind)| {
+            let micros = all.micros_of(number).map(|place| {
+                if kind != Kind::Invoke || all.is_write(place) {
+                    return all.shown(place);
+                }
+                let key = all.name(all.micros[place as usize].key);
+                Value::List(vec!["r".into(), key, Value::Null])
+            });
+            let event = Event::new(client, kind, TXN, Value::List(micros.collect()));
+            Event { index, ..event }
+        })
     })
 }

@@ -6,7 +6,6 @@ use std::io::BufRead;
 
 use super::super::lines::{LineReader, split_words};
 use super::super::source::ParseResult;
-use super::DbcopEvent;
 use crate::Value;
 use crate::transactions::Transactions;
 use crate::transactions::sessions::SessionBuilder;
@@ -50,8 +49,10 @@ pub(super) fn read_text(source: impl BufRead) -> ParseResult<Transactions> {
             all.begin(session, open.is_none());
             for (_, event) in split_words(events) {
                 let expected = "an event: x:=1, x==1 or x==?";
-                let act = parse_event(event).ok_or_else(|| wrong(event, expected))?;
-                act.add_to(&mut all);
+                let (writes, variable, version) =
+                    parse_event(event).ok_or_else(|| wrong(event, expected))?;
+                let (variable, version) = (all.atom(&variable.into()), all.atom(&version));
+                all.add_micro(writes, variable, version);
             }
             rest = open.unwrap_or(after).trim_start();
         }
@@ -59,23 +60,15 @@ pub(super) fn read_text(source: impl BufRead) -> ParseResult<Transactions> {
     Ok(all.finish())
 }
 
-fn parse_event(event: &str) -> Option<DbcopEvent> {
-    let (variable, version, writes) = match event.split_once(":=") {
-        Some((variable, version)) => (variable, version, true),
-        None => {
-            let (variable, version) = event.split_once("==")?;
-            (variable, version, false)
-        }
-    };
+/// Returns true for a write, with the variable and the version.
+fn parse_event(event: &str) -> Option<(bool, &str, Value)> {
+    let writes = event.contains(":=");
+    let (variable, version) = event.split_once(if writes { ":=" } else { "==" })?;
     let is_name = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_';
     let is_named = !variable.is_empty() && variable.bytes().all(is_name);
     let version = match version {
         "?" if !writes => Value::Null,
         number => Value::Int(number.parse().ok().filter(|number| *number >= 0)?),
     };
-    is_named.then(|| DbcopEvent {
-        writes,
-        variable: variable.into(),
-        version,
-    })
+    is_named.then_some((writes, variable, version))
 }
