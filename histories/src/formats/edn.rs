@@ -105,7 +105,11 @@ impl<R: Read> EdnReader<R> {
     fn value_here(&mut self, first: u8) -> ParseResult<Value> {
         let place = self.source.place();
         match first {
-            b'"' => Ok(Value::Text(self.read_string()?)),
+            b'"' => {
+                let mut bytes = Vec::new();
+                self.string_into(&mut bytes)?;
+                into_string(bytes, place).map(Value::Text)
+            }
             b':' => {
                 self.read_token()?;
                 let name = utf8(&self.token[1..], place)?;
@@ -131,7 +135,7 @@ impl<R: Read> EdnReader<R> {
             b'+' | b'-' if matches!(self.source.peek_second()?, Some(b'0'..=b'9')) => {
                 self.read_number()
             }
-            _ if is_delimiter(first) => Err(self.source.expected("a value")),
+            b')' | b']' | b'}' => Err(self.source.expected("a value")),
             _ => self.read_symbol(),
         }
     }
@@ -139,12 +143,11 @@ impl<R: Read> EdnReader<R> {
     fn read_symbol(&mut self) -> ParseResult<Value> {
         let place = self.source.place();
         self.read_token()?;
-        let name = utf8(&self.token, place)?;
-        match name {
+        match utf8(&self.token, place)? {
             "nil" => Ok(Value::Null),
             "true" => Ok(Value::Bool(true)),
             "false" => Ok(Value::Bool(false)),
-            _ => {
+            name => {
                 let name = name.to_owned();
                 self.set_invalid(place, || format!("the symbol {name}"));
                 Ok(Value::Text(name))
@@ -185,13 +188,6 @@ impl<R: Read> EdnReader<R> {
                 Ok(Value::Text(digits))
             }
         }
-    }
-
-    fn read_string(&mut self) -> ParseResult<String> {
-        let begins = self.source.place();
-        let mut bytes = Vec::new();
-        self.string_into(&mut bytes)?;
-        into_string(bytes, begins)
     }
 
     fn string_into(&mut self, bytes: &mut Vec<u8>) -> ParseResult<()> {
@@ -294,42 +290,18 @@ impl<R: Read> EdnReader<R> {
                 let tag = utf8(&self.token, place)?.to_owned();
                 self.set_invalid(place, || format!("the tagged literal #{tag}"));
                 self.enter()?;
-                let value = self.read_form()?;
+                let value = self.next_value()?;
                 self.depth -= 1;
                 Ok(value)
             }
         }
     }
 
-    fn read_form(&mut self) -> ParseResult<Value> {
-        match self.skip_blanks()? {
-            Some(first) => self.value_here(first),
-            None => Err(self.source.expected("a value")),
-        }
-    }
-
     fn discard(&mut self) -> ParseResult<()> {
         let odd = self.invalid.take();
-        self.read_form()?;
+        self.next_value()?;
         self.invalid = odd;
         Ok(())
-    }
-
-    fn read_name(&mut self, into: &mut Vec<u8>) -> ParseResult<bool> {
-        into.clear();
-        match self.skip_blanks()? {
-            Some(b':') => {
-                self.source.advance();
-                self.source
-                    .take_while(into, TOKEN_MAX, "a name", is_token_byte)?;
-                Ok(true)
-            }
-            Some(b'"') => {
-                self.string_into(into)?;
-                Ok(true)
-            }
-            _ => Ok(false),
-        }
     }
 
     fn record_name(&mut self) -> ParseResult<Option<u8>> {
@@ -393,20 +365,26 @@ impl<R: Read> RecordReader for EdnReader<R> {
         match self.skip_blanks()? {
             Some(b'}') => {
                 self.source.advance();
-                Ok(false)
+                return Ok(false);
             }
-            None => Err(self.source.expected("the } of an operation")),
-            Some(_) if self.read_name(into)? => Ok(true),
-            Some(_) => {
-                // No known field has such a name, so it is read as empty.
-                self.discard()?;
-                Ok(true)
+            None => return Err(self.source.expected("the } of an operation")),
+            Some(b':') => {
+                self.source.advance();
+                self.source
+                    .take_while(into, TOKEN_MAX, "a name", is_token_byte)?;
             }
+            Some(b'"') => self.string_into(into)?,
+            // No known field has such a name, so it is read as empty.
+            Some(_) => self.discard()?,
         }
+        Ok(true)
     }
 
     fn next_value(&mut self) -> ParseResult<Value> {
-        self.read_form()
+        match self.skip_blanks()? {
+            Some(first) => self.value_here(first),
+            None => Err(self.source.expected("a value")),
+        }
     }
 
     fn place(&mut self) -> ParseResult<Position> {
@@ -436,10 +414,6 @@ fn is_token_byte(byte: u8) -> bool {
         parts
     };
     PARTS[byte as usize]
-}
-
-fn is_delimiter(byte: u8) -> bool {
-    matches!(byte, b'(' | b')' | b'[' | b']' | b'{' | b'}' | b'"' | b';')
 }
 
 pub(super) fn write(sink: &mut impl Write, value: &Value) -> io::Result<()> {
@@ -499,11 +473,7 @@ pub(super) fn write_text(sink: &mut impl Write, text: &str) -> io::Result<()> {
         sink.write_all(&rest.as_bytes()[..at])?;
         let special = rest[at..].chars().next().unwrap_or_default();
         match special {
-            '"' => sink.write_all(b"\\\"")?,
-            '\\' => sink.write_all(b"\\\\")?,
-            '\n' => sink.write_all(b"\\n")?,
-            '\r' => sink.write_all(b"\\r")?,
-            '\t' => sink.write_all(b"\\t")?,
+            '"' | '\\' | '\n' | '\r' | '\t' => write!(sink, "{}", special.escape_default())?,
             other => write!(sink, "\\u{:04x}", u32::from(other))?,
         }
         rest = &rest[at + special.len_utf8()..];

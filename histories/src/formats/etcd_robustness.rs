@@ -27,10 +27,8 @@ pub(super) fn is_report(text: &str) -> bool {
 
 /// The files of all clients of a run, each in its own folder.
 pub fn clients(folder: &Path) -> Vec<PathBuf> {
-    let Ok(inside) = fs::read_dir(folder) else {
-        return Vec::new();
-    };
-    let inside = inside.flatten().map(|entry| entry.path());
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    let inside = entries.map(|entry| entry.path());
     let mut all: Vec<PathBuf> = inside
         .filter(|path| is_client(path))
         .map(|path| path.join(OPERATIONS))
@@ -49,9 +47,8 @@ fn is_client(folder: &Path) -> bool {
 
 /// The run's folder, if the file is from one of several clients, which must be checked together.
 pub fn run_of(file: &Path) -> Option<PathBuf> {
-    let file = file
-        .ends_with(OPERATIONS)
-        .then(|| path::absolute(file).ok())??;
+    let whole = path::absolute(file).ok();
+    let file = whole.filter(|_| file.ends_with(OPERATIONS))?;
     let client = file.parent().filter(|client| is_client(client))?;
     let run = client.parent()?;
     (clients(run).len() > 1).then(|| run.to_owned())
@@ -120,12 +117,10 @@ fn list_field<'a>(value: &'a Value, name: &str) -> &'a [Value] {
 
 /// etcd records only the hash of a long text.
 fn content(value: Option<&Value>) -> Value {
-    match value {
-        Some(value) if int_field(value, "Hash") != 0 => {
-            format!("hash {}", int_field(value, "Hash")).as_str().into()
-        }
-        Some(value) => text_field(value, "Value").into(),
-        None => "".into(),
+    let value = value.unwrap_or(&Value::Null);
+    match int_field(value, "Hash") {
+        0 => text_field(value, "Value").into(),
+        hash => Value::Text(format!("hash {hash}")),
     }
 }
 
@@ -136,11 +131,8 @@ struct EtcdOperation<'a> {
     end: u64,
 }
 
-enum KeyEffect {
-    Get(Value),
-    Put(Value),
-    Delete,
-}
+/// `get`, `put` or `delete`, with the value that it read or wrote.
+type KeyEffect = (&'static str, Value);
 
 impl<'a> EtcdOperation<'a> {
     fn parse(fields: &'a BTreeMap<String, Value>) -> Option<Self> {
@@ -163,42 +155,31 @@ impl<'a> EtcdOperation<'a> {
 
     fn effects(&self, leased: &mut BTreeSet<String>) -> Vec<(String, KeyEffect)> {
         if let Some(range) = field(self.input, "Range") {
-            if let Some(answer) = field(self.output, "Range")
-                && int_field(range, "Revision") == 0
-            {
-                return range_read(range, answer).into_iter().collect();
-            }
-            return Vec::new();
+            let answer = field(self.output, "Range").filter(|_| int_field(range, "Revision") == 0);
+            return Vec::from_iter(answer.and_then(|answer| range_read(range, answer)));
         }
         let Some(txn) = field(self.input, "Txn") else {
             return Vec::new();
         };
         let answer = field(self.output, "Txn");
-        let failed = answer.map(|answer| is_set(answer, "Failure"));
         let results = answer.map_or(&[][..], |answer| list_field(answer, "Results"));
-        let branches = [
-            (false, "OperationsOnSuccess"),
-            (true, "OperationsOnFailure"),
-        ];
-        // Without an answer, either branch may have run.
-        let branches = branches
-            .into_iter()
-            .filter(|(fails, _)| failed.is_none_or(|failed| failed == *fails));
-        let branch = |(_, name)| branch_effects(list_field(txn, name), results, leased);
-        branches.flat_map(branch).collect()
+        let branches: &[&str] = match answer.map(|answer| is_set(answer, "Failure")) {
+            Some(false) => &["OperationsOnSuccess"],
+            Some(true) => &["OperationsOnFailure"],
+            // Without an answer, either branch may have run.
+            None => &["OperationsOnSuccess", "OperationsOnFailure"],
+        };
+        let branch = |name: &&str| branch_effects(list_field(txn, name), results, leased);
+        branches.iter().flat_map(branch).collect()
     }
 
-    fn to_timed_op(&self, key: String, effect: KeyEffect, line: usize) -> TimedOp {
-        let (f, argument, result) = match effect {
-            KeyEffect::Get(found) => ("get", Value::Null, found),
-            KeyEffect::Put(value) => ("put", value.clone(), value),
-            KeyEffect::Delete => ("delete", Value::Null, Value::Null),
-        };
+    fn to_timed_op(&self, key: String, (f, result): KeyEffect, line: usize) -> TimedOp {
+        let argument = if f == "put" { &result } else { &Value::Null };
         TimedOp {
             process: None,
             f: f.to_owned(),
             key: Some(Value::Text(key)),
-            argument,
+            argument: argument.clone(),
             result,
             outcome: self.outcome(),
             error: Some(text_field(self.output, "Error").to_owned())
@@ -225,11 +206,11 @@ fn branch_effects(
                 if int_field(put, "LeaseID") != 0 {
                     leased.insert(key.clone());
                 }
-                effects.insert(key, KeyEffect::Put(content(field(put, "Value"))));
+                effects.insert(key, ("put", content(field(put, "Value"))));
             }
             "delete-operation" | "delete" => {
                 let key = text_field(part("Delete"), "Key");
-                effects.insert(key.to_owned(), KeyEffect::Delete);
+                effects.insert(key.to_owned(), ("delete", Value::Null));
             }
             "range-operation" | "range" => {
                 let found = results
@@ -254,5 +235,5 @@ fn range_read(range: &Value, answer: &Value) -> Option<(String, KeyEffect)> {
     }
     let found = list_field(answer, "KVs").first();
     let found = found.map_or(Value::Null, |found| content(field(found, "Value")));
-    Some((key.to_owned(), KeyEffect::Get(found)))
+    Some((key.to_owned(), ("get", found)))
 }

@@ -20,15 +20,14 @@ pub(super) fn read(source: impl BufRead) -> ParseResult<History> {
     if !lines.next()? {
         return Err(lines.expected(1, no_header()));
     }
-    let header =
-        parse::<Header>(&lines.line).map_err(
-            |(column, expected)| match String::from_utf8_lossy(&lines.line).contains("\"format\"") {
-                true => lines.expected(column, expected),
-                false => lines.expected(1, no_header()),
-            },
-        )?;
+    let text = String::from_utf8_lossy(&lines.line);
+    let header: Header = match parse(&lines.line) {
+        Ok(header) => header,
+        Err(_) if !text.contains("\"format\"") => return Err(lines.expected(1, no_header())),
+        Err((column, expected)) => return Err(lines.expected(column, expected)),
+    };
     if let Err((field, expected)) = header.validate() {
-        let at = String::from_utf8_lossy(&lines.line).find(&format!("\"{field}\""));
+        let at = text.find(&format!("\"{field}\""));
         return Err(lines.expected(at.map_or(1, |at| at + 1), expected));
     }
     let mut history = History::new(header, Vec::new());
@@ -73,10 +72,8 @@ fn reword_error(error: &serde_json::Error) -> String {
     let message = &text[..end];
     if let Some((found, expected)) = message.split_once(", expected ") {
         let found = found.trim_start_matches("invalid type: ");
-        return format!(
-            "{}, found {found}",
-            expected.replace("u64", "a whole number")
-        );
+        let expected = expected.replace("u64", "a whole number");
+        return format!("{expected}, found {found}");
     }
     if let Some(field) = message.strip_prefix("missing field ") {
         return format!("a field {field}");

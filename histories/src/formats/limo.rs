@@ -65,33 +65,22 @@ pub(super) fn read(source: impl BufRead) -> ParseResult<History> {
             ));
         }
         let parts = line.strip_prefix('[').and_then(|rest| rest.split_once(']'));
-        let words = parts.and_then(|(thread, rest)| {
-            let rest = rest.trim();
-            let (word, rest) = rest.split_at(rest.find([' ', '(']).unwrap_or(rest.len()));
-            thread.trim().parse::<u64>().ok()?;
-            Some((thread.trim(), word, rest.trim()))
-        });
-        let Some((thread, word @ ("call" | "return"), rest)) = words else {
+        let (thread, rest) = parts.unwrap_or_default();
+        let (thread, (word, rest)) = (thread.trim(), split_word(rest));
+        if thread.parse::<u64>().is_err() || !matches!(word, "call" | "return") {
             return Err(refuse("a line such as `[1] call push(3)` or `[1] return`"));
-        };
-        let (f, value) = match word {
-            "call" => {
-                let (f, argument) = rest.split_at(rest.find([' ', '(']).unwrap_or(rest.len()));
-                let called = (f.to_owned(), parse_argument(argument));
-                open.insert(thread.to_owned(), called.clone());
-                match is_query(f) {
-                    true => (called.0, Value::Null),
-                    false => called,
-                }
-            }
-            _ => {
-                let called = open.remove(thread);
-                let (f, before) =
-                    called.ok_or_else(|| refuse("a call by this thread before it"))?;
-                // The result may stand at the call.
-                let returned = Some(parse_argument(rest)).filter(|value| *value != Value::Null);
-                (f, returned.unwrap_or(before))
-            }
+        }
+        let (f, value) = if word == "call" {
+            let (f, argument) = split_word(rest);
+            let value = parse_argument(argument);
+            open.insert(thread.to_owned(), (f.to_owned(), value.clone()));
+            (f.to_owned(), if is_query(f) { Value::Null } else { value })
+        } else {
+            let called = open.remove(thread);
+            let (f, before) = called.ok_or_else(|| refuse("a call by this thread before it"))?;
+            // The result may stand at the call.
+            let returned = Some(parse_argument(rest.trim())).filter(|it| *it != Value::Null);
+            (f, returned.unwrap_or(before))
         };
         let place = Position::of_line(lines.number);
         let values = [parse_scalar(thread), word.into(), Value::Text(f), value];
@@ -109,6 +98,12 @@ pub(super) fn read(source: impl BufRead) -> ParseResult<History> {
         objects::canonicalize(event, object);
     }
     Ok(history)
+}
+
+/// Splits a text after its first word.
+fn split_word(text: &str) -> (&str, &str) {
+    let text = text.trim();
+    text.split_at(text.find([' ', '(']).unwrap_or(text.len()))
 }
 
 /// What an argument is: a number, a name, or nothing.

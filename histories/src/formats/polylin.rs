@@ -21,7 +21,7 @@ use std::io::BufRead;
 
 use super::calls::{self, TimedOp};
 use super::lines::{LineReader, split_words};
-use super::source::ParseResult;
+use super::source::{ParseResult, Position};
 use crate::{Header, History, Kind, Value};
 
 const OBJECTS: &[(&str, &str)] = &[
@@ -42,26 +42,22 @@ pub(super) fn workload_of(name: &str) -> Option<&'static str> {
 
 pub(super) fn read(source: impl BufRead) -> ParseResult<History> {
     let mut lines = LineReader::new(source);
-    let names = || {
-        let names = OBJECTS.iter().map(|(name, _)| format!("# {name}"));
-        let names: Vec<String> = names.collect();
-        format!("a first line with the object: {}", names.join(", "))
+    let named = match lines.next()? {
+        true => lines.text()?.trim().strip_prefix('#').map(str::trim),
+        false => None,
     };
-    if !lines.next()? {
-        return Err(lines.expected(1, names()));
-    }
-    let named = lines.text()?.trim().strip_prefix('#').map(str::trim);
-    let workload = named
-        .and_then(workload_of)
-        .ok_or_else(|| lines.expected(1, names()))?;
+    let Some(workload) = named.and_then(workload_of) else {
+        let names = Vec::from_iter(OBJECTS.iter().map(|(name, _)| format!("# {name}")));
+        let expected = format!("a first line with the object: {}", names.join(", "));
+        return Err(lines.expected(1, expected));
+    };
     let mut operations: Vec<TimedOp> = Vec::new();
     while lines.next()? {
         let line = lines.text()?;
         if line.trim_start().starts_with('#') {
             continue;
         }
-        let operation = parse_line(line, lines.number, workload)
-            .map_err(|(column, expected)| lines.expected(column, expected))?;
+        let operation = parse_line(line, lines.number, workload)?;
         if let Some(first) = operations.first()
             && first.process.is_some() != operation.process.is_some()
         {
@@ -78,13 +74,14 @@ pub(super) fn read(source: impl BufRead) -> ParseResult<History> {
     Ok(history)
 }
 
-fn parse_line(line: &str, number: usize, workload: &str) -> Result<TimedOp, (usize, String)> {
-    let words: Vec<(usize, &str)> = split_words(line).take(8).collect();
-    let is_number = |at: usize| words.get(at).and_then(|it| parse_int(it.1)).is_some();
+fn parse_line(text: &str, line: usize, workload: &str) -> ParseResult<TimedOp> {
+    let refuse = |column, expected: &str| Position { line, column }.expected(expected);
+    let words: Vec<(usize, &str)> = split_words(text).take(8).collect();
+    let is_number = |at: usize| words.get(at).is_some_and(|it| it.1.parse::<i128>().is_ok());
     let shown = || {
         let expected = "an operation: `push 3 1 4` (method, value, begin, end), with a result \
                         after the value for a set, or `0 1 4 PUSH 3`";
-        (1, expected.to_owned())
+        refuse(1, expected)
     };
     let has_process = is_number(0);
     let (method_at, begin_at, values_end) = match has_process && is_number(1) && is_number(2) {
@@ -98,33 +95,22 @@ fn parse_line(line: &str, number: usize, workload: &str) -> Result<TimedOp, (usi
     let (Some(&(column, method)), Some(values)) = (words.get(method_at), values) else {
         return Err(shown());
     };
-    let value = |at: usize| -> Result<i64, (usize, String)> {
+    let value = |at: usize| -> ParseResult<i64> {
         let &(column, word) = values.get(at).ok_or_else(shown)?;
-        let number = parse_int(word).ok_or((column, "a whole number".to_owned()))?;
-        i64::try_from(number).map_err(|_| (column, "a whole number of 64 bits".to_owned()))
+        let number: i128 = word.parse().map_err(|_| refuse(column, "a whole number"))?;
+        i64::try_from(number).map_err(|_| refuse(column, "a whole number of 64 bits"))
     };
-    let time = |at: usize| -> Result<u64, (usize, String)> {
+    let time = |at: usize| -> ParseResult<u64> {
         let &(column, word) = words.get(at).ok_or_else(shown)?;
         word.parse()
-            .map_err(|_| (column, "a time: a whole number, not below 0".to_owned()))
+            .map_err(|_| refuse(column, "a time: a whole number, not below 0"))
     };
     let process = has_process.then(|| time(0)).transpose()?;
     let (begin, end) = (time(begin_at)?, time(begin_at + 1)?);
     let method = method.to_ascii_lowercase();
     let first = value(0)?;
     let puts = |f| (f, Value::Int(first), Value::Int(first), 1);
-    let takes = |f| {
-        let result = (first != -1).then_some(first);
-        (f, Value::Null, Value::from(result), 1)
-    };
-    let tells = |f| -> Result<_, (usize, String)> {
-        let result = match value(1)? {
-            0 => false,
-            1 => true,
-            _ => return Err((values[1].0, "a result: 0 or 1".to_owned())),
-        };
-        Ok((f, Value::Int(first), Value::Bool(result), 2))
-    };
+    let takes = |f| (f, Value::Null, (first != -1).then_some(first).into(), 1);
     let (f, argument, result, count) = match method.as_str() {
         "enq" => puts("enqueue"),
         "deq" => takes("dequeue"),
@@ -132,9 +118,12 @@ fn parse_line(line: &str, number: usize, workload: &str) -> Result<TimedOp, (usi
         f @ ("pop" | "pop_front" | "pop_back" | "poll") => takes(f),
         f @ ("peek" | "peek_front" | "peek_back") => takes(f),
         "insert" if workload != "set" => puts("insert"),
-        f @ ("insert" | "remove" | "contains") => tells(f)?,
-        "incr" if value(0)? == 1 => ("release", Value::Null, Value::Bool(true), 1),
-        "incr" => return Err((column, "INCR 1: there is always room for a permit".into())),
+        f @ ("insert" | "remove" | "contains") => match value(1)? {
+            result @ (0 | 1) => (f, Value::Int(first), Value::Bool(result == 1), 2),
+            _ => return Err(refuse(values[1].0, "a result: 0 or 1")),
+        },
+        "incr" if first == 1 => ("release", Value::Null, Value::Bool(true), 1),
+        "incr" => return Err(refuse(column, "INCR 1: there is always room for a permit")),
         "decr" => ("acquire", Value::Null, Value::Bool(first != 0), 1),
         "read_modify_write" => {
             let pair = Value::List(vec![first.into(), value(1)?.into()]);
@@ -143,14 +132,14 @@ fn parse_line(line: &str, number: usize, workload: &str) -> Result<TimedOp, (usi
         _ => {
             let expected = "push, pop, peek, enq, deq, insert, poll, remove, contains, incr, \
                             decr or read_modify_write";
-            return Err((column, format!("{expected}, found {method:?}")));
+            return Err(refuse(column, &format!("{expected}, found {method:?}")));
         }
     };
     if values.len() != count {
         return Err(shown());
     }
     if end < begin {
-        return Err((1, "an end that is not before the start".to_owned()));
+        return Err(refuse(1, "an end that is not before the start"));
     }
     Ok(TimedOp {
         process,
@@ -162,10 +151,6 @@ fn parse_line(line: &str, number: usize, workload: &str) -> Result<TimedOp, (usi
         error: None,
         begin,
         end: Some(end),
-        line: number,
+        line,
     })
-}
-
-fn parse_int(word: &str) -> Option<i128> {
-    word.parse().ok()
 }

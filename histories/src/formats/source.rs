@@ -198,28 +198,22 @@ impl<R: Read> ByteReader<R> {
     /// Reads the digits after `\u`, which may be those of a surrogate pair.
     fn escaped_unicode(&mut self) -> ParseResult<char> {
         let place = self.place();
-        let first = self.read_hex()?;
-        let code = match first {
-            0xD800..0xDC00 => {
-                let follows = self.next()? == Some(b'\\') && self.next()? == Some(b'u');
-                let second = if follows { self.read_hex()? } else { 0 };
-                match second {
-                    0xDC00..0xE000 => 0x10000 + ((first - 0xD800) << 10) + (second - 0xDC00),
-                    _ => first,
-                }
-            }
-            _ => first,
-        };
-        char::from_u32(code).ok_or_else(|| place.expected("a character after \\u"))
+        let mut units = [self.read_hex()?, 0];
+        let is_pair = (0xD800..0xDC00).contains(&units[0]);
+        if is_pair && self.next()? == Some(b'\\') && self.next()? == Some(b'u') {
+            units[1] = self.read_hex()?;
+        }
+        let first = char::decode_utf16(units).next().and_then(Result::ok);
+        first.ok_or_else(|| place.expected("a character after \\u"))
     }
 
-    fn read_hex(&mut self) -> ParseResult<u32> {
+    fn read_hex(&mut self) -> ParseResult<u16> {
         let mut unit = 0;
         for _ in 0..4 {
             let digit = self.peek()?.and_then(|byte| (byte as char).to_digit(16));
             let digit = digit.ok_or_else(|| self.expected("four hexadecimal digits after \\u"))?;
             self.advance();
-            unit = unit * 16 + digit;
+            unit = unit * 16 + digit as u16;
         }
         Ok(unit)
     }

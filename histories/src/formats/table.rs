@@ -8,7 +8,7 @@ use super::fields::Field;
 use super::json::JsonReader;
 use super::outcome::{Vocabulary, is_nothing};
 use super::rows::RecordReader;
-use super::source::{ByteReader, ParseError, ParseResult, Position, TEXT_MAX};
+use super::source::{ByteReader, ParseError, ParseResult, Position, TEXT_MAX, into_string};
 use crate::Value;
 use crate::limits::LimitReached;
 
@@ -19,11 +19,11 @@ const ABOVE_MAX: usize = 20;
 const NAMES_MAX: usize = 1 << 14;
 
 /// What follows the names: lines that the search has read already, then the rest.
-type TableBody<R> = Chain<Cursor<Vec<u8>>, BufReader<R>>;
+type TableBody<R> = Chain<Cursor<String>, BufReader<R>>;
 
 pub(super) struct TableReader<R> {
     reader: csv::Reader<LineLimit<TableBody<R>>>,
-    names: Vec<Vec<u8>>,
+    names: Vec<String>,
     row: csv::StringRecord,
     /// Lines that the CSV reader does not count, because they are above the first record.
     above: usize,
@@ -44,12 +44,11 @@ impl<R: Read> Read for LineLimit<R> {
         let count = self.source.read(into)?;
         let behind = into[..count].iter().rev().position(|byte| *byte == b'\n');
         self.length = behind.unwrap_or(self.length + count);
-        match self.length > TEXT_MAX {
-            true => Err(io::Error::other(format!(
-                "a line has more than {TEXT_MAX} bytes"
-            ))),
-            false => Ok(count),
+        if self.length > TEXT_MAX {
+            let why = format!("a line has more than {TEXT_MAX} bytes");
+            return Err(io::Error::other(why));
         }
+        Ok(count)
     }
 }
 
@@ -70,32 +69,28 @@ pub(super) fn find_separator(line: &str) -> Option<u8> {
     separator_of(line, |name| Field::named(name).is_some())
 }
 
+fn split_names(line: &str, separator: u8) -> impl Iterator<Item = &str> {
+    let cells = line.split(char::from(separator));
+    cells.map(|cell| cell.trim().trim_matches('"'))
+}
+
 fn separator_of(line: &str, is_name: impl Fn(&str) -> bool) -> Option<u8> {
-    let names = |separator: &u8| {
-        let cells = line.split(char::from(*separator));
-        let cells = cells.map(|cell| cell.trim().trim_matches('"'));
-        cells.filter(|cell| is_name(cell)).count()
-    };
+    let names = |by: &u8| split_names(line, *by).filter(|cell| is_name(cell)).count();
     let best = SEPARATORS.into_iter().max_by_key(names)?;
     (names(&best) >= 3).then_some(best)
 }
 
 fn separator_of_any(line: &str) -> Option<u8> {
     let is_name = |cell: &str| cell.starts_with(char::is_alphabetic) && cell.len() < 40;
-    let best = separator_of(line, is_name)?;
-    let mut cells = line
-        .split(char::from(best))
-        .map(|it| it.trim().trim_matches('"'));
-    cells
-        .all(|cell| cell.is_empty() || is_name(cell))
-        .then_some(best)
+    let has_only_names = |by: &u8| split_names(line, *by).all(|it| it.is_empty() || is_name(it));
+    separator_of(line, is_name).filter(has_only_names)
 }
 
 impl<R: Read> TableReader<R> {
     /// Takes the first line with three known names, or else the first that looks like names.
     pub(super) fn new(source: R, words: &Vocabulary) -> ParseResult<Self> {
         let mut source = BufReader::new(source);
-        let mut lines: Vec<Vec<u8>> = Vec::new();
+        let mut lines: Vec<String> = Vec::new();
         let mut found = None;
         while found.is_none() && lines.len() < ABOVE_MAX {
             let mut line = Vec::new();
@@ -103,45 +98,39 @@ impl<R: Read> TableReader<R> {
             if !has_more && line.is_empty() {
                 break;
             }
-            let text = std::str::from_utf8(&line)
-                .map_err(|_| expected(lines.len() + 1, 1, "text in UTF-8"))?;
-            let separator = separator_of(text, |name| words.knows_field(name));
+            let line = into_string(line, Position::of_line(lines.len() + 1))?;
+            let separator = separator_of(&line, |name| words.knows_field(name));
             found = separator.map(|separator| (lines.len(), separator));
             lines.push(line);
         }
-        let text = |line: &[u8]| String::from_utf8_lossy(line).into_owned();
-        let any = |(at, line): (usize, &Vec<u8>)| Some((at, separator_of_any(&text(line))?));
-        let found = found.or_else(|| lines.iter().enumerate().find_map(any));
-        if let Some((at, separator)) = found {
-            let mut builder = csv::ReaderBuilder::new();
-            builder
-                .delimiter(separator)
-                .has_headers(false)
-                .flexible(true);
-            let mut names = csv::StringRecord::new();
-            let one_line = builder.from_reader(&lines[at][..]).read_record(&mut names);
-            one_line.map_err(|error| csv_error(error, at))?;
-            let names = names
-                .iter()
-                .map(|name| name.trim().to_ascii_lowercase().into_bytes());
-            let mut below = lines[at + 1..].join(&b'\n');
-            if lines.len() > at + 1 {
-                below.push(b'\n');
-            }
-            let source = Cursor::new(below).chain(source);
-            return Ok(TableReader {
-                reader: builder.from_reader(LineLimit { source, length: 0 }),
-                names: names.collect(),
-                row: csv::StringRecord::new(),
-                above: at + 1,
-                column: 0,
-                invalid: None,
-                nothing: None,
-            });
-        }
-        let names = "a line that names the columns, such as `process,type,f,value` or \
-                     `process,f,value,start,end`";
-        Err(expected(1, 1, names))
+        let any = |at: usize| Some((at, separator_of_any(&lines[at])?));
+        let Some((at, separator)) = found.or_else(|| (0..lines.len()).find_map(any)) else {
+            let names = "a line that names the columns, such as `process,type,f,value` or \
+                         `process,f,value,start,end`";
+            return Err(Position::of_line(1).expected(names));
+        };
+        let mut builder = csv::ReaderBuilder::new();
+        builder
+            .delimiter(separator)
+            .has_headers(false)
+            .flexible(true);
+        let mut names = csv::StringRecord::new();
+        let one_line = builder
+            .from_reader(lines[at].as_bytes())
+            .read_record(&mut names);
+        one_line.map_err(|error| csv_error(error, at))?;
+        let names = names.iter().map(|name| name.trim().to_ascii_lowercase());
+        let below: String = lines[at + 1..].iter().flat_map(|it| [it, "\n"]).collect();
+        let source = Cursor::new(below).chain(source);
+        Ok(TableReader {
+            reader: builder.from_reader(LineLimit { source, length: 0 }),
+            names: names.collect(),
+            row: csv::StringRecord::new(),
+            above: at + 1,
+            column: 0,
+            invalid: None,
+            nothing: None,
+        })
     }
 
     fn cell(&self) -> &str {
@@ -157,28 +146,20 @@ impl<R: Read> TableReader<R> {
     }
 }
 
-fn expected(line: usize, column: usize, what: &str) -> ParseError {
-    Position { line, column }.expected(what)
-}
-
 fn csv_error(error: csv::Error, above: usize) -> ParseError {
     if let csv::ErrorKind::Io(source) = error.kind()
-        && source
-            .get_ref()
-            .is_some_and(|inner| inner.is::<LimitReached>())
+        && let Some(inner) = source.get_ref()
+        && inner.is::<LimitReached>()
     {
         return ParseError::Io(error.into());
     }
     let line = error.position().map_or(1, |at| at.line() as usize);
-    expected(above + line, 1, &format!("a row of a table ({error})"))
+    Position::of_line(above + line).expected(format!("a row of a table ({error})"))
 }
 
 fn parse_cell(cell: &str, place: Position) -> (Value, Option<(Position, String)>) {
-    if let Ok(number) = cell.parse() {
-        return (Value::Int(number), None);
-    }
     // Spreadsheets and data frames write 1 as `1.0` if the column has empty cells.
-    if let Some(number) = cell.strip_suffix(".0").and_then(|it| it.parse().ok()) {
+    if let Ok(number) = cell.strip_suffix(".0").unwrap_or(cell).parse() {
         return (Value::Int(number), None);
     }
     match cell {
@@ -229,7 +210,7 @@ impl<R: Read> RecordReader for TableReader<R> {
         let Some(name) = self.names.get(self.column) else {
             return Ok(false);
         };
-        into.extend_from_slice(name);
+        into.extend_from_slice(name.as_bytes());
         self.column += 1;
         Ok(true)
     }
