@@ -68,9 +68,17 @@ impl Object {
 
 /// Generates a linearizable history. Each number of the script is one move of a client.
 pub fn linearizable(shape: &Shape, script: &[u32]) -> crate::History {
-    let mut cluster = RegisterSim::new(shape);
+    let clients = shape.processes.max(1);
+    let mut cluster = RegisterSim {
+        shape,
+        values: BTreeMap::new(),
+        clients: (0..clients).map(|_| ClientPhase::Idle).collect(),
+        late: Vec::new(),
+        value_next: 0,
+        log: EventLog::new(clients),
+    };
     for &number in script {
-        cluster.step(number);
+        cluster.step((number % clients) as usize, number / clients);
     }
     crate::History::new(shape.header.clone(), cluster.log.events)
 }
@@ -120,6 +128,11 @@ fn stale_read(shape: &Shape) -> Vec<Event> {
     events.push(event(Kind::Invoke, functions[0], Value::Null));
     events.push(event(Kind::Ok, functions[0], OVERWRITTEN.into()));
     events
+}
+
+/// An operation ends after two moves, so each of them has half the requested probability.
+fn is_lost(one_in: u32, choice: u32) -> bool {
+    one_in != 0 && choice % (2 * one_in) == 2
 }
 
 /// The events of clients. After an `info`, a client continues as a new process.
@@ -173,22 +186,9 @@ struct GeneratedOp {
     value: Value,
 }
 
-impl<'a> RegisterSim<'a> {
-    fn new(shape: &'a Shape) -> Self {
-        let clients = shape.processes.max(1);
-        RegisterSim {
-            shape,
-            values: BTreeMap::new(),
-            clients: (0..clients).map(|_| ClientPhase::Idle).collect(),
-            late: Vec::new(),
-            value_next: 0,
-            log: EventLog::new(clients),
-        }
-    }
-
-    fn step(&mut self, number: u32) {
-        let count = self.clients.len() as u32;
-        let (at, choice) = ((number % count) as usize, number / count);
+impl RegisterSim<'_> {
+    fn step(&mut self, at: usize, choice: u32) {
+        let ends_with_info = || is_lost(self.shape.info_one_in, choice);
         match std::mem::replace(&mut self.clients[at], ClientPhase::Idle) {
             ClientPhase::Idle if choice % 11 == 1 && !self.late.is_empty() => {
                 let call = self.late.swap_remove(choice as usize % self.late.len());
@@ -199,7 +199,7 @@ impl<'a> RegisterSim<'a> {
                 self.record(at, Kind::Invoke, &call);
                 self.clients[at] = ClientPhase::Waiting(call);
             }
-            ClientPhase::Waiting(call) if self.is_lost(choice) => {
+            ClientPhase::Waiting(call) if ends_with_info() => {
                 self.record(at, Kind::Info, &call);
                 self.late.push(call);
             }
@@ -210,20 +210,12 @@ impl<'a> RegisterSim<'a> {
                 let answer = self.apply(&call);
                 self.clients[at] = ClientPhase::Done(call, answer);
             }
-            ClientPhase::Done(call, _) if self.is_lost(choice) => {
-                self.record(at, Kind::Info, &call)
-            }
+            ClientPhase::Done(call, _) if ends_with_info() => self.record(at, Kind::Info, &call),
             ClientPhase::Done(call, Some(value)) => {
                 self.record(at, Kind::Ok, &GeneratedOp { value, ..call })
             }
             ClientPhase::Done(call, None) => self.record(at, Kind::Fail, &call),
         }
-    }
-
-    /// An operation ends after two moves, so each of them has half the requested probability.
-    fn is_lost(&self, choice: u32) -> bool {
-        let one_in = self.shape.info_one_in;
-        one_in != 0 && choice % (2 * one_in) == 2
     }
 
     fn draw_op(&mut self, choice: u32) -> GeneratedOp {
@@ -254,12 +246,9 @@ impl<'a> RegisterSim<'a> {
 
     /// The expected value of a cas, usually the current one, because few would succeed otherwise.
     fn cas_from(&self, key: i64, choice: u32) -> Value {
-        let here = self.values.get(&key).cloned().unwrap_or_default();
         match self.shape.values {
-            values if choice.is_multiple_of(3) && values > 0 => {
-                i64::from(choice / 3 % values).into()
-            }
-            _ => here,
+            values @ 1.. if choice.is_multiple_of(3) => i64::from(choice / 3 % values).into(),
+            _ => self.values.get(&key).cloned().unwrap_or_default(),
         }
     }
 

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use super::EventLog;
+use super::{EventLog, is_lost};
 use crate::{Header, History, Kind, Value};
 
 /// The parameters of a generated history.
@@ -68,9 +68,19 @@ impl Shape {
 
 /// Generates a history. Each number of the script is one move of a client.
 pub fn history(shape: &Shape, script: &[u32]) -> History {
-    let mut cluster = TxnSim::new(shape);
+    let clients = shape.processes.max(1);
+    let keys = 0..i64::from(shape.keys.max(1));
+    let mut cluster = TxnSim {
+        shape,
+        store: VersionStore::default(),
+        clients: vec![None; clients as usize],
+        late: Vec::new(),
+        keys: keys.map(|key| (key, 0)).collect(),
+        value_last: 0,
+        log: EventLog::new(clients),
+    };
     for &number in script {
-        cluster.step(number);
+        cluster.step((number % clients) as usize, number / clients);
     }
     let workload = match shape.object {
         Object::Lists => "list-append",
@@ -92,13 +102,13 @@ struct TxnSim<'a> {
     log: EventLog,
 }
 
-#[derive(Clone)]
+#[derive(Clone, Default)]
 struct GeneratedTxn {
     micros: Vec<GeneratedMicro>,
     done: usize,
     began: u64,
-    is_over: bool,
-    is_refused: bool,
+    /// `Ok` or `Fail`, once the store has finished with it.
+    outcome: Option<Kind>,
 }
 
 #[derive(Clone)]
@@ -117,10 +127,9 @@ struct VersionStore {
 }
 
 impl VersionStore {
-    fn read(&self, object: Object, key: i64, until: u64, own: &[i64]) -> Value {
+    fn read(&self, object: Object, key: i64, own: &[i64]) -> Value {
         let written = self.keys.get(&key).into_iter().flatten();
-        let before = written.filter(|(at, _)| *at <= until).map(|(_, it)| *it);
-        let mut values = before.chain(own.iter().copied());
+        let mut values = written.map(|(_, it)| *it).chain(own.iter().copied());
         match object {
             Object::Lists => Value::List(values.map(Value::Int).collect()),
             Object::Registers => values.next_back().into(),
@@ -137,38 +146,16 @@ impl VersionStore {
     }
 }
 
-impl<'a> TxnSim<'a> {
-    fn new(shape: &'a Shape) -> Self {
-        let clients = shape.processes.max(1);
-        TxnSim {
-            shape,
-            store: VersionStore::default(),
-            clients: vec![None; clients as usize],
-            late: Vec::new(),
-            keys: (0..i64::from(shape.keys.max(1)))
-                .map(|key| (key, 0))
-                .collect(),
-            value_last: 0,
-            log: EventLog::new(clients),
-        }
-    }
-
-    fn step(&mut self, number: u32) {
-        let count = self.clients.len() as u32;
-        let (at, choice) = ((number % count) as usize, number / count);
+impl TxnSim<'_> {
+    fn step(&mut self, at: usize, choice: u32) {
         let Some(mut call) = self.clients[at].take() else {
             return self.begin(at, choice);
         };
-        let one_in = self.shape.info_one_in;
-        if one_in != 0 && choice % (2 * one_in) == 2 {
+        if is_lost(self.shape.info_one_in, choice) {
             self.record(at, Kind::Info, &call);
             self.late.push(call);
-        } else if call.is_over || choice % 11 == 1 {
-            let kind = match call.is_over && !call.is_refused {
-                true => Kind::Ok,
-                false => Kind::Fail,
-            };
-            self.record(at, kind, &call);
+        } else if call.outcome.is_some() || choice % 11 == 1 {
+            self.record(at, call.outcome.unwrap_or(Kind::Fail), &call);
         } else {
             self.advance(&mut call);
             self.clients[at] = Some(call);
@@ -180,7 +167,7 @@ impl<'a> TxnSim<'a> {
         if choice % 7 == 1 && !self.late.is_empty() {
             let place = choice as usize % self.late.len();
             let mut call = self.late.swap_remove(place);
-            if !call.is_over {
+            if call.outcome.is_none() {
                 self.advance(&mut call);
                 self.late.push(call);
             }
@@ -199,67 +186,54 @@ impl<'a> TxnSim<'a> {
             rest = rest.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
             let drawn = (rest >> 33) as usize;
             let slot = drawn / 2 % self.keys.len();
-            let mut micro = GeneratedMicro {
-                key: self.keys[slot].0,
-                write: None,
-                seen: Value::Null,
-            };
-            if drawn.is_multiple_of(2) {
-                self.value_last += 1;
-                micro.write = Some(self.value_last);
-                self.count_write(slot);
-            }
-            micro
+            let key = self.keys[slot].0;
+            let write = drawn.is_multiple_of(2).then(|| self.next_write(slot));
+            let seen = Value::Null;
+            GeneratedMicro { key, write, seen }
         });
-        let micros = micros.collect();
         GeneratedTxn {
-            micros,
-            done: 0,
-            began: self.store.now,
-            is_over: false,
-            is_refused: false,
+            micros: micros.collect(),
+            ..GeneratedTxn::default()
         }
     }
 
-    /// Counts a write, and replaces the key after the last one.
-    fn count_write(&mut self, slot: usize) {
+    /// Returns a new value for a write, and replaces the key after its last write.
+    fn next_write(&mut self, slot: usize) -> i64 {
         self.keys[slot].1 += 1;
         if self.keys[slot].1 >= self.shape.writes_per_key {
             self.keys[slot] = (self.keys[slot].0 + self.keys.len() as i64, 0);
         }
+        self.value_last += 1;
+        self.value_last
     }
 
     fn advance(&mut self, call: &mut GeneratedTxn) {
+        let began = call.began;
+        let is_stale =
+            |it: &GeneratedMicro| it.write.is_some() && self.store.is_changed(it.key, began);
         match self.shape.isolation {
             Isolation::StrictSerializable => {
-                self.read_snapshot(call, self.store.now);
+                self.read_snapshot(call);
                 self.commit(call);
             }
-            Isolation::Snapshot | Isolation::SnapshotUnchecked if call.done == 0 => {
-                call.began = self.store.now;
-                self.read_snapshot(call, call.began);
-            }
-            Isolation::Snapshot => {
-                let mut written = call.micros.iter().filter(|micro| micro.write.is_some());
-                call.is_refused = written.any(|it| self.store.is_changed(it.key, call.began));
-                match call.is_refused {
-                    true => call.is_over = true,
-                    false => self.commit(call),
-                }
-            }
-            Isolation::SnapshotUnchecked => self.commit(call),
             Isolation::None => self.perform_next(call),
+            _ if call.done == 0 => self.read_snapshot(call),
+            Isolation::Snapshot if call.micros.iter().any(is_stale) => {
+                call.outcome = Some(Kind::Fail)
+            }
+            Isolation::Snapshot | Isolation::SnapshotUnchecked => self.commit(call),
         }
     }
 
     /// Reads a snapshot, plus the transaction's own writes.
-    fn read_snapshot(&self, call: &mut GeneratedTxn, until: u64) {
+    fn read_snapshot(&self, call: &mut GeneratedTxn) {
+        call.began = self.store.now;
         for at in 0..call.micros.len() {
             let GeneratedMicro { key, write, .. } = call.micros[at];
             let before = call.micros[..at].iter().filter(|micro| micro.key == key);
             let own: Vec<i64> = before.filter_map(|micro| micro.write).collect();
             if write.is_none() {
-                call.micros[at].seen = self.store.read(self.shape.object, key, until, &own);
+                call.micros[at].seen = self.store.read(self.shape.object, key, &own);
             }
         }
         call.done = call.micros.len();
@@ -272,7 +246,7 @@ impl<'a> TxnSim<'a> {
                 self.store.write(micro.key, value);
             }
         }
-        call.is_over = true;
+        call.outcome = Some(Kind::Ok);
     }
 
     fn perform_next(&mut self, call: &mut GeneratedTxn) {
@@ -280,13 +254,10 @@ impl<'a> TxnSim<'a> {
         self.store.now += 1;
         match micro.write {
             Some(value) => self.store.write(micro.key, value),
-            None => {
-                let VersionStore { now, .. } = self.store;
-                micro.seen = self.store.read(self.shape.object, micro.key, now, &[]);
-            }
+            None => micro.seen = self.store.read(self.shape.object, micro.key, &[]),
         }
         call.done += 1;
-        call.is_over = call.done == call.micros.len();
+        call.outcome = (call.done == call.micros.len()).then_some(Kind::Ok);
     }
 
     fn record(&mut self, at: usize, kind: Kind, call: &GeneratedTxn) {
