@@ -33,14 +33,12 @@ impl FaultSpan<'_> {
 /// without those that were skipped.
 pub fn faults(history: &History, until: u64) -> Vec<FaultSpan<'_>> {
     let mut numbered: BTreeMap<u64, Vec<&Event>> = BTreeMap::new();
-    let mut others = JepsenFaults::default();
     for event in history.nemesis() {
-        match event.fault {
-            Some(number) => numbered.entry(number).or_default().push(event),
-            None => others.add_event(event),
+        if let Some(number) = event.fault {
+            numbered.entry(number).or_default().push(event);
         }
     }
-    let mut faults = others.faults;
+    let mut faults = jepsen_faults(history.nemesis().filter(|event| event.fault.is_none()));
     faults.extend(numbered.values().filter_map(|events| numbered_span(events)));
     faults.retain(|fault| fault.first.index <= until);
     faults.sort_by_key(|fault| fault.first.index);
@@ -67,43 +65,39 @@ fn numbered_span<'a>(events: &[&'a Event]) -> Option<FaultSpan<'a>> {
 }
 
 /// Faults without a number, from other nemeses.
-#[derive(Default)]
-struct JepsenFaults<'a> {
-    faults: Vec<FaultSpan<'a>>,
-    /// The latest fault that each name ends.
-    ended_by: BTreeMap<String, usize>,
-    last_name: &'a str,
-}
-
-impl<'a> JepsenFaults<'a> {
-    /// Processes the next event. Jepsen records everything twice: the request, and its completion.
-    fn add_event(&mut self, event: &'a Event) {
-        let is_completion = std::mem::replace(&mut self.last_name, &event.f) == event.f;
-        if let Some(place) = self.ended_by.get(&event.f) {
-            let fault = &mut self.faults[*place];
-            if fault.last.is_none() || is_completion {
-                fault.last = Some(event);
-                return;
-            }
+fn jepsen_faults<'a>(events: impl Iterator<Item = &'a Event>) -> Vec<FaultSpan<'a>> {
+    let mut faults: Vec<FaultSpan<'a>> = Vec::new();
+    // The latest fault that each name ends.
+    let mut ended_by: BTreeMap<String, usize> = BTreeMap::new();
+    let mut last_name = "";
+    for event in events {
+        // Jepsen records everything twice: the request, and its completion.
+        let is_completion = std::mem::replace(&mut last_name, &event.f) == event.f;
+        if let Some(&place) = ended_by.get(&event.f)
+            && (faults[place].last.is_none() || is_completion)
+        {
+            faults[place].last = Some(event);
+            continue;
         }
-        let Some(end) = end_of(&event.f) else {
-            self.faults.push(open_span(event, true));
-            return;
+        let end = end_of(&event.f);
+        let span = FaultSpan {
+            first: event,
+            last: None,
+            is_moment: end.is_none(),
+            words: Vec::from_iter(Some(&event.value).filter(|value| **value != Value::Null)),
         };
-        match self.ended_by.get(&end) {
-            Some(place) if self.faults[*place].last.is_none() => {
-                // The completion has the result.
-                let words = &mut self.faults[*place].words;
-                if words.is_empty() {
-                    *words = open_span(event, false).words;
-                }
-            }
-            _ => {
-                self.ended_by.insert(end, self.faults.len());
-                self.faults.push(open_span(event, false));
+        let begun = end.as_ref().and_then(|end| ended_by.get(end));
+        match begun.filter(|&&place| faults[place].last.is_none()) {
+            // The completion has the result.
+            Some(&place) if faults[place].words.is_empty() => faults[place].words = span.words,
+            Some(_) => {}
+            None => {
+                ended_by.extend(end.map(|end| (end, faults.len())));
+                faults.push(span);
             }
         }
     }
+    faults
 }
 
 /// The name with which Jepsen's nemeses end this fault.
@@ -113,18 +107,6 @@ fn end_of(start: &str) -> Option<String> {
         "kill" => Some("start".to_owned()),
         "pause" => Some("resume".to_owned()),
         other => Some(format!("stop-{}", other.strip_prefix("start-")?)),
-    }
-}
-
-fn open_span(event: &Event, is_moment: bool) -> FaultSpan<'_> {
-    FaultSpan {
-        first: event,
-        last: None,
-        is_moment,
-        words: match &event.value {
-            Value::Null => Vec::new(),
-            value => vec![value],
-        },
     }
 }
 
