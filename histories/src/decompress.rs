@@ -46,13 +46,10 @@ const NOT_TEXT: &[(&[u8], &str)] = &[
 
 const STDIN: [&str; 2] = ["-", "/dev/stdin"];
 
-/// Practically forever.
-const NO_TIMEOUT: Duration = Duration::from_secs(1 << 30);
-
 /// Opens a file, a pipe or standard input. A pipe has a time limit. For a folder of etcd's
 /// robustness tests, reads the operations of all clients.
 pub(crate) fn open(path: &Path, begun: Instant, time: Option<Duration>) -> io::Result<ByteStream> {
-    let time = time.unwrap_or(NO_TIMEOUT);
+    let time = time.unwrap_or(Duration::MAX);
     if STDIN.iter().any(|name| path == Path::new(name)) {
         return open_pipe(read_pipe(io::stdin(), begun, time));
     }
@@ -195,10 +192,8 @@ impl<F: FnMut() -> io::Result<Option<Vec<u8>>>> Read for ChunkReader<F> {
 /// little-endian.
 fn is_utf_16(prefix: &[u8]) -> Option<bool> {
     match prefix {
-        [0xff, 0xfe, ..] => Some(true),
-        [0xfe, 0xff, ..] => Some(false),
-        [first, 0, second, 0, ..] if *first > 0 && *second > 0 => Some(true),
-        [0, first, 0, second, ..] if *first > 0 && *second > 0 => Some(false),
+        [0xff, 0xfe, ..] | [1..=255, 0, 1..=255, 0, ..] => Some(true),
+        [0xfe, 0xff, ..] | [0, 1..=255, 0, 1..=255, ..] => Some(false),
         _ => None,
     }
 }

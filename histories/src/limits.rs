@@ -109,11 +109,9 @@ pub fn describe_time(time: Duration) -> String {
     if time.is_zero() {
         return "0 s".to_owned();
     }
-    format!("{time:?}")
-        .replace("s", " s")
-        .replace("n s", " ns")
-        .replace("m s", " ms")
-        .replace("µ s", " µs")
+    let text = format!("{time:?}");
+    let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
+    format!("{number} {unit}")
 }
 
 /// Shows a size in the largest unit without a fraction, or else in MiB or bytes.

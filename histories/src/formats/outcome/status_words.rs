@@ -100,16 +100,12 @@ pub fn is_about(field: &str, f: &str) -> bool {
     }
 }
 
-fn contains_word(list: &str, text: &str) -> bool {
-    synonyms::words_in(list).any(|(_, part)| text.contains(part))
-}
-
 /// Whether a sentence says that what was looked for is not there.
 fn is_absent(plain: &str) -> bool {
-    let has_part = |what| {
-        synonyms::words_in("absent").any(|(kind, part)| kind == what && plain.contains(part))
-    };
-    synonyms::means("absent", "word", plain) || has_part("part") && !contains_word("way", plain)
+    let has_part = |(kind, part)| kind == "part" && plain.contains(part);
+    let is_about_way = || synonyms::words_in("way").any(|(_, part)| plain.contains(part));
+    synonyms::means("absent", "word", plain)
+        || synonyms::words_in("absent").any(has_part) && !is_about_way()
 }
 
 pub fn is_nothing(text: &str) -> bool {
@@ -128,11 +124,7 @@ fn outcome_word(plain: &str) -> Option<Kind> {
 }
 
 fn kind_of(list: &str) -> Kind {
-    match list {
-        "ok" => Kind::Ok,
-        "fail" => Kind::Fail,
-        _ => Kind::Info,
-    }
+    Kind::named(list).unwrap_or(Kind::Info)
 }
 
 fn http_outcome(number: i64) -> Option<Kind> {
@@ -264,12 +256,11 @@ impl Vocabulary {
         if let Some(kind) = self.user_outcome(text) {
             return Meaning::Outcome(kind);
         }
-        match text {
-            "ok" => return Meaning::Outcome(Kind::Ok),
-            "fail" => return Meaning::Outcome(Kind::Fail),
-            "info" => return Meaning::Outcome(Kind::Info),
-            _ if is_nothing(text) => return Meaning::Nothing,
-            _ => {}
+        if let Some(kind) = Kind::named(text).filter(|kind| *kind != Kind::Invoke) {
+            return Meaning::Outcome(kind);
+        }
+        if is_nothing(text) {
+            return Meaning::Nothing;
         }
         let plain = normalize(text);
         match &*plain {
@@ -315,13 +306,11 @@ impl Vocabulary {
             (StatusKind::Error, Some(false), _) => return Meaning::Nothing,
             (StatusKind::Error, Some(true), _) => return Meaning::Outcome(Kind::Info),
             (StatusKind::Error, ..) => return self.classify_error(value, &text),
-            (StatusKind::Ok | StatusKind::Status, Some(true), None)
-            | (StatusKind::Ok, Some(true), _) => {
-                return Meaning::Outcome(Kind::Ok);
-            }
-            (StatusKind::Ok | StatusKind::Status, Some(false), None)
-            | (StatusKind::Ok, Some(false), _) => {
-                return Meaning::Wrong(Kind::Fail);
+            (StatusKind::Ok, Some(is_ok), _) | (StatusKind::Status, Some(is_ok), None) => {
+                return match is_ok {
+                    true => Meaning::Outcome(Kind::Ok),
+                    false => Meaning::Wrong(Kind::Fail),
+                };
             }
             (StatusKind::Fail, Some(true), _) => Some(Kind::Fail),
             (StatusKind::Info, Some(true), _) => Some(Kind::Info),
@@ -374,21 +363,13 @@ impl Vocabulary {
     ) -> ParseResult<Meaning> {
         let (mut sure, mut wrong, mut error) = (None, None, Meaning::Nothing);
         let (mut is_absent, mut other) = (false, None);
-        for StatusField {
-            kind: source,
-            name,
-            value,
-        } in statuses
-        {
-            match self.classify_field(*source, value) {
+        for StatusField { kind, name, value } in statuses {
+            let is_error = *kind == StatusKind::Error;
+            match self.classify_field(*kind, value) {
                 Meaning::Nothing => {}
-                Meaning::Outcome(kind) if *source == StatusKind::Error => {
-                    error = Meaning::Outcome(kind)
-                }
-                _ if *source == StatusKind::Error && error != Meaning::Nothing => {}
-                Meaning::Unknown | Meaning::Wrong(_) if *source == StatusKind::Error => {
-                    error = Meaning::Unknown
-                }
+                known @ Meaning::Outcome(_) if is_error => error = known,
+                _ if is_error && error != Meaning::Nothing => {}
+                Meaning::Unknown | Meaning::Wrong(_) if is_error => error = Meaning::Unknown,
                 // What leaves a doubt outweighs the rest.
                 Meaning::Outcome(kind) => sure = sure.max(Some(kind)),
                 Meaning::Wrong(kind) => wrong = wrong.max(Some(kind)),
@@ -403,11 +384,10 @@ impl Vocabulary {
             // Nobody knows what an error left.
             (None, Meaning::Unknown) => Meaning::Outcome(Kind::Info),
             (Some(_), Meaning::Unknown) if wrong.is_some() => Meaning::Outcome(Kind::Info),
-            _ if wrong.is_some() => Meaning::Outcome(wrong.unwrap_or(Kind::Fail)),
-            (Some(kind), _) => Meaning::Outcome(kind),
-            (None, _) => match other {
-                None => Meaning::Nothing,
-                Some((name, value)) => {
+            _ => match (wrong.or(sure), other) {
+                (Some(kind), _) => Meaning::Outcome(kind),
+                (None, None) => Meaning::Nothing,
+                (None, Some((name, value))) => {
                     return ask_outcome(place, &format!("`{name}` is"), &value.to_text());
                 }
             },
