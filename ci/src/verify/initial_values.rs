@@ -27,9 +27,8 @@ impl FromStr for InitialArg {
         if text == "unknown" {
             return Ok(InitialArg::Unknown);
         }
-        let value = serde_json::from_str(text).map_err(|error| {
-            format!("expected JSON such as 0, null, \"x\" or {{\"key\":3}}, or unknown: {error}")
-        })?;
+        let expected = r#"expected JSON such as 0, null, "x" or {"key":3}, or unknown"#;
+        let value = serde_json::from_str(text).map_err(|error| format!("{expected}: {error}"))?;
         Ok(InitialArg::Value(value))
     }
 }
@@ -227,9 +226,8 @@ pub fn fill_nil_counts(history: &mut History) {
         Value::Int(initial) => initial,
         _ => 0,
     };
-    let found = |event: &&mut Event| event.kind == Kind::Ok && event.f == "read";
-    for event in history.events.iter_mut().filter(found) {
-        if event.value == Value::Null {
+    for event in &mut history.events {
+        if event.kind == Kind::Ok && event.f == "read" && event.value == Value::Null {
             event.value = Value::Int(initial);
         }
     }
@@ -259,11 +257,10 @@ pub fn apply(history: &mut History, initial: &InitialArg, checker: Checker) -> R
             let mut held = BTreeMap::new();
             for (named, value) in each {
                 let same = keys.iter().filter(|key| key_name(key) == *named);
-                let before = held.len();
-                held.extend(same.map(|key| (Some(key.clone()), value.clone())));
-                if held.len() == before {
+                if same.clone().next().is_none() {
                     return Err(format!("--initial: there is no key {named}"));
                 }
+                held.extend(same.map(|key| (Some(key.clone()), value.clone())));
             }
             held
         }

@@ -17,19 +17,15 @@ pub fn adapt_level(mut case: InputFile, args: &VerifyArgs) -> anyhow::Result<Inp
     if case.history.header.order == Order::Time {
         return Ok(case);
     }
-    let level = match case.judge {
-        Judge::History(Checker::Level(level)) => level,
-        other => {
-            return Err(needs_times(&case, args, other.name(), Level::Serializable));
-        }
+    let Judge::History(Checker::Level(level)) = case.judge else {
+        let name = case.judge.name();
+        return Err(needs_times(&case, args, name, Level::Serializable));
     };
     let kept = session_level(level);
     case.judge = Judge::History(Checker::Level(kept));
     match (&args.level, level.keeps_to) {
         (None, _) => case.history.because = Some(NO_TIMES.to_owned()),
-        (Some(_), ExtraOrder::Time) => {
-            return Err(needs_times(&case, args, level.name(), level));
-        }
+        (Some(_), ExtraOrder::Time) => return Err(needs_times(&case, args, level.name(), level)),
         (Some(_), ExtraOrder::Sessions) => {}
         (Some(_), ExtraOrder::Nothing) => {
             case.history.warning = Some(format!(

@@ -1,6 +1,5 @@
 //! `verify RUN --trace`: checks the nodes against their machine; see [`tribunal_runtime::trace`].
 
-use std::fmt::Write;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
@@ -117,14 +116,11 @@ fn table(files: &[TraceReport]) -> String {
     for row in files {
         let name = row.file.display();
         if let Some(violation) = &row.witness {
-            let _ = writeln!(
-                text,
-                "\n{name}: {} and its runtime disagree: {violation}",
-                row.system
-            );
+            let system = &row.system;
+            text += &format!("\n{name}: {system} and its runtime disagree: {violation}\n");
         }
         if let Some(reason) = &row.reason {
-            let _ = writeln!(text, "\n{name}: unknown: {reason}");
+            text += &format!("\n{name}: unknown: {reason}\n");
         }
     }
     text

@@ -28,22 +28,17 @@ pub fn read(
         return Ok(None);
     }
     let read = transactions::read(path, args.from, &args.read_options()).map_err(read_error)?;
-    let Some(transactions::TransactionFile {
-        header,
-        format,
-        transactions,
-    }) = read.filter(|plain| !plain.transactions.txns.is_empty())
-    else {
+    let Some(read) = read.filter(|read| !read.transactions.txns.is_empty()) else {
         return Ok(None);
     };
-    let mut history = History::new(header, Vec::new());
-    if format != Format::Jsonl {
+    let mut history = History::new(read.header, Vec::new());
+    if read.format != Format::Jsonl {
         history.because = Some("its operations are lists of micro-operations".to_owned());
     }
     let judge = judge_for(checker, &mut history, path, again)?;
     let is_level = matches!(judge, Judge::History(Checker::Level(_)));
     Ok(is_level.then(|| InputFile {
-        transactions: Some(transactions),
-        ..InputFile::new(file, history, format, judge)
+        transactions: Some(read.transactions),
+        ..InputFile::new(file, history, read.format, judge)
     }))
 }
