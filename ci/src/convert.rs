@@ -1,5 +1,6 @@
 //! `tribunal convert`: a history in another format.
 
+use std::collections::BTreeSet;
 use std::fs::OpenOptions;
 use std::io::{self, BufWriter, ErrorKind};
 use std::path::PathBuf;
@@ -66,6 +67,15 @@ pub fn run(args: ConvertArgs, format: OutputFormat) -> anyhow::Result<Conclusion
     if !history.left_out.is_empty() {
         let names = history.left_out.join("`, `");
         eprintln!("note: left out the unknown fields `{names}`");
+    }
+    let topics: BTreeSet<&str> = history.questions.iter().map(|it| &*it.topic).collect();
+    for topic in topics {
+        eprintln!(
+            "warning: a verdict may depend on {topic}; `verify` asks only about the original file"
+        );
+    }
+    if !history.final_reads().is_empty() {
+        eprintln!("warning: the new file does not say which reads are final");
     }
     let found_nothing = |event: &Event| event.kind == Kind::Ok && event.value == Value::Null;
     let mut reads = (history.events.iter()).filter(|it| it.f == "read" || it.f == "get");

@@ -511,7 +511,8 @@ impl VerifyArgs {
             args: VerifyArgs,
         }
         let words = ["verify", "-"].map(str::to_owned);
-        let words = words.into_iter().chain(shell_words(flags));
+        let typed = shell_words(flags).into_iter().filter(|it| !it.is_empty());
+        let words = words.into_iter().chain(typed);
         let more = Line::try_parse_from(words).ok()?.args;
         Some(VerifyArgs {
             spec: more.spec.or(self.spec.clone()),

@@ -161,6 +161,7 @@ pub(crate) fn split_whole_store(history: &mut History) -> Result<(), HistoryErro
             false,
         ))
     })?;
+    history.says_nothing = true;
     history.warning =
         Some("operations on all keys were checked key by key, not as one step".to_owned());
     Ok(())

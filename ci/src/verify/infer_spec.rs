@@ -41,6 +41,11 @@ pub fn infer_judge(history: &mut History, path: &Path, again: &str) -> anyhow::R
     }
     let functions: BTreeSet<String> = client_events(history).map(|it| it.f.clone()).collect();
     let names = joined(&functions, ", ");
+    let are_sums = !client_events(history).any(|it| matches!(it.value, Value::List(_)));
+    let counter = Checker::Order(Spec::Counter);
+    if are_sums && has_operations(&counter, &functions) && !history.final_reads().is_empty() {
+        return Ok(Judge::History(counter));
+    }
     let has_tokens = client_events(history).any(|it| matches!(it.value, Value::Int(_)));
     // Only some locks give out tokens, and a semaphore never does.
     let is_lock = |checker: &Checker| match checker {

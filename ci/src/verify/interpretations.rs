@@ -303,7 +303,7 @@ pub fn compare(
     // Each answer is combined with the usual answers to earlier questions, and with all to later ones.
     while let Some(question) = questions.pop() {
         let earlier = joined(questions.iter().filter_map(|it| it.answers.first()), " ");
-        let base = args.with_flags(&earlier)?;
+        let base = args.with_flags(&earlier).unwrap_or_else(|| args.clone());
         let others = question.answers.get(1..).unwrap_or_default();
         let mut results = explorer.try_each(&base, others).unwrap_or_default();
         let usual: Vec<_> = readings.iter().map(|it| it.verdict).collect();

@@ -106,11 +106,11 @@ pub fn files(files: &[FileReport]) -> String {
                 "checked as {spec}, because {because}; choose another with {flag}"
             ));
         }
-        if !file.left_out.is_empty() {
+        if !file.left_out.is_empty() && file.readings.is_empty() {
             let names = file.left_out.join("`, `");
             note(format!(
-                "the fields `{names}` are unknown and were ignored; --field NAME=WHAT says what one \
-                 means: client, key, value, …"
+                "the fields `{names}` are unknown and were ignored, because they seem harmless; \
+                 --field NAME=WHAT says what one means: client, key, value, …"
             ));
         }
         let differs = file.recorded.as_ref().and_then(|it| it.differs.as_ref());

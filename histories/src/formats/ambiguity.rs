@@ -128,7 +128,16 @@ pub(super) fn ask_for_times(place: Position, fields: &IgnoredFields) -> ParseRes
     let both = |[one, other]: [_; 2]| vec![(names[one], "start"), (names[other], "end")];
     let answers: Vec<_> = match names[..] {
         [] => return Ok(()),
-        [one] => ["start", "end", "instant"].map(|it| vec![(one, it)]).into(),
+        [one] => {
+            let question = format!(
+                "operations have one time; is `{one}` their start, their end, or both (instant)?"
+            );
+            return ask_fields(
+                place,
+                &question,
+                &["start", "end", "instant"].map(|it| vec![(one, it)]),
+            );
+        }
         _ => (1..names.len().min(5))
             .flat_map(|at| [[at - 1, at], [at, at - 1]])
             .map(both)

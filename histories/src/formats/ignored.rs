@@ -157,8 +157,9 @@ impl<'a> FieldProfile<'a> {
         is_constant.then_some(values.len())
     }
 
-    fn is_per_operation(&self) -> bool {
-        let is_repeated = self.column.cells.len() > 1 || self.ops.len() == 1;
+    /// A single value shows nothing, unless `is_one_enough`.
+    fn is_per_operation(&self, is_one_enough: bool) -> bool {
+        let is_repeated = self.column.cells.len() > 1 || self.ops.len() == 1 || is_one_enough;
         self.is_regular && is_repeated && self.constant_in(|it| &it.f).is_some()
     }
 
@@ -280,13 +281,15 @@ impl<'a> FieldProfile<'a> {
         let field = |meaning| field_flags([(column.name, meaning)]);
         let outcome =
             |value: &str, kind| shell_flag("--outcome", format!("{}:{value}={kind}", column.name));
-        let is_label = self.is_per_operation();
+        let is_answer = column.name.contains("answer");
+        let is_label = self.is_per_operation(is_answer && is_valid);
         let is_open = !(is_label
             || self.is_per_client_or_key()
             || self.is_id()
             || self.is_clock()
             || self.is_duration());
         let is_option = is_label && self.is_option();
+        let updates = || cells().filter(|(op, _)| !op.is_query);
         let mut flags = Vec::new();
 
         let is_on_begin = |op: &CompletedOp| {
@@ -299,6 +302,7 @@ impl<'a> FieldProfile<'a> {
                     .any(|it| it.0 == column.name)
         };
         if !is_label
+            && !is_answer
             && column.has_names()
             && column.repeats()
             && self.is_everywhere
@@ -307,9 +311,15 @@ impl<'a> FieldProfile<'a> {
             // A tenant has several clients; another name for the client is not a part of the key.
             let is_shared = self.constant_in(|it| it.client) != Some(column.values.len());
             let is_implied = self.constant_in(|it| &it.key).is_some();
+            // A version belongs to one write.
+            let mut seen = HashSet::new();
+            let mut is_reused =
+                || !updates().all(|(op, value)| seen.insert((&op.begin.key, value)));
             let may_be = match has_keys {
                 _ if is_open => true,
-                true => is_shared && !is_implied && self.keeps_data_apart() == Some(true),
+                true => {
+                    is_shared && !is_implied && is_reused() && self.keeps_data_apart() == Some(true)
+                }
                 false => !is_valid && self.keeps_data_apart() != Some(false),
             };
             flags.extend(may_be.then(|| field("key")));
@@ -333,7 +343,6 @@ impl<'a> FieldProfile<'a> {
             return (!flags.is_empty()).then_some((flags, false));
         }
 
-        let updates = || cells().filter(|(op, _)| !op.is_query);
         let written: HashSet<&Value> = self.ops.iter().filter_map(CompletedOp::written).collect();
         if !self.is_on_queries && column.all(|it| written.contains(it)) {
             let f = &cells().next()?.0.begin.f;
@@ -361,12 +370,8 @@ impl<'a> FieldProfile<'a> {
         if column.values.len() > VALUES_MAX && (self.is_on_queries || !is_count) {
             flags.push(outcome("*", "info"));
         } else if self.is_on_queries || !is_count && !(is_option && !self.is_switch()) {
-            flags.extend(
-                column
-                    .values
-                    .iter()
-                    .map(|it| outcome(&it.to_text(), "info")),
-            );
+            let others = column.values.iter().filter(|it| !is_no(it));
+            flags.extend(others.map(|it| outcome(&it.to_text(), "info")));
         }
         // A condition only makes writes stricter, but an option may let several clients hold a lock.
         let is_write = |f: &str| f == "txn" || canonical_name(KV, f).is_some();
@@ -476,7 +481,8 @@ pub(super) fn add_questions(pairs: &PairedRecords, meanings: &Meanings, history:
         }
         let names: Vec<String> = open.iter().map(|(it, _)| it.describe()).collect();
         let topic = format!(
-            "the meaning of {}; `none` says that a field changes nothing",
+            "the meaning of {} (none: it changes nothing; fail: such calls had no effect; info: they \
+             may have had none)",
             names.join(", ")
         );
         let is_open_ended = open

@@ -176,6 +176,14 @@ impl AnswerStyle {
         it
     }
 
+    fn ignore(&mut self, fields: impl IntoIterator<Item = (String, Value)>) {
+        let fields = fields
+            .into_iter()
+            .filter(|it| !Field::named(&it.0).is_some_and(Field::is_inert));
+        self.ignored
+            .extend(fields.map(|(name, value)| (format!("answer.{name}"), value)));
+    }
+
     fn add_written(&mut self, value: &Value) {
         match value {
             Value::Null => {}
@@ -336,7 +344,9 @@ impl AnswerStyle {
             };
             self.value_field = self.value_field.take().or(wrapped.name);
             *answer = wrapped.value;
-            self.ignored.extend(wrapped.others);
+            // A read that also returns a version or a date is still a read.
+            let counts = |it: &(_, Value)| !is_query || matches!(it.1, Value::Bool(_));
+            self.ignore(wrapped.others.into_iter().filter(counts));
             return match answer {
                 Value::Map(_) | Value::Text(_) => {
                     self.unwrap_answer(f, is_query, answer, place, words)
@@ -438,7 +448,8 @@ impl AnswerStyle {
                 {
                     self.has_append_numbers |= f == "append" && matches!(answer, Value::Int(_));
                     match answer {
-                        Value::Map(fields) => self.ignored.extend(fields),
+                        Value::Map(fields) => self.ignore(fields),
+                        Value::Text(text) if text.is_empty() => {}
                         answer => self.ignored.push((format!("{f}.answer"), answer)),
                     }
                 }

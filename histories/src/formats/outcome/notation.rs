@@ -52,10 +52,11 @@ struct WrittenValues<'a> {
 }
 
 impl WrittenValues<'_> {
-    /// Whether an answer was written, or has an element that was.
+    /// Whether an answer was written, or has a part that was.
     fn explain(&self, answer: &Value) -> bool {
-        let mut elements = answer.as_list().unwrap_or_default().iter();
-        self.values.contains(answer) || elements.any(|it| self.values.contains(it))
+        let fields = answer.as_map().into_iter().flat_map(|it| it.values());
+        let mut parts = fields.chain(answer.as_list().unwrap_or_default());
+        self.values.contains(answer) || parts.any(|it| self.explain(it))
     }
 
     /// An answer, or its elements, in the notation of the writes.
