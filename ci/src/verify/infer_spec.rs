@@ -194,7 +194,7 @@ fn no_spec_error(
     answers.extend((unknown.len() < functions.len()).then(|| flags(&|_| "none".to_owned())));
     let hint = match near {
         Some(near) => format!("did you mean `{near}`?"),
-        None => "--op says what it does, such as read, write or enqueue; `none` leaves it out"
+        None => "--op says what it does, such as read, write or enqueue; `none` leaves it out."
             .to_owned(),
     };
     propose(

@@ -170,6 +170,9 @@ fn prepend(flags: &str, readings: &mut [FlagVerdict]) {
 /// Each way on a line that can be typed. Of many, the first few with each verdict.
 fn command_lines(file: &Path, args: &VerifyArgs, readings: &[FlagVerdict]) -> String {
     let again = format!("{}{}", show::command(file), args.to_flags());
+    let is_doubt = |it: &&FlagVerdict| readings.len() > LINES_MAX && it.flags.contains("=info");
+    let (doubts, mut readings): (Vec<_>, Vec<_>) = readings.iter().partition(is_doubt);
+    readings.extend(doubts);
     let is_early = |(at, it): &(usize, &FlagVerdict)| {
         let same = readings[..*at]
             .iter()
@@ -189,7 +192,12 @@ fn command_lines(file: &Path, args: &VerifyArgs, readings: &[FlagVerdict]) -> St
             .unwrap_or_default();
         format!("\n  {verdict:<8} {again} {}", reading.flags)
     };
-    let shown = readings.iter().enumerate().filter(is_early).take(LINES_MAX);
+    let shown = readings
+        .iter()
+        .copied()
+        .enumerate()
+        .filter(is_early)
+        .take(LINES_MAX);
     shown
         .filter(|(_, it)| !it.flags.is_empty())
         .map(line)
@@ -232,7 +240,17 @@ pub fn try_answers(
         .then(|| explorer.best_report(args, results))
         .flatten()
     else {
-        return Err(usage(question.text + &command_lines(file, args, &readings)));
+        let has_more = readings
+            .iter()
+            .any(|it| !question.flags.contains(&it.flags));
+        let more = if has_more {
+            " Each line also answers the questions that would follow."
+        } else {
+            ""
+        };
+        return Err(usage(
+            question.text + more + &command_lines(file, args, &readings),
+        ));
     };
     // The file is named beside it.
     let asked = question

@@ -9,49 +9,66 @@ use std::io::{self, BufRead, BufReader, Cursor, Read};
 
 use super::fields::Field;
 use super::source::TEXT_MAX;
-use super::{SNIFF_BYTES, detect_format};
+use super::{SNIFF_BYTES, detect_format, table};
 use crate::{decompress, synonyms};
 
 /// The text in the envelope of a line, if it has one.
 fn contents(line: &str) -> Option<Cow<'_, str>> {
-    if line.starts_with('{') {
-        let fields: BTreeMap<String, serde_json::Value> = serde_json::from_str(line).ok()?;
-        let is_op = |name: &String| Field::named(name) == Some(Field::Op);
-        let mut texts = fields
-            .iter()
-            .filter(|(name, _)| synonyms::matches("envelope", "field", name));
-        let text = texts
-            .find_map(|(_, text)| text.as_str())
-            .filter(|_| !fields.keys().any(is_op))?;
-        return Some(text.trim_end().replace('\n', " ").into());
+    if !line.starts_with('{') {
+        return after_prefix(line).map(|rest| after_prefix(rest).unwrap_or(rest).into());
+    }
+    let fields: BTreeMap<String, serde_json::Value> = serde_json::from_str(line).ok()?;
+    let is_op = fields
+        .keys()
+        .any(|name| Field::named(name) == Some(Field::Op));
+    let mut texts = fields
+        .iter()
+        .filter(|it| !is_op && synonyms::matches("envelope", "field", it.0));
+    let text = texts.find_map(|(_, text)| text.as_str())?;
+    Some(text.trim_end().replace('\n', " ").into())
+}
+
+fn after_prefix(line: &str) -> Option<&str> {
+    // Before an object, a prefix may be anything but JSON: a time and a level, say.
+    let (before, object) = line.split_at(line.find(" {").unwrap_or(line.len()));
+    let is_json =
+        before.contains(['{', '"']) || before.matches('[').count() != before.matches(']').count();
+    if object.ends_with('}')
+        && !is_json
+        && !before.trim().is_empty()
+        && !before.contains(" :")
+        && !before.contains("\t:")
+    {
+        return Some(&object[1..]);
     }
     let (name, rest) = line.split_once(' ')?;
-    if name.starts_with('[') && name.ends_with(']') && name.contains('/') && !name.contains('{') {
-        return Some(rest.into());
-    }
-    // A table has more bars, and a single word before the first.
-    let is_table = rest.matches('|').count() > 1 && !rest.contains('{');
-    let after_bar = rest.trim_start().strip_prefix('|').filter(|_| !is_table);
-    // A time and a level, say.
-    let record = line
-        .find("{\"")
-        .filter(|at| line.trim_end().ends_with('}') && line[..*at].ends_with(' '));
-    let record =
-        record.filter(|at| !line[..*at].contains(['[', '"', '\t', ';']) && !name.ends_with(','));
-    after_bar
-        .or(record.map(|at| &line[at..]).filter(|_| !name.is_empty()))
-        .map(|it| it.trim_start().into())
+    let is_pod = name.starts_with('[') && name.ends_with(']') && name.contains('/');
+    let after_bar = rest
+        .trim_start()
+        .strip_prefix("| ")
+        .filter(|it| !it.contains('|'));
+    after_bar.or(is_pod.then_some(rest))
 }
 
 /// What the envelopes at the beginning of a file contain, if they contain records.
 fn sniff(start: &[u8]) -> Option<String> {
     let start = String::from_utf8_lossy(start);
-    let inner: Vec<Cow<str>> = start.lines().filter_map(contents).collect();
     // Jepsen's log has many lines before its first operation.
-    let is_jepsens = start.contains("\"logger_name\":") && start.contains("\"jepsen");
-    let has_records = is_jepsens || inner.iter().any(|line| detect_format(line).is_some());
-    let text = inner.join("\n") + if is_jepsens { "\n0 :invoke" } else { "" };
-    (has_records && inner.len() * 2 >= start.lines().count()).then_some(text)
+    if start.starts_with('{') && start.contains("\"logger_name\":") && start.contains("\"jepsen") {
+        return Some("0 :invoke".to_owned());
+    }
+    let (inner, bare): (Vec<_>, Vec<_>) = start
+        .lines()
+        .map(|it| (contents(it), it))
+        .partition(|it| it.0.is_some());
+    let is_table = bare
+        .iter()
+        .any(|(_, line)| table::find_separator(line).is_some());
+    let inner: Vec<Cow<str>> = inner.into_iter().filter_map(|it| it.0).collect();
+    let first = inner
+        .iter()
+        .position(|line| detect_format(line).is_some())?;
+    (inner.len() >= bare.len() && !is_table).then(|| inner[first..].join("\n"))
 }
 
 /// The beginning of a file without its envelopes.
@@ -72,10 +89,7 @@ pub(super) fn unwrap<'a>(
     let lines = UnwrappedLines {
         source: BufReader::new(whole),
         line: Cursor::default(),
-        has_objects: inner
-            .lines()
-            .find(|line| detect_format(line).is_some())
-            .is_some_and(|it| it.starts_with('{')),
+        has_objects: inner.starts_with('{'),
     };
     let note = "each line was taken out of the prefix or the record that a logger put around it";
     Ok((Box::new(lines), Some(note.to_owned())))

@@ -256,6 +256,7 @@ pub(super) struct RecordSet {
     /// The field with the ids of requests, and the one with the answers.
     pub(super) request: Option<String>,
     pub(super) result: Option<String>,
+    pub(super) client_field: Option<String>,
     /// Names of operations that say nothing, and where the first stands.
     unclear: Vec<String>,
     first_unclear: Option<Position>,
@@ -309,6 +310,7 @@ impl RecordSet {
                 Field::Client if client.is_none() || name == "process" => {
                     let parsed = self.parse_client(field.place, field.value, name)?;
                     client = parsed.or(client);
+                    self.client_field.get_or_insert_with(|| name.to_owned());
                 }
                 Field::Type if name == "type" || typed.part.is_none() && typed.word.is_none() => {
                     match field.value {

@@ -481,7 +481,7 @@ pub(super) fn add_questions(pairs: &PairedRecords, meanings: &Meanings, history:
         }
         let names: Vec<String> = open.iter().map(|(it, _)| it.describe()).collect();
         let topic = format!(
-            "the meaning of {} (none: it changes nothing; fail: such calls had no effect; info: they \
+            "the meaning of {}, which Tribunal does not know (none: it changes nothing; fail: such calls had no effect; info: they \
              may have had none)",
             names.join(", ")
         );

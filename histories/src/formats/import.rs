@@ -83,7 +83,7 @@ pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
             .extend(begin.map(|it| (it.place.line, event_time(it.begin))));
     }
     if pairs.are_whole {
-        check_times(&mut pairs.records, meanings.drops_duplicates, &mut history);
+        check_times(&mut pairs.records, &parsed, &mut history);
     }
     let (records, are_whole) = (pairs.records, pairs.are_whole);
     let sessions = match are_whole {
@@ -104,7 +104,8 @@ pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
 }
 
 /// Looks for lines that were collected twice, and for times that order too little.
-fn check_times(records: &mut Vec<OpRecord>, drops_duplicates: Option<bool>, history: &mut History) {
+fn check_times(records: &mut Vec<OpRecord>, parsed: &RecordSet, history: &mut History) {
+    let (meanings, coarseness) = (&parsed.words.meanings, times::coarseness(records));
     let mut seen = HashSet::new();
     let is_new = records.iter().map(|it| {
         let (ignored, request) = (&it.extras().ignored, &it.extras().request);
@@ -112,7 +113,7 @@ fn check_times(records: &mut Vec<OpRecord>, drops_duplicates: Option<bool>, hist
         seen.insert((it.client, it.begin, it.end, it.kind, data))
     });
     let is_new: Vec<bool> = is_new.collect();
-    match (is_new.iter().position(|it| !it), drops_duplicates) {
+    match (is_new.iter().position(|it| !it), meanings.drops_duplicates) {
         (Some(_), Some(true)) => {
             let mut is_new = is_new.into_iter();
             records.retain(|_| is_new.next() == Some(true));
@@ -124,17 +125,35 @@ fn check_times(records: &mut Vec<OpRecord>, drops_duplicates: Option<bool>, hist
                 records[first].place.line
             );
             let answers = ["--duplicates keep", "--duplicates drop"];
-            history.questions.push(OpenQuestion::new(topic, answers));
+            // With a coarse clock, equal lines are common.
+            let if_valid = coarseness.as_ref().map(|_| false);
+            history.questions.push(OpenQuestion {
+                if_valid,
+                ..OpenQuestion::new(topic, answers)
+            });
         }
         _ => {}
     }
-    match times::coarseness(records) {
-        Some((how, true)) => {
-            let topic = format!("the order of the operations: {how}");
-            let question = OpenQuestion::new(topic, [""; 0]);
-            history.questions.push(question.limited_to(true, true));
-        }
-        coarse => history.warning = coarse.map(|(how, _)| how),
+    let Some((how, is_useless)) = coarseness else {
+        return;
+    };
+    let question = OpenQuestion::new(format!("the order of the operations: {how}"), [""; 0]);
+    history
+        .questions
+        .extend(is_useless.then(|| question.limited_to(true, true)));
+    history.warning = (!is_useless).then_some(how);
+    // Events have one order, so the order within each client also orders those of different clients.
+    if let Some(name) = parsed
+        .client_field
+        .as_ref()
+        .filter(|it| meanings.field(it) != Some("session"))
+    {
+        let topic = "whether operations with equal times took turns in the order of each client (session), \
+                     or may have had any order (none)";
+        let answers = ["session", "none"].map(|it| ambiguity::field_flags([(&**name, it)]));
+        history
+            .questions
+            .push(OpenQuestion::new(topic, answers).limited_to(false, false));
     }
 }
 
