@@ -29,12 +29,13 @@ fn contents(line: &str) -> Option<Cow<'_, str>> {
 }
 
 fn after_prefix(line: &str) -> Option<&str> {
-    // Before an object, a prefix may be anything but JSON: a time and a level, say.
+    // Before an object, a prefix may be anything but JSON or EDN: a time and a level, say.
     let (before, object) = line.split_at(line.find(" {").unwrap_or(line.len()));
-    let is_json =
-        before.contains(['{', '"']) || before.matches('[').count() != before.matches(']').count();
+    let is_data = before.trim_start().starts_with([';', '#', '('])
+        || before.contains(['{', '"'])
+        || before.matches('[').count() != before.matches(']').count();
     if object.ends_with('}')
-        && !is_json
+        && !is_data
         && !before.trim().is_empty()
         && !before.contains(" :")
         && !before.contains("\t:")

@@ -424,7 +424,7 @@ mod tests {
         assert!(milliseconds[0] > milliseconds[1], "{milliseconds:?}");
         let microseconds = settled(&["1700000000000001", "1700000000000000.5"]);
         assert!(microseconds[0] > microseconds[1], "{microseconds:?}");
-        let moments = settled(&["2026-12-20T03:14:51Z", "2026-12-20 03:14:50,5"]);
+        let moments = settled(&["2026-12-20T03:14:51Z", "2026-12-20 03:14:50,5 UTC"]);
         assert!(moments[0] > moments[1], "{moments:?}");
         assert_eq!(settled(&["noon"]), [0; 0]);
         assert_eq!(settled(&["-30", "-5", "2"]), [0, 25, 32]);
