@@ -682,8 +682,8 @@ fn what_is_wrong_with_an_operation_is_told_with_its_place() {
     );
     let of_json = |text, expected| refused(Format::Json, text, expected);
     of_json(
-        r#"[{"process":0,"type":"invoke","f":"write","value":1e3}]"#,
-        &expect!["h:1:51: expected a whole number of 64 bits, found 1e3"],
+        r#"[{"process":0,"type":"invoke","f":"write","value":1e30}]"#,
+        &expect!["h:1:51: expected a whole number of 64 bits, found 1e30"],
     );
     of_json(
         r#"[{"process":0,"type":"invoke","f":"read"} {}]"#,

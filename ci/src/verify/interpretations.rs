@@ -79,8 +79,13 @@ impl Explorer<'_> {
         let has_time = args
             .tried_since
             .is_none_or(|since| since.elapsed() < args.time());
+        let depth_max = if flags.contains("=info") {
+            4
+        } else {
+            ANSWERS_MAX
+        };
         let can_try =
-            has_time && args.tried < ANSWERS_MAX && (is_about_values || can_reread(self.file));
+            has_time && args.tried < depth_max && (is_about_values || can_reread(self.file));
         let mut args = args.with_flags(flags).filter(|_| can_try);
         if let Some(args) = args.as_mut().filter(|_| flags.contains("=info")) {
             args.timeout = Some(Time(args.time().min(DOUBT_TIMEOUT)));
@@ -93,7 +98,9 @@ impl Explorer<'_> {
             Some((args, Err(ref error)))
                 if let Some(next) = error.downcast_ref::<FileQuestion>() =>
             {
-                let results = self.try_each(args, &next.flags)?;
+                // An answer that cannot be typed, such as one with a line break, leaves the same question.
+                let is_new = !next.flags.iter().any(|it| it == flags);
+                let results = self.try_each(args, if is_new { &next.flags } else { &[] })?;
                 readings.extend(results.into_iter().flat_map(|(_, it)| it.readings));
             }
             _ => {}

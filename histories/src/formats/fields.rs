@@ -65,6 +65,8 @@ pub(super) enum Field {
     Duration,
     /// When it was, of which nobody says whether it began or ended then.
     Time,
+    /// The day of times that have none.
+    Date,
     /// Which one it is of those in a table.
     Id,
     /// The same for a request and its retries.
@@ -335,6 +337,7 @@ impl RecordSet {
                 Field::Duration => {
                     fields.add(role, meanings.field(name).unwrap_or(name), field.value)
                 }
+                Field::Unknown => fields.add_unknown(name.into(), field.value),
                 Field::Instant => {
                     fields.add(Field::Start, name, field.value.clone());
                     fields.add(Field::End, name, field.value);
@@ -632,7 +635,13 @@ impl RecordSet {
         let place = record.place;
         if record.part != Whole {
             // Events are in the order of the file, so they need no times.
+            // Jepsen writes -1 if it has none.
             let time = fields.take(Field::Time).unwrap_or_default();
+            let time = if time == Value::Int(-1) {
+                0.into()
+            } else {
+                time
+            };
             record.begin = self.clock.read(&time, place).ok().flatten();
             return Ok(());
         }
@@ -656,9 +665,6 @@ impl RecordSet {
             .filter(|it| it.value != Value::Null);
         match (record.begin, record.end, duration) {
             (None, None, _) => return Err(missing_field(place, "start", "a number")),
-            (Some(begin), Some(end), _) if end < begin => {
-                return Err(place.expected("an end that is not before the start"));
-            }
             (Some(_), Some(_), _) | (.., None) => {}
             // A `responseTime` may be the time of the response.
             (Some(begin), _, Some(it))

@@ -181,6 +181,7 @@ impl<'a> FieldProfile<'a> {
         let repeats = if self.is_switch() { 8 } else { 1 };
         let groups = [
             self.constant_in(|it| it.client),
+            self.constant_in(|it| (&it.f, &it.key)),
             self.constant_in(|it| &it.key),
         ];
         let is_shown = |groups: &usize| groups + repeats <= self.column.cells.len();
@@ -288,7 +289,12 @@ impl<'a> FieldProfile<'a> {
             || self.is_id()
             || self.is_clock()
             || self.is_duration());
-        let is_option = is_label && self.is_option();
+        let is_write = |f: &str| f == "txn" || canonical_name(KV, f).is_some();
+        let are_writes = cells().all(|(op, _)| op.is_query || is_write(&op.begin.f));
+        // A deadline grows with time, and so may a priority.
+        let is_deadline =
+            !are_writes || column.all(|it| parse_time(it) > Some(100_000_000_000_000));
+        let is_option = (is_label || is_deadline && !is_answer && !is_open) && self.is_option();
         let updates = || cells().filter(|(op, _)| !op.is_query);
         let mut flags = Vec::new();
 
@@ -367,16 +373,15 @@ impl<'a> FieldProfile<'a> {
         );
         // A count on an update is a version or a limit, and does not say that the update was refused.
         let is_count = column.all(|it| matches!(it, Value::Int(1..100)));
-        if column.values.len() > VALUES_MAX && (self.is_on_queries || !is_count) {
+        let may_refuse = self.is_on_queries || !is_count && (!is_option || self.is_switch());
+        if may_refuse && column.values.len() > VALUES_MAX {
             flags.push(outcome("*", "info"));
-        } else if self.is_on_queries || !is_count && !(is_option && !self.is_switch()) {
+        } else if may_refuse {
             let others = column.values.iter().filter(|it| !is_no(it));
             flags.extend(others.map(|it| outcome(&it.to_text(), "info")));
         }
         // A condition only makes writes stricter, but an option may let several clients hold a lock.
-        let is_write = |f: &str| f == "txn" || canonical_name(KV, f).is_some();
-        let is_open_ended = !updates().all(|(op, _)| is_write(&op.begin.f));
-        (is_open_ended || !flags.is_empty()).then_some((flags, is_open_ended))
+        (!are_writes || !flags.is_empty()).then_some((flags, !are_writes))
     }
 }
 
@@ -399,10 +404,12 @@ pub(super) fn add_questions(pairs: &PairedRecords, meanings: &Meanings, history:
     if history.left_out.is_empty() {
         return;
     }
+    let has_times = records.iter().all(|it| it.begin.is_some());
     let completed = |(at, (end, begun)): (usize, (_, &Option<usize>))| {
         let (begin, end): (&OpRecord, &OpRecord) = (&records[(*begun)?], end);
         let span = match end.part {
-            End => [(*begun)? as RawTime, at as RawTime],
+            End if !has_times => [(*begun)? as RawTime, at as RawTime],
+            End => [begin.begin?, end.begin?],
             _ => [end.begin?, end.end.or(end.begin)?],
         };
         let is_query = is_query(&begin.f);
@@ -480,9 +487,12 @@ pub(super) fn add_questions(pairs: &PairedRecords, meanings: &Meanings, history:
             history.may_be_keys = keys.iter().map(|it| (*it).to_owned()).collect();
         }
         let names: Vec<String> = open.iter().map(|(it, _)| it.describe()).collect();
+        let hint = match is_valid {
+            true => "a condition on an update may hide a violation",
+            false => "fail: such calls had no effect; info: they may have had none",
+        };
         let topic = format!(
-            "the meaning of {}, which Tribunal does not know (none: it changes nothing; fail: such calls had no effect; info: they \
-             may have had none)",
+            "the meaning of {} (none: it changes nothing; {hint})",
             names.join(", ")
         );
         let is_open_ended = open

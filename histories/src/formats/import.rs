@@ -108,8 +108,7 @@ fn check_times(records: &mut Vec<OpRecord>, parsed: &RecordSet, history: &mut Hi
     let (meanings, coarseness) = (&parsed.words.meanings, times::coarseness(records));
     let mut seen = HashSet::new();
     let is_new = records.iter().map(|it| {
-        let (ignored, request) = (&it.extras().ignored, &it.extras().request);
-        let data = (&it.f, &it.key, &it.value, &it.answer, ignored, request);
+        let data = (&it.f, &it.key, &it.value, &it.answer, &it.extras().request);
         seen.insert((it.client, it.begin, it.end, it.kind, data))
     });
     let is_new: Vec<bool> = is_new.collect();

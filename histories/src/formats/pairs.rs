@@ -88,8 +88,15 @@ impl PairedRecords {
     /// those that cannot be meant.
     fn resolve_times(&mut self, parsed: &RecordSet) -> ParseResult<()> {
         let records = &mut self.records;
+        let midnight = parsed.clock.pass_midnight(records)?;
         let unit_of_durations = times::apply_durations(records, &parsed.clock)?;
         parsed.clock.normalize(records);
+        if let Some(wrong) = records
+            .iter()
+            .find(|it| it.end.is_some() && it.end < it.begin)
+        {
+            return Err(wrong.place.expected("an end that is not before the start"));
+        }
         if let [first, _, ..] = &**records
             && records.iter().all(|it| it.end.is_none())
         {
@@ -99,7 +106,8 @@ impl PairedRecords {
         let filled = times::fill_missing(records);
         let sorted = || format!("{count} operations were sorted by their start and end times");
         self.add_note(filled.unwrap_or_else(sorted));
-        self.notes.extend(unit_of_durations);
+        self.notes
+            .extend(unit_of_durations.into_iter().chain(midnight));
         Ok(())
     }
 
@@ -107,6 +115,9 @@ impl PairedRecords {
     fn resolve_events(&mut self, parsed: &RecordSet, is_nobodys: bool) -> ParseResult<()> {
         let records = &mut self.records;
         let is_untimed = records.iter().any(|it| it.begin.is_none());
+        // Without a clear pause, the order of the file counts.
+        self.notes
+            .extend(parsed.clock.pass_midnight(records).unwrap_or_default());
         parsed.clock.normalize(records);
         let is_begin = |it: &OpRecord| it.part == Begin;
         let have_begins = records.iter().any(is_begin);

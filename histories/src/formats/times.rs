@@ -112,14 +112,13 @@ pub(super) struct Clock {
     first_date: Option<String>,
     unclear_date: Option<String>,
     first_zone: Option<String>,
-    /// The previous time of day without a date.
-    previous: Option<RawTime>,
+    lacks_dates: bool,
 }
 
 impl Clock {
     /// Parses a time. Refuses one that cannot be compared with the earlier ones.
     pub(super) fn read(&mut self, value: &Value, place: Position) -> ParseResult<Option<RawTime>> {
-        let Some(mut time) = parse_time(value) else {
+        let Some(time) = parse_time(value) else {
             return Ok(None);
         };
         let text = value.field("$date").unwrap_or(value).as_text();
@@ -139,12 +138,40 @@ impl Clock {
             )));
         }
         self.check_date(local, place)?;
-        // A time of day belongs to the day that puts it closest to the previous one.
-        if time < 2 * DAY {
-            time += (self.previous.unwrap_or(time) - time + DAY / 2).div_euclid(DAY) * DAY;
-            self.previous = Some(time);
-        }
+        self.lacks_dates |= time < 2 * DAY;
         Ok(Some(time))
+    }
+
+    /// Moves times of day to the next day if they pass midnight: the log begins after the longest
+    /// pause of the day. Returns a note, or an error if no pause stands out.
+    pub(super) fn pass_midnight(&self, records: &mut [OpRecord]) -> ParseResult<Option<String>> {
+        let all = records
+            .iter()
+            .filter(|_| self.lacks_dates)
+            .flat_map(|it| [it.begin, it.end]);
+        let mut times: Vec<RawTime> = all.flatten().collect();
+        times.sort_unstable();
+        let Some((pause, first)) = times.windows(2).map(|it| (it[1] - it[0], it[1])).max() else {
+            return Ok(None);
+        };
+        let night = DAY - (times[times.len() - 1] - times[0]);
+        if night >= pause.clamp(DAY / 24, DAY / 4) || night < -DAY {
+            return Ok(None);
+        }
+        if pause < (2 * night).max(DAY / 24) {
+            return Err(records[0]
+                .place
+                .expected("dates with the times, because these may pass midnight"));
+        }
+        let all = records
+            .iter_mut()
+            .flat_map(|it| [&mut it.begin, &mut it.end])
+            .flatten();
+        all.filter(|time| **time < first)
+            .for_each(|time| *time += DAY);
+        Ok(Some(
+            "the times have no dates, and were taken to pass midnight".to_owned(),
+        ))
     }
 
     /// Refuses unclear dates if there are several days.
@@ -412,6 +439,7 @@ mod tests {
                 ..OpRecord::default()
             };
             let mut records: Vec<OpRecord> = written.iter().map(record).collect();
+            clock.pass_midnight(&mut records).expect("a clear pause");
             clock.normalize(&mut records);
             records.iter().filter_map(|it| it.begin).collect::<Vec<_>>()
         };
@@ -428,6 +456,8 @@ mod tests {
         assert!(moments[0] > moments[1], "{moments:?}");
         assert_eq!(settled(&["noon"]), [0; 0]);
         assert_eq!(settled(&["-30", "-5", "2"]), [0, 25, 32]);
+        let day = settled(&["06:30:00", "20:00:00"]);
+        assert!(day[0] < day[1], "{day:?}");
         for (earlier, later) in [
             ("23:59:59", "00:00:01"),
             ("11:59:59 PM", "12:00:01 AM"),

@@ -57,6 +57,20 @@ impl<'a> RowFields<'a> {
         self.fields.insert(at, RowField { role, name, value });
     }
 
+    /// Keeps an unknown field. Those of an object count one by one, as `meta.tenant`.
+    pub(super) fn add_unknown(&mut self, name: Cow<'a, str>, value: Value) {
+        match value {
+            Value::Map(inner) if times::parse_time(&value).is_none() => {
+                self.add_nested(
+                    inner
+                        .into_iter()
+                        .map(|(part, it)| (format!("{name}.{part}"), it)),
+                );
+            }
+            value => self.add(Field::Unknown, name, value),
+        }
+    }
+
     pub(super) fn get(&self, role: Field) -> Option<&RowField<'a>> {
         self.fields.iter().find(|it| it.role == role)
     }
@@ -110,7 +124,7 @@ impl<'a> RowFields<'a> {
     }
 
     /// Takes in the fields of an object that stands in the record.
-    fn add_nested(&mut self, fields: BTreeMap<String, Value>) {
+    fn add_nested(&mut self, fields: impl IntoIterator<Item = (String, Value)>) {
         for (name, value) in fields {
             let role = self
                 .meanings
@@ -200,7 +214,8 @@ impl<'a> RowFields<'a> {
                 "xx" => *name = "setxx".to_owned(),
                 "get" => *name = "getset".to_owned(),
                 "ex" | "px" | "exat" | "pxat" => self.add(Field::Expiry, "expiry", option),
-                _ => {}
+                word if word == "keepttl" || word.parse::<u64>().is_ok() => {}
+                word => self.add(Field::Unknown, word.to_owned(), Value::Bool(true)),
             }
         }
     }
@@ -232,8 +247,8 @@ impl<'a> RowFields<'a> {
     pub(super) fn take_value(&mut self, f: &str) -> Option<Value> {
         let mut value = self.take(Field::Value);
         if let Some(steps) = self.take_if(Field::Parts, |steps| matches!(steps, Value::List(_))) {
-            value = value.or(parse_steps(&steps).or(Some(steps)));
-        } else if let Some(steps) = value.as_ref().and_then(parse_steps) {
+            value = value.or(self.parse_steps(&steps).or(Some(steps)));
+        } else if let Some(steps) = value.as_ref().and_then(|it| self.parse_steps(it)) {
             value = Some(steps);
         }
         match self.take(Field::Args) {
@@ -262,6 +277,45 @@ impl<'a> RowFields<'a> {
             value = Some(parts);
         }
         value
+    }
+
+    /// The micro-operations of a transaction whose steps are objects, if they are.
+    fn parse_steps(&mut self, steps: &Value) -> Option<Value> {
+        let steps = steps.as_list()?;
+        let has_objects = steps.iter().any(|step| matches!(step, Value::Map(_)));
+        let micros = has_objects
+            .then_some(steps)?
+            .iter()
+            .map(|step| self.parse_micro(step));
+        micros.collect::<Option<_>>().map(Value::List)
+    }
+
+    fn parse_micro(&mut self, step: &Value) -> Option<Value> {
+        if let Value::List(_) = step {
+            return Some(step.clone());
+        }
+        let mut row = RowFields {
+            meanings: self.meanings,
+            ..RowFields::default()
+        };
+        let f = micro_name(row.open_operation(step.as_map()?.clone())?.as_text()?)?;
+        use Field::{Content, Input, New, Result};
+        let mut value = [Result, Field::Value, Input, New, Content]
+            .into_iter()
+            .find_map(|role| row.take_some(role));
+        let mut key = row.take_key();
+        if let Some(Value::List(all)) = row.take(Field::Args) {
+            let (first, rest) = split_arguments(f, all);
+            (key, value) = (key.or(first), Some(rest));
+        }
+        let micro = Value::List(vec![f.into(), key?, value.unwrap_or_default()]);
+        let statuses = std::mem::take(&mut row.statuses)
+            .into_iter()
+            .map(|it| (it.name, it.value));
+        for (name, value) in statuses.chain(row.into_ignored()) {
+            self.add(Field::Unknown, name, value);
+        }
+        Some(micro)
     }
 
     /// The argument of an operation whose parts stand in fields of their own.
@@ -398,36 +452,6 @@ pub fn is_transaction(value: &Value) -> bool {
 fn are_micros(all: &[Value]) -> bool {
     let is_micro = |micro: &Value| matches!(micro.as_list(), Some([Value::Text(_), ..]));
     all.iter().all(is_micro)
-}
-
-/// The micro-operations of a transaction whose steps are objects, if they are.
-fn parse_steps(steps: &Value) -> Option<Value> {
-    let steps = steps.as_list()?;
-    let has_objects = steps.iter().any(|step| matches!(step, Value::Map(_)));
-    let micros = has_objects.then_some(steps)?.iter().map(parse_micro);
-    micros.collect::<Option<_>>().map(Value::List)
-}
-
-fn parse_micro(step: &Value) -> Option<Value> {
-    if let Value::List(_) = step {
-        return Some(step.clone());
-    }
-    let mut row = RowFields::default();
-    let f = micro_name(row.open_operation(step.as_map()?.clone())?.as_text()?)?;
-    let all = [
-        Field::Result,
-        Field::Value,
-        Field::Input,
-        Field::New,
-        Field::Content,
-    ];
-    let mut value = all.into_iter().find_map(|role| row.take_some(role));
-    let mut key = row.take_key();
-    if let Some(Value::List(all)) = row.take(Field::Args) {
-        let (first, rest) = split_arguments(f, all);
-        (key, value) = (key.or(first), Some(rest));
-    }
-    Some(Value::List(vec![f.into(), key?, value.unwrap_or_default()]))
 }
 
 /// What Elle calls a micro-operation that is called `f`.

@@ -17,7 +17,9 @@ use crate::{History, Kind, OpenQuestion, Value};
 type Decoder = fn(&Value) -> Option<Vec<u8>>;
 
 const NOTATIONS: [(&str, Decoder); 5] = [
-    ("text", |it| Some(it.as_text()?.trim().into())),
+    ("text", |it| {
+        Some(it.as_text()?.trim_end_matches(['\r', '\n']).into())
+    }),
     ("Python's bytes", |it| {
         Some(it.as_text()?.strip_prefix("b'")?.strip_suffix('\'')?.into())
     }),
@@ -72,9 +74,9 @@ impl WrittenValues<'_> {
             (None, other) => other.clone(),
         };
         match decoded {
-            // The server added the others.
+            // The server added the others, but a flag such as `deleted` may say that there is no value.
             Value::Map(mut all) if !self.fields.is_empty() => {
-                all.retain(|name, _| self.fields.contains(name));
+                all.retain(|name, it| self.fields.contains(name) || *it == Value::Bool(true));
                 Value::Map(all)
             }
             other => other,
@@ -111,9 +113,15 @@ pub fn decode_answers(records: &mut [OpRecord], history: &mut History) {
             .clone()
             .any(|it| names.iter().any(|f| it.f.eq_ignore_ascii_case(f)))
     };
+    // One element each may be the rows of a query, and not a set.
+    let is_row =
+        |it: &Value| it.as_list().is_some_and(|all| all.len() == 1) && !written.values.contains(it);
+    let are_rows = has(&["write", "set", "update"])
+        && answers.len() > 1
+        && answers.iter().all(|it| is_row(it.1));
     if updates.clone().next().is_none()
         || has(&["transfer", "txn"])
-        || answers.iter().any(|it| written.explain(it.1))
+        || answers.iter().any(|it| written.explain(it.1)) && !are_rows
     {
         return;
     }
@@ -133,7 +141,7 @@ pub fn decode_answers(records: &mut [OpRecord], history: &mut History) {
                 }
             })
     };
-    if let Some((name, decoder)) = NOTATIONS.iter().find(fits) {
+    if let Some((name, decoder)) = NOTATIONS.iter().find(fits).filter(|_| !are_rows) {
         let decode = |(at, answer): &(usize, &Value)| (*at, written.decode(answer, *decoder));
         let decoded: Vec<(usize, Value)> = answers.iter().map(decode).collect();
         let (before, after) = (truncate(answers[0].1), truncate(&decoded[0].1));
@@ -141,7 +149,7 @@ pub fn decode_answers(records: &mut [OpRecord], history: &mut History) {
             .1
             .as_map()
             .map_or(*name, |_| "objects with more fields");
-        history.add_note(format!(
+        history.warning = Some(format!(
             "values were read as {name}, so {before} counts as {after} (to prevent this, use --as-written)"
         ));
         for (at, answer) in decoded {
