@@ -10,7 +10,8 @@ pub fn request() {
     REQUESTED.store(true, Ordering::Relaxed);
 }
 
-pub(crate) fn is_requested() -> bool {
+/// Whether [`request`] was called.
+pub fn is_requested() -> bool {
     REQUESTED.load(Ordering::Relaxed)
 }
 

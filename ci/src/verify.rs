@@ -41,7 +41,8 @@ mod transactions_only;
 use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::Ordering;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use clap::Parser;
@@ -147,9 +148,9 @@ pub struct VerifyArgs {
     /// How many answers were tried to come here, where several ways to read a file are compared.
     #[arg(skip)]
     pub tried: usize,
-    /// When the first of these ways was tried.
+    /// When the first of these ways was tried, and how many have been since.
     #[arg(skip)]
-    pub tried_since: Option<Instant>,
+    pub tried_since: Option<Arc<(Instant, AtomicUsize)>>,
 }
 
 /// What was concluded about one.
@@ -348,7 +349,7 @@ fn load_history(
     }
     infer_spec::order_events(&mut history, args.order.as_deref(), path, again)?;
     let warning = infer_spec::unify_numbers(&mut history, args.as_numbers);
-    history.warning = history.warning.take().or(warning);
+    history.warnings.extend(warning);
     infer_spec::ask_about_size(&history, path, again)?;
     let judge = judge_for(checker, &mut history, path, again)?;
     infer_spec::adapt_operations(judge, &mut history)?;
@@ -523,7 +524,10 @@ impl VerifyArgs {
             certificate: None,
             html: None,
             tried: self.tried + 1,
-            tried_since: self.tried_since.or(Some(Instant::now())),
+            tried_since: self
+                .tried_since
+                .clone()
+                .or_else(|| Some(Arc::new((Instant::now(), 0.into())))),
             ..self.clone()
         })
     }
@@ -720,6 +724,11 @@ fn judge_history(
     let idle = (judged.completed_ok == 0 && judged.operations > 0).then(|| {
         "no operation is known to have taken effect, so any order explains the history".to_owned()
     });
+    let warnings = truncated
+        .iter()
+        .chain(&idle)
+        .chain(&case.history.warnings)
+        .chain(&more);
     Ok(FileReport {
         limited: (judged.limited && judged.operations > 0)
             .then(|| args.higher_limits(judged.ran_out)),
@@ -744,7 +753,7 @@ fn judge_history(
         recorded,
         because: case.history.because.clone().filter(|_| !is_asked),
         left_out: case.history.left_out.clone(),
-        warning: truncated.or(idle).or(case.history.warning.clone()).or(more),
+        warning: Some(output::joined(warnings, "; ")).filter(|it| !it.is_empty()),
         ..FileReport::new(&case.file, args)
     })
 }

@@ -43,7 +43,7 @@ pub struct History {
     /// Other ways to read the file, which may change its verdict.
     pub questions: Vec<OpenQuestion>,
     /// Why a verdict says less than it seems to.
-    pub warning: Option<String>,
+    pub warnings: Vec<String>,
     /// The reads that the file marks as final, by the line and the time of their invocation.
     pub(crate) final_reads: BTreeSet<(usize, u64)>,
     /// The path of the file, for errors.
@@ -189,7 +189,7 @@ impl History {
             request: None,
             numbers: None,
             questions: Vec::new(),
-            warning: None,
+            warnings: Vec::new(),
             final_reads: BTreeSet::new(),
             path: None,
             lines: Vec::new(),

@@ -118,7 +118,9 @@ pub fn split_batches(history: &mut History) -> Result<(), HistoryError> {
             .map(|it| ("dequeue", begin.key.clone(), it));
         Some((parts.collect(), is_reversed && are_unique))
     })?;
-    history.add_note("a dequeue that returned several elements counts as one dequeue for each");
+    history.warnings.push(
+        "a dequeue of several elements was checked element by element, not as one step".to_owned(),
+    );
     Ok(())
 }
 
@@ -162,7 +164,8 @@ pub(crate) fn split_whole_store(history: &mut History) -> Result<(), HistoryErro
         ))
     })?;
     history.says_nothing = true;
-    history.warning =
-        Some("operations on all keys were checked key by key, not as one step".to_owned());
+    history
+        .warnings
+        .push("operations on all keys were checked key by key, not as one step".to_owned());
     Ok(())
 }

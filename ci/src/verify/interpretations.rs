@@ -4,11 +4,12 @@
 //! the verdict; else the user is told what each would come to, with the line to type.
 
 use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use serde::Serialize;
-use tribunal_checker::Spec;
 use tribunal_checker::checkers::{Checker, CheckerReport};
+use tribunal_checker::{Spec, interrupt};
 use tribunal_histories::{Event, Format, Kind, Nil, OpenQuestion, Value};
 
 use super::infer_spec::client_events;
@@ -19,7 +20,8 @@ use crate::exit::{Conclusion, FileQuestion, UsageError, usage};
 use crate::output::{joined, shell_flag};
 use crate::units::Time;
 
-/// The most answers in one command line, and the most lines that are shown.
+/// The most readings that are tried, answers in one command line, and lines that are shown.
+const READINGS_MAX: usize = 500;
 const ANSWERS_MAX: usize = 12;
 const LINES_MAX: usize = 6;
 
@@ -76,9 +78,10 @@ impl Explorer<'_> {
     /// in this way.
     fn try_answer(&self, args: &VerifyArgs, flags: &str) -> anyhow::Result<AnswerResult> {
         let is_about_values = flags.starts_with("--nil") || flags.starts_with("--initial");
-        let has_time = args
-            .tried_since
-            .is_none_or(|since| since.elapsed() < args.time());
+        let has_time = args.tried_since.as_deref().is_none_or(|(since, count)| {
+            since.elapsed() < args.time() && count.fetch_add(1, Ordering::Relaxed) < READINGS_MAX
+        });
+        let has_time = has_time && !interrupt::is_requested();
         let depth_max = if flags.contains("=info") {
             4
         } else {
@@ -100,7 +103,8 @@ impl Explorer<'_> {
             {
                 // An answer that cannot be typed, such as one with a line break, leaves the same question.
                 let is_new = !next.flags.iter().any(|it| it == flags);
-                let results = self.try_each(args, if is_new { &next.flags } else { &[] })?;
+                let results =
+                    self.try_each(args, if is_new { &next.flags } else { &[] }, &|_| false)?;
                 readings.extend(results.into_iter().flat_map(|(_, it)| it.readings));
             }
             _ => {}
@@ -117,11 +121,13 @@ impl Explorer<'_> {
         Ok(AnswerResult { readings, report })
     }
 
-    /// Tries each answer. Leaves out those that do not fit the file, and fails if none does.
+    /// Tries each answer. Leaves out those that do not fit the file, and fails if none does. Once one
+    /// `differs`, a few are enough.
     fn try_each(
         &self,
         args: &VerifyArgs,
         answers: &[String],
+        differs: &dyn Fn(&AnswerResult) -> bool,
     ) -> anyhow::Result<Vec<(String, AnswerResult)>> {
         let (mut results, mut misfit) = (Vec::new(), None);
         for flags in answers {
@@ -129,10 +135,13 @@ impl Explorer<'_> {
                 Ok(result) => results.push((flags.clone(), result)),
                 Err(error) => misfit = misfit.or(Some(error)),
             }
-            // One reading that cannot be decided leaves the question open.
-            if results.last().is_some_and(|it| {
-                it.0.contains("=info") && it.1.verdicts() == [Some(Conclusion::Unknown)]
-            }) {
+            let is_slow = args
+                .tried_since
+                .as_ref()
+                .is_some_and(|it| it.0.elapsed() > DOUBT_TIMEOUT);
+            if (is_slow || results.len() >= LINES_MAX - 1)
+                && results.iter().any(|it| differs(&it.1))
+            {
                 break;
             }
         }
@@ -226,7 +235,7 @@ pub fn try_answers(
         case: None,
         page,
     };
-    let mut results = explorer.try_each(args, &question.flags)?;
+    let mut results = explorer.try_each(args, &question.flags, &|_| false)?;
     let readings: Vec<FlagVerdict> = results
         .iter()
         .flat_map(|(_, it)| it.readings.clone())
@@ -330,12 +339,15 @@ pub fn compare(
         let earlier = joined(questions.iter().filter_map(|it| it.answers.first()), " ");
         let base = args.with_flags(&earlier).unwrap_or_else(|| args.clone());
         let others = question.answers.get(1..).unwrap_or_default();
-        let mut results = explorer.try_each(&base, others).unwrap_or_default();
         let usual: Vec<_> = readings.iter().map(|it| it.verdict).collect();
         let is_same = |it: &AnswerResult| {
             it.verdicts() == usual && (it.report.is_some() || !topics.is_empty())
         };
-        if question.is_open_ended || !results.iter().all(|(_, it)| is_same(it)) {
+        let differs = |it: &AnswerResult| question.is_open_ended || !is_same(it);
+        let mut results = explorer
+            .try_each(&base, others, &differs)
+            .unwrap_or_default();
+        if question.is_open_ended || results.iter().any(|(_, it)| differs(it)) {
             prepend(question.answers.first().map_or("", |it| it), &mut readings);
             readings.extend(results.into_iter().flat_map(|(_, it)| it.readings));
             topics.insert(0, question.topic);
@@ -351,9 +363,10 @@ pub fn compare(
             .filter(|_| topics.is_empty())
         {
             progress = explained(report.witness.as_ref(), report.operations);
-            report.warning = Some(format!(
+            let why = format!(
                 "it is invalid however it is read; this proof is for {flags}, which explains the most"
-            ));
+            );
+            report.warning = Some(joined([why].iter().chain(&report.warning), "; "));
             best = Some(Agreement::BetterProof(Box::new(report)));
         } else if let (AT_FIRST, Some(last), None) = (&*question.topic, others.last(), &best) {
             best = Some(Agreement::Agree(format!(

@@ -39,7 +39,7 @@ pub fn add_to_reads(history: &mut History) {
     else {
         return;
     };
-    history.warning = Some(format!(
+    history.warnings.push(format!(
         "no read shows the account {first}, so it counts as outside the bank; {OUTSIDE} holds the rest"
     ));
     ends.into_iter()

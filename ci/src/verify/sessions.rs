@@ -28,7 +28,7 @@ pub fn adapt_level(mut case: InputFile, args: &VerifyArgs) -> anyhow::Result<Inp
         (Some(_), ExtraOrder::Time) => return Err(needs_times(&case, args, level.name(), level)),
         (Some(_), ExtraOrder::Sessions) => {}
         (Some(_), ExtraOrder::Nothing) => {
-            case.history.warning = Some(format!(
+            case.history.warnings.push(format!(
                 "checked as {kept}, because tools for this format include the order in each session \
                  in {level}"
             ));

@@ -4,7 +4,6 @@
 //! The beginning of a file shows whether it has envelopes. Lines keep their numbers.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Cursor, Read};
 
 use super::fields::Field;
@@ -12,20 +11,39 @@ use super::source::TEXT_MAX;
 use super::{SNIFF_BYTES, detect_format, table};
 use crate::{decompress, synonyms};
 
-/// The text in the envelope of a line, if it has one.
-fn contents(line: &str) -> Option<Cow<'_, str>> {
-    if !line.starts_with('{') {
-        return after_prefix(line).map(|rest| after_prefix(rest).unwrap_or(rest).into());
-    }
-    let fields: BTreeMap<String, serde_json::Value> = serde_json::from_str(line).ok()?;
-    let is_op = fields
-        .keys()
-        .any(|name| Field::named(name) == Some(Field::Op));
-    let mut texts = fields
-        .iter()
-        .filter(|it| !is_op && synonyms::matches("envelope", "field", it.0));
-    let text = texts.find_map(|(_, text)| text.as_str())?;
-    Some(text.trim_end().replace('\n', " ").into())
+/// The text in the envelope of a line, if it has one. A JSON object keeps the rest of the envelope in
+/// a field `log`, because that may say something about the operation.
+fn contents(line: &str) -> Option<String> {
+    let (text, rest) = match after_prefix(line).map(|rest| after_prefix(rest).unwrap_or(rest)) {
+        // The digits of a prefix are a time, or the number of a container.
+        Some(text) => (
+            text.to_owned(),
+            line[..line.len() - text.len()]
+                .replace(char::is_numeric, "")
+                .into(),
+        ),
+        None => {
+            let mut fields: serde_json::Map<_, _> = serde_json::from_str(line).ok()?;
+            let is_op = fields
+                .keys()
+                .any(|name| Field::named(name) == Some(Field::Op));
+            let name = fields
+                .keys()
+                .find(|it| !is_op && synonyms::matches("envelope", "field", it))?;
+            let text = fields.remove(&name.clone())?;
+            (
+                text.as_str()?.trim_end().replace('\n', " "),
+                serde_json::Value::Object(fields),
+            )
+        }
+    };
+    let is_record = |it: &&str| it.starts_with("{\"") && !it.contains("\"format\"");
+    let record = text.strip_suffix('}').filter(is_record);
+    Some(
+        record
+            .map(|it| format!("{it},\"log\":{rest}}}"))
+            .unwrap_or(text),
+    )
 }
 
 fn after_prefix(line: &str) -> Option<&str> {
@@ -48,7 +66,9 @@ fn after_prefix(line: &str) -> Option<&str> {
         .trim_start()
         .strip_prefix("| ")
         .filter(|it| !it.contains('|'));
-    after_bar.or(is_pod.then_some(rest))
+    after_bar
+        .or(is_pod.then_some(rest))
+        .filter(|_| !line.starts_with('{'))
 }
 
 /// What the envelopes at the beginning of a file contain, if they contain records.
@@ -65,7 +85,7 @@ fn sniff(start: &[u8]) -> Option<String> {
     let is_table = bare
         .iter()
         .any(|(_, line)| table::find_separator(line).is_some());
-    let inner: Vec<Cow<str>> = inner.into_iter().filter_map(|it| it.0).collect();
+    let inner: Vec<String> = inner.into_iter().filter_map(|it| it.0).collect();
     let first = inner
         .iter()
         .position(|line| detect_format(line).is_some())?;

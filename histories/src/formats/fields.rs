@@ -138,10 +138,10 @@ impl Field {
 
     /// Whether it only says who did an operation, or when.
     pub(super) fn is_inert(self) -> bool {
-        use Field::{Aside, Client, Duration, End, Final, Index, Node, Start, Time};
+        use Field::{Aside, Client, Duration, End, Final, Node, Start, Time};
         matches!(
             self,
-            Aside | Client | Duration | End | Final | Index | Node | Start | Time
+            Aside | Client | Duration | End | Final | Node | Start | Time
         )
     }
 
@@ -635,6 +635,7 @@ impl RecordSet {
         let place = record.place;
         if record.part != Whole {
             // Events are in the order of the file, so they need no times.
+            fields.take(Field::Index);
             // Jepsen writes -1 if it has none.
             let time = fields.take(Field::Time).unwrap_or_default();
             let time = if time == Value::Int(-1) {
@@ -648,16 +649,22 @@ impl RecordSet {
         let named_time = fields.get(Field::Start).or(fields.get(Field::End));
         let scale = named_time.filter(|_| fields.has(Field::Duration));
         let scale = scale.and_then(|it| times::unit_of_field(&it.name));
+        let date = fields.take_if(Field::Date, |it| times::parse_time(it).is_none());
         let mut time = |role, name| {
-            match fields.take_some(role) {
-            None => Ok(None),
-            Some(Value::Text(text)) if super::outcome::is_nothing(&text) => Ok(None),
-            Some(value) => self.clock.read(&value, place)?.map(Some).ok_or_else(|| {
-                place.expected(format!(
-                    "`{name}` to be a number or a time such as 2026-12-20T03:14:51.2Z, found {value}"
-                ))
-            }),
-        }
+            let is_time = |it: &Value| !it.as_text().is_some_and(super::outcome::is_nothing);
+            let Some(value) = fields.take_some(role).filter(is_time) else {
+                return Ok(None);
+            };
+            let dated = date
+                .as_ref()
+                .map(|it| format!("{} {}", it.to_text(), value.to_text()));
+            let dated = dated
+                .map(Value::Text)
+                .filter(|it| times::parse_time(it).is_some());
+            let time = self.clock.read(dated.as_ref().unwrap_or(&value), place)?;
+            let expected = "to be a number or a time such as 2026-12-20T03:14:51.2Z";
+            time.map(Some)
+                .ok_or_else(|| place.expected(format!("`{name}` {expected}, found {value}")))
         };
         (record.begin, record.end) = (time(Field::Start, "start")?, time(Field::End, "end")?);
         let duration = fields

@@ -17,8 +17,8 @@ use crate::escape::{in_line, shell_flag};
 use crate::objects::{KV, canonical_name, is_query};
 use crate::{History, Kind, OpenQuestion, Value, synonyms};
 
-/// The most fields in one question, and the most values of a field that are tried one by one.
-const FIELDS_MAX: usize = 64;
+/// The most fields that are described or tried, and the most values of a field that are tried one by one.
+const FIELDS_MAX: usize = 16;
 const VALUES_MAX: usize = 8;
 
 /// An ignored field, without its nils.
@@ -190,26 +190,31 @@ impl<'a> FieldProfile<'a> {
 
     fn is_id(&self) -> bool {
         let (different, all) = (self.column.values.len(), self.column.cells.len());
-        // Without a field for the client, each operation may have its own.
-        let has_digit = |it: &Value| {
-            self.ops[0].begin.client.is_none() || it.to_text().contains(char::is_numeric)
+        // A few words may be names of tenants, or of clients if no field names those.
+        let has_no_clients = self.ops[0].begin.client.is_none();
+        let are_ids = all >= 8
+            || has_no_clients
+            || self
+                .column
+                .all(|it| it.to_text().contains(char::is_numeric));
+        // A time that only reads have may say which state they ask for.
+        let is_long = |it: &Value| {
+            it.to_text().len() >= 8 && (self.is_on_updates || parse_time(it).is_none())
         };
-        let is_long = |it: &Value| it.to_text().len() >= 8;
         match self.is_everywhere {
             // Measurements repeat now and then.
-            true => different * 10 >= all * 9 && !self.is_switch() && self.column.all(has_digit),
-            false => {
-                self.is_regular
-                    && self.is_on_updates
-                    && different == all
-                    && all > 1
-                    && self.column.all(is_long)
-            }
+            true => different * 10 >= all * 9 && !self.is_switch() && are_ids,
+            false => self.is_regular && different == all && all > 1 && self.column.all(is_long),
         }
     }
 
-    /// Whether an operation never has less than one of its group that ended before it began. If only
-    /// updates have the field, it must have more: two may have expected the same version.
+    /// Whether two updates of a key have the same value, as if they expected the same version.
+    fn is_reused(&self) -> bool {
+        let (mut seen, mut updates) = (HashSet::new(), self.cells().filter(|it| !it.0.is_query));
+        !updates.all(|(op, value)| seen.insert((&op.begin.key, value)))
+    }
+
+    /// Whether an operation never has less than one of its group that ended before it began.
     fn grows_in<K: Eq + Hash>(&self, group: impl Fn(&'a OpRecord) -> K) -> bool {
         let mut events = Vec::new();
         for (op, value) in self.cells() {
@@ -223,18 +228,20 @@ impl<'a> FieldProfile<'a> {
         }
         events.sort_unstable_by_key(|(time, is_end, ..)| (*time, *is_end));
         let (mut highest, mut is_compared) = (HashMap::new(), false);
-        let step = RawTime::from(!self.is_on_queries);
         let grows = events.into_iter().all(|(_, is_end, number, op)| {
             let highest = highest.entry(group(op.begin)).or_insert(None);
             *highest = (*highest).max(is_end.then_some(number));
             is_compared |= !is_end && highest.is_some();
-            is_end || *highest <= Some(number - step)
+            is_end || *highest <= Some(number)
         });
         grows && is_compared
     }
 
     fn is_clock(&self) -> bool {
-        let may_be = self.is_regular && self.is_on_updates && !self.is_switch();
+        let may_be = self.is_regular
+            && self.is_on_updates
+            && !self.is_switch()
+            && (self.is_on_queries || !self.is_reused());
         may_be
             && (self.grows_in(|it| &it.key) || self.is_everywhere && self.grows_in(|it| it.client))
     }
@@ -292,8 +299,10 @@ impl<'a> FieldProfile<'a> {
         let is_write = |f: &str| f == "txn" || canonical_name(KV, f).is_some();
         let are_writes = cells().all(|(op, _)| op.is_query || is_write(&op.begin.f));
         // A deadline grows with time, and so may a priority.
-        let is_deadline =
-            !are_writes || column.all(|it| parse_time(it) > Some(100_000_000_000_000));
+        let is_later = |(op, it): (&CompletedOp, _)| {
+            parse_time(it).map(|it| it / 1_000_000) > Some(op.span[0].min(100_000_000))
+        };
+        let is_deadline = !are_writes || cells().all(is_later);
         let is_option = (is_label || is_deadline && !is_answer && !is_open) && self.is_option();
         let updates = || cells().filter(|(op, _)| !op.is_query);
         let mut flags = Vec::new();
@@ -317,14 +326,13 @@ impl<'a> FieldProfile<'a> {
             // A tenant has several clients; another name for the client is not a part of the key.
             let is_shared = self.constant_in(|it| it.client) != Some(column.values.len());
             let is_implied = self.constant_in(|it| &it.key).is_some();
-            // A version belongs to one write.
-            let mut seen = HashSet::new();
-            let mut is_reused =
-                || !updates().all(|(op, value)| seen.insert((&op.begin.key, value)));
             let may_be = match has_keys {
                 _ if is_open => true,
                 true => {
-                    is_shared && !is_implied && is_reused() && self.keeps_data_apart() == Some(true)
+                    is_shared
+                        && !is_implied
+                        && self.is_reused()
+                        && self.keeps_data_apart() == Some(true)
                 }
                 false => !is_valid && self.keeps_data_apart() != Some(false),
             };
@@ -374,11 +382,14 @@ impl<'a> FieldProfile<'a> {
         // A count on an update is a version or a limit, and does not say that the update was refused.
         let is_count = column.all(|it| matches!(it, Value::Int(1..100)));
         let may_refuse = self.is_on_queries || !is_count && (!is_option || self.is_switch());
-        if may_refuse && column.values.len() > VALUES_MAX {
+        let has_many = column.values.len() > VALUES_MAX;
+        let others = column
+            .values
+            .iter()
+            .filter(|it| may_refuse && !has_many && !is_no(it));
+        flags.extend(others.map(|it| outcome(&it.to_text(), "info")));
+        if may_refuse && has_many || !self.is_on_updates && column.values.len() > 1 {
             flags.push(outcome("*", "info"));
-        } else if may_refuse {
-            let others = column.values.iter().filter(|it| !is_no(it));
-            flags.extend(others.map(|it| outcome(&it.to_text(), "info")));
         }
         // A condition only makes writes stricter, but an option may let several clients hold a lock.
         (!are_writes || !flags.is_empty()).then_some((flags, !are_writes))
@@ -440,7 +451,7 @@ pub(super) fn add_questions(pairs: &PairedRecords, meanings: &Meanings, history:
             let profile = FieldProfile::new(column, &ops, &counts);
             Some((column, profile.meanings(is_valid, has_keys)?))
         });
-        let open: Vec<_> = open.take(FIELDS_MAX).collect();
+        let open: Vec<_> = open.collect();
         // The flags that explain all fields but these.
         let ignoring_all_but = |kept: &[&str]| {
             let names = open
@@ -465,7 +476,7 @@ pub(super) fn add_questions(pairs: &PairedRecords, meanings: &Meanings, history:
         };
         let mut answers = vec![answer(&[], "")];
         let mut keys = Vec::new();
-        for (column, (flags, _)) in &open {
+        for (column, (flags, _)) in open.iter().take(FIELDS_MAX) {
             // A meaning that the user gave had no effect, so it would have none now.
             let flags = flags
                 .iter()
@@ -486,7 +497,12 @@ pub(super) fn add_questions(pairs: &PairedRecords, meanings: &Meanings, history:
         if !has_keys {
             history.may_be_keys = keys.iter().map(|it| (*it).to_owned()).collect();
         }
-        let names: Vec<String> = open.iter().map(|(it, _)| it.describe()).collect();
+        answers.sort_by_key(|it| it.contains("=info"));
+        let names: Vec<String> = open
+            .iter()
+            .take(FIELDS_MAX)
+            .map(|(it, _)| it.describe())
+            .collect();
         let hint = match is_valid {
             true => "a condition on an update may hide a violation",
             false => "fail: such calls had no effect; info: they may have had none",
@@ -495,9 +511,10 @@ pub(super) fn add_questions(pairs: &PairedRecords, meanings: &Meanings, history:
             "the meaning of {} (none: it changes nothing; {hint})",
             names.join(", ")
         );
-        let is_open_ended = open
-            .iter()
-            .any(|(it, (_, is))| *is || meanings.field(it.name).is_some());
+        let is_open_ended = open.len() > FIELDS_MAX
+            || open
+                .iter()
+                .any(|(it, (_, is))| *is || meanings.field(it.name).is_some());
         let question = OpenQuestion::new(topic, answers).limited_to(is_valid, is_open_ended);
         history
             .questions

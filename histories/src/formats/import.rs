@@ -140,7 +140,7 @@ fn check_times(records: &mut Vec<OpRecord>, parsed: &RecordSet, history: &mut Hi
     history
         .questions
         .extend(is_useless.then(|| question.limited_to(true, true)));
-    history.warning = (!is_useless).then_some(how);
+    history.warnings.extend((!is_useless).then_some(how));
     // Events have one order, so the order within each client also orders those of different clients.
     if let Some(name) = parsed
         .client_field

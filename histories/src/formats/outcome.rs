@@ -29,8 +29,8 @@ use crate::{Kind, Value};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Meanings {
     words: BTreeMap<String, Kind>,
-    /// The outcomes of operations whose field has a value, or any (`*`).
-    marks: BTreeMap<(String, String), Kind>,
+    /// The outcomes of operations whose field has a value, by `field:value` in small letters.
+    marks: BTreeMap<String, Kind>,
     fields: BTreeMap<String, String>,
     /// What operations are, by what the file calls them.
     operations: BTreeMap<String, String>,
@@ -44,10 +44,8 @@ impl Meanings {
     /// `word` stands for this outcome, whatever it usually means. `FIELD:VALUE` gives the outcome to
     /// operations whose unknown field has that value, and `FIELD:*` to all that have the field.
     pub fn say(&mut self, word: &str, outcome: Kind) {
-        if let Some((field, value)) = word.split_once(':') {
-            self.marks
-                .insert((normalize(field), value.to_owned()), outcome);
-        }
+        self.marks
+            .extend(word.contains(':').then(|| (word.to_lowercase(), outcome)));
         self.words
             .insert(normalize(ambiguity::truncate(word)), outcome);
     }
@@ -83,8 +81,8 @@ impl Meanings {
 
     /// Whether the user has said what an ignored field means.
     pub(super) fn explains(&self, name: &str) -> bool {
-        let plain = normalize(name);
-        self.field(name) == Some("none") || self.marks.keys().any(|(field, _)| *field == plain)
+        let prefix = name.to_lowercase() + ":";
+        self.field(name) == Some("none") || self.marks.keys().any(|it| it.starts_with(&prefix))
     }
 
     /// Gives operations the outcomes that the user named for the values of their fields.
@@ -93,7 +91,11 @@ impl Meanings {
             let mut both = [value.to_text(), "*".to_owned()]
                 .into_iter()
                 .filter(|_| *value != Value::Null);
-            both.find_map(|value| self.marks.get(&(normalize(name), value)).copied())
+            both.find_map(|value| {
+                self.marks
+                    .get(&format!("{name}:{value}").to_lowercase())
+                    .copied()
+            })
         };
         for (end, begin) in pairs
             .begins

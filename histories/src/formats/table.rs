@@ -194,7 +194,8 @@ impl<R: Read> RecordReader for TableReader<R> {
             // Skips comments, code fences, rules, and the count of rows that databases print.
             let is_rule = |cell: &str| cell.bytes().all(|byte| b"-+:= ".contains(&byte));
             let is_comment = |cell: &str| {
-                cell.starts_with('#')
+                // A full row may begin with a spreadsheet's `#VALUE!`, or with `#1`.
+                cell.starts_with('#') && (self.row.len() != self.names.len() || cell.contains(' '))
                     || cell.starts_with("```")
                     || self.row.len() == 1 && cell.contains(" row")
             };

@@ -411,7 +411,10 @@ pub(super) fn coarseness(records: &[OpRecord]) -> Option<(String, bool)> {
     let ticks = calls.chunk_by(|one, other| (one.0, one.1) == (other.0, other.1));
     let is_tie = |tick: &&[(_, _, Option<_>)]| {
         let ((begin, end, client), last) = (tick[0], tick[tick.len() - 1]);
-        begin == end && tick.len() > 1 && (client.is_none() || client != last.2)
+        // Only made-up times are small.
+        (begin == end || begin > Some(10_i128.pow(15)))
+            && tick.len() > 1
+            && (client.is_none() || client != last.2)
     };
     let tied: usize = ticks.clone().filter(is_tie).map(<[_]>::len).sum();
     let ordered = calls.windows(2).filter(|both| both[0].1 < both[1].0);

@@ -177,9 +177,9 @@ impl AnswerStyle {
     }
 
     fn ignore(&mut self, fields: impl IntoIterator<Item = (String, Value)>) {
-        let fields = fields
-            .into_iter()
-            .filter(|it| !Field::named(&it.0).is_some_and(Field::is_inert));
+        let fields = fields.into_iter().filter(|it| {
+            !Field::named(&it.0).is_some_and(|it| it.is_inert() || it == Field::Index)
+        });
         self.ignored
             .extend(fields.map(|(name, value)| (format!("answer.{name}"), value)));
     }
@@ -345,7 +345,7 @@ impl AnswerStyle {
             self.value_field = self.value_field.take().or(wrapped.name);
             *answer = wrapped.value;
             // A read that also returns a version or a date is still a read.
-            let counts = |it: &(_, Value)| !is_query || matches!(it.1, Value::Bool(_));
+            let counts = |it: &(_, Value)| !is_query || !it.1.to_text().contains(char::is_numeric);
             self.ignore(wrapped.others.into_iter().filter(counts));
             return match answer {
                 Value::Map(_) | Value::Text(_) => {

@@ -149,7 +149,7 @@ pub fn decode_answers(records: &mut [OpRecord], history: &mut History) {
             .1
             .as_map()
             .map_or(*name, |_| "objects with more fields");
-        history.warning = Some(format!(
+        history.warnings.push(format!(
             "values were read as {name}, so {before} counts as {after} (to prevent this, use --as-written)"
         ));
         for (at, answer) in decoded {
