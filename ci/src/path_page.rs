@@ -8,7 +8,7 @@ use serde::Serialize;
 use serde_json::{Value as Json, json};
 
 use crate::exit::page_error;
-use crate::html::{self, FOREIGN_TEXT, FRAMED, HtmlPage, fill_template};
+use crate::html::{self, FOREIGN_TEXT, FRAMED, OFFLINE_POLICY, fill_template};
 use crate::output::{self, shell_path};
 use crate::program;
 
@@ -61,12 +61,9 @@ pub fn write(path: &Path, answer: &Json) -> anyhow::Result<bool> {
 }
 
 fn render(title: &str, data: &Json) -> String {
-    let body = fill_template(BODY, |name| match name {
-        "data" => html::script_json(data),
-        other => unreachable!("the page asks for {other}"),
-    });
+    let body = fill_template(BODY, &[("data", &html::script_json(data))]);
     let script = format!("{FOREIGN_TEXT}{SCRIPT}{FRAMED}");
-    HtmlPage::offline(title, STYLE, &body, &script).render()
+    html::frame(OFFLINE_POLICY, title, STYLE, &body, &script)
 }
 
 /// A page with messages as its steps.

@@ -29,7 +29,7 @@ use self::http::{HttpRequest, Response as Page};
 use self::runs::RunIndex;
 use crate::campaign::folder::VERDICT;
 use crate::exit::{Conclusion, usage};
-use crate::html::{HtmlPage, escape, fill_template};
+use crate::html::{DOCTYPE, escape, fill_template, frame};
 use crate::interrupt::Interrupt;
 use crate::output::{self, OutputFormat};
 use crate::program;
@@ -75,7 +75,7 @@ pub fn run(args: &ServeArgs, format: OutputFormat) -> anyhow::Result<Conclusion>
         args.folder.display()
     );
     let site = Arc::new(RunsSite {
-        runs: Mutex::new(RunIndex::new(root.clone())),
+        runs: Mutex::default(),
         root,
         shown: args.folder.display().to_string(),
         is_local: address.ip().is_loopback(),
@@ -178,7 +178,7 @@ impl RunsSite {
             "/" => Page::text(self.index_page(), "text/html"),
             "/runs.json" => {
                 let mut runs = self.runs.lock().unwrap_or_else(PoisonError::into_inner);
-                match serde_json::to_string(&runs.rows()) {
+                match serde_json::to_string(&runs.rows(&self.root)) {
                     Ok(rows) => Page::text(rows, "application/json"),
                     Err(error) => Page::error(500, &error.to_string()),
                 }
@@ -189,10 +189,7 @@ impl RunsSite {
 
     fn index_page(&self) -> String {
         let title = format!("Runs in {}", self.shown);
-        let body = fill_template(BODY, |name| match name {
-            "title" => escape(&title),
-            other => unreachable!("the page asks for {other}"),
-        });
+        let body = fill_template(BODY, &[("title", &escape(&title))]);
         html_page(&title, &body, SCRIPT)
     }
 
@@ -257,9 +254,7 @@ impl RunsSite {
 }
 
 fn html_page(title: &str, body: &str, script: &str) -> String {
-    let mut page = HtmlPage::offline(title, STYLE, body, script);
-    page.policy = POLICY;
-    page.document()
+    DOCTYPE.to_owned() + &frame(POLICY, title, STYLE, body, script)
 }
 
 /// Whether the `Host` header names this machine, by number or as `localhost`.

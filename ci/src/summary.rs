@@ -15,7 +15,7 @@ use crate::campaign::meter::OpCounts;
 use crate::campaign::report::{Check, RunReport};
 use crate::diagnosis::NO_ORDER;
 use crate::exit::Conclusion;
-use crate::html::{HtmlPage, escape};
+use crate::html::{document, escape};
 use crate::output::{self, joined, shell_path};
 use crate::program;
 use crate::run_report::REPORT;
@@ -272,7 +272,7 @@ impl Summary {
             row.write_into(&mut body, Conclusion::Valid, folder);
         }
         body += "</table>";
-        HtmlPage::offline(heading, STYLE, &body, "").document()
+        document(heading, STYLE, &body, "")
     }
 }
 

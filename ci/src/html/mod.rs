@@ -73,47 +73,25 @@ pub const FOREIGN_TEXT: &str = include_str!("theirs.js");
 const FRAME: &str = include_str!("frame.html");
 const BASE: &str = include_str!("base.css");
 
-const OFFLINE_POLICY: &str =
+pub const DOCTYPE: &str = "<!doctype html>\n";
+pub const OFFLINE_POLICY: &str =
     "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'";
 
-/// The parts that differ between pages.
-pub struct HtmlPage<'a> {
-    /// The content security policy.
-    pub policy: &'a str,
-    pub title: &'a str,
-    pub style: &'a str,
-    /// Markup. Foreign text in it must be [escaped](escape).
-    pub body: &'a str,
-    pub script: &'a str,
+/// A whole page that loads nothing. Foreign text in `body` must be [escaped](escape).
+pub fn document(title: &str, style: &str, body: &str, script: &str) -> String {
+    DOCTYPE.to_owned() + &frame(OFFLINE_POLICY, title, style, body, script)
 }
 
-impl<'a> HtmlPage<'a> {
-    /// A page that loads nothing.
-    pub fn offline(title: &'a str, style: &'a str, body: &'a str, script: &'a str) -> Self {
-        HtmlPage {
-            policy: OFFLINE_POLICY,
-            title,
-            style,
-            body,
-            script,
-        }
-    }
-
-    pub fn document(&self) -> String {
-        format!("<!doctype html>\n{}", self.render())
-    }
-
-    /// The text of the file after its first lines.
-    pub fn render(&self) -> String {
-        fill_template(FRAME, |name| match name {
-            "policy" => self.policy.to_owned(),
-            "title" => escape(self.title),
-            "style" => format!("{BASE}\n{}", self.style),
-            "body" => self.body.to_owned(),
-            "script" => self.script.to_owned(),
-            other => unreachable!("the frame asks for {other}"),
-        })
-    }
+/// The text of a page after its first lines, with this content security policy.
+pub fn frame(policy: &str, title: &str, style: &str, body: &str, script: &str) -> String {
+    let parts = [
+        ("policy", policy),
+        ("title", &escape(title)),
+        ("style", &format!("{BASE}\n{style}")),
+        ("body", body),
+        ("script", script),
+    ];
+    fill_template(FRAME, &parts)
 }
 
 pub fn render(page: &HistoryPage) -> String {
@@ -121,17 +99,16 @@ pub fn render(page: &HistoryPage) -> String {
         Some(_) => &TIMELINE,
         None => &BOXES,
     };
-    let body = fill_template(assets.body, |name| match name {
-        "title" => escape(&page.title),
-        "explanation" => escape(&page.explanation),
-        "witness" => escape(page.text.as_deref().unwrap_or_default()),
-        "data" => script_json(page),
-        other => unreachable!("the page asks for {other}"),
-    });
+    let parts = [
+        ("title", &*escape(&page.title)),
+        ("explanation", &escape(&page.explanation)),
+        ("witness", &escape(page.text.as_deref().unwrap_or_default())),
+        ("data", &script_json(page)),
+    ];
+    let body = fill_template(assets.body, &parts);
     let title = format!("{}: {}", page.title, page.explanation);
     let script = assets.scripts.concat();
-    let html = HtmlPage::offline(&title, assets.style, &body, &script);
-    format!("{MARKER}{}", html.render())
+    MARKER.to_owned() + &frame(OFFLINE_POLICY, &title, assets.style, &body, &script)
 }
 
 /// Writes the page. Overwrites only a page of ours.
@@ -164,12 +141,13 @@ pub fn check_marker(path: &Path, begins_with: &str) -> io::Result<()> {
 }
 
 /// Replaces each `{{name}}` in the frame. Inserted text is not searched for names.
-pub fn fill_template(frame: &str, with: impl Fn(&str) -> String) -> String {
+pub fn fill_template(frame: &str, parts: &[(&str, &str)]) -> String {
     let mut pieces = frame.split("{{");
     let mut text = pieces.next().unwrap_or_default().to_owned();
     for piece in pieces {
         let (name, rest) = piece.split_once("}}").unwrap_or((piece, ""));
-        text += &with(name);
+        let part = parts.iter().find(|(known, _)| *known == name);
+        text += part.expect("the page has every part of its template").1;
         text += rest;
     }
     text

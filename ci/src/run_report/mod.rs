@@ -35,7 +35,7 @@ use self::logs::LogExcerpt;
 pub use self::terminal::sparkline;
 use crate::campaign::folder::{CAMPAIGN, HISTORY, PAGE, VERDICT, no_run_error};
 use crate::exit::{Conclusion, usage};
-use crate::html::{FOREIGN_TEXT, HtmlPage, escape, fill_template, script_json};
+use crate::html::{FOREIGN_TEXT, document, escape, fill_template, script_json};
 use crate::output::{self, CliOutput, OutputFormat, shell_path};
 use crate::{input, messages, program};
 
@@ -96,7 +96,7 @@ pub fn run(args: &ReportArgs, format: OutputFormat) -> anyhow::Result<Conclusion
         return Ok(Conclusion::Valid);
     }
     let page = match is_history {
-        true => page_path(&args.run),
+        true => args.run.with_added_extension("report.html"),
         false => args.run.join(REPORT),
     };
     picture.write(&args.run, &page)?;
@@ -110,13 +110,6 @@ pub fn run(args: &ReportArgs, format: OutputFormat) -> anyhow::Result<Conclusion
     let answer = CliOutput::new("report", verdict, reason, began.elapsed(), written);
     output::emit(format, &answer, || shown)?;
     Ok(Conclusion::Valid)
-}
-
-/// The page for a history file, in the same folder.
-fn page_path(history: &Path) -> PathBuf {
-    let mut page = history.to_owned().into_os_string();
-    page.push(".report.html");
-    page.into()
 }
 
 /// Everything that the report shows.
@@ -195,12 +188,13 @@ impl RunPage {
                  title=\"Messages between nodes\" srcdoc=\"{page}\"></iframe></details>"
             )
         });
-        let body = fill_template(BODY, |name| match name {
-            "drawing" => drawing.clone(),
-            "messages" => messages.clone().unwrap_or_default(),
-            "data" => data.clone(),
-            other => unreachable!("the page asks for {other}"),
-        });
-        HtmlPage::offline(&title, STYLE, &body, &SCRIPTS.concat()).document()
+        let messages = messages.unwrap_or_default();
+        let parts = [
+            ("drawing", &*drawing),
+            ("messages", &messages),
+            ("data", &data),
+        ];
+        let body = fill_template(BODY, &parts);
+        document(&title, STYLE, &body, &SCRIPTS.concat())
     }
 }

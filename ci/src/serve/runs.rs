@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, TryLockError};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::SystemTime;
 
 use serde::Serialize;
@@ -14,7 +14,6 @@ use crate::run_report::REPORT;
 
 #[derive(Default)]
 pub struct RunIndex {
-    root: PathBuf,
     /// Verdicts by run, cached until the file changes.
     judged: BTreeMap<String, (Option<SystemTime>, RunRow)>,
     running: BTreeMap<String, LiveProgress>,
@@ -47,16 +46,9 @@ pub struct RunRow {
 }
 
 impl RunIndex {
-    pub fn new(root: PathBuf) -> RunIndex {
-        RunIndex {
-            root,
-            ..RunIndex::default()
-        }
-    }
-
-    /// All runs, the newest first.
-    pub fn rows(&mut self) -> Vec<RunRow> {
-        let entries = fs::read_dir(&self.root).into_iter().flatten().flatten();
+    /// All runs in a folder, the newest first.
+    pub fn rows(&mut self, root: &Path) -> Vec<RunRow> {
+        let entries = fs::read_dir(root).into_iter().flatten().flatten();
         // Skip the link `latest`.
         let folders = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
         let mut rows = Vec::new();

@@ -10,7 +10,7 @@ use tabled::builder::Builder;
 use super::runner::EntryResult;
 use super::shrink::ShrinkOutcome;
 use crate::campaign::report::load_phase;
-use crate::html::{HtmlPage, escape};
+use crate::html::{document, escape};
 use crate::output;
 use crate::summary::system_label;
 use crate::units::HumanTime;
@@ -163,7 +163,7 @@ pub fn page(items: &[EntryResult], title: &str) -> Option<String> {
     if let Some(smallest) = smallest_runs(items) {
         let _ = write!(body, "\n<pre>{}</pre>", escape(&smallest));
     }
-    Some(HtmlPage::offline(title, STYLE, &body, "").document())
+    Some(document(title, STYLE, &body, ""))
 }
 
 #[cfg(test)]
