@@ -724,8 +724,9 @@ mod tests {
     }
 
     fn raft() -> Box<dyn System> {
-        program::models()
+        crate::systems::all()
             .into_iter()
+            .map(|entry| entry.model)
             .find(|system| system.name() == "raft")
             .expect("raft has a model")
     }

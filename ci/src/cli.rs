@@ -355,17 +355,15 @@ mod tests {
         let rows = || {
             entries
                 .iter()
-                .flat_map(|system| system.bugs.iter().map(move |bug| (system, bug)))
+                .flat_map(|system| system.model.bugs().iter().map(move |bug| (system, bug)))
         };
         let (mut checked, mut run) = (0, 0);
         let is_built = |bug: &Bug| !bug.hosts.is_empty();
         for (system, bug) in rows().filter(|(_, bug)| is_built(bug)) {
-            let CliCommand::Check(args) = words("check", system.name, bug).command else {
+            let CliCommand::Check(args) = words("check", system.model.name(), bug).command else {
                 panic!("not `check`")
             };
-            let models = crate::program::models();
-            let model = models.iter().find(|model| model.name() == system.name);
-            if let Err(error) = args.options(model.expect("it has a model").as_ref()) {
+            if let Err(error) = args.options(system.model.as_ref()) {
                 panic!("{}: {error}", bug.name);
             }
             checked += 1;
@@ -373,7 +371,7 @@ mod tests {
         let can_run = |bug: &Bug| bug.hosts.contains(&"run") || !bug.run_args.is_empty();
         for (system, bug) in rows().filter(|(system, bug)| system.server.is_some() && can_run(bug))
         {
-            let CliCommand::Run(args) = words("run", system.name, bug).command else {
+            let CliCommand::Run(args) = words("run", system.model.name(), bug).command else {
                 panic!("not `run`")
             };
             let drawn = args

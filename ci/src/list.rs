@@ -13,7 +13,7 @@ use tribunal_search::bounds::Profile;
 use tribunal_search::registry::AboutProperty;
 
 use crate::check::show;
-use crate::exit::{Conclusion, usage};
+use crate::exit::Conclusion;
 use crate::output::{self, ItemList, OutputFormat, joined};
 use crate::systems::{self, SystemEntry};
 use crate::{lookup, workload};
@@ -66,11 +66,9 @@ struct ListItem {
 
 pub fn run(args: &ListArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
-    let wanted: Vec<ListKind> = match args.what {
-        Some(what) => vec![what],
-        None => ListKind::value_variants().to_vec(),
-    };
-    let lists = wanted.into_iter().map(|what| (what, what.items()));
+    let all = ListKind::value_variants().iter().copied();
+    let wanted = all.filter(|kind| args.what.is_none_or(|what| what == *kind));
+    let lists = wanted.map(|what| (what, what.items()));
     let mut lists: Vec<(ListKind, Vec<ListItem>)> = lists.collect();
     if let Some(system) = &args.system {
         filter_system(system, &mut lists)?;
@@ -89,10 +87,10 @@ fn filter_system(system: &str, lists: &mut Vec<(ListKind, Vec<ListItem>)>) -> an
     use ListKind::{Bugs, Profiles, Properties, Settings};
     lists.retain(|(what, _)| matches!(what, Bugs | Properties | Profiles | Settings));
     if lists.is_empty() {
-        return Err(usage(
+        refuse!(
             "expected `bugs`, `properties`, `profiles` or `settings` before a system; the other lists \
-             are the same for all systems",
-        ));
+             are the same for all systems"
+        );
     }
     for (_, items) in lists {
         items.retain(is_its);
@@ -141,14 +139,14 @@ fn item(kind: &'static str, name: &str, about: &str, more: Value) -> ListItem {
     }
 }
 
-fn system_item(entry: &SystemEntry) -> ListItem {
+fn system_item(SystemEntry { model, server }: &SystemEntry) -> ListItem {
     let more = json!({
         // Every built-in system has a model.
         "check": true,
-        "simulate": entry.simulates,
-        "run": entry.server.is_some(),
+        "simulate": model.simulates(),
+        "run": server.is_some(),
     });
-    item("system", entry.name, entry.about, more)
+    item("system", model.name(), model.about(), more)
 }
 
 /// Third-party systems, which must be installed.
@@ -166,11 +164,11 @@ fn shipped_items() -> impl Iterator<Item = ListItem> {
     })
 }
 
-fn bug_items(entry: &SystemEntry) -> Vec<ListItem> {
-    let bugs = entry.bugs.iter();
+fn bug_items(SystemEntry { model, .. }: &SystemEntry) -> Vec<ListItem> {
+    let bugs = model.bugs().iter();
     bugs.map(|bug| {
         let more = json!({
-            "system": entry.name,
+            "system": model.name(),
             "property": bug.property,
             "source": joined(bug.source.split_whitespace(), " "),
             "hosts": bug.hosts,
@@ -211,15 +209,15 @@ fn engine_item(engine: Engine) -> ListItem {
 }
 
 /// The settings of a model, then those of its servers.
-fn setting_items(entry: &SystemEntry) -> Vec<ListItem> {
+fn setting_items(SystemEntry { model, server }: &SystemEntry) -> Vec<ListItem> {
     let one = |command: &str, name: &str, about: &str| {
-        let more = json!({ "system": entry.name, "command": command });
-        let about = format!("{about} [{command} {}]", entry.name);
+        let more = json!({ "system": model.name(), "command": command });
+        let about = format!("{about} [{command} {}]", model.name());
         item("setting", name, &about, more)
     };
-    let models = entry.settings.iter();
+    let models = model.settings().iter();
     let models = models.map(|setting| one("check", setting.name, setting.about));
-    let nodes = entry.server.iter().flat_map(|runs| runs.settings);
+    let nodes = server.iter().flat_map(|runs| runs.settings);
     let nodes = nodes.map(|setting| one("run", setting.name, setting.about));
     models.chain(nodes).collect()
 }
@@ -237,29 +235,29 @@ fn shipped_settings() -> impl Iterator<Item = ListItem> {
 }
 
 /// The searches of a check, each with its bounds and the mistake that it finds.
-fn profile_items(entry: &SystemEntry) -> Vec<ListItem> {
+fn profile_items(SystemEntry { model, .. }: &SystemEntry) -> Vec<ListItem> {
     let one = |profile: &Profile| {
-        let bounds = profile.bounds.named(entry.settings);
-        let limits = show::bounds_text(&bounds, entry.settings);
+        let bounds = profile.bounds.named(model.settings());
+        let limits = show::bounds_text(&bounds, model.settings());
         let from = profile.from.map(|from| format!(", from {from}"));
         let (about, from) = (profile.about, from.unwrap_or_default());
-        let about = format!("{about} [{}: {limits}{from}]", entry.name);
+        let about = format!("{about} [{}: {limits}{from}]", model.name());
         let more = json!({
-            "system": entry.name,
+            "system": model.name(),
             "from": profile.from,
-            "bounds": output::object(bounds.into_iter().map(|(name, value)| (name, json!(value)))),
+            "bounds": output::object(bounds),
         });
         item("profile", profile.name, &about, more)
     };
-    entry.profiles.iter().map(one).collect()
+    model.profiles().iter().map(one).collect()
 }
 
-fn property_items(entry: &SystemEntry) -> Vec<ListItem> {
+fn property_items(SystemEntry { model, .. }: &SystemEntry) -> Vec<ListItem> {
     let one = |property: &AboutProperty| {
-        let more = json!({ "system": entry.name, "kind": property.kind.word() });
+        let more = json!({ "system": model.name(), "kind": property.kind.word() });
         item("property", property.name, property.about, more)
     };
-    entry.properties.iter().map(one).collect()
+    model.properties().iter().map(one).collect()
 }
 
 fn adapter_items() -> Vec<ListItem> {

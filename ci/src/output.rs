@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
-use serde_json::{Map, Value};
+use serde_json::{Value, json};
 
 pub use self::pretty::pretty;
 pub use self::screen::{Screen, fit_table, is_lane, table, width, wrap_line};
@@ -35,17 +35,13 @@ pub struct CliOutput<T> {
     command: &'static str,
     pub verdict: Conclusion,
     #[serde(skip_serializing_if = "Option::is_none")]
-    reason: Option<String>,
+    pub reason: Option<String>,
     seconds: f64,
     #[serde(flatten)]
     pub own: T,
 }
 
 impl<T> CliOutput<T> {
-    pub fn reason(&self) -> Option<&str> {
-        self.reason.as_deref()
-    }
-
     /// `reason` explains an unknown verdict.
     pub fn new(
         command: &'static str,
@@ -125,9 +121,9 @@ pub fn print_done<T: Serialize>(
     answer.print(format, |_| text())
 }
 
-pub fn object<'a>(fields: impl Iterator<Item = (&'a str, Value)>) -> Map<String, Value> {
-    let fields = fields.map(|(name, value)| (name.to_owned(), value));
-    fields.collect()
+pub fn object<'a>(fields: impl IntoIterator<Item = (&'a str, impl Serialize)>) -> Value {
+    let fields = fields.into_iter();
+    fields.map(|(name, value)| (name, json!(value))).collect()
 }
 
 /// Joins the items, as `join` does with a slice of strings.

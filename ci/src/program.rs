@@ -6,7 +6,6 @@ use std::sync::{PoisonError, RwLock};
 
 use tribunal_own::Registration;
 use tribunal_runtime::systems::BuiltIn;
-use tribunal_search::registry;
 use tribunal_systems::System;
 
 use crate::output::shell_word;
@@ -70,23 +69,14 @@ pub fn is_own(name: &str) -> bool {
     with_program(|program| program.added.iter().any(|own| own.name == name))
 }
 
-pub fn models() -> Vec<Box<dyn registry::System>> {
-    let models = systems().into_iter().filter_map(|system| system.model);
-    models.map(|model| model()).collect()
-}
-
-/// Built-in systems that can run as processes.
-pub fn servers() -> Vec<&'static BuiltIn> {
-    let put_on_trial = systems().into_iter().filter(|system| !system.is_toy);
-    put_on_trial.filter_map(|system| system.server).collect()
-}
-
 /// All servers, including toys that can only be served.
 pub fn all_servers() -> Vec<&'static BuiltIn> {
     let all = systems().into_iter();
     all.filter_map(|system| system.server).collect()
 }
 
-pub fn server(name: &str) -> Option<&'static BuiltIn> {
-    servers().into_iter().find(|system| system.name == name)
+/// Whether a built-in system with this name can run as processes.
+pub fn has_server(name: &str) -> bool {
+    let is_it = |system: &System| !system.is_toy && system.server.is_some_and(|it| it.name == name);
+    systems().iter().any(is_it)
 }

@@ -9,7 +9,7 @@ use clap::builder::PossibleValuesParser;
 use clap::{Args, Command};
 use clap_complete::Shell;
 use clap_mangen::Man;
-use serde::Serialize;
+use serde_json::json;
 use tribunal_adapter::shipped;
 use tribunal_checker::checkers::Checker;
 
@@ -35,11 +35,6 @@ pub struct CompletionsArgs {
 pub struct ManArgs {
     /// Write a page for every command to this folder, instead of printing the first
     pub folder: Option<PathBuf>,
-}
-
-#[derive(Serialize)]
-struct TextJson {
-    text: String,
 }
 
 pub fn completions(
@@ -83,14 +78,14 @@ fn with_names(command: Command) -> Command {
     let entries = systems::all();
     let of = |is_one: fn(&systems::SystemEntry) -> bool| -> Vec<&'static str> {
         let ours = entries.iter().filter(|entry| is_one(entry));
-        ours.map(|entry| entry.name).collect()
+        ours.map(|entry| entry.model.name()).collect()
     };
     let others = shipped::SYSTEMS.iter().map(|(name, _)| *name);
     let mut runs = of(|entry| entry.server.is_some());
     runs.extend(others);
     let workloads = workload::all().into_iter().map(|workload| workload.name);
     let workloads: Vec<&str> = workloads.collect();
-    let bugs = entries.iter().flat_map(|entry| entry.bugs);
+    let bugs = entries.iter().flat_map(|entry| entry.model.bugs());
     let bugs = bugs.filter(|bug| !bug.hosts.is_empty());
     let mut bugs: Vec<&str> = bugs.map(|bug| bug.name).collect();
     bugs.sort_unstable();
@@ -99,7 +94,7 @@ fn with_names(command: Command) -> Command {
     let specs: Vec<&str> = Checker::SPECS.iter().map(|spec| spec.name()).collect();
     let systems = [
         ("check", of(|_| true)),
-        ("simulate", of(|entry| entry.simulates)),
+        ("simulate", of(|entry| entry.model.simulates())),
         ("run", runs),
         ("verify", Vec::new()),
     ];
@@ -146,6 +141,6 @@ fn print_text(
             _ => return Ok(Conclusion::Valid),
         }
     }
-    let text = String::from_utf8_lossy(&text).into_owned();
-    output::print_done(command, began, TextJson { text }, format, String::new)
+    let text = String::from_utf8_lossy(&text);
+    output::print_done(command, began, json!({ "text": text }), format, String::new)
 }

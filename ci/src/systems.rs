@@ -16,8 +16,7 @@ use tribunal_machine::NodeId;
 use tribunal_machine::bugs::Bug;
 use tribunal_nemesis::{CrashChoice, FaultKind, OwnFault};
 use tribunal_runtime::systems::{BuiltIn, LocalSystem, Tuning};
-use tribunal_search::bounds::{Profile, Setting};
-use tribunal_search::registry::{self, AboutProperty};
+use tribunal_search::registry;
 
 use crate::exit::usage;
 use crate::lookup::{self, faults_named};
@@ -26,17 +25,7 @@ use crate::workload::{self, WORKLOADS};
 use crate::{maelstrom, program};
 
 pub struct SystemEntry {
-    pub name: &'static str,
-    pub about: &'static str,
-    /// The system that contains it as a part.
-    pub part_of: Option<&'static str>,
-    /// Deliberately wrong versions.
-    pub bugs: &'static [Bug],
-    pub properties: Vec<AboutProperty>,
-    pub settings: &'static [Setting],
-    /// The searches that make up a check.
-    pub profiles: Vec<Profile>,
-    pub simulates: bool,
+    pub model: Box<dyn registry::System>,
     /// Its server, if it can run as processes.
     pub server: Option<&'static BuiltIn>,
 }
@@ -45,33 +34,28 @@ pub struct SystemEntry {
 pub fn all() -> Vec<SystemEntry> {
     let systems = program::systems().into_iter();
     let entry = |system: tribunal_systems::System| {
-        let model = system.model?();
         Some(SystemEntry {
-            name: model.name(),
-            about: model.about(),
-            part_of: model.part_of(),
-            bugs: model.bugs(),
-            properties: model.properties(),
-            settings: model.settings(),
-            profiles: model.profiles(),
-            simulates: model.simulates(),
+            model: system.model?(),
             server: system.server.filter(|_| !system.is_toy),
         })
     };
     systems.filter_map(entry).collect()
 }
 
+fn find_entry(name: &str) -> Option<SystemEntry> {
+    all().into_iter().find(|entry| entry.model.name() == name)
+}
+
 pub fn names() -> Vec<&'static str> {
-    let ours = all().into_iter().map(|entry| entry.name);
+    let ours = all().into_iter().map(|entry| entry.model.name());
     ours.chain(shipped::SYSTEMS.iter().map(|(name, _)| *name))
         .collect()
 }
 
 /// The model of a system, or a usage error that lists what else the system supports.
 pub fn model(name: &str) -> anyhow::Result<Box<dyn registry::System>> {
-    let mut models = program::models().into_iter();
-    if let Some(model) = models.find(|model| model.name() == name) {
-        return Ok(model);
+    if let Some(entry) = find_entry(name) {
+        return Ok(entry.model);
     }
     let is_file = Manifest::is_file(name) || Path::new(name).join(manifest::FILE).is_file();
     Err(usage(match is_file || names().contains(&name) {
@@ -86,7 +70,7 @@ pub fn model(name: &str) -> anyhow::Result<Box<dyn registry::System>> {
 
 /// The server of a system, or a usage error that lists what else the system supports.
 fn find_server(name: &str) -> anyhow::Result<&'static BuiltIn> {
-    let Some(entry) = all().into_iter().find(|entry| entry.name == name) else {
+    let Some(entry) = find_entry(name) else {
         let unknown = lookup::unknown_name("system", name, &names());
         refuse!("{unknown}\nfor a system of your own, name the folder with its system.toml");
     };
@@ -94,7 +78,7 @@ fn find_server(name: &str) -> anyhow::Result<&'static BuiltIn> {
         return Ok(server);
     }
     let program = program::name();
-    Err(usage(match entry.part_of {
+    Err(usage(match entry.model.part_of() {
         Some(whole) => format!(
             "{name} is a part of {whole} and has no server of its own: {program} run {whole}"
         ),
@@ -145,7 +129,7 @@ pub fn find(system: &str) -> anyhow::Result<SystemInfo> {
 pub fn find_with(system: &str, chosen: &Settings) -> anyhow::Result<SystemInfo> {
     let path = Path::new(system);
     let shipped = Manifest::shipped_with(system, chosen);
-    let is_ours = program::server(system).is_some();
+    let is_ours = program::has_server(system);
     // A folder without a manifest is read too, for an error that names the missing file.
     let is_place = path.join(manifest::FILE).is_file() || path.is_dir() && shipped.is_none();
     if Manifest::is_file(system) || !is_ours && is_place {
@@ -170,7 +154,7 @@ fn from_manifest(manifest: Manifest) -> anyhow::Result<SystemInfo> {
     let Some(workload) = fitting.first() else {
         let asked = |entry: &&workload::WorkloadInfo| entry.needs.is_none();
         let needs = WORKLOADS.iter().filter(asked);
-        let needs = needs.map(|it| format!("{} ({})", it.name, joined(required_ops(it), ", ")));
+        let needs = needs.map(|it| format!("{} ({})", it.name, joined(it.required_ops(), ", ")));
         refuse!(
             "{}: no workload uses only its operations, {}; the workloads use: {}",
             manifest.path.display(),
@@ -190,11 +174,6 @@ fn from_manifest(manifest: Manifest) -> anyhow::Result<SystemInfo> {
         contract: contract(&manifest)?,
         source: SystemSource::File(Arc::new(manifest)),
     })
-}
-
-fn required_ops(entry: &workload::WorkloadInfo) -> impl Iterator<Item = &'static str> {
-    let all = entry.operations.iter().copied();
-    all.filter(|f| !entry.optional.contains(f))
 }
 
 /// The default faults of a third-party system; all that have a command if its nodes run elsewhere.
@@ -346,10 +325,9 @@ impl SystemInfo {
             return away.len() <= self.contract.serves_without.of(nodes.into());
         };
         // Simulations check the same promise.
-        let models = program::models().into_iter();
-        let mut own = models.filter(|model| model.name() == self.name);
+        let own = find_entry(&self.name);
         let away: Vec<NodeId> = away.iter().copied().map(NodeId).collect();
-        own.any(|model| model.does_without(nodes, &away, server.as_model))
+        own.is_some_and(|own| own.model.does_without(nodes, &away, server.as_model))
     }
 
     /// Refuses settings with which a cluster of this size would not start.
@@ -421,7 +399,7 @@ impl SystemInfo {
             return ", which no driver can serve".to_owned();
         }
         let is_missing = |f: &&str| !manifest.says.operations.iter().any(|own| own == f);
-        let missing: Vec<&str> = required_ops(workload).filter(is_missing).collect();
+        let missing: Vec<&str> = workload.required_ops().filter(is_missing).collect();
         match missing.is_empty() {
             true => String::new(),
             false => format!(
@@ -435,11 +413,7 @@ impl SystemInfo {
     pub fn supports(&self, workload: &workload::WorkloadInfo) -> bool {
         match self.manifest() {
             Some(manifest) => workload.is_supported_by(&manifest.says.operations),
-            None => {
-                let mut all = workload::all().into_iter();
-                let usual = all.find(|entry| entry.name == self.workload);
-                usual.is_some_and(|usual| usual.object == workload.object)
-            }
+            None => workload::named(self.workload).is_some_and(|it| it.object == workload.object),
         }
     }
 }

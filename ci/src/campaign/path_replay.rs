@@ -168,7 +168,7 @@ fn show(answer: &CliOutput<PathReplay>, page: &Path) -> String {
     let kinds = replay.messages.iter();
     let kinds = kinds.map(|(kind, count)| format!("{kind} {count}"));
     let sent: usize = replay.messages.values().sum();
-    let verdict = match (answer.reason(), &replay.why) {
+    let verdict = match (&answer.reason, &replay.why) {
         (Some(reason), _) => format!("unknown: {reason}"),
         (None, None) => format!("invalid: violates {}", replay.property),
         (None, Some(why)) => format!("invalid: violates {}: {why}", replay.property),

@@ -122,7 +122,7 @@ mod tests {
     fn the_states_that_are_shipped_are_those_of_the_usual_searches() {
         let shipped = EtaCache::with_cache(None).shipped;
         let mut count = 0;
-        for system in program::models() {
+        for system in crate::systems::all().into_iter().map(|entry| entry.model) {
             for profile in system.profiles() {
                 let search = format!("check {} --profile {}", system.name(), profile.name);
                 let (states, _) = shipped.get(&search).copied().unwrap_or_default();

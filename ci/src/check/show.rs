@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use serde::Serialize;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use tabled::builder::Builder;
 use tribunal_search::bounds::Setting;
 use tribunal_search::report::{
@@ -29,7 +29,7 @@ pub struct CheckJson {
     from: Option<&'static str>,
     engine: &'static str,
     salt: u64,
-    bounds: Map<String, Value>,
+    bounds: Value,
     states: Value,
     depth: u64,
     memory_bytes: Option<u64>,
@@ -70,7 +70,6 @@ pub fn to_json(
     let is_other = |one: &&PropertyReport| broken.iter().all(|other| other.name != one.name);
     let properties = report.properties.iter().filter(is_other);
     let properties = properties.chain(broken.iter().copied());
-    let bounds = report.bounds.iter();
     let own = CheckJson {
         system: report.system,
         bug: report.bug,
@@ -78,7 +77,7 @@ pub fn to_json(
         from: report.from,
         engine: report.engine.name(),
         salt: report.salt,
-        bounds: object(bounds.map(|(name, value)| (*name, json!(value)))),
+        bounds: object(report.bounds.clone()),
         states: json!({
             "generated": report.states_generated,
             "unique": report.states_unique,
@@ -103,7 +102,6 @@ pub fn to_json(
 }
 
 fn profile_json(profile: &ProfileReport) -> Value {
-    let bounds = profile.bounds.iter();
     json!({
         "name": profile.name,
         "from": profile.from,
@@ -111,7 +109,7 @@ fn profile_json(profile: &ProfileReport) -> Value {
         "why": profile.why,
         "seconds": profile.time.as_secs_f64(),
         "states": { "generated": profile.states_generated, "unique": profile.states_unique },
-        "bounds": object(bounds.map(|(name, value)| (*name, json!(value)))),
+        "bounds": object(profile.bounds.clone()),
     })
 }
 
@@ -158,14 +156,10 @@ pub(crate) fn coverage(
     actions: impl Iterator<Item = (&'static str, u64)>,
     properties: &[PropertyReport],
 ) -> Value {
-    let counted = |(name, count)| (name, json!(count));
     let goals = properties.iter();
     let goals = goals.filter(|goal| goal.kind == PropertyKind::Sometimes);
     let goals = goals.filter_map(|goal| Some((goal.name, goal.count?)));
-    json!({
-        "actions": object(actions.map(counted)),
-        "goals": object(goals.map(counted)),
-    })
+    json!({ "actions": object(actions), "goals": object(goals) })
 }
 
 pub(crate) fn property_json(property: &PropertyReport) -> Value {

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use serde::Serialize;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use tabled::builder::Builder;
 use tribunal_search::coverage::ActionKind;
 use tribunal_search::report::{PropertyReport, PropertyResult};
@@ -24,7 +24,7 @@ pub struct SimulateJson {
     steps_per_second: f64,
     system: &'static str,
     bug: Option<&'static str>,
-    settings: Map<String, Value>,
+    settings: Value,
     seeds: Value,
     steps: u64,
     virtual_time: f64,
@@ -42,13 +42,12 @@ pub struct SimulateJson {
 pub fn to_json(report: &Report, repeat: &str) -> CliOutput<SimulateJson> {
     let counts = &report.counts;
     let [ok, open, failed] = counts.operations;
-    let settings = report.settings.iter();
     let own = SimulateJson {
         seeds_per_second: report.seeds_per_second(),
         steps_per_second: report.steps_per_second(),
         system: report.system,
         bug: report.bug,
-        settings: object(settings.map(|(name, values)| (*name, json!(values)))),
+        settings: object(report.settings.clone()),
         seeds: json!({
             "first": report.seeds.first,
             "last": report.seeds.last,
@@ -90,8 +89,7 @@ fn actions(report: &Report) -> impl Iterator<Item = (&'static str, u64)> {
 }
 
 fn failing_json(failing: &FailingSeed) -> Value {
-    let conditions = failing.conditions.iter();
-    let conditions = object(conditions.map(|(name, value)| (*name, json!(value))));
+    let conditions = object(failing.conditions.clone());
     json!({ "seed": failing.seed, "steps": failing.drawn, "conditions": conditions })
 }
 

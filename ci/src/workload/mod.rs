@@ -295,6 +295,10 @@ pub fn all() -> Vec<&'static WorkloadInfo> {
     WORKLOADS.iter().chain(own).collect()
 }
 
+pub fn named(name: &str) -> Option<&'static WorkloadInfo> {
+    all().into_iter().find(|entry| entry.name == name)
+}
+
 /// The workload `set`. Other rows say only what is different.
 const BASE: WorkloadInfo = WorkloadInfo {
     name: "set",
@@ -496,9 +500,13 @@ pub static WORKLOADS: &[WorkloadInfo] = &[
 impl WorkloadInfo {
     /// Whether a system with these operations supports it.
     pub fn is_supported_by(&self, operations: &[String]) -> bool {
-        let has = |f: &&str| operations.iter().any(|own| own == f);
-        let must = self.operations.iter();
-        self.needs.is_none() && must.filter(|f| !self.optional.contains(f)).all(has)
+        let has = |f: &str| operations.iter().any(|own| own == f);
+        self.needs.is_none() && self.required_ops().all(has)
+    }
+
+    pub fn required_ops(&self) -> impl Iterator<Item = &'static str> {
+        let all = self.operations.iter().copied();
+        all.filter(|f| !self.optional.contains(f))
     }
 
     pub fn has_transactions(&self) -> bool {

@@ -78,8 +78,7 @@ impl Campaign {
             refuse!("{name} has addresses for {has} nodes; leave out --nodes {nodes}");
         }
         // A system whose own workload has a weaker level promises no more for the others.
-        let own = workloads.iter().find(|entry| entry.name == info.workload);
-        let weaker = match own.map(|entry| entry.judge) {
+        let weaker = match workload::named(info.workload).map(|entry| entry.judge) {
             Some(Judge::History(Checker::Level(level))) if level != Level::StrictSerializable => {
                 Some(level.name())
             }
@@ -331,9 +330,8 @@ impl Campaign {
     }
 
     pub fn workload(&self) -> &'static workload::WorkloadInfo {
-        let mut workloads = workload::all().into_iter();
-        let named = workloads.find(|entry| entry.name == self.workload);
-        named.expect("the workload was found when the campaign was resolved")
+        workload::named(&self.workload)
+            .expect("the workload was found when the campaign was resolved")
     }
 
     pub fn load_params(&self) -> WorkloadShape {
