@@ -2,7 +2,6 @@
 //! not the system. The first failing step is a usage error that says where to correct it.
 
 use std::collections::BTreeSet;
-use std::hash::{BuildHasher, Hasher, RandomState};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,6 +21,7 @@ use super::cluster::{LiveCluster, net};
 use super::conduct::{ActiveRun, STOP_GRACE};
 use super::folder::RunFolder;
 use super::options::UserOptions;
+use super::options::resolve::random_u64;
 use super::progress::RunProgress;
 use super::{Campaign, block_on};
 use crate::exit::{Conclusion, usage};
@@ -62,8 +62,7 @@ pub fn run(options: UserOptions, format: OutputFormat) -> anyhow::Result<Conclus
     let began = std::time::Instant::now();
     let mut campaign = Campaign::resolve(&options)?;
     net::enter_namespace(&mut campaign, false)?;
-    let random = RandomState::new().build_hasher().finish();
-    let out = std::env::temp_dir().join(format!("tribunal-adapter-{random:016x}"));
+    let out = std::env::temp_dir().join(format!("tribunal-adapter-{:016x}", random_u64()));
     let folder = RunFolder::create(&out, &campaign)?;
     let mut steps = Vec::new();
     let mut report = |name, (about, note): StepResult| {
@@ -326,8 +325,7 @@ async fn check_pause(cluster: &LiveCluster, paused: Node) -> anyhow::Result<Step
             HumanTime(prompt)
         )
     });
-    let note = wrong.or(slow);
-    Ok((about, note))
+    Ok((about, wrong.or(slow)))
 }
 
 /// Kills and restarts a node, which must serve again with its data.

@@ -14,7 +14,7 @@ use super::cluster::fd_limit;
 use super::cluster::leaders::role_of_node;
 use super::cluster::run_state::{NO_FAULT, RunState};
 use super::conduct::{self, ActiveRun, RunRecord};
-use super::folder::{RunFolder, write};
+use super::folder::{RunFolder, VERDICT, write};
 use super::meter::ByOperation;
 use super::options::CONCURRENCY_MAX;
 use super::progress::RunProgress;
@@ -91,7 +91,7 @@ pub async fn run_schedule(
     report.untested = coverage::find_gaps(&campaign, &requested, &report.faults);
     let save = |report: &RunReport| -> anyhow::Result<()> {
         let text = pretty(&serde_json::to_string(report)?);
-        write(&folder.verdict(), &format!("{text}\n"))
+        write(&folder.absolute().join(VERDICT), &format!("{text}\n"))
     };
     // Even with a full disk, the verdict still counts.
     if let Err(error) = save(&report) {
@@ -260,21 +260,18 @@ fn rate_note(campaign: &Campaign, load: &PhaseReport, by_f: &[ByOperation]) -> O
 
 /// Faults that did not take effect, and why.
 fn ineffective_faults(faults: &[FaultReport]) -> Vec<String> {
-    let without = faults.iter().filter(|fault| !fault.effective);
+    let without: Vec<&FaultReport> = faults.iter().filter(|fault| !fault.effective).collect();
     let why = |fault: &FaultReport| fault.reason.clone().unwrap_or("no evidence".to_owned());
-    let without: Vec<(&FaultReport, String)> = without.map(|fault| (fault, why(fault))).collect();
+    let note = |alike: &[&FaultReport]| {
+        let who = match alike.len() - 1 {
+            0 => String::new(),
+            1 => " and a later one".to_owned(),
+            more => format!(" and {more} later ones"),
+        };
+        let (id, kind, why) = (alike[0].id, alike[0].fault, why(alike[0]));
+        format!("fault {id} ({kind}){who} did not take effect: {why}")
+    };
     // A load that ended early leaves many with the same reason.
-    let alike = without.chunk_by(|(_, one), (_, next)| one == next);
-    alike
-        .map(|faults| {
-            let (fault, why) = &faults[0];
-            let who = match faults.len() - 1 {
-                0 => String::new(),
-                1 => " and a later one".to_owned(),
-                more => format!(" and {more} later ones"),
-            };
-            let (id, kind) = (fault.id, fault.fault);
-            format!("fault {id} ({kind}){who} did not take effect: {why}")
-        })
-        .collect()
+    let alike = without.chunk_by(|one, next| why(one) == why(next));
+    alike.map(note).collect()
 }

@@ -7,7 +7,6 @@ use std::os::unix::fs::symlink;
 #[cfg(windows)]
 use std::os::windows::fs::symlink_dir as symlink;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
@@ -57,12 +56,12 @@ const LISTED_MAX: usize = 8;
 ///       nodes/1/             data, log and optional trace of node n1
 ///     latest                 links to the newest run
 /// ```
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct RunFolder {
     shown: PathBuf,
     absolute: PathBuf,
     /// Locked while a process uses the run.
-    _lock: Arc<File>,
+    _lock: File,
 }
 
 impl RunFolder {
@@ -92,7 +91,7 @@ impl RunFolder {
                     return Ok(RunFolder {
                         shown,
                         absolute,
-                        _lock: Arc::new(held),
+                        _lock: held,
                     });
                 }
                 Err(error) if error.kind() == ErrorKind::AlreadyExists => count += 1,
@@ -143,20 +142,8 @@ impl RunFolder {
         self.absolute.join(HISTORY)
     }
 
-    pub fn verdict(&self) -> PathBuf {
-        self.absolute.join(VERDICT)
-    }
-
-    pub fn page(&self) -> PathBuf {
-        self.shown.join(PAGE)
-    }
-
     pub fn node(&self, node: u8) -> PathBuf {
         node_folder(&self.absolute, node)
-    }
-
-    pub fn trace(&self, node: u8) -> PathBuf {
-        trace_of(&self.absolute, node)
     }
 }
 

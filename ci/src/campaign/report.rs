@@ -168,6 +168,12 @@ impl Check {
             ..Check::valid(checker, about)
         }
     }
+
+    /// Adds the mistake in one sentence.
+    pub fn saying(mut self, says: String) -> Check {
+        self.says = Some(says);
+        self
+    }
 }
 
 /// The phase `load` in the JSON of a report; `null` if there is none.

@@ -52,46 +52,41 @@ fn footer(report: &RunReport) -> String {
     let seconds = |seconds: f64| HumanTime::secs(seconds.max(0.0));
     let served = report.seconds_to_first_operation;
     let served = served.map_or("never".to_owned(), |served| seconds(served).to_string());
-    let mut text = String::new();
-    let _ = writeln!(
-        text,
+    let mut lines = vec![format!(
         "{:.0} ok/s; served after {served}; longest outage {}; harness {:.0}% of {:.1} s CPU; {} in all",
         report.ok_per_second,
         seconds(report.seconds_without_ok_max),
         report.cpu.harness_share * 100.0,
         report.cpu.harness + report.cpu.nodes,
         seconds(report.seconds),
-    );
+    )];
     let says = report.checks.iter().find_map(|check| check.says.as_ref());
-    let _ = match report.reason.as_ref().or(says) {
-        Some(reason) => writeln!(text, "verdict: {}: {reason}", report.verdict),
-        None => writeln!(text, "verdict: {}", report.verdict),
-    };
+    lines.push(match report.reason.as_ref().or(says) {
+        Some(reason) => format!("verdict: {}: {reason}", report.verdict),
+        None => format!("verdict: {}", report.verdict),
+    });
     if !report.untested.is_empty() {
         let about = report.untested.iter().map(|it| &it.about);
-        let _ = writeln!(text, "untested: {}", joined(about, "; "));
+        lines.push(format!("untested: {}", joined(about, "; ")));
     }
     for note in &report.notes {
         if let RunNote::Telling(note) = note {
-            let _ = writeln!(text, "note:    {note}");
+            lines.push(format!("note:    {note}"));
         }
     }
     if !report.beyond_contract.is_empty() {
-        let faults = List(report.beyond_contract.clone());
-        let name = &report.system;
-        let _ = writeln!(
-            text,
+        let (name, faults) = (&report.system, List(report.beyond_contract.clone()));
+        lines.push(format!(
             "note:    {name} does not claim to survive these faults ({faults}): this run proves nothing \
              against it"
-        );
+        ));
     }
-    let _ = writeln!(text, "run:     {}", report.run.display());
+    lines.push(format!("run:     {}", report.run.display()));
     let drawn = report.checks.iter().filter_map(|check| check.page.as_ref());
-    for page in report.page.iter().chain(drawn) {
-        let _ = writeln!(text, "page:    {}", page.display());
-    }
-    let _ = write!(text, "again:   {}", report.replay);
-    text
+    let pages = report.page.iter().chain(drawn);
+    lines.extend(pages.map(|page| format!("page:    {}", page.display())));
+    lines.push(format!("again:   {}", report.replay));
+    lines.join("\n")
 }
 
 fn operation_table(report: &RunReport) -> String {
@@ -116,13 +111,8 @@ fn phase_table(report: &RunReport) -> String {
 fn availability_table(report: &RunReport) -> String {
     let titles = ["ok", "fail", "info", "available"];
     let rows = report.by_fault.iter().map(|it| {
-        let available = [percent(it.availability)];
-        [
-            &[it.during.clone()][..],
-            &count_cells(it.counts),
-            &available,
-        ]
-        .concat()
+        let (during, available) = ([it.during.clone()], [percent(it.availability)]);
+        [&during[..], &count_cells(it.counts), &available].concat()
     });
     number_table("asked during", &titles, rows)
 }
@@ -199,8 +189,7 @@ fn check_table(report: &RunReport) -> String {
     for check in &report.checks {
         let reason = check.reason.iter().map(|reason| format!(": {reason}"));
         let said = check.about.clone() + &reason.collect::<String>();
-        let (checker, verdict) = (check.checker.to_owned(), check.verdict.to_string());
-        rows.push_record([checker, verdict, said]);
+        rows.push_record([check.checker, &check.verdict.to_string(), &said]);
     }
     output::table(rows)
 }

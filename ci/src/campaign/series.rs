@@ -255,10 +255,8 @@ impl RunSeries {
 
     pub fn show(&self) -> String {
         let (summary, page) = (self.summary.display(), self.page.display());
-        let shown = self.what.show();
-        let mut text = format!("{shown}\n\nsummary: {summary}\npage:    {page}");
-        text += &self.what.shrink_hint();
-        text
+        let (shown, next) = (self.what.show(), self.what.shrink_hint());
+        format!("{shown}\n\nsummary: {summary}\npage:    {page}{next}")
     }
 }
 

@@ -11,10 +11,11 @@ pub use super::adapter_check::run as try_out;
 use super::cluster::{fd_limit, net};
 use super::folder::{self, PATH, VERDICT};
 use super::progress::RunProgress;
+use super::series::{self, RunSeries};
 pub use super::shrink::run as shrink;
 use super::{
     Campaign, OUT, ReplayArgs, RunArgs, SoakArgs, block_on, execute, path_replay, read_campaign,
-    report_text, series,
+    report_text,
 };
 use crate::exit::Conclusion;
 use crate::interrupt::Interrupt;
@@ -60,11 +61,11 @@ pub fn soak(args: &SoakArgs, format: OutputFormat) -> anyhow::Result<Conclusion>
     fd_limit::raise(&campaign)?;
     net::enter_namespace(&mut campaign, false)?;
     let series = block_on(async { series::soak(&campaign, args, listen_for_interrupt()?).await })??;
-    output::emit(format, &series, || series.own.show())?;
-    if series.verdict == Conclusion::Valid {
+    let verdict = series.print(format, RunSeries::show)?;
+    if verdict == Conclusion::Valid {
         campaign.print_bug_hint()?;
     }
-    Ok(series.verdict)
+    Ok(verdict)
 }
 
 pub fn replay(args: ReplayArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
@@ -133,8 +134,7 @@ fn run_series(
 ) -> anyhow::Result<Conclusion> {
     let series =
         block_on(async { series::run(campaign, out, times, listen_for_interrupt()?).await })??;
-    output::emit(format, &series, || series.own.show())?;
-    Ok(series.verdict)
+    series.print(format, RunSeries::show)
 }
 
 fn listen_for_interrupt() -> anyhow::Result<Interrupt> {

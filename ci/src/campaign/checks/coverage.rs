@@ -55,9 +55,9 @@ fn gaps_of(
     let all: BTreeSet<String> = (1..=nodes).map(node_name).collect();
     let hit = BTreeSet::from_iter(mine.iter().flat_map(|it| affected_nodes(it, &all)));
     let missed: Vec<String> = all.difference(&hit).cloned().collect();
-    let after_write: BTreeSet<String> = mine.iter().flat_map(|it| after_write(it)).collect();
-    let mut in_doubt: Vec<String> = hit.difference(&after_write).cloned().collect();
-    in_doubt.retain(|_| has_last_write && kind.has("quiet"));
+    let needs_write = has_last_write && kind.has("quiet");
+    let lacks_write = |node: &String| needs_write && !mine.iter().any(|it| follows_write(it, node));
+    let in_doubt: Vec<String> = hit.into_iter().filter(lacks_write).collect();
     let was = if missed.len() == 1 { "was" } else { "were" };
     let names = |nodes: &[String]| joined(nodes, ", ");
     let never = match kind.info().nodes_were {
@@ -94,17 +94,9 @@ fn affected_nodes(fault: &FaultReport, all: &BTreeSet<String>) -> Vec<String> {
     }
 }
 
-fn after_write(fault: &FaultReport) -> Vec<String> {
-    match fault.evidence.facts.get(AFTER_ACKNOWLEDGED) {
-        Some(Value::List(nodes)) => {
-            let names = nodes.iter().filter_map(|node| match node {
-                Value::Text(name) => Some(name.clone()),
-                _ => None,
-            });
-            names.collect()
-        }
-        _ => Vec::new(),
-    }
+fn follows_write(fault: &FaultReport, node: &str) -> bool {
+    let nodes = fault.evidence.facts.get(AFTER_ACKNOWLEDGED);
+    matches!(nodes, Some(Value::List(nodes)) if nodes.contains(&node.into()))
 }
 
 #[cfg(test)]

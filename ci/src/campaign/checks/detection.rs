@@ -193,8 +193,7 @@ fn violation(property: &str, shown: &str, evidence: serde_json::Value) -> Violat
 fn judge(facts: &DetectionRun<'_>, answers: &Replies) -> Check {
     let mut stats: StatsByFault = BTreeMap::new();
     let mut broken = None;
-    let in_effect = facts.faults.iter().filter(|fault| fault.effective);
-    for fault in in_effect {
+    for fault in facts.faults.iter().filter(|fault| fault.effective) {
         let mine = stats.entry(fault.fault.name()).or_default();
         let found = facts.check_fault(fault, answers, mine);
         broken = broken.or(found);
@@ -204,17 +203,15 @@ fn judge(facts: &DetectionRun<'_>, answers: &Replies) -> Check {
     }
     broken = broken.or_else(|| facts.check_accuracy(answers));
     let about = facts.about(&stats, answers);
-    let check = match broken {
+    let mut check = match broken {
         Some((witness, shown)) => Check::invalid(NAME, about, witness, shown),
         None => match facts.why_unknown(&stats, answers) {
             Some(why) => Check::unknown(NAME, about, why),
             None => Check::valid(NAME, about),
         },
     };
-    Check {
-        figures: Some(figures(facts, &stats)),
-        ..check
-    }
+    check.figures = Some(figures(facts, &stats));
+    check
 }
 
 impl DetectionRun<'_> {

@@ -7,7 +7,7 @@ use tribunal_checker::Limits;
 use tribunal_histories::History;
 
 use crate::campaign::Campaign;
-use crate::campaign::folder::RunFolder;
+use crate::campaign::folder::{PAGE, RunFolder};
 use crate::campaign::report::Check;
 use crate::html::{self, HistoryPage, NextCommand, PageFact, PageInfo};
 use crate::output::shell_path;
@@ -30,7 +30,7 @@ pub async fn check(
     };
     let path = folder.history();
     let about = page_info(campaign, folder.shown());
-    let target = folder.page();
+    let target = folder.shown().join(PAGE);
     let judging = tokio::task::spawn_blocking(move || {
         let history = History::open(&path)?;
         let judged = checker.judge(&history, None, None, limits)?;

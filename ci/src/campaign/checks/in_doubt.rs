@@ -128,7 +128,7 @@ pub struct BlockedTxns {
 
 pub fn check(termination: &Termination, blocked: &BlockedTxns) -> Check {
     let about = blocked.about();
-    let check = match termination {
+    let mut check = match termination {
         Termination::Skipped => {
             let why = "the run ended early, or a node or a link was still broken at its end";
             Check::unknown(NAME, about, format!("not checked: {why}"))
@@ -136,10 +136,8 @@ pub fn check(termination: &Termination, blocked: &BlockedTxns) -> Check {
         Termination::Reached(_) => Check::valid(NAME, about),
         Termination::Missed(waited, open) => check_open(*waited, open, about),
     };
-    Check {
-        figures: Some(blocked.figures(termination)),
-        ..check
-    }
+    check.figures = Some(blocked.figures(termination));
+    check
 }
 
 /// An undecided transaction is a violation only if the node that can decide it answers.

@@ -94,11 +94,9 @@ pub fn check_crashes(run: &RunState, record: &RunRecord, folder: &RunFolder) -> 
         if let Some(lines) = find_panic(&log) {
             let witness =
                 json!({ "node": format!("n{node}"), "exit": null, "log": log, "lines": lines });
-            let about = format!("n{node} panicked");
-            return Check {
-                says: Some(format!("{about}.")),
-                ..Check::invalid("crash", about, witness, log_tail(&log, &lines))
-            };
+            let (about, shown) = (format!("n{node} panicked"), log_tail(&log, &lines));
+            let says = format!("{about}.");
+            return Check::invalid("crash", about, witness, shown).saying(says);
         }
     }
     match record.exits.first() {
@@ -126,10 +124,7 @@ fn crash_result(event: &ExitEvent, count: usize) -> Check {
         "log": event.log,
         "lines": lines,
     });
-    Check {
-        says: Some(format!("{node} {exit}.")),
-        ..Check::invalid("crash", about, witness, shown)
-    }
+    Check::invalid("crash", about, witness, shown).saying(format!("{node} {exit}."))
 }
 
 fn log_tail(log: &Path, lines: &[String]) -> String {
@@ -285,14 +280,8 @@ fn check_recovery(record: &RunRecord) -> Option<Check> {
     let about = format!("served nothing for {} {since}", HumanTime(*time));
     let says = format!("The cluster {about}{healed}.");
     let stalled = Some(*stalled).filter(|stalled| *stalled > *time / STALL_DIVISOR);
-    let evidence = (json!({ "why": why }), why.clone());
-    Some(outage_result(
-        about,
-        record.is_healed(),
-        stalled,
-        says,
-        evidence,
-    ))
+    let outage = Check::invalid(LIVENESS, about, json!({ "why": why }), why.clone()).saying(says);
+    Some(excuse_outage(outage, record.is_healed(), stalled))
 }
 
 /// Checks that the other nodes serve while a few stay broken. `None` if they did.
@@ -305,14 +294,8 @@ fn check_minority(survivors: &MinorityLoss, is_healed: bool) -> Option<Check> {
     let shown = format!("{about}: {missing} for {}", HumanTime(survivors.time));
     let says = "The remaining nodes do not serve while a few others are gone.".to_owned();
     let witness = json!({ "away": survivors.last, "why": survivors.missing });
-    let evidence = (witness, shown);
-    Some(outage_result(
-        about,
-        is_healed,
-        survivors.stalled,
-        says,
-        evidence,
-    ))
+    let outage = Check::invalid(LIVENESS, about, witness, shown).saying(says);
+    Some(excuse_outage(outage, is_healed, survivors.stalled))
 }
 
 /// Checks that every node that ever served clients does so after the heal. Others may be standbys.
@@ -329,8 +312,8 @@ fn check_final_reads(unanswered: &[MissedReads], nodes: usize, stalled: Duration
     let says = format!("{about}.");
     let stalled = Some(stalled).filter(|stalled| *stalled > silent.time / STALL_DIVISOR);
     let why = silent.why.clone().unwrap_or_default();
-    let evidence = (json!({ "node": node, "why": why }), why);
-    Some(outage_result(about, true, stalled, says, evidence))
+    let outage = Check::invalid(LIVENESS, about, json!({ "node": node, "why": why }), why);
+    Some(excuse_outage(outage.saying(says), true, stalled))
 }
 
 fn does_any_serve(unanswered: &[MissedReads], nodes: usize) -> bool {
@@ -338,28 +321,17 @@ fn does_any_serve(unanswered: &[MissedReads], nodes: usize) -> bool {
     in_vain.count() < nodes
 }
 
-/// A violation, unless something is still broken or the harness was stalled for too long.
-fn outage_result(
-    about: String,
-    is_healed: bool,
-    stalled: Option<Duration>,
-    says: String,
-    (witness, shown): (serde_json::Value, String),
-) -> Check {
+/// Excuses an outage if something is still broken, or the harness was stalled for too long.
+fn excuse_outage(outage: Check, is_healed: bool, stalled: Option<Duration>) -> Check {
     let excuse = match stalled {
         _ if !is_healed => "a node crashed, or a fault was not healed".to_owned(),
         Some(stalled) => {
             let stalled = HumanTime(stalled);
             format!("the harness itself was stalled for {stalled} of that time")
         }
-        None => {
-            return Check {
-                says: Some(says),
-                ..Check::invalid(LIVENESS, about, witness, shown)
-            };
-        }
+        None => return outage,
     };
-    Check::unknown(LIVENESS, about, excuse)
+    Check::unknown(LIVENESS, outage.about, excuse)
 }
 
 pub fn operations_without_effect(run: &RunState, campaign: &Campaign) -> Vec<&'static str> {

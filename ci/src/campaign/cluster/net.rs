@@ -18,7 +18,7 @@ use tribunal_nemesis::ports::{self, PortLease};
 use tribunal_nemesis::{Network, Node};
 
 use crate::campaign::Campaign;
-use crate::campaign::folder::RunFolder;
+use crate::campaign::folder::{RunFolder, trace_of};
 use crate::campaign::options::types::NetKind;
 use crate::exit::usage;
 use crate::messages::JOURNAL;
@@ -241,7 +241,7 @@ fn plan_nodes(
             data: folder.node(node).join("data"),
             // A name that is unique on this machine.
             cluster: format!("{}-{}", run.to_string_lossy(), std::process::id()),
-            trace: campaign.trace.then(|| folder.trace(node)),
+            trace: campaign.trace.then(|| trace_of(folder.absolute(), node)),
         }
     };
     (1..=campaign.nodes).map(plan).collect()

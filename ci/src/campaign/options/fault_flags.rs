@@ -201,17 +201,12 @@ impl Campaign {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[serde(untagged)]
-pub enum FaultsArg {
-    These(List<FaultKind>),
-    /// Everything that the system and this machine support.
-    All(AllFaults),
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum AllFaults {
+pub enum FaultsArg {
+    /// Everything that the system and this machine support.
     All,
+    #[serde(untagged)]
+    These(List<FaultKind>),
 }
 
 fn expand_packages(text: &str) -> String {
@@ -228,7 +223,7 @@ impl FromStr for FaultsArg {
     fn from_str(text: &str) -> Result<Self, String> {
         match expand_packages(text).parse() {
             // A system may have its own fault with this name.
-            Err(_) if text == "all" => Ok(FaultsArg::All(AllFaults::All)),
+            Err(_) if text == "all" => Ok(FaultsArg::All),
             these => these.map(FaultsArg::These),
         }
     }
@@ -321,13 +316,10 @@ impl TargetArg {
 impl<T: FaultValue> FromStr for PerFault<T> {
     type Err = String;
     fn from_str(text: &str) -> Result<Self, String> {
-        let (fault, value) = match text.split_once(':') {
-            Some((fault, value)) => (Some(fault.parse()), value),
-            None => (None, text),
-        };
-        let fault = fault.transpose();
+        let (fault, value) = text.split_once(':').unzip();
+        let fault = fault.map(str::parse).transpose();
         let fault = fault.map_err(|error: UnknownWord| error.to_string())?;
-        let value = T::parse(value, fault)?;
+        let value = T::parse(value.unwrap_or(text), fault)?;
         Ok(PerFault { fault, value })
     }
 }

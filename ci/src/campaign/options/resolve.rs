@@ -102,10 +102,10 @@ impl Campaign {
             campaign.system = file.to_string_lossy().into_owned();
         }
         let is_default = given.asked_faults.is_none() && given.schedule.is_none();
-        let is_all = matches!(given.asked_faults, Some(FaultsArg::All(_)));
+        let is_all = given.asked_faults == Some(FaultsArg::All);
         campaign.faults = match campaign.asked_faults.take() {
             Some(FaultsArg::These(faults)) => faults,
-            Some(FaultsArg::All(_)) => List([FaultKind::ALL, &info.own_faults()].concat()),
+            Some(FaultsArg::All) => List([FaultKind::ALL, &info.own_faults()].concat()),
             None => List(info.faults.clone()),
         };
         campaign.all_faults |= is_all;
@@ -425,7 +425,7 @@ fn draw_seed() -> u64 {
     random_u64() % 1_000_000
 }
 
-fn random_u64() -> u64 {
+pub fn random_u64() -> u64 {
     std::hash::RandomState::new().build_hasher().finish()
 }
 

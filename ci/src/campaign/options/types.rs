@@ -1,7 +1,6 @@
 //! The types of campaign options, in addition to those of the nemesis.
 
 use std::fmt;
-use std::marker::PhantomData;
 use std::str::FromStr;
 
 use serde::de::{self, SeqAccess, Visitor};
@@ -40,14 +39,12 @@ where
     T: Deserialize<'de> + FromStr<Err: fmt::Display> + PartialEq,
 {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(ListVisitor(PhantomData))
+        deserializer.deserialize_any(List::default())
     }
 }
 
 /// Accepts a string as for a flag, or a list of strings.
-struct ListVisitor<T>(PhantomData<T>);
-
-impl<'de, T> Visitor<'de> for ListVisitor<T>
+impl<'de, T> Visitor<'de> for List<T>
 where
     T: Deserialize<'de> + FromStr<Err: fmt::Display> + PartialEq,
 {
@@ -61,12 +58,11 @@ where
         text.parse().map_err(E::custom)
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<List<T>, A::Error> {
-        let mut list = Vec::new();
+    fn visit_seq<A: SeqAccess<'de>>(mut self, mut items: A) -> Result<List<T>, A::Error> {
         while let Some(item) = items.next_element()? {
-            list.push(item);
+            self.0.push(item);
         }
-        Ok(List(list))
+        Ok(self)
     }
 }
 

@@ -14,6 +14,7 @@ use serde::Serialize;
 use tribunal_nemesis::schedule::Targets;
 
 use super::plan::{DIMENSIONS, Dimension, ShrinkPlan};
+use crate::units::plural;
 
 /// The shortest load: clients need time to interact.
 const TIME_MIN: Duration = Duration::from_secs(1);
@@ -84,10 +85,7 @@ pub fn find_smallest(
     let mut tally = FailRate::default();
     let after = loop {
         match runner.run(&plan, 0) {
-            PlanOutcome::Fails(after) => {
-                tally.add(true);
-                break after;
-            }
+            PlanOutcome::Fails(after) => break after,
             PlanOutcome::Passes => tally.add(false),
             PlanOutcome::Refused | PlanOutcome::TimeUp => return Err(tally),
         }
@@ -95,6 +93,7 @@ pub fn find_smallest(
             return Err(tally);
         }
     };
+    tally.add(true);
     runner.on_decision(&plan, tally, true);
     let mut search = Shrinker {
         runner,
@@ -342,8 +341,7 @@ impl FailRate {
 
 impl fmt::Display for FailRate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let runs = if self.runs == 1 { "run" } else { "runs" };
-        write!(f, "{} of {} {runs}", self.fails, self.runs)
+        write!(f, "{} of {}", self.fails, plural(self.runs, "run"))
     }
 }
 
