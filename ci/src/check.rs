@@ -568,15 +568,14 @@ impl CheckArgs {
 /// Refuses a goal for `--property`, because every search checks its goals anyway.
 fn check_property(system: &dyn System, name: &str) -> anyhow::Result<()> {
     let properties = system.properties();
-    let is_it = |property: &&AboutProperty| property.name.eq_ignore_ascii_case(name);
-    let (judged, goals): (Vec<&AboutProperty>, Vec<_>) = properties
-        .iter()
-        .partition(|property| property.kind != PropertyKind::Sometimes);
-    let names: Vec<&str> = judged.iter().map(|property| property.name).collect();
-    if judged.iter().any(is_it) {
+    let is_it = |property: &AboutProperty| property.name.eq_ignore_ascii_case(name);
+    let is_judged = |property: &&AboutProperty| property.kind != PropertyKind::Sometimes;
+    let judged = || properties.iter().filter(is_judged);
+    let names: Vec<&str> = judged().map(|property| property.name).collect();
+    if judged().any(is_it) {
         return Ok(());
     }
-    if goals.iter().any(is_it) {
+    if properties.iter().any(is_it) {
         refuse!(
             "`{name}` is a goal, which every check includes; leave out --property, or choose \
              one of: {}",

@@ -11,6 +11,10 @@ use crate::exit::Conclusion;
 use crate::output::{self, ItemList, OutputFormat, joined};
 
 const NODES: u8 = 5;
+const PROXY: &str = "--net proxy: nodes reach each other through proxies";
+const CLOCK: &str = "--faults clock: every node gets a clock of its own";
+const DISK: &str =
+    "--faults power-loss,disk-error,slow-disk,full-disk: syncs and writes fail or take long";
 
 #[derive(Serialize)]
 struct Diagnostic {
@@ -24,7 +28,14 @@ struct Diagnostic {
 
 pub fn run(format: OutputFormat) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
-    let mut items = vec![probe_switch(), probe_proxy(), probe_clock(), probe_disk()];
+    // Proxies need no special support.
+    let platform = check_platform().err().map(|why| why.to_string());
+    let mut items = vec![
+        probe_switch(),
+        diagnostic("proxy", PROXY, platform),
+        diagnostic("clock", CLOCK, FaultScope::Clocks.lacking(&[])),
+        diagnostic("disk", DISK, FaultScope::Disks.lacking(&[])),
+    ];
     items.extend(probe_addresses().into_iter().chain(probe_user()));
     let shown = |item: &Diagnostic| {
         let able = if item.able { "yes" } else { "no " };
@@ -46,24 +57,6 @@ fn probe_switch() -> Diagnostic {
             ..diagnostic("switch", what, Some(obstacle.to_string()))
         },
     }
-}
-
-/// Proxies need no special support.
-fn probe_proxy() -> Diagnostic {
-    let what = "--net proxy: nodes reach each other through proxies";
-    let lacking = check_platform().err().map(|why| why.to_string());
-    diagnostic("proxy", what, lacking)
-}
-
-fn probe_clock() -> Diagnostic {
-    let what = "--faults clock: every node gets a clock of its own";
-    diagnostic("clock", what, FaultScope::Clocks.lacking(&[]))
-}
-
-fn probe_disk() -> Diagnostic {
-    let what =
-        "--faults power-loss,disk-error,slow-disk,full-disk: syncs and writes fail or take long";
-    diagnostic("disk", what, FaultScope::Disks.lacking(&[]))
 }
 
 fn diagnostic(name: &'static str, what: &str, lacking: Option<String>) -> Diagnostic {

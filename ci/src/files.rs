@@ -163,8 +163,7 @@ impl FilesClient {
         let mut done = FilesJson::default();
         let mut shown = String::new();
         match command {
-            FilesCommand::Put { local, remote } => {
-                let mut remote = remote;
+            FilesCommand::Put { local, mut remote } => {
                 if remote.ends_with('/') || remote.is_empty() {
                     let name = local.file_name().unwrap_or_default();
                     remote += &name.to_string_lossy();

@@ -90,14 +90,12 @@ fn check_name(name: &str) -> anyhow::Result<()> {
     let is_word = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     let begins = name.starts_with(|c: char| c.is_ascii_lowercase());
     if !begins || !name.chars().all(is_word) || name.ends_with('-') || name.contains("--") {
-        return Err(usage(format!(
+        refuse!(
             "expected a name of lower-case letters, digits and dashes, such as token-ring, not `{name}`"
-        )));
+        );
     }
     match RESERVED.contains(&name) {
-        true => Err(usage(format!(
-            "`{name}` has another meaning in Rust; try my-{name}"
-        ))),
+        true => refuse!("`{name}` has another meaning in Rust; try my-{name}"),
         false => Ok(()),
     }
 }
@@ -133,15 +131,12 @@ fn library_path(checkout: Option<&Path>) -> anyhow::Result<PathBuf> {
         };
     };
     let library = checkout.join("ci");
-    match library.join("src/lib.rs").is_file() {
-        true => library
-            .canonicalize()
-            .map_err(|error| usage(format!("cannot read {}: {error}", library.display()))),
-        false => Err(usage(format!(
-            "{} is not a checkout of Tribunal: it has no ci/src/lib.rs",
-            shell_path(checkout)
-        ))),
+    if !library.join("src/lib.rs").is_file() {
+        let checkout = shell_path(checkout);
+        refuse!("{checkout} is not a checkout of Tribunal: it has no ci/src/lib.rs");
     }
+    let path = library.canonicalize();
+    path.map_err(|error| usage(format!("cannot read {}: {error}", library.display())))
 }
 
 #[cfg(test)]

@@ -107,11 +107,8 @@ pub fn run(args: &ServeArgs, format: OutputFormat) -> anyhow::Result<Conclusion>
 fn check_folder(folder: &Path) -> anyhow::Result<PathBuf> {
     let shown = folder.display();
     if folder.join(VERDICT).is_file() {
-        let parent = folder.parent().unwrap_or(Path::new(""));
-        let parent = match parent.as_os_str().is_empty() {
-            true => Path::new(".."),
-            false => parent,
-        };
+        let parent = folder.parent().filter(|it| !it.as_os_str().is_empty());
+        let parent = parent.unwrap_or(Path::new(".."));
         refuse!(
             "{shown} is the folder of a single run: open {shown}/report.html, or list all runs with `{} serve {}`",
             program::name(),

@@ -40,7 +40,7 @@ pub struct SimulateArgs {
     pub seeds: Seeds,
     /// Faults that may strike, as in kill,partition, or none [default: all that the system has]
     #[arg(long, value_name = "LIST", value_parser = parse_faults)]
-    pub faults: Option<FaultList>,
+    pub faults: Option<List<Fault>>,
     /// Fix a setting of the system for every seed, as in pre-vote=1 (see `tribunal list settings`)
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_setting)]
     pub set: Vec<(String, u8)>,
@@ -165,26 +165,22 @@ fn progress_text(progress: &Progress, seeds: Seeds, time: Duration) -> String {
     )
 }
 
-/// The faults of `--faults`.
-#[derive(Clone, Debug)]
-pub struct FaultList(Vec<Fault>);
-
 const NONE: &str = "none";
 
-fn parse_faults(text: &str) -> Result<FaultList, String> {
+fn parse_faults(text: &str) -> Result<List<Fault>, String> {
     if text == NONE {
-        return Ok(FaultList(Vec::new()));
+        return Ok(List::default());
     }
     let known = Fault::ALL.map(Fault::name).join(", ");
     let wrong = |name| format!("expected {NONE} or some of {known}, not `{name}`");
     let names = text.split(',').map(str::trim);
     let faults = names.map(|name| Fault::named(name).ok_or_else(|| wrong(name)));
-    faults.collect::<Result<_, _>>().map(FaultList)
+    faults.collect::<Result<_, _>>().map(List)
 }
 
 impl SimulateArgs {
     fn fault_list(&self) -> Option<&[Fault]> {
-        self.faults.as_ref().map(|FaultList(faults)| &**faults)
+        self.faults.as_ref().map(|List(faults)| &**faults)
     }
 
     fn options(&self, system: &dyn System) -> anyhow::Result<SimulateOptions> {
@@ -203,8 +199,7 @@ impl SimulateArgs {
     fn command_line(&self, report: &Report) -> String {
         let mut words = vec![program::name(), "simulate".to_owned(), self.system.clone()];
         words.extend(self.bug.iter().map(|bug| shell_flag("--bug", bug)));
-        let faults = self.fault_list().map(|faults| List(faults.to_vec()));
-        words.extend(faults.map(|faults| format!("--faults {faults}")));
+        words.extend(self.faults.iter().map(|list| format!("--faults {list}")));
         words.extend(setting_flags(&self.set));
         let seeds = report.failing.as_ref().map_or(self.seeds, |failing| Seeds {
             first: failing.seed,

@@ -33,7 +33,6 @@ use tokio::task::JoinSet;
 use self::baseline::Baseline;
 use self::file::SuiteEntry;
 use self::runner::EntryResult;
-use self::show::SuiteProgress;
 use crate::campaign::block_on;
 use crate::campaign::folder::create_error;
 use crate::exit::{Conclusion, write_error};
@@ -256,7 +255,7 @@ async fn run_all(
 ) -> anyhow::Result<Vec<EntryResult>> {
     let first = "stopping the running entries, and starting no more";
     let interrupt = Interrupt::listen(first, "")?;
-    let progress = SuiteProgress::begin(entries.len(), left_out, format);
+    show::print_start(entries.len(), left_out);
     let mut waiting: VecDeque<(usize, SuiteEntry)> = entries.into_iter().enumerate().collect();
     let shared = Arc::new(args.clone());
     let mut running = JoinSet::new();
@@ -279,7 +278,7 @@ async fn run_all(
             item.compare(before);
         }
         failed += u32::from(item.conclusion() == Conclusion::Invalid);
-        progress.print_result(&item);
+        show::print_result(&item, format);
         items.push(item);
     }
     items.extend(waiting.iter().map(|(index, entry)| EntryResult {

@@ -1,6 +1,5 @@
 //! The output of `tribunal check`.
 
-use std::fmt::Write as _;
 use std::time::Duration;
 
 use serde::Serialize;
@@ -409,19 +408,15 @@ pub(crate) fn path_text(property: &PropertyReport) -> String {
     let (why, steps) = (property.why.as_deref(), property.path.len());
     let why = why.unwrap_or_default();
     let mut text = format!("{} is violated: {why}\n", property.name);
-    writeln!(text, "{path} to it, {steps} steps:").expect("writing to a string");
+    text += &format!("{path} to it, {steps} steps:\n");
     for step in &property.path {
         let prefix = if step.prefix { " (prefix)" } else { "" };
-        writeln!(text, "{:>4}.{prefix} {}", step.number, step.action).expect("writing to a string");
-        for change in &step.changes {
-            writeln!(text, "        {change}").expect("writing to a string");
-        }
+        text += &format!("{:>4}.{prefix} {}\n", step.number, step.action);
+        text.extend(step.changes.iter().map(|it| format!("        {it}\n")));
     }
-    if let Some(hint) = &property.hint {
-        writeln!(text, "look at: {hint}").expect("writing to a string");
-    }
-    text.push('\n');
-    text
+    let hint = property.hint.iter();
+    text.extend(hint.map(|hint| format!("look at: {hint}\n")));
+    text + "\n"
 }
 
 /// The verdict, with the violated properties or missed goals, and the commands that show a

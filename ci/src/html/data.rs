@@ -195,13 +195,10 @@ impl OperationBar {
         let failed_cas = history.header.failed_cas;
         let observes = operation.f == "cas" && failed_cas == FailedCas::Observed;
         // Inside the prefix, later completions are unknown.
-        let known = match in_prefix {
-            true => operation.clone(),
-            false => Operation {
-                outcome: Outcome::Info,
-                ..operation.clone()
-            },
-        };
+        let mut known = operation.clone();
+        if !in_prefix {
+            known.outcome = Outcome::Info;
+        }
         OperationBar {
             process: operation.process,
             label: label(&known),

@@ -139,8 +139,7 @@ fn read(file: &Path) -> anyhow::Result<ShardResult> {
         ))
     })?;
     if part.format > FORMAT {
-        let why = "was written by a newer version of tribunal; merge it with that one";
-        return Err(usage(format!("{shown} {why}")));
+        refuse!("{shown} was written by a newer version of tribunal; merge it with that one");
     }
     part.summary.valid = std::mem::take(&mut part.valid);
     // The folder may come from another machine.

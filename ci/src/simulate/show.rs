@@ -1,6 +1,5 @@
 //! The output of `tribunal simulate`.
 
-use std::fmt::Write as _;
 use std::time::Duration;
 
 use serde::Serialize;
@@ -99,14 +98,15 @@ pub fn to_text(report: &Report, repeat: &str, picture: bool) -> String {
     text += &table(property_rows(&report.properties, "seeds"));
     text += &table(figure_rows(report));
     text += &table(event_rows(report));
-    let violated = violated(report);
+    let mut properties = report.properties.iter();
+    let violated = properties.find(|property| property.result == PropertyResult::Violated);
     if let (Some(failing), Some(property)) = (&report.failing, violated) {
         let FailingSeed { seed, first, .. } = failing;
         let why = match seed == first {
             true => String::new(),
             false => format!(", which is easier to follow than that of seed {first}"),
         };
-        writeln!(text, "the run of seed {seed}{why}:").expect("writing to a string");
+        text += &format!("the run of seed {seed}{why}:\n");
         text += &table(condition_rows(failing, property));
         text += &path_text(property);
     }
@@ -120,11 +120,6 @@ pub fn coverage_text(report: &Report) -> String {
         count if count < report.seeds.count() => format!("the first {} seeds", with_commas(count)),
         count => format!("all {} seeds", with_commas(count)),
     }
-}
-
-fn violated(report: &Report) -> Option<&PropertyReport> {
-    let mut properties = report.properties.iter();
-    properties.find(|property| property.result == PropertyResult::Violated)
 }
 
 fn title(report: &Report) -> String {

@@ -84,7 +84,7 @@ pub fn read(path: &Path, validate: Validator) -> anyhow::Result<Vec<SuiteEntry>>
     let refused = |mistake: TomlError| usage(mistake.in_file(path, &text));
     let written = raw_entries(&text).map_err(refused)?;
     if written.is_empty() {
-        return Err(usage(format!("{shown}: expected at least one [[entry]]")));
+        refuse!("{shown}: expected at least one [[entry]]");
     }
     let mut names = BTreeSet::new();
     let mut entries = Vec::new();

@@ -15,7 +15,7 @@ pub fn select(
     let has_tag = |entry: &SuiteEntry, tag: &String| entry.tags.contains(tag);
     let missing = |tag: &&String| !entries.iter().any(|entry| has_tag(entry, tag));
     if let Some(tag) = tags.iter().find(missing) {
-        return Err(usage(format!("no entry has the tag `{tag}`")));
+        refuse!("no entry has the tag `{tag}`");
     }
     if !tags.is_empty() {
         entries.retain(|entry| tags.iter().any(|tag| has_tag(entry, tag)));

@@ -71,13 +71,6 @@ pub struct SeedsMet {
     pub at_least: usize,
 }
 
-impl SeedsMet {
-    /// Whether any verdict is fine.
-    pub fn expects_nothing(self) -> bool {
-        self.at_least == 0
-    }
-}
-
 #[derive(Clone, Copy, Debug, Default)]
 struct SeedTally {
     seeds: usize,
@@ -129,13 +122,18 @@ impl EntryResult {
         }
     }
 
+    /// Whether any verdict is fine.
+    pub fn expects_nothing(&self) -> bool {
+        self.seeds.is_some_and(|seeds| seeds.at_least == 0)
+    }
+
     /// Valid if the verdict was as expected, invalid if not, and unknown if there was none.
     pub fn conclusion(&self) -> Conclusion {
         match self.verdict {
             _ if !self.changed.is_empty() => Conclusion::Invalid,
             INTERRUPTED | NOT_RUN => Conclusion::Unknown,
             ERROR => Conclusion::Invalid,
-            _ if self.seeds.is_some_and(SeedsMet::expects_nothing) => Conclusion::Valid,
+            _ if self.expects_nothing() => Conclusion::Valid,
             verdict if verdict == self.expected.word() => Conclusion::Valid,
             "unknown" => Conclusion::Unknown,
             _ => Conclusion::Invalid,

@@ -4,42 +4,30 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::file::SuiteEntry;
-use super::runner::{EntryResult, NOT_RUN, SeedsMet};
+use super::runner::{EntryResult, NOT_RUN};
 use super::{bug_table, count};
 use crate::exit::{Conclusion, first_lines};
 use crate::output::{self, OutputFormat, joined, shell_path};
 
-pub struct SuiteProgress {
-    /// Whether errors become annotations, as on GitHub.
-    annotates: bool,
-    format: OutputFormat,
+pub fn print_start(entries: usize, left_out: usize) {
+    match left_out {
+        0 => eprintln!("    Starting {entries} entries"),
+        _ => eprintln!("    Starting {entries} entries, {left_out} left out"),
+    }
 }
 
-impl SuiteProgress {
-    pub fn begin(entries: usize, left_out: usize, format: OutputFormat) -> SuiteProgress {
-        let others = match left_out {
-            0 => String::new(),
-            left_out => format!(", {left_out} left out"),
-        };
-        eprintln!("    Starting {entries} entries{others}");
-        SuiteProgress {
-            annotates: std::env::var_os("GITHUB_ACTIONS").is_some(),
-            format,
-        }
+pub fn print_result(item: &EntryResult, format: OutputFormat) {
+    eprintln!("{}", result_line(item));
+    if item.conclusion() == Conclusion::Valid {
+        return;
     }
-
-    pub fn print_result(&self, item: &EntryResult) {
-        eprintln!("{}", result_line(item));
-        if item.conclusion() == Conclusion::Valid {
-            return;
-        }
-        for detail in details(item) {
-            eprintln!("             {detail}");
-        }
-        if self.annotates && self.format == OutputFormat::Human {
-            // The summary has it too.
-            let _ = output::print_line(&annotation(item));
-        }
+    for detail in details(item) {
+        eprintln!("             {detail}");
+    }
+    // On GitHub, errors become annotations.
+    if std::env::var_os("GITHUB_ACTIONS").is_some() && format == OutputFormat::Human {
+        // The summary has it too.
+        let _ = output::print_line(&annotation(item));
     }
 }
 
@@ -54,8 +42,7 @@ fn result_line(item: &EntryResult) -> String {
 }
 
 pub fn outcome(item: &EntryResult) -> String {
-    let is_any = item.seeds.is_some_and(SeedsMet::expects_nothing);
-    let expected = match is_any || item.verdict == item.expected.word() {
+    let expected = match item.expects_nothing() || item.verdict == item.expected.word() {
         true => String::new(),
         false => format!(", expected {}", item.expected),
     };
@@ -68,8 +55,7 @@ pub fn outcome(item: &EntryResult) -> String {
 
 /// Why it failed, the command, and the folder.
 pub fn details(item: &EntryResult) -> Vec<String> {
-    let mut details = Vec::new();
-    details.extend(item.changed.iter().cloned());
+    let mut details = item.changed.clone();
     let why = item.reason.as_deref().map(|why| first_lines(why, 13));
     details.extend(why.iter().flat_map(|why| why.lines().map(str::to_owned)));
     details.push(item.command.clone());
@@ -121,14 +107,8 @@ pub fn summary(items: &[EntryResult], page: Option<&Path>, time: Duration) -> St
             text += &format!("\n{}", result_line(item));
         }
     }
-    if let Some(table) = bug_table::table(items) {
-        text += &format!("\n\n{table}");
-    }
-    if let Some(smallest) = bug_table::smallest_runs(items) {
-        text += &format!("\n\n{smallest}");
-    }
-    if let Some(page) = page {
-        text += &format!("\n\npage: {}", page.display());
-    }
-    text
+    let (table, smallest) = (bug_table::table(items), bug_table::smallest_runs(items));
+    let page = page.map(|page| format!("page: {}", page.display()));
+    let parts = [Some(text), table, smallest, page];
+    joined(parts.into_iter().flatten(), "\n\n")
 }

@@ -68,21 +68,13 @@ pub fn raw_entries(text: &str) -> Result<Vec<RawEntry<'_>>, TomlError> {
         let variants = variants.map(|all| tables(all, "[[entry.with]]"));
         let mut variants = variants.transpose()?.unwrap_or_default();
         variants.extend(of_all.iter().cloned());
-        if variants.is_empty() {
-            written.push(RawEntry {
-                fields,
-                variant: None,
-            });
-            continue;
+        for own in variants.iter().filter_map(|it| it.get_ref().as_table()) {
+            check_fields(own, ["name", "add"])?;
         }
-        for variant in variants {
-            if let Some(own) = variant.get_ref().as_table() {
-                check_fields(own, ["name", "add"])?;
-            }
-            written.push(RawEntry {
-                fields: fields.clone(),
-                variant: Some(variant),
-            });
+        let plain = variants.is_empty().then_some(None);
+        for variant in variants.into_iter().map(Some).chain(plain) {
+            let fields = fields.clone();
+            written.push(RawEntry { fields, variant });
         }
     }
     Ok(written)
