@@ -37,9 +37,8 @@ impl BankWorkload {
 
     fn per_account(&self, balance: Value) -> Value {
         let accounts = self.accounts.iter();
-        let mut balances = BTreeMap::new();
-        balances.extend(accounts.map(|account| (account.to_string(), balance.clone())));
-        Value::Map(balances)
+        let balances = accounts.map(|account| (account.to_string(), balance.clone()));
+        Value::Map(balances.collect())
     }
 
     fn read(&self) -> Invocation {

@@ -127,11 +127,8 @@ impl KeyPool {
             self.idle.push_front(key);
             self.idle.truncate(IDLE_KEYS);
         }
-        self.in_use[slot] = ActiveKey {
-            key: self.next,
-            operations: 0,
-        };
-        self.next += 1;
+        let key = self.allocate();
+        self.in_use[slot] = ActiveKey { key, operations: 0 };
     }
 
     /// Every key that had an operation.

@@ -24,15 +24,7 @@ pub struct ListAppend {
 }
 
 impl ListAppend {
-    pub fn new(params: LoadParams) -> Self {
-        ListAppend::with_update("append", params)
-    }
-
-    pub fn registers(params: LoadParams) -> Self {
-        ListAppend::with_update("w", params)
-    }
-
-    fn with_update(change: &'static str, params: LoadParams) -> Self {
+    pub fn new(change: &'static str, params: LoadParams) -> Self {
         ListAppend {
             change,
             spread: Distribution::over(params.keys, params.txns.zipf),
@@ -91,7 +83,7 @@ mod tests {
     use crate::workload::tests::test_params;
 
     fn workload(seed: u64) -> ListAppend {
-        ListAppend::new(test_params(seed))
+        ListAppend::new("append", test_params(seed))
     }
 
     /// The parts of every micro-operation of so many transactions.

@@ -164,23 +164,6 @@ pub struct WorkloadInfo {
     pub make: &'static MakeWorkload,
 }
 
-impl WorkloadInfo {
-    /// Why a level says nothing of what it records, if that is so.
-    pub fn level_error(&self, level: Checker) -> Option<String> {
-        let Checker::Level(asked) = level else {
-            return None;
-        };
-        let allows_phantoms = asked.guarantee == Guarantee::RepeatableRead;
-        (allows_phantoms && self.object == ObjectKind::Searches).then(|| {
-            format!(
-                "--level {asked} allows phantoms, and the workload {} looks for nothing else; try --level \
-                 serializable",
-                self.name
-            )
-        })
-    }
-}
-
 type MakeWorkload = dyn Fn(LoadParams) -> Box<dyn Workload> + Send + Sync;
 
 /// A kind of system, by what its nodes answer.
@@ -320,7 +303,7 @@ const LIST_APPEND: WorkloadInfo = WorkloadInfo {
     judge: Judge::History(Checker::Level(Level::StrictSerializable)),
     object: ObjectKind::Transactions,
     defaults: RunDefaults::of_transactions(4, 65),
-    make: &|params| Box::new(list_append::ListAppend::new(params)),
+    make: &|params| Box::new(list_append::ListAppend::new("append", params)),
     ..BASE
 };
 
@@ -440,7 +423,7 @@ pub static WORKLOADS: &[WorkloadInfo] = &[
     WorkloadInfo {
         name: "rw-register",
         about: "transactions that write registers and read them",
-        make: &|params| Box::new(list_append::ListAppend::registers(params)),
+        make: &|params| Box::new(list_append::ListAppend::new("w", params)),
         ..LIST_APPEND
     },
     WorkloadInfo {
@@ -492,12 +475,27 @@ pub static WORKLOADS: &[WorkloadInfo] = &[
             faults: Some((Duration::from_secs(14), Duration::from_secs(5))),
             ..RunDefaults::BASE
         },
-        make: &|params| Box::new(suspects::Suspects::new(&params)),
+        make: &|LoadParams { nodes, .. }| Box::new(suspects::Suspects { nodes }),
         ..BASE
     },
 ];
 
 impl WorkloadInfo {
+    /// Why a level says nothing of what it records, if that is so.
+    pub fn level_error(&self, level: Checker) -> Option<String> {
+        let Checker::Level(asked) = level else {
+            return None;
+        };
+        let allows_phantoms = asked.guarantee == Guarantee::RepeatableRead;
+        (allows_phantoms && self.object == ObjectKind::Searches).then(|| {
+            format!(
+                "--level {asked} allows phantoms, and the workload {} looks for nothing else; try --level \
+                 serializable",
+                self.name
+            )
+        })
+    }
+
     /// Whether a system with these operations supports it.
     pub fn is_supported_by(&self, operations: &[String]) -> bool {
         let has = |f: &str| operations.iter().any(|own| own == f);

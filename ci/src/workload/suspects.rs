@@ -5,18 +5,10 @@ use tribunal_histories::Value;
 use tribunal_runtime::adapter::{Completion, Invocation};
 use tribunal_runtime::client::SUSPECTS;
 
-use super::{LoadParams, Workload, op};
+use super::{Workload, op};
 
 pub struct Suspects {
-    nodes: u8,
-}
-
-impl Suspects {
-    pub fn new(params: &LoadParams) -> Self {
-        Suspects {
-            nodes: params.nodes,
-        }
-    }
+    pub nodes: u8,
 }
 
 /// A question to a node, by its place from 0.
