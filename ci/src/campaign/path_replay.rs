@@ -21,9 +21,8 @@ use crate::exit::{Conclusion, usage};
 use crate::messages::JOURNAL;
 use crate::node::ScriptedModel;
 use crate::output::{self, CliOutput, OutputFormat, pretty, shell_path};
+use crate::run_report::REPORT;
 use crate::{path_page, program, systems};
-
-const PAGE: &str = "report.html";
 
 /// The part of a check's result that is needed here.
 #[derive(Deserialize)]
@@ -142,7 +141,7 @@ pub fn run(path: &Path, out: &Path, format: OutputFormat) -> anyhow::Result<Conc
     write(&folder.absolute().join(JOURNAL), &(lines + "\n"))?;
     document["processes"] = json!(replay.summary());
     document["repeat"] = json!(replay.replay);
-    let page = folder.shown().join(PAGE);
+    let page = folder.shown().join(REPORT);
     path_page::write(&page, &document)?;
     let answer = CliOutput::new("replay", verdict, differs, began.elapsed(), replay);
     let text = pretty(&serde_json::to_string(&answer)?);

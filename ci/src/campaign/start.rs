@@ -4,7 +4,8 @@ use std::fs;
 use std::path::Path;
 use std::time::Instant;
 
-use tribunal_nemesis::loopback;
+/// The command that adds missing addresses for third-party nodes.
+pub use tribunal_nemesis::loopback::lacking as lacking_addresses;
 use tribunal_nemesis::process::try_user;
 
 pub use super::adapter_check::run as try_out;
@@ -25,11 +26,6 @@ use crate::program;
 /// Whether this platform can run nodes.
 pub fn check_platform() -> anyhow::Result<()> {
     Ok(())
-}
-
-/// The command that adds missing addresses for third-party nodes.
-pub fn lacking_addresses(nodes: u8) -> Option<String> {
-    loopback::lacking(nodes)
 }
 
 /// Why a node cannot run as another user than root.

@@ -313,7 +313,7 @@ impl Campaign {
             || self.net != NetKind::Proxy
                 && !self.info.is_remote()
                 && (is_inside() || netns::probe().is_ok());
-        let asked = self.faults.clone();
+        let mut cannot = self.faults.clone();
         self.drop_too_large();
         self.drop_unpromised();
         let mut can = self.faults.clone();
@@ -323,7 +323,6 @@ impl Campaign {
                 && self.check_support(&*system, &[*kind]).is_ok()
         });
         self.faults = can;
-        let mut cannot = asked;
         cannot.0.retain(|kind| !self.faults.0.contains(kind));
         // In a network namespace, the outer process has already printed this.
         if !cannot.0.is_empty() && !is_inside() {
