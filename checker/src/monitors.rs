@@ -92,15 +92,36 @@ impl Decision {
     }
 }
 
-/// A limit was met before anything was known.
-struct Aborted;
+/// Operations that have no valid order.
+type Blame = Vec<u32>;
+
+/// The reason why a monitor found no order.
+enum Failure {
+    Refuted(Blame),
+    /// A limit was met, or the history does not qualify.
+    Undecided,
+}
+
+impl From<Blame> for Failure {
+    fn from(blame: Blame) -> Self {
+        Failure::Refuted(blame)
+    }
+}
+
+fn to_decision(found: Result<Vec<u32>, Failure>) -> Option<Decision> {
+    match found {
+        Ok(order) => Some(Decision::Order(order)),
+        Err(Failure::Refuted(blame)) => Some(Decision::refuted(blame)),
+        Err(Failure::Undecided) => None,
+    }
+}
 
 /// Goes on if the limits allow it, of which so many bytes are held.
 #[inline]
-fn check_limit(limiter: &mut Limiter<'_>, bytes: usize) -> Result<(), Aborted> {
+fn check_limit(limiter: &mut Limiter<'_>, bytes: usize) -> Result<(), Failure> {
     match limiter.allows(|| bytes) {
         true => Ok(()),
-        false => Err(Aborted),
+        false => Err(Failure::Undecided),
     }
 }
 

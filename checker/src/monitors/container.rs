@@ -5,7 +5,7 @@ mod gather;
 use rustc_hash::FxHashSet;
 
 use super::empty_intervals::{BusySpan, BusyUnion, min_cover};
-use super::{Aborted, Decision, Interval, NEVER, NONE, Time};
+use super::{Blame, Failure, Interval, NEVER, NONE, Time};
 use crate::linearizability::limiter::Limiter;
 use crate::sort::sort_by_u64;
 
@@ -30,27 +30,6 @@ pub(super) fn translate<O>(
     }
     let roles = intervals.iter().map(|it| it.with(role(&it.operation)));
     Some(roles.collect())
-}
-
-/// Operations that have no valid order.
-pub(super) type Blame = Vec<u32>;
-
-pub(super) enum Failure {
-    NotDistinct,
-    Refuted(Blame),
-    Stopped,
-}
-
-impl From<Blame> for Failure {
-    fn from(blame: Blame) -> Self {
-        Failure::Refuted(blame)
-    }
-}
-
-impl From<Aborted> for Failure {
-    fn from(_: Aborted) -> Self {
-        Failure::Stopped
-    }
 }
 
 /// Approximate memory for each operation during the search, in bytes.
@@ -137,52 +116,35 @@ pub(super) type OrderFn<'a> = dyn Fn(&Contents, &mut Limiter<'_>) -> Result<Vec<
 ///    are early enough.
 /// 3. Values leave one by one, each time one that is to blame. An order proves the history valid,
 ///    but a failure proves nothing.
-///
-/// `None` if the result is unknown, or `limiter` stops the search.
 pub(super) fn decide(
     intervals: &[Interval<ItemOp>],
     order: &OrderFn<'_>,
     limiter: &mut Limiter<'_>,
-) -> Option<Decision> {
-    let mut contents = match Contents::new(intervals, limiter) {
-        Ok(contents) => contents,
-        Err(Failure::NotDistinct | Failure::Stopped) => return None,
-        Err(Failure::Refuted(blame)) => return Some(Decision::refuted(blame)),
+) -> Result<Vec<u32>, Failure> {
+    let mut contents = Contents::new(intervals, limiter)?;
+    let mut blame = match order(&contents, limiter) {
+        Err(Failure::Refuted(blame)) if !contents.pending.is_empty() => blame,
+        found => return found,
     };
-    let mut order = |contents: &Contents| match order(contents, limiter) {
-        Ok(order) => Some(Ok(order)),
-        Err(Failure::Refuted(blame)) => Some(Err(blame)),
-        Err(Failure::NotDistinct | Failure::Stopped) => None,
-    };
-    let mut blame = match order(&contents)? {
-        Ok(order) => return Some(Decision::Order(order)),
-        Err(blame) => blame,
-    };
-    if contents.pending.is_empty() {
-        return Some(Decision::refuted(blame));
-    }
     let puts = |operation: u32| matches!(intervals[operation as usize].operation, ItemOp::Put(_));
     let mut all_let_go = contents.clone();
     all_let_go.release_all();
-    match order(&all_let_go)? {
-        Ok(order) => {
-            if let Some(order) = all_let_go.assign_pending(intervals, &puts, order) {
-                return Some(Decision::Order(order));
-            }
-        }
-        Err(blame) => return Some(Decision::refuted(blame)),
+    let found = order(&all_let_go, limiter)?;
+    if let Some(order) = all_let_go.assign_pending(intervals, &puts, found) {
+        return Ok(order);
     }
     for _ in 0..STEPS_MAX / intervals.len() {
         // The value must leave while an operation to blame is still running.
         let takes = blame.iter().filter(|&&operation| !puts(operation));
         let ends = takes.filter_map(|&operation| intervals[operation as usize].completed);
-        contents.release_one(&blame, ends.max()?.into())?;
-        match order(&contents)? {
-            Ok(order) => return Some(Decision::Order(order)),
-            Err(other) => blame = other,
-        }
+        let release = |until: u32| contents.release_one(&blame, until.into());
+        ends.max().and_then(release).ok_or(Failure::Undecided)?;
+        blame = match order(&contents, limiter) {
+            Err(Failure::Refuted(blame)) => blame,
+            found => return found,
+        };
     }
-    None
+    Err(Failure::Undecided)
 }
 
 /// Limits the third attempt to a few seconds, as the number of operations that are ordered again.

@@ -5,7 +5,7 @@
 //! Different deltas would lead to sums of subsets, and with both signs, counting late would not
 //! keep the counter low. Both cases need a search.
 
-use super::{Decision, Interval, log};
+use super::{Decision, Failure, Interval, log, to_decision};
 use crate::linearizability::limiter::Limiter;
 
 /// An operation on a counter.
@@ -53,15 +53,11 @@ pub(crate) fn decide_within(
             }
         }));
     }
-    Some(
-        match log::find_order(&on_log, &entries[..longest], limiter).ok()? {
-            Ok(order) => Decision::Order(order),
-            Err(mut blame) => {
-                blame.retain(|&it| intervals.get(it as usize).is_some_and(|it| !is_add(&it)));
-                Decision::refuted(blame)
-            }
-        },
-    )
+    let mut found = log::find_order(&on_log, &entries[..longest], limiter);
+    if let Err(Failure::Refuted(blame)) = &mut found {
+        blame.retain(|&it| intervals.get(it as usize).is_some_and(|it| !is_add(&it)));
+    }
+    to_decision(found)
 }
 
 /// The common delta, or 1 if there are no adds.

@@ -11,7 +11,7 @@
 
 use rustc_hash::FxHashMap;
 
-use super::{Aborted, Decision, Interval, NEVER, NONE, Time, check_limit};
+use super::{Blame, Decision, Failure, Interval, NEVER, NONE, Time, check_limit, to_decision};
 use crate::linearizability::limiter::Limiter;
 use crate::sort::sort_by_u64;
 
@@ -50,12 +50,7 @@ pub(crate) fn decide_within<L: AsRef<[u32]>>(
     limiter: &mut Limiter<'_>,
 ) -> Option<Decision> {
     let mut set = GrowingSet::new(intervals, limiter).ok()?;
-    let decided = set.order_reads(limiter).ok()?;
-    let decided = decided.and_then(|()| set.order());
-    Some(match decided {
-        Ok(order) => Decision::Order(order),
-        Err(blame) => Decision::refuted(blame),
-    })
+    to_decision(set.order_reads(limiter).and_then(|()| Ok(set.order()?)))
 }
 
 /// A bound in time, and the operation that sets it.
@@ -122,7 +117,7 @@ impl<'a, L: AsRef<[u32]>> GrowingSet<'a, L> {
     fn new(
         intervals: &'a [Interval<Operation<L>>],
         limiter: &mut Limiter<'_>,
-    ) -> Result<Self, Aborted> {
+    ) -> Result<Self, Failure> {
         let mut set = GrowingSet {
             intervals,
             elements: Vec::new(),
@@ -196,7 +191,7 @@ impl<'a, L: AsRef<[u32]>> GrowingSet<'a, L> {
     }
 
     /// Orders the reads by inclusion, or returns reads that contradict each other.
-    fn order_reads(&mut self, limiter: &mut Limiter<'_>) -> Result<Result<(), Vec<u32>>, Aborted> {
+    fn order_reads(&mut self, limiter: &mut Limiter<'_>) -> Result<(), Failure> {
         let mut reads = std::mem::take(&mut self.reads);
         sort_by_u64(&mut reads, |&(read, _)| {
             (self.read_result(read).len() as u64) << 32 | u64::from(self.interval(read).invoked)
@@ -212,11 +207,11 @@ impl<'a, L: AsRef<[u32]>> GrowingSet<'a, L> {
                 check_limit(limiter, OP_BYTES * self.intervals.len())?;
                 // No add has this element.
                 let Some(&place) = self.places.get(&element) else {
-                    return Ok(Err(vec![*read]));
+                    return Err(vec![*read].into());
                 };
                 let element = &mut self.elements[place as usize];
                 if std::mem::replace(&mut element.listed, *read) == *read {
-                    return Ok(Err(vec![*read]));
+                    return Err(vec![*read].into());
                 }
                 if element.read.is_none() {
                     element.read = Some(*read);
@@ -229,15 +224,17 @@ impl<'a, L: AsRef<[u32]>> GrowingSet<'a, L> {
                 let mut elements = self.elements.iter();
                 let missing = elements.find(|it| it.read.is_some() && it.listed != *read);
                 let seen_by = missing.and_then(|element| element.read);
-                return Ok(Err([*read].into_iter().chain(seen_by).collect()));
+                return Err(Failure::Refuted(
+                    seen_by.into_iter().chain([*read]).collect(),
+                ));
             }
         }
         self.reads = reads;
-        Ok(Ok(()))
+        Ok(())
     }
 
     /// An order, or the operations to blame.
-    fn order(&mut self) -> Result<Vec<u32>, Vec<u32>> {
+    fn order(&mut self) -> Result<Vec<u32>, Blame> {
         if let Some(twice) = self.twice.take() {
             return Err(twice);
         }
@@ -291,7 +288,7 @@ impl<'a, L: AsRef<[u32]>> GrowingSet<'a, L> {
     }
 
     /// The steps that must be ordered: reads, and the adds that make a member.
-    fn steps(&self) -> Result<Vec<OrderStep>, Vec<u32>> {
+    fn steps(&self) -> Result<Vec<OrderStep>, Blame> {
         let mut steps = Vec::with_capacity(self.elements.len() + self.reads.len());
         for (place, element) in (0..).zip(&self.elements) {
             if !element.is_required() {

@@ -18,7 +18,9 @@ use std::collections::{BinaryHeap, VecDeque};
 
 use rustc_hash::FxHashMap;
 
-use super::{Aborted, Decision, Endpoint, Interval, NONE, Time, check_limit, endpoints};
+use super::{
+    Decision, Endpoint, Failure, Interval, NONE, Time, check_limit, endpoints, to_decision,
+};
 use crate::linearizability::limiter::Limiter;
 
 /// An operation on a list that is empty at first. `L` is any type of list.
@@ -67,13 +69,12 @@ pub(crate) fn decide_within<L: AsRef<[u32]>>(
             return Some(Decision::refuted(vec![read, by]));
         }
     }
-    Some(match find_order(intervals, list, limiter).ok()? {
-        Ok(order) => Decision::Order(order),
-        Err(blame) => {
-            let blame = blame.into_iter().chain([by]).filter(|&it| it != NONE);
-            Decision::refuted(blame.collect())
-        }
-    })
+    let mut found = find_order(intervals, list, limiter);
+    if let Err(Failure::Refuted(blame)) = &mut found {
+        blame.push(by);
+        blame.retain(|&it| it != NONE);
+    }
+    to_decision(found)
 }
 
 /// An order of operations whose reads are all prefixes of `list`, or the operations to blame.
@@ -81,16 +82,13 @@ pub(super) fn find_order<L: AsRef<[u32]>>(
     intervals: &[Interval<Operation<L>>],
     list: &[u32],
     limiter: &mut Limiter<'_>,
-) -> Result<Result<Vec<u32>, Vec<u32>>, Aborted> {
-    let mut sweep = match LogSweep::new(intervals, list) {
-        Ok(sweep) => sweep,
-        Err(blame) => return Ok(Err(blame)),
-    };
+) -> Result<Vec<u32>, Failure> {
+    let mut sweep = LogSweep::new(intervals, list)?;
     for end in endpoints(intervals) {
         check_limit(limiter, 0)?;
         let interval = &intervals[end.operation as usize];
         let is_known = interval.completed.is_some();
-        let ok = match &interval.operation {
+        match &interval.operation {
             Operation::AppendAt { index, .. } if is_known && end.completes => {
                 sweep.extend_to(index + 1, end.operation)
             }
@@ -100,12 +98,9 @@ pub(super) fn find_order<L: AsRef<[u32]>>(
             }
             Operation::Read(_) if !is_known => continue,
             Operation::Read(seen) => sweep.read(end, seen.as_ref().len()),
-        };
-        if let Err(blame) = ok {
-            return Ok(Err(blame));
-        }
+        }?;
     }
-    Ok(Ok(sweep.order))
+    Ok(sweep.order)
 }
 
 impl<L: AsRef<[u32]>> Operation<L> {

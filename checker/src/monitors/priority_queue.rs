@@ -12,10 +12,10 @@ mod copies;
 
 use std::collections::BTreeSet;
 
-use super::container::{self, Contents, Failure, ItemOp, Lifespan, OP_BYTES, translate};
+use super::container::{self, Contents, ItemOp, Lifespan, OP_BYTES, translate};
 use super::empty_intervals::{BusySpan, min_cover};
 use super::segment_tree::CountTree;
-use super::{Decision, Interval, NEVER, NONE, Time, check_limit};
+use super::{Decision, Failure, Interval, NEVER, NONE, Time, check_limit, to_decision};
 use crate::linearizability::limiter::Limiter;
 use crate::sort::argsort;
 use copies::Matching;
@@ -73,7 +73,7 @@ fn decide_distinct(
     let rank = |held: &Lifespan| rank(held.value);
     let order =
         |contents: &Contents, limiter: &mut Limiter<'_>| find_order(contents, &rank, limiter);
-    container::decide(roles, &order, limiter)
+    to_decision(container::decide(roles, &order, limiter))
 }
 
 fn find_order(

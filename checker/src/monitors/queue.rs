@@ -14,8 +14,8 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use super::container::{self, Blame, Contents, Failure, ItemOp, Lifespan, OP_BYTES, translate};
-use super::{Decision, Interval, Time, check_limit};
+use super::container::{self, Contents, ItemOp, Lifespan, OP_BYTES, translate};
+use super::{Blame, Decision, Failure, Interval, Time, check_limit, to_decision};
 use crate::linearizability::limiter::Limiter;
 use crate::sort::{argsort, sort_by_u64};
 
@@ -43,7 +43,7 @@ pub fn decide(intervals: &[Interval<Operation>]) -> Option<Decision> {
 }
 
 pub(crate) fn decide_ops(ops: &[Interval<ItemOp>], limiter: &mut Limiter<'_>) -> Option<Decision> {
-    container::decide(ops, &find_order, limiter)
+    to_decision(container::decide(ops, &find_order, limiter))
 }
 
 fn find_order(contents: &Contents, limiter: &mut Limiter<'_>) -> Result<Vec<u32>, Failure> {
@@ -294,20 +294,18 @@ impl MinimalSpans {
 
     /// Reports the values that have become minimal.
     fn advance(&mut self, done: &[bool], mut found: impl FnMut(usize)) {
-        while let Some(&value) = self.by_until.get(self.ended) {
-            if !done[value as usize] {
-                break;
-            }
+        while let Some(&value) = self.by_until.get(self.ended)
+            && done[value as usize]
+        {
             self.ended += 1;
         }
         let Some(&first) = self.by_until.get(self.ended) else {
             return;
         };
         let until = self.spans[first as usize].until;
-        while let Some(&value) = self.by_from.get(self.begun) {
-            if self.spans[value as usize].from > until {
-                break;
-            }
+        while let Some(&value) = self.by_from.get(self.begun)
+            && self.spans[value as usize].from <= until
+        {
             self.begun += 1;
             found(value as usize);
         }

@@ -13,10 +13,10 @@
 //! Removing one value and deciding the rest is an idea of Lee and Mathur, "Efficient
 //! Decrease-and-Conquer Linearizability Monitoring", OOPSLA 2025.
 
-use super::container::{self, Contents, Failure, ItemOp, Lifespan, OP_BYTES, translate};
+use super::container::{self, Contents, ItemOp, Lifespan, OP_BYTES, translate};
 use super::empty_intervals::{BusySpan, min_cover};
 use super::segment_tree::{CountTree, MinTree};
-use super::{Decision, Interval, NEVER, Time, check_limit};
+use super::{Decision, Failure, Interval, NEVER, Time, check_limit, to_decision};
 use crate::linearizability::limiter::Limiter;
 
 /// An operation on a stack that is empty at first.
@@ -40,7 +40,7 @@ pub fn decide(intervals: &[Interval<Operation>]) -> Option<Decision> {
 }
 
 pub(crate) fn decide_ops(ops: &[Interval<ItemOp>], limiter: &mut Limiter<'_>) -> Option<Decision> {
-    container::decide(ops, &find_order, limiter)
+    to_decision(container::decide(ops, &find_order, limiter))
 }
 
 fn find_order(contents: &Contents, limiter: &mut Limiter<'_>) -> Result<Vec<u32>, Failure> {

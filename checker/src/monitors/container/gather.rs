@@ -102,15 +102,12 @@ struct ValueIndex {
 impl ValueIndex {
     fn put(&mut self, value: u32, put: u32, interval: &Interval<ItemOp>) -> Result<(), Failure> {
         if self.places.contains_key(&value) || self.unseen.contains_key(&value) {
-            return Err(Failure::NotDistinct);
+            return Err(Failure::Undecided);
         }
-        match interval.completed {
-            Some(_) => {
-                self.add(value, put, interval);
-            }
-            None => {
-                self.unseen.insert(value, put);
-            }
+        if interval.completed.is_some() {
+            self.add(value, put, interval);
+        } else {
+            self.unseen.insert(value, put);
         }
         Ok(())
     }
