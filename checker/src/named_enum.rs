@@ -18,6 +18,10 @@ macro_rules! named_enum {
         }
 
         impl $type {
+            /// The variants without a value, in the order of the table.
+            #[allow(dead_code, reason = "an enum may list its variants in another order")]
+            const VARIANTS: [$type; [$($name),*].len()] = [$($type::$variant),*];
+
             /// The name on the command line.
             pub const fn name(self) -> &'static str {
                 match self {

@@ -78,29 +78,7 @@ pub(crate) use by_type;
 
 impl Spec {
     /// All that are here.
-    pub const ALL: [Spec; 21] = [
-        Spec::Register,
-        Spec::CasRegister,
-        Spec::Kv,
-        Spec::VersionedRegister,
-        Spec::RmwRegister,
-        Spec::MultiRegister,
-        Spec::Log,
-        Spec::Set,
-        Spec::Multiset,
-        Spec::Counter,
-        Spec::Queue,
-        Spec::Stack,
-        Spec::Deque,
-        Spec::PriorityQueue,
-        Spec::Mutex,
-        Spec::OwnedMutex,
-        Spec::ReentrantMutex,
-        Spec::FencedLock,
-        Spec::Lease,
-        Spec::Semaphore,
-        Spec::ReadersWriterLock,
-    ];
+    pub const ALL: [Spec; 21] = Spec::VARIANTS;
 
     /// A specification of one's own, for histories with these operations. It stays
     /// until the program ends.
@@ -204,19 +182,11 @@ impl Spec {
     /// What `f` is called by the checker, if it is allowed; a register's
     /// words and a store's are the same everywhere.
     pub(crate) fn function(self, f: &str) -> Option<&'static str> {
-        let allowed = self.functions();
-        if !self.is_register() {
-            return allowed.iter().copied().find(|name| *name == f);
+        match f {
+            "read" | "get" if self.is_register() => Some("read"),
+            "write" | "put" if self.is_register() => Some("write"),
+            _ => self.functions().iter().copied().find(|name| *name == f),
         }
-        let (here, register, store) = match f {
-            "read" | "get" => ("read", "read", "get"),
-            "write" | "put" => ("write", "write", "put"),
-            "cas" => ("cas", "cas", "cas"),
-            "delete" => ("delete", "delete", "delete"),
-            "append" => ("append", "append", "append"),
-            _ => return None,
-        };
-        (allowed.contains(&register) || allowed.contains(&store)).then_some(here)
     }
 }
 

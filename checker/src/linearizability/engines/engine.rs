@@ -35,7 +35,7 @@ impl Engine {
 
 impl Engine {
     /// All engines.
-    pub const ALL: [Engine; 3] = [Engine::Zones, Engine::Monitor, Engine::DepthFirst];
+    pub const ALL: [Engine; 3] = Engine::VARIANTS;
 }
 
 impl FromStr for Engine {
