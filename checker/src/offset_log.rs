@@ -39,6 +39,7 @@ use rustc_hash::FxHashMap;
 use tribunal_histories::{History, HistoryError, Operation, Outcome, Value};
 
 use crate::Verdict;
+use crate::specification::parse::as_int;
 use crate::verdict::{ValueReport, Witness};
 
 /// The operation that adds a message.
@@ -159,26 +160,25 @@ fn check_logs(
         })
     });
     let unread = || keys().find_map(|(key, log)| Some((key.clone(), log.find_unpolled()?)));
-    let verdict = match (wrong, unread) {
-        (Some(wrong), _) => Verdict::Invalid(witness(wrong)),
-        (None, unread) => match unread() {
-            Some((key, (_, why, _))) if logs.is_open => Verdict::unknown(format!(
-                "key {key}: {why}; polls of unknown outcome may have returned it"
-            )),
-            Some(wrong) => Verdict::Invalid(witness(wrong)),
-            None => match keys().find_map(|(key, log)| Some((key, log.unpolled_tail()?))) {
-                Some((key, message)) if logs.found_nothing => Verdict::unknown(format!(
-                    "key {key}: {message} was acknowledged and never polled, and the last polls found nothing"
-                )),
-                _ => Verdict::Valid,
-            },
-        },
+    let tail = || keys().find_map(|(key, log)| Some((key, log.unpolled_tail()?)));
+    let is_certain = wrong.is_some() || !logs.is_open;
+    let verdict = match wrong.or_else(unread) {
+        Some(wrong) if is_certain => Verdict::Invalid(witness(wrong)),
+        Some((key, (_, why, _))) => Verdict::unknown(format!(
+            "key {key}: {why}; polls of unknown outcome may have returned it"
+        )),
+        None if logs.found_nothing
+            && let Some((key, message)) = tail() =>
+        {
+            Verdict::unknown(format!(
+                "key {key}: {message} was acknowledged and never polled, and the last polls found nothing"
+            ))
+        }
+        None => Verdict::Valid,
     };
     let polled = logs.keys.values().map(|log| log.polled.len()).sum();
-    Ok((
-        ValueReport::new(verdict, operations, logs.keys.len(), polled),
-        logs.has_offsets,
-    ))
+    let report = ValueReport::new(verdict, operations, logs.keys.len(), polled);
+    Ok((report, logs.has_offsets))
 }
 
 fn witness((key, (property, why, ops)): (String, LogViolation<'_>)) -> Witness {
@@ -270,10 +270,7 @@ impl<'a> LogChecker<'a> {
                 Some([_, key, message]) => {
                     let offset = match answers.and_then(|answers| answers.get(2)) {
                         Some(Value::Int(offset)) => Some(*offset),
-                        Some(Value::List(pair)) if pair.get(1) == Some(message) => match pair[0] {
-                            Value::Int(offset) => Some(offset),
-                            _ => None,
-                        },
+                        Some(Value::List(pair)) if pair.get(1) == Some(message) => as_int(&pair[0]),
                         _ => None,
                     };
                     self.send(key_name(Some(key)), message, offset, op);
@@ -367,12 +364,8 @@ impl<'a> LogChecker<'a> {
                 Value::Map(from) => from.get(&key),
                 from => Some(from),
             };
-            let from = match from {
-                Some(Value::Int(from)) => Some(*from),
-                _ => None,
-            };
-            self.add_polled(key, from, list, op)
-                .map_err(|found| expected(&found))?;
+            self.add_polled(key, from.and_then(as_int), list, op)
+                .map_err(expected)?;
         }
         Ok(())
     }
@@ -383,7 +376,7 @@ impl<'a> LogChecker<'a> {
         from: Option<i64>,
         list: &'a [Value],
         op: &'a Operation,
-    ) -> Result<(), Value> {
+    ) -> Result<(), &'a Value> {
         let log = self.keys.entry(key.clone()).or_default();
         let client = self.clients.entry(op.process).or_default();
         let mut last = match from {
@@ -393,11 +386,10 @@ impl<'a> LogChecker<'a> {
         let mut wrong = None;
         for pair in list {
             let (offset, message) = match pair {
-                Value::List(pair) if pair.len() == 2 => match pair[0] {
-                    Value::Int(offset) => (offset, &pair[1]),
-                    _ => return Err(pair[0].clone()),
-                },
-                other => return Err(other.clone()),
+                Value::List(pair) if pair.len() == 2 => {
+                    (as_int(&pair[0]).ok_or(&pair[0])?, &pair[1])
+                }
+                other => return Err(other),
             };
             wrong = wrong.or_else(|| log.record(offset, message, op, true));
             log.polled.entry(message).or_insert(op);

@@ -77,6 +77,16 @@ pub enum ElementsCall {
     Size,
 }
 
+impl ElementsCall {
+    /// The only element that the call concerns.
+    pub(crate) fn element(&self) -> Option<&Value> {
+        match self {
+            Self::Add(it) | Self::Remove(it) | Self::Contains(it) | Self::Count(it) => Some(it),
+            Self::Read | Self::Size => None,
+        }
+    }
+}
+
 /// The answer of a collection.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ElementsReturn {
@@ -174,9 +184,7 @@ impl CountedBag {
     fn into_list(self) -> Vec<Value> {
         let mut listed = Vec::with_capacity(self.all as usize);
         for (element, count) in self.counts {
-            for _ in 0..count {
-                listed.push(element.clone());
-            }
+            listed.extend(std::iter::repeat_n(element, count as usize));
         }
         listed.sort_unstable();
         listed
@@ -193,12 +201,7 @@ impl<K: Kind> Elements<K> {
     ) -> bool {
         use ElementsCall::{Add, Contains, Count, Read, Remove, Size};
         use ElementsReturn::{All, Done, Number, Whether};
-        let count = match call {
-            Add(element) | Remove(element) | Contains(element) | Count(element) => {
-                bag.count(element)
-            }
-            Read | Size => 0,
-        };
+        let count = call.element().map_or(0, |element| bag.count(element));
         let is_changed = match call {
             Add(_) => self.repeats || count == 0,
             Remove(_) => count > 0,
@@ -234,12 +237,9 @@ fn single_effect(
     call: &ElementsCall,
     returned: Option<&ElementsReturn>,
 ) -> Option<Effect<Vec<Value>>> {
-    use ElementsCall::{Add, Contains, Count, Read, Remove, Size};
+    use ElementsCall::{Add, Contains, Count, Remove};
     use ElementsReturn::{Done, Number, Whether};
-    let element = match call {
-        Add(element) | Remove(element) | Contains(element) | Count(element) => element,
-        Read | Size => return None,
-    };
+    let element = call.element()?;
     let gone = Vec::new;
     let there = || vec![element.clone()];
     Some(match (call, returned) {
@@ -332,19 +332,17 @@ impl<K: Kind> Recorded for Elements<K> {
         let elements = list(initial)?.iter().map(parse_element);
         let mut initial = elements.collect::<Result<Vec<Value>, String>>()?;
         initial.sort_unstable();
-        match initial.windows(2).find(|pair| pair[0] == pair[1]) {
-            Some(pair) if !K::REPEATS => {
-                let twice = &pair[0];
-                Err(format!("each element once, found {twice} twice"))
-            }
-            _ => Ok(Elements {
-                initial,
-                only: None,
-                repeats: K::REPEATS,
-                functions: K::FUNCTIONS,
-                kind: PhantomData,
-            }),
+        let twice = initial.windows(2).find(|pair| pair[0] == pair[1]);
+        if let Some(pair) = twice.filter(|_| !K::REPEATS) {
+            return Err(format!("each element once, found {} twice", pair[0]));
         }
+        Ok(Elements {
+            initial,
+            only: None,
+            repeats: K::REPEATS,
+            functions: K::FUNCTIONS,
+            kind: PhantomData,
+        })
     }
 
     fn call(&self, asked: RawCall<'_>) -> Result<ElementsCall, String> {
@@ -389,13 +387,7 @@ impl<K: Kind> Recorded for Elements<K> {
 
     /// Elements are independent. Only calls that return all of them affect more than one.
     fn part(&self, call: &ElementsCall) -> Option<Value> {
-        use ElementsCall::{Add, Contains, Count, Read, Remove, Size};
-        match call {
-            Add(element) | Remove(element) | Contains(element) | Count(element) => {
-                Some(element.clone())
-            }
-            Read | Size => None,
-        }
+        call.element().cloned()
     }
 
     fn of_part(&self, part: &Value) -> Self {
@@ -403,9 +395,7 @@ impl<K: Kind> Recorded for Elements<K> {
         Elements {
             initial: there.cloned().collect(),
             only: Some(part.clone()),
-            repeats: self.repeats,
-            functions: self.functions,
-            kind: PhantomData,
+            ..*self
         }
     }
 

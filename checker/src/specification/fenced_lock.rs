@@ -124,19 +124,19 @@ impl Recorded for FencedLock {
     }
 
     fn returned(&self, call: &FencedCall, value: &Value) -> Result<Option<FencedReturn>, String> {
-        let expected = "the token, a whole number, or false";
-        Ok(Some(match (call, value) {
-            (FencedCall::Acquire(_), Value::Bool(false)) => FencedReturn::Refused,
-            (FencedCall::Acquire(_), Value::Map(map)) => {
-                let token = map.get("fence").unwrap_or(value);
-                FencedReturn::Token(integer(token, expected)?)
+        use FencedReturn::{Done, Refused, Token};
+        let token = match (call, value) {
+            (FencedCall::Release(_), _) => {
+                return done_or_refused(value, &Value::Null, Done, Refused).map(Some);
             }
-            (FencedCall::Acquire(_), _) => FencedReturn::Token(integer(value, expected)?),
-            (FencedCall::Release(_), _) => match done_or_refused(value, &Value::Null)? {
-                true => FencedReturn::Done,
-                false => FencedReturn::Refused,
-            },
-        }))
+            (_, Value::Bool(false)) => return Ok(Some(Refused)),
+            (_, Value::Map(map)) => map.get("fence").unwrap_or(value),
+            _ => value,
+        };
+        Ok(Some(Token(integer(
+            token,
+            "the token, a whole number, or false",
+        )?)))
     }
 
     fn refused(&self, _: &FencedCall) -> Option<FencedReturn> {

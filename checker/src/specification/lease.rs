@@ -96,9 +96,7 @@ impl Specification for Lease {
                 holder: Some(process),
             }),
             (Acquire(process), Some(LeaseReturn::Term(term))) => {
-                let term = i128::from(*term);
-                let holder = Some(process);
-                (term > state.term).then_some(Term { term, holder })
+                Some(held(process, *term)).filter(|after| after.term > state.term)
             }
             (Acquire(_), Some(Refused)) => state.holder.is_some().then_some(*state),
             (Renew(..), None) => Some(*state),
@@ -172,10 +170,7 @@ impl Recorded for Lease {
                 LeaseReturn::Term(integer(value, "the term, a whole number, or false")?)
             }
             LeaseCall::Renew(_, term) | LeaseCall::Release(_, term) => {
-                match done_or_refused(value, &term.into())? {
-                    true => LeaseReturn::Done,
-                    false => LeaseReturn::Refused,
-                }
+                done_or_refused(value, &term.into(), LeaseReturn::Done, LeaseReturn::Refused)?
             }
         }))
     }

@@ -55,8 +55,26 @@ pub enum TxnStep {
 pub struct ReadResults(Vec<Option<Value>>);
 
 impl MultiRegister {
-    fn initial_of(&self, key: &Value) -> &Value {
-        self.initial.get(key).unwrap_or(&self.others)
+    /// Null stands for the initial value of a register.
+    fn or_initial(&self, key: &Value, value: &Value) -> Value {
+        match value {
+            Value::Null => self.initial.get(key).unwrap_or(&self.others).clone(),
+            _ => value.clone(),
+        }
+    }
+
+    /// Parses a step, and returns it with its recorded value.
+    fn parse_step<'a>(&self, micro: &'a Value) -> Result<(TxnStep, &'a Value), String> {
+        let refused = || format!("{EXPECTED}, found {micro}");
+        let Ok([Value::Text(f), key, value]) = parse_steps(micro) else {
+            return Err(refused());
+        };
+        let step = match f.as_str() {
+            "r" | "read" => TxnStep::Read(key.clone()),
+            "w" | "write" => TxnStep::Write(key.clone(), self.or_initial(key, value)),
+            _ => return Err(refused()),
+        };
+        Ok((step, value))
     }
 
     /// Parses the results of a transaction's reads. Null is the initial value, or unknown.
@@ -73,27 +91,17 @@ impl MultiRegister {
         }
         let mut found = Vec::new();
         for (micro, answer) in call.0.iter().zip(answer) {
-            let (kind, key, value) = parse_step(answer)?;
-            let is_unknown = *value == Value::Null && !is_null_known;
-            let value = match value {
-                Value::Null => self.initial_of(key),
-                _ => value,
-            };
-            match (micro, kind) {
-                (TxnStep::Read(asked), AccessKind::Read) if asked == key => {
-                    found.push((!is_unknown).then(|| value.clone()));
-                }
-                (TxnStep::Write(asked, written), AccessKind::Write)
-                    if asked == key && written == value => {}
-                (TxnStep::Read(asked), _) => {
-                    return Err(format!(
-                        "a completion of the read of {asked}, found {answer}"
-                    ));
-                }
-                (TxnStep::Write(asked, written), _) => {
-                    let expected = format!("a completion of the write of {written} to {asked}");
-                    return Err(format!("{expected}, found {answer}"));
-                }
+            let (step, value) = self.parse_step(answer)?;
+            if step != *micro {
+                let expected = match micro {
+                    TxnStep::Read(key) => format!("read of {key}"),
+                    TxnStep::Write(key, written) => format!("write of {written} to {key}"),
+                };
+                return Err(format!("a completion of the {expected}, found {answer}"));
+            }
+            if let TxnStep::Read(key) = micro {
+                let is_known = is_null_known || *value != Value::Null;
+                found.push(is_known.then(|| self.or_initial(key, value)));
             }
         }
         Ok(Some(ReadResults(found)))
@@ -257,16 +265,8 @@ impl Recorded for MultiRegister {
         if asked.f != "txn" {
             return Err(unknown_op(asked, Self::FUNCTIONS));
         }
-        let micros = parse_steps(asked.argument)?.iter().map(|micro| {
-            let (kind, key, value) = parse_step(micro)?;
-            Ok(match kind {
-                AccessKind::Read => TxnStep::Read(key.clone()),
-                AccessKind::Write if *value == Value::Null => {
-                    TxnStep::Write(key.clone(), self.initial_of(key).clone())
-                }
-                AccessKind::Write => TxnStep::Write(key.clone(), value.clone()),
-            })
-        });
+        let micros = parse_steps(asked.argument)?.iter();
+        let micros = micros.map(|micro| Ok(self.parse_step(micro)?.0));
         Ok(Transaction(micros.collect::<Result<_, String>>()?))
     }
 
@@ -323,33 +323,12 @@ fn singleton(key: &Value, value: &Value) -> Registers {
     registers
 }
 
-#[derive(Clone, Copy)]
-enum AccessKind {
-    Read,
-    Write,
-}
-
 const EXPECTED: &str = "a list of [\"r\", key, null] and [\"w\", key, value]";
 
 fn parse_steps(value: &Value) -> Result<&[Value], String> {
     match value {
         Value::List(micros) => Ok(micros),
         _ => Err(format!("{EXPECTED}, found {value}")),
-    }
-}
-
-fn parse_step(micro: &Value) -> Result<(AccessKind, &Value, &Value), String> {
-    let refused = || format!("{EXPECTED}, found {micro}");
-    let Value::List(parts) = micro else {
-        return Err(refused());
-    };
-    let [Value::Text(f), key, value] = parts.as_slice() else {
-        return Err(refused());
-    };
-    match f.as_str() {
-        "r" | "read" => Ok((AccessKind::Read, key, value)),
-        "w" | "write" => Ok((AccessKind::Write, key, value)),
-        _ => Err(refused()),
     }
 }
 

@@ -80,20 +80,16 @@ impl MutexCall {
     }
 
     pub(super) fn parse(asked: RawCall<'_>) -> Result<Self, String> {
-        let call = match asked.f {
-            "acquire" => MutexCall::Acquire(asked.process),
-            "release" => MutexCall::Release(asked.process),
-            _ => return Err(unknown_op(asked, objects::LOCK)),
-        };
-        Ok(call)
+        match asked.f {
+            "acquire" => Ok(MutexCall::Acquire(asked.process)),
+            "release" => Ok(MutexCall::Release(asked.process)),
+            _ => Err(unknown_op(asked, objects::LOCK)),
+        }
     }
 }
 
 pub(super) fn parse_answer(value: &Value) -> Result<Option<MutexReturn>, String> {
-    Ok(Some(match done_or_refused(value, &Value::Null)? {
-        true => MutexReturn::Done,
-        false => MutexReturn::Refused,
-    }))
+    done_or_refused(value, &Value::Null, MutexReturn::Done, MutexReturn::Refused).map(Some)
 }
 
 impl Specification for Mutex {

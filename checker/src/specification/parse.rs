@@ -51,12 +51,16 @@ pub(crate) fn old_and_new(argument: &Value) -> Result<(&Value, &Value), String> 
     pair(argument, "a cas value [old, new]")
 }
 
+pub(crate) fn as_int(value: &Value) -> Option<i64> {
+    match value {
+        Value::Int(number) => Some(*number),
+        _ => None,
+    }
+}
+
 /// An integer. `what` describes it in errors.
 pub(super) fn integer(value: &Value, what: &str) -> Result<i64, String> {
-    match value {
-        Value::Int(number) => Ok(*number),
-        _ => Err(format!("{what}, found {value}")),
-    }
+    as_int(value).ok_or_else(|| format!("{what}, found {value}"))
 }
 
 /// A non-negative integer. `what` describes it in errors.
@@ -75,14 +79,18 @@ pub(crate) fn expect_done(value: &Value, asked: &Value) -> Result<(), String> {
     }
 }
 
-/// Like [`expect_done`], but false means that the operation failed.
-pub(crate) fn done_or_refused(value: &Value, asked: &Value) -> Result<bool, String> {
-    match value {
-        Value::Bool(false) => Ok(false),
-        _ => expect_done(value, asked)
-            .map(|()| true)
-            .map_err(|expected| format!("false, {expected}")),
+/// Like [`expect_done`], but false means that the operation failed. Returns `done` or `refused`.
+pub(crate) fn done_or_refused<R>(
+    value: &Value,
+    asked: &Value,
+    done: R,
+    refused: R,
+) -> Result<R, String> {
+    if *value == Value::Bool(false) {
+        return Ok(refused);
     }
+    expect_done(value, asked).map_err(|expected| format!("false, {expected}"))?;
+    Ok(done)
 }
 
 /// A number, or a string of its digits if it has more than 64 bits.

@@ -148,15 +148,11 @@ impl Recorded for PriorityQueue {
         call: &PriorityQueueCall,
         value: &Value,
     ) -> Result<Option<PriorityQueueReturn>, String> {
-        Ok(Some(match call {
-            PriorityQueueCall::Insert(element) => {
-                expect_done(value, element)?;
-                PriorityQueueReturn::Done
-            }
-            PriorityQueueCall::Poll(_) | PriorityQueueCall::Peek(_) => PriorityQueueReturn::Found(
-                Some(value.clone()).filter(|value| *value != Value::Null),
-            ),
-        }))
+        if let PriorityQueueCall::Insert(element) = call {
+            return expect_done(value, element).map(|()| Some(PriorityQueueReturn::Done));
+        }
+        let found = (*value != Value::Null).then(|| value.clone());
+        Ok(Some(PriorityQueueReturn::Found(found)))
     }
 
     fn returned_or_unknown(
@@ -164,10 +160,7 @@ impl Recorded for PriorityQueue {
         call: &PriorityQueueCall,
         value: &Value,
     ) -> Result<Option<PriorityQueueReturn>, String> {
-        if matches!(
-            call,
-            PriorityQueueCall::Poll(_) | PriorityQueueCall::Peek(_)
-        ) {
+        if !matches!(call, PriorityQueueCall::Insert(_)) {
             non_null(value)?;
         }
         self.returned(call, value)

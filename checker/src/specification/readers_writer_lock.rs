@@ -146,10 +146,8 @@ impl Recorded for ReadersWriterLock {
         _: &ReadersWriterCall,
         value: &Value,
     ) -> Result<Option<ReadersWriterReturn>, String> {
-        Ok(Some(match done_or_refused(value, &Value::Null)? {
-            true => ReadersWriterReturn::Done,
-            false => ReadersWriterReturn::Refused,
-        }))
+        use ReadersWriterReturn::{Done, Refused};
+        done_or_refused(value, &Value::Null, Done, Refused).map(Some)
     }
 
     fn refused(&self, _: &ReadersWriterCall) -> Option<ReadersWriterReturn> {

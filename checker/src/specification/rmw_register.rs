@@ -151,22 +151,20 @@ impl Recorded for RmwRegister {
         call: &RmwCall,
         value: &Value,
     ) -> Result<Option<RegisterReturn<Value>>, String> {
+        use RegisterReturn::{Done, Mismatch};
         let seen = || integer(value, "the number, a whole one, or null");
         Ok(Some(match call {
-            RmwCall::Register(call) => {
-                match call {
-                    RegisterCall::Read => {}
-                    RegisterCall::Write(to) => expect_done(value, to)?,
-                    RegisterCall::Cas { from, to } => {
-                        let asked = Value::List(vec![from.clone(), to.clone()]);
-                        done_or_refused(value, &asked)?;
-                    }
-                }
-                return self.register.returned(call, value);
+            RmwCall::Register(read @ RegisterCall::Read) => {
+                return self.register.returned(read, value);
             }
-            _ if *value == Value::Null => RegisterReturn::Done,
+            RmwCall::Register(RegisterCall::Write(to)) => expect_done(value, to).map(|()| Done)?,
+            RmwCall::Register(RegisterCall::Cas { from, to }) => {
+                let asked = Value::List(vec![from.clone(), to.clone()]);
+                done_or_refused(value, &asked, Done, Mismatch)?
+            }
+            _ if *value == Value::Null => Done,
             RmwCall::Swap(_) => RegisterReturn::Value(value.clone()),
-            RmwCall::Add { .. } if *value == Value::Bool(true) => RegisterReturn::Done,
+            RmwCall::Add { .. } if *value == Value::Bool(true) => Done,
             RmwCall::Add { delta, tells } => RegisterReturn::Value(Value::Int(match tells {
                 AddResult::Before => seen()?.wrapping_add(*delta),
                 AddResult::After | AddResult::Nothing => seen()?,

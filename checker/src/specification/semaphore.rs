@@ -112,17 +112,13 @@ impl Recorded for Semaphore {
         call: &SemaphoreCall,
         value: &Value,
     ) -> Result<Option<SemaphoreReturn>, String> {
-        let asked = |permits: u64| int_value(i128::from(permits));
-        Ok(Some(match *call {
-            SemaphoreCall::Acquire(permits) if !done_or_refused(value, &asked(permits))? => {
-                SemaphoreReturn::TooFew
-            }
-            SemaphoreCall::Acquire(_) => SemaphoreReturn::Done,
-            SemaphoreCall::Release(permits) => {
-                expect_done(value, &asked(permits))?;
-                SemaphoreReturn::Done
-            }
-        }))
+        use SemaphoreReturn::{Done, TooFew};
+        let (SemaphoreCall::Acquire(permits) | SemaphoreCall::Release(permits)) = *call;
+        let asked = int_value(permits.into());
+        match call {
+            SemaphoreCall::Acquire(_) => done_or_refused(value, &asked, Done, TooFew).map(Some),
+            SemaphoreCall::Release(_) => expect_done(value, &asked).map(|()| Some(Done)),
+        }
     }
 
     fn refused(&self, call: &SemaphoreCall) -> Option<SemaphoreReturn> {

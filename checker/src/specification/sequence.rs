@@ -185,15 +185,11 @@ impl<W: SequenceKind> Recorded for Sequence<W> {
         call: &SequenceCall,
         value: &Value,
     ) -> Result<Option<SequenceReturn>, String> {
-        Ok(Some(match call {
-            SequenceCall::Put(_, element) => {
-                expect_done(value, element)?;
-                SequenceReturn::Done
-            }
-            SequenceCall::Take(_) | SequenceCall::Look(_) => {
-                SequenceReturn::Found(Some(value.clone()).filter(|value| *value != Value::Null))
-            }
-        }))
+        if let SequenceCall::Put(_, element) = call {
+            return expect_done(value, element).map(|()| Some(SequenceReturn::Done));
+        }
+        let found = (*value != Value::Null).then(|| value.clone());
+        Ok(Some(SequenceReturn::Found(found)))
     }
 
     fn returned_or_unknown(

@@ -77,6 +77,13 @@ pub enum VersionedReturn {
     Mismatch,
 }
 
+impl VersionedValue {
+    pub(crate) fn new(version: u64, value: &Value) -> Self {
+        let value = value.clone();
+        VersionedValue { version, value }
+    }
+}
+
 impl VersionedCall {
     /// The new state, if the call writes.
     fn apply(&self, state: &VersionedValue) -> Option<VersionedValue> {
@@ -86,10 +93,7 @@ impl VersionedCall {
             VersionedCall::CasVersion { version, to } => (*version == state.version, to),
             VersionedCall::CasValue { from, to } => (*from == state.value, to),
         };
-        holds.then(|| VersionedValue {
-            version: state.version + 1,
-            value: value.clone(),
-        })
+        holds.then(|| VersionedValue::new(state.version + 1, value))
     }
 }
 
@@ -140,25 +144,15 @@ impl Specification for VersionedRegister {
         use VersionedReturn::{At, Done, Mismatch, Seen};
         match (call, returned) {
             (Read, Some(Seen { version, value })) => {
-                let seen = |version| VersionedValue {
-                    version,
-                    value: value.clone(),
-                };
-                Effect::Observe(version.map(seen))
+                Effect::Observe(version.map(|version| VersionedValue::new(version, value)))
             }
             (Read, _) | (CasVersion { .. } | CasValue { .. }, Some(Mismatch)) => {
                 Effect::Observe(None)
             }
             (_, None) | (Write(_), Some(Done)) => Effect::Total,
             (CasValue { from, to }, Some(At(version @ 1..))) => Effect::Change {
-                from: VersionedValue {
-                    version: version - 1,
-                    value: from.clone(),
-                },
-                to: VersionedValue {
-                    version: *version,
-                    value: to.clone(),
-                },
+                from: VersionedValue::new(version - 1, from),
+                to: VersionedValue::new(*version, to),
             },
             (Write(_), Some(At(_) | Seen { .. } | Mismatch))
             | (CasVersion { .. } | CasValue { .. }, Some(_)) => Effect::Other,
@@ -174,10 +168,7 @@ impl Recorded for VersionedRegister {
             Value::Null => VersionedValue::default(),
             _ => {
                 let (version, value) = pair(initial, "null or [version, value] at first")?;
-                VersionedValue {
-                    version: natural(version, "a version from 0")?,
-                    value: value.clone(),
-                }
+                VersionedValue::new(natural(version, "a version from 0")?, value)
             }
         };
         Ok(VersionedRegister { initial })
@@ -230,12 +221,8 @@ impl Recorded for VersionedRegister {
     }
 
     fn refused(&self, call: &VersionedCall) -> Option<VersionedReturn> {
-        match call {
-            VersionedCall::Read | VersionedCall::Write(_) => None,
-            VersionedCall::CasVersion { .. } | VersionedCall::CasValue { .. } => {
-                Some(VersionedReturn::Mismatch)
-            }
-        }
+        let is_cas = !matches!(call, VersionedCall::Read | VersionedCall::Write(_));
+        is_cas.then_some(VersionedReturn::Mismatch)
     }
 
     fn returned_or_unknown(
@@ -289,16 +276,11 @@ fn parse_write(
     Ok(match value {
         Value::Null | Value::Bool(true) => VersionedReturn::Done,
         _ if value == asked && expects.is_none() => VersionedReturn::Done,
-        Value::List(pair) if pair.len() == 2 && pair[1] == *asked => {
-            if pair[0] == Value::Null {
-                return Ok(VersionedReturn::Done);
-            }
-            let found = natural(&pair[0], version)?;
-            match expects == Some(found) {
-                true => VersionedReturn::Done,
-                false => VersionedReturn::At(found),
-            }
-        }
+        Value::List(pair) if pair.len() == 2 && pair[1] == *asked => match &pair[0] {
+            Value::Null => VersionedReturn::Done,
+            found if expects == Some(natural(found, version)?) => VersionedReturn::Done,
+            found => VersionedReturn::At(natural(found, version)?),
+        },
         // A number that is not the argument must be the version.
         Value::Int(_) if expects.is_some() || !matches!(asked, Value::Int(_)) => {
             VersionedReturn::At(natural(value, version)?)

@@ -67,12 +67,8 @@ impl RegisterParser {
         let returned = match answer {
             RawAnswer::Ok(Value::Null) if is_read && self.nil == Nil::Unknown => return Ok(None),
             RawAnswer::Ok(value) if is_read => RegisterReturn::Value(self.intern(value)),
-            RawAnswer::Ok(value) if is_cas => {
-                match done_or_refused(value, raw.argument).map_err(DecodeError::in_answer)? {
-                    true => Done,
-                    false => Mismatch,
-                }
-            }
+            RawAnswer::Ok(value) if is_cas => done_or_refused(value, raw.argument, Done, Mismatch)
+                .map_err(DecodeError::in_answer)?,
             RawAnswer::Ok(value) => {
                 expect_done(value, raw.argument).map_err(DecodeError::in_answer)?;
                 Done
