@@ -32,12 +32,12 @@ impl Symbol {
     const EMPTY: Symbol = Symbol(1);
 }
 
-/// What there is of symbols at some time.
+/// The size of a table of symbols or states at some time.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct InternerSize {
-    count: usize,
+    pub(crate) count: usize,
     /// How many bytes the values take that are beside the tables.
-    heap: usize,
+    pub(crate) heap: usize,
     /// How many bytes all take.
     pub(crate) bytes: usize,
 }
@@ -209,26 +209,14 @@ impl Interner {
 
     /// `state` with `last` added at its end; nothing if it has no end.
     pub fn append(&mut self, state: Symbol, last: Symbol) -> Option<Symbol> {
-        let text = match (
-            &self.entries[state.0 as usize],
-            &self.entries[last.0 as usize],
-        ) {
-            (Interned::EmptyList | Interned::List { .. }, _) => {
-                return Some(self.push(state, last));
-            }
-            (Interned::Plain(Value::Null), Interned::Plain(Value::Text(_))) => {
-                return Some(last);
-            }
-            (Interned::Plain(Value::Null), _) => return Some(self.push(Symbol::EMPTY, last)),
-            (_, Interned::Plain(Value::Text(back))) => {
-                let front = self.text(state)?;
-                if let Some(&symbol) = self.texts.get(&(state, last)) {
-                    return Some(symbol);
-                }
-                format!("{front}{back}")
-            }
-            _ => return None,
-        };
+        match (state, self.text(last)) {
+            (Symbol::NULL, Some(_)) => return Some(last),
+            (Symbol::NULL, None) => return Some(self.push(Symbol::EMPTY, last)),
+            _ if self.is_list(state) => return Some(self.push(state, last)),
+            _ if let Some(&symbol) = self.texts.get(&(state, last)) => return Some(symbol),
+            _ => {}
+        }
+        let text = format!("{}{}", self.text(state)?, self.text(last)?);
         let symbol = self.name(&Value::Text(text));
         self.texts.insert((state, last), symbol);
         Some(symbol)

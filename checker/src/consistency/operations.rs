@@ -7,7 +7,7 @@ use rustc_hash::FxHashMap;
 use tribunal_histories::{History, HistoryError, Nil, Operation, Outcome, Value};
 
 use crate::interner::Symbol;
-use crate::linearizability::calls::decoder::RawAnswer;
+use crate::linearizability::calls::decoder::{DecodeError, RawAnswer};
 use crate::linearizability::calls::registers::RegisterParser;
 use crate::spec::Spec;
 use crate::specification::{KvCall, RawCall, RegisterCall, RegisterReturn};
@@ -112,9 +112,15 @@ impl<'a> OpTable<'a> {
             processes: FxHashMap::default(),
         };
         for (number, operation) in (0..).zip(operations) {
+            let (begin, end) = (operation.invoked, operation.completed);
             builder
                 .add(number, operation)
-                .map_err(|(event, expected)| history.malformed(event, expected))?;
+                .map_err(|error| match error {
+                    DecodeError::InCall(expected) => history.malformed(begin, expected),
+                    DecodeError::InAnswer(expected) => {
+                        history.malformed(end.unwrap_or(begin), expected)
+                    }
+                })?;
         }
         Ok(builder.ops)
     }
@@ -176,11 +182,8 @@ struct OpsBuilder<'a> {
     processes: FxHashMap<u64, u32>,
 }
 
-/// The index of an event, and the expected input.
-type BadInput = (u64, String);
-
 impl<'a> OpsBuilder<'a> {
-    fn add(&mut self, number: u32, operation: &'a Operation) -> Result<(), BadInput> {
+    fn add(&mut self, number: u32, operation: &'a Operation) -> Result<(), DecodeError> {
         let key = self.key(operation.key.as_ref());
         let session = self.session(operation.process);
         let Some(kind) = self.kind_of(key, operation)? else {
@@ -208,13 +211,11 @@ impl<'a> OpsBuilder<'a> {
     }
 
     /// The effect of an operation; `None` for a read without information.
-    fn kind_of(&mut self, key: u32, operation: &Operation) -> Result<Option<RwKind>, BadInput> {
+    fn kind_of(&mut self, key: u32, operation: &Operation) -> Result<Option<RwKind>, DecodeError> {
         let Some(f) = Spec::CasRegister.function(&operation.f) else {
             let known = "an operation of registers (read, write, cas; get, put)";
-            return Err((
-                operation.invoked,
-                format!("{known}, found {:?}", operation.f),
-            ));
+            let expected = format!("{known}, found {:?}", operation.f);
+            return Err(DecodeError::InCall(expected));
         };
         let asked = RawCall {
             process: operation.process,
@@ -226,11 +227,7 @@ impl<'a> OpsBuilder<'a> {
             Outcome::Fail => RawAnswer::Failed,
             Outcome::Info => RawAnswer::Unknown,
         };
-        let parsed = self.parser.parse(asked, answer).map_err(|unexpected| {
-            let event = operation.completed.filter(|_| unexpected.is_answer);
-            (event.unwrap_or(operation.invoked), unexpected.expected)
-        })?;
-        let Some((KvCall::Register(call), returned)) = parsed else {
+        let Some((KvCall::Register(call), returned)) = self.parser.parse(asked, answer)? else {
             return Ok(None);
         };
         let mut slot = |symbol| self.slot(key, symbol);

@@ -7,28 +7,11 @@ use tribunal_histories::Value;
 use super::object::Object;
 use crate::specification::RawCall;
 
-/// An operation that the object does not have.
+/// An operation that the object does not have, with the expected input.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct DecodeError {
-    pub(crate) expected: String,
-    /// Whether the error is in the answer.
-    pub(crate) is_answer: bool,
-}
-
-impl DecodeError {
-    pub(super) fn in_call(expected: String) -> Self {
-        DecodeError {
-            expected,
-            is_answer: false,
-        }
-    }
-
-    pub(super) fn in_answer(expected: String) -> Self {
-        DecodeError {
-            expected,
-            is_answer: true,
-        }
-    }
+pub(crate) enum DecodeError {
+    InCall(String),
+    InAnswer(String),
 }
 
 #[derive(Clone, Copy, Debug)]

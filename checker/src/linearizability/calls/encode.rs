@@ -116,20 +116,18 @@ pub(crate) fn split_keys(
                 |expected| history.malformed_header(format!("initial to be {expected}"));
             keys.push(KeyReader::new(spec, key, &history.header, nil).map_err(malformed)?);
         }
-        let malformed = |unexpected: DecodeError| {
-            // The error is at the completion if the answer is wrong.
-            let place = pair.completed.filter(|_| unexpected.is_answer);
-            history.malformed_at(place.unwrap_or(pair.invoked) as usize, unexpected.expected)
+        let (begin, end) = (pair.invoked, pair.completed.unwrap_or(pair.invoked));
+        let malformed = |error| match error {
+            DecodeError::InCall(expected) => history.malformed_at(begin as usize, expected),
+            DecodeError::InAnswer(expected) => history.malformed_at(end as usize, expected),
         };
-        let f = spec
-            .canonical_name(&invocation.f)
-            .map_err(DecodeError::in_call);
+        let f = spec.canonical_name(&invocation.f);
         let raw = RawCall {
             process: match invocation.process {
                 Process::Client(process) => process,
                 Process::Nemesis => u64::MAX,
             },
-            f: f.map_err(malformed)?,
+            f: f.map_err(DecodeError::InCall).map_err(malformed)?,
             argument: &invocation.value,
         };
         let completion = pair.completed.map(|place| &history.events[place as usize]);
@@ -201,12 +199,7 @@ impl<'a> KeyReader<'a> {
 
     /// The whole key, or its parts if every call concerns a single one.
     pub(crate) fn into_parts(self) -> Vec<KeyHistory> {
-        let KeyReader {
-            spec,
-            key,
-            decoder,
-            operations,
-        } = self;
+        let (decoder, operations) = (self.decoder, self.operations);
         let part = |op: &KeyOp| {
             let part = decoder.parts().get(op.class as usize);
             part.and_then(Option::as_ref)
@@ -214,8 +207,8 @@ impl<'a> KeyReader<'a> {
         let with_class = || operations.iter().filter(|op| op.class != NONE);
         if with_class().next().is_none() || !with_class().all(|op| part(op).is_some()) {
             return vec![KeyHistory {
-                spec,
-                key: key.cloned(),
+                spec: self.spec,
+                key: self.key.cloned(),
                 part: None,
                 object: decoder.finish(),
                 operations,
@@ -238,8 +231,8 @@ impl<'a> KeyReader<'a> {
                 op.class = class;
             }
             Some(KeyHistory {
-                spec,
-                key: key.cloned(),
+                spec: self.spec,
+                key: self.key.cloned(),
                 part: Some(part.clone()),
                 object,
                 operations,

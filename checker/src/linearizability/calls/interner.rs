@@ -15,10 +15,11 @@ use tribunal_histories::Value;
 use self::untyped::{index_elements, map_cached};
 use super::monitored::{Monitored, Unmonitored};
 use super::object::{
-    Call, CallClass, CountEffects, DynSteps, ElementIndex, NEVER, Object, StateId, TableSize,
+    Call, CallClass, CountEffects, DynSteps, ElementIndex, NEVER, Object, StateId,
 };
 use crate::hash_index::{HashIndex, hash_of};
 use crate::heap_size;
+use crate::interner::InternerSize;
 use crate::linearizability::limiter::{HeapSize, Limiter};
 use crate::monitors::{Decision, Interval};
 use crate::specification::{Effect, Specification, TimedCallOf};
@@ -52,7 +53,7 @@ struct SpecSteps<S: Specification> {
     keys: Vec<ClassKeyOf<S>>,
     states: Mutex<StateTable<S::State>>,
     /// The states that calls name.
-    baseline: TableSize,
+    baseline: InternerSize,
     /// The size of all states and steps in bytes.
     bytes: AtomicUsize,
     hooks: SpecHooks<S>,
@@ -93,7 +94,12 @@ impl Object {
 
 impl<S: Specification> CallInterner<S> {
     pub(crate) fn new(spec: S, hooks: SpecHooks<S>) -> Self {
-        let mut states = StateTable::default();
+        let mut states = StateTable {
+            list: Vec::new(),
+            numbers: HashIndex::default(),
+            cache: FxHashMap::default(),
+            heap: 0,
+        };
         states.intern(&spec, &spec.initial());
         CallInterner {
             classes: Vec::new(),
@@ -102,7 +108,7 @@ impl<S: Specification> CallInterner<S> {
                 spec,
                 keys: Vec::new(),
                 states: Mutex::new(states),
-                baseline: TableSize::default(),
+                baseline: InternerSize::default(),
                 bytes: AtomicUsize::new(0),
                 hooks,
             },
@@ -169,17 +175,6 @@ struct StateTable<T> {
     heap: usize,
 }
 
-impl<T> Default for StateTable<T> {
-    fn default() -> Self {
-        StateTable {
-            list: Vec::new(),
-            numbers: HashIndex::default(),
-            cache: FxHashMap::default(),
-            heap: 0,
-        }
-    }
-}
-
 impl<T: Clone + Eq + Hash> StateTable<T> {
     fn get(&self, state: StateId) -> &T {
         &self.list[state as usize]
@@ -199,28 +194,24 @@ impl<T: Clone + Eq + Hash> StateTable<T> {
     }
 
     fn bytes(&self) -> usize {
-        self.list.capacity() * size_of::<Arc<T>>()
-            + self.numbers.bytes()
-            + heap_size::table::<((StateId, u32), Option<StateId>)>(
-                self.cache.capacity(),
-                self.cache.len(),
-            )
-            + self.heap
+        let (capacity, len) = (self.cache.capacity(), self.cache.len());
+        let cache = heap_size::table::<((StateId, u32), Option<StateId>)>(capacity, len);
+        self.list.capacity() * size_of::<Arc<T>>() + self.numbers.bytes() + cache + self.heap
     }
 
-    fn size(&self) -> TableSize {
-        TableSize {
-            states: self.list.len(),
+    fn size(&self) -> InternerSize {
+        InternerSize {
+            count: self.list.len(),
             heap: self.heap,
             bytes: self.bytes(),
         }
     }
 
     /// Keeps only the states that calls name, and no steps.
-    fn truncate(&mut self, known: TableSize) {
+    fn truncate(&mut self, known: InternerSize) {
         self.cache = FxHashMap::default();
-        self.numbers.truncate(known.states);
-        self.list.truncate(known.states);
+        self.numbers.truncate(known.count);
+        self.list.truncate(known.count);
         self.list.shrink_to_fit();
         self.heap = known.heap;
     }
@@ -234,6 +225,11 @@ fn unlocked<T>(states: &mut Mutex<T>) -> &mut T {
 impl<S: Specification> SpecSteps<S> {
     fn states(&self) -> MutexGuard<'_, StateTable<S::State>> {
         self.states.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn call(&self, class: u32) -> CallRef<'_, S> {
+        let key = &self.keys[class as usize];
+        (&key.call, key.returned.as_ref())
     }
 
     fn monitored(&self) -> &dyn Monitored<S> {
@@ -285,8 +281,8 @@ impl<S: Specification> DynSteps for SpecSteps<S> {
         if let Some(&next) = states.cache.get(&(state, class)) {
             return next;
         }
-        let ClassKey { call, returned, .. } = &self.keys[class as usize];
-        let next = self.spec.step(states.get(state), call, returned.as_ref());
+        let (call, returned) = self.call(class);
+        let next = self.spec.step(states.get(state), call, returned);
         let next = next.map(|next| states.intern(&self.spec, &next));
         states.cache.insert((state, class), next);
         self.bytes.store(states.bytes(), Ordering::Relaxed);
@@ -296,10 +292,7 @@ impl<S: Specification> DynSteps for SpecSteps<S> {
     fn replay(&self, state: StateId, classes: &mut dyn Iterator<Item = u32>) -> Option<StateId> {
         let mut states = self.states();
         let held = states.get(state).clone();
-        let mut calls = classes.map(|class| {
-            let ClassKey { call, returned, .. } = &self.keys[class as usize];
-            (call, returned.as_ref())
-        });
+        let mut calls = classes.map(|class| self.call(class));
         let held = self.spec.carry_out(held, &mut calls)?;
         let left = states.intern(&self.spec, &held);
         self.bytes.store(states.bytes(), Ordering::Relaxed);
@@ -319,9 +312,8 @@ impl<S: Specification> DynSteps for SpecSteps<S> {
         }
         let mut intervals = Vec::with_capacity(calls.len());
         for call in calls {
-            let key = &self.keys[call.class as usize];
             intervals.push(Interval {
-                operation: (&key.call, key.returned.as_ref()),
+                operation: self.call(call.class),
                 invoked: call.invoked,
                 completed: (!call.is_unknown()).then_some(call.completed),
             });

@@ -61,16 +61,16 @@ impl RegisterParser {
         answer: RawAnswer<'_>,
     ) -> Result<Option<KvExchange>, DecodeError> {
         use RegisterReturn::{Done, Mismatch};
-        let call = self.parse_call(raw).map_err(DecodeError::in_call)?;
+        let call = self.parse_call(raw).map_err(DecodeError::InCall)?;
         let is_read = call == KvCall::Register(RegisterCall::Read);
         let is_cas = matches!(call, KvCall::Register(RegisterCall::Cas { .. }));
         let returned = match answer {
             RawAnswer::Ok(Value::Null) if is_read && self.nil == Nil::Unknown => return Ok(None),
             RawAnswer::Ok(value) if is_read => RegisterReturn::Value(self.intern(value)),
             RawAnswer::Ok(value) if is_cas => done_or_refused(value, raw.argument, Done, Mismatch)
-                .map_err(DecodeError::in_answer)?,
+                .map_err(DecodeError::InAnswer)?,
             RawAnswer::Ok(value) => {
-                expect_done(value, raw.argument).map_err(DecodeError::in_answer)?;
+                expect_done(value, raw.argument).map_err(DecodeError::InAnswer)?;
                 Done
             }
             RawAnswer::Failed if is_cas && self.failed_cas == FailedCas::Observed => Mismatch,

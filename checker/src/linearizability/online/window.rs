@@ -18,6 +18,7 @@ use tribunal_histories::{Event, Header, Kind, Value};
 use crate::heap_size;
 use crate::linearizability::Limits;
 use crate::linearizability::budget::Budget;
+use crate::linearizability::calls::decoder::DecodeError::{InAnswer, InCall};
 use crate::linearizability::calls::encode::{KeyHistory, KeyReader};
 use crate::linearizability::calls::object::{Call, NEVER, Object, StateId};
 use crate::linearizability::counterexample::first_refuted::refutes;
@@ -159,7 +160,7 @@ impl KeyWindow {
             };
             let completion = it.completion.as_ref().map(|end| (end.0, &end.1));
             let pushed = reader.push(number, asked, completion, it.invoked, it.completed);
-            pushed.map_err(|unexpected| unexpected.expected)?;
+            pushed.map_err(|(InCall(expected) | InAnswer(expected))| expected)?;
         }
         Ok(reader.into_parts())
     }

@@ -15,7 +15,8 @@ pub(super) enum MonitorOp<O> {
     Op(O),
     /// This operation, with its size on the heap in bytes.
     Large(O, usize),
-    /// The call has no effect and reveals nothing, so it need not be in the order.
+    /// The call has no effect. If it has not completed, it reveals nothing, so it need not be in the
+    /// order. Otherwise, the monitor does not support it.
     Skip,
     /// The monitor does not support the call.
     Unsupported,
@@ -31,11 +32,11 @@ impl<O> Translation<O> {
     /// Translates the calls of an object whose initial state is the result of the operations
     /// `initial`; `None` if the monitor does not support a call, or if `limiter` stops. `translate`
     /// also receives whether a call has completed.
-    pub(super) fn new<C>(
+    pub(super) fn new<C: Copy, R: Copy>(
         initial: Vec<O>,
-        calls: &[Interval<C>],
+        calls: &[Interval<(C, R)>],
         limiter: &mut Limiter<'_>,
-        translate: &mut dyn FnMut(&C, bool) -> MonitorOp<O>,
+        mut translate: impl FnMut(C, R, bool) -> MonitorOp<O>,
     ) -> Option<Self> {
         let mut intervals: Vec<Interval<O>> = Vec::new();
         for operation in initial {
@@ -56,7 +57,8 @@ impl<O> Translation<O> {
         call_ids.reserve_exact(calls.len());
         let mut beside = 0;
         for (number, call) in (0..).zip(calls) {
-            let operation = match translate(&call.operation, call.completed.is_some()) {
+            let (asked, returned) = call.operation;
+            let operation = match translate(asked, returned, call.completed.is_some()) {
                 MonitorOp::Op(operation) => operation,
                 MonitorOp::Large(operation, bytes) => {
                     beside += bytes;
@@ -76,13 +78,11 @@ impl<O> Translation<O> {
             });
             call_ids.push(Some(number));
         }
-        if !limiter.reserve(beside) {
-            return None;
-        }
-        Some(Translation {
+        let translation = Translation {
             intervals,
             call_ids,
-        })
+        };
+        limiter.reserve(beside).then_some(translation)
     }
 
     pub(super) fn decide(
