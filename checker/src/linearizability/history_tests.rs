@@ -15,7 +15,7 @@ use tribunal_histories::{
 
 use super::scheduler::KeyJob;
 use super::{Limits, Options, Report, check};
-use super::{PairedHistory, Prepared, explain, refuted_by};
+use super::{Prepared, explain, refuted_by};
 use crate::Verdict;
 use crate::linearizability::budget::Budget;
 use crate::linearizability::counterexample::witness::{Order, Witness, WitnessOp};
@@ -637,16 +637,12 @@ fn a_refutation_that_does_not_hold_is_unknown() {
         }
         let options = options(spec_of(object));
         let prepared = Prepared::new(&history, &options).expect("a history");
-        let recording = PairedHistory {
-            history: &history,
-            pairs: &prepared.pairs,
-        };
         let budget = Budget::new(&options.limits);
         // As a wrong engine would have it.
         for key in &prepared.keys {
             let mut job = KeyJob::new(key, None);
             job.progress = SearchStatus::Refuted;
-            let mut witnesses = explain::witnesses(&recording, vec![&job], &budget);
+            let mut witnesses = explain::witnesses(&prepared, vec![&job], &budget);
             let Some(witness) = witnesses.pop() else {
                 continue;
             };

@@ -20,15 +20,6 @@ use crate::specification::counter::{AddResult, Counter, CounterCall, CounterRetu
 /// The number of possible partners of the violating call that are tried, latest first.
 const PAIRS_MAX: usize = 64;
 
-/// Two calls, with the relevant ones that may have taken effect between them.
-struct BoundingPair {
-    /// `None` if the initial value is enough.
-    first: Option<u32>,
-    /// By invocation.
-    needed: Vec<u32>,
-    optional: Vec<u32>,
-}
-
 /// The last of the `blamed` calls, with another one that contradicts it or that bounds it.
 pub(crate) fn evidence_of_two(
     object: &Object,
@@ -83,18 +74,7 @@ fn out_of_bounds(
         calls,
         last,
     };
-    let pair = bounds.latest_pair(others, budget)?;
-    Some(KeyEvidence {
-        rechecked: bounds.recheck(&pair, budget),
-        elements: Vec::new(),
-        needed: pair.needed,
-        optional: pair.optional,
-        start: match pair.first {
-            Some(_) => StartState::Anywhere,
-            None => StartState::Initial,
-        },
-        smallest: false,
-    })
+    bounds.latest_pair(others, budget)
 }
 
 struct BoundCheck<'a> {
@@ -107,7 +87,7 @@ struct BoundCheck<'a> {
 impl BoundCheck<'_> {
     /// The latest call that proves that the last one is out of bounds: one of the `blamed` calls,
     /// one of some others, or the initial value.
-    fn latest_pair(&self, blamed: &[u32], budget: &Budget<'_>) -> Option<BoundingPair> {
+    fn latest_pair(&self, blamed: &[u32], budget: &Budget<'_>) -> Option<KeyEvidence> {
         let last = self.calls[self.last as usize];
         let begun = self.calls.partition_point(|it| it.invoked < last.invoked);
         let before = (0..begun as u32).filter(|&call| {
@@ -121,9 +101,9 @@ impl BoundCheck<'_> {
         firsts.extend(blamed.iter().filter(|&&it| self.value_after(it).is_some()));
         sort_by_u64(&mut firsts, |&call| (!call).into());
         let firsts = firsts.into_iter().map(Some).chain([None]);
-        firsts
-            .take_while(|_| budget.may_run())
-            .find_map(|first| self.try_pair(first, 1).or_else(|| self.try_pair(first, -1)))
+        let mut firsts = firsts.take_while(|_| budget.may_run());
+        let try_pair = |first, sign| self.try_pair(first, sign, budget);
+        firsts.find_map(|first| try_pair(first, 1).or_else(|| try_pair(first, -1)))
     }
 
     fn value_after(&self, call: u32) -> Option<i128> {
@@ -131,8 +111,9 @@ impl BoundCheck<'_> {
         self.counted[call as usize].leaves.filter(|_| known)
     }
 
-    /// The pair of these calls, if the last one is out of bounds: `sign` is that of the bound.
-    fn try_pair(&self, first: Option<u32>, sign: i128) -> Option<BoundingPair> {
+    /// The two calls with the relevant ones between them, if the last one is out of bounds. Without
+    /// `first`, the initial value sets the bound. `sign` is that of the bound.
+    fn try_pair(&self, first: Option<u32>, sign: i128, budget: &Budget<'_>) -> Option<KeyEvidence> {
         let last = self.calls[self.last as usize];
         let found = sign * (self.value_after(self.last)? - self.counted[self.last as usize].adds);
         let begins = first.map(|first| self.calls[first as usize]);
@@ -166,19 +147,27 @@ impl BoundCheck<'_> {
             }
         }
         needed.sort_unstable();
-        Some(BoundingPair {
-            first,
+        let optional: Vec<u32> = lowers.into_iter().map(|(_, call)| call).collect();
+        Some(KeyEvidence {
+            rechecked: self.recheck(first, [&needed, &optional], budget),
             needed,
-            optional: lowers.into_iter().map(|(_, call)| call).collect(),
+            optional,
+            start: first.map_or(StartState::Initial, |_| StartState::Anywhere),
+            ..KeyEvidence::NONE
         })
     }
 
     /// Tries all orders of a plain counter that begins with the answer of the first call.
-    fn recheck(&self, pair: &BoundingPair, budget: &Budget<'_>) -> Recheck {
-        let initial = pair.first.and_then(|first| self.value_after(first));
-        let needed = pair.needed.iter().map(|&call| (call, true));
-        let all = needed.chain(pair.optional.iter().map(|&call| (call, false)));
-        let later: Vec<_> = all.filter(|&(call, _)| Some(call) != pair.first).collect();
+    fn recheck(
+        &self,
+        first: Option<u32>,
+        [needed, optional]: [&[u32]; 2],
+        budget: &Budget<'_>,
+    ) -> Recheck {
+        let initial = first.and_then(|first| self.value_after(first));
+        let needed = needed.iter().map(|&call| (call, true));
+        let all = needed.chain(optional.iter().map(|&call| (call, false)));
+        let later: Vec<_> = all.filter(|&(call, _)| Some(call) != first).collect();
         let timed: Option<Vec<_>> = later.iter().map(|it| self.to_counter(it.0)).collect();
         let Some(timed) = timed else {
             return Recheck::OutOfBounds;
@@ -199,20 +188,17 @@ impl BoundCheck<'_> {
 
     /// The effect of a call on a plain counter; `None` if it adds too much.
     fn to_counter(&self, call: u32) -> Option<TimedCall<CounterCall, CounterReturn>> {
-        let Call {
-            invoked, completed, ..
-        } = self.calls[call as usize];
+        let timed = self.calls[call as usize];
         let Operation { adds, leaves } = self.counted[call as usize];
         let delta = i64::try_from(adds).ok()?;
         let returned = leaves.map_or(CounterReturn::Done, CounterReturn::Value);
-        let is_unknown = self.calls[call as usize].is_unknown();
         Some(TimedCall {
             call: CounterCall::Add {
                 delta,
                 tells: AddResult::After,
             },
-            invoked,
-            completed: (!is_unknown).then_some((completed, returned)),
+            invoked: timed.invoked,
+            completed: (!timed.is_unknown()).then_some((timed.completed, returned)),
         })
     }
 }

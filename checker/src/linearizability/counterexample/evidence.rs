@@ -25,9 +25,7 @@ use super::counters::evidence_of_two;
 use super::elements::SubObject;
 use crate::linearizability::budget::Budget;
 use crate::linearizability::calls::object::Object;
-use crate::linearizability::engines::subhistory::{
-    CallSelector, StartState, SubHistory, may_start_anywhere,
-};
+use crate::linearizability::engines::subhistory::{CallSelector, StartState, may_start_anywhere};
 use crate::linearizability::engines::timeline::{Moment, Timeline};
 use crate::linearizability::limiter::Limiter;
 use crate::sort::sort_by_u64;
@@ -79,10 +77,20 @@ pub(crate) fn find_evidence(
     if !budget.may_run() {
         return KeyEvidence::NONE;
     }
-    match enough {
-        Some(subset) => evidence_of_subset(subset, budget),
-        None => evidence_of_all(object, timeline, blame, budget),
+    let Some(subset) = enough else {
+        return evidence_of_all(object, timeline, blame, budget);
+    };
+    let (object, calls) = (&subset.object, subset.calls);
+    let prepare = |limiter: &mut Limiter<'_>| Timeline::new(object, calls, limiter).ok();
+    let Some(timeline) = budget.with_limiter(object, prepare) else {
+        return KeyEvidence::NONE;
+    };
+    let mut found = evidence_of_all(object, &timeline, &subset.blame, budget);
+    for call in found.needed.iter_mut().chain(&mut found.optional) {
+        *call = subset.call_ids[*call as usize];
     }
+    found.elements = subset.elements;
+    found
 }
 
 fn evidence_of_all(
@@ -102,28 +110,6 @@ fn evidence_of_all(
     };
     let two = evidence_of_two(object, &timeline.calls, blame, budget);
     two.filter(is_better).unwrap_or(found)
-}
-
-fn evidence_of_subset(subset: SubObject, budget: &Budget<'_>) -> KeyEvidence {
-    let SubObject {
-        object,
-        elements,
-        calls,
-        call_ids,
-        blame,
-    } = subset;
-    let prepare = |limiter: &mut Limiter<'_>| Timeline::new(&object, calls, limiter).ok();
-    let Some(timeline) = budget.with_limiter(&object, prepare) else {
-        return KeyEvidence::NONE;
-    };
-    let found = evidence_of_all(&object, &timeline, &blame, budget);
-    let call_ids = |calls: Vec<u32>| calls.iter().map(|&call| call_ids[call as usize]).collect();
-    KeyEvidence {
-        needed: call_ids(found.needed),
-        optional: call_ids(found.optional),
-        elements,
-        ..found
-    }
 }
 
 struct EvidenceShrinker<'a> {
@@ -279,12 +265,7 @@ impl<'a> EvidenceShrinker<'a> {
     }
 
     fn is_window(&mut self, from: u32) -> Option<bool> {
-        if self.is_exhausted() {
-            return None;
-        }
-        let needed = self.begun_from(from);
-        let part = self.selector.choose(&needed, from, StartState::Anywhere);
-        self.check_part(&part)
+        self.check_part(&self.begun_from(from), from, StartState::Anywhere)
     }
 
     /// The calls that begin and complete after this moment.
@@ -349,11 +330,7 @@ impl<'a> EvidenceShrinker<'a> {
         if needed.is_empty() {
             return Some(false);
         }
-        if self.is_exhausted() {
-            return None;
-        }
-        let part = self.selector.choose(needed, self.from, self.start);
-        self.check_part(&part)
+        self.check_part(needed, self.from, self.start)
     }
 
     fn is_exhausted(&mut self) -> bool {
@@ -363,7 +340,11 @@ impl<'a> EvidenceShrinker<'a> {
         self.left == 0
     }
 
-    fn check_part(&mut self, part: &SubHistory) -> Option<bool> {
+    fn check_part(&mut self, needed: &[u32], from: u32, start: StartState) -> Option<bool> {
+        if self.is_exhausted() {
+            return None;
+        }
+        let part = self.selector.choose(needed, from, start);
         // The preparation has a cost, too.
         let prepared = part.calls.len() as u64 / CALLS_PER_MOVE;
         self.left = self.left.saturating_sub(prepared);

@@ -15,7 +15,7 @@ use super::furthest::{FurthestOrders, find_furthest};
 use super::witness::{
     Fault, Order, Prefix, Step, Window, Witness, WitnessAnswer, WitnessOp, WitnessStatus,
 };
-use crate::linearizability::PairedHistory;
+use crate::linearizability::Prepared;
 use crate::linearizability::budget::Budget;
 use crate::linearizability::calls::encode::{KeyHistory, KeyOp};
 use crate::linearizability::calls::object::{Call, NEVER, Object, StateId};
@@ -38,7 +38,7 @@ const KEYS_SHOWN: usize = 10;
 
 /// The evidence for the `refuted` keys, or for some of many. The shortest prefix comes first.
 pub(crate) fn witnesses<'a>(
-    recording: &PairedHistory<'_>,
+    recording: &Prepared<'_>,
     mut refuted: Vec<&KeyJob<'a>>,
     budget: &Budget<'_>,
 ) -> Vec<Witness> {
@@ -108,7 +108,7 @@ fn analyze_prefix(
 }
 
 struct Refutation<'a> {
-    recording: &'a PairedHistory<'a>,
+    recording: &'a Prepared<'a>,
     key: &'a KeyHistory,
     object: &'a Object,
     until: u32,
@@ -121,7 +121,7 @@ struct Refutation<'a> {
 
 impl<'a> Refutation<'a> {
     fn new(
-        recording: &'a PairedHistory<'a>,
+        recording: &'a Prepared<'a>,
         key: &'a KeyHistory,
         first: RefutedPrefix<'_>,
         budget: &Budget<'_>,
@@ -146,7 +146,6 @@ impl<'a> Refutation<'a> {
     }
 
     fn witness(&self, shortest: bool) -> Witness {
-        let in_prefix = |it: &&KeyOp| it.completed != NEVER && it.completed <= self.until;
         let states = self.furthest.states.iter();
         let orders = self.furthest.orders.iter();
         let orders: Vec<Order> = orders.map(|order| self.order(order)).collect();
@@ -173,7 +172,9 @@ impl<'a> Refutation<'a> {
             let shown = calls.map(|&call| self.show_call(call));
             shown.map(|shown| shown.keep_elements(&elements)).collect()
         };
-        let is_evident = self.furthest.refuted.is_some_and(|it| needed.contains(&it));
+        // If the prefix is longer than necessary, its last call reveals nothing.
+        let is_telling = |call: &u32| shortest || !orders.is_empty() || needed.contains(call);
+        let refuted = self.furthest.refuted.filter(is_telling);
         let (needed, optional) = (shown(needed), shown(optional));
         let mut witness = Witness {
             explanation: String::new(),
@@ -182,7 +183,7 @@ impl<'a> Refutation<'a> {
             spec: self.key.spec,
             prefix: Prefix {
                 last: self.event_index(self.until),
-                completed: self.key.operations.iter().filter(in_prefix).count(),
+                completed: self.completed_ops().count(),
                 shortest,
             },
             window: self.window(),
@@ -194,14 +195,10 @@ impl<'a> Refutation<'a> {
             needed,
             rechecked: not_rechecked.is_none().then_some(holds),
             not_rechecked: not_rechecked.map(str::to_owned),
-            // If the prefix is longer than necessary, its last call reveals nothing.
-            refuted: match shortest || !self.furthest.orders.is_empty() || is_evident {
-                true => self.furthest.refuted.map(|call| self.show_call(call)),
-                false => None,
-            },
+            refuted: refuted.map(|call| self.show_call(call)),
             never_written,
             failed_writer: match never_written {
-                true => self.failed_writer(never_put),
+                true => self.failed_writer(never_put.as_ref()),
                 false => None,
             },
             states: states.map(|&state| self.value(state)).collect(),
@@ -272,6 +269,12 @@ impl<'a> Refutation<'a> {
             missing: missing.iter().map(|&call| self.show_call(call)).collect(),
             next: next.map(|&call| self.show_call(call)).collect(),
         }
+    }
+
+    /// The operations that complete in the prefix.
+    fn completed_ops(&self) -> impl Iterator<Item = &KeyOp> {
+        let operations = self.key.operations.iter();
+        operations.filter(|it| it.completed != NEVER && it.completed <= self.until)
     }
 
     fn class(&self, call: u32) -> u32 {
@@ -370,25 +373,26 @@ impl<'a> Refutation<'a> {
 
     /// The element in the refuted operation's answer, if it was never put into the container. For a
     /// versioned register, the value that it returned.
-    fn never_put(&self) -> Option<&'a Value> {
+    fn never_put(&self) -> Option<Value> {
         let refuted = self.op_ids[self.furthest.refuted? as usize];
-        self.show_operation(refuted).seen?;
-        let element = match (self.key.spec, self.recording.answer(refuted)?) {
-            (Spec::VersionedRegister, Value::List(pair)) => pair.get(1)?,
+        let WitnessAnswer(answer) = self.show_operation(refuted).seen?;
+        let element = match (self.key.spec, answer) {
+            (Spec::VersionedRegister, Value::List(pair)) => pair.into_iter().nth(1)?,
             (Spec::VersionedRegister, _) => return None,
             (spec, element) if spec.is_container() => element,
             _ => return None,
         };
         let initial = self.value(self.object.initial);
-        let is_there = matches!(&initial, Value::List(all) if all.contains(element));
-        let puts = |&operation: &u32| self.may_add(operation, element);
+        let is_there = matches!(&initial, Value::List(all) if all.contains(&element));
+        let puts = |&operation: &u32| self.may_add(operation, &element);
         let is_put = is_there || self.op_ids.iter().any(puts);
-        (*element != Value::Null && !is_put).then_some(element)
+        (element != Value::Null && !is_put).then_some(element)
     }
 
     /// Whether an operation adds this element, or may.
     fn may_add(&self, operation: u32, element: &Value) -> bool {
-        let argument = self.recording.argument(operation);
+        let invoked = self.recording.pairs[operation as usize].invoked;
+        let argument = &self.recording.history.events[invoked as usize].value;
         match self.key.spec {
             Spec::VersionedRegister => contains_value(argument, element),
             _ => argument == element,
@@ -405,10 +409,8 @@ impl<'a> Refutation<'a> {
                 .is_some_and(|(wanted, class)| self.may_leave(class, wanted)),
         };
         let history = self.recording.history;
-        let failed = self.key.operations.iter().find(|done| {
-            let in_prefix = done.completed != NEVER && done.completed <= self.until;
-            in_prefix && history.events[done.completed as usize].kind == Kind::Fail && wrote(done)
-        });
+        let has_failed = |done: &&KeyOp| history.events[done.completed as usize].kind == Kind::Fail;
+        let failed = self.completed_ops().filter(has_failed).find(|it| wrote(it));
         failed.map(|done| self.show_operation(done.operation))
     }
 
@@ -424,8 +426,6 @@ impl<'a> Refutation<'a> {
 
 /// Whether a value is `wanted`, or a list that contains it.
 fn contains_value(value: &Value, wanted: &Value) -> bool {
-    match value {
-        Value::List(all) => value == wanted || all.iter().any(|it| contains_value(it, wanted)),
-        _ => value == wanted,
-    }
+    let contains = |part| contains_value(part, wanted);
+    value == wanted || matches!(value, Value::List(all) if all.iter().any(contains))
 }

@@ -55,11 +55,8 @@ pub(crate) fn find_furthest(
         (search, progress) = exact(search.furthest());
     }
     if progress == SearchStatus::Refuted {
-        let mut furthest = FurthestOrders {
-            refuted: search.furthest(),
-            orders: Vec::new(),
-            states: search.states(),
-        };
+        let mut furthest = FurthestOrders::empty(search.furthest());
+        furthest.states = search.states();
         for order in search.orders() {
             furthest.add(object, timeline, order);
         }
