@@ -163,18 +163,14 @@ pub fn check(
     let mut staleness = None;
     let found = match property {
         Property::KAtomicity => {
-            let linearizable = is_linearizable(history, nil, &budget)?;
-            let judged = staleness::measure(&ops, linearizable == Some(true), &budget);
+            let judged = staleness::measure(&ops, is_linearizable(history, nil, &budget)?, &budget);
             staleness = Some(judged.staleness);
             judged.conclude(options.staleness)
         }
-        _ if property.is_searched() && is_linearizable(history, nil, &budget)? == Some(true) => {
-            Finding::Valid
-        }
+        _ if property.is_searched() && is_linearizable(history, nil, &budget)? => Finding::Valid,
         _ => match decide(&ops, property, &budget) {
-            Finding::Ambiguous(reads) => {
-                try_stronger(history, &ops, property, reads, nil, &budget)?
-            }
+            Finding::Ambiguous(_) if is_linearizable(history, nil, &budget)? => Finding::Valid,
+            Finding::Ambiguous(_) if has_stronger(&ops, property, &budget) => Finding::Valid,
             found => found,
         },
     };
@@ -233,57 +229,29 @@ fn with_sources(
     })
 }
 
-/// What is concluded where so many operations do not tell what they saw: what
-/// has a stronger property that can be searched for is valid.
-fn try_stronger(
-    history: &History,
-    ops: &OpTable<'_>,
-    property: Property,
-    reads: usize,
-    nil: Nil,
-    budget: &Budget<'_>,
-) -> Result<Finding, HistoryError> {
-    if is_linearizable(history, nil, budget)? == Some(true) {
-        return Ok(Finding::Valid);
-    }
-    if !budget.allows(0) {
-        return Ok(Finding::Ambiguous(reads));
-    }
+/// Whether a search shows a stronger property. This settles a history whose operations do not
+/// tell what they saw.
+fn has_stronger(ops: &OpTable<'_>, property: Property, budget: &Budget<'_>) -> bool {
     let stronger = match property {
         Property::MonotonicReads | Property::ReadYourWrites => Property::PerKeySequential,
         _ => Property::Sequential,
     };
-    Ok(match decide(ops, stronger, budget) {
-        Finding::Valid => Finding::Valid,
-        _ => Finding::Ambiguous(reads),
-    })
+    budget.allows(0) && matches!(decide(ops, stronger, budget), Finding::Valid)
 }
 
 /// Whether the history is linearizable, if that shows within half of the time
 /// that is left: what is, has every weaker property, and the engines for it are
 /// the stronger ones.
-fn is_linearizable(
-    history: &History,
-    nil: Nil,
-    budget: &Budget<'_>,
-) -> Result<Option<bool>, HistoryError> {
+fn is_linearizable(history: &History, nil: Nil, budget: &Budget<'_>) -> Result<bool, HistoryError> {
     if !budget.allows(0) {
-        return Ok(None);
+        return Ok(false);
     }
-    let mut options = linearizability::Options {
-        spec: Spec::CasRegister,
-        engine: None,
-        nil: Some(nil),
-        limits: Limits::default(),
-    };
+    let mut options = linearizability::Options::new(Spec::CasRegister);
+    options.nil = Some(nil);
     let prepared = Prepared::new(history, &options)?;
     options.limits = budget.remaining();
     options.limits.time = options.limits.time.map(|time| time / 2);
-    Ok(match prepared.check(&options).verdict {
-        Verdict::Valid => Some(true),
-        Verdict::Invalid(_) => Some(false),
-        Verdict::Unknown(_) => None,
-    })
+    Ok(prepared.check(&options).verdict == Verdict::Valid)
 }
 
 fn verdict(found: Finding, known: Option<Staleness>, budget: &Budget<'_>) -> Verdict<Box<Witness>> {

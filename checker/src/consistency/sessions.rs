@@ -136,15 +136,9 @@ pub(super) fn read_your_writes(sources: &ReadsFrom) -> PatternResult {
 
 pub(super) fn monotonic_writes(sources: &ReadsFrom, budget: &Budget<'_>) -> PatternResult {
     let mut graph = read_from(sources);
-    for nodes in &sources.sessions {
-        let mut last = [None; 2];
-        for number in nodes.clone() {
-            let is_write = sources.node(number).kind == NodeKind::Write;
-            if let Some(before) = last[usize::from(is_write)].replace(number) {
-                graph.add(before, number, Reason::Session);
-            }
-        }
-    }
+    add_session_order(sources, &mut graph, |node| {
+        Some(u32::from(node.kind == NodeKind::Write))
+    });
     check_arbitration(sources, graph, SeenVia::Writes, budget)
 }
 
@@ -204,14 +198,18 @@ pub(super) fn check_arbitration(
 /// Adds the order of each session's writes to each key. It does not mean that a write is seen, so
 /// it is added after everything that depends on that.
 fn add_own_writes(sources: &ReadsFrom, graph: &mut OpGraph) {
+    add_session_order(sources, graph, |node| {
+        (node.kind == NodeKind::Write).then_some(node.key)
+    });
+}
+
+/// Adds the order of each session among its nodes of the same `group`.
+fn add_session_order(sources: &ReadsFrom, graph: &mut OpGraph, group: fn(OpNode) -> Option<u32>) {
     for nodes in &sources.sessions {
         let mut last: FxHashMap<u32, u32> = FxHashMap::default();
         for number in nodes.clone() {
-            let OpNode { key, kind, .. } = sources.node(number);
-            if kind != NodeKind::Write {
-                continue;
-            }
-            if let Some(before) = last.insert(key, number) {
+            let group = group(sources.node(number));
+            if let Some(before) = group.and_then(|it| last.insert(it, number)) {
                 graph.add(before, number, Reason::Session);
             }
         }

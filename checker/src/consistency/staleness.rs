@@ -67,11 +67,9 @@ impl StaleBounds {
         if at_most.is_some_and(|most| most <= allowed) {
             return Finding::Valid;
         }
-        if at_least.is_some_and(|least| least <= allowed) {
-            return Finding::GaveUp;
-        }
+        let is_too_stale = at_least.is_none_or(|least| least > allowed);
         // The bound that k is at least one has no proof, but is always allowed.
-        let Some(mut witness) = self.proof else {
+        let Some(mut witness) = self.proof.filter(|_| is_too_stale) else {
             return Finding::GaveUp;
         };
         witness.staleness = Some(self.staleness);
@@ -153,23 +151,16 @@ impl<'a> KeyStaleness<'a> {
         let early = early.map(|(read, _)| *read as u32);
         // An operation with unknown outcome is unnecessary if no read can have seen it.
         let mut seen = vec![false; history.key_of.len()];
-        let mut any = false;
-        for op in &ops {
-            match op.kind {
-                RwKind::Read(slot) | RwKind::Cas { from: slot, .. } => seen[slot as usize] = true,
-                RwKind::ReadOther(_) => any = true,
-                RwKind::Write(_) => {}
-            }
+        for slot in ops.iter().filter_map(|op| op.kind.reads()) {
+            seen[slot as usize] = true;
         }
-        let may_matter = |op: &SearchOp| match op.kind {
-            RwKind::Write(slot) | RwKind::Cas { to: slot, .. } => any || seen[slot as usize],
-            RwKind::Read(_) | RwKind::ReadOther(_) => true,
-        };
+        let any = ops.iter().any(|op| matches!(op.kind, RwKind::ReadOther(_)));
+        let is_seen = |slot| any || seen[slot as usize];
         let mut places = vec![0; ops.len()];
         let mut kept = Vec::with_capacity(ops.len());
         for (place, op) in ops.iter().enumerate() {
             places[place] = kept.len();
-            if op.needed || may_matter(op) {
+            if op.needed || op.kind.writes().is_none_or(is_seen) {
                 kept.push(*op);
             }
         }
@@ -237,9 +228,7 @@ impl<'a> KeyStaleness<'a> {
 
     /// One more than the maximum number of writes that lie completely between a read and its write.
     fn lower_bound(&self, budget: &Budget<'_>) -> (usize, Option<Box<Witness>>) {
-        let is_write = |op: &&SearchOp| {
-            op.needed && !matches!(op.kind, RwKind::Read(_) | RwKind::ReadOther(_))
-        };
+        let is_write = |op: &&SearchOp| op.needed && op.kind.writes().is_some();
         let mut ended: Vec<&SearchOp> = self.ops.iter().filter(is_write).collect();
         sort_by_u64(&mut ended, |op| op.completed);
         let mut least = 1;

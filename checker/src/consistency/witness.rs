@@ -1,6 +1,6 @@
 //! The evidence that a history does not have a property, as data and in words.
 
-use std::fmt::{self, Write as _};
+use std::fmt;
 
 use serde::Serialize;
 use tribunal_histories::{Operation, Outcome, Value};
@@ -78,23 +78,15 @@ impl Witness {
 
 impl fmt::Display for InvolvedOp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let InvolvedOp {
-            process,
-            f: what,
-            value,
-            invoked,
-            ending,
-            ..
-        } = self;
-        write!(f, "process {process}, {what}")?;
+        write!(f, "process {}, {}", self.process, self.f)?;
         if let Some(key) = &self.key {
             write!(f, " of key {key}")?;
         }
-        let value = match value {
+        let value = match &self.value {
             Value::Null => "nil".to_owned(),
             other => other.to_string(),
         };
-        write!(f, ": {value}, {ending}, from event {invoked}")?;
+        write!(f, ": {value}, {}, from event {}", self.ending, self.invoked)?;
         self.completed.map_or(Ok(()), |at| write!(f, " to {at}"))
     }
 }
@@ -144,17 +136,17 @@ impl<'a> OpLabels<'a> {
         }
     }
 
-    fn witness(&self, property: Property, why: String) -> Witness {
+    fn witness(&self, property: Property, why: String) -> Box<Witness> {
         let operations = self.involved.iter();
         let operations = operations.map(|&place| InvolvedOp::new(&self.operations[place as usize]));
-        Witness {
+        Box::new(Witness {
             property: property.name(),
             pattern: None,
             why,
             steps: Vec::new(),
             operations: operations.collect(),
             staleness: None,
-        }
+        })
     }
 }
 
@@ -181,7 +173,7 @@ pub(super) fn thin_air(ops: &OpTable<'_>, property: Property, op: u32) -> Box<Wi
     };
     let mut witness = labels.witness(property, why);
     witness.pattern = is_causal(property).then_some("ThinAirRead");
-    Box::new(witness)
+    witness
 }
 
 /// A read returned a value that was overwritten, or not written yet.
@@ -222,7 +214,7 @@ pub(super) fn overwritten(
             labels.name(source)
         ),
     };
-    Box::new(labels.witness(property, why))
+    labels.witness(property, why)
 }
 
 /// A read returned a value that was written later, or never.
@@ -236,7 +228,7 @@ pub(super) fn thin_air_or_early(ops: &OpTable<'_>, property: Property, op: u32) 
     let labels = OpLabels::new(ops.operations, vec![read.operation, write.operation]);
     let [seen, write] = [read.operation, write.operation].map(|it| labels.name(it));
     let why = format!("{seen} read the value of {write}, which began only later");
-    Box::new(labels.witness(property, why))
+    labels.witness(property, why)
 }
 
 /// All orders of `of` were tried, and none of `next` can follow the longest partial one.
@@ -255,7 +247,7 @@ pub(super) fn no_order(
          of {} can follow",
         names.join(", ")
     );
-    Box::new(labels.witness(property, why))
+    labels.witness(property, why)
 }
 
 /// A read missed too many writes.
@@ -279,7 +271,7 @@ pub(super) fn stale_read(
         many => format!("{many} newer writes"),
     };
     let why = format!("{seen} read {saw}, though {writes} had ended before it began");
-    Box::new(labels.witness(Property::KAtomicity, why))
+    labels.witness(Property::KAtomicity, why)
 }
 
 const INVOLVED_MAX: usize = 16;
@@ -300,14 +292,17 @@ pub(super) fn bad_pattern(
         nodes: sources.nodes.len() as u32,
         steps: Vec::new(),
     };
-    let all = graph.edges.len() as u32;
-    match broken {
-        Pattern::Cycle(_, cycle) => proof.add(cycle),
-        Pattern::Initial(_, write, read) => proof.add_path(*write, *read, all),
-        Pattern::Overwritten(_, [first, second, read]) => {
-            proof.add_path(*first, *second, all);
-            proof.add_path(*second, *read, all);
+    // The nodes that the violation names, each of which comes before the next.
+    let ends = match broken {
+        Pattern::Cycle(_, cycle) => {
+            proof.add(cycle);
+            vec![]
         }
+        Pattern::Initial(_, write, read) => vec![*write, *read],
+        Pattern::Overwritten(_, nodes) => nodes.to_vec(),
+    };
+    for pair in ends.windows(2) {
+        proof.add_path(pair[0], pair[1], graph.edges.len() as u32);
     }
     let claimed = proof.steps.len();
     let (steps, is_cut) = proof.finish();
@@ -318,11 +313,6 @@ pub(super) fn bad_pattern(
             Reason::Session | Reason::ReadFrom | Reason::Initial => None,
         };
         [edge.from, edge.to].into_iter().chain(third)
-    };
-    let ends = match broken {
-        Pattern::Cycle(..) => vec![],
-        Pattern::Initial(_, write, read) => vec![*write, *read],
-        Pattern::Overwritten(_, nodes) => nodes.to_vec(),
     };
     let nodes = steps.iter().flat_map(of_edge).chain(ends);
     let labels = OpLabels::new(ops.operations, nodes.map(operation).collect());
@@ -379,29 +369,25 @@ pub(super) fn bad_pattern(
     if is_cut {
         witness.steps.push("(more steps are not shown)".to_owned());
     }
-    Box::new(witness)
+    witness
 }
 
 fn describe_edge(edge: &OpEdge, name: &dyn Fn(u32) -> String) -> String {
     let [from, to] = [edge.from, edge.to].map(name);
-    let mut text = format!("{from} before {to}: ");
-    let _ = match edge.label {
-        Reason::Session => write!(text, "the order of their session"),
-        Reason::ReadFrom => write!(text, "{to} read the value of {from}"),
-        Reason::Seen(read) => {
-            let read = name(read);
-            write!(text, "{read} comes after {from} and read the value of {to}")
-        }
+    let why = match edge.label {
+        Reason::Session => "the order of their session".to_owned(),
+        Reason::ReadFrom => format!("{to} read the value of {from}"),
+        Reason::Seen(read) => format!(
+            "{} comes after {from} and read the value of {to}",
+            name(read)
+        ),
         Reason::Overwritten(write) => {
             let write = name(write);
-            write!(
-                text,
-                "{from} read the value of {write}, and {to} comes after {write}"
-            )
+            format!("{from} read the value of {write}, and {to} comes after {write}")
         }
-        Reason::Initial => write!(text, "{from} read the initial value, which {to} overwrote"),
+        Reason::Initial => format!("{from} read the initial value, which {to} overwrote"),
     };
-    text
+    format!("{from} before {to}: {why}")
 }
 
 /// Edges, each followed by those that justify it.
@@ -428,19 +414,15 @@ impl ProofBuilder<'_> {
         let first = edges.iter().position(|(edge, _)| is_node(edge.from));
         edges.rotate_left(first.unwrap_or(0));
         let mut from = None;
-        for (edge, place) in edges {
-            let begun = from.take().unwrap_or(edge.from);
+        for (mut edge, place) in edges {
+            edge.from = from.take().unwrap_or(edge.from);
             if !is_node(edge.to) {
-                from = Some(begun);
+                from = Some(edge.from);
                 continue;
             }
-            let whole = OpEdge {
-                from: begun,
-                ..edge
-            };
-            let is_known = |(known, _): &(OpEdge, u32)| (known.from, known.to) == (begun, edge.to);
+            let is_known = |(it, _): &(OpEdge, u32)| (it.from, it.to) == (edge.from, edge.to);
             if !self.steps.iter().any(is_known) {
-                self.steps.push((whole, place));
+                self.steps.push((edge, place));
             }
         }
     }
