@@ -69,20 +69,19 @@ pub fn check(history: &History) -> Result<Report, HistoryError> {
         })?;
         ops.push(op);
     }
-    let keys = index_writes(&ops).map_err(|repeated| {
+    let keys = index_keys(&ops).map_err(|repeated| {
         let expected = "a value that nothing else writes to its key".to_owned();
         history.malformed(repeated, expected)
     })?;
-    let stale = ops.iter().filter(|op| is_stale(op, &keys)).count();
     let found = write_order(&ops)
         .or_else(|| session_order(&ops))
-        .or_else(|| local_reads(&ops, &keys));
+        .or_else(|| local_reads(&keys));
     Ok(Report {
         verdict: found.map_or(Verdict::Valid, Verdict::Invalid),
         operations: ops.len(),
-        completed_ok: ops.iter().filter(|op| op.position().is_some()).count(),
-        reads: ops.iter().filter(|op| op.reads_ok()).count(),
-        stale,
+        completed_ok: ops.iter().filter(|op| op.position.is_some()).count(),
+        reads: keys.values().map(|key| key.reads.len()).sum(),
+        stale: keys.values().map(KeyOps::count_stale).sum(),
         keys: keys.len(),
     })
 }
@@ -93,103 +92,77 @@ struct LocalOp<'a> {
     key: &'a Value,
     invoked: u64,
     completed: Option<u64>,
-    kind: LocalKind<'a>,
-}
-
-enum LocalKind<'a> {
-    /// Writes a value; where it stands, if that is known.
-    Set { value: &'a Value, fate: WriteFate },
-    /// Reads, if it completed: what, and as of where.
-    Get(Option<(&'a Value, i64)>),
-}
-
-#[derive(Clone, Copy)]
-enum WriteFate {
-    At(i64),
-    Never,
-    Open,
+    is_write: bool,
+    has_failed: bool,
+    /// The value that it writes, or that it read if it has a position.
+    value: &'a Value,
+    /// The position that the client was told, if the operation succeeded.
+    position: Option<i64>,
 }
 
 impl<'a> LocalOp<'a> {
     fn parse(operation: &'a Operation) -> Option<Self> {
         let result = match &operation.outcome {
-            Outcome::Ok(Value::List(pair)) => match pair.as_slice() {
-                [value, Value::Int(position)] => Some((value, *position)),
-                _ => return None,
-            },
+            Outcome::Ok(Value::List(pair)) if let [value, Value::Int(at)] = &pair[..] => {
+                Some((value, *at))
+            }
             Outcome::Ok(_) => return None,
             Outcome::Fail | Outcome::Info => None,
-        };
-        let kind = match operation.f.as_str() {
-            GET => LocalKind::Get(result),
-            SET => LocalKind::Set {
-                value: &operation.argument,
-                fate: match (result, &operation.outcome) {
-                    (Some((_, position)), _) => WriteFate::At(position),
-                    (None, Outcome::Fail) => WriteFate::Never,
-                    (None, _) => WriteFate::Open,
-                },
-            },
-            _ => return None,
         };
         Some(LocalOp {
             process: operation.process,
             key: operation.key.as_ref()?,
             invoked: operation.invoked,
             completed: operation.completed,
-            kind,
+            is_write: operation.f == SET,
+            has_failed: operation.outcome == Outcome::Fail,
+            value: match (operation.f.as_str(), result) {
+                (GET, Some((value, _))) => value,
+                (GET | SET, _) => &operation.argument,
+                _ => return None,
+            },
+            position: result.map(|(_, position)| position),
         })
     }
-
-    fn reads_ok(&self) -> bool {
-        matches!(self.kind, LocalKind::Get(Some(_)))
-    }
-
-    /// The position that the client was told.
-    fn position(&self) -> Option<i64> {
-        match self.kind {
-            LocalKind::Set {
-                fate: WriteFate::At(position),
-                ..
-            }
-            | LocalKind::Get(Some((_, position))) => Some(position),
-            _ => None,
-        }
-    }
 }
 
-/// What was written to a key.
+/// A position, and the operation that reported it.
+type PlacedOp<'a> = (i64, &'a LocalOp<'a>);
+
+/// The operations on a key.
 #[derive(Default)]
-struct KeyWrites<'a> {
+struct KeyOps<'a> {
     /// The writes that are known to stand somewhere, in that order.
-    placed: Vec<(i64, &'a LocalOp<'a>)>,
+    placed: Vec<PlacedOp<'a>>,
     /// Every write, by its value.
     written: FxHashMap<&'a Value, &'a LocalOp<'a>>,
+    /// The reads that completed, by position and then by invocation.
+    reads: Vec<PlacedOp<'a>>,
 }
 
-impl<'a> KeyWrites<'a> {
-    /// The last write that is known to stand at a position or before.
-    fn last_at(&self, position: i64) -> Option<(i64, &'a LocalOp<'a>)> {
-        self.until(position).last().copied()
-    }
-
-    /// The first write that is known to stand behind a position.
-    fn next_after(&self, position: i64) -> Option<&'a LocalOp<'a>> {
-        let next = self.placed.get(self.until(position).len());
-        next.map(|&(_, op)| op)
-    }
-
+impl<'a> KeyOps<'a> {
     /// The writes that are known to stand at a position or before.
-    fn until(&self, position: i64) -> &[(i64, &'a LocalOp<'a>)] {
+    fn until(&self, position: i64) -> &[PlacedOp<'a>] {
         let count = self.placed.partition_point(|(at, _)| *at <= position);
         &self.placed[..count]
     }
 
-    /// Puts the writes in order; of two in one place the last that began stays.
+    /// The number of reads that missed the next write, which had completed when they began.
+    fn count_stale(&self) -> usize {
+        let is_stale = |&&(position, read): &&PlacedOp<'_>| {
+            let next = self.placed.get(self.until(position).len());
+            let completed = next.and_then(|(_, write)| write.completed);
+            completed.is_some_and(|at| at < read.invoked)
+        };
+        self.reads.iter().filter(is_stale).count()
+    }
+
+    /// Puts the operations in order; of two writes in one place the last that began stays.
     fn sort(&mut self) {
         self.placed.reverse();
         sort_by_u64(&mut self.placed, |&(at, _)| to_unsigned(at));
         self.placed.dedup_by_key(|(at, _)| *at);
+        sort_by_u64(&mut self.reads, |&(at, _)| to_unsigned(at));
     }
 }
 
@@ -197,35 +170,23 @@ fn to_unsigned(position: i64) -> u64 {
     position.cast_unsigned() ^ 1 << 63
 }
 
-type WritesByKey<'a> = FxHashMap<&'a Value, KeyWrites<'a>>;
+type OpsByKey<'a> = FxHashMap<&'a Value, KeyOps<'a>>;
 
-/// What was written to each key; the beginning of a write that repeats a value
+/// The operations on each key; the beginning of a write that repeats a value
 /// if there is one.
-fn index_writes<'a>(ops: &'a [LocalOp<'a>]) -> Result<WritesByKey<'a>, u64> {
-    let mut keys = WritesByKey::default();
+fn index_keys<'a>(ops: &'a [LocalOp<'a>]) -> Result<OpsByKey<'a>, u64> {
+    let mut keys = OpsByKey::default();
     for op in ops {
         let key = keys.entry(op.key).or_default();
-        if let LocalKind::Set { value, fate } = op.kind {
-            if key.written.insert(value, op).is_some() {
-                return Err(op.invoked);
-            }
-            if let WriteFate::At(position) = fate {
-                key.placed.push((position, op));
-            }
+        let placed = op.position.map(|position| (position, op));
+        match op.is_write {
+            true if key.written.insert(op.value, op).is_some() => return Err(op.invoked),
+            true => key.placed.extend(placed),
+            false => key.reads.extend(placed),
         }
     }
-    keys.values_mut().for_each(KeyWrites::sort);
+    keys.values_mut().for_each(KeyOps::sort);
     Ok(keys)
-}
-
-/// Whether a read missed the next write, which had completed when it began.
-fn is_stale(op: &LocalOp<'_>, keys: &WritesByKey<'_>) -> bool {
-    let LocalKind::Get(Some((_, position))) = op.kind else {
-        return false;
-    };
-    let next = keys[op.key].next_after(position);
-    next.and_then(|write| write.completed)
-        .is_some_and(|at| at < op.invoked)
 }
 
 fn witness<const N: usize>(property: &'static str, why: String, ops: [&LocalOp<'_>; N]) -> Witness {
@@ -234,29 +195,28 @@ fn witness<const N: usize>(property: &'static str, why: String, ops: [&LocalOp<'
 
 /// A write that completed before another began stands before it.
 fn write_order(ops: &[LocalOp<'_>]) -> Option<Witness> {
-    let is_placed = |op: &&LocalOp<'_>| op.position().is_some() && !op.reads_ok();
-    let mut begun: Vec<&LocalOp<'_>> = ops.iter().filter(is_placed).collect();
+    let is_placed = |op: &&LocalOp<'_>| op.is_write && op.position.is_some();
+    let begun: Vec<&LocalOp<'_>> = ops.iter().filter(is_placed).collect();
     let mut ended = begun.clone();
-    sort_by_u64(&mut begun, |op| op.invoked);
     sort_by_u64(&mut ended, |op| op.completed.map_or(0, |at| at + 1));
     let mut ended = ended.into_iter().peekable();
     let mut last: Option<&LocalOp<'_>> = None;
     let mut at: FxHashMap<i64, &LocalOp<'_>> = FxHashMap::default();
     for write in begun {
         while let Some(before) = ended.next_if(|op| op.completed < Some(write.invoked)) {
-            if last.is_none_or(|last| last.position() < before.position()) {
+            if last.is_none_or(|last| last.position < before.position) {
                 last = Some(before);
             }
         }
-        let position = write.position()?;
+        let position = write.position?;
         if let Some(other) = at.insert(position, write) {
             let why = format!("two writes report position {position}");
             return Some(witness("Write Order", why, [other, write]));
         }
-        if let Some(before) = last.filter(|before| before.position() > Some(position)) {
+        if let Some(before) = last.filter(|before| before.position > Some(position)) {
             let why = format!(
                 "a write reports position {position}, and one that had completed before it began {}",
-                before.position()?
+                before.position?
             );
             return Some(witness("Write Order", why, [before, write]));
         }
@@ -267,18 +227,16 @@ fn write_order(ops: &[LocalOp<'_>]) -> Option<Witness> {
 /// The positions that a client is told never fall.
 fn session_order(ops: &[LocalOp<'_>]) -> Option<Witness> {
     let mut latest: FxHashMap<u64, &LocalOp<'_>> = FxHashMap::default();
-    let mut ended: Vec<&LocalOp<'_>> = ops.iter().filter(|op| op.position().is_some()).collect();
+    let mut ended: Vec<&LocalOp<'_>> = ops.iter().filter(|op| op.position.is_some()).collect();
     sort_by_u64(&mut ended, |op| op.completed.map_or(0, |at| at + 1));
     for op in ended {
         let Some(before) = latest.insert(op.process, op) else {
             continue;
         };
-        if before.position() > op.position() {
+        if before.position > op.position {
             let why = format!(
                 "process {} was at position {} and then at {}",
-                op.process,
-                before.position()?,
-                op.position()?
+                op.process, before.position?, op.position?
             );
             return Some(witness("Session Order", why, [before, op]));
         }
@@ -287,87 +245,56 @@ fn session_order(ops: &[LocalOp<'_>]) -> Option<Witness> {
 }
 
 /// A read returns what all writes up to its position made.
-fn local_reads(ops: &[LocalOp<'_>], keys: &WritesByKey<'_>) -> Option<Witness> {
-    let mut reads: FxHashMap<&Value, Vec<LocalRead<'_>>> = FxHashMap::default();
-    for op in ops {
-        if let LocalKind::Get(Some((value, position))) = op.kind {
-            let read = LocalRead {
-                value,
-                position,
-                op,
-            };
-            reads.entry(op.key).or_default().push(read);
-        }
-    }
-    let mut by_key: Vec<_> = reads.into_iter().collect();
-    sort_with(&mut by_key, |one, other| one.0.cmp(other.0));
-    by_key.into_iter().find_map(|(key, mut reads)| {
-        sort_by_u64(&mut reads, |read| read.op.invoked);
-        sort_by_u64(&mut reads, |read| to_unsigned(read.position));
-        check_key(&keys[key], &reads)
-    })
-}
-
-/// A read that completed.
-#[derive(Clone, Copy)]
-struct LocalRead<'a> {
-    value: &'a Value,
-    position: i64,
-    op: &'a LocalOp<'a>,
+fn local_reads(keys: &OpsByKey<'_>) -> Option<Witness> {
+    let mut keys: Vec<_> = keys.iter().collect();
+    sort_with(&mut keys, |one, other| one.0.cmp(other.0));
+    keys.into_iter().find_map(|(_, key)| check_key(key))
 }
 
 /// Judges the reads of a key in the order of their positions: each value is
 /// there from its write to the next one, and never again.
-fn check_key(key: &KeyWrites<'_>, reads: &[LocalRead<'_>]) -> Option<Witness> {
+fn check_key(key: &KeyOps<'_>) -> Option<Witness> {
     let mut over: FxHashSet<&Value> = FxHashSet::default();
-    let mut first = reads.first()?;
-    let mut before: Option<&LocalRead<'_>> = None;
-    for read in reads {
-        let LocalRead {
-            value, position, ..
-        } = *read;
+    let (mut since, mut first) = *key.reads.first()?;
+    let mut before: Option<PlacedOp<'_>> = None;
+    for &(position, read) in &key.reads {
+        let value = read.value;
         if first.value != value {
             over.insert(first.value);
-            first = read;
+            (since, first) = (position, read);
         }
-        let found = match before.filter(|before| before.value != value) {
-            Some(before) if before.position == position => {
-                let other = brief(before.value);
-                let why = format!(
-                    "reads at position {position} returned {} and {other}",
-                    brief(value)
-                );
-                Some((why, before.op))
+        let found = match before.filter(|(_, before)| before.value != value) {
+            Some((at, before)) if at == position => {
+                let (value, other) = (brief(value), brief(before.value));
+                let why = format!("reads at position {position} returned {value} and {other}");
+                Some((why, before))
             }
-            Some(before) if over.contains(value) || *value == Value::Null => {
+            Some((at, before)) if over.contains(value) || *value == Value::Null => {
+                let (value, other) = (brief(value), brief(before.value));
                 let why = format!(
-                    "a read at position {position} returned {}, though one at {} had returned {}",
-                    brief(value),
-                    before.position,
-                    brief(before.value)
+                    "a read at position {position} returned {value}, though one at {at} had returned {other}"
                 );
-                Some((why, before.op))
+                Some((why, before))
             }
-            before => check_read(key, read, first, before),
+            before => check_read(key, (position, read), since, before),
         };
         if let Some((why, other)) = found {
-            return Some(witness("Local Reads", why, [other, first.op, read.op]));
+            return Some(witness("Local Reads", why, [other, first, read]));
         }
-        before = Some(read);
+        before = Some((position, read));
     }
     None
 }
 
 /// What is wrong with a read, seen beside what is known to be written, the
-/// first read of the same value, and the last read of another one.
+/// position `since` which its value is read, and the last read of another one.
 fn check_read<'a>(
-    key: &KeyWrites<'a>,
-    read: &LocalRead<'a>,
-    first: &LocalRead<'a>,
-    before: Option<&LocalRead<'a>>,
+    key: &KeyOps<'a>,
+    (position, read): PlacedOp<'a>,
+    since: i64,
+    before: Option<PlacedOp<'a>>,
 ) -> Option<(String, &'a LocalOp<'a>)> {
-    let (value, position) = (brief(read.value), read.position);
-    let last = key.last_at(position);
+    let (value, last) = (brief(read.value), key.until(position).last().copied());
     if *read.value == Value::Null {
         let (at, write) = last?;
         let why = format!("a read at position {position} returned nil, though a write was at {at}");
@@ -375,28 +302,22 @@ fn check_read<'a>(
     }
     let Some(write) = key.written.get(read.value).copied() else {
         let why = format!("a read returned {value}, which was never written");
-        return Some((why, read.op));
+        return Some((why, read));
     };
-    let LocalKind::Set { fate, .. } = write.kind else {
-        return None;
-    };
-    if read.op.completed < Some(write.invoked) {
+    if read.completed < Some(write.invoked) {
         let why = format!("a read returned {value} before its write began");
         return Some((why, write));
     }
+    if write.has_failed {
+        let why = format!("a read returned {value}, whose write had failed");
+        return Some((why, write));
+    }
+    if let Some(at) = write.position.filter(|at| *at > position) {
+        let why = format!("a read at position {position} returned {value}, written at {at}");
+        return Some((why, write));
+    }
     // Where its write can stand at the latest.
-    let most = match fate {
-        WriteFate::Never => {
-            let why = format!("a read returned {value}, whose write had failed");
-            return Some((why, write));
-        }
-        WriteFate::At(at) if at > position => {
-            let why = format!("a read at position {position} returned {value}, written at {at}");
-            return Some((why, write));
-        }
-        WriteFate::At(at) => at,
-        WriteFate::Open => first.position,
-    };
+    let most = write.position.unwrap_or(since);
     let is_later = |(at, other): &(i64, &LocalOp<'_>)| !std::ptr::eq(*other, write) && *at >= most;
     if let Some((at, other)) = last.filter(is_later) {
         let why = format!(
@@ -404,13 +325,12 @@ fn check_read<'a>(
         );
         return Some((why, other));
     }
-    if let Some(before) = before.filter(|before| before.position >= most) {
+    if let Some((at, before)) = before.filter(|(at, _)| *at >= most) {
         let why = format!(
-            "{value} was written by position {most}, and replaced when a read at {} returned {}",
-            before.position,
+            "{value} was written by position {most}, and replaced when a read at {at} returned {}",
             brief(before.value)
         );
-        return Some((why, before.op));
+        return Some((why, before));
     }
     let why = || format!("a read at position {most} returned {value}, before any write");
     (most <= 0).then(|| (why(), write))
