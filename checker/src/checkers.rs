@@ -114,13 +114,22 @@ impl CheckerReport {
         }
     }
 
-    /// What every checker says; `counts` are the operations, those that took
-    /// effect for certain, and the keys.
-    fn new((verdict, reason, witness): VerdictParts, about: String, counts: [usize; 3]) -> Self {
-        let [operations, completed_ok, keys] = counts;
+    /// What every checker says. `describe` puts a witness into words; `counts` are the
+    /// operations, those that took effect for certain, and the keys.
+    fn new<W: serde::Serialize>(
+        verdict: &Verdict<W>,
+        describe: impl FnOnce(&W) -> String,
+        about: String,
+        [operations, completed_ok, keys]: [usize; 3],
+    ) -> Self {
+        let (verdict, limit, witness) = match verdict {
+            Verdict::Valid => (Conclusion::Valid, None, None),
+            Verdict::Unknown(limit) => (Conclusion::Unknown, Some(limit), None),
+            Verdict::Invalid(it) => (Conclusion::Invalid, None, Some((to_json(it), describe(it)))),
+        };
         CheckerReport {
             verdict,
-            reason,
+            reason: limit.map(ToString::to_string),
             witness,
             others: Vec::new(),
             broken: Vec::new(),
@@ -130,7 +139,7 @@ impl CheckerReport {
             completed_ok,
             keys,
             limited: false,
-            ran_out: None,
+            ran_out: limit.and_then(|limit| limit.resource),
             staleness: None,
             levels: None,
         }
@@ -363,7 +372,10 @@ impl Checker {
                 Ok(from_values(history, &report, about))
             }
             Checker::Converging(object) => check_crdt(history, object),
-            Checker::Level(level) => check_isolation(history, level, nil, &limits),
+            Checker::Level(level) => {
+                let judged = of_transactions(&Transactions::of(history)?, level, nil, &limits);
+                judged.map_err(|repeated| repeated.into_error(history))
+            }
             Checker::Bank {
                 overdrafts,
                 snapshots,
@@ -381,23 +393,18 @@ fn count_keys(keys: usize) -> String {
 
 fn check_order(history: &History, options: &Options) -> Result<CheckerReport, HistoryError> {
     let judged = check(history, options)?;
-    let parts = split_verdict(&judged.verdict, |witness| {
-        format!("{}{}", witness.drawn(), describe_others(&judged))
-    });
     let (operations, keys) = (judged.operations, count_keys(judged.keys));
     let about = format!("{operations} operations on {keys}, {}", options.spec);
     let counts = [judged.operations, judged.completed_ok, judged.keys];
-    Ok(CheckerReport {
-        others: judged.others.iter().map(to_json).collect(),
-        broken: judged.broken,
-        limited: parts.0 == Conclusion::Unknown,
-        ran_out: ran_out(&judged.verdict),
-        unordered: match judged.verdict {
-            Verdict::Invalid(witness) => Some(witness),
-            Verdict::Valid | Verdict::Unknown(_) => None,
-        },
-        ..CheckerReport::new(parts, about, counts)
-    })
+    let describe = |it: &Witness| format!("{}{}", it.drawn(), describe_others(&judged));
+    let mut report = CheckerReport::new(&judged.verdict, |it| describe(it), about, counts);
+    report.others = judged.others.iter().map(to_json).collect();
+    report.broken = judged.broken;
+    report.limited = report.verdict == Conclusion::Unknown;
+    if let Verdict::Invalid(witness) = judged.verdict {
+        report.unordered = Some(witness);
+    }
+    Ok(report)
 }
 
 /// Judges registers of transactions by what the transactions say of each other, which is
@@ -412,11 +419,8 @@ fn check_registers(history: &History, options: &Options) -> Result<CheckerReport
     }
     let budget = Budget::new(&options.limits);
     let level = Level::StrictSerializable;
-    let found = Transactions::of(history).ok().and_then(|all| {
-        let judged = at_level(&all, level, options.nil, &options.limits);
-        judged.ok().map(|(found, _)| found)
-    });
-    let Some(found) = found else {
+    let judge = |all| Some(at_level(&all, level, options.nil, &options.limits).ok()?.0);
+    let Some(found) = Transactions::of(history).ok().and_then(judge) else {
         return check_order(history, options);
     };
     if found.verdict != Conclusion::Invalid {
@@ -450,7 +454,6 @@ fn check_property(
     options: &consistency::Options,
 ) -> Result<CheckerReport, HistoryError> {
     let judged = consistency::check(history, property, options)?;
-    let parts = split_verdict(&judged.verdict, |witness| witness.details());
     let staleness = judged
         .staleness
         .map_or_else(String::new, |it| format!("; {it}"));
@@ -461,7 +464,7 @@ fn check_property(
     Ok(CheckerReport {
         limited: judged.limited,
         staleness: judged.staleness,
-        ..CheckerReport::new(parts, about, counts)
+        ..CheckerReport::new(&judged.verdict, |it| it.details(), about, counts)
     })
 }
 
@@ -506,16 +509,6 @@ fn check_crdt(history: &History, object: crdt::CrdtKind) -> Result<CheckerReport
     Ok(from_verdict(history, &judged.verdict, about, counts))
 }
 
-fn check_isolation(
-    history: &History,
-    level: Level,
-    nil: Option<Nil>,
-    limits: &Limits,
-) -> Result<CheckerReport, HistoryError> {
-    let all = Transactions::of(history)?;
-    of_transactions(&all, level, nil, limits).map_err(|repeated| repeated.into_error(history))
-}
-
 /// Judges transactions at a level. If they do not have it, the report says which they have.
 ///
 /// # Errors
@@ -558,8 +551,8 @@ fn at_level<'a>(
     limits: &Limits,
 ) -> Result<(CheckerReport, Option<transactions::Analysis<'a>>), transactions::DuplicateAppend> {
     let options = transactions::Options { level, nil };
-    let (judged, case) = transactions::analyze(all, &options, Some(&Budget::new(limits)))?;
-    let (verdict, reason, witness) = split_verdict(&judged.verdict, |witness| {
+    let (judged, case) = transactions::analyze(all, &options, &Budget::new(limits))?;
+    let describe = |witness: &transactions::Witness| {
         let others = judged.anomalies.iter().filter(|it| **it != witness.anomaly);
         let others: Vec<&str> = others.map(|anomaly| anomaly.name()).collect();
         let also = match others.is_empty() {
@@ -567,30 +560,21 @@ fn at_level<'a>(
             false => format!("\nOther anomalies: {}\n", others.join(", ")),
         };
         format!("{}{also}", witness.describe())
-    });
-    let reason = reason.map(|reason| match judged.unordered_keys {
-        0 => reason,
-        keys => format!(
-            "{reason}; no anomaly was found without the order of the writes to {}",
-            count_keys(keys)
-        ),
-    });
+    };
     let (count, keys, reads) = (judged.operations, count_keys(judged.keys), judged.reads);
     let about = format!("{count} transactions on {keys}, {reads} reads, {level}");
-    let known = match verdict {
-        Conclusion::Unknown => None,
-        verdict => Some((level, verdict == Conclusion::Valid)),
-    };
     let counts = [judged.operations, judged.completed_ok, judged.keys];
-    let ran_out = ran_out(&judged.verdict);
-    let judged = CheckerReport {
-        // More time tells no more where none ran out.
-        limited: ran_out.is_some(),
-        ran_out,
-        levels: Some(Levels::from_known(known.as_slice())),
-        ..CheckerReport::new((verdict, reason, witness), about, counts)
-    };
-    Ok((judged, case))
+    let mut report = CheckerReport::new(&judged.verdict, describe, about, counts);
+    if let Some(reason) = report.reason.as_mut().filter(|_| judged.unordered_keys > 0) {
+        let keys = count_keys(judged.unordered_keys);
+        *reason += &format!("; no anomaly was found without the order of the writes to {keys}");
+    }
+    // More time tells no more where none ran out.
+    report.limited = report.ran_out.is_some();
+    let is_decided = report.verdict != Conclusion::Unknown;
+    let known = is_decided.then_some((level, report.verdict == Conclusion::Valid));
+    report.levels = Some(Levels::from_known(known.as_slice()));
+    Ok((report, case))
 }
 
 /// What is left of the limits to show more than was asked for.
@@ -625,7 +609,7 @@ fn check_bank(
     };
     let show = |(total, reads)| format!("{total} ({reads}×)");
     let wrong: Vec<String> = judged.wrong_totals.iter().map(show).collect();
-    let (verdict, reason, witness) = split_verdict(&judged.verdict, |witness| {
+    let describe = |witness: &bank::Witness| {
         let involved = describe_ops(history, &witness.operations);
         match wrong.is_empty() {
             _ if has_snapshots => format!(
@@ -635,12 +619,10 @@ fn check_bank(
             true => involved,
             false => format!("{involved}\nWrong totals: {}\n", wrong.join(", ")),
         }
-    });
-    let reason = reason
-        .map(|reason| format!("{reason} during the search for an order; every total is right"));
+    };
     let level = match snapshots {
-        true => Level::SnapshotIsolation.name(),
-        false => Level::StrictSerializable.name(),
+        true => Level::SnapshotIsolation,
+        false => Level::StrictSerializable,
     };
     let since = match history.header.initial {
         Value::Null => " according to the first read",
@@ -651,11 +633,12 @@ fn check_bank(
         judged.reads, judged.accounts, judged.total
     );
     let counts = [judged.operations, judged.completed_ok, judged.accounts];
-    Ok(CheckerReport {
-        limited: matches!(judged.verdict, Verdict::Unknown(_)),
-        ran_out: ran_out(&judged.verdict),
-        ..CheckerReport::new((verdict, reason, witness), about, counts)
-    })
+    let mut report = CheckerReport::new(&judged.verdict, describe, about, counts);
+    if let Some(reason) = &mut report.reason {
+        *reason += " during the search for an order; every total is right";
+        report.limited = true;
+    }
+    Ok(report)
 }
 
 /// Judges operations by what they say of each other.
@@ -665,8 +648,8 @@ fn from_verdict(
     about: String,
     counts: [usize; 3],
 ) -> CheckerReport {
-    let parts = split_verdict(verdict, |it| describe_ops(history, &it.operations));
-    CheckerReport::new(parts, about, counts)
+    let describe = |it: &verdict::Witness| describe_ops(history, &it.operations);
+    CheckerReport::new(verdict, describe, about, counts)
 }
 
 /// How much of an operation is shown.
@@ -683,32 +666,6 @@ fn describe_ops(history: &History, operations: &[u64]) -> String {
     };
     let line = |it| format!("  {}\n", short(InvolvedOp::new(it).to_string()));
     involved.map(line).collect()
-}
-
-/// What was concluded, why that is not known, and the proof as data and as
-/// text.
-type VerdictParts = (Conclusion, Option<String>, Option<(Json, String)>);
-
-fn split_verdict<W: serde::Serialize>(
-    verdict: &Verdict<W>,
-    shown: impl FnOnce(&W) -> String,
-) -> VerdictParts {
-    match verdict {
-        Verdict::Valid => (Conclusion::Valid, None, None),
-        Verdict::Unknown(limit) => (Conclusion::Unknown, Some(limit.to_string()), None),
-        Verdict::Invalid(witness) => {
-            let proof = (to_json(witness), shown(witness));
-            (Conclusion::Invalid, None, Some(proof))
-        }
-    }
-}
-
-/// Which resource was too little, if that is known.
-fn ran_out<W>(verdict: &Verdict<W>) -> Option<Resource> {
-    match verdict {
-        Verdict::Unknown(limit) => limit.resource,
-        Verdict::Valid | Verdict::Invalid(_) => None,
-    }
 }
 
 fn to_json(witness: &impl serde::Serialize) -> Json {

@@ -81,6 +81,7 @@ use crate::{Limits, Verdict};
 use anomaly::{Anomaly, CycleKind};
 use order::OrderResult;
 
+pub(crate) use analysis::analyze;
 pub use analysis::{Analysis, DuplicateAppend};
 pub use certificate::Certificate;
 pub use level::{Level, Levels};
@@ -175,7 +176,9 @@ impl fmt::Display for Witness {
 /// If an operation is no transaction as described, or appends a value that is
 /// not new to its key.
 pub fn check(history: &History, options: &Options) -> Result<Report, HistoryError> {
-    check_history(history, options, None)
+    let all = Transactions::of(history)?;
+    let case = Analysis::of(&all, options.nil).map_err(|repeated| repeated.into_error(history))?;
+    Ok(case.check_level(options.level, None))
 }
 
 /// Judges a history of transactions, and looks for an order where that of versions
@@ -189,32 +192,9 @@ pub fn decide(
     options: &Options,
     limits: &Limits,
 ) -> Result<Report, HistoryError> {
-    check_history(history, options, Some(&Budget::new(limits)))
-}
-
-fn check_history(
-    history: &History,
-    options: &Options,
-    budget: Option<&Budget<'_>>,
-) -> Result<Report, HistoryError> {
-    let all = Transactions::of(history)?;
-    let judged = analyze(&all, options, budget).map_err(|repeated| repeated.into_error(history))?;
-    Ok(judged.0)
-}
-
-/// Judges transactions; beside that they are ready to be judged at other levels, unless a limit
-/// was met before.
-pub(crate) fn analyze<'a>(
-    all: &'a Transactions,
-    options: &Options,
-    budget: Option<&Budget<'_>>,
-) -> Result<(Report, Option<Analysis<'a>>), DuplicateAppend> {
-    let case = Analysis::within(all, options.nil, budget)?;
-    let report = match &case {
-        Some(case) => case.check_level(options.level, budget),
-        None => analysis::unfinished(all, budget),
-    };
-    Ok((report, case))
+    let (budget, all) = (Budget::new(limits), Transactions::of(history)?);
+    let judged = analyze(&all, options, &budget);
+    Ok(judged.map_err(|repeated| repeated.into_error(history))?.0)
 }
 
 #[doc(hidden)] // former names

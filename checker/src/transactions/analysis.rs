@@ -12,7 +12,7 @@ use super::graph::{BareGraph, EdgeSink, RW, TxnGraph};
 use super::level::{ExtraOrder, Guarantee, Level, Levels};
 use super::order::{self, OrderResult};
 use super::versions::VersionIndex;
-use super::{Report, Witness, WitnessTxn, explain, lost_update, visible};
+use super::{Options, Report, Witness, WitnessTxn, explain, lost_update, visible};
 use crate::linearizability::budget::Budget;
 use crate::{Limit, Limits, Verdict};
 
@@ -41,7 +41,7 @@ impl DuplicateAppend {
 /// What is known of a level.
 pub(super) enum LevelResult {
     Holds,
-    Broken(Anomaly, Evidence),
+    Broken(Evidence),
     /// Neither is known; which limit was met, if one was.
     Open(Option<Limit>),
 }
@@ -62,25 +62,6 @@ impl<'a> Analysis<'a> {
             versions,
             outlines: Default::default(),
         })
-    }
-
-    /// The same, unless a limit was met.
-    pub(super) fn within(
-        all: &'a Transactions,
-        nil: Option<Nil>,
-        budget: Option<&Budget<'_>>,
-    ) -> Result<Option<Self>, DuplicateAppend> {
-        let mut share = budget.map(Budget::share);
-        // What is known of versions takes as much again, and so does a graph.
-        let mut may_run = |parts: usize| {
-            let share = share.as_mut();
-            share.is_none_or(|share| share.resize(parts * all.bytes()))
-        };
-        if !may_run(2) {
-            return Ok(None);
-        }
-        let case = Analysis::of(all, nil)?;
-        Ok(may_run(3).then_some(case))
     }
 
     /// Judges them at a level; the order of versions that nobody can tell is looked for within
@@ -114,10 +95,15 @@ impl<'a> Analysis<'a> {
     /// What is known of versions, unless that contradicts a level.
     pub(super) fn versions_for(&self, level: Level) -> Option<&VersionIndex<'a>> {
         let versions = &self.versions;
-        let is_free =
-            versions.findings.forbidden_at(level.guarantee).is_none() && !versions.is_broken;
+        let is_free = self.is_free(level) && !versions.is_broken;
         let has_cycle = || cycles::may_exist(self.outline(level.keeps_to), level);
         (is_free && !has_cycle()).then_some(versions)
+    }
+
+    /// Whether the level allows all anomalies that are not cycles.
+    fn is_free(&self, level: Level) -> bool {
+        let findings = &self.versions.findings;
+        findings.forbidden_at(level.guarantee).is_none()
     }
 
     fn outline(&self, keeps_to: ExtraOrder) -> &BareGraph {
@@ -126,12 +112,7 @@ impl<'a> Analysis<'a> {
     }
 
     fn holds(&self, level: Level, budget: &Budget<'_>) -> Option<bool> {
-        if self
-            .versions
-            .findings
-            .forbidden_at(level.guarantee)
-            .is_some()
-        {
+        if !self.is_free(level) {
             return Some(false);
         }
         match self.check_cycles(level, Some(budget), false) {
@@ -147,13 +128,13 @@ impl<'a> Analysis<'a> {
         // A search says no more where something is wrong already.
         let budget = budget.filter(|_| finding.is_none());
         let found = self.check_cycles(level, budget, true);
-        let mut anomalies: Vec<Anomaly> = findings.0.iter().map(|(anomaly, _)| *anomaly).collect();
+        let mut anomalies: Vec<Anomaly> = findings.0.iter().map(|it| it.anomaly).collect();
         let invoked = |txn: &u32| all.txns[*txn as usize].invoked;
         let show = |txn: &u32| WitnessTxn::new(all, *txn);
-        let witness = |(anomaly, evidence): &(Anomaly, Evidence)| {
+        let witness = |evidence: &Evidence| {
             let transactions = evidence.transactions.iter();
             Witness {
-                anomaly: *anomaly,
+                anomaly: evidence.anomaly,
                 why: evidence.why.clone(),
                 links: evidence.links.clone(),
                 operations: transactions.clone().map(invoked).collect(),
@@ -162,10 +143,9 @@ impl<'a> Analysis<'a> {
         };
         let mut unordered_keys = self.versions.unordered_keys(level);
         let verdict = match (finding, found) {
-            (finding, LevelResult::Broken(anomaly, evidence)) => {
-                anomalies.push(anomaly);
+            (finding, LevelResult::Broken(cycle)) => {
+                anomalies.push(cycle.anomaly);
                 anomalies.sort_unstable();
-                let cycle = (anomaly, evidence);
                 Verdict::Invalid(witness(finding.unwrap_or(&cycle)))
             }
             (Some(finding), _) => Verdict::Invalid(witness(finding)),
@@ -205,14 +185,13 @@ impl<'a> Analysis<'a> {
         let mut is_open = false;
         if cycles::may_exist(outline, level) {
             if !explains && cycles::is_decided_by_kinds(level.guarantee) {
-                return LevelResult::Broken(Anomaly::NoOrder, Evidence::default());
+                return LevelResult::Broken(Evidence::without_order(Vec::new()));
             }
             let mut graph = versions.graph(level.keeps_to);
             self.mark_read_only(level, &mut graph);
             match cycles::find(&graph, level) {
                 CycleResult::Cycle(cycle) => {
-                    let (anomaly, evidence) = explain::evidence(versions.all, &graph, &cycle);
-                    return LevelResult::Broken(anomaly, evidence);
+                    return LevelResult::Broken(explain::evidence(versions.all, &graph, &cycle));
                 }
                 CycleResult::Ended => is_open = true,
                 CycleResult::None => {}
@@ -229,10 +208,8 @@ impl<'a> Analysis<'a> {
                     found => return found,
                 }
             }
-            CursorStability => {
-                if let Some((anomaly, evidence)) = lost_update::find(versions) {
-                    return LevelResult::Broken(anomaly, evidence);
-                }
+            CursorStability if let Some(lost) = lost_update::find(versions) => {
+                return LevelResult::Broken(lost);
             }
             _ => {}
         }
@@ -253,8 +230,7 @@ impl<'a> Analysis<'a> {
             UpdateSerializable => (level, at(Serializable)),
             _ => (at(ParallelSnapshotIsolation), at(SnapshotIsolation)),
         };
-        let is_free = |level: Level| versions.findings.forbidden_at(level.guarantee).is_none();
-        if is_free(guessed) && self.holds_in_time_order(guessed) {
+        if self.is_free(guessed) && self.holds_in_time_order(guessed) {
             return LevelResult::Holds;
         }
         let Some(budget) = budget else {
@@ -263,26 +239,21 @@ impl<'a> Analysis<'a> {
         if decided != level
             && let Some(small) = SmallHistory::new(versions, level)
         {
-            let mut may_run = || budget.may_run();
-            return match small.holds(&mut may_run) {
+            let may_run = &mut || budget.may_run();
+            return match small.holds(may_run) {
                 Some(true) => LevelResult::Holds,
-                Some(false) => {
-                    let evidence = Evidence::without_order(small.blamed(&mut may_run));
-                    LevelResult::Broken(Anomaly::NoOrder, evidence)
-                }
+                Some(false) => LevelResult::Broken(Evidence::without_order(small.blamed(may_run))),
                 None => LevelResult::Open(Some(Limit::from_budget(budget, UNSOUND))),
             };
         }
         let is_refuted =
-            || !is_free(decided) || cycles::may_exist(self.outline(level.keeps_to), decided);
+            || !self.is_free(decided) || cycles::may_exist(self.outline(level.keeps_to), decided);
         if decided != level && is_refuted() {
             return LevelResult::Open(None);
         }
         match order::find(versions, decided, budget) {
             OrderResult::Order(_) => LevelResult::Holds,
-            OrderResult::None(anomaly, evidence) if decided == level => {
-                LevelResult::Broken(anomaly, evidence)
-            }
+            OrderResult::None(evidence) if decided == level => LevelResult::Broken(evidence),
             OrderResult::None(..) => LevelResult::Open(None),
             OrderResult::Unknown => LevelResult::Open(Some(Limit::from_budget(budget, UNSOUND))),
         }
@@ -332,13 +303,25 @@ const UNSOUND: &str = "the checker found an order that turned out to be wrong";
 /// So many transactions of a witness are told whole.
 const TRANSACTIONS_MAX: usize = 100;
 
-/// What is said where a limit was met before anything was found.
-pub(super) fn unfinished(all: &Transactions, budget: Option<&Budget<'_>>) -> Report {
-    let limit = budget.map(|budget| Verdict::Unknown(Limit::from_budget(budget, "")));
-    Report {
-        verdict: limit.unwrap_or_else(|| Verdict::unknown("")),
-        ..base_report(all)
-    }
+/// Judges transactions; beside that they are ready to be judged at other levels, unless a limit
+/// was met before.
+pub(crate) fn analyze<'a>(
+    all: &'a Transactions,
+    options: &Options,
+    budget: &Budget<'_>,
+) -> Result<(Report, Option<Analysis<'a>>), DuplicateAppend> {
+    // What is known of versions takes as much again, and so does a graph.
+    let may_run = |parts: usize| budget.share().resize(parts * all.bytes());
+    let case = may_run(2).then(|| Analysis::of(all, options.nil));
+    let case = case.transpose()?.filter(|_| may_run(3));
+    let report = match &case {
+        Some(case) => case.check_level(options.level, Some(budget)),
+        None => Report {
+            verdict: Verdict::Unknown(Limit::from_budget(budget, "")),
+            ..base_report(all)
+        },
+    };
+    Ok((report, case))
 }
 
 /// What there is to judge.

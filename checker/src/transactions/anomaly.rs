@@ -101,9 +101,7 @@ impl Anomaly {
             },
         }
     }
-}
 
-impl Anomaly {
     /// The weakest guarantees that do not allow it, where it is no cycle: Elle's, but that it
     /// does not know of the garbage read.
     pub(super) const fn forbidden_by(self) -> Option<Guarantee> {
@@ -133,10 +131,11 @@ impl Serialize for Anomaly {
     }
 }
 
-/// What shows an anomaly, in words that call the transactions T1, T2 and so
+/// An anomaly and what shows it, in words that call the transactions T1, T2 and so
 /// on.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(super) struct Evidence {
+    pub(super) anomaly: Anomaly,
     pub(super) why: Vec<String>,
     pub(super) transactions: Vec<u32>,
     /// The edges of a cycle, each with the sentence at its place.
@@ -144,40 +143,42 @@ pub(super) struct Evidence {
 }
 
 impl Evidence {
-    /// That transactions have no order.
-    pub(super) fn without_order(transactions: Vec<u32>) -> Self {
+    fn new(anomaly: Anomaly, transactions: Vec<u32>, why: String) -> Self {
         Evidence {
-            why: vec!["whichever write comes first, some read contradicts it".to_owned()],
+            anomaly,
+            why: vec![why],
             transactions,
             links: Vec::new(),
         }
+    }
+
+    /// That transactions have no order.
+    pub(super) fn without_order(transactions: Vec<u32>) -> Self {
+        let why = "whichever write comes first, some read contradicts it";
+        Evidence::new(Anomaly::NoOrder, transactions, why.to_owned())
     }
 }
 
 /// Anomalies in their order, each with what showed it first.
 #[derive(Debug, Default)]
-pub(super) struct AnomalyList(pub(super) Vec<(Anomaly, Evidence)>);
+pub(super) struct AnomalyList(pub(super) Vec<Evidence>);
 
 impl AnomalyList {
     pub(super) fn add(&mut self, anomaly: Anomaly, transactions: &[u32], why: &dyn Fn() -> String) {
         if let Err(place) = self.search(anomaly) {
-            let evidence = Evidence {
-                why: vec![why()],
-                transactions: transactions.to_vec(),
-                links: Vec::new(),
-            };
-            self.0.insert(place, (anomaly, evidence));
+            let evidence = Evidence::new(anomaly, transactions.to_vec(), why());
+            self.0.insert(place, evidence);
         }
     }
 
     /// The plainest that a guarantee does not allow.
-    pub(super) fn forbidden_at(&self, guarantee: Guarantee) -> Option<&(Anomaly, Evidence)> {
+    pub(super) fn forbidden_at(&self, guarantee: Guarantee) -> Option<&Evidence> {
         let forbids = |it: Anomaly| it.forbidden_by().is_none_or(|by| guarantee.implies(by));
-        self.0.iter().find(|(anomaly, _)| forbids(*anomaly))
+        self.0.iter().find(|it| forbids(it.anomaly))
     }
 
     /// Where an anomaly is, or belongs.
     pub(super) fn search(&self, anomaly: Anomaly) -> Result<usize, usize> {
-        self.0.binary_search_by_key(&anomaly, |(other, _)| *other)
+        self.0.binary_search_by_key(&anomaly, |it| it.anomaly)
     }
 }

@@ -35,6 +35,7 @@ use crate::heap_size;
 use crate::linearizability::budget::Budget;
 use crate::linearizability::limiter::MayRun;
 use crate::sort::sort_by_u64;
+use crate::specification::parse::as_int;
 use crate::verdict::{Limit, began_at};
 use crate::{Limits, Verdict};
 use order::{BankKind, BankResult, StuckAt, TimedOp};
@@ -198,13 +199,12 @@ fn check_bank(
     sort_by_u64(&mut reads, |read| {
         read.operation.completed.map_or(0, |at| at + 1)
     });
-    let mut first: Option<(BadRead, &BankRead<'_>)> = None;
+    let mut first = None;
     for read in &reads {
-        let found = bank.check_read(read);
-        first = first.or(found.map(|found| (found, read)));
+        first = first.or(bank.check_read(read).map(|found| (found, read)));
     }
     let verdict = match (first, order) {
-        (Some((found, read)), _) => Verdict::Invalid(found.witness(read, &transfers)),
+        (Some((found, read)), _) => Verdict::Invalid(bank.read_witness(found, read, &transfers)),
         (None, None) => Verdict::Valid,
         (None, Some((budget, may_be_old))) => {
             let mut share = budget.share();
@@ -289,13 +289,6 @@ fn balances(accounts: &BTreeMap<String, Value>) -> Option<BTreeMap<String, i64>>
     Some(balances)
 }
 
-fn as_int(value: &Value) -> Option<i64> {
-    match value {
-        Value::Int(number) => Some(*number),
-        _ => None,
-    }
-}
-
 /// What balances make together; those that no number holds are as wrong as the
 /// greatest one.
 fn total(balances: impl Iterator<Item = i64>) -> i64 {
@@ -367,53 +360,56 @@ struct BankChecker {
     wrong_totals: BTreeMap<i64, usize>,
 }
 
-struct BadRead {
-    anomaly: BankAnomaly,
-    why: String,
-    /// By how much the total is wrong.
-    difference: i64,
-}
-
 impl BankChecker {
     /// What is wrong with a read, if something is.
-    fn check_read(&mut self, read: &BankRead<'_>) -> Option<BadRead> {
-        let finding = |anomaly, why| {
-            Some(BadRead {
-                anomaly,
-                why,
-                difference: 0,
-            })
-        };
+    fn check_read(&mut self, read: &BankRead<'_>) -> Option<(BankAnomaly, String)> {
         let mut names = read.balances.keys();
         if let Some(name) = names.find(|it| !self.initial.contains_key(*it)) {
             let why = format!("a read returned account {name}, which does not exist");
-            return finding(BankAnomaly::UnexpectedKey, why);
+            return Some((BankAnomaly::UnexpectedKey, why));
         }
         let mut balances = read.balances.iter();
         if let Some((name, _)) = balances.find(|(_, it)| as_int(it).is_none()) {
             let why = format!("a read returned no balance for account {name}");
-            return finding(BankAnomaly::NilBalance, why);
+            return Some((BankAnomaly::NilBalance, why));
         }
-        let total = total(read.balances.values().filter_map(as_int));
-        if total != self.total {
-            *self.wrong_totals.entry(total).or_default() += 1;
-            let why = format!(
-                "a read found {total} in all accounts together, not {}",
-                self.total
-            );
-            return Some(BadRead {
-                anomaly: BankAnomaly::WrongTotal,
-                why,
-                difference: total - self.total,
-            });
+        let found = total(read.balances.values().filter_map(as_int));
+        let total = self.total;
+        if found != total {
+            *self.wrong_totals.entry(found).or_default() += 1;
+            let why = format!("a read found {found} in all accounts together, not {total}");
+            return Some((BankAnomaly::WrongTotal, why));
         }
-        let mut balances = read.balances.iter();
-        match balances.find(|(_, it)| as_int(it).is_some_and(|it| it < 0)) {
-            Some((name, balance)) if !self.negative_balances => finding(
-                BankAnomaly::NegativeValue,
-                format!("a read found {balance} in account {name}"),
-            ),
-            _ => None,
+        let mut balances = read.balances.iter().filter(|_| !self.negative_balances);
+        let (name, balance) = balances.find(|(_, it)| as_int(it).is_some_and(|it| it < 0))?;
+        let why = format!("a read found {balance} in account {name}");
+        Some((BankAnomaly::NegativeValue, why))
+    }
+
+    /// The witness for a wrong read, with the transfers that may explain a wrong total.
+    fn read_witness(
+        &self,
+        (anomaly, why): (BankAnomaly, String),
+        read: &BankRead<'_>,
+        transfers: &[TransferOp<'_>],
+    ) -> Witness {
+        let found = total(read.balances.values().filter_map(as_int));
+        // Whether a read that saw one end of a transfer and not the other would be wrong by as much.
+        let may_explain = |transfer: &&TransferOp<'_>| {
+            let (operation, amount) = (transfer.operation, transfer.amount);
+            let began = Some(operation.invoked) < read.operation.completed;
+            let is_over = matches!(operation.outcome, Outcome::Ok(_))
+                && operation.completed < Some(read.operation.invoked);
+            let is_as_much =
+                anomaly == BankAnomaly::WrongTotal && amount.abs() == (found - self.total).abs();
+            is_as_much && began && !is_over && operation.outcome != Outcome::Fail
+        };
+        let torn = transfers.iter().filter(may_explain).map(|it| it.operation);
+        let shown = std::iter::once(read.operation).chain(torn);
+        Witness {
+            anomaly,
+            why,
+            operations: shown.map(|operation| operation.invoked).collect(),
         }
     }
 }
@@ -436,44 +432,39 @@ impl BankChecker {
     ) -> Verdict<Witness> {
         let names = self.initial.keys().map(String::as_str);
         let accounts: FxHashMap<&str, u32> = names.zip(0..).collect();
-        let mut named: Vec<(&Operation, TimedOp)> = Vec::new();
+        let mut named: Vec<(&Operation, BankKind)> = Vec::new();
         for transfer in transfers {
-            let operation = transfer.operation;
-            if operation.outcome == Outcome::Fail || transfer.changes_nothing() {
+            let changes_nothing = transfer.amount == 0 || transfer.from == transfer.to;
+            if transfer.operation.outcome == Outcome::Fail || changes_nothing {
                 continue;
             }
-            let is_ok = matches!(operation.outcome, Outcome::Ok(_));
             let (from, to) = (accounts[&*transfer.from], accounts[&*transfer.to]);
             let (from, to) = match transfer.amount > 0 {
                 true => (from, to),
                 false => (to, from),
             };
             let amount = transfer.amount.saturating_abs();
-            named.push((
-                operation,
-                TimedOp {
-                    invoked: operation.invoked,
-                    completed: operation.completed.filter(|_| is_ok),
-                    kind: BankKind::Transfer(order::Transfer { from, to, amount }),
-                },
-            ));
+            let kind = BankKind::Transfer(order::Transfer { from, to, amount });
+            named.push((transfer.operation, kind));
         }
         let found = |read: &BankRead<'_>| {
             let balance = |name: &String| read.balances.get(name).and_then(as_int).unwrap_or(0);
             self.initial.keys().map(balance).collect::<Vec<i64>>()
         };
         for read in reads {
-            named.push((
-                read.operation,
-                TimedOp {
-                    invoked: read.operation.invoked,
-                    completed: read.operation.completed,
-                    kind: BankKind::Read(found(read)),
-                },
-            ));
+            named.push((read.operation, BankKind::Read(found(read))));
         }
         sort_by_u64(&mut named, |(operation, _)| operation.invoked);
-        let (named, all): (Vec<&Operation>, Vec<TimedOp>) = named.into_iter().unzip();
+        let timed = named.into_iter().map(|(operation, kind)| {
+            let is_ok = matches!(operation.outcome, Outcome::Ok(_));
+            let timed = TimedOp {
+                invoked: operation.invoked,
+                completed: operation.completed.filter(|_| is_ok),
+                kind,
+            };
+            (operation, timed)
+        });
+        let (named, all): (Vec<&Operation>, Vec<TimedOp>) = timed.unzip();
         let starts = match reads.first() {
             _ if is_known => vec![self.initial.values().copied().collect()],
             Some(first) => self.initial_guesses(first.operation, found(first), &all, may_be_old),
@@ -490,9 +481,7 @@ impl BankChecker {
             match found {
                 BankResult::Order => return Verdict::Valid,
                 BankResult::None(stuck) => first_stuck = first_stuck.or(Some(stuck)),
-                BankResult::Ended => {
-                    return Verdict::Unknown(Limit::from_budget(budget, ""));
-                }
+                BankResult::Ended => return Verdict::Unknown(Limit::from_budget(budget, "")),
             }
         }
         match (first_stuck, reads.first()) {
@@ -639,38 +628,6 @@ fn order_witness(operations: &[&Operation], stuck: &StuckAt) -> Witness {
         anomaly,
         why,
         operations: shown.map(|operation| operation.invoked).collect(),
-    }
-}
-
-impl TransferOp<'_> {
-    fn changes_nothing(&self) -> bool {
-        self.amount == 0 || self.from == self.to
-    }
-}
-
-impl BadRead {
-    fn witness(self, read: &BankRead<'_>, transfers: &[TransferOp<'_>]) -> Witness {
-        let mut operations = vec![read.operation.invoked];
-        let torn = transfers.iter().filter(|it| self.may_explain(it, read));
-        operations.extend(torn.map(|transfer| transfer.operation.invoked));
-        Witness {
-            anomaly: self.anomaly,
-            why: self.why,
-            operations,
-        }
-    }
-
-    /// Whether a read that saw one end of a transfer and not the other would be
-    /// wrong by as much.
-    fn may_explain(&self, transfer: &TransferOp<'_>, read: &BankRead<'_>) -> bool {
-        let TransferOp {
-            operation, amount, ..
-        } = transfer;
-        let began = Some(operation.invoked) < read.operation.completed;
-        let is_over = matches!(operation.outcome, Outcome::Ok(_))
-            && operation.completed < Some(read.operation.invoked);
-        let is_as_much = self.difference != 0 && amount.abs() == self.difference.abs();
-        is_as_much && began && !is_over && operation.outcome != Outcome::Fail
     }
 }
 

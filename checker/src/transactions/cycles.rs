@@ -111,11 +111,8 @@ pub(super) const fn is_decided_by_kinds(guarantee: Guarantee) -> bool {
 
 /// Whether there may be a cycle that the level forbids, which [`find`] then tells.
 pub(super) fn may_exist(links: &BareGraph, level: Level) -> bool {
-    find_sccs(
-        links,
-        &walk_rule(level.guarantee, extra_edges(level.keeps_to)),
-    )
-    .has_cycle
+    let walk = walk_rule(level.guarantee, extra_edges(level.keeps_to));
+    find_sccs(links, &walk).has_cycle
 }
 
 /// The plainest cycle in the graph that the level forbids.
@@ -143,7 +140,7 @@ fn find_with(graph: &TxnGraph, extra: EdgeMask, guarantee: Guarantee) -> CycleRe
         let back = back | extra;
         let sccs = graph.components(back);
         if sccs.has_cycle
-            && let (Some(edges), _) = CycleSearch::new(graph, &sccs, back, None).shortest(closing)
+            && let Some(edges) = shortest(graph, &sccs, back, closing)
         {
             return CycleResult::Cycle(edges);
         }
@@ -158,31 +155,19 @@ fn find_with(graph: &TxnGraph, extra: EdgeMask, guarantee: Guarantee) -> CycleRe
         return edges.map_or(CycleResult::None, CycleResult::Cycle);
     }
     let ranks_of_back = Some(topo_ranks(graph, back));
-    let (single, has_ended) = CycleSearch::new(graph, &whole, back, ranks_of_back).shortest(ANY_RW);
-    if let Some(edges) = single {
-        return CycleResult::Cycle(edges);
+    let single = CycleSearch::new(graph, &whole, back, ranks_of_back).shortest(ANY_RW);
+    if matches!(single, CycleResult::Cycle(_)) || guarantee == Guarantee::ParallelSnapshotIsolation
+    {
+        return single;
     }
-    match guarantee {
-        Guarantee::ParallelSnapshotIsolation if has_ended => return CycleResult::Ended,
-        Guarantee::ParallelSnapshotIsolation => return CycleResult::None,
-        Guarantee::UpdateSerializable => {
-            let back = back | RW;
-            let among_updates = graph.components(back);
-            let (edges, has_ended) = match among_updates.has_cycle {
-                true => CycleSearch::new(graph, &among_updates, back, None).shortest(RW),
-                false => {
-                    let whole = graph.components(back | RO);
-                    CycleSearch::new(graph, &whole, back, Some(topo_ranks(graph, back)))
-                        .shortest(RO)
-                }
-            };
-            return match edges {
-                Some(edges) => CycleResult::Cycle(edges),
-                None if has_ended => CycleResult::Ended,
-                None => CycleResult::None,
-            };
+    if guarantee == Guarantee::UpdateSerializable {
+        let back = back | RW;
+        let among_updates = graph.components(back);
+        if among_updates.has_cycle {
+            return CycleSearch::new(graph, &among_updates, back, None).shortest(RW);
         }
-        _ => {}
+        let whole = graph.components(back | RO);
+        return CycleSearch::new(graph, &whole, back, Some(topo_ranks(graph, back))).shortest(RO);
     }
     let snapshots = walk_rule(Guarantee::SnapshotIsolation, extra);
     if let Some(edges) = nonadjacent::find(graph, &whole, &snapshots) {
@@ -237,8 +222,10 @@ pub(super) fn shortest(
     kinds: EdgeMask,
     closing: EdgeMask,
 ) -> Option<Vec<u32>> {
-    let search = CycleSearch::new(graph, sccs, kinds, None);
-    search.shortest(closing).0
+    match CycleSearch::new(graph, sccs, kinds, None).shortest(closing) {
+        CycleResult::Cycle(edges) => Some(edges),
+        CycleResult::None | CycleResult::Ended => None,
+    }
 }
 
 /// A place for each vertex, such that edges of these kinds, which make no
@@ -284,9 +271,8 @@ impl<'a> CycleSearch<'a> {
         }
     }
 
-    /// The shortest cycle that an edge of these kinds closes, and whether the search was ended
-    /// before all were tried.
-    fn shortest(mut self, closing: EdgeMask) -> (Option<Vec<u32>>, bool) {
+    /// The shortest cycle that an edge of these kinds closes, of those that are tried.
+    fn shortest(mut self, closing: EdgeMask) -> CycleResult {
         let mut best: Option<Vec<u32>> = None;
         let mut length = u32::MAX;
         for (at, edge) in (0..).zip(&self.graph.edges) {
@@ -302,10 +288,10 @@ impl<'a> CycleSearch<'a> {
                 break;
             }
             if self.visited > EDGES_MAX {
-                return (best, true);
+                return best.map_or(CycleResult::Ended, CycleResult::Cycle);
             }
         }
-        (best, false)
+        best.map_or(CycleResult::None, CycleResult::Cycle)
     }
 
     fn may_lead(&self, from: u32, to: u32) -> bool {

@@ -14,13 +14,13 @@ use crate::brief;
 pub(super) type CycleStep = [Edge; 2];
 
 /// The name of a cycle with these edges, and why each of its transactions stands before the next.
-pub(super) fn evidence(all: &Transactions, graph: &TxnGraph, cycle: &[u32]) -> (Anomaly, Evidence) {
+pub(super) fn evidence(all: &Transactions, graph: &TxnGraph, cycle: &[u32]) -> Evidence {
     let steps = merge_steps(all, cycle_steps(graph, cycle));
-    (classify(graph, cycle), of_steps(all, &steps))
+    of_steps(all, classify(graph, cycle), &steps)
 }
 
 /// The same of steps that are known.
-pub(super) fn of_steps(all: &Transactions, steps: &[CycleStep]) -> Evidence {
+pub(super) fn of_steps(all: &Transactions, anomaly: Anomaly, steps: &[CycleStep]) -> Evidence {
     let count = steps.len();
     let explained = (0..).zip(steps).map(|(place, step)| {
         let (one, other) = (place + 1, (place + 1) % count + 1);
@@ -28,38 +28,38 @@ pub(super) fn of_steps(all: &Transactions, steps: &[CycleStep]) -> Evidence {
     });
     let (links, why) = explained.unzip();
     Evidence {
+        anomaly,
         why,
         transactions: steps.iter().map(|[front, _]| front.from).collect(),
         links,
     }
 }
 
-/// Transactions in the order in which they are named: T1, T2 and so on.
-pub(super) struct TxnLabels(pub(super) Vec<u32>);
-
-impl TxnLabels {
+impl Evidence {
+    /// The number in the name of a transaction: T1, T2 and so on. Adds a new transaction.
     pub(super) fn label(&mut self, txn: u32) -> usize {
-        let place = self.0.iter().position(|&it| it == txn);
+        let place = self.transactions.iter().position(|&it| it == txn);
         place.unwrap_or_else(|| {
-            self.0.push(txn);
-            self.0.len() - 1
+            self.transactions.push(txn);
+            self.transactions.len() - 1
         }) + 1
     }
 }
 
-/// Why each transaction on a way, from one to another, stands before the next.
+/// Adds why each transaction on a way stands before the next, unless `evidence` says so already.
 pub(super) fn explain_path(
     all: &Transactions,
     graph: &TxnGraph,
     edges: &[Edge],
-    labels: &mut TxnLabels,
-) -> Vec<String> {
-    let steps = between_transactions(graph, edges).into_iter();
-    let explained = steps.map(|step| {
-        let (one, other) = (labels.label(step[0].from), labels.label(step[1].to));
-        explain(all, &step, one, other).1
-    });
-    explained.collect()
+    evidence: &mut Evidence,
+) {
+    for step in between_transactions(graph, edges) {
+        let (one, other) = (evidence.label(step[0].from), evidence.label(step[1].to));
+        let (_, sentence) = explain(all, &step, one, other);
+        if !evidence.why.contains(&sentence) {
+            evidence.why.push(sentence);
+        }
+    }
 }
 
 /// The steps from transaction to transaction, whatever lies between them.

@@ -232,25 +232,22 @@ impl FromStr for Level {
             ("strong-session-", ExtraOrder::Sessions),
             ("strong-", ExtraOrder::Time),
             ("strict-", ExtraOrder::Time),
-            ("", ExtraOrder::Nothing),
         ];
-        let form = forms.iter().find_map(|(form, keeps_to)| {
-            let rest = text.strip_prefix(form)?;
-            Some((rest, *keeps_to))
-        });
+        let strip = |(form, keeps_to)| Some((text.strip_prefix(form)?, keeps_to));
+        let form = forms.into_iter().find_map(strip);
         let (rest, mut keeps_to) = form.unwrap_or((&text, ExtraOrder::Nothing));
         if rest == "pl-ss" {
             keeps_to = ExtraOrder::Time;
         }
         let short = ABBREVIATIONS.iter().find(|(short, _)| *short == rest);
-        let is_named = |it: &Level| it.keeps_to == ExtraOrder::Nothing && it.name() == rest;
-        let long = || Level::ALL.into_iter().find(is_named);
-        let guarantee = short.map(|it| it.1).or_else(|| Some(long()?.guarantee));
-        let level = guarantee.map(|guarantee| Level {
-            guarantee,
-            keeps_to,
-        });
-        level.map_or_else(|| parse_name(&Level::ALL, &text), Ok)
+        let long = ROWS.iter().find(|row| row.names[0] == rest);
+        match short.map(|it| it.1).or(long.map(|row| row.guarantee)) {
+            Some(guarantee) => Ok(Level {
+                guarantee,
+                keeps_to,
+            }),
+            None => parse_name(&Level::ALL, &text),
+        }
     }
 }
 

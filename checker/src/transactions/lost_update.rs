@@ -8,7 +8,7 @@ use super::versions::VersionIndex;
 
 /// An update of a list that was overtaken. Of registers the order of versions that shows one is
 /// known only from updates, and those that read the same version are found before.
-pub(super) fn find(versions: &VersionIndex<'_>) -> Option<(Anomaly, Evidence)> {
+pub(super) fn find(versions: &VersionIndex<'_>) -> Option<Evidence> {
     let all = versions.all;
     let mut overtaken = versions.reads.iter().filter_map(|read| {
         let mine = versions.first_write(read)?;
@@ -23,8 +23,6 @@ pub(super) fn find(versions: &VersionIndex<'_>) -> Option<(Anomaly, Evidence)> {
         kind: CycleKind::GSingle,
         realtime: false,
     };
-    Some((
-        anomaly,
-        explain::of_steps(all, &[[missed; 2], [overtaken; 2]]),
-    ))
+    let steps = [[missed; 2], [overtaken; 2]];
+    Some(explain::of_steps(all, anomaly, &steps))
 }

@@ -31,7 +31,7 @@ mod refuted;
 mod snapshot_split;
 mod solver;
 
-use super::anomaly::{Anomaly, Evidence};
+use super::anomaly::Evidence;
 use super::cycles::topo_ranks;
 use super::graph::{EdgeMask, ON, RT, RW, SO, TxnGraph, UW, WR, WW};
 use super::level::{ExtraOrder, Guarantee, Level};
@@ -56,7 +56,7 @@ pub(super) enum OrderResult {
     /// later.
     Order(Vec<u32>),
     /// There is none.
-    None(Anomaly, Evidence),
+    None(Evidence),
     /// A limit was met, or the order does not hold.
     Unknown,
 }
@@ -103,8 +103,7 @@ pub(super) fn find(versions: &VersionIndex<'_>, level: Level, budget: &Budget<'_
         }
         PolyResult::Order(_) | PolyResult::Unknown => OrderResult::Unknown,
         PolyResult::Refuted(blamed) => {
-            let (anomaly, evidence) = refuted::evidence(all, &poly, &blamed, &mut may_run);
-            OrderResult::None(anomaly, evidence)
+            OrderResult::None(refuted::evidence(all, &poly, &blamed, &mut may_run))
         }
     }
 }

@@ -157,12 +157,8 @@ impl<'a> VersionIndex<'a> {
                     && self.unread_appends(key).len() > 1
             }
             false => {
-                let KeyVersions {
-                    ambiguous,
-                    loses_updates,
-                    ..
-                } = &self.keys[key as usize];
-                *loses_updates || !ambiguous.is_empty() || self.count_chains(key) > 1
+                let it = &self.keys[key as usize];
+                it.loses_updates || !it.ambiguous.is_empty() || self.count_chains(key) > 1
             }
         }
     }
@@ -209,13 +205,12 @@ impl<'a> VersionIndex<'a> {
     /// The value that a micro-operation writes to a register, or saw there.
     fn value(&self, place: u32) -> Atom {
         match self.all.does(place) {
-            MicroEffect::Writes(value) | MicroEffect::Reads(ReadResult::Value(value)) => {
-                match value {
-                    Atom::NIL => self.all.initial,
-                    value => value,
-                }
+            MicroEffect::Writes(value) | MicroEffect::Reads(ReadResult::Value(value))
+                if value != Atom::NIL =>
+            {
+                value
             }
-            MicroEffect::Reads(_) => self.all.initial,
+            _ => self.all.initial,
         }
     }
 
@@ -235,18 +230,14 @@ impl<'a> VersionIndex<'a> {
         let all = self.all;
         let writes = self.writes.iter();
         let writes = writes.filter(|write| self.value(write.place) == value);
-        let (named, whose) = match writes.take(2).collect::<Vec<_>>()[..] {
+        let mut named = vec![txn];
+        let whose = match writes.take(2).collect::<Vec<_>>()[..] {
             [write] if write.txn != txn => {
+                named.push(write.txn);
                 let other = all.name(all.micros[write.place as usize].key);
-                (
-                    vec![txn, write.txn],
-                    format!("which T2 wrote to key {other}"),
-                )
+                format!("which T2 wrote to key {other}")
             }
-            _ => (
-                vec![txn],
-                "a value that no transaction wrote to it".to_owned(),
-            ),
+            _ => "a value that no transaction wrote to it".to_owned(),
         };
         self.findings.add(Anomaly::GarbageRead, &named, &|| {
             let (name, value) = (all.name(key), all.value(value));
@@ -309,16 +300,12 @@ impl<'a> VersionIndex<'a> {
         let (all, writes) = (self.all, &self.writes);
         self.findings.add(Anomaly::LostUpdate, &[one, other], &|| {
             let is_list = all.is_list(key);
+            let written = || show_write(all, writes[version as usize].place);
             let shown = match version {
                 INITIAL if is_list => "an empty list".to_owned(),
                 INITIAL => brief(&all.value(all.initial)),
-                write if is_list => {
-                    format!(
-                        "a list that ends with {}",
-                        show_write(all, writes[write as usize].place)
-                    )
-                }
-                write => show_write(all, writes[write as usize].place),
+                _ if is_list => format!("a list that ends with {}", written()),
+                _ => written(),
             };
             let name = all.name(key);
             format!("T1 and T2 both read {shown} from key {name}, and both wrote the key")

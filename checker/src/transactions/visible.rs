@@ -17,8 +17,9 @@ mod total_order;
 use rustc_hash::FxHashMap;
 
 use super::analysis::LevelResult;
+use super::anomaly::Evidence;
 use super::cycles::{self, extra_edges};
-use super::explain::{self, TxnLabels};
+use super::explain;
 use super::graph::{BareGraph, EdgeMask, EdgeSink, NOWHERE, RW, TxnGraph, WR, WW};
 use super::level::{ExtraOrder, Guarantee, Level};
 use super::versions::{INITIAL, KeyRead, VersionIndex, show_write};
@@ -388,47 +389,39 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         let Some(edges) = cycles::shortest(&graph, &components, along, WW) else {
             return LevelResult::Open(None);
         };
-        let (anomaly, mut evidence) = explain::evidence(self.versions.all, &graph, &edges);
-        let mut labels = TxnLabels(std::mem::take(&mut evidence.transactions));
+        let mut evidence = explain::evidence(self.versions.all, &graph, &edges);
         for edge in edges.iter().map(|&at| graph.edges[at as usize]) {
             let missed = self.follows.get(&(edge.from, edge.to));
             if let Some(missed) = missed.filter(|_| edge.kind == WW) {
-                evidence.why.push(self.explain_edge(*missed, &mut labels));
+                self.explain_edge(*missed, &mut evidence);
             }
         }
-        evidence.transactions = labels.0;
-        LevelResult::Broken(anomaly, evidence)
+        LevelResult::Broken(evidence)
     }
 
-    /// Why one wrote a register before another.
-    fn explain_edge(&self, missed: MissedWrite, labels: &mut TxnLabels) -> String {
+    /// Adds why one wrote a register before another.
+    fn explain_edge(&self, missed: MissedWrite, evidence: &mut Evidence) {
         let all = self.versions.all;
         let [reader, writer] =
-            [missed.read, missed.write].map(|place| labels.label(all.txn_of(place)));
+            [missed.read, missed.write].map(|place| evidence.label(all.txn_of(place)));
         let name = all.name(all.micros[missed.write as usize].key);
         let value = show_write(all, missed.write);
-        format!(
+        evidence.why.push(format!(
             "T{reader} had to see T{writer}, which wrote {value} to key {name}, and read a newer value"
-        )
-    }
-
-    fn relate(&self, sink: &mut EdgeSink) {
-        let versions = self.versions;
-        versions.relate_all(self.level.keeps_to, sink);
-        let mut follows: Vec<_> = self.follows.iter().collect();
-        follows.sort_unstable_by_key(|(ends, _)| **ends);
-        for (&(one, other), missed) in follows {
-            let key = versions.all.micros[missed.write as usize].key;
-            let place = versions.final_write(key, other);
-            let place = place.map_or(NOWHERE, |write| versions.writes[write as usize].place);
-            sink.add(WW, (one, missed.write), (other, place));
-        }
+        ));
     }
 
     fn graph(&self, missed: Option<MissedWrite>) -> TxnGraph {
-        let all = self.versions.all;
+        let (versions, all) = (self.versions, self.versions.all);
+        let mut follows: Vec<_> = self.follows.iter().collect();
+        follows.sort_unstable_by_key(|(ends, _)| **ends);
         EdgeSink::graph(all.txns.len(), &|sink| {
-            self.relate(sink);
+            versions.relate_all(self.level.keeps_to, sink);
+            for &(&(one, other), missed) in &follows {
+                let place = versions.final_write(all.micros[missed.write as usize].key, other);
+                let place = place.map_or(NOWHERE, |write| versions.writes[write as usize].place);
+                sink.add(WW, (one, missed.write), (other, place));
+            }
             if let Some(MissedWrite { read, write }) = missed {
                 sink.add(RW, (all.txn_of(read), read), (all.txn_of(write), write));
             }
@@ -445,10 +438,7 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         let back = WR | extra_edges(self.level.keeps_to);
         let edges = place.and_then(|place| cycles::shortest_through(&graph, place as u32, back));
         match edges {
-            Some(edges) => {
-                let (anomaly, evidence) = explain::evidence(self.versions.all, &graph, &edges);
-                LevelResult::Broken(anomaly, evidence)
-            }
+            Some(it) => LevelResult::Broken(explain::evidence(self.versions.all, &graph, &it)),
             None => LevelResult::Open(None),
         }
     }

@@ -10,9 +10,9 @@ use std::collections::VecDeque;
 
 use tribunal_histories::transactions::Transactions;
 
-use super::super::anomaly::{Anomaly, Evidence};
+use super::super::anomaly::Evidence;
 use super::super::cycles::{self, CycleResult};
-use super::super::explain::{self, TxnLabels};
+use super::super::explain;
 use super::super::graph::{Edge, RW, TxnGraph, WR, WW};
 use super::super::level::Guarantee;
 use super::{PolyRead, PolyResult, PolyWrite, Polygraph, snapshot_split};
@@ -22,13 +22,13 @@ use crate::linearizability::limiter::MayRun;
 /// Of more vertices than these no cycle is looked for.
 const VERTICES_MAX: u32 = 256;
 
-/// Anomaly and evidence that some of the `blamed` vertices show, which have no order.
+/// The evidence that some of the `blamed` vertices show, which have no order.
 pub(super) fn evidence(
     all: &Transactions,
     poly: &Polygraph,
     blamed: &[u32],
     may_run: &mut MayRun<'_>,
-) -> (Anomaly, Evidence) {
+) -> Evidence {
     let mut vertices = minimize(poly, blamed.to_vec(), may_run);
     if poly.is_split() {
         vertices = snapshot_split::both_halves(&vertices);
@@ -37,18 +37,13 @@ pub(super) fn evidence(
     let halves = if poly.is_split() { 2 } else { 1 };
     // Where time ran out there may be far too many to go on.
     let is_small = few.graph.vertices() <= VERTICES_MAX;
-    let closed = is_small.then(|| CycleFinder::new(&few).cycle()).flatten();
-    let (anomaly, mut evidence) = match closed {
-        Some(closed) => closed.evidence(all),
-        None => {
-            let transactions = (0..few.graph.transactions / halves).collect();
-            (Anomaly::NoOrder, Evidence::without_order(transactions))
-        }
-    };
+    let closed = is_small.then(|| CycleFinder::new(all, &few).cycle());
+    let unordered = || Evidence::without_order((0..few.graph.transactions / halves).collect());
+    let mut evidence = closed.flatten().unwrap_or_else(unordered);
     for txn in &mut evidence.transactions {
         *txn = vertices[(*txn * halves) as usize] / halves;
     }
-    (anomaly, evidence)
+    evidence
 }
 
 /// Leaves out what need not be there, in ever smaller parts (delta debugging, Zeller &
@@ -116,6 +111,7 @@ impl Polygraph {
 
 /// A polygraph whose edges become more until they close a cycle.
 struct CycleFinder<'a> {
+    all: &'a Transactions,
     poly: &'a Polygraph,
     graph: Digraph<Edge>,
     /// Of the edges that were not there at first, why they are.
@@ -129,32 +125,26 @@ struct Derivation {
     way: Vec<Edge>,
 }
 
-/// The graph in which there is a cycle.
-struct DerivedCycle {
-    graph: TxnGraph,
-    cycle: Vec<u32>,
-    causes: Vec<(Edge, Derivation)>,
-}
-
 impl<'a> CycleFinder<'a> {
-    fn new(poly: &'a Polygraph) -> Self {
+    fn new(all: &'a Transactions, poly: &'a Polygraph) -> Self {
         let mut graph = Digraph::new(poly.graph.vertices() as usize);
         for &edge in &poly.graph.edges {
             graph.add(edge.from, edge.to, edge);
         }
         CycleFinder {
+            all,
             poly,
             graph,
             causes: Vec::new(),
         }
     }
 
-    fn cycle(mut self) -> Option<DerivedCycle> {
+    fn cycle(mut self) -> Option<Evidence> {
         loop {
             let before = self.causes.len();
             let may_not_overlap = self.poly.level.guarantee == Guarantee::SnapshotIsolation;
             if may_not_overlap && self.order_writers() {
-                return self.extract_cycle();
+                return self.explain_cycle();
             }
             for read in &self.poly.reads {
                 let [seen] = read.writers.as_slice() else {
@@ -180,12 +170,7 @@ impl<'a> CycleFinder<'a> {
     }
 
     /// Adds what follows for a read, the write that it saw and another one.
-    fn infer(
-        &mut self,
-        read: &PolyRead,
-        seen: &PolyWrite,
-        other: &PolyWrite,
-    ) -> Option<DerivedCycle> {
+    fn infer(&mut self, read: &PolyRead, seen: &PolyWrite, other: &PolyWrite) -> Option<Evidence> {
         let reader = (read.txn, read.place);
         let overwrites = (seen.since, seen.place);
         let (seen, other) = ((seen.txn, seen.place), (other.txn, other.place));
@@ -194,7 +179,7 @@ impl<'a> CycleFinder<'a> {
             (other.0, reader.0, Edge::new(WW, other, overwrites)),
         ] {
             if self.add_implied((from, to), new, Some(Edge::new(WR, seen, reader))) {
-                return self.extract_cycle();
+                return self.explain_cycle();
             }
         }
         None
@@ -238,7 +223,8 @@ impl<'a> CycleFinder<'a> {
         Some(path.into_iter().map(label).collect())
     }
 
-    fn extract_cycle(&self) -> Option<DerivedCycle> {
+    /// The cycle in words, and then why its edges are there where no read shows it.
+    fn explain_cycle(&self) -> Option<Evidence> {
         let halves = if self.poly.is_split() { 2 } else { 1 };
         // Whole transactions are easier to tell of.
         let whole = |edge: &Edge| match self.poly.is_split() {
@@ -247,58 +233,31 @@ impl<'a> CycleFinder<'a> {
         };
         let edges = self.graph.edges.iter().map(|edge| &edge.label);
         let given = self.poly.graph.edges.len();
-        let causes = edges.clone().skip(given).zip(&self.causes);
-        let causes = causes.filter_map(|(edge, cause)| {
-            let cause = Derivation {
-                read: cause.read.as_ref().and_then(whole),
-                way: cause.way.iter().filter_map(whole).collect(),
-            };
-            Some((whole(edge)?, cause))
-        });
-        let causes = causes.collect();
+        let causes = edges.clone().skip(given).map(whole).zip(&self.causes);
         let graph = TxnGraph::new(
             self.poly.graph.transactions / halves,
             self.poly.graph.vertices() / halves,
-            edges.filter_map(whole).collect(),
+            edges.clone().filter_map(whole).collect(),
         );
         let CycleResult::Cycle(cycle) = cycles::find(&graph, self.poly.level) else {
             return None;
         };
-        Some(DerivedCycle {
-            graph,
-            cycle,
-            causes,
-        })
-    }
-}
-
-impl DerivedCycle {
-    /// The cycle in words, and then why its edges are there where no read shows it.
-    fn evidence(&self, all: &Transactions) -> (Anomaly, Evidence) {
-        let (anomaly, mut evidence) = explain::evidence(all, &self.graph, &self.cycle);
-        let mut numbers = TxnLabels(std::mem::take(&mut evidence.transactions));
-        let edges = self.cycle.iter();
-        let mut left: VecDeque<Edge> = edges.map(|&at| self.graph.edges[at as usize]).collect();
+        let mut evidence = explain::evidence(self.all, &graph, &cycle);
+        let mut left: VecDeque<Edge> = cycle.iter().map(|&at| graph.edges[at as usize]).collect();
+        let ends = |edge: Edge| (edge.from, edge.to, edge.kind);
         let mut done = Vec::new();
-        while let Some(edge) = left.pop_front() {
-            let ends = |edge: &Edge| (edge.from, edge.to, edge.kind);
-            let cause = self.causes.iter().find(|(it, _)| ends(it) == ends(&edge));
-            let Some((_, cause)) = cause else { continue };
-            if done.contains(&ends(&edge)) {
+        while let Some(edge) = left.pop_front().map(ends) {
+            let cause = causes.clone().find(|(it, _)| it.map(ends) == Some(edge));
+            let Some((_, cause)) = cause.filter(|_| !done.contains(&edge)) else {
                 continue;
-            }
-            done.push(ends(&edge));
-            let read = cause.read.as_slice();
-            for way in [read, &cause.way] {
-                for sentence in explain::explain_path(all, &self.graph, way, &mut numbers) {
-                    if !evidence.why.contains(&sentence) {
-                        evidence.why.push(sentence);
-                    }
-                }
-            }
-            left.extend(&cause.way);
+            };
+            done.push(edge);
+            let read = cause.read.as_ref().and_then(whole);
+            let way: Vec<Edge> = cause.way.iter().filter_map(whole).collect();
+            explain::explain_path(self.all, &graph, read.as_slice(), &mut evidence);
+            explain::explain_path(self.all, &graph, &way, &mut evidence);
+            left.extend(way);
         }
-        evidence.transactions = numbers.0;
-        (anomaly, evidence)
+        Some(evidence)
     }
 }
