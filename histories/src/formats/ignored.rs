@@ -109,6 +109,13 @@ impl CompletedOp<'_> {
     }
 }
 
+/// What the operations of a file have, which limits the meanings of its fields.
+struct FileFacts<'a> {
+    written: HashSet<&'a Value>,
+    has_keys: bool,
+    has_misses: bool,
+}
+
 /// An ignored field with the operations that have it.
 struct FieldProfile<'a> {
     column: &'a Column<'a>,
@@ -178,14 +185,18 @@ impl<'a> FieldProfile<'a> {
     }
 
     fn is_per_client_or_key(&self) -> bool {
-        let repeats = if self.is_switch() { 8 } else { 1 };
         let groups = [
             self.constant_in(|it| it.client),
-            self.constant_in(|it| (&it.f, &it.key)),
             self.constant_in(|it| &it.key),
         ];
-        let is_shown = |groups: &usize| groups + repeats <= self.column.cells.len();
-        self.is_everywhere && groups.iter().flatten().any(is_shown)
+        let is_common = |value| self.cells().filter(|it| it.1 == value).count() >= 4;
+        let is_shown = groups
+            .iter()
+            .flatten()
+            .any(|it| *it < self.column.cells.len());
+        self.is_everywhere
+            && is_shown
+            && (!self.is_switch() || self.column.values.iter().copied().all(is_common))
     }
 
     fn is_id(&self) -> bool {
@@ -284,7 +295,7 @@ impl<'a> FieldProfile<'a> {
 
     /// The meanings that may change the verdict, and whether there may be others. `None` if the field
     /// cannot change it.
-    fn meanings(&self, is_valid: bool, has_keys: bool) -> Option<(Vec<String>, bool)> {
+    fn meanings(&self, is_valid: bool, file: &FileFacts) -> Option<(Vec<String>, bool)> {
         let (column, cells) = (self.column, || self.cells());
         let field = |meaning| field_flags([(column.name, meaning)]);
         let outcome =
@@ -326,7 +337,7 @@ impl<'a> FieldProfile<'a> {
             // A tenant has several clients; another name for the client is not a part of the key.
             let is_shared = self.constant_in(|it| it.client) != Some(column.values.len());
             let is_implied = self.constant_in(|it| &it.key).is_some();
-            let may_be = match has_keys {
+            let may_be = match file.has_keys {
                 _ if is_open => true,
                 true => {
                     is_shared
@@ -353,12 +364,16 @@ impl<'a> FieldProfile<'a> {
         {
             flags.push(field("amount"));
         }
-        if !(is_open || is_option && !is_valid) || is_valid && !self.is_on_updates {
+        let may_matter = if is_valid {
+            is_open && self.is_on_updates
+        } else {
+            is_open || is_option
+        };
+        if !may_matter {
             return (!flags.is_empty()).then_some((flags, false));
         }
 
-        let written: HashSet<&Value> = self.ops.iter().filter_map(CompletedOp::written).collect();
-        if !self.is_on_queries && column.all(|it| written.contains(it)) {
+        if !self.is_on_queries && column.all(|it| file.written.contains(it)) {
             let f = &cells().next()?.0.begin.f;
             flags.extend((micro_name(f) == Some("w")).then(
                 || match column.name.ends_with(".answer") {
@@ -375,13 +390,14 @@ impl<'a> FieldProfile<'a> {
             return Some((flags, true));
         }
 
-        let may_expire = !self.is_everywhere && self.ops.iter().any(CompletedOp::is_miss);
+        let may_expire = !self.is_everywhere && file.has_misses;
         flags.extend(
             (may_expire && updates().any(|it| parse_time(it.1).is_some())).then(|| field("expiry")),
         );
         // A count on an update is a version or a limit, and does not say that the update was refused.
         let is_count = column.all(|it| matches!(it, Value::Int(1..100)));
-        let may_refuse = self.is_on_queries || !is_count && (!is_option || self.is_switch());
+        let is_limit = is_count || is_option && !self.is_switch();
+        let may_refuse = self.is_on_queries || !is_limit;
         let has_many = column.values.len() > VALUES_MAX;
         let others = column
             .values
@@ -444,12 +460,16 @@ pub(super) fn add_questions(pairs: &PairedRecords, meanings: &Meanings, history:
     );
     fields.retain(|it| !it.cells.is_empty() && !meanings.explains(it.name));
     let counts = count_by_name(ops.iter());
-    let has_keys = ops.iter().any(|it| it.begin.key.is_some());
+    let file = FileFacts {
+        written: ops.iter().filter_map(CompletedOp::written).collect(),
+        has_keys: ops.iter().any(|it| it.begin.key.is_some()),
+        has_misses: ops.iter().any(CompletedOp::is_miss),
+    };
     let client = history.may_be_clients.iter().flatten().next().cloned();
     for is_valid in [true, false] {
         let open = fields.iter().filter_map(|column| {
             let profile = FieldProfile::new(column, &ops, &counts);
-            Some((column, profile.meanings(is_valid, has_keys)?))
+            Some((column, profile.meanings(is_valid, &file)?))
         });
         let open: Vec<_> = open.collect();
         // The flags that explain all fields but these.
@@ -494,7 +514,7 @@ pub(super) fn add_questions(pairs: &PairedRecords, meanings: &Meanings, history:
                 &field_flags(keys.iter().map(|it| (*it, "key"))),
             ));
         }
-        if !has_keys {
+        if !file.has_keys {
             history.may_be_keys = keys.iter().map(|it| (*it).to_owned()).collect();
         }
         answers.sort_by_key(|it| it.contains("=info"));
