@@ -53,6 +53,7 @@ fn after_prefix(line: &str) -> Option<&str> {
         || before.contains(['{', '"'])
         || before.matches('[').count() != before.matches(']').count();
     if object.ends_with('}')
+        && object.contains(':')
         && !is_data
         && !before.trim().is_empty()
         && !before.contains(" :")
