@@ -16,6 +16,7 @@
 //! have taken effect or not, unless somebody saw it. An element that is added while it is taken out
 //! may be there or not. The size of a set says nothing here.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -326,8 +327,23 @@ impl Crdt for Set {
             lost.retain(|(element, _)| !there.contains(element));
             if !lost.is_empty() {
                 lost.sort_unstable_by_key(|(element, add)| (add.map(|add| add.invoked), *element));
+                let lacks = |(op, call, returned): &&ParsedOp<'a, Self>| {
+                    let seen = elements_read(call, returned.as_ref());
+                    finals.contains(&op.invoked)
+                        && *call == ElementsCall::Read
+                        && !seen.contains(lost[0].0)
+                };
+                let nodes: BTreeSet<&str> = ops
+                    .iter()
+                    .filter(lacks)
+                    .filter_map(|it| it.0.node.as_deref())
+                    .collect();
+                let place = match Vec::from_iter(nodes).join(", ") {
+                    nodes if nodes.is_empty() => String::new(),
+                    nodes => format!("; {} is missing at {nodes}", lost[0].0),
+                };
                 let why = format!(
-                    "added successfully, but missing from a final read: {}",
+                    "added successfully, but missing from a final read: {}{place}",
                     list_values(lost.iter().map(|(element, _)| *element))
                 );
                 let adds = lost.iter().filter_map(|(_, add)| *add).take(LISTED_MAX - 1);

@@ -18,7 +18,8 @@
 //!   assigned client, or between the sends of a client.
 //! - **Lost**: the polls of an operation, or two polls of an assigned client, skip an offset that
 //!   holds a message; or nobody polled an acknowledged message, although a later one was polled; or
-//!   a poll after the last `send` found nothing, although there is a message from its offset on.
+//!   a poll after the last `send` found nothing, although there is a message from its offset on, and
+//!   no later poll returned that message.
 //!
 //! Kafka does not promise the rest: an offset may have no message, polls may miss new messages
 //! while clients still send, and a rebalance may move a subscribed client. A client that neither
@@ -55,7 +56,8 @@ struct LogSlot<'a> {
     message: &'a Value,
     /// The first operation that shows it.
     by: &'a Operation,
-    was_polled: bool,
+    /// The end of the last poll that returned it.
+    polled: Option<u64>,
 }
 
 /// The offsets between two messages that a client received in a row.
@@ -444,10 +446,10 @@ impl<'a> KeyLog<'a> {
             LogSlot {
                 message,
                 by,
-                was_polled,
+                polled: None,
             }
         });
-        place.was_polled |= was_polled;
+        place.polled = place.polled.max(by.completed.filter(|_| was_polled));
         (place.message != message).then(|| {
             let why = format!("offset {offset} holds {} and {message}", place.message);
             ("inconsistent-offset", why, vec![place.by, by])
@@ -490,6 +492,8 @@ impl<'a> KeyLog<'a> {
         self.gaps.iter().find_map(|gap| {
             let (offset, place) = self.places.range(gap.after + 1..gap.before).next()?;
             let end = match gap.before {
+                // The poll met a copy that was behind.
+                i64::MAX if place.polled > Some(gap.by.invoked) => return None,
                 i64::MAX => format!("found nothing from offset {} on", gap.after + 1),
                 before => format!("went on to offset {before}"),
             };
@@ -501,14 +505,14 @@ impl<'a> KeyLog<'a> {
     /// The last message, if nobody polled it.
     fn unpolled_tail(&self) -> Option<&'a Value> {
         let (_, last) = self.places.last_key_value()?;
-        (!last.was_polled).then_some(last.message)
+        (last.polled.is_none()).then_some(last.message)
     }
 
     /// Finds a message that nobody polled, although a later one was polled.
     fn find_unpolled(&self) -> Option<LogViolation<'a>> {
         let (reached, by) = self.reached?;
         let mut before = self.places.range(..reached);
-        let (offset, place) = before.find(|(_, place)| !place.was_polled)?;
+        let (offset, place) = before.find(|(_, place)| place.polled.is_none())?;
         let why = format!(
             "{} was acknowledged at offset {offset} and never polled, but offset {reached} was",
             place.message

@@ -1,8 +1,17 @@
 //! The command line of Maelstrom: flags and workloads as people have them in their scripts, in
 //! terms of `run`.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs;
+
+use serde_json::json;
+use tribunal_checker::checkers::Checker;
+
+use crate::campaign::Campaign;
+use crate::campaign::meter::OpCounts;
+use crate::campaign::options::types::SettingArg;
+use crate::campaign::report::Check;
 
 pub const NAME: &str = "maelstrom";
 
@@ -20,6 +29,29 @@ const WORKLOADS: [(&str, &str); 10] = [
     ("txn-rw-register", "rw-register"),
 ];
 
+/// Flags that only have another name here.
+const RENAMED: [(&str, &str); 3] = [
+    ("--nemesis", "--faults"),
+    ("--key-count", "--keys"),
+    ("--max-writes-per-key", "--ops-per-key"),
+];
+
+/// Switches without an effect here, each with the reason.
+const SWITCHES: [(&str, &str); 3] = [
+    (
+        "--log-stderr",
+        "every node's standard error is in nodes/N/log",
+    ),
+    (
+        "--log-net-send",
+        "messages.jsonl has all messages between nodes",
+    ),
+    (
+        "--log-net-recv",
+        "nodes/N/input-1.jsonl has all that a node received",
+    ),
+];
+
 /// Translates the words behind `run maelstrom`, if these stand at `index`. Words of `run` itself
 /// stay as they are.
 pub fn translate(all: &mut Vec<OsString>, index: usize) {
@@ -28,36 +60,193 @@ pub fn translate(all: &mut Vec<OsString>, index: usize) {
         return;
     }
     let words = all.split_off(index + 2);
-    let mut words = words.iter().map(|word| word.to_string_lossy().into_owned());
+    let words = words.iter().map(|word| word.to_string_lossy());
+    let split = |word: &str| match word.split_once('=').filter(|_| word.starts_with("--")) {
+        Some((flag, value)) => vec![flag.to_owned(), value.to_owned()],
+        None => vec![word.to_owned()],
+    };
+    let words: Vec<Vec<String>> = words.map(|word| split(&word)).collect();
+    let flat = words.concat();
+    let given = |flags: &[&str]| Some(&*flat.windows(2).rfind(|it| flags.contains(&&*it[0]))?[1]);
+    let nodes = given(&["--node-count", "--nodes", "-n"]).map_or(5, count_nodes);
+    let has_txns = given(&["--workload", "-w"]).is_some_and(|it| it.starts_with("txn-"));
+    let has_faults = given(&["--nemesis", "--faults", "-f", "--schedule", "--campaign"]).is_some();
+    let is_maelstroms = given(&["--bin"]).is_some();
+    // A command of Maelstrom's has Maelstrom's defaults.
+    let mut new: Vec<String> = Vec::new();
+    new.extend((is_maelstroms && !has_faults).then(|| "--faults=none".to_owned()));
+    new.extend((is_maelstroms && given(&["--rate"]).is_none()).then(|| "--rate=5".to_owned()));
+    let (mut words, mut unused) = (words.iter(), Vec::new());
     while let Some(word) = words.next() {
-        let (flag, value) = match word.split_once('=') {
-            Some((flag, value)) if word.starts_with("--") => {
-                (flag.to_owned(), Some(value.to_owned()))
-            }
-            _ => (word.clone(), None),
+        let flag = &*word[0];
+        let mut value = || {
+            word.get(1)
+                .cloned()
+                .or_else(|| Some(words.next()?.join("=")))
+                .unwrap_or_default()
         };
-        let mut value = || value.clone().or_else(|| words.next()).unwrap_or_default();
-        let set = |name: &str, value: String| vec!["--set".to_owned(), format!("{name}={value}")];
-        let new = match &*flag {
+        let set = |name: &str, value: &str| format!("--set={name}={value}");
+        match flag {
             "--program" | "--bin" => {
                 let program = value();
                 // Nodes run in folders of their own.
                 let full = fs::canonicalize(&program).map(|it| it.to_string_lossy().into_owned());
-                set("program", full.unwrap_or(program))
+                new.push(set("program", &full.unwrap_or(program)));
             }
             "--workload" | "-w" => {
                 let name = value();
                 let known = WORKLOADS.iter().find(|(theirs, _)| *theirs == name);
-                let ours = known.map_or(&*name, |(_, ours)| ours).to_owned();
-                [vec!["--workload".to_owned(), ours], set("workload", name)].concat()
+                new.push(format!(
+                    "--workload={}",
+                    known.map_or(&*name, |(_, ours)| ours)
+                ));
+                new.push(set("workload", &name));
             }
-            "--node-count" => vec!["--nodes".to_owned(), value()],
-            "--time-limit" => vec!["--time".to_owned(), format!("{}s", value())],
-            "--nemesis" => vec!["--faults".to_owned(), value()],
-            "--topology" => set("topology", value()),
-            "--latency" => set("latency", value()),
-            _ => vec![word],
-        };
-        all.extend(new.into_iter().map(OsString::from));
+            "--node-count" => new.extend([format!("--nodes={}", value()), set("first-node", "n0")]),
+            "--nodes" if given(&[flag]).is_some_and(|it| it.starts_with('n')) => {
+                new.push(format!("--nodes={nodes}"));
+                new.extend(value().starts_with("n0").then(|| set("first-node", "n0")));
+            }
+            "--concurrency" => {
+                let clients = value();
+                let each = clients
+                    .strip_suffix('n')
+                    .and_then(|it| it.parse::<u32>().ok());
+                let all = each.map(|each| each.saturating_mul(nodes).to_string());
+                new.push(format!("--concurrency={}", all.unwrap_or(clients)));
+            }
+            // Without operations there would be no verdict.
+            "--rate" if given(&[flag]) == Some("0") => {
+                unused.push(format!("--rate={}", value()));
+                new.push("--rate=1".to_owned());
+            }
+            "--time-limit" => new.push(format!("--time={}s", value())),
+            // Maelstrom waits this long before it begins a partition, and before it ends one.
+            "--nemesis-interval" if has_faults || !is_maelstroms => {
+                let seconds = value();
+                let twice = seconds
+                    .parse()
+                    .map_or(seconds.clone(), |it: f64| (2.0 * it).to_string());
+                new.extend([
+                    format!("--fault-interval={twice}s"),
+                    format!("--fault-lasts={seconds}s"),
+                ]);
+            }
+            "--consistency-models" if has_txns => {
+                let models = value();
+                let mut models: Vec<&str> = models.split(',').map(str::trim).collect();
+                models.sort_by_key(|name| {
+                    Checker::LEVELS
+                        .iter()
+                        .position(|it| it.name() == *name)
+                        .unwrap_or(usize::MAX)
+                });
+                new.extend(models.pop().map(|strongest| format!("--level={strongest}")));
+                unused.extend(models.iter().map(|it| format!("{flag}={it}")));
+            }
+            "--max-txn-length" if has_txns => new.push(format!("--txn-keys={}", value())),
+            "--consistency-models" | "--max-txn-length" | "--nemesis-interval" => {
+                unused.push(format!("{flag}={}", value()))
+            }
+            "--availability" | "--latency" | "--latency-dist" | "--topology" => {
+                new.push(set(&flag[2..], &value()))
+            }
+            _ if SWITCHES.iter().any(|it| it.0 == flag) => unused.push(flag.to_owned()),
+            _ => match RENAMED.iter().find(|it| it.0 == flag) {
+                Some((_, ours)) => new.push(format!("{ours}={}", value())),
+                None => new.push(word.join("=")),
+            },
+        }
+    }
+    new.extend((!unused.is_empty()).then(|| format!("--set=unused={}", unused.join(","))));
+    all.extend(new.into_iter().map(OsString::from));
+}
+
+/// The number of nodes, or of names such as `n1,n2`.
+fn count_nodes(text: &str) -> u32 {
+    text.parse()
+        .unwrap_or_else(|_| text.split(',').count() as u32)
+}
+
+fn setting(campaign: &Campaign, name: &str) -> Option<String> {
+    let mut settings: BTreeMap<String, String> = SettingArg::settings(&campaign.set);
+    settings.remove(name).filter(|_| campaign.info.name == NAME)
+}
+
+/// What a reader of the report must know about the flags.
+pub fn notes(campaign: &Campaign) -> Vec<String> {
+    let unused = setting(campaign, "unused").unwrap_or_default();
+    let why = |flag: &str| match SWITCHES.iter().find(|it| it.0 == flag) {
+        Some((_, why)) => format!("{flag} is not needed: {why}"),
+        None => format!("{} had no effect on this run", flag.replace('=', " ")),
+    };
+    let mut notes: Vec<String> = unused.split_terminator(',').map(why).collect();
+    if setting(campaign, "first-node").is_some_and(|it| it == "n0") {
+        let last = campaign.nodes;
+        notes.push(format!("the node that calls itself n0 is n{last} in this report, and has the folder nodes/{last}"));
+    }
+    notes
+}
+
+/// The share of operations that must succeed, if `--availability` names one.
+pub fn availability(campaign: &Campaign) -> anyhow::Result<Option<f64>> {
+    let Some(text) = setting(campaign, "availability") else {
+        return Ok(None);
+    };
+    match text.replace("total", "1").parse() {
+        Ok(share) if (0.0..=1.0).contains(&share) => Ok(Some(share)),
+        _ => refuse!("expected --availability to be total, or a number from 0 to 1, not `{text}`"),
+    }
+}
+
+pub fn check_availability(wanted: f64, counts: OpCounts) -> Check {
+    let (ok, all) = (counts.ok, counts.total());
+    let about = format!(
+        "{ok} of {all} operations succeeded, and {} % must",
+        wanted * 100.0
+    );
+    match ok as f64 >= wanted * all as f64 {
+        true => Check::valid("availability", about),
+        false => Check::invalid("availability", about.clone(), json!(counts), String::new())
+            .saying(format!("Only {about}.")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn translated(flags: &str) -> String {
+        let words = ["run", NAME].into_iter().chain(flags.split(' '));
+        let mut words: Vec<OsString> = words.map(OsString::from).collect();
+        translate(&mut words, 0);
+        words[2..].join(" ".as_ref()).into_string().unwrap()
+    }
+
+    #[test]
+    fn the_flags_of_maelstrom_become_those_of_run() {
+        for (theirs, ours) in [
+            ("--bin x", "--faults=none --rate=5 --set=program=x"),
+            ("--program x --zipf=true", "--set=program=x --zipf=true"),
+            (
+                "--concurrency 2n --node-count=3",
+                "--concurrency=6 --nodes=3 --set=first-node=n0",
+            ),
+            ("--nodes n1,n2 --concurrency 4", "--nodes=2 --concurrency=4"),
+            (
+                "--nemesis partition --nemesis-interval 3",
+                "--faults=partition --fault-interval=6s --fault-lasts=3s",
+            ),
+            (
+                "-w txn-rw-register --consistency-models serializable,read-committed",
+                "--workload=rw-register --set=workload=txn-rw-register --level=serializable --set=unused=--consistency-models=read-committed",
+            ),
+            (
+                "--log-stderr --max-txn-length 2",
+                "--set=unused=--log-stderr,--max-txn-length=2",
+            ),
+        ] {
+            assert_eq!(translated(theirs), ours);
+        }
     }
 }

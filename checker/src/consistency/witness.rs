@@ -84,6 +84,10 @@ impl fmt::Display for InvolvedOp {
         }
         let value = match &self.value {
             Value::Null => "nil".to_owned(),
+            // The sentence above names the elements that matter.
+            Value::List(all) if self.f == "read" && all.len() > 20 => {
+                format!("{} elements", all.len())
+            }
             other => other.to_string(),
         };
         write!(f, ": {value}, {}, from event {}", self.ending, self.invoked)?;

@@ -21,6 +21,7 @@ use super::progress::RunProgress;
 use super::report::{Check, PhaseReport, RunNote, RunReport, overall_verdict};
 use crate::exit::usage;
 use crate::interrupt::Interrupt;
+use crate::maelstrom;
 use crate::output::{pretty, shell_path};
 use crate::run_report::{REPORT, RunPage};
 use crate::units::{HumanTime, unix_ms};
@@ -132,6 +133,8 @@ async fn run_checks(
     checks.extend(judge::check_termination(record));
     checks.extend(traces::check(campaign, folder, &record.faults).await?);
     checks.extend(judge::check_liveness(record, campaign.nodes));
+    let wanted = maelstrom::availability(campaign)?;
+    checks.extend(wanted.map(|it| maelstrom::check_availability(it, run.meter().all)));
     checks.push(judge::check_crashes(run, record, folder));
     let needed = campaign.needed_faults(schedule);
     checks.push(judge::check_activity(run, record, campaign, &needed));
@@ -230,6 +233,7 @@ fn collect_notes(
     notes.extend(run.system.troubles());
     let operations = run.meter().all.total();
     notes.extend(messages::summarize(folder, operations));
+    notes.extend(maelstrom::notes(campaign));
     let mut notes: Vec<RunNote> = notes.into_iter().map(RunNote::Telling).collect();
     notes.extend(record.online.as_ref().map(LiveResult::note));
     let without_effect = ineffective_faults(&record.faults).into_iter();

@@ -65,10 +65,16 @@ impl Workload for LogWorkload {
         }
     }
 
+    fn awaited_reads(&self) -> Vec<Invocation> {
+        self.last
+            .iter()
+            .map(|(key, last)| poll(*key, *last))
+            .collect()
+    }
+
     fn final_reads(&self) -> Vec<Invocation> {
-        let ends = self.last.iter().map(|(key, last)| poll(*key, *last));
         let whole = self.keys.used().map(|key| poll(key, 0));
-        whole.chain(ends).collect()
+        whole.chain(self.awaited_reads()).collect()
     }
 
     fn probe(&self) -> Invocation {

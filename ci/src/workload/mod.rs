@@ -128,6 +128,11 @@ pub trait Workload: Send {
     /// Reads of everything that the run touched.
     fn final_reads(&self) -> Vec<Invocation>;
 
+    /// Reads that should find something at every node before the final reads begin.
+    fn awaited_reads(&self) -> Vec<Invocation> {
+        Vec::new()
+    }
+
     /// Whether a final read removes something, and is repeated until nothing is left.
     fn drains(&self) -> bool {
         false
@@ -259,6 +264,9 @@ impl Judge {
         }
     }
 }
+
+/// Among the unsupported operations of a system whose values are numbers only.
+pub const CAS_FROM_NIL: &str = "cas from nil";
 
 /// Adds 1 to a counter.
 const INCREMENT: &str = "increment";

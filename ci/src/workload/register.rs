@@ -14,7 +14,7 @@ use tribunal_histories::Value;
 use tribunal_runtime::adapter::{Completion, Invocation};
 
 use super::keys::KeyPool;
-use super::{LoadParams, Workload, op, read, value_after};
+use super::{CAS_FROM_NIL, LoadParams, Workload, op, read, value_after};
 
 /// The number of values that a key with a small domain takes.
 const DOMAIN: i64 = 5;
@@ -24,6 +24,8 @@ const REMEMBERED: usize = 4;
 
 pub struct RegisterWorkload {
     has_cas: bool,
+    /// What a cas expects of a key that seems to be empty.
+    empty: Value,
     keys: KeyPool,
     recent: BTreeMap<i64, VecDeque<Value>>,
     worker_streams: Vec<ChaCha8Rng>,
@@ -34,6 +36,7 @@ impl RegisterWorkload {
     pub fn new(params: LoadParams) -> Self {
         RegisterWorkload {
             has_cas: !params.unsupported.contains(&"cas"),
+            empty: Value::from(params.unsupported.contains(&CAS_FROM_NIL).then_some(0)),
             keys: KeyPool::new(&params),
             recent: BTreeMap::new(),
             worker_streams: params.worker_streams(),
@@ -76,7 +79,7 @@ impl Workload for RegisterWorkload {
         let (f, value) = if draw % 2 == 0 || !self.has_cas {
             ("write", self.new_value(worker, key))
         } else {
-            let old = self.old_value(worker, key);
+            let old = self.old_value(worker, key).max(self.empty.clone());
             let new = self.new_value(worker, key);
             ("cas", Value::List(vec![old, new]))
         };

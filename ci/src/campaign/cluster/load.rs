@@ -151,6 +151,9 @@ pub struct MissedReads {
     pub served: bool,
 }
 
+/// How long a copy of a log may take to catch up at the end, as in Maelstrom.
+const COPY_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// Performs the final reads at every node, and returns the nodes that did not answer. A node that
 /// leaves one read unanswered for `limit` is skipped. A read is repeated for up to `settles` while
 /// the answer shows that the system has not come to rest.
@@ -266,6 +269,14 @@ pub async fn await_answer(run: &RunState, deadline: Instant) -> Result<(), Strin
 /// Gives replicas time to agree, and compares what they hold then; `None` if the workload needs no
 /// time. The reads are not recorded.
 pub async fn await_convergence(run: &RunState) -> Option<Digests> {
+    let (awaited, until) = (
+        run.workload().awaited_reads(),
+        Instant::now() + COPY_TIMEOUT,
+    );
+    await_values(run, &awaited, until, |it| {
+        *it == Value::Null || *it == Value::List(Vec::new())
+    })
+    .await;
     let settles = run.workload().settle_time();
     if settles.is_zero() {
         return None;
@@ -340,7 +351,8 @@ pub async fn set_up(run: &RunState, deadline: Instant) -> Result<(), String> {
         let done = timeout_at(deadline, client.invoke(&invocation)).await;
         let why = match done {
             Ok(Completion::Ok(_)) => {
-                await_initial_values(run, deadline).await;
+                let reads = run.workload().final_reads();
+                await_values(run, &reads, deadline, lacks_values).await;
                 return Ok(());
             }
             Ok(Completion::Fail(why) | Completion::Refused(why)) => why,
@@ -357,17 +369,21 @@ pub async fn set_up(run: &RunState, deadline: Instant) -> Result<(), String> {
     }
 }
 
-/// Waits until no node answers from a snapshot without the initial values. Nodes that refuse reads
-/// are left out.
-async fn await_initial_values(run: &RunState, deadline: Instant) {
-    let reads = run.workload().final_reads();
+/// Waits until no node answers these reads from a copy that `is_behind`. Nodes that refuse reads are
+/// left out.
+async fn await_values(
+    run: &RunState,
+    reads: &[Invocation],
+    deadline: Instant,
+    is_behind: fn(&Value) -> bool,
+) {
     for (index, read) in
         (0..run.plans.len()).flat_map(|index| reads.iter().map(move |it| (index, it)))
     {
         loop {
             let (_, mut client) = run.client(index);
             match timeout_at(deadline, client.invoke(read)).await {
-                Ok(Completion::Ok(value)) if lacks_values(&value) => {}
+                Ok(Completion::Ok(value)) if is_behind(&value) && Instant::now() < deadline => {}
                 _ => break,
             }
             sleep(REST_AFTER_FAILURE).await;

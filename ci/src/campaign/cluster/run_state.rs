@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
+use tribunal_checker::checkers::Checker;
 use tribunal_checker::transactions::TXN;
 use tribunal_histories::{Kind, Recorder, Value};
 use tribunal_nemesis::{Edge, Notice, node_name};
@@ -20,7 +21,7 @@ use crate::campaign::meter::{LoadMeter, OpSample};
 use crate::campaign::progress::RunProgress;
 use crate::campaign::report::PhaseReport;
 use crate::campaign::{Campaign, lock};
-use crate::workload::{SCAN, Workload, WorkloadInfo};
+use crate::workload::{Judge, SCAN, Workload, WorkloadInfo};
 
 /// How long to wait for a client after its own timeout before it counts as stuck.
 const CLIENT_GRACE: Duration = Duration::from_secs(2);
@@ -111,8 +112,9 @@ impl RunState {
         let node = node_name(client.node());
         let mut faults = self.exposure().faults_at(&node);
         let Invocation { f, key, value } = invocation;
-        // Operations on several keys have them in their value.
-        let key = Some(key).filter(|key| **key != Value::Null);
+        // Operations on several keys have them in their value, and the only object needs no name.
+        let is_single = matches!(self.entry.judge, Judge::History(Checker::Converging(_)));
+        let key = Some(key).filter(|key| **key != Value::Null && !is_single);
         let recorded = if f == SCAN { TXN } else { f.as_str() };
         let invoked = (self.recorder).invoke(process, recorded, key, value, Some(&node));
         let invoked = invoked.map_err(history_error)?;

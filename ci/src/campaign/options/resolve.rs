@@ -119,6 +119,7 @@ impl Campaign {
             campaign.draw.fault_lasts = Some(Intervals::for_all(lasts));
         }
         campaign.check_times()?;
+        maelstrom::availability(&campaign)?;
         if is_all {
             campaign.drop_unsupported()?;
         } else if is_default {
@@ -361,7 +362,8 @@ impl Campaign {
             None => true,
         };
         let optional = self.workload().optional.iter().copied();
-        optional.filter(|f| !has(f)).collect()
+        let nil = (self.info.name == maelstrom::NAME).then_some(workload::CAS_FROM_NIL);
+        optional.filter(|f| !has(f)).chain(nil).collect()
     }
 
     pub fn operations(&self) -> impl Iterator<Item = &'static str> + use<> {

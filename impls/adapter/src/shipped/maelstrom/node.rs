@@ -3,21 +3,24 @@
 //! The program only sees lines of JSON. Between nodes they travel over TCP, so that all faults of
 //! the harness apply: a message is lost if its receiver is down, and late if the link is cut.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Child, ChildStdin, Command, Stdio};
-use std::sync::mpsc::{Receiver, Sender, SyncSender, channel, sync_channel};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, SyncSender, channel, sync_channel};
+use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
 use serde_json::{Value as Json, json};
 
-use super::services::{self, NAMES};
-use super::{Message, PORT};
+use super::hub::lock;
+use super::services::NAMES;
+use super::{DRIVER, Message, PORT};
 
 /// How long a program may take to answer `init`, as in Maelstrom.
 const INIT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -30,42 +33,25 @@ const WAITING_MAX: usize = 10_000;
 /// The line in the log that the manifest waits for.
 const READY: &str = "init_ok: the node is ready";
 
-/// The field in the answer to a request that must have one.
-const RESULT_FIELDS: [(&str, &str); 5] = [
-    ("echo", "echo"),
-    ("generate", "id"),
-    ("txn", "txn"),
-    ("send", "offset"),
-    ("poll", "msgs"),
-];
-
 /// Who sends `init` and `topology`.
 const HARNESS: &str = "c0";
 
-/// A message for a peer, and when it is due.
-type TimedLine = (Instant, String);
-
 struct NodeBridge {
     name: String,
-    peers: HashMap<String, SyncSender<TimedLine>>,
-    /// Connections of clients and services, by the name that they sent.
-    clients: Mutex<HashMap<String, TcpStream>>,
-    /// The program's standard input, and a copy of everything that it reads.
-    program: Mutex<(ChildStdin, File)>,
-    latency: Duration,
-    requests: Mutex<HashMap<String, ClientRequests>>,
-}
-
-#[derive(Default)]
-struct ClientRequests {
-    /// The last msg_id.
-    last: u64,
-    /// The types of the requests without an answer, by msg_id.
-    open: HashMap<u64, String>,
+    peers: HashMap<String, SyncSender<String>>,
+    /// The connection of the driver, which has the clients and the services.
+    driver: Mutex<Option<TcpStream>>,
+    /// Lines for the program.
+    input: Sender<String>,
+    /// Lines that take the latency of the network, each with its receiver.
+    network: Sender<(String, String)>,
+    /// Takes the reason why the node must end, if its program did not end by itself.
+    end: Sender<io::Result<()>>,
 }
 
 /// Runs a node until its program ends. The arguments are the node, its address, all nodes with
-/// their addresses, the workload, the topology, the latency in milliseconds, and the program.
+/// their addresses, the workload, the topology, the latency in milliseconds, its distribution, the
+/// name of the first node, and the program.
 pub fn run(arguments: &[String]) -> io::Result<bool> {
     let [
         name,
@@ -74,22 +60,41 @@ pub fn run(arguments: &[String]) -> io::Result<bool> {
         workload,
         topology,
         latency,
+        distribution,
+        first,
         program @ ..,
     ] = arguments
     else {
         return Err(io::Error::other("expected the arguments of a node"));
     };
-    let Ok(latency) = latency.parse() else {
+    let Ok(latency) = latency.parse::<u32>() else {
         let why = format!("expected --latency in milliseconds, such as 100, not `{latency}`");
         return Err(io::Error::other(why));
     };
-    if !TOPOLOGIES.contains(&&**topology) {
-        let known = TOPOLOGIES.join(", ");
-        let why = format!("expected --topology to be one of {known}, not `{topology}`");
-        return Err(io::Error::other(why));
+    for (flag, value, known) in [
+        ("topology", topology, &TOPOLOGIES[..]),
+        ("latency-dist", distribution, &DISTRIBUTIONS),
+    ] {
+        if !known.contains(&&**value) {
+            let why = format!(
+                "expected --{flag} to be one of {}, not `{value}`",
+                known.join(", ")
+            );
+            return Err(io::Error::other(why));
+        }
     }
-    let peers = peers.split(',').filter_map(|it| it.split_once('='));
-    let peers: Vec<(&str, &str)> = peers.collect();
+    let mut peers: Vec<(&str, &str)> = peers
+        .split(',')
+        .filter_map(|it| it.split_once('='))
+        .collect();
+    // The harness counts from 1. If its last node is called n0, all others keep their names.
+    let mut name = name.as_str();
+    if first == "n0"
+        && let Some((last, address)) = peers.pop()
+    {
+        peers.insert(0, (first, address));
+        name = if name == last { first } else { name };
+    }
     let copy = create_input_log()?;
     let mut child = Command::new(&program[0])
         .args(&program[1..])
@@ -101,42 +106,106 @@ pub fn run(arguments: &[String]) -> io::Result<bool> {
             eprintln!("cannot start {}: {why}", program[0]);
             std::process::exit(1)
         });
-    let (input, output) = (child.stdin.take(), child.stdout.take());
-    let others = peers.iter().filter(|(peer, _)| peer != name);
+    let (stdin, stdout) = child
+        .stdin
+        .take()
+        .zip(child.stdout.take())
+        .expect("both are piped");
+    let ((input, lines), (network, in_flight), (end, ended)) = (channel(), channel(), channel());
+    let others = peers.iter().filter(|(peer, _)| *peer != name);
     let node = Arc::new(NodeBridge {
-        name: name.clone(),
+        name: name.to_owned(),
         peers: others
             .map(|(peer, address)| (peer.to_string(), spawn_link(address)))
             .collect(),
-        clients: Mutex::default(),
-        program: Mutex::new((input.expect("it is piped"), copy)),
-        latency: Duration::from_millis(latency),
-        requests: Mutex::default(),
+        driver: Mutex::default(),
+        input,
+        network,
+        end,
     });
-    let (reply_to, replies) = channel();
-    let reading = Arc::clone(&node);
-    let output = BufReader::new(output.expect("it is piped"));
-    thread::spawn(move || {
-        let why = reading.route_output(output, &reply_to);
-        exit_with(&mut child, why)
-    });
-    let listener = TcpListener::bind((address.as_str(), PORT))?;
-    let accepting = Arc::clone(&node);
-    let accepting = thread::spawn(move || accept(&accepting, &listener));
-    node.await_services();
     let names: Vec<&str> = peers.iter().map(|(peer, _)| *peer).collect();
-    let init = json!({ "type": "init", "node_id": name, "node_ids": names });
-    node.call(init, "init_ok", &replies)?;
+    let init = json!({ "type": "init", "node_id": name, "node_ids": names, "msg_id": 1 });
+    // It waits in the queue, so nothing can overtake it.
+    node.deliver(name, Message::new(HARNESS, name, init).line());
+    let (reply_to, replies) = channel();
+    let listener = TcpListener::bind((address.as_str(), PORT))?;
+    let mut draw = latencies(latency, distribution, address);
+    let [reading, accepting, delaying] = [(); 3].map(|()| Arc::clone(&node));
+    thread::spawn(move || {
+        reading
+            .end
+            .send(reading.route_output(BufReader::new(stdout), &reply_to))
+    });
+    thread::spawn(move || exit_with(&mut child, ended.recv().unwrap_or(Ok(()))));
+    thread::spawn(move || delaying.delay(&in_flight, &mut draw));
+    let accepting = thread::spawn(move || accept(&accepting, &listener));
+    // A program may ask a service or a peer as soon as it knows its name.
+    let began = Instant::now();
+    while lock(&node.driver).is_none() && began.elapsed() < INIT_TIMEOUT / 2 {
+        thread::sleep(Duration::from_millis(10));
+    }
+    thread::spawn(move || write_input(lines, stdin, copy));
+    expect_reply("init", &replies);
     if workload == "broadcast" {
-        let topology = json!({ "type": "topology", "topology": topology_of(topology, &names) });
-        node.call(topology, "topology_ok", &replies)?;
+        let body =
+            json!({ "type": "topology", "topology": topology_of(topology, &names), "msg_id": 2 });
+        node.deliver(name, Message::new(HARNESS, name, body).line());
+        expect_reply("topology", &replies);
     }
     eprintln!("{READY}");
-    let accepted = accepting.join();
-    accepted.map_or_else(
-        |_| Err(io::Error::other("a thread panicked")),
-        |()| Ok(true),
-    )
+    accepting
+        .join()
+        .map_err(|_| io::Error::other("a thread panicked"))?;
+    Ok(true)
+}
+
+const DISTRIBUTIONS: [&str; 3] = ["constant", "uniform", "exponential"];
+
+/// Draws latencies with this mean, as `maelstrom.net/latency-dist` does.
+fn latencies(mean: u32, distribution: &str, seed: &str) -> impl FnMut() -> Duration + use<> {
+    let mut random = ChaCha8Rng::seed_from_u64(seed.bytes().map(u64::from).sum());
+    let factor: fn(f64) -> f64 = match distribution {
+        "uniform" => |share| 2.0 * share,
+        "exponential" => |share| -(1.0 - share).ln(),
+        _ => |_| 1.0,
+    };
+    move || Duration::from_millis(mean.into()).mul_f64(factor(random.random()).abs())
+}
+
+/// Gives the program its messages, each with an `id` as in Maelstrom, and keeps a copy.
+fn write_input(lines: Receiver<String>, mut program: ChildStdin, mut copy: File) -> io::Result<()> {
+    for (id, line) in lines.into_iter().enumerate() {
+        let has_id =
+            line.contains("\"id\"") && line.parse::<Json>().is_ok_and(|it| it.get("id").is_some());
+        let line = if has_id {
+            line
+        } else {
+            line.replacen('{', &format!("{{\"id\":{id},"), 1)
+        };
+        copy.write_all(line.as_bytes())?;
+        program.write_all(line.as_bytes())?;
+    }
+    Ok(())
+}
+
+/// Ends this process unless the program answers a request of the harness in time.
+fn expect_reply(request: &str, replies: &Receiver<Message>) {
+    let got = match replies.recv_timeout(INIT_TIMEOUT) {
+        Ok(reply) if reply.body.get("type") == Some(&json!(format!("{request}_ok"))) => return,
+        Ok(reply) => reply.line().trim_end().to_owned(),
+        // The program has ended, and another thread says how.
+        Err(RecvTimeoutError::Disconnected) => loop {
+            thread::park()
+        },
+        Err(_) => format!(
+            "nothing for {} s; does it flush its standard output?",
+            INIT_TIMEOUT.as_secs()
+        ),
+    };
+    eprintln!(
+        "expected an answer to `{request}`, a message of type {request}_ok to {HARNESS}, and got {got}"
+    );
+    std::process::exit(1);
 }
 
 /// The file for the copy. Each start of the node has its own.
@@ -189,51 +258,15 @@ fn exit_with(child: &mut Child, why: io::Result<()>) -> ! {
 }
 
 impl NodeBridge {
-    /// A program may ask a service as soon as it knows its name.
-    fn await_services(&self) {
-        let began = Instant::now();
-        let is_there = || {
-            let clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
-            clients.contains_key(NAMES[0])
-        };
-        while !is_there() && began.elapsed() < INIT_TIMEOUT / 2 {
-            thread::sleep(Duration::from_millis(10));
-        }
-    }
-
-    /// Sends the program a request that it must answer before anything else happens.
-    fn call(&self, mut body: Json, expected: &str, replies: &Receiver<Message>) -> io::Result<()> {
-        body["msg_id"] = json!(1);
-        self.write_input(&Message::new(HARNESS, &self.name, body).line())?;
-        let reply = replies.recv_timeout(INIT_TIMEOUT);
-        let kind = reply.as_ref().ok().and_then(|reply| reply.body.get("type"));
-        if kind.and_then(Json::as_str) == Some(expected) {
-            return Ok(());
-        }
-        let got = reply.map_or_else(
-            |_| {
-                let seconds = INIT_TIMEOUT.as_secs();
-                format!("nothing for {seconds} s; does it flush its standard output?")
-            },
-            |reply| reply.line().trim_end().to_owned(),
-        );
-        let kind = expected.trim_end_matches("_ok");
-        eprintln!(
-            "expected an answer to `{kind}`, a message of type {expected} to {HARNESS}, and got {got}"
-        );
-        std::process::exit(1);
-    }
-
-    fn write_input(&self, line: &str) -> io::Result<()> {
-        let mut program = self.program.lock().unwrap_or_else(PoisonError::into_inner);
-        program.1.write_all(line.as_bytes())?;
-        program.0.write_all(line.as_bytes())
-    }
-
-    /// Passes on what the program says.
+    /// Passes on what the program says, as it is written.
     fn route_output(&self, output: impl BufRead, reply_to: &Sender<Message>) -> io::Result<()> {
-        for (place, line) in output.lines().enumerate() {
+        for (number, line) in (1..).zip(output.lines()) {
             let line = line?;
+            let refuse = |expected: String| {
+                Err(io::Error::other(format!(
+                    "line {number} of its standard output: expected {expected}"
+                )))
+            };
             let message: Message = match serde_json::from_str(&line) {
                 Ok(message) => message,
                 // Maelstrom ignores messages without a sender: a node may not know its name yet.
@@ -241,129 +274,113 @@ impl NodeBridge {
                     continue;
                 }
                 Err(error) => {
-                    let place = place + 1;
-                    return Err(io::Error::other(format!(
-                        "line {place} of its standard output: expected a message such as \
-                         {{\"src\":\"{}\",\"dest\":\"c1\",\"body\":{{\"type\":\"echo_ok\"}}}}, not \
-                         `{line}` ({error}); write log messages to standard error",
+                    return refuse(format!(
+                        "a message such as {{\"src\":\"{}\",\"dest\":\"c1\",\"body\":{{\"type\":\"echo_ok\"}}}}, \
+                         not `{line}` ({error}); write log messages to standard error",
                         self.name
-                    )));
+                    ));
                 }
             };
-            let line = message.line();
-            if let Err(expected) = self.check_reply(&message) {
-                let (place, line) = (place + 1, line.trim_end());
-                return Err(io::Error::other(format!(
-                    "line {place} of its standard output: expected {expected}, not `{line}`"
-                )));
-            }
-            match (&*message.dest, self.peers.get(&message.dest)) {
-                (HARNESS, _) => drop(reply_to.send(message)),
-                (_, Some(peer)) => {
-                    // A queue that is full loses the message, like a network.
-                    let _ = peer.try_send((Instant::now() + self.latency, line));
+            match &*message.dest {
+                HARNESS => drop(reply_to.send(message)),
+                dest if is_client(dest) => self.deliver(dest, line + "\n"),
+                dest if dest == self.name
+                    || NAMES.contains(&dest)
+                    || self.peers.contains_key(dest) =>
+                {
+                    let _ = self.network.send((message.dest, line + "\n"));
                 }
-                (dest, None) if dest == self.name => self.write_input(&line)?,
-                (dest, None) => {
-                    let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
-                    match clients.get_mut(dest) {
-                        Some(client) => drop(client.write_all(line.as_bytes())),
-                        None => eprintln!("a message to nobody: there is no {dest}: {line}"),
-                    }
+                _ => {
+                    let mut known: Vec<&str> = self.peers.keys().map(String::as_str).collect();
+                    known.sort_unstable();
+                    known.extend(NAMES);
+                    return refuse(format!(
+                        "`dest` to be a client, or one of {}, not `{line}`",
+                        known.join(", ")
+                    ));
                 }
             }
         }
         Ok(())
     }
 
-    /// Whether a message has a receiver, and answers what this receiver has asked.
-    fn check_reply(&self, message: &Message) -> Result<(), String> {
-        let (dest, body) = (&*message.dest, &message.body);
-        if [HARNESS, &self.name].contains(&dest)
-            || NAMES.contains(&dest)
-            || self.peers.contains_key(dest)
-        {
-            return Ok(());
-        }
-        let mut requests = self.requests.lock().unwrap_or_else(PoisonError::into_inner);
-        let Some(ClientRequests { last, open }) = requests.get_mut(dest) else {
-            let known = self.peers.keys().map(String::as_str).chain(NAMES);
-            let known: Vec<&str> = known.collect();
-            return Err(format!(
-                "`dest` to be a client, or one of {}",
-                known.join(", ")
-            ));
-        };
-        let number = body.get("in_reply_to").and_then(Json::as_u64);
-        let number = number.filter(|number| (1..=*last).contains(number));
-        let number = number.ok_or("`in_reply_to` to be the msg_id of a request of this client")?;
-        // A request may be answered twice.
-        let Some(request) = open.remove(&number) else {
-            return Ok(());
-        };
-        let ok = format!("{request}_ok");
-        let lacks = |field: &str| body.get(field).is_none_or(Json::is_null);
-        let mut results = RESULT_FIELDS.iter();
-        match body.get("type").and_then(Json::as_str) {
-            Some("error") => Ok(()),
-            kind if kind != Some(&*ok) => Err(format!("a reply of type {ok}, or an error")),
-            _ => match results.find(|(its, field)| *its == request && lacks(field)) {
-                Some((_, field)) => Err(format!("`{field}` in a reply of type {ok}")),
-                None => Ok(()),
-            },
+    /// Delivers each line when its latency is over.
+    fn delay(&self, lines: &Receiver<(String, String)>, latency: &mut impl FnMut() -> Duration) {
+        let mut waiting = BTreeMap::<(Instant, u64), (String, String)>::new();
+        for number in 0.. {
+            let due = waiting.first_key_value().map(|((due, _), _)| *due);
+            let wait = due.map_or(Duration::MAX, |due| {
+                due.saturating_duration_since(Instant::now())
+            });
+            let next = lines.recv_timeout(wait).ok();
+            waiting.extend(next.map(|line| ((Instant::now() + latency(), number), line)));
+            while let Some(first) = waiting
+                .first_entry()
+                .filter(|it| it.key().0 <= Instant::now())
+            {
+                let (dest, line) = first.remove();
+                self.deliver(&dest, line);
+            }
         }
     }
 
-    /// Passes on what a peer, a client or a service says.
+    fn deliver(&self, dest: &str, line: String) {
+        match self.peers.get(dest) {
+            // A queue that is full loses the message, like a network.
+            Some(peer) => drop(peer.try_send(line)),
+            None if dest == self.name => drop(self.input.send(line)),
+            None => drop(
+                lock(&self.driver)
+                    .as_mut()
+                    .map(|to| to.write_all(line.as_bytes())),
+            ),
+        }
+    }
+
+    /// Passes on what a peer or the driver says.
     fn serve(&self, stream: TcpStream) -> io::Result<()> {
         stream.set_nodelay(true)?;
-        let back = stream.try_clone()?;
-        let mut known = None;
-        for line in BufReader::new(stream).lines() {
-            let mut message: Message = serde_json::from_str(&line?)?;
-            if !self.peers.contains_key(&message.src) && known.as_ref() != Some(&message.src) {
-                let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
-                if message.src == services::ALL {
-                    for name in NAMES {
-                        clients.insert(name.to_owned(), back.try_clone()?);
-                    }
-                    continue;
+        for line in BufReader::new(&stream).lines() {
+            let line = line? + "\n";
+            let mut message: Message = serde_json::from_str(&line)?;
+            match (
+                &*message.src,
+                message.body.get("text").and_then(Json::as_str),
+            ) {
+                (DRIVER, None) => *lock(&self.driver) = Some(stream.try_clone()?),
+                (DRIVER, Some(why)) => drop(self.end.send(Err(io::Error::other(why)))),
+                (src, _) if NAMES.contains(&src) => {
+                    drop(self.network.send((self.name.clone(), line)))
                 }
-                clients.insert(message.src.clone(), back.try_clone()?);
-                known = (!NAMES.contains(&&*message.src)).then(|| message.src.clone());
+                // Clients do not know the names of nodes.
+                _ if message.dest.is_empty() => {
+                    message.dest.clone_from(&self.name);
+                    self.deliver(&self.name, message.line());
+                }
+                _ => self.deliver(&self.name, line),
             }
-            if let (Some(client), Some(number)) = (&known, message.body.get("msg_id")) {
-                let mut requests = self.requests.lock().unwrap_or_else(PoisonError::into_inner);
-                let ClientRequests { last, open } = requests.entry(client.clone()).or_default();
-                *last = number.as_u64().unwrap_or_default();
-                let kind = message.body.get("type").and_then(Json::as_str);
-                open.insert(*last, kind.unwrap_or_default().to_owned());
-            }
-            message.dest.clone_from(&self.name);
-            self.write_input(&message.line())?;
         }
-        let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
-        known.map(|name| clients.remove(&name));
         Ok(())
     }
 }
 
+fn is_client(name: &str) -> bool {
+    name.strip_prefix('c')
+        .is_some_and(|number| number.parse::<u64>().is_ok())
+}
+
 /// Sends messages to a peer. One that cannot be sent is lost.
-fn spawn_link(address: &str) -> SyncSender<TimedLine> {
-    let (send, due) = sync_channel::<TimedLine>(WAITING_MAX);
+fn spawn_link(address: &str) -> SyncSender<String> {
+    let (send, lines) = sync_channel::<String>(WAITING_MAX);
     let address = format!("{address}:{PORT}").parse::<SocketAddr>();
     thread::spawn(move || {
         let mut stream: Option<TcpStream> = None;
-        for (at, line) in due {
-            thread::sleep(at.saturating_duration_since(Instant::now()));
+        for line in lines {
             if let (None, Ok(address)) = (&stream, &address) {
                 stream = TcpStream::connect_timeout(address, DIAL_TIMEOUT).ok();
                 stream.as_ref().map(|stream| stream.set_nodelay(true));
             }
-            let sent = stream.as_mut().map(|to| to.write_all(line.as_bytes()));
-            if sent.is_some_and(|sent| sent.is_err()) {
-                stream = None;
-            }
+            stream.take_if(|to| to.write_all(line.as_bytes()).is_err());
         }
     });
     send
@@ -379,9 +396,9 @@ fn topology_of(topology: &str, names: &[&str]) -> Json {
         let parent = |children: usize| high > 0 && (high - 1) / children == low;
         match topology {
             "line" => low + 1 == high,
-            "tree2" => parent(2),
+            "tree" | "tree2" => parent(2),
             "tree3" => parent(3),
-            "tree4" | "tree" => parent(4),
+            "tree4" => parent(4),
             "total" => true,
             _ => low + width == high || low + 1 == high && high % width != 0,
         }
@@ -406,6 +423,7 @@ mod tests {
         assert_eq!(of("grid", "n1"), json!(["n2", "n4"]));
         assert_eq!(of("grid", "n3"), json!(["n2"]));
         assert_eq!(of("tree2", "n2"), json!(["n1", "n4", "n5"]));
+        assert_eq!(of("tree", "n1"), json!(["n2", "n3"]));
         assert_eq!(of("tree4", "n1"), json!(["n2", "n3", "n4", "n5"]));
         assert_eq!(of("total", "n5"), json!(["n1", "n2", "n3", "n4"]));
     }

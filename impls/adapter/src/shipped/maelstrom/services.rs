@@ -1,26 +1,14 @@
 //! The services of Maelstrom: stores that every node can ask, and that never fail.
-//!
-//! They run in the driver, which connects to every node. So faults between nodes do not reach them.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
-use std::io::{BufRead, BufReader, Write};
-use std::net::TcpStream;
-use std::sync::{Arc, Mutex, PoisonError};
-use std::thread;
-use std::time::Duration;
 
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
 use serde_json::{Value as Json, json};
 
-use super::{Message, PORT};
-use crate::shipped::{connect, host_port};
+use super::Message;
 
 pub(super) const NAMES: [&str; 4] = ["lin-kv", "seq-kv", "lww-kv", "lin-tso"];
-
-/// The sender of the line with which services introduce themselves to a node.
-pub(super) const ALL: &str = "services";
-
-/// How long to wait before connecting again to a node that is down.
-const REDIAL: Duration = Duration::from_millis(100);
 
 const COPIES: usize = 2;
 
@@ -30,50 +18,17 @@ const STATES: usize = 32;
 type KvState = BTreeMap<String, Json>;
 
 #[derive(Default)]
-struct KvServices {
+pub(super) struct KvServices {
     linear: KvState,
     /// The last states of `seq-kv`, the number of all changes, and the latest that each node has seen.
     states: VecDeque<KvState>,
     changes: usize,
     seen: HashMap<String, usize>,
-    /// Each copy has the time of every value.
+    /// Each copy of `lww-kv` has its own Lamport clock, and the time of every value.
+    clocks: [u64; COPIES],
     copies: [BTreeMap<String, (u64, Json)>; COPIES],
     time: u64,
     draws: u64,
-}
-
-/// Serves every node for as long as the driver runs.
-pub fn serve(nodes: &BTreeMap<String, String>) {
-    let services = Arc::new(Mutex::new(KvServices {
-        states: VecDeque::from([KvState::new()]),
-        ..KvServices::default()
-    }));
-    for address in nodes.values() {
-        let (at, services) = (host_port(address, PORT), Arc::clone(&services));
-        thread::spawn(move || {
-            loop {
-                if let Ok(stream) = connect(&at) {
-                    // The node went down, and may return.
-                    let _ = answer(stream, &services);
-                }
-                thread::sleep(REDIAL);
-            }
-        });
-    }
-}
-
-fn answer(mut stream: TcpStream, services: &Mutex<KvServices>) -> std::io::Result<()> {
-    stream.set_read_timeout(None)?;
-    stream.write_all(Message::new(ALL, "", json!({})).line().as_bytes())?;
-    for line in BufReader::new(stream.try_clone()?).lines() {
-        let request: Message = serde_json::from_str(&line?)?;
-        let mut services = services.lock().unwrap_or_else(PoisonError::into_inner);
-        let answer = services.answer(&request);
-        let answer = answer
-            .unwrap_or_else(|(code, text)| json!({ "type": "error", "code": code, "text": text }));
-        stream.write_all(request.reply(answer).line().as_bytes())?;
-    }
-    Ok(())
 }
 
 /// Maelstrom's error code, and its text.
@@ -82,7 +37,19 @@ type KvError = (u32, &'static str);
 type KvResult = Result<Json, KvError>;
 
 impl KvServices {
-    fn answer(&mut self, request: &Message) -> KvResult {
+    pub(super) fn new() -> Self {
+        KvServices {
+            states: VecDeque::from([KvState::new()]),
+            ..KvServices::default()
+        }
+    }
+
+    pub(super) fn answer(&mut self, request: &Message) -> Json {
+        let error = |(code, text)| json!({ "type": "error", "code": code, "text": text });
+        self.perform(request).unwrap_or_else(error)
+    }
+
+    fn perform(&mut self, request: &Message) -> KvResult {
         match &*request.dest {
             "lin-tso" => {
                 self.time += 1;
@@ -102,7 +69,7 @@ impl KvServices {
     /// A number below this one, which looks random to the nodes.
     fn draw(&mut self, below: usize) -> usize {
         self.draws += 1;
-        (self.draws.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 33) as usize % below
+        ChaCha8Rng::seed_from_u64(self.draws).random_range(0..below)
     }
 
     /// A request that changes nothing may meet an old state, but none older than what the node has
@@ -136,10 +103,11 @@ impl KvServices {
         answer.map(|(answer, _)| answer)
     }
 
-    /// One copy answers. Copies exchange values now and then, and the latest write of a key wins.
+    /// One copy answers. Copies exchange values now and then, and the write with the higher
+    /// time wins, which need not be the later one.
     fn last_write_wins(&mut self, request: &Message) -> KvResult {
-        self.time += 1;
         let [one, other, at] = [(); 3].map(|()| self.draw(COPIES));
+        self.clocks[one] = self.clocks[one].max(self.clocks[other]);
         for (key, value) in self.copies[other].clone() {
             let known = self.copies[one].entry(key).or_insert_with(|| value.clone());
             if known.0 < value.0 {
@@ -148,7 +116,8 @@ impl KvServices {
         }
         let (copy, key) = (&mut self.copies[at], key_of(request));
         let (answer, value) = apply(copy.get(&key).map(|(_, value)| value), request)?;
-        copy.extend(value.map(|value| (key, (self.time, value))));
+        self.clocks[at] += u64::from(value.is_some());
+        copy.extend(value.map(|value| (key, (self.clocks[at], value))));
         Ok(answer)
     }
 }
@@ -168,7 +137,7 @@ fn apply(now: Option<&Json>, request: &Message) -> Result<(Json, Option<Json>), 
         },
         "write" => Ok((json!({ "type": "write_ok" }), Some(field("value")))),
         "cas" => {
-            let creates = field("create_if_not_exists") == true;
+            let creates = field("create_if_not_exists") == true && request.dest != "lww-kv";
             match now {
                 None if !creates => Err((20, "key does not exist")),
                 Some(now) if *now != field("from") => Err((22, "the current value is not `from`")),
@@ -185,11 +154,8 @@ mod tests {
 
     #[test]
     fn a_node_never_sees_the_sequential_store_go_back() {
-        let mut services = KvServices {
-            states: VecDeque::from([KvState::new()]),
-            ..KvServices::default()
-        };
-        let mut ask = |node: &str, body| services.answer(&Message::new(node, "seq-kv", body));
+        let mut services = KvServices::new();
+        let mut ask = |node: &str, body| services.perform(&Message::new(node, "seq-kv", body));
         let (mut last, mut was_old) = (0, false);
         for value in 1..200 {
             ask("n1", json!({ "type": "write", "key": 0, "value": value })).unwrap();
@@ -202,5 +168,19 @@ mod tests {
         assert!(was_old);
         let own = ask("n1", json!({ "type": "read", "key": 0 })).unwrap();
         assert_eq!(own["value"], 199);
+    }
+
+    #[test]
+    fn the_later_of_two_writes_loses_now_and_then() {
+        let mut services = KvServices::new();
+        let mut ask = |body| services.answer(&Message::new("n1", "lww-kv", body));
+        let loses = |key: &u32| {
+            ask(json!({ "type": "write", "key": key, "value": 1 }));
+            ask(json!({ "type": "write", "key": key, "value": 2 }));
+            let reads = (0..12).map(|_| ask(json!({ "type": "read", "key": key })));
+            reads.reduce(|_, last| last).unwrap()["value"] == 1
+        };
+        let lost = (0..300).filter(loses).count();
+        assert!((20..100).contains(&lost), "{lost}");
     }
 }
