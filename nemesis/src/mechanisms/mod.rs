@@ -32,6 +32,8 @@ pub mod ports;
 pub mod process;
 #[cfg(target_os = "linux")]
 pub mod switch;
+#[cfg(unix)]
+mod worker;
 
 #[cfg(unix)]
 pub use control::{Network, Processes};

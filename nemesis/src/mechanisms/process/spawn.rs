@@ -8,7 +8,6 @@ use std::io::{self, Write};
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, mpsc};
-use std::thread::{self, JoinHandle};
 
 use nix::unistd::getpid;
 use tokio::sync::oneshot;
@@ -20,6 +19,7 @@ use super::inspect::ProcessTree;
 use super::mark;
 use super::sandbox::{ENDS_WITH_PARENT, Sandbox};
 use super::{NodeCommand, NodeSetup};
+use crate::mechanisms::worker::Worker;
 
 pub(super) struct SpawnedNode {
     pub child: Child,
@@ -34,10 +34,7 @@ struct SpawnJob {
 }
 
 #[derive(Debug)]
-pub(super) struct Spawner {
-    requests: Option<mpsc::Sender<SpawnJob>>,
-    thread: Option<JoinHandle<()>>,
-}
+pub(super) struct Spawner(Worker<mpsc::Sender<SpawnJob>>);
 
 impl Spawner {
     pub fn new(guardian: Option<Arc<Guardian>>, mark_prefix: String) -> io::Result<Self> {
@@ -53,19 +50,13 @@ impl Spawner {
                 }
             }
         };
-        let thread = thread::Builder::new()
-            .name("spawn-nodes".to_owned())
-            .spawn(serve)?;
-        Ok(Spawner {
-            requests: Some(requests),
-            thread: Some(thread),
-        })
+        Worker::start("spawn-nodes", requests, serve).map(Spawner)
     }
 
     pub async fn spawn(&self, command: NodeCommand, setup: NodeSetup) -> io::Result<SpawnedNode> {
         let ended = || io::Error::other("the thread that starts nodes has ended");
         let (answer, answered) = oneshot::channel();
-        let requests = self.requests.as_ref().ok_or_else(ended)?;
+        let requests = self.0.input.as_ref().ok_or_else(ended)?;
         requests
             .send(SpawnJob {
                 command,
@@ -74,15 +65,6 @@ impl Spawner {
             })
             .map_err(|_| ended())?;
         answered.await.map_err(|_| ended())?
-    }
-}
-
-impl Drop for Spawner {
-    fn drop(&mut self) {
-        self.requests = None;
-        if let Some(thread) = self.thread.take() {
-            let _ = thread.join();
-        }
     }
 }
 

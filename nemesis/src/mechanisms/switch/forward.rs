@@ -1,12 +1,11 @@
 //! The thread that forwards packets.
 
 use std::cmp::Reverse;
+use std::collections::binary_heap::PeekMut;
 use std::collections::{BTreeMap, BinaryHeap};
-use std::io;
 use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::thread::{self, JoinHandle};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use nix::poll::{PollFd, PollFlags, ppoll};
@@ -35,12 +34,6 @@ pub(super) struct FabricState {
     pub probes: BTreeMap<u64, Probe>,
 }
 
-/// The thread that forwards packets. It ends when this is dropped.
-pub(super) struct Forwarder {
-    stop: Option<UnixStream>,
-    thread: Option<JoinHandle<()>>,
-}
-
 struct DelayQueue {
     rng: ChaCha8Rng,
     waiting: BinaryHeap<DelayedPacket>,
@@ -49,28 +42,6 @@ struct DelayQueue {
 
 /// A delayed packet: its time, an order for equal times, its link and its bytes.
 type DelayedPacket = Reverse<(Instant, u64, Link, Vec<u8>)>;
-
-impl Forwarder {
-    pub fn start(fabric: Arc<SwitchFabric>) -> io::Result<Forwarder> {
-        let (stop, stopped) = UnixStream::pair()?;
-        let thread = thread::Builder::new()
-            .name("switch".to_owned())
-            .spawn(move || fabric.forward(&stopped))?;
-        Ok(Forwarder {
-            stop: Some(stop),
-            thread: Some(thread),
-        })
-    }
-}
-
-impl Drop for Forwarder {
-    fn drop(&mut self) {
-        self.stop = None;
-        if let Some(thread) = self.thread.take() {
-            let _ = thread.join();
-        }
-    }
-}
 
 impl SwitchFabric {
     pub fn new(ports: BTreeMap<Node, Port>) -> SwitchFabric {
@@ -108,7 +79,8 @@ impl SwitchFabric {
         self.ports.keys().for_each(|node| self.pass_segments(*node));
     }
 
-    fn forward(&self, stopped: &UnixStream) {
+    /// Forwards packets until the other end of `stopped` is closed.
+    pub fn forward(&self, stopped: &UnixStream) {
         let mut buffer = vec![0; HEADER + 65_536];
         let waits = |file| PollFd::new(file, PollFlags::POLLIN);
         let ports = self.ports.values().map(|port| waits(port.data.as_fd()));
@@ -185,11 +157,10 @@ impl SwitchFabric {
 
     /// Delivers packets whose delay is over, unless the link was cut in the meantime.
     fn deliver_due(&self, queue: &mut DelayQueue) {
-        let is_due = |waits: &DelayedPacket| waits.0.0 <= Instant::now();
-        while queue.waiting.peek().is_some_and(is_due) {
-            let Some(Reverse((_, _, link, packet))) = queue.waiting.pop() else {
-                return;
-            };
+        while let Some(next) = queue.waiting.peek_mut()
+            && next.0.0 <= Instant::now()
+        {
+            let Reverse((_, _, link, packet)) = PeekMut::pop(next);
             if let Ok(None) = self.with_rules(link, |rules| rules.cuts.strongest()) {
                 self.write(link.to, &packet);
             }

@@ -32,6 +32,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, UdpSocket};
 use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
@@ -41,6 +42,7 @@ use nix::sched::{CloneFlags, unshare};
 use tokio::time::{Instant, sleep};
 
 use crate::mechanisms::links::{Counters, DrainResult, Link, LinkError, Probe};
+use crate::mechanisms::worker::Worker;
 use crate::mechanisms::{BoxFuture, Network};
 use crate::vocabulary::{Cut, FaultKind, Node, Strength};
 
@@ -50,7 +52,7 @@ mod packet;
 mod rules;
 
 use device::{Kind, Port};
-use forward::{Forwarder, SwitchFabric};
+use forward::SwitchFabric;
 
 const HARNESS: Node = 254;
 
@@ -60,7 +62,7 @@ const PROBE_PORT: u16 = 9;
 /// The network of one cluster. It is removed when this is dropped.
 pub struct Switch {
     fabric: Arc<SwitchFabric>,
-    _forwarder: Forwarder,
+    _forwarder: Worker<UnixStream>,
     probes_sent: AtomicU64,
     network: u16,
     netns: BTreeMap<Node, NodeNetns>,
@@ -117,8 +119,10 @@ impl Switch {
             netns.insert(*node, room);
         }
         let fabric = Arc::new(SwitchFabric::new(ports));
+        let (stop, stopped) = UnixStream::pair()?;
+        let shared = Arc::clone(&fabric);
         Ok(Switch {
-            _forwarder: Forwarder::start(Arc::clone(&fabric))?,
+            _forwarder: Worker::start("switch", stop, move || shared.forward(&stopped))?,
             fabric,
             probes_sent: AtomicU64::new(0),
             network,
