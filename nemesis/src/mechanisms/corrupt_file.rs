@@ -106,8 +106,7 @@ pub(crate) fn damage(
     let (undo, done) = apply_damage(of, file, how, &mut rng)
         .map_err(|error| format!("{name} could not be damaged: {error}"))?;
     let file = file.clone();
-    let damaged = DamagedFile { file, undo };
-    Ok((damaged, format!("{name} {done}")))
+    Ok((DamagedFile { file, undo }, format!("{name} {done}")))
 }
 
 fn apply_damage(

@@ -6,8 +6,7 @@
 //! On Linux, all these addresses work. On macOS, each must be added first. So there is only one
 //! cluster, and [`lacking`] returns the command that adds its addresses.
 
-use std::collections::hash_map::RandomState;
-use std::hash::{BuildHasher, Hasher};
+use std::hash::{BuildHasher, Hasher, RandomState};
 use std::io;
 use std::net::{Ipv4Addr, TcpListener};
 use std::sync::LazyLock;

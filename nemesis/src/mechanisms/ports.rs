@@ -4,9 +4,8 @@
 //! connection. These ports are outside the kernel's range for outgoing connections, and stay
 //! claimed until the lease is dropped.
 
-use std::collections::hash_map::RandomState;
 use std::fs;
-use std::hash::{BuildHasher, Hasher};
+use std::hash::{BuildHasher, Hasher, RandomState};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 

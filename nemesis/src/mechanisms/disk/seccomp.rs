@@ -199,7 +199,8 @@ fn build_filter(asks: DiskCall) -> Vec<sock_filter> {
     };
     let load = |at: u32| step(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, at, 0, 0);
     let end = |action: u32| step(libc::BPF_RET | libc::BPF_K, action, 0, 0);
-    let is = |k: u32, jt, jf| step(libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K, k, jt, jf);
+    let jump = |test: u32, k: u32, jt, jf| step(libc::BPF_JMP | test | libc::BPF_K, k, jt, jf);
+    let is = |k: u32, jt, jf| jump(libc::BPF_JEQ, k, jt, jf);
     let (ask, pass) = (libc::SECCOMP_RET_USER_NOTIF, libc::SECCOMP_RET_ALLOW);
     // Offsets in `seccomp_data`.
     const NUMBER: u32 = 0;
@@ -214,12 +215,7 @@ fn build_filter(asks: DiskCall) -> Vec<sock_filter> {
             Some((argument, bits)) => steps.extend([
                 is(number as u32, 0, 4),
                 load(ARGUMENTS + 8 * argument),
-                step(
-                    libc::BPF_JMP | libc::BPF_JSET | libc::BPF_K,
-                    bits as u32,
-                    0,
-                    1,
-                ),
+                jump(libc::BPF_JSET, bits as u32, 0, 1),
                 end(ask),
                 end(pass),
             ]),

@@ -71,8 +71,7 @@ impl MessageLog {
             Err(_) => serde_json::Value::from(text.trim_end()).to_string(),
         };
         let (from, to, sent) = (link.from, link.to, ms(queued.sent));
-        let is_copy = queued.is_copy;
-        let copy = if is_copy { "\"copy\":true," } else { "" };
+        let copy = if queued.is_copy { "\"copy\":true," } else { "" };
         let line = format!(
             "{{\"from\":\"n{from}\",\"to\":\"n{to}\",\"sent\":{sent:.3},\"arrived\":{arrived},{copy}\"message\":{message}}}\n"
         );

@@ -203,11 +203,10 @@ impl Links {
     /// Starts a proxy for every ordered pair of `nodes`, each given with its address for peers.
     /// Must be called within a tokio runtime.
     pub fn open(nodes: &BTreeMap<Node, SocketAddr>) -> BoxFuture<'_, Result<Self, LinkError>> {
-        let anywhere = (Ipv4Addr::LOCALHOST, 0).into();
         let all: Vec<Node> = nodes.keys().copied().collect();
         let routes = Link::among(&all).map(|link| ProxyRoute {
             link,
-            listen: anywhere,
+            listen: (Ipv4Addr::LOCALHOST, 0).into(),
             target: nodes[&link.to],
         });
         Self::along(routes.collect())

@@ -67,15 +67,12 @@ async fn relay(mut client: TcpStream, from: SocketAddr, target: SocketAddr, gate
         ended = connect_and_pump(&mut client, &mut server, target, &gate) => ended,
     };
     if ended.is_err() {
-        reset(&client);
-        server.iter().for_each(reset);
+        for stream in [&client].into_iter().chain(&server) {
+            // Dropping the stream now resets the connection. If this fails, the peer sees an
+            // orderly end, and nothing more can be done.
+            let _ = stream.set_zero_linger();
+        }
     }
-}
-
-/// Makes dropping the stream reset the connection.
-fn reset(stream: &TcpStream) {
-    // If this fails, the peer sees an orderly end, and nothing more can be done.
-    let _ = stream.set_zero_linger();
 }
 
 async fn connect_and_pump(
@@ -133,7 +130,7 @@ async fn pump(
     gate: &LinkGate,
 ) -> io::Result<()> {
     loop {
-        if buffer.is_empty() && !buffer.read(&mut from).await? {
+        if buffer.filled().is_empty() && !buffer.read(&mut from).await? {
             break;
         }
         match gate.pass(|| to.try_write(buffer.filled())) {
@@ -171,10 +168,6 @@ impl PumpBuffer {
             end: 0,
             ledger: HeldBytes::new(gate),
         }
-    }
-
-    fn is_empty(&self) -> bool {
-        self.start == self.end
     }
 
     fn filled(&self) -> &[u8] {

@@ -98,9 +98,8 @@ pub fn probe() -> Result<Kind, NetnsError> {
     let mut text = String::new();
     let read = fs::File::from(reader).read_to_string(&mut text);
     read.map_err(in_step("start a process"))?;
-    let kind = Kind::named(&text);
     let (step, error) = text.split_once('\n').unwrap_or_default();
-    kind.ok_or_else(|| NetnsError {
+    Kind::named(&text).ok_or_else(|| NetnsError {
         step: step.to_owned(),
         error: error.to_owned(),
     })

@@ -83,9 +83,18 @@ impl NodeProcess {
         let wait = move || {
             let exit = watched.wait();
             guardian.iter().for_each(|guardian| guardian.release(pid));
-            if let Some(event) = watched.unexpected_exit(exit) {
+            let (asked, at) = (watched.lock().asked, Instant::now());
+            if !is_expected(asked, exit) {
                 // Without a listener, nobody needs the event.
-                let _ = events.send(event);
+                let _ = events.send(ExitEvent {
+                    node,
+                    pid,
+                    exit,
+                    asked,
+                    last_lines: watched.last_lines(),
+                    log: watched.log.clone(),
+                    at,
+                });
             }
             let state = ProcessState::Exited { pid, exit };
             watched.state.send_replace(state);
@@ -230,19 +239,6 @@ impl NodeProcess {
         inner.owned = false;
         inner._stdin = None;
         exit
-    }
-
-    fn unexpected_exit(&self, exit: Exit) -> Option<ExitEvent> {
-        let (asked, at) = (self.lock().asked, Instant::now());
-        (!is_expected(asked, exit)).then(|| ExitEvent {
-            node: self.node,
-            pid: self.pid,
-            exit,
-            asked,
-            last_lines: self.last_lines(),
-            log: self.log.clone(),
-            at,
-        })
     }
 }
 

@@ -178,23 +178,6 @@ impl Supervisor {
         self.start_one(node, command, setup, asked).await
     }
 
-    async fn send(
-        &self,
-        child: &NodeProcess,
-        signal: Signal,
-        asked: Option<ExitRequest>,
-    ) -> Result<(), ProcessError> {
-        let node = child.node;
-        match child.signal(signal, asked) {
-            // It has just ended, and its exit status will follow.
-            Err(Errno::ESRCH) => Err(ProcessError::Dead {
-                node,
-                exit: exit_of(child).await?,
-            }),
-            sent => sent.map_err(|source| ProcessError::Signal { node, source }),
-        }
-    }
-
     fn child(&self, node: Node) -> Result<Arc<NodeProcess>, ProcessError> {
         let child = self.lock().get(&node).map(|entry| Arc::clone(&entry.child));
         child.ok_or(ProcessError::Absent { node })
@@ -232,8 +215,7 @@ impl Processes for Supervisor {
     fn kill(&self, node: Node) -> ProcessFuture<'_, KillInfo> {
         Box::pin(async move {
             let child = self.living(node)?;
-            self.send(&child, Signal::SIGKILL, Some(ExitRequest::Kill))
-                .await?;
+            send(&child, Signal::SIGKILL, Some(ExitRequest::Kill)).await?;
             until_dead(&child).await
         })
     }
@@ -332,7 +314,7 @@ impl Processes for Supervisor {
             let mut stop_wait = Duration::from_millis(50);
             let mut run_time = Duration::from_millis(2);
             loop {
-                self.send(&child, Signal::SIGSTOP, None).await?;
+                send(&child, Signal::SIGSTOP, None).await?;
                 // A process that waits for the answer to a sync stops only after it.
                 self.disk(node).iter().for_each(|disk| disk.release());
                 if let Some(seen) = until_stopped(&child, stop_wait).await {
@@ -364,7 +346,7 @@ impl Processes for Supervisor {
             let child = self.living(node)?;
             let late = || unconfirmed(node, "running");
             let was_stopped = matches!(child.state(), ProcessState::Stopped { .. });
-            self.send(&child, Signal::SIGCONT, None).await?;
+            send(&child, Signal::SIGCONT, None).await?;
             let continued = |state: &ProcessState| !matches!(state, ProcessState::Stopped { .. });
             let state = child.until(CONFIRM, continued).await;
             if let ProcessState::Exited { exit, .. } = state.ok_or_else(late)? {
@@ -390,6 +372,22 @@ impl Drop for Supervisor {
         for entry in nodes.values() {
             entry.child.join(CONFIRM);
         }
+    }
+}
+
+async fn send(
+    child: &NodeProcess,
+    signal: Signal,
+    asked: Option<ExitRequest>,
+) -> Result<(), ProcessError> {
+    let node = child.node;
+    match child.signal(signal, asked) {
+        // It has just ended, and its exit status will follow.
+        Err(Errno::ESRCH) => {
+            let exit = exit_of(child).await?;
+            Err(ProcessError::Dead { node, exit })
+        }
+        sent => sent.map_err(|source| ProcessError::Signal { node, source }),
     }
 }
 

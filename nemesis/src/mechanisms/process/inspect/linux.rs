@@ -279,23 +279,18 @@ impl ProcStat {
         let (files, now): (BTreeSet<u64>, _) = (numbers.collect(), self.prlimit(None)?);
         // The kernel always uses the lowest free number.
         let free = (0..).find(|number| !files.contains(number)).unwrap_or(0);
-        self.prlimit(Some(libc::rlimit {
-            rlim_cur: free.min(now.rlim_cur),
-            ..now
-        }))?;
+        let rlim_cur = free.min(now.rlim_cur);
+        self.prlimit(Some(libc::rlimit { rlim_cur, ..now }))?;
         Ok(files.len())
     }
 
     fn free_files(&self, before: u64) -> io::Result<bool> {
         let now = self.prlimit(None)?;
         // The process may have lowered its hard limit, which cannot be undone.
-        let most = before.min(now.rlim_max);
-        let is_limited = now.rlim_cur < most;
+        let rlim_cur = before.min(now.rlim_max);
+        let is_limited = now.rlim_cur < rlim_cur;
         if is_limited {
-            self.prlimit(Some(libc::rlimit {
-                rlim_cur: most,
-                ..now
-            }))?;
+            self.prlimit(Some(libc::rlimit { rlim_cur, ..now }))?;
         }
         Ok(is_limited)
     }
