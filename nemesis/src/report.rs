@@ -37,26 +37,6 @@ pub struct Evidence {
     pub facts: BTreeMap<String, Value>,
 }
 
-impl Evidence {
-    /// Adds a fact. A fault that hits nodes one after the other adds to its lists.
-    pub(crate) fn fact(&mut self, name: &str, value: impl Into<Value>) {
-        match (self.facts.get_mut(name), value.into()) {
-            (Some(Value::Map(all)), Value::Map(more)) => all.extend(more),
-            (Some(Value::List(all)), Value::List(more)) => all.extend(more),
-            (_, value) => drop(self.facts.insert(name.to_owned(), value)),
-        }
-    }
-
-    pub(crate) fn say(&mut self, clause: impl AsRef<str>) {
-        add_clause(&mut self.says, clause.as_ref());
-    }
-}
-
-fn add_clause(text: &mut String, clause: &str) {
-    let separator = if text.is_empty() { "" } else { "; " };
-    text.extend([separator, clause]);
-}
-
 /// The times of a fault, in nanoseconds since the start of the run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Times {
@@ -161,10 +141,6 @@ impl FaultReport {
                 ..Times::default()
             },
         }
-    }
-
-    pub(crate) fn because(&mut self, reason: impl AsRef<str>) {
-        add_clause(self.reason.get_or_insert_default(), reason.as_ref());
     }
 
     /// The event for the history: first the plan, at the end everything that happened.

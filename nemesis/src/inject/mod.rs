@@ -93,17 +93,23 @@ impl<'a> Injection<'a> {
 
     /// Adds an observation for people.
     pub fn say(&mut self, clause: impl AsRef<str>) {
-        self.report.evidence.say(clause);
+        add_clause(&mut self.report.evidence.says, clause.as_ref());
     }
 
-    /// Adds an observation for programs.
+    /// Adds an observation for programs. A fault that hits nodes one after the other adds to its
+    /// lists.
     pub fn fact(&mut self, name: &str, value: impl Into<Value>) {
-        self.report.evidence.fact(name, value);
+        let facts = &mut self.report.evidence.facts;
+        match (facts.get_mut(name), value.into()) {
+            (Some(Value::Map(all)), Value::Map(more)) => all.extend(more),
+            (Some(Value::List(all)), Value::List(more)) => all.extend(more),
+            (_, value) => drop(facts.insert(name.to_owned(), value)),
+        }
     }
 
     /// Says why something did not go as planned.
     pub fn because(&mut self, reason: impl AsRef<str>) {
-        self.report.because(reason);
+        add_clause(self.report.reason.get_or_insert_default(), reason.as_ref());
     }
 
     /// The fault may be in place only in part.
@@ -198,6 +204,11 @@ impl<'a> Injection<'a> {
     pub fn seed(&self) -> u64 {
         self.core.lock().seed ^ self.plan.at.as_nanos() as u64
     }
+}
+
+fn add_clause(text: &mut String, clause: &str) {
+    let separator = if text.is_empty() { "" } else { "; " };
+    text.extend([separator, clause]);
 }
 
 /// Selects calls of this kind on the files that a fault names.

@@ -7,7 +7,7 @@ use tribunal_histories::Value;
 use tribunal_histories::escape::error_chain;
 
 use super::{HealResult, Injection, join_all, within};
-use crate::cluster::{BoxFuture, QuietPeriod};
+use crate::cluster::BoxFuture;
 use crate::nemesis::NemesisCore;
 use crate::process::{KillInfo, PauseInfo, ProcessError, ProcessState, ResumeInfo};
 use crate::report::AFTER_ACKNOWLEDGED;
@@ -51,7 +51,12 @@ impl Injection<'_> {
                 false => None,
             };
             let hit = end(self, nodes).await;
-            let read_back = quiet.map(|quiet| self.end_quiet_period(quiet, &hit));
+            if quiet.as_ref().is_some_and(|quiet| quiet.is_acknowledged) {
+                let names = hit.iter().map(|node| Value::Text(node_name(*node)));
+                self.fact(AFTER_ACKNOWLEDGED, Value::List(names.collect()));
+            }
+            // Dropping the rest lets clients go on.
+            let read_back = quiet.map(|quiet| quiet.read_back);
             if !self.report.effective {
                 self.took_effect(!hit.is_empty());
             }
@@ -66,15 +71,6 @@ impl Injection<'_> {
             state.claims.retain(|node, _| !nodes.contains(node));
         }
         Ok(healed)
-    }
-
-    /// Lets clients go on, and returns the read of what was written last.
-    fn end_quiet_period(&mut self, quiet: QuietPeriod, hit: &[Node]) -> BoxFuture<'static, ()> {
-        if quiet.is_acknowledged {
-            let names = hit.iter().map(|node| node_name(*node).as_str().into());
-            self.fact(AFTER_ACKNOWLEDGED, Value::List(names.collect()));
-        }
-        quiet.read_back
     }
 
     /// Claims the running nodes that are under no other fault, and reports the others.
@@ -304,8 +300,13 @@ impl NemesisCore {
     ) -> Result<(), String> {
         self.lock().answering.insert(id);
         let ask = || self.cluster.answers(node);
-        self.poll_node(node, limit, ask, || self.has_other_faults())
-            .await
+        // Faults whose nodes are being waited for here do not count: two such faults would wait for
+        // each other.
+        let has_other_faults = || {
+            let state = self.lock();
+            !state.open.is_subset(&state.answering)
+        };
+        self.poll_node(node, limit, ask, has_other_faults).await
     }
 
     /// Asks a node until it agrees or ends, for at most `limit`, not counting the time in which it
@@ -336,13 +337,6 @@ impl NemesisCore {
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
-    }
-
-    /// Whether a fault is installed whose nodes are not being waited for here: two such faults
-    /// would wait for each other.
-    fn has_other_faults(&self) -> bool {
-        let state = self.lock();
-        !state.open.is_subset(&state.answering)
     }
 
     pub(crate) async fn timed<T>(

@@ -163,20 +163,18 @@ impl Nemesis {
 
     /// Like [`Nemesis::run`], but a fault that has to wait for a leader can start late.
     pub fn run_within<'a>(&'a self, plan: &'a Schedule, window: FaultWindow) -> BoxFuture<'a, ()> {
-        Box::pin(self.inject_all(plan, window))
-    }
-
-    async fn inject_all(&self, schedule: &Schedule, window: FaultWindow) {
-        let begin = Instant::now();
-        self.core.lock().seed = schedule.seed;
-        for (id, fault) in schedule.faults.iter().enumerate() {
-            let latest = LatestStart {
-                usual: begin + schedule.last_call(fault, window),
-                if_only: begin + window.end.saturating_sub(fault.lasts / 2),
-            };
-            self.spawn_fault(id as u64, fault.clone(), begin, latest);
-        }
-        self.core.running.closed().await;
+        Box::pin(async move {
+            let begin = Instant::now();
+            self.core.lock().seed = plan.seed;
+            for (id, fault) in plan.faults.iter().enumerate() {
+                let latest = LatestStart {
+                    usual: begin + plan.last_call(fault, window),
+                    if_only: begin + window.end.saturating_sub(fault.lasts / 2),
+                };
+                self.spawn_fault(id as u64, fault.clone(), begin, latest);
+            }
+            self.core.running.closed().await;
+        })
     }
 
     fn spawn_fault(&self, id: u64, fault: ScheduledFault, begin: Instant, latest: LatestStart) {
@@ -206,25 +204,23 @@ impl Nemesis {
     /// stopped, every killed node is ready, and every removed node is a member again. Returns
     /// within a time limit, whatever the nodes do.
     pub fn heal_all(&self) -> BoxFuture<'_, Healing> {
-        Box::pin(self.end_all())
-    }
-
-    async fn end_all(&self) -> Healing {
-        self.core.stop.send_replace(true);
-        let limit = self.core.limits.all;
-        let over = tokio::time::timeout(limit, self.core.running.closed());
-        let late = over.await.is_err();
-        let mut unhealed = self.core.sweep().await;
-        if late {
-            unhealed.push(format!(
-                "faults were still being healed after {} s",
-                limit.as_secs()
-            ));
-        }
-        Healing {
-            unhealed,
-            healed_ns: self.core.now_ns(),
-        }
+        Box::pin(async move {
+            self.core.stop.send_replace(true);
+            let limit = self.core.limits.all;
+            let over = tokio::time::timeout(limit, self.core.running.closed());
+            let late = over.await.is_err();
+            let mut unhealed = self.core.sweep().await;
+            if late {
+                unhealed.push(format!(
+                    "faults were still being healed after {} s",
+                    limit.as_secs()
+                ));
+            }
+            Healing {
+                unhealed,
+                healed_ns: self.core.now_ns(),
+            }
+        })
     }
 
     /// Whether a request to the cluster is open for a kind of fault that has not taken effect yet.

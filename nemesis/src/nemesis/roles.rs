@@ -9,7 +9,7 @@ use crate::inject::within;
 use crate::vocabulary::{Node, Role};
 
 /// The time between two requests. An election takes a while.
-const LEADER_POLL: Duration = Duration::from_millis(20);
+pub(super) const LEADER_POLL: Duration = Duration::from_millis(20);
 
 /// The same for roles that last only as long as a transaction.
 const TXN_POLL: Duration = Duration::from_millis(2);
@@ -44,9 +44,7 @@ impl NemesisCore {
                     tokio::time::sleep(poll_pause(least, began.elapsed())).await;
                 }
                 Some(_) => return Err(format!("no node reports that it {does}")),
-                None => {
-                    return Err(format!("no node reported in time that it {does}"));
-                }
+                None => return Err(format!("no node reported in time that it {does}")),
             }
         }
     }

@@ -4,19 +4,18 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::NemesisCore;
-use super::roles::poll_pause;
+use super::roles::{LEADER_POLL, poll_pause};
 use crate::cluster::Leader;
-use crate::disk::{CallFilter, FaultyDisk, HeldCall};
+use crate::disk::{FaultyDisk, HeldCall};
 use crate::inject::{call_filter, first, within};
 use crate::schedule::{AwaitedLeader, ScheduledFault, Targets, TriggerEvent};
 
 /// The time between two checks of fast counters. It misses at most a few operations.
 const COUNTER_POLL: Duration = Duration::from_millis(2);
 
-const LEADER_POLL: Duration = Duration::from_millis(20);
-
 impl NemesisCore {
-    /// Waits for an event until the last call, and returns whether it happened.
+    /// Waits for an event until the last call, and returns whether it happened. If the event is a
+    /// call on files, the fault then holds that call back.
     pub(super) async fn await_event(
         &self,
         event: TriggerEvent,
@@ -27,8 +26,29 @@ impl NemesisCore {
         let Some((call, count)) = event.at_call() else {
             return Ok(self.poll_event(event, id, last_call).await);
         };
-        let (calls, targets) = (call_filter(fault, call), &fault.targets);
-        self.await_call(calls, count, id, targets, last_call).await
+        let nodes = match &fault.targets {
+            Targets::Nodes(nodes) => nodes.clone(),
+            _ => self.cluster.nodes(),
+        };
+        let processes = self.cluster.processes();
+        let disks = nodes.iter().filter_map(|it| processes.disk(*it));
+        let disks: Vec<Arc<FaultyDisk>> = disks.collect();
+        let calls = call_filter(fault, call);
+        let hold = move || {
+            let hold = |disk: &Arc<FaultyDisk>| disk.hold(calls.clone(), count);
+            disks.iter().map(hold).collect()
+        };
+        let held = tokio::task::spawn_blocking(hold).await;
+        let mut held: Vec<HeldCall> = held.map_err(|error| error.to_string())?;
+        if held.is_empty() {
+            return Err("the harness cannot intercept the syncs of nodes".to_owned());
+        }
+        let (place, ()) = tokio::select! {
+            reached = first(held.iter().map(HeldCall::reached)) => reached,
+            _ = self.until(last_call) => return Ok(false),
+        };
+        self.lock().held.insert(id, held.swap_remove(place));
+        Ok(true)
     }
 
     async fn poll_event(&self, event: TriggerEvent, id: u64, last_call: Instant) -> bool {
@@ -56,50 +76,14 @@ impl NemesisCore {
             }
         }
     }
-
-    /// Waits until a node is about to make a call, which the fault then holds back.
-    async fn await_call(
-        &self,
-        calls: CallFilter,
-        count: u64,
-        id: u64,
-        targets: &Targets,
-        last_call: Instant,
-    ) -> Result<bool, String> {
-        let nodes = match targets {
-            Targets::Nodes(nodes) => nodes.clone(),
-            _ => self.cluster.nodes(),
-        };
-        let processes = self.cluster.processes();
-        let disks = nodes.iter().filter_map(|it| processes.disk(*it));
-        let disks: Vec<Arc<FaultyDisk>> = disks.collect();
-        let hold = move || {
-            let hold = |disk: &Arc<FaultyDisk>| disk.hold(calls.clone(), count);
-            disks.iter().map(hold).collect()
-        };
-        let held = tokio::task::spawn_blocking(hold).await;
-        let mut held: Vec<HeldCall> = held.map_err(|error| error.to_string())?;
-        if held.is_empty() {
-            return Err("the harness cannot intercept the syncs of nodes".to_owned());
-        }
-        let (place, ()) = tokio::select! {
-            reached = first(held.iter().map(HeldCall::reached)) => reached,
-            _ = self.until(last_call) => return Ok(false),
-        };
-        self.lock().held.insert(id, held.swap_remove(place));
-        Ok(true)
-    }
 }
 
 /// Whether the awaited leader leads. `before` is the first leader that was seen.
 fn is_awaited(who: AwaitedLeader, before: &mut Option<Leader>, now: Option<Leader>) -> bool {
-    let Some(now) = now else {
-        return false;
-    };
-    match who {
+    now.is_some_and(|now| match who {
         AwaitedLeader::Node(node) => now.node == node,
         AwaitedLeader::New => *before.get_or_insert(now) != now,
-    }
+    })
 }
 
 #[cfg(test)]

@@ -13,9 +13,8 @@ pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult
     up.await?;
     it.begin(nodes);
     let tries = |deadline: RetryUntil| {
-        let attempt = move |node: &Node| compact(core, *node);
-        let nodes = nodes.iter();
-        nodes.map(move |node| core.retry(deadline, move || attempt(node)))
+        let retry = move |&node| core.retry(deadline, move || compact(core, node));
+        nodes.iter().map(retry)
     };
     let mut results = join_all(tries(RetryUntil::Install(it.timing.end))).await;
     if results.iter().all(Result::is_err) && Instant::now() < it.timing.last_call {

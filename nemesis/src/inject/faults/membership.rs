@@ -7,12 +7,10 @@ use crate::inject::RetryUntil;
 pub(super) async fn inject(it: &mut Injection<'_>, node: Node) -> HealResult {
     it.core.admin()?;
     let (core, deadline, name) = (it.core, it.timing.deadline(), node_name(node));
-    let may = core.retry(deadline, || may_remove(core, node));
-    may.await?;
+    core.retry(deadline, || may_remove(core, node)).await?;
     it.begin(&[node]);
     core.lock().removed.insert(node);
-    let gone = core.retry(deadline, || remove(core, node));
-    let mut gone = gone.await;
+    let mut gone = core.retry(deadline, || remove(core, node)).await;
     let seen_in_time = gone.is_ok();
     if !seen_in_time && let Some(seen) = confirm_removal(core, node).await {
         gone = Ok(seen);

@@ -6,8 +6,7 @@ use crate::cluster::Leader;
 pub(super) async fn inject(it: &mut Injection<'_>, wanted: Node) -> HealResult {
     it.core.admin()?;
     let (core, deadline) = (it.core, it.timing.deadline());
-    let chosen = core.retry(deadline, || successor(core, wanted));
-    let (from, to) = chosen.await?;
+    let (from, to) = core.retry(deadline, || successor(core, wanted)).await?;
     it.begin(&[to]);
     let began = Instant::now();
     let led = core.retry(deadline, || hand_over(core, from.epoch, to));

@@ -50,8 +50,6 @@ struct HealCheck {
     carry: u64,
     down: u64,
     waiting: u64,
-    /// Links that another fault was cutting when they were tested.
-    cut: Vec<Link>,
     /// Links that should carry data but do not, with the reason.
     broken: Vec<String>,
 }
@@ -60,12 +58,11 @@ struct HealCheck {
 pub(super) async fn verify(it: &mut Injection<'_>, links: &[Link]) -> bool {
     let begin = Instant::now();
     let mut check = HealCheck::default();
-    check_links(it.core, &mut check, links).await;
+    let others = check_links(it.core, &mut check, links).await;
     let (carry, took_us) = (check.carry, begin.elapsed().as_micros());
     let after = milliseconds(took_us);
     it.say(format!("{carry} links carry data again after {after}"));
     it.fact("heal_took_us", took_us as i64);
-    let others = std::mem::take(&mut check.cut);
     it.fact("links_cut_by_others", others.len() as i64);
     if !others.is_empty() {
         wait_for_others(it, &mut check, others).await;
@@ -74,7 +71,24 @@ pub(super) async fn verify(it: &mut Injection<'_>, links: &[Link]) -> bool {
         it.say(format!("all {carry} carry data again after {after}"));
         it.fact("heal_took_us_with_others", took_us as i64);
     }
-    report_heal(it, &check)
+    let (down, waiting) = (check.down, check.waiting);
+    if down > 0 {
+        it.say(format!(
+            "{down} of them lead to a node that accepts no connections"
+        ));
+    }
+    if waiting > 0 {
+        it.say(format!(
+            "{waiting} bytes still wait for a node that does not read"
+        ));
+    }
+    it.fact("links_carrying", check.carry as i64);
+    it.fact("links_to_nodes_down", down as i64);
+    it.fact("bytes_waiting_for_nodes", waiting as i64);
+    for why in &check.broken {
+        it.because(why);
+    }
+    check.broken.is_empty()
 }
 
 async fn wait_for_others(it: &mut Injection<'_>, check: &mut HealCheck, mut cut: Vec<Link>) {
@@ -84,12 +98,13 @@ async fn wait_for_others(it: &mut Injection<'_>, check: &mut HealCheck, mut cut:
         it.core.save_report(&it.report);
         let free = |cuts: &CutClaims| cut.iter().all(|link| !is_claimed(cuts, link));
         let _ = cuts.wait_for(free).await;
-        check_links(it.core, check, &cut).await;
-        cut = std::mem::take(&mut check.cut);
+        cut = check_links(it.core, check, &cut).await;
     }
 }
 
-async fn check_links(core: &NemesisCore, check: &mut HealCheck, links: &[Link]) {
+/// Returns the links that another fault was cutting when they were tested.
+async fn check_links(core: &NemesisCore, check: &mut HealCheck, links: &[Link]) -> Vec<Link> {
+    let mut cut = Vec::new();
     let verified = join_all(links.iter().map(|link| verify_link(core, *link))).await;
     for (link, result) in links.iter().zip(verified) {
         match result {
@@ -98,10 +113,11 @@ async fn check_links(core: &NemesisCore, check: &mut HealCheck, links: &[Link]) 
                 check.down += u64::from(node != Probe::Passed);
                 check.waiting += waiting;
             }
-            LinkState::CutByAnother => check.cut.push(*link),
+            LinkState::CutByAnother => cut.push(*link),
             LinkState::Broken(why) => check.broken.push(format!("{link}: {why}")),
         }
     }
+    cut
 }
 
 async fn verify_link(core: &NemesisCore, link: Link) -> LinkState {
@@ -148,27 +164,6 @@ fn report_other_cuts(it: &mut Injection<'_>, links: &[Link]) {
     if !facts.is_empty() {
         it.fact("cut_by_others", Value::Map(facts));
     }
-}
-
-fn report_heal(it: &mut Injection<'_>, check: &HealCheck) -> bool {
-    let (down, waiting) = (check.down, check.waiting);
-    if down > 0 {
-        it.say(format!(
-            "{down} of them lead to a node that accepts no connections"
-        ));
-    }
-    if waiting > 0 {
-        it.say(format!(
-            "{waiting} bytes still wait for a node that does not read"
-        ));
-    }
-    it.fact("links_carrying", check.carry as i64);
-    it.fact("links_to_nodes_down", down as i64);
-    it.fact("bytes_waiting_for_nodes", waiting as i64);
-    for why in &check.broken {
-        it.because(why);
-    }
-    check.broken.is_empty()
 }
 
 fn milliseconds(us: u128) -> String {
