@@ -28,8 +28,8 @@ impl FaultRng {
         least + self.below(most.saturating_sub(least) + 1)
     }
 
-    pub fn one_of<T: Copy>(&mut self, all: &[T]) -> T {
-        all[self.below(all.len() as u64) as usize]
+    pub fn one_of<T: Clone>(&mut self, all: &[T]) -> T {
+        all[self.below(all.len() as u64) as usize].clone()
     }
 
     /// The index of one of `weights`, which must not all be 0.

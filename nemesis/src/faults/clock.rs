@@ -33,7 +33,7 @@ pub(super) static CLOCK: FaultDef = FaultDef {
                 let within = |most| within_limit(drawn, most, fault.lasts);
                 options.budget.clocks.map_or(drawn, within)
             }
-            some => some[dice.below(some.len() as u64) as usize],
+            some => dice.one_of(some),
         });
     },
     ..BASE

@@ -47,10 +47,9 @@ fn draw(rng: &mut FaultRng, options: &ScheduleOptions) -> CrashPlace {
         true => &all,
         false => &options.crash_after,
     };
-    let choice = rng.below(choices.len() as u64) as usize;
+    let CrashChoice { output, ordinal } = rng.one_of(choices);
     let most = (1 << rng.below(ORDINALS_LOG)).min(options.crash_within.unwrap_or(u64::MAX));
     let drawn = rng.between(1, most);
-    let CrashChoice { output, ordinal } = choices[choice].clone();
     CrashPlace {
         after: output,
         ordinal: ordinal.unwrap_or(drawn),

@@ -457,13 +457,10 @@ impl<'a> KindDraw<'a> {
             placed.keep_free(slot, &mut free);
         }
         free.retain(|node| self.only.is_none_or(|only| only == *node));
-        let all = match hit {
-            HitKind::Nodes(Target::All) => Some(Targets::All),
-            HitKind::Nodes(Target::Rolling) => Some(Targets::Rolling),
-            _ => None,
-        };
-        if all.is_some() {
-            return all.filter(|_| free.len() == nodes);
+        match hit {
+            HitKind::Nodes(Target::All) => return (free.len() == nodes).then_some(Targets::All),
+            _ if hit.is_rolling() => return (free.len() == nodes).then_some(Targets::Rolling),
+            _ => {}
         }
         let most = free.len().min(self.options.budget.of(self.fault));
         let largest = (*sizes.end()).min(most);

@@ -65,9 +65,7 @@ impl fmt::Display for TriggerEvent {
         match self {
             Self::Ok(count) => write!(f, "{count} operations took effect"),
             Self::Leader(AwaitedLeader::New) => f.write_str("there is a new leader"),
-            Self::Leader(AwaitedLeader::Node(node)) => {
-                write!(f, "{} leads", node_name(*node))
-            }
+            Self::Leader(node) => write!(f, "{node} leads"),
             Self::Role(role) => write!(f, "a node {}", role.predicate()),
             Self::Sync(count) => write!(f, "a node reaches sync {count}"),
             Self::Write(count) => write!(f, "a node reaches write {count}"),

@@ -25,14 +25,12 @@ impl LastFault {
     /// none.
     pub fn draw(seed: u64, kinds: &[FaultKind], nodes: Node, count: usize) -> Option<LastFault> {
         let mut rng = FaultRng(stream(seed, "nemesis/last"));
-        let can_stay = kinds
-            .iter()
-            .filter(|kind| FaultKind::DEFAULT.contains(kind));
-        let can_stay: Vec<FaultKind> = can_stay.copied().collect();
+        let mut can_stay = kinds.to_vec();
+        can_stay.retain(|kind| FaultKind::DEFAULT.contains(kind));
         if can_stay.is_empty() || count == 0 {
             return None;
         }
-        let fault = can_stay[rng.below(can_stay.len() as u64) as usize];
+        let fault = rng.one_of(&can_stay);
         let targets = Targets::Nodes(rng.subset((1..=nodes).collect(), count));
         Some(LastFault { fault, targets })
     }

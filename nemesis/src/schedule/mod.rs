@@ -163,7 +163,9 @@ pub enum Targets {
 impl Schedule {
     /// The content of `schedule.json`, with one fault per line.
     pub fn to_json(&self) -> String {
-        let lines: Vec<String> = self.faults.iter().map(ScheduledFault::to_json).collect();
+        // Plain strings and lists can always be JSON.
+        let line = |fault| serde_json::to_string(fault).expect("a fault is plain data");
+        let lines: Vec<String> = self.faults.iter().map(line).collect();
         let faults = match lines.len() {
             0 => String::new(),
             _ => format!("\n    {}\n  ", lines.join(",\n    ")),
@@ -269,11 +271,6 @@ impl ScheduledFault {
     /// Its planned end, if it does not have to wait.
     pub fn end(&self) -> Duration {
         self.at + self.lasts
-    }
-
-    fn to_json(&self) -> String {
-        // Plain strings and lists can always be JSON.
-        serde_json::to_string(self).expect("a fault is plain data")
     }
 }
 

@@ -222,11 +222,12 @@ impl FaultPace {
         let duration = ms(options.duration);
         let start = options.start_ms();
         let (quiet, end) = (options.quiet_ms(), ms(options.end()));
+        let shown = |ms| Seconds(Duration::from_millis(ms));
         if end < start + LASTS_MS_MIN {
-            let least = Duration::from_millis(quiet + start + LASTS_MS_MIN);
+            let least = shown(quiet + start + LASTS_MS_MIN);
             return Err(DrawError::Pace {
                 what: "a load time",
-                limit: format!("at least {}, so that a fault fits", Seconds(least)),
+                limit: format!("at least {least}, so that a fault fits"),
                 found: options.duration,
             });
         }
@@ -244,37 +245,26 @@ impl FaultPace {
             }
             _ => lasts,
         };
-        let pace = FaultPace {
+        let refuse = |what, limit: String, found_ms| {
+            let found = Duration::from_millis(found_ms);
+            Err(DrawError::Pace { what, limit, found })
+        };
+        if given.1.is_some() && lasts > end - start {
+            let limit = format!("at most {}", shown(end - start));
+            return refuse("a mean fault duration", limit, lasts);
+        }
+        if interval <= lasts {
+            let limit = format!("more than the mean fault duration, {}", shown(lasts));
+            return refuse("a mean interval between faults", limit, interval);
+        }
+        let turn = options.turn_ms();
+        Ok(FaultPace {
             start,
             end,
             interval,
             lasts,
-            guard: options
-                .turn_ms()
-                .map_or((duration / 20).min(500), |turn| turn / 3),
-        };
-        pace.check(given.1.is_some())?;
-        Ok(pace)
-    }
-
-    fn check(&self, lasts_are_asked_for: bool) -> Result<(), DrawError> {
-        let refuse = |what, limit: String, found_ms| {
-            Err(DrawError::Pace {
-                what,
-                limit,
-                found: Duration::from_millis(found_ms),
-            })
-        };
-        let shown = |ms| Seconds(Duration::from_millis(ms)).to_string();
-        if lasts_are_asked_for && self.lasts > self.end - self.start {
-            let limit = format!("at most {}", shown(self.end - self.start));
-            return refuse("a mean fault duration", limit, self.lasts);
-        }
-        if self.interval <= self.lasts {
-            let limit = format!("more than the mean fault duration, {}", shown(self.lasts));
-            return refuse("a mean interval between faults", limit, self.interval);
-        }
-        Ok(())
+            guard: turn.map_or((duration / 20).min(500), |turn| turn / 3),
+        })
     }
 
     /// Draws the length of a fault: between half of the mean and one and a half times the mean.

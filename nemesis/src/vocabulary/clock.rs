@@ -51,25 +51,21 @@ impl FromStr for ClockChange {
             let ms = parse_span(text)?.as_millis() as u64;
             (1..=ClockChange::MOST_MS).contains(&ms).then_some(ms)
         };
-        let signed = |text: &str| {
-            let (sign, rest) = text.split_at_checked(1)?;
-            let sign = match sign {
-                "+" => 1,
-                "-" => -1,
-                _ => return None,
-            };
-            Some((sign, rest.to_owned()))
-        };
         let read = || match text.split_once(' ')? {
-            ("jump", by) => {
-                let (sign, by) = signed(by)?;
-                Some(ClockChange::Jump(sign * span(&by)? as i64))
-            }
+            ("jump", by) => match by.split_at_checked(1)? {
+                ("+", by) => Some(ClockChange::Jump(span(by)? as i64)),
+                ("-", by) => Some(ClockChange::Jump(-(span(by)? as i64))),
+                _ => None,
+            },
             ("drift", by) => {
-                let (sign, by) = signed(by)?;
-                let percent = sign as i32 * by.strip_suffix('%')?.parse::<u16>().ok()? as i32;
-                // At -100% the clock stops. It never runs backwards.
-                (percent >= -100 && percent != 0).then_some(ClockChange::Drift(percent))
+                let (sign, by) = by.split_at_checked(1)?;
+                let percent = i32::from(by.strip_suffix('%')?.parse::<u16>().ok()?);
+                match (sign, percent) {
+                    ("+", 1..) => Some(ClockChange::Drift(percent)),
+                    // At -100% the clock stops. It never runs backwards.
+                    ("-", 1..=100) => Some(ClockChange::Drift(-percent)),
+                    _ => None,
+                }
             }
             ("strobe", by) => Some(ClockChange::Strobe(u32::try_from(span(by)?).ok()?)),
             _ => None,

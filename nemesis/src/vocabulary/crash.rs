@@ -7,8 +7,6 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tribunal_adapter::span;
 
-use super::UnknownWord;
-
 words! {
     /// The kind of output after which a node ends itself.
     CrashAfter, "an output", {
@@ -81,9 +79,7 @@ impl FromStr for CrashOutput {
             Some((after, of)) => (after, Some(of.to_owned())),
             None => (text, None),
         };
-        let after: CrashAfter = after
-            .parse()
-            .map_err(|error: UnknownWord| error.to_string())?;
+        let after = CrashAfter::from_str(after).map_err(|error| error.to_string())?;
         match (after.is_a(), of) {
             (None, Some(of)) => Err(format!("{after} has no kinds: remove :{of}")),
             (_, of) => Ok(CrashOutput { after, of }),
@@ -104,13 +100,11 @@ pub struct CrashChoice {
 impl CrashChoice {
     /// Every kind of output, without restrictions.
     pub fn any() -> Vec<CrashChoice> {
-        let all = CrashAfter::ALL.iter().copied();
-        let output = |after| CrashOutput { after, of: None };
-        all.map(|after| CrashChoice {
-            output: output(after),
+        let choice = |&after| CrashChoice {
+            output: CrashOutput { after, of: None },
             ordinal: None,
-        })
-        .collect()
+        };
+        CrashAfter::ALL.iter().map(choice).collect()
     }
 }
 
