@@ -48,15 +48,10 @@ impl Identity {
 
 impl std::fmt::Display for Identity {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Identity {
-            machine,
-            format,
-            cluster,
-            node,
-        } = self;
         write!(
             f,
-            "node {node} of cluster `{cluster}`, {machine} format {format}"
+            "node {} of cluster `{}`, {} format {}",
+            self.node, self.cluster, self.machine, self.format
         )
     }
 }
@@ -84,11 +79,7 @@ impl DataFolder {
         let absolute = path::absolute(path).map_err(&failed)?;
         let created_in = create_all(&*disk, &absolute).map_err(&failed)?;
         let lock = disk.lock(path).map_err(JournalError::io("lock", path))?;
-        let Some(lock) = lock else {
-            return Err(JournalError::Locked {
-                path: path.to_owned(),
-            });
-        };
+        let lock = lock.ok_or_else(|| JournalError::Locked { path: path.into() })?;
         Ok(DataFolder {
             disk,
             path: absolute,
@@ -119,12 +110,39 @@ impl DataFolder {
     /// Reads a file, and checks that its preamble has this kind and the folder's owner.
     pub(super) fn read_checked(&self, kind: &str, name: &str) -> Result<CheckedFile, JournalError> {
         let (path, bytes) = (self.path(name), self.read(name)?);
-        let (number, start) = check_preamble(&path, &bytes, kind, &self.identity)?;
+        let damaged = |offset: usize, why: &str| JournalError::damaged(&path, offset, why);
+        let Some(layout) = bytes.get(MAGIC.len()..).and_then(<[u8]>::first_chunk) else {
+            let why = "the file is shorter than its first bytes must be";
+            return Err(damaged(0, why));
+        };
+        if bytes[..MAGIC.len()] != MAGIC {
+            return Err(damaged(0, "the file does not begin like a file of a node"));
+        }
+        let layout = u32::from_le_bytes(*layout);
+        if layout != LAYOUT {
+            let found = format!("files of layout {layout}, not {LAYOUT}");
+            return Err(JournalError::foreign(&path, found));
+        }
+        let preamble = MAGIC.len() + 4;
+        let FrameRead::Frame { payload, end } = frames::read_at(&bytes, preamble, 0) else {
+            return Err(damaged(preamble, "the file's preamble is broken"));
+        };
+        let parsed = postcard::from_bytes::<(String, Identity, u64)>(payload);
+        let (found_kind, owner, number) =
+            parsed.map_err(|_| damaged(preamble, "its preamble is unknown"))?;
+        if owner != self.identity {
+            let found = format!("data of {owner}, not of {}", self.identity);
+            return Err(JournalError::foreign(&path, found));
+        }
+        if found_kind != kind {
+            let why = format!("it is a {found_kind}, not a {kind}");
+            return Err(damaged(preamble, &why));
+        }
         Ok(CheckedFile {
             path,
             bytes,
             number,
-            start,
+            start: end,
         })
     }
 
@@ -171,14 +189,10 @@ impl DataFolder {
     /// then an earlier start cannot have created anything there either.
     pub(super) fn sync_above(&self) -> Result<(), JournalError> {
         for folder in self.path.ancestors().skip(1) {
-            match self.disk.sync_folder(folder) {
-                Err(error)
-                    if self.created_in.iter().any(|in_it| in_it == folder)
-                        || !is_not_ours(&error) =>
-                {
-                    return Err(JournalError::io("sync", folder)(error));
-                }
-                _ => {}
+            if let Err(error) = self.disk.sync_folder(folder)
+                && (self.created_in.iter().any(|in_it| in_it == folder) || !is_not_ours(&error))
+            {
+                return Err(JournalError::io("sync", folder)(error));
             }
         }
         Ok(())
@@ -233,44 +247,4 @@ impl CheckedFile {
     pub(super) fn damaged(&self, why: &str) -> JournalError {
         JournalError::damaged(&self.path, self.start, why)
     }
-}
-
-/// Checks the beginning of a file. Returns its number, and the end of the preamble.
-fn check_preamble(
-    path: &Path,
-    bytes: &[u8],
-    kind: &str,
-    expected: &Identity,
-) -> Result<(u64, usize), JournalError> {
-    let damaged = |offset: usize, why: &str| JournalError::damaged(path, offset, why);
-    let start = MAGIC.len() + 4;
-    let Some(layout) = bytes.get(MAGIC.len()..).and_then(<[u8]>::first_chunk) else {
-        let why = "the file is shorter than its first bytes must be";
-        return Err(damaged(0, why));
-    };
-    if bytes[..MAGIC.len()] != MAGIC {
-        return Err(damaged(0, "the file does not begin like a file of a node"));
-    }
-    let layout = u32::from_le_bytes(*layout);
-    if layout != LAYOUT {
-        let found = format!("files of layout {layout}, not {LAYOUT}");
-        return Err(JournalError::foreign(path, found));
-    }
-    let FrameRead::Frame { payload, end } = frames::read_at(bytes, start, 0) else {
-        return Err(damaged(start, "the file's preamble is broken"));
-    };
-    let parsed = postcard::from_bytes::<(String, Identity, u64)>(payload);
-    let (found_kind, found, about) =
-        parsed.map_err(|_| damaged(start, "its preamble is unknown"))?;
-    if found != *expected {
-        let found = format!("data of {found}, not of {expected}");
-        return Err(JournalError::foreign(path, found));
-    }
-    if found_kind != kind {
-        return Err(damaged(
-            start,
-            &format!("it is a {found_kind}, not a {kind}"),
-        ));
-    }
-    Ok((about, end))
 }

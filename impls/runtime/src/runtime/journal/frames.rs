@@ -56,19 +56,16 @@ pub(super) fn read_at(bytes: &[u8], start: usize, sequence: u64) -> FrameRead<'_
     if rest.is_empty() {
         return FrameRead::End;
     }
-    match FrameHeader::read(rest) {
-        Some(header) if header.sequence != sequence => FrameRead::Damaged(format!(
-            "expected frame {sequence}, found frame {}",
-            header.sequence
-        )),
-        Some(header) => match header.payload(rest) {
-            Some(payload) => FrameRead::Frame {
-                payload,
-                end: start + header.frame_length(),
-            },
-            None => classify_break(bytes, start, Some(header), sequence),
-        },
-        None => classify_break(bytes, start, None, sequence),
+    let Some(header) = FrameHeader::read(rest) else {
+        return classify_break(bytes, start, None, sequence);
+    };
+    let (found, end) = (header.sequence, start + header.frame_length());
+    if found != sequence {
+        return FrameRead::Damaged(format!("expected frame {sequence}, found frame {found}"));
+    }
+    match header.payload(rest) {
+        Some(payload) => FrameRead::Frame { payload, end },
+        None => classify_break(bytes, start, Some(header), sequence),
     }
 }
 

@@ -155,7 +155,8 @@ impl DynJournal {
         let write = || check_size(&path, self.memory.durable().write(Vec::new()));
         let (durable, bulk) = write_bulk(0, write);
         let durable = durable?;
-        let side_file = SideFile::create(&self.folder, next, &bulk)?;
+        let mut side_file = SideFile::empty(next);
+        side_file.append(&self.folder, &bulk)?;
         checkpoint.extend(frames::encode(self.sequence, &durable));
         self.folder
             .replace(&file_name(CHECKPOINT, next), &checkpoint)?;
@@ -184,11 +185,10 @@ fn encode(path: &Path, persists: &[&dyn AnyValue]) -> Result<Vec<u8>, JournalErr
 }
 
 fn check_size(path: &Path, bytes: postcard::Result<Vec<u8>>) -> Result<Vec<u8>, JournalError> {
-    let bytes = bytes.map_err(io::Error::other);
-    let bytes = bytes.map_err(JournalError::io("encode for", path))?;
+    let failed = JournalError::io("encode for", path);
+    let bytes = bytes.map_err(io::Error::other).map_err(&failed)?;
     if u32::try_from(bytes.len()).is_err() {
-        let error = io::Error::other("more than 4 GiB in one frame");
-        return Err(JournalError::io("encode for", path)(error));
+        return Err(failed(io::Error::other("more than 4 GiB in one frame")));
     }
     Ok(bytes)
 }

@@ -17,7 +17,7 @@ pub(super) struct SideFile {
 }
 
 impl SideFile {
-    fn empty(generation: u64) -> Self {
+    pub(super) fn empty(generation: u64) -> Self {
         SideFile {
             name: file_name(BULK, generation),
             file: None,
@@ -39,17 +39,6 @@ impl SideFile {
             side.length = bytes.len() as u64;
         }
         Ok((side, bytes))
-    }
-
-    /// Creates the file of the next generation, with this content.
-    pub(super) fn create(
-        folder: &DataFolder,
-        generation: u64,
-        bytes: &[u8],
-    ) -> Result<Self, JournalError> {
-        let mut side = SideFile::empty(generation);
-        side.append(folder, bytes)?;
-        Ok(side)
     }
 
     /// Appends bytes, and syncs them.
