@@ -9,7 +9,7 @@ use std::convert::Infallible;
 use std::future::pending;
 use std::io;
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
@@ -17,7 +17,7 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::net::tcp::OwnedReadHalf;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
-use tribunal_machine::{Members, NodeId, Transactions, View};
+use tribunal_machine::{NodeId, View};
 
 use super::accept::{self, BoxTask};
 use super::crash::{CrashAfter, CrashPoint};
@@ -67,52 +67,35 @@ impl ReplyTo {
 /// The node's status: the fields of its [`View`]. The members are included only if they can change,
 /// and transactions only if the protocol has them.
 pub(super) fn status_body(view: &View, repairs: bool, incarnation: u64) -> Body {
-    let mut body = Body::new();
-    body.insert("epoch".into(), view.epoch.into());
+    let mut body = one_field("epoch", view.epoch);
     body.insert("leads".into(), view.leads.into());
     body.insert("committed".into(), view.committed.into());
     body.insert("applied".into(), view.applied.into());
     body.insert("digest".into(), view.digest.into());
     body.insert("compacted".into(), view.compacted.into());
     if let Some(members) = &view.members {
-        body.insert("members".into(), members_json(members));
+        let names = |nodes: &BTreeSet<NodeId>| Json::from_iter(nodes.iter().map(NodeId::to_string));
+        let members = json!({
+            "voters": names(&members.voters),
+            "learners": names(&members.learners),
+            "changing": members.is_changing,
+        });
+        body.insert("members".into(), members);
     }
-    if let Some(transactions) = &view.transactions {
-        body.insert("transactions".into(), transactions_json(transactions));
+    if let Some(open) = &view.transactions {
+        let in_doubt = open.in_doubt.iter();
+        let in_doubt = in_doubt.map(|(name, coordinator)| (name, coordinator.to_string()));
+        let open = json!({ "undecided": open.undecided, "in_doubt": Json::from_iter(in_doubt) });
+        body.insert("transactions".into(), open);
     }
     if repairs {
         body.insert("repairs".into(), true.into());
     }
     body.insert("incarnation".into(), incarnation.into());
-    body.insert("time_of_day_ms".into(), time_of_day_ms().into());
+    // The clock that can be set. Only a harness that changes it needs this.
+    let now = UNIX_EPOCH.elapsed().unwrap_or_default();
+    body.insert("time_of_day_ms".into(), (now.as_millis() as u64).into());
     body
-}
-
-/// The clock that can be set. Only a harness that changes it needs this.
-fn time_of_day_ms() -> u64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    now.unwrap_or_default().as_millis() as u64
-}
-
-fn members_json(members: &Members) -> Json {
-    let names =
-        |nodes: &BTreeSet<NodeId>| Json::from_iter(nodes.iter().map(|node| node.to_string()));
-    json!({
-        "voters": names(&members.voters),
-        "learners": names(&members.learners),
-        "changing": members.is_changing,
-    })
-}
-
-fn transactions_json(transactions: &Transactions) -> Json {
-    let mut in_doubt = Body::new();
-    for (name, coordinator) in &transactions.in_doubt {
-        in_doubt.insert(name.clone(), coordinator.to_string().into());
-    }
-    json!({
-        "undecided": transactions.undecided,
-        "in_doubt": in_doubt,
-    })
 }
 
 /// The data that all client connections of a node share.

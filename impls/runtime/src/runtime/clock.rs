@@ -20,27 +20,13 @@ const EVEN_ASLEEP: ClockId = ClockId::CLOCK_BOOTTIME;
 const EVEN_ASLEEP: ClockId = ClockId::CLOCK_MONOTONIC;
 
 pub(super) struct NodeClock {
-    uses: ClockUse,
-    options: ClockOptions,
-    /// The time that a harness has set.
-    frozen: Option<Clock>,
+    pub uses: ClockUse,
+    pub options: ClockOptions,
+    /// The time at which a harness has stopped the clock.
+    pub frozen: Option<Clock>,
 }
 
 impl NodeClock {
-    pub(super) fn new(uses: ClockUse, options: ClockOptions) -> Self {
-        let frozen = None;
-        Self {
-            uses,
-            options,
-            frozen,
-        }
-    }
-
-    /// Stops the clock at this time.
-    pub(super) fn set(&mut self, clock: Clock) {
-        self.frozen = Some(clock);
-    }
-
     /// The time in the protocol's units since some moment; zero for untimed machines.
     ///
     /// The time of day would be wrong: setting it back by an hour would make every lease an hour

@@ -52,14 +52,8 @@ impl ServerNode {
             checkpoint_bytes: options.checkpoint_bytes,
             mutant: options.mutant,
         };
-        let disk = Arc::new(FileSystem);
-        let opened = DynJournal::open(
-            disk,
-            &options.data,
-            &identity,
-            settings,
-            (machine.new_memory)(),
-        );
+        let (disk, memory) = (Arc::new(FileSystem), (machine.new_memory)());
+        let opened = DynJournal::open(disk, &options.data, &identity, settings, memory);
         let journal = opened.map_err(NodeError::Recover)?;
         let ready = ReadyNode {
             peers: peer_listener.local_addr()?,
@@ -70,10 +64,11 @@ impl ServerNode {
             Some(path) => Recorder::open(path)?,
             None => Recorder::default(),
         };
-        let mut clock = NodeClock::new(machine.clock, options.clock);
-        if let Some(ScriptedInput { turn, .. }) = script {
-            clock.set(Clock(turn.clock));
-        }
+        let clock = NodeClock {
+            uses: machine.clock,
+            options: options.clock,
+            frozen: script.map(|script| Clock(script.turn.clock)),
+        };
         let disk = script.map(|_| -> Result<_, NodeError> {
             let bytes = journal.memory.durable().write(Vec::new());
             let mut copy = (machine.new_memory)();
@@ -147,10 +142,8 @@ fn check_options(options: &Options) -> Result<(), NodeError> {
     } else {
         return Ok(());
     };
-    Err(NodeError::Options {
-        node,
-        why: why.to_owned(),
-    })
+    let why = why.to_owned();
+    Err(NodeError::Options { node, why })
 }
 
 async fn listen(whom: &'static str, address: SocketAddr) -> Result<TcpListener, NodeError> {

@@ -141,7 +141,7 @@ async fn dial_forever(hub: Arc<PeerHub>, peer: NodeId, address: SocketAddr, outb
 /// A connection that this node opened, to send messages.
 pub(super) struct OutLink {
     writer: OwnedWriteHalf,
-    reader: OwnedReadHalf,
+    pub(super) reader: OwnedReadHalf,
 }
 
 impl OutLink {
@@ -151,14 +151,10 @@ impl OutLink {
             error = broken(&mut self.reader) => error,
         }
     }
-
-    pub(super) async fn broken(&mut self) -> io::Error {
-        broken(&mut self.reader).await
-    }
 }
 
 /// Waits until the other end closes the connection. It sends nothing more.
-async fn broken(reader: &mut OwnedReadHalf) -> io::Error {
+pub(super) async fn broken(reader: &mut OwnedReadHalf) -> io::Error {
     match reader.read_u8().await {
         Ok(_) => io::Error::other("the other end spoke out of turn"),
         Err(error) => error,

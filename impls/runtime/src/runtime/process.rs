@@ -26,12 +26,8 @@ use crate::untyped::{self, DynConfig, ServiceType};
 /// Reports on stderr when the node is ready, and why it failed. Call this only once in a process,
 /// because it sets the panic hook.
 pub fn serve<M: Service>(options: Options, config: M::Config, exit_with_parent: bool) -> u8 {
-    run_node(
-        options,
-        untyped::service_type::<M>(),
-        Box::new(config),
-        exit_with_parent,
-    )
+    let machine = untyped::service_type::<M>();
+    run_node(options, machine, Box::new(config), exit_with_parent)
 }
 
 pub(crate) fn run_node(
@@ -46,11 +42,7 @@ pub(crate) fn run_node(
     }
     let node = options.node;
     let announce = |ready: &ReadyNode| {
-        let ReadyNode {
-            peers,
-            clients,
-            recovery,
-        } = ready;
+        let (peers, clients, recovery) = (ready.peers, ready.clients, &ready.recovery);
         let (incarnation, frames) = (recovery.incarnation, recovery.frames);
         let torn = match recovery.torn_bytes {
             0 => String::new(),

@@ -30,7 +30,7 @@ use tribunal_machine::NodeId;
 
 use super::event::HostEvent;
 use super::outbox::Outbox;
-use super::peers::{DialError, InLink, OutLink, PeerHub, REDIAL, dial};
+use super::peers::{DialError, InLink, OutLink, PeerHub, REDIAL, broken, dial};
 use super::wire::{HelloReply, PeerHello, SessionName};
 
 /// A peer's connection that was checked, but not yet welcomed.
@@ -86,7 +86,7 @@ impl SessionManager {
         let mut incoming = loop {
             let offer = tokio::select! {
                 offer = self.offers.recv() => offer,
-                error = link.broken() => return Err(error.into()),
+                error = broken(&mut link.reader) => return Err(error.into()),
             };
             match offer {
                 Some(offer) if offer.hello.session == Some(name) => break offer.incoming,

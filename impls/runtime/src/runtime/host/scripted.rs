@@ -64,7 +64,7 @@ impl MachineHost {
         self.captured = Some(Vec::new());
         let mut order = Some(first);
         while let Some(ScriptedInput { turn, message }) = order {
-            self.clock.set(Clock(turn.clock));
+            self.clock.frozen = Some(Clock(turn.clock));
             let goes_on = !matches!(turn.event, Event::Crash { .. });
             self.apply_event(turn.event, &message, &mut *disk).await?;
             while goes_on && self.gate.waiting() > turn.pending {
