@@ -66,9 +66,7 @@ impl ChosenSettings {
 
 impl FromIterator<(String, String)> for ChosenSettings {
     fn from_iter<I: IntoIterator<Item = (String, String)>>(chosen: I) -> Self {
-        let mut all = ChosenSettings::default();
-        all.0.extend(chosen);
-        all
+        ChosenSettings(chosen.into_iter().collect())
     }
 }
 

@@ -61,10 +61,20 @@ impl StoreClient {
             Err(why) => return Completion::Fail(why),
         };
         let deadline = Instant::now() + self.requester.options.timeout;
-        match invocation.f.as_str() {
-            "read" => return self.read(body, deadline).await,
-            GET => return self.read_local(body, deadline).await,
-            _ => {}
+        if invocation.f == GET {
+            // The node must refuse if it is behind this client.
+            body.insert("seen".into(), self.seen.into());
+        }
+        if matches!(invocation.f.as_str(), "read" | GET) {
+            let retries = self.requester.options.retry;
+            let retry = self.requester.retry_state(true, retries);
+            return match self.requester.send(retry, &body, deadline).await {
+                verdict if invocation.f == GET => self.with_position(verdict, value_in),
+                OpOutcome::Ok(reply) => {
+                    value_in(&reply).map_or_else(Completion::Fail, Completion::Ok)
+                }
+                other => other.completion(|_| Value::Null),
+            };
         }
         let ticket = match self.ticket(deadline).await {
             Ok(ticket) => ticket,
@@ -85,24 +95,6 @@ impl StoreClient {
             return self.with_position(verdict, |_| Ok(invocation.value.clone()));
         }
         verdict.completion(|_| invocation.value.clone())
-    }
-
-    async fn read(&mut self, body: Body, deadline: Instant) -> Completion {
-        let retries = self.requester.options.retry;
-        let retry = self.requester.retry_state(true, retries);
-        match self.requester.send(retry, &body, deadline).await {
-            OpOutcome::Ok(reply) => value_in(&reply).map_or_else(Completion::Fail, Completion::Ok),
-            other => other.completion(|_| Value::Null),
-        }
-    }
-
-    /// Reads the copy of a single node, which must refuse if it is behind this client.
-    async fn read_local(&mut self, mut body: Body, deadline: Instant) -> Completion {
-        body.insert("seen".into(), self.seen.into());
-        let retries = self.requester.options.retry;
-        let retry = self.requester.retry_state(true, retries);
-        let verdict = self.requester.send(retry, &body, deadline).await;
-        self.with_position(verdict, value_in)
     }
 
     /// A completion that contains the value with its position.

@@ -8,7 +8,6 @@
 //! | `transfer` | `{"from": account, "to": account, "amount": n}` | moves money, if there is enough |
 //! | `read` | `{account: null, …}` | returns the balance of each account |
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use serde_json::{Value as Json, json};
@@ -103,15 +102,12 @@ impl TxnRequest {
                 (micros, ResultShape::Fixed(invocation.value.clone()))
             }
             ("read", Value::Map(balances)) => {
-                let read = |account: &String| {
-                    let account = account.parse().ok()?;
-                    Some(Value::List(vec![
-                        "r".into(),
-                        Value::Int(account),
-                        Value::Null,
-                    ]))
-                };
-                let micros = balances.keys().map(read).collect::<Option<_>>()?;
+                let read =
+                    |account| Value::List(vec!["r".into(), Value::Int(account), Value::Null]);
+                let micros = balances
+                    .keys()
+                    .map(|account| account.parse().ok().map(read));
+                let micros = micros.collect::<Option<_>>()?;
                 let accounts = balances.keys().cloned().collect();
                 (micros, ResultShape::Balances(accounts))
             }
@@ -149,15 +145,12 @@ impl TxnRequest {
                 filled.collect::<Option<_>>().map(Value::List)
             }
             ResultShape::Balances(accounts) => {
-                let balances = accounts.iter().zip(seen);
-                let balance = |json: &Json| {
-                    value(json).filter(|it| matches!(it, Value::Int(_) | Value::Null))
-                };
-                let mut result = BTreeMap::new();
-                for (name, json) in balances {
-                    result.insert(name.clone(), balance(json)?);
-                }
-                Some(Value::Map(result))
+                let balances = accounts.iter().zip(seen).map(|(name, json)| {
+                    let balance =
+                        value(json).filter(|it| matches!(it, Value::Int(_) | Value::Null));
+                    Some((name.clone(), balance?))
+                });
+                balances.collect::<Option<_>>().map(Value::Map)
             }
         }
     }

@@ -48,16 +48,13 @@ pub(super) async fn ask_crash(
     plan: &NodePlan,
     place: Option<CrashPlace<'_>>,
 ) -> Result<(), ClientError> {
-    let body = match place {
-        Some(CrashPlace { after, of, ordinal }) => {
-            let mut body = json!({ "type": "crash_at", "after": after, "ordinal": ordinal });
-            if let Some(of) = of {
-                body["of"] = of.into();
-            }
-            body
+    let mut body = json!({ "type": "crash_at" });
+    if let Some(CrashPlace { after, of, ordinal }) = place {
+        (body["after"], body["ordinal"]) = (after.into(), ordinal.into());
+        if let Some(of) = of {
+            body["of"] = of.into();
         }
-        None => json!({ "type": "crash_at" }),
-    };
+    }
     call_checked(plan, body).await
 }
 

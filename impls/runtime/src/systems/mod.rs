@@ -109,21 +109,15 @@ impl BuiltIn {
     }
 
     fn check_names(&self, settings: &ChosenSettings) -> Result<(), ConfigError> {
-        let is_known = |name: &str| self.settings.iter().any(|setting| setting.name == name);
-        match settings.iter().find(|(name, _)| !is_known(name)) {
-            None => Ok(()),
-            Some((name, _)) => {
-                let known: Vec<_> = self.settings.iter().map(|setting| setting.name).collect();
-                let system = self.name;
-                Err(ConfigError::Setting(match known.as_slice() {
-                    [] => format!("{system} has no settings, not even `{name}`"),
-                    known => format!(
-                        "{system} has no setting `{name}`; known: {}",
-                        known.join(", ")
-                    ),
-                }))
-            }
-        }
+        let known: Vec<_> = self.settings.iter().map(|setting| setting.name).collect();
+        let Some((name, _)) = settings.iter().find(|(name, _)| !known.contains(name)) else {
+            return Ok(());
+        };
+        let (system, known) = (self.name, known.join(", "));
+        Err(ConfigError::Setting(match self.settings {
+            [] => format!("{system} has no settings, not even `{name}`"),
+            _ => format!("{system} has no setting `{name}`; known: {known}"),
+        }))
     }
 
     /// Runs a node in this process until it is stopped, and returns the exit code. See

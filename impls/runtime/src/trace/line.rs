@@ -190,16 +190,10 @@ impl Serialize for Bytes {
 impl<'de> Deserialize<'de> for Bytes {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
-        let pairs = text.as_bytes().chunks(2).map(|pair| {
-            let pair = std::str::from_utf8(pair)
-                .ok()
-                .filter(|pair| pair.len() == 2)?;
-            u8::from_str_radix(pair, 16).ok()
-        });
-        let bytes: Option<Vec<u8>> = pairs.collect();
-        bytes
-            .map(Bytes)
-            .ok_or_else(|| D::Error::custom("expected pairs of hexadecimal digits"))
+        let byte = |at| u8::from_str_radix(text.get(at..at + 2)?, 16).ok();
+        let bytes: Option<Vec<u8>> = (0..text.len()).step_by(2).map(byte).collect();
+        let invalid = || D::Error::custom("expected pairs of hexadecimal digits");
+        bytes.map(Bytes).ok_or_else(invalid)
     }
 }
 

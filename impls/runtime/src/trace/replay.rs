@@ -147,11 +147,18 @@ impl<'a> DynReplay<'a> {
                 self.tally.outputs += outputs.len();
             }
             TraceLine::Handed(count) => {
-                let frame = running.take_frame(*count)?;
-                self.disk.handed.extend(frame);
+                if *count > running.pending.len() {
+                    return Err("more persists go to the disk than were asked for".to_owned());
+                }
+                self.disk.handed.extend(running.pending.drain(..*count));
             }
             TraceLine::Durable(count) => {
-                self.disk.sync(*count)?;
+                if *count > self.disk.handed.len() {
+                    return Err("more persists are durable than were handed to the disk".to_owned());
+                }
+                for persist in self.disk.handed.drain(..*count) {
+                    self.disk.memory.apply(&*persist);
+                }
                 running.durable += *count as u64;
                 running.unreported += count;
                 self.tally.persists += count;
@@ -234,16 +241,6 @@ impl ReplayDisk {
             };
             self.memory.apply(&*persist);
         }
-    }
-
-    fn sync(&mut self, count: usize) -> Result<(), Mismatch> {
-        if count > self.handed.len() {
-            return Err("more persists are durable than were handed to the disk".to_owned());
-        }
-        for persist in self.handed.drain(..count) {
-            self.memory.apply(&*persist);
-        }
-        Ok(())
     }
 }
 
@@ -346,12 +343,10 @@ impl ReplayNode {
             return Err(format!("output {output} leaves, and none was asked for"));
         };
         if output != expected {
-            let place = self.held.iter().position(|(which, ..)| *which == output);
-            return Err(match place {
-                Some(_) => {
-                    format!("output {output} overtakes {expected}, which was asked for before")
-                }
-                None => format!("output {output} leaves, where {expected} is the next"),
+            let is_held = self.held.iter().any(|(which, ..)| *which == output);
+            return Err(match is_held {
+                true => format!("output {output} overtakes {expected}, which was asked for before"),
+                false => format!("output {output} leaves, where {expected} is the next"),
             });
         }
         if behind > self.durable {
@@ -361,13 +356,6 @@ impl ReplayNode {
             ));
         }
         Ok(to)
-    }
-
-    fn take_frame(&mut self, count: usize) -> Result<Vec<BoxValue>, Mismatch> {
-        if count > self.pending.len() {
-            return Err("more persists go to the disk than were asked for".to_owned());
-        }
-        Ok(self.pending.drain(..count).collect())
     }
 }
 
