@@ -541,6 +541,7 @@ mod tests {
         assert_eq!(after(r#"poll null ok [[0,"a"],[1,"b"],[3,"c"]]"#), "valid");
         assert_eq!(after(r#"poll 1 ok [[1,"b"]]"#), "valid");
         assert_eq!(after("poll 4 ok []"), "valid");
+        assert_eq!(after(r#"poll 3 ok []; poll 3 ok [[3,"c"]]"#), "valid");
         let wrong = [
             (
                 r#"poll 0 ok [[0,"b"]]"#,

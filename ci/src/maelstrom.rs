@@ -115,6 +115,10 @@ pub fn translate(all: &mut Vec<OsString>, index: usize) {
                 let all = each.map(|each| each.saturating_mul(nodes).to_string());
                 new.push(format!("--concurrency={}", all.unwrap_or(clients)));
             }
+            "--nemesis" if nodes == 1 && given(&[flag]) == Some("partition") => {
+                unused.push(format!("{flag}={}", value()));
+                new.push("--faults=none".to_owned());
+            }
             // Without operations there would be no verdict.
             "--rate" if given(&[flag]) == Some("0") => {
                 unused.push(format!("--rate={}", value()));
@@ -123,13 +127,19 @@ pub fn translate(all: &mut Vec<OsString>, index: usize) {
             "--time-limit" => new.push(format!("--time={}s", value())),
             // Maelstrom waits this long before it begins a partition, and before it ends one.
             "--nemesis-interval" if has_faults || !is_maelstroms => {
-                let seconds = value();
-                let twice = seconds
-                    .parse()
-                    .map_or(seconds.clone(), |it: f64| (2.0 * it).to_string());
+                let limit = given(&["--time-limit"])
+                    .and_then(|it| it.parse().ok())
+                    .unwrap_or(20.0);
+                let text = value();
+                // At least one partition must fit.
+                let times = |factor: f64| {
+                    text.parse().map_or(text.clone(), |it: f64| {
+                        format!("{:.3}", factor * it.min(limit / 3.0))
+                    })
+                };
                 new.extend([
-                    format!("--fault-interval={twice}s"),
-                    format!("--fault-lasts={seconds}s"),
+                    format!("--fault-interval={}s", times(2.0)),
+                    format!("--fault-lasts={}s", times(1.0)),
                 ]);
             }
             "--consistency-models" if has_txns => {
@@ -235,7 +245,7 @@ mod tests {
             ("--nodes n1,n2 --concurrency 4", "--nodes=2 --concurrency=4"),
             (
                 "--nemesis partition --nemesis-interval 3",
-                "--faults=partition --fault-interval=6s --fault-lasts=3s",
+                "--faults=partition --fault-interval=6.000s --fault-lasts=3.000s",
             ),
             (
                 "-w txn-rw-register --consistency-models serializable,read-committed",

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A node for `maelstrom.rs`: echoes, and a store of its own. With "broken" in its name, it writes a log line to its output, and with "wrong" it echoes something else."""
+"""A node for `maelstrom.rs`: echoes, and a store of its own. With "broken" in its name, it writes a log line to its output, and with "wrong" it echoes something else. With "hub" n0 answers for all."""
 
 import json
 import sys
@@ -12,17 +12,24 @@ for line in sys.stdin:
     body = message["body"]
     if body["type"] == "gossip":
         continue
+    if "hub" in sys.argv[0] and me not in (None, "n0"):
+        print(json.dumps(dict(message, dest="n0")), flush=True)
+        continue
     reply = {"type": body["type"] + "_ok", "in_reply_to": body["msg_id"]}
     if body["type"] == "init":
-        me = body["node_id"]
+        me, nodes = body["node_id"], body["node_ids"]
     elif body["type"] == "echo":
         reply["echo"] = "other" if "wrong" in sys.argv[0] else body["echo"]
-        gossip = {"src": me, "dest": "n2" if me == "n1" else "n1", "body": {"type": "gossip"}}
+        gossip = {"src": me, "dest": next(it for it in nodes if it != me), "body": {"type": "gossip"}}
         print(json.dumps(gossip), flush=True)
     elif body["type"] == "read" and body["key"] in store:
         reply["value"] = store[body["key"]]
     elif body["type"] == "write":
         store[body["key"]] = body["value"]
+    elif body["type"] == "cas" and store.get(body["key"]) == int(body["from"]):
+        store[body["key"]] = body["to"]
+    elif body["type"] == "cas" and body["key"] in store:
+        reply.update(type="error", code=22, text="another value")
     elif body["type"] in ("read", "cas"):
         reply.update(type="error", code=20, text="key does not exist")
     print(json.dumps({"src": me, "dest": message["src"], "body": reply}), flush=True)

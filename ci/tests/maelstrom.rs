@@ -83,3 +83,18 @@ fn output_that_is_no_message_is_named_with_its_line() {
     );
     assert!(stderr.contains("starting up"), "{stderr}");
 }
+
+#[test]
+fn the_node_n0_may_answer_the_clients_of_all() {
+    let flags = "-w lin-kv --node-count 3 --concurrency 2n --log-stderr --availability 0.1";
+    let (code, answer, stderr) = run("hub.py", &flags.split(' ').collect::<Vec<_>>());
+    assert_eq!(code, 0, "{answer}: {stderr}");
+    let (notes, checks) = (answer["notes"].to_string(), answer["checks"].to_string());
+    assert!(notes.contains("calls itself n0 is n3"), "{notes}");
+    assert!(notes.contains("--log-stderr is not needed"), "{notes}");
+    assert!(checks.contains("and 10 % must"), "{checks}");
+    // Some cas fail.
+    let (code, answer, _) = run("hub.py", &["--node-count", "1", "--availability", "total"]);
+    assert_eq!(code, 1, "{answer}");
+    assert!(answer["checks"].to_string().contains("Only "), "{answer}");
+}
