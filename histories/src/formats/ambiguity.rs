@@ -2,7 +2,7 @@
 
 use super::fields::{IgnoredFields, OpRecord};
 use super::ignored::{Column, columns};
-use super::source::ParseError::Ambiguous;
+use super::source::ParseError::{self, Ambiguous};
 use super::source::{ParseResult, Position};
 use super::times;
 use crate::escape::shell_flag;
@@ -15,6 +15,11 @@ const WORD_MAX: usize = 60;
 pub(super) fn truncate(text: &str) -> &str {
     let end = text.char_indices().nth(WORD_MAX);
     &text[..end.map_or(text.len(), |(at, _)| at)]
+}
+
+/// The beginning of a value as JSON.
+pub(super) fn abbreviate(value: &Value) -> String {
+    truncate(&value.to_string()).to_owned()
 }
 
 /// Asks what a word means.
@@ -51,42 +56,32 @@ pub(super) fn ask_operations<T>(place: Position, names: &[String]) -> ParseResul
     Err(Ambiguous(place, question, all.iter().map(answer).collect()))
 }
 
-/// Fields, each with what it would mean.
-type FieldFlags<'a> = Vec<(&'a str, &'a str)>;
-
-/// Asks what fields are.
-pub(super) fn ask_fields<T>(
-    place: Position,
-    question: &str,
-    answers: &[FieldFlags<'_>],
-) -> ParseResult<T> {
-    let answers = answers.iter().map(|all| field_flags(all.iter().copied()));
-    Err(Ambiguous(place, question.to_owned(), answers.collect()))
+pub(super) fn field_flag(name: &str, meaning: &str) -> String {
+    shell_flag("--field", format!("{name}={meaning}"))
 }
 
 pub(super) fn field_flags<'a>(meanings: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
-    let flag = |(name, known)| shell_flag("--field", format!("{name}={known}"));
-    meanings.into_iter().map(flag).collect::<Vec<_>>().join(" ")
+    let flags = meanings.into_iter().map(|(name, it)| field_flag(name, it));
+    flags.collect::<Vec<_>>().join(" ")
 }
 
-/// Asks which of these fields has a meaning, if there are any. `may_be_none` adds that answer.
-fn ask_which(
-    place: Position,
-    question: &str,
-    names: &[&str],
-    meaning: &str,
-    may_be_none: bool,
-) -> ParseResult<()> {
-    let mut answers: Vec<_> = names
-        .iter()
-        .take(4)
-        .map(|name| vec![(*name, meaning)])
-        .collect();
-    answers.extend(may_be_none.then(|| names.iter().map(|name| (*name, "none")).collect()));
-    match names {
-        [] => Ok(()),
-        _ => ask_fields(place, question, &answers),
+/// Asks which of these meanings a field has.
+pub(super) fn ask_meaning(place: Position, question: &str, name: &str, all: &[&str]) -> ParseError {
+    let answers = all.iter().map(|meaning| field_flag(name, meaning));
+    Ambiguous(place, question.to_owned(), answers.collect())
+}
+
+/// Asks which of these fields has a meaning, if there are any.
+fn ask_which(place: Position, question: &str, names: &[&str], meaning: &str) -> ParseResult<()> {
+    if names.is_empty() {
+        return Ok(());
     }
+    // An operation needs a name, and overlapping ones need clients. The rest may be missing.
+    let may_be_none = !matches!(meaning, "op" | "client");
+    let none = may_be_none.then(|| field_flags(names.iter().map(|name| (*name, "none"))));
+    let answers = names.iter().take(4).map(|name| field_flag(name, meaning));
+    let answers = answers.chain(none).collect();
+    Err(Ambiguous(place, question.to_owned(), answers))
 }
 
 /// Asks for the field with the value or the answer that no `f` has.
@@ -103,51 +98,50 @@ pub(super) fn ask_for_value(records: &[OpRecord], f: &str, place: Position) -> P
         false => ("a value", "value"),
     };
     let shown: Vec<String> = fields.iter().take(4).map(Column::describe).collect();
-    let question = format!(
-        "no {f} has {what}; is it in one of these fields: {}?",
-        shown.join(", ")
-    );
+    let shown = shown.join(", ");
+    let question = format!("no {f} has {what}; is it in one of these fields: {shown}?");
     let names: Vec<&str> = fields.iter().map(|it| it.name).collect();
-    ask_which(place, &question, &names, known, true)
+    ask_which(place, &question, &names, known)
+}
+
+/// The names of the fields that fit; only the likely ones, if there are any.
+fn candidates(
+    fields: &IgnoredFields,
+    fits: fn(&Value) -> bool,
+    is_likely: fn(&str, &Value) -> bool,
+) -> Vec<&str> {
+    let fitting = fields.iter().filter(|(_, value)| fits(value));
+    let has_likely = fitting.clone().any(|(name, value)| is_likely(name, value));
+    let best = fitting.filter(|(name, value)| !has_likely || is_likely(name, value));
+    best.map(|(name, _)| &**name).collect()
 }
 
 /// Asks which of a record's fields are its times.
 pub(super) fn ask_for_times(place: Position, fields: &IgnoredFields) -> ParseResult<()> {
-    let times = fields
-        .iter()
-        .filter(|(_, value)| times::parse_time(value).is_some());
-    let mut times: Vec<_> = times.collect();
+    let is_time = |value: &Value| times::parse_time(value).is_some();
     // Dates, fractions and large numbers are more likely than small numbers.
-    let is_likely = |(name, value): &&(String, Value)| {
+    let is_likely = |name: &str, value: &Value| {
         !matches!(value, Value::Int(..100_000_000)) || times::is_time_field(name)
     };
-    if times.iter().any(is_likely) {
-        times.retain(is_likely);
+    let names = candidates(fields, is_time, is_likely);
+    if let [one] = names[..] {
+        let question = format!(
+            "operations have one time; is `{one}` their start, their end, or both (instant)?"
+        );
+        let meanings = ["start", "end", "instant"];
+        return Err(ask_meaning(place, &question, one, &meanings));
     }
-    let names: Vec<&str> = times.iter().map(|(name, _)| &**name).collect();
-    let both = |[one, other]: [_; 2]| vec![(names[one], "start"), (names[other], "end")];
-    let answers: Vec<_> = match names[..] {
-        [] => return Ok(()),
-        [one] => {
-            let question = format!(
-                "operations have one time; is `{one}` their start, their end, or both (instant)?"
-            );
-            return ask_fields(
-                place,
-                &question,
-                &["start", "end", "instant"].map(|it| vec![(one, it)]),
-            );
-        }
-        _ => (1..names.len().min(5))
-            .flat_map(|at| [[at - 1, at], [at, at - 1]])
-            .map(both)
-            .collect(),
-    };
+    let flags = |start, end| field_flags([(start, "start"), (end, "end")]);
+    let neighbours = names.windows(2).take(4);
+    let answers = neighbours.flat_map(|it| [flags(it[0], it[1]), flags(it[1], it[0])]);
     let question = format!(
         "operations have no start time; which of the fields `{}` is the start, and which the end?",
         names.join("`, `")
     );
-    ask_fields(place, &question, &answers)
+    match names[..] {
+        [] => Ok(()),
+        _ => Err(Ambiguous(place, question, answers.collect())),
+    }
 }
 
 /// Asks which field tells when operations ended, if one may.
@@ -156,34 +150,23 @@ pub(super) fn ask_for_ends(records: &[OpRecord], place: Position) -> ParseResult
         |it: &&Column| !it.repeats() && it.cells.iter().any(|it| times::parse_time(it.1).is_some());
     let fields = columns(records);
     let names: Vec<&str> = fields.iter().filter(is_time).map(|it| it.name).collect();
-    ask_which(
-        place,
-        "no operation has an end; which field is it, if any?",
-        &names,
-        "end",
-        true,
-    )
+    let question = "no operation has an end; which field is it, if any?";
+    ask_which(place, question, &names, "end")
 }
 
 /// Asks which of a record's fields names the operation, if one may.
 pub(super) fn ask_for_function(place: Position, fields: &IgnoredFields) -> ParseResult<()> {
-    let words = fields
-        .iter()
-        .filter_map(|(name, value)| Some((&**name, value.as_text()?)));
-    let mut words: Vec<_> = words.filter(|(_, word)| !word.contains(' ')).collect();
-    if words.iter().any(|(_, word)| objects::is_known(word)) {
-        words.retain(|(_, word)| objects::is_known(word));
-    }
-    let names: Vec<&str> = words.into_iter().map(|(name, _)| name).collect();
+    let is_word = |value: &Value| value.as_text().is_some_and(|word| !word.contains(' '));
+    let names = candidates(fields, is_word, |_, it| objects::is_known(&it.to_text()));
     let question = "operations have no name, such as read or write; which field is it?";
-    ask_which(place, question, &names, "op", false)
+    ask_which(place, question, &names, "op")
 }
 
 /// Asks which field says who did what, if one may.
 pub(super) fn ask_for_clients(records: &[OpRecord], place: Position) -> ParseResult<()> {
     let question =
         "operations overlap, so they come from several clients; which field names the client?";
-    ask_which(place, question, &client_fields(records), "client", false)
+    ask_which(place, question, &client_fields(records), "client")
 }
 
 /// The ignored fields that may name the client, the likely ones first.

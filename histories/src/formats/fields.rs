@@ -218,6 +218,14 @@ impl OpRecord {
         }
     }
 
+    /// The place for the answer of a record that is not a begin.
+    pub(super) fn result_mut(&mut self) -> &mut Option<Value> {
+        match self.part {
+            Whole => &mut self.answer,
+            _ => &mut self.value,
+        }
+    }
+
     pub(super) fn client_number(&self) -> Option<u64> {
         match self.client {
             Some(Process::Client(number)) => Some(number),
@@ -275,8 +283,12 @@ struct TypeField {
     word: Option<(Position, String)>,
 }
 
-pub(super) fn missing_field(place: Position, field: &str, shown: &str) -> ParseError {
+fn missing_field(place: Position, field: &str, shown: &str) -> ParseError {
     place.expected(format!("an operation with a field `{field}`: {shown}"))
+}
+
+pub(super) fn missing_function(place: Position) -> ParseError {
+    missing_field(place, "f", "what is done, such as read")
 }
 
 impl RecordSet {
@@ -400,7 +412,7 @@ impl RecordSet {
             }
             Some(_) => {
                 let question = ambiguity::ask_for_function(place, &fields.into_ignored());
-                let missing = || missing_field(place, "f", "what is done, such as read");
+                let missing = || missing_function(place);
                 (question.err().unwrap_or_else(missing), client.is_some())
             }
             None => {

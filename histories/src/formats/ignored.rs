@@ -1,27 +1,26 @@
-//! Fields that had no effect on how a file was read. Each must be harmless, or it is a question.
+//! Fields that had no effect on how a file was read, and the patterns that make them harmless.
 //!
 //! A field is harmless if its values show that it only describes an operation: it is the same for
-//! each operation, client or key, it is an id, or it follows a clock. Any other field may be a part
-//! of the key, an amount, a condition, an expiry, or a sign that the call never happened.
+//! each operation, client or key, it is an id, or it follows a clock. Any other field leads to
+//! [`questions`].
+
+mod questions;
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::hash::Hash;
 
-use super::ambiguity::{field_flags, truncate};
+pub(super) use self::questions::add_questions;
+use super::ambiguity::abbreviate;
 use super::fields::RecordPart::{Begin, End};
-use super::fields::{OpRecord, is_cas, micro_name};
-use super::outcome::{Meanings, is_count};
+use super::fields::{OpRecord, is_cas};
 use super::pairs::PairedRecords;
 use super::times::{RawTime, parse_time};
-use crate::escape::{in_line, shell_flag};
-use crate::objects::{KV, canonical_name, is_query};
-use crate::{History, Kind, OpenQuestion, Value, synonyms};
-
-/// The most fields that are described or tried, and the most values of a field that are tried one by one.
-const FIELDS_MAX: usize = 16;
-const VALUES_MAX: usize = 8;
+use crate::escape::in_line;
+use crate::objects::is_query;
+use crate::{Kind, Value, synonyms};
 
 /// An ignored field, without its nils.
+#[derive(Default)]
 pub(super) struct Column<'a> {
     pub(super) name: &'a str,
     /// Each value with the number of its record or operation.
@@ -39,18 +38,13 @@ fn gather<'a>(records: impl Iterator<Item = (usize, &'a OpRecord)>) -> Vec<Colum
     let (mut columns, mut numbers) = (Vec::<Column>::new(), HashMap::new());
     for (at, record) in records {
         for (name, value) in &record.extras().ignored {
-            let number = *numbers.entry(name).or_insert_with(|| {
-                let (cells, values) = Default::default();
-                columns.push(Column {
-                    name,
-                    cells,
-                    values,
-                });
-                columns.len() - 1
-            });
+            let number = *numbers.entry(name).or_insert(columns.len());
+            columns.resize_with(numbers.len(), Column::default);
+            let column = &mut columns[number];
+            column.name = name;
             if *value != Value::Null {
-                columns[number].cells.pop_if(|(last, _)| *last == at);
-                columns[number].cells.push((at, value));
+                column.cells.pop_if(|(last, _)| *last == at);
+                column.cells.push((at, value));
             }
         }
     }
@@ -70,8 +64,8 @@ impl Column<'_> {
     }
 
     pub(super) fn describe(&self) -> String {
-        let sample = self.cells[0].1.to_string();
-        format!("`{}` (such as {})", in_line(self.name), truncate(&sample))
+        let sample = abbreviate(self.cells[0].1);
+        format!("`{}` (such as {sample})", in_line(self.name))
     }
 
     fn all(&self, is: impl Fn(&Value) -> bool) -> bool {
@@ -81,9 +75,8 @@ impl Column<'_> {
     /// Whether the name ends with a unit of time, like `wait_ms`.
     fn has_unit(&self) -> bool {
         let mut words = self.name.rsplit(|it: char| !it.is_lowercase());
-        words
-            .find(|it| !it.is_empty())
-            .is_some_and(|it| synonyms::meaning("unit", it).is_some())
+        let last = words.find(|it| !it.is_empty());
+        last.is_some_and(|it| synonyms::meaning("unit", it).is_some())
     }
 }
 
@@ -94,6 +87,28 @@ struct CompletedOp<'a> {
     /// The times of both, or their positions in the file.
     span: [RawTime; 2],
     is_query: bool,
+}
+
+fn completed_ops(pairs: &PairedRecords) -> Vec<CompletedOp<'_>> {
+    let records = &pairs.records;
+    let has_times = records.iter().all(|it| it.begin.is_some());
+    let completed = |at: usize| {
+        let begun = pairs.begins[at]?;
+        let (begin, end) = (&records[begun], &records[at]);
+        let span = match end.part {
+            Begin => return None,
+            End if !has_times => [begun as RawTime, at as RawTime],
+            End => [begin.begin?, end.begin?],
+            _ => [end.begin?, end.end.or(end.begin)?],
+        };
+        (end.kind == Some(Kind::Ok)).then(|| CompletedOp {
+            begin,
+            end,
+            span,
+            is_query: is_query(&begin.f),
+        })
+    };
+    (0..records.len()).filter_map(completed).collect()
 }
 
 impl CompletedOp<'_> {
@@ -109,11 +124,14 @@ impl CompletedOp<'_> {
     }
 }
 
-/// What the operations of a file have, which limits the meanings of its fields.
-struct FileFacts<'a> {
-    written: HashSet<&'a Value>,
-    has_keys: bool,
-    has_misses: bool,
+/// The pattern in the values of a field.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum FieldPattern {
+    /// One value for all operations of the same name.
+    Label,
+    /// A property of the client or the key, an id, a clock or a duration.
+    Descriptive,
+    Unexplained,
 }
 
 /// An ignored field with the operations that have it.
@@ -128,13 +146,11 @@ struct FieldProfile<'a> {
     is_on_queries: bool,
 }
 
+type OpCounts<'a> = HashMap<&'a str, usize>;
+
 impl<'a> FieldProfile<'a> {
     /// `counts` has the number of operations of each name, without reads that found nothing.
-    fn new(
-        column: &'a Column<'a>,
-        ops: &'a [CompletedOp<'a>],
-        counts: &HashMap<&str, usize>,
-    ) -> Self {
+    fn new(column: &'a Column<'a>, ops: &'a [CompletedOp<'a>], counts: &OpCounts) -> Self {
         let carriers = || column.cells.iter().map(|(at, _)| &ops[*at]);
         let own = count_by_name(carriers());
         let is_regular = own.iter().all(|(f, count)| counts.get(f) == Some(count));
@@ -149,10 +165,24 @@ impl<'a> FieldProfile<'a> {
     }
 
     fn cells(&self) -> impl Iterator<Item = (&'a CompletedOp<'a>, &'a Value)> + Clone {
-        self.column
-            .cells
-            .iter()
-            .map(|(at, value)| (&self.ops[*at], *value))
+        let cells = self.column.cells.iter();
+        cells.map(|(at, value)| (&self.ops[*at], *value))
+    }
+
+    /// A single value shows no pattern, unless `is_one_enough`.
+    fn pattern(&self, is_one_enough: bool) -> FieldPattern {
+        let is_repeated = self.column.cells.len() > 1 || self.ops.len() == 1 || is_one_enough;
+        if self.is_regular && is_repeated && self.constant_in(|it| &it.f).is_some() {
+            FieldPattern::Label
+        } else if self.is_per_client_or_key()
+            || self.is_id()
+            || self.is_clock()
+            || self.is_duration()
+        {
+            FieldPattern::Descriptive
+        } else {
+            FieldPattern::Unexplained
+        }
     }
 
     /// The number of groups of operations, if the field has one value in each.
@@ -164,38 +194,18 @@ impl<'a> FieldProfile<'a> {
         is_constant.then_some(values.len())
     }
 
-    /// A single value shows nothing, unless `is_one_enough`.
-    fn is_per_operation(&self, is_one_enough: bool) -> bool {
-        let is_repeated = self.column.cells.len() > 1 || self.ops.len() == 1 || is_one_enough;
-        self.is_regular && is_repeated && self.constant_in(|it| &it.f).is_some()
-    }
-
-    /// Whether it is constant, but looks like an option of some operations: `shared: true`, `ttl: 9`.
-    fn is_option(&self) -> bool {
-        let is_number = |it: &Value| parse_time(it).is_some_and(|number| number != 0);
-        let is_limit = !self.is_on_queries && (!self.is_everywhere || self.column.has_unit());
-        self.is_on_updates != self.is_on_queries && self.column.all(|it| *it == Value::Bool(true))
-            || is_limit && self.column.all(is_number)
-    }
-
     /// Whether it only holds yes and no, which fit any pattern by chance.
     fn is_switch(&self) -> bool {
-        self.column
-            .all(|it| matches!(it, Value::Bool(_) | Value::Int(0 | 1)))
+        let is_yes_or_no = |it: &Value| matches!(it, Value::Bool(_) | Value::Int(0 | 1));
+        self.column.all(is_yes_or_no)
     }
 
     fn is_per_client_or_key(&self) -> bool {
-        let groups = [
-            self.constant_in(|it| it.client),
-            self.constant_in(|it| &it.key),
-        ];
+        let repeats = |groups: Option<usize>| groups.is_some_and(|it| it < self.column.cells.len());
         let is_common = |value| self.cells().filter(|it| it.1 == value).count() >= 4;
-        let is_shown = groups
-            .iter()
-            .flatten()
-            .any(|it| *it < self.column.cells.len());
         self.is_everywhere
-            && is_shown
+            && (repeats(self.constant_in(|it| it.client))
+                || repeats(self.constant_in(|it| &it.key)))
             && (!self.is_switch() || self.column.values.iter().copied().all(is_common))
     }
 
@@ -203,11 +213,8 @@ impl<'a> FieldProfile<'a> {
         let (different, all) = (self.column.values.len(), self.column.cells.len());
         // A few words may be names of tenants, or of clients if no field names those.
         let has_no_clients = self.ops[0].begin.client.is_none();
-        let are_ids = all >= 8
-            || has_no_clients
-            || self
-                .column
-                .all(|it| it.to_text().contains(char::is_numeric));
+        let has_digits = |it: &Value| it.to_text().contains(char::is_numeric);
+        let are_ids = all >= 8 || has_no_clients || self.column.all(has_digits);
         // A time that only reads have may say which state they ask for.
         let is_long = |it: &Value| {
             it.to_text().len() >= 8 && (self.is_on_updates || parse_time(it).is_none())
@@ -232,10 +239,8 @@ impl<'a> FieldProfile<'a> {
             let Some(number) = parse_time(value) else {
                 return false;
             };
-            events.extend([
-                (op.span[0], false, number, op),
-                (op.span[1], true, number, op),
-            ]);
+            events.push((op.span[0], false, number, op));
+            events.push((op.span[1], true, number, op));
         }
         events.sort_unstable_by_key(|(time, is_end, ..)| (*time, *is_end));
         let (mut highest, mut is_compared) = (HashMap::new(), false);
@@ -249,11 +254,10 @@ impl<'a> FieldProfile<'a> {
     }
 
     fn is_clock(&self) -> bool {
-        let may_be = self.is_regular
+        self.is_regular
             && self.is_on_updates
             && !self.is_switch()
-            && (self.is_on_queries || !self.is_reused());
-        may_be
+            && (self.is_on_queries || !self.is_reused())
             && (self.grows_in(|it| &it.key) || self.is_everywhere && self.grows_in(|it| it.client))
     }
 
@@ -264,280 +268,19 @@ impl<'a> FieldProfile<'a> {
         let Some(all) = self.cells().map(took).collect::<Option<Vec<_>>>() else {
             return false;
         };
-        let trends = all
-            .windows(2)
-            .map(|it| (it[1].0 - it[0].0).signum() * (it[1].1 - it[0].1).signum());
-        let (agreement, steps) =
-            trends.fold((0, 0), |(sum, steps), it| (sum + it, steps + it.abs()));
+        let (mut agreement, mut steps) = (0, 0);
+        for both in all.windows(2) {
+            let trend = (both[1].0 - both[0].0).signum() * (both[1].1 - both[0].1).signum();
+            (agreement, steps) = (agreement + trend, steps + trend.abs());
+        }
         self.is_everywhere && (self.column.has_unit() || steps >= 3 && agreement * 10 >= steps * 7)
-    }
-
-    /// Whether every value that was read was also written with the same value of this field; `None`
-    /// if no read shows it.
-    fn keeps_data_apart(&self) -> Option<bool> {
-        let mut writers: HashMap<_, HashSet<&Value>> = HashMap::new();
-        for (op, field) in self.cells() {
-            writers
-                .entry((&op.begin.key, op.written()))
-                .or_default()
-                .insert(field);
-        }
-        let reads = self.cells().filter(|(op, _)| op.is_query && !op.is_miss());
-        let is_own = |(op, field): (&CompletedOp, _)| {
-            Some(
-                writers
-                    .get(&(&op.begin.key, op.end.result()))?
-                    .contains(field),
-            )
-        };
-        reads.filter_map(is_own).min()
-    }
-
-    /// The meanings that may change the verdict, and whether there may be others. `None` if the field
-    /// cannot change it.
-    fn meanings(&self, is_valid: bool, file: &FileFacts) -> Option<(Vec<String>, bool)> {
-        let (column, cells) = (self.column, || self.cells());
-        let field = |meaning| field_flags([(column.name, meaning)]);
-        let outcome =
-            |value: &str, kind| shell_flag("--outcome", format!("{}:{value}={kind}", column.name));
-        let is_answer = column.name.contains("answer");
-        let is_label = self.is_per_operation(is_answer && is_valid);
-        let is_open = !(is_label
-            || self.is_per_client_or_key()
-            || self.is_id()
-            || self.is_clock()
-            || self.is_duration());
-        let is_write = |f: &str| f == "txn" || canonical_name(KV, f).is_some();
-        let are_writes = cells().all(|(op, _)| op.is_query || is_write(&op.begin.f));
-        // A deadline grows with time, and so may a priority.
-        let is_later = |(op, it): (&CompletedOp, _)| {
-            parse_time(it).map(|it| it / 1_000_000) > Some(op.span[0].min(100_000_000))
-        };
-        let is_deadline = !are_writes || cells().all(is_later);
-        let is_option = (is_label || is_deadline && !is_answer && !is_open) && self.is_option();
-        let updates = || cells().filter(|(op, _)| !op.is_query);
-        let mut flags = Vec::new();
-
-        let is_on_begin = |op: &CompletedOp| {
-            op.begin.f != "txn"
-                && op
-                    .begin
-                    .extras()
-                    .ignored
-                    .iter()
-                    .any(|it| it.0 == column.name)
-        };
-        if !is_label
-            && !is_answer
-            && column.has_names()
-            && column.repeats()
-            && self.is_everywhere
-            && cells().all(|(op, _)| is_on_begin(op))
-        {
-            // A tenant has several clients; another name for the client is not a part of the key.
-            let is_shared = self.constant_in(|it| it.client) != Some(column.values.len());
-            let is_implied = self.constant_in(|it| &it.key).is_some();
-            let may_be = match file.has_keys {
-                _ if is_open => true,
-                true => {
-                    is_shared
-                        && !is_implied
-                        && self.is_reused()
-                        && self.keeps_data_apart() == Some(true)
-                }
-                false => !is_valid && self.keeps_data_apart() != Some(false),
-            };
-            flags.extend(may_be.then(|| field("key")));
-        }
-        let lacks_amount = |op: &CompletedOp| {
-            let is_sum = is_count(&op.begin.f) || op.begin.f.contains("-and-");
-            is_sum
-                && matches!(
-                    op.begin.value,
-                    None | Some(Value::Null | Value::Int(-1 | 1))
-                )
-        };
-        let is_argument = is_open || !self.is_everywhere || is_label && column.values.len() > 1;
-        if is_argument
-            && column.all(|it| matches!(it, Value::Int(_)))
-            && cells().any(|(op, _)| lacks_amount(op))
-        {
-            flags.push(field("amount"));
-        }
-        let may_matter = if is_valid {
-            is_open && self.is_on_updates
-        } else {
-            is_open || is_option
-        };
-        if !may_matter {
-            return (!flags.is_empty()).then_some((flags, false));
-        }
-
-        if !self.is_on_queries && column.all(|it| file.written.contains(it)) {
-            let f = &cells().next()?.0.begin.f;
-            flags.extend((micro_name(f) == Some("w")).then(
-                || match column.name.ends_with(".answer") {
-                    true => shell_flag("--op", format!("{f}=swap")),
-                    false => field("condition"),
-                },
-            ));
-        }
-        let is_no = |it: &Value| matches!(it, Value::Bool(false) | Value::Int(0));
-        let refusals = column.values.iter().filter(|it| is_no(it));
-        flags.extend(refusals.map(|it| outcome(&it.to_text(), "fail")));
-        if is_valid {
-            // Any condition may turn a write into a cas that should have failed.
-            return Some((flags, true));
-        }
-
-        let may_expire = !self.is_everywhere && file.has_misses;
-        flags.extend(
-            (may_expire && updates().any(|it| parse_time(it.1).is_some())).then(|| field("expiry")),
-        );
-        // A count on an update is a version or a limit, and does not say that the update was refused.
-        let is_count = column.all(|it| matches!(it, Value::Int(1..100)));
-        let is_limit = is_count || is_option && !self.is_switch();
-        let may_refuse = self.is_on_queries || !is_limit;
-        let has_many = column.values.len() > VALUES_MAX;
-        let others = column
-            .values
-            .iter()
-            .filter(|it| may_refuse && !has_many && !is_no(it));
-        flags.extend(others.map(|it| outcome(&it.to_text(), "info")));
-        if may_refuse && has_many || !self.is_on_updates && column.values.len() > 1 {
-            flags.push(outcome("*", "info"));
-        }
-        // A condition only makes writes stricter, but an option may let several clients hold a lock.
-        (!are_writes || !flags.is_empty()).then_some((flags, !are_writes))
     }
 }
 
-fn count_by_name<'a>(ops: impl Iterator<Item = &'a CompletedOp<'a>>) -> HashMap<&'a str, usize> {
+fn count_by_name<'a>(ops: impl Iterator<Item = &'a CompletedOp<'a>>) -> OpCounts<'a> {
     let mut counts = HashMap::new();
     for op in ops.filter(|it| !it.is_miss()) {
         *counts.entry(&*op.begin.f).or_default() += 1;
     }
     counts
-}
-
-/// Lists the ignored fields in the history, and asks about those that may change its verdict.
-pub(super) fn add_questions(pairs: &PairedRecords, meanings: &Meanings, history: &mut History) {
-    let records = &pairs.records;
-    let names = columns(records)
-        .into_iter()
-        .map(|it| it.name)
-        .filter(|it| !meanings.explains(it));
-    history.left_out = names.take(FIELDS_MAX).map(str::to_owned).collect();
-    if history.left_out.is_empty() {
-        return;
-    }
-    let has_times = records.iter().all(|it| it.begin.is_some());
-    let completed = |(at, (end, begun)): (usize, (_, &Option<usize>))| {
-        let (begin, end): (&OpRecord, &OpRecord) = (&records[(*begun)?], end);
-        let span = match end.part {
-            End if !has_times => [(*begun)? as RawTime, at as RawTime],
-            End => [begin.begin?, end.begin?],
-            _ => [end.begin?, end.end.or(end.begin)?],
-        };
-        let is_query = is_query(&begin.f);
-        (end.part != Begin && end.kind == Some(Kind::Ok)).then_some(CompletedOp {
-            begin,
-            end,
-            span,
-            is_query,
-        })
-    };
-    let ops: Vec<_> = records
-        .iter()
-        .zip(&pairs.begins)
-        .enumerate()
-        .filter_map(completed)
-        .collect();
-    let mut fields = gather(
-        ops.iter()
-            .enumerate()
-            .flat_map(|(at, op)| [(at, op.begin), (at, op.end)]),
-    );
-    fields.retain(|it| !it.cells.is_empty() && !meanings.explains(it.name));
-    let counts = count_by_name(ops.iter());
-    let file = FileFacts {
-        written: ops.iter().filter_map(CompletedOp::written).collect(),
-        has_keys: ops.iter().any(|it| it.begin.key.is_some()),
-        has_misses: ops.iter().any(CompletedOp::is_miss),
-    };
-    let client = history.may_be_clients.iter().flatten().next().cloned();
-    for is_valid in [true, false] {
-        let open = fields.iter().filter_map(|column| {
-            let profile = FieldProfile::new(column, &ops, &counts);
-            Some((column, profile.meanings(is_valid, &file)?))
-        });
-        let open: Vec<_> = open.collect();
-        // The flags that explain all fields but these.
-        let ignoring_all_but = |kept: &[&str]| {
-            let names = open
-                .iter()
-                .map(|(it, _)| it.name)
-                .filter(|it| !kept.contains(it));
-            field_flags(names.map(|it| {
-                (
-                    it,
-                    if client.as_deref() == Some(it) {
-                        "client"
-                    } else {
-                        "none"
-                    },
-                )
-            }))
-        };
-        let answer = |names: &[&str], flags: &str| {
-            format!("{} {flags}", ignoring_all_but(names))
-                .trim()
-                .to_owned()
-        };
-        let mut answers = vec![answer(&[], "")];
-        let mut keys = Vec::new();
-        for (column, (flags, _)) in open.iter().take(FIELDS_MAX) {
-            // A meaning that the user gave had no effect, so it would have none now.
-            let flags = flags
-                .iter()
-                .filter(|_| meanings.field(column.name).is_none());
-            answers.extend(flags.clone().map(|it| answer(&[column.name], it)));
-            keys.extend(
-                flags
-                    .filter(|it| **it == field_flags([(column.name, "key")]))
-                    .map(|_| column.name),
-            );
-        }
-        if keys.len() > 1 {
-            answers.push(answer(
-                &keys,
-                &field_flags(keys.iter().map(|it| (*it, "key"))),
-            ));
-        }
-        if !file.has_keys {
-            history.may_be_keys = keys.iter().map(|it| (*it).to_owned()).collect();
-        }
-        answers.sort_by_key(|it| it.contains("=info"));
-        let names: Vec<String> = open
-            .iter()
-            .take(FIELDS_MAX)
-            .map(|(it, _)| it.describe())
-            .collect();
-        let hint = match is_valid {
-            true => "a condition on an update may hide a violation",
-            false => "fail: such calls had no effect; info: they may have had none",
-        };
-        let topic = format!(
-            "the meaning of {} (none: it changes nothing; {hint})",
-            names.join(", ")
-        );
-        let is_open_ended = open.len() > FIELDS_MAX
-            || open
-                .iter()
-                .any(|(it, (_, is))| *is || meanings.field(it.name).is_some());
-        let question = OpenQuestion::new(topic, answers).limited_to(is_valid, is_open_ended);
-        history
-            .questions
-            .extend((!open.is_empty()).then_some(question));
-    }
 }

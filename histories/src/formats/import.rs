@@ -52,43 +52,32 @@ pub(super) fn read(notation: impl RecordReader, words: Vocabulary) -> ParseResul
 pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
     let mut history = History::new(Header::new("register"), Vec::new());
     history.notes = parsed.finish()?;
-    let mut pairs = pairs::pair_records(&mut parsed)?;
-    let meanings = parsed.words.meanings.clone();
-    history.says_nothing = outcome::resolve_outcomes(&mut pairs, &mut parsed)?;
-    history.notes.append(&mut pairs.notes);
-    history.doubt = pairs.doubt.take();
+    let mut pairs = pairs::pair_records(&mut parsed, &mut history)?;
+    outcome::resolve_outcomes(&mut pairs, &mut parsed, &mut history)?;
+    let meanings = &parsed.words.meanings;
     if !meanings.is_literal {
         outcome::decode_answers(&mut pairs.records, &mut history);
     }
     if parsed.expire {
         let is_miss = |it: &&mut OpRecord| is_query(&it.f) && it.result() == Some(&Value::Null);
-        pairs
-            .records
-            .iter_mut()
-            .filter(is_miss)
-            .for_each(|it| it.kind = Some(Kind::Fail));
+        let misses = pairs.records.iter_mut().filter(is_miss);
+        misses.for_each(|it| it.kind = Some(Kind::Fail));
         history.add_note("keys expire; since that is not checked, a read of nil says nothing");
     }
-    let clients = pairs
-        .has_made_up
-        .then(|| ambiguity::client_fields(&pairs.records));
-    history.may_be_clients = clients.map(|all| all.into_iter().map(str::to_owned).collect());
-    ignored::add_questions(&pairs, &meanings, &mut history);
-    for (record, begin) in pairs.records.iter().zip(&pairs.begins) {
-        let begin = begin
-            .filter(|_| record.extras().is_final)
-            .map(|at| &pairs.records[at]);
-        history
-            .final_reads
-            .extend(begin.map(|it| (it.place.line, event_time(it.begin))));
+    if pairs.has_made_up {
+        let fields = ambiguity::client_fields(&pairs.records).into_iter();
+        history.may_be_clients = Some(fields.map(str::to_owned).collect());
     }
-    if pairs.are_whole {
+    ignored::add_questions(&pairs, meanings, &mut history);
+    let ends = pairs.records.iter().zip(&pairs.begins);
+    let finals = ends.filter_map(|(end, begin)| begin.filter(|_| end.extras().is_final));
+    let line_and_time = |it: &OpRecord| (it.place.line, event_time(it.begin));
+    history.final_reads = finals.map(|at| line_and_time(&pairs.records[at])).collect();
+    let sessions = if pairs.are_whole {
         check_times(&mut pairs.records, &parsed, &mut history);
-    }
-    let (records, are_whole) = (pairs.records, pairs.are_whole);
-    let sessions = match are_whole {
-        true => add_timed(&mut history, records, parsed.request.take())?,
-        false => add_events(&mut history, merge_records::without_repeats(records)),
+        add_timed(&mut history, pairs.records, parsed.request)?
+    } else {
+        add_events(&mut history, merge_records::without_repeats(pairs))
     };
     if !parsed.clients.is_empty() {
         number_names(&mut history, &parsed.clients, &sessions);
@@ -99,7 +88,6 @@ pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
     if parsed.has_rows {
         ask_for_rows(&history)?;
     }
-    history.numbers = parsed.result;
     Ok(history)
 }
 
@@ -107,52 +95,43 @@ pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
 fn check_times(records: &mut Vec<OpRecord>, parsed: &RecordSet, history: &mut History) {
     let (meanings, coarseness) = (&parsed.words.meanings, times::coarseness(records));
     let mut seen = HashSet::new();
-    let is_new = records.iter().map(|it| {
+    let is_repeat = records.iter().map(|it| {
         let data = (&it.f, &it.key, &it.value, &it.answer, &it.extras().request);
-        seen.insert((it.client, it.begin, it.end, it.kind, data))
+        !seen.insert((it.client, it.begin, it.end, it.kind, data))
     });
-    let is_new: Vec<bool> = is_new.collect();
-    match (is_new.iter().position(|it| !it), meanings.drops_duplicates) {
-        (Some(_), Some(true)) => {
-            let mut is_new = is_new.into_iter();
-            records.retain(|_| is_new.next() == Some(true));
-        }
-        (Some(first), None) => {
-            let topic = format!(
-                "whether line {}, which repeats another with its times, is another operation (keep), \
-                 or was collected twice (drop)",
-                records[first].place.line
-            );
-            let answers = ["--duplicates keep", "--duplicates drop"];
-            // With a coarse clock, equal lines are common.
-            let if_valid = coarseness.as_ref().map(|_| false);
-            history.questions.push(OpenQuestion {
-                if_valid,
-                ..OpenQuestion::new(topic, answers)
-            });
-        }
-        _ => {}
+    let is_repeat: Vec<bool> = is_repeat.collect();
+    let first_repeat = is_repeat.iter().position(|it| *it);
+    if meanings.drops_duplicates == Some(true) {
+        merge_records::remove_marked(records, is_repeat);
+    } else if let (Some(first), None) = (first_repeat, meanings.drops_duplicates) {
+        let topic = format!(
+            "whether line {}, which repeats another with its times, is another operation (keep), \
+             or was collected twice (drop)",
+            records[first].place.line
+        );
+        let mut question = OpenQuestion::new(topic, ["--duplicates keep", "--duplicates drop"]);
+        // With a coarse clock, equal lines are common.
+        question.if_valid = coarseness.is_some().then_some(false);
+        history.questions.push(question);
     }
-    let Some((how, is_useless)) = coarseness else {
-        return;
-    };
-    let question = OpenQuestion::new(format!("the order of the operations: {how}"), [""; 0]);
-    history
-        .questions
-        .extend(is_useless.then(|| question.limited_to(true, true)));
-    history.warnings.extend((!is_useless).then_some(how));
+    match coarseness {
+        None => return,
+        Some((how, false)) => history.warnings.push(how),
+        Some((how, true)) => {
+            let question =
+                OpenQuestion::new(format!("the order of the operations: {how}"), [""; 0]);
+            history.questions.push(question.limited_to(true, true));
+        }
+    }
     // Events have one order, so the order within each client also orders those of different clients.
-    if let Some(name) = parsed
-        .client_field
-        .as_ref()
-        .filter(|it| meanings.field(it) != Some("session"))
+    if let Some(name) = &parsed.client_field
+        && meanings.field(name) != Some("session")
     {
         let topic = "whether operations with equal times took turns in the order of each client (session), \
                      or may have had any order (none)";
-        let answers = ["session", "none"].map(|it| ambiguity::field_flags([(&**name, it)]));
-        history
-            .questions
-            .push(OpenQuestion::new(topic, answers).limited_to(false, false));
+        let answers = ["session", "none"].map(|it| ambiguity::field_flag(name, it));
+        let question = OpenQuestion::new(topic, answers);
+        history.questions.push(question.limited_to(false, false));
     }
 }
 
@@ -178,9 +157,8 @@ fn add_timed(
         history.add_note(note);
         history.request = request.filter(|_| !are_known);
     }
-    history
-        .notes
-        .extend(merge_records::merge_steps(&mut records)?);
+    let note = merge_records::merge_steps(&mut records)?;
+    history.notes.extend(note);
     let sessions = calls::add_operations(history, records.into_iter().map(to_timed_op).collect());
     if !faults.is_empty() {
         for fault in faults {
@@ -265,17 +243,17 @@ fn to_event(record: OpRecord) -> Event {
 /// its own.
 fn number_names(history: &mut History, names: &HashMap<String, u64>, sessions: &SessionMap) {
     let named: BTreeMap<u64, String> = names.iter().map(|(name, at)| (*at, name.clone())).collect();
-    let later = sessions.iter();
-    let later = later.filter_map(|(later, first)| Some((*later, named.get(first)?.clone())));
-    history.clients = later.chain(named.clone()).collect();
     let has_number = |event: &Event| matches!(event.process, Process::Client(..FIRST_NAMED));
-    if history.events.iter().any(has_number) {
+    let has_numbers = history.events.iter().any(has_number);
+    let first = if has_numbers { 0 } else { FIRST_NAMED };
+    let later = sessions.iter();
+    let later = later.filter_map(|(later, own)| Some((later, named.get(own)?)));
+    for (number, name) in later.chain(&named) {
+        history.clients.insert(number - first, name.clone());
+    }
+    if has_numbers {
         return;
     }
-    let clients = std::mem::take(&mut history.clients).into_iter();
-    history.clients = clients
-        .map(|(number, name)| (number - FIRST_NAMED, name))
-        .collect();
     for event in &mut history.events {
         if let Process::Client(number) = &mut event.process {
             *number -= FIRST_NAMED;
@@ -300,6 +278,10 @@ fn ask_for_rows(history: &History) -> ParseResult<()> {
     let place = Position::of_line(history.lines[0]);
     let question = "no two operations have the same id; is it their key, or only the number of the \
                     record (none)?";
-    let answers = [vec![("id", "key")], vec![("id", "none")]];
-    ambiguity::ask_fields(place, question, &answers)
+    Err(ambiguity::ask_meaning(
+        place,
+        question,
+        "id",
+        &["key", "none"],
+    ))
 }

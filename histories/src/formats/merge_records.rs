@@ -3,8 +3,9 @@
 
 use std::collections::HashMap;
 
-use super::fields::RecordPart::{Begin, Whole};
+use super::fields::RecordPart::{End, Whole};
 use super::fields::{OpRecord, micro_name};
+use super::pairs::PairedRecords;
 use super::source::ParseResult;
 use crate::objects::is_query;
 use crate::synonyms::normalize;
@@ -27,6 +28,10 @@ fn txn_action(record: &OpRecord) -> TxnAction {
     }
 }
 
+fn ends_txn(record: &OpRecord) -> bool {
+    matches!(txn_action(record), TxnAction::Commit | TxnAction::Rollback)
+}
+
 /// Makes one record of the steps of each transaction, if there are some: they have an id in common,
 /// or stand between a begin and a commit or rollback of one client. How that was done, in words.
 pub(super) fn merge_steps(records: &mut Vec<OpRecord>) -> ParseResult<Option<String>> {
@@ -35,9 +40,7 @@ pub(super) fn merge_steps(records: &mut Vec<OpRecord>) -> ParseResult<Option<Str
     let mut ids: HashMap<_, usize> = HashMap::new();
     let known = records.iter().filter_map(id);
     known.for_each(|id| *ids.entry(id).or_default() += 1);
-    let is_end =
-        |record: &OpRecord| matches!(txn_action(record), TxnAction::Commit | TxnAction::Rollback);
-    let has_ends = records.iter().any(is_end);
+    let has_ends = records.iter().any(ends_txn);
     // Ids that never repeat are those of single operations.
     if !has_ends && ids.values().all(|count| *count == 1) {
         return Ok(None);
@@ -55,10 +58,8 @@ pub(super) fn merge_steps(records: &mut Vec<OpRecord>) -> ParseResult<Option<Str
             None if action == TxnAction::Begin => None,
             None => open.get(&client).copied(),
         };
-        let at = known.unwrap_or_else(|| {
-            transactions.push(Vec::new());
-            transactions.len() - 1
-        });
+        let at = known.unwrap_or(transactions.len());
+        transactions.extend(known.is_none().then(Vec::new));
         transactions[at].push(record);
         match (id, action) {
             (Some(id), _) => drop(by_id.insert(id, at)),
@@ -67,13 +68,14 @@ pub(super) fn merge_steps(records: &mut Vec<OpRecord>) -> ParseResult<Option<Str
             _ => {}
         }
     }
-    let count = transactions.len();
+    let note = format!(
+        "the records were combined into {} transactions",
+        transactions.len()
+    );
     for steps in transactions {
         records.push(merge_txn(steps, has_ends)?);
     }
-    Ok(Some(format!(
-        "the records were combined into {count} transactions"
-    )))
+    Ok(Some(note))
 }
 
 fn merge_txn(steps: Vec<OpRecord>, has_ends: bool) -> ParseResult<OpRecord> {
@@ -84,22 +86,18 @@ fn merge_txn(steps: Vec<OpRecord>, has_ends: bool) -> ParseResult<OpRecord> {
             continue;
         }
         let (Some(name), Some(key)) = (micro_name(&step.f), &step.key) else {
-            let expected = format!(
-                "a step of a transaction: a read, write or append with a key, found {}",
-                step.f
-            );
-            return Err(step.place.expected(expected));
+            let expected = "a step of a transaction: a read, write or append with a key";
+            return Err(step.place.expected(format!("{expected}, found {}", step.f)));
         };
-        let value = match name {
-            "r" => step.answer.clone(),
-            _ => step.value.clone(),
+        let value = if name == "r" {
+            &step.answer
+        } else {
+            &step.value
         };
-        let value = value.unwrap_or_default();
+        let value = value.clone().unwrap_or_default();
         micros.push(Value::List(vec![name.into(), key.clone(), value]));
     }
-    let end = steps
-        .iter()
-        .find(|it| matches!(txn_action(it), TxnAction::Commit | TxnAction::Rollback));
+    let end = steps.iter().find(|it| ends_txn(it));
     let kind = match (end, &*steps) {
         (Some(end), _) if txn_action(end) == TxnAction::Rollback => Some(Kind::Fail),
         (Some(end), _) => end.kind,
@@ -142,13 +140,8 @@ pub(super) fn merge_retries(records: &mut Vec<OpRecord>) -> (usize, bool) {
         let Some(id) = id.filter(|id| id.as_text() != Some("")) else {
             continue;
         };
-        let request = (
-            record.client,
-            id,
-            record.f.clone(),
-            record.key.clone(),
-            record.value.clone(),
-        );
+        let call = (record.f.clone(), record.key.clone(), record.value.clone());
+        let request = (record.client, id, call);
         // What was read again is another answer, unless somebody says that it was kept.
         let is_another = is_replayed == Some(false) || is_replayed.is_none() && is_query(&record.f);
         let earlier = first.get(&request).filter(|_| !is_another);
@@ -174,30 +167,30 @@ pub(super) fn merge_retries(records: &mut Vec<OpRecord>) -> (usize, bool) {
             _ => begun.end = begun.end.max(record.end),
         }
     }
-    let mut left_out = left_out.into_iter();
-    let all = records.len();
-    records.retain(|_| !left_out.next().unwrap_or(false));
-    (all - records.len(), are_known)
+    let retries = left_out.iter().filter(|it| **it).count();
+    remove_marked(records, left_out);
+    (retries, are_known)
+}
+
+pub(super) fn remove_marked(records: &mut Vec<OpRecord>, marks: Vec<bool>) {
+    let mut marks = marks.into_iter();
+    records.retain(|_| marks.next() != Some(true));
 }
 
 /// Leaves out the begins and ends of requests that were only answered once more. If nobody knew what
 /// became of the first, it ended with that answer.
-pub(super) fn without_repeats(mut records: Vec<OpRecord>) -> Vec<OpRecord> {
+pub(super) fn without_repeats(pairs: PairedRecords) -> Vec<OpRecord> {
+    let mut records = pairs.records;
     let is_replayed = |it: &OpRecord| it.extras().replayed == Some(true);
     if !records.iter().any(is_replayed) {
         return records;
     }
     let id = |record: &OpRecord| record.extras().request.clone();
     let mut left_out = vec![false; records.len()];
-    // Where each client's operation began, and where the first with an id ended.
-    let mut begun: HashMap<Option<Process>, usize> = HashMap::new();
+    // Where the first request with an id ended.
     let mut ended: HashMap<_, usize> = HashMap::new();
     for (place, record) in records.iter().enumerate() {
-        if record.part == Begin {
-            begun.insert(record.client, place);
-            continue;
-        }
-        let Some(begin) = begun.remove(&record.client) else {
+        let Some(begin) = pairs.begins[place].filter(|_| record.part == End) else {
             continue;
         };
         let Some(id) = id(record).or_else(|| id(&records[begin])) else {
@@ -213,7 +206,6 @@ pub(super) fn without_repeats(mut records: Vec<OpRecord>) -> Vec<OpRecord> {
             _ => drop(ended.insert(id, place)),
         }
     }
-    let mut left_out = left_out.into_iter();
-    records.retain(|_| !left_out.next().unwrap_or(false));
+    remove_marked(&mut records, left_out);
     records
 }

@@ -16,14 +16,14 @@ pub(super) use self::notation::decode_answers;
 pub(super) use self::status_words::{
     Meaning, StatusField, StatusKind, Vocabulary, is_about, is_nothing,
 };
-use super::ambiguity;
+use super::ambiguity::{ask_for_value, truncate};
 use super::fields::RecordPart::{Begin, Whole};
 use super::fields::{Field, RecordSet};
 use super::pairs::PairedRecords;
 use super::source::{ParseResult, Position};
 use crate::objects::{is_query, signature};
 use crate::synonyms::normalize;
-use crate::{Kind, Value};
+use crate::{History, Kind, Value};
 
 /// Meanings that the user gave for words and fields of a file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -44,10 +44,10 @@ impl Meanings {
     /// `word` stands for this outcome, whatever it usually means. `FIELD:VALUE` gives the outcome to
     /// operations whose unknown field has that value, and `FIELD:*` to all that have the field.
     pub fn say(&mut self, word: &str, outcome: Kind) {
-        self.marks
-            .extend(word.contains(':').then(|| (word.to_lowercase(), outcome)));
-        self.words
-            .insert(normalize(ambiguity::truncate(word)), outcome);
+        if word.contains(':') {
+            self.marks.insert(word.to_lowercase(), outcome);
+        }
+        self.words.insert(normalize(truncate(word)), outcome);
     }
 
     /// The field `name` has the meaning of `known`, such as `value` or `start`; with `none`, it is
@@ -67,10 +67,8 @@ impl Meanings {
 
     /// The user's word for the meaning of a field.
     pub(super) fn field(&self, name: &str) -> Option<&str> {
-        let has_any = !self.fields.is_empty();
-        has_any
-            .then(|| self.fields.get(&normalize(name)))?
-            .map(String::as_str)
+        let name = (!self.fields.is_empty()).then(|| normalize(name))?;
+        self.fields.get(&name).map(String::as_str)
     }
 
     /// The meaning of a field: the user's, or else the usual one.
@@ -87,22 +85,15 @@ impl Meanings {
 
     /// Gives operations the outcomes that the user named for the values of their fields.
     fn apply_marks(&self, pairs: &mut PairedRecords) {
+        if self.marks.is_empty() {
+            return;
+        }
         let mark = |(name, value): &(String, Value)| {
-            let mut both = [value.to_text(), "*".to_owned()]
-                .into_iter()
-                .filter(|_| *value != Value::Null);
-            both.find_map(|value| {
-                self.marks
-                    .get(&format!("{name}:{value}").to_lowercase())
-                    .copied()
-            })
+            let find = |value: &str| self.marks.get(&format!("{name}:{value}").to_lowercase());
+            let found = find(&value.to_text()).or_else(|| find("*"));
+            found.copied().filter(|_| *value != Value::Null)
         };
-        for (end, begin) in pairs
-            .begins
-            .iter()
-            .enumerate()
-            .filter(|_| !self.marks.is_empty())
-        {
+        for (end, begin) in pairs.begins.iter().enumerate() {
             let both = [end, begin.unwrap_or(end)].map(|at| &pairs.records[at].extras().ignored);
             let marked = both.into_iter().flatten().find_map(mark);
             pairs.records[end].kind = marked.or(pairs.records[end].kind);
@@ -110,15 +101,14 @@ impl Meanings {
     }
 }
 
-/// Settles the outcome and the answer of every operation. Tells whether reads that found nothing
-/// say so in as many words.
+/// Settles the outcome and the answer of every operation, and notes its decisions in `history`.
 pub(super) fn resolve_outcomes(
     pairs: &mut PairedRecords,
     parsed: &mut RecordSet,
-) -> ParseResult<bool> {
+    history: &mut History,
+) -> ParseResult<()> {
     parsed.words.meanings.apply_marks(pairs);
     let mut style = AnswerStyle::infer(&pairs.records);
-    let mut says_nothing = false;
     // Whether an operation of each name says what was asked or answered, and where the first stands.
     let mut has_data: BTreeMap<String, (Position, bool)> = BTreeMap::new();
     for place in 0..pairs.records.len() {
@@ -141,23 +131,17 @@ pub(super) fn resolve_outcomes(
             f,
         };
         let record = &mut pairs.records[place];
-        let extras = record.extras.as_mut();
-        let statuses = extras.map_or_else(Default::default, |extras| {
-            std::mem::take(&mut extras.statuses)
-        });
-        let mut answer = match it.is_whole {
-            true => record.answer.take(),
-            false => record.value.take(),
-        };
+        let mut answer = record.result_mut().take();
+        let statuses = &record.extras().statuses;
         let meaning = match record.kind {
-            Some(Kind::Ok) if it.is_read && parsed.words.is_absent(&statuses) => Meaning::Absent,
+            Some(Kind::Ok) if it.is_read && parsed.words.is_absent(statuses) => Meaning::Absent,
             Some(kind) => Meaning::Outcome(kind),
-            None => parsed.words.combine(&statuses, it.place)?,
+            None => parsed.words.combine(statuses, it.place)?,
         };
         let mut outcome = match meaning {
             Meaning::Outcome(kind) => kind,
             Meaning::Absent if it.is_read => {
-                says_nothing = true;
+                history.says_nothing = true;
                 answer = Some(Value::Null);
                 Kind::Ok
             }
@@ -165,11 +149,9 @@ pub(super) fn resolve_outcomes(
             _ => Kind::Ok,
         };
         if outcome == Kind::Ok || !it.is_read {
-            let is_there =
-                |value: &Option<Value>| value.as_ref().is_some_and(|it| *it != Value::Null);
             let is_given = match it.is_read {
                 true => answer.is_some() || it.is_whole && it.argument.is_some(),
-                false => is_there(&it.argument),
+                false => !matches!(it.argument, None | Some(Value::Null)),
             };
             match has_data.get_mut(&it.f) {
                 Some((_, is_known)) => *is_known |= is_given,
@@ -177,21 +159,15 @@ pub(super) fn resolve_outcomes(
             }
         }
         // A table may only have left it out.
-        says_nothing |= it.is_read && it.is_whole && answer == Some(Value::Null);
+        history.says_nothing |= it.is_read && it.is_whole && answer == Some(Value::Null);
         let value = style.resolve_answer(&it, answer, &mut outcome, &mut parsed.words)?;
         let sum = style.delta(&it, &value).filter(|_| outcome == Kind::Ok);
         record.kind = Some(outcome);
         if !style.ignored.is_empty() {
             record.extras_mut().ignored.append(&mut style.ignored);
         }
-        record.f = match sum {
-            Some(_) => "add-and-get".to_owned(),
-            None => it.f,
-        };
-        match it.is_whole {
-            true => record.answer = Some(value),
-            false => record.value = Some(value),
-        }
+        record.f = sum.as_ref().map_or(it.f, |_| "add-and-get".to_owned());
+        *record.result_mut() = Some(value);
         if let Some(begun) = begun {
             pairs.records[begun].value = sum.or(it.argument);
         }
@@ -202,13 +178,13 @@ pub(super) fn resolve_outcomes(
     has_data.sort_by_key(|(_, (place, _))| place.line);
     for (f, (place, is_given)) in has_data {
         if !is_given && (signature(&f).arguments > 0 || is_query(&f)) {
-            ambiguity::ask_for_value(&pairs.records, &f, place)?;
+            ask_for_value(&pairs.records, &f, place)?;
         }
     }
-    parsed.result.take_if(|_| !style.has_append_numbers);
-    pairs.notes.extend(style.note());
-    pairs.notes.extend(parsed.words.summary());
-    Ok(says_nothing)
+    history.numbers = parsed.result.take().filter(|_| style.has_append_numbers);
+    history.notes.extend(style.note());
+    history.notes.extend(parsed.words.summary());
+    Ok(())
 }
 
 /// An operation whose answer is settled.

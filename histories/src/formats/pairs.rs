@@ -7,63 +7,63 @@
 use std::collections::HashMap;
 
 use super::fields::RecordPart::{Begin, End, Whole};
-use super::fields::{OpRecord, RecordSet, is_transaction, missing_field};
+use super::fields::{OpRecord, RecordSet, is_transaction, missing_function};
 use super::source::{ParseResult, Position};
-use super::times::RawTime;
+use super::times::{Clock, RawTime};
 use super::{ambiguity, times};
 use crate::objects::is_query;
-use crate::{Process, Value};
+use crate::{History, Process, Value};
 
 /// The records of a file, and where each operation begins.
-#[derive(Default)]
 pub(super) struct PairedRecords {
     pub(super) records: Vec<OpRecord>,
     /// The begin of each end; of others themselves.
     pub(super) begins: Vec<Option<usize>>,
     pub(super) are_whole: bool,
-    pub(super) notes: Vec<String>,
-    /// Why the order of the file may not be the one that is meant.
-    pub(super) doubt: Option<String>,
     /// Whether clients were made up, since no record names one.
     pub(super) has_made_up: bool,
 }
 
-/// Pairs what the records of a file say.
-pub(super) fn pair_records(parsed: &mut RecordSet) -> ParseResult<PairedRecords> {
-    let mut pairs = PairedRecords {
-        records: std::mem::take(&mut parsed.records),
-        ..PairedRecords::default()
-    };
+/// Pairs the records of a file, and notes its decisions in `history`.
+pub(super) fn pair_records(
+    parsed: &mut RecordSet,
+    history: &mut History,
+) -> ParseResult<PairedRecords> {
+    let mut records = std::mem::take(&mut parsed.records);
     let is_whole = |record: &&OpRecord| record.part == Whole && !record.is_nemesis();
-    let first = pairs.records.iter().find(is_whole);
-    let mut others = pairs.records.iter().filter(|it| it.part != Whole);
-    if let (Some(first), Some(other)) = (first, others.next()) {
+    let first = records.iter().find(is_whole);
+    if let (Some(first), Some(other)) = (first, records.iter().find(|it| it.part != Whole)) {
         let place = Position::of_line(first.place.line.max(other.place.line));
         let expected = "a start and an end for every operation, or a type for every one";
         return Err(place.expected(expected));
     }
-    pairs.are_whole = first.is_some();
-    let is_nobodys = pairs.records.iter().any(|it| it.client.is_none());
-    match pairs.are_whole {
-        true => {
-            pairs.resolve_times(parsed)?;
-            pairs.has_made_up = is_nobodys;
+    let are_whole = first.is_some();
+    let has_made_up = lack_clients(&records) && !records.iter().any(is_begin);
+    match are_whole {
+        true => resolve_times(&mut records, &parsed.clock, history)?,
+        false => resolve_events(&mut records, parsed, history)?,
+    }
+    let begins = find_begins(&records);
+    for (record, begin) in records.iter().zip(&begins) {
+        // An end need not repeat what is done, if its begin says it.
+        if record.f.is_empty() && begin.is_none_or(|begin| records[begin].f.is_empty()) {
+            return Err(missing_function(record.place));
         }
-        false => pairs.resolve_events(parsed, is_nobodys)?,
     }
-    pairs.begins = find_begins(&pairs.records);
-    // An end need not repeat what is done, if its begin says it.
-    let says_nothing = |(record, begin): &(&OpRecord, &Option<usize>)| {
-        record.f.is_empty() && begin.is_none_or(|begin| pairs.records[begin].f.is_empty())
-    };
-    match pairs.records.iter().zip(&pairs.begins).find(says_nothing) {
-        Some((record, _)) => Err(missing_field(
-            record.place,
-            "f",
-            "what is done, such as read",
-        )),
-        None => Ok(pairs),
-    }
+    Ok(PairedRecords {
+        records,
+        begins,
+        are_whole,
+        has_made_up,
+    })
+}
+
+fn is_begin(record: &OpRecord) -> bool {
+    record.part == Begin
+}
+
+fn lack_clients(records: &[OpRecord]) -> bool {
+    records.iter().any(|it| it.client.is_none())
 }
 
 fn find_begins(records: &[OpRecord]) -> Vec<Option<usize>> {
@@ -79,126 +79,118 @@ fn find_begins(records: &[OpRecord]) -> Vec<Option<usize>> {
     records.iter().enumerate().map(begin).collect()
 }
 
-impl PairedRecords {
-    fn add_note(&mut self, text: impl Into<String>) {
-        self.notes.push(text.into());
+/// Gives the times of whole operations one unit, fills in those that are missing, and refuses
+/// those that cannot be meant.
+fn resolve_times(
+    records: &mut [OpRecord],
+    clock: &Clock,
+    history: &mut History,
+) -> ParseResult<()> {
+    let midnight = clock.pass_midnight(records)?;
+    let unit = times::apply_durations(records, clock)?;
+    clock.normalize(records);
+    let is_reversed = |it: &&OpRecord| it.end.is_some() && it.end < it.begin;
+    if let Some(wrong) = records.iter().find(is_reversed) {
+        return Err(wrong.place.expected("an end that is not before the start"));
     }
+    if records.len() > 1 && records.iter().all(|it| it.end.is_none()) {
+        ambiguity::ask_for_ends(records, records[0].place)?;
+    }
+    let count = records.iter().filter(|it| !it.is_nemesis()).count();
+    let sorted = || format!("{count} operations were sorted by their start and end times");
+    history.add_note(times::fill_missing(records).unwrap_or_else(sorted));
+    history.notes.extend(unit.into_iter().chain(midnight));
+    Ok(())
+}
 
-    /// Gives the times of whole operations one unit, fills in those that are missing, and refuses
-    /// those that cannot be meant.
-    fn resolve_times(&mut self, parsed: &RecordSet) -> ParseResult<()> {
-        let records = &mut self.records;
-        let midnight = parsed.clock.pass_midnight(records)?;
-        let unit_of_durations = times::apply_durations(records, &parsed.clock)?;
-        parsed.clock.normalize(records);
-        if let Some(wrong) = records
-            .iter()
-            .find(|it| it.end.is_some() && it.end < it.begin)
-        {
-            return Err(wrong.place.expected("an end that is not before the start"));
+/// Settles records of which each is one end of an operation.
+fn resolve_events(
+    records: &mut Vec<OpRecord>,
+    parsed: &RecordSet,
+    history: &mut History,
+) -> ParseResult<()> {
+    // Without a clear pause, the order of the file counts.
+    let midnight = parsed.clock.pass_midnight(records).unwrap_or_default();
+    history.notes.extend(midnight);
+    parsed.clock.normalize(records);
+    let (have_begins, is_nobodys) = (records.iter().any(is_begin), lack_clients(records));
+    if is_nobodys {
+        if let Some([_, second]) = records.windows(2).find(|both| both.iter().all(is_begin)) {
+            ambiguity::ask_for_clients(records, second.place)?;
         }
-        if let [first, _, ..] = &**records
-            && records.iter().all(|it| it.end.is_none())
-        {
-            ambiguity::ask_for_ends(records, first.place)?;
+        for (record, number) in records.iter_mut().zip(0..) {
+            record.client = Some(Process::Client(if have_begins { 0 } else { number }));
         }
-        let count = records.iter().filter(|it| !it.is_nemesis()).count();
-        let filled = times::fill_missing(records);
-        let sorted = || format!("{count} operations were sorted by their start and end times");
-        self.add_note(filled.unwrap_or_else(sorted));
-        self.notes
-            .extend(unit_of_durations.into_iter().chain(midnight));
-        Ok(())
+        if have_begins {
+            history.add_note("no operation names its process, so all count as one client's");
+        }
     }
+    if !have_begins && !records.is_empty() {
+        begin_all(records);
+        history.add_note(match is_nobodys {
+            true => "operations have no start: all may have overlapped",
+            false => {
+                "operations have no start: each may have begun as soon as its process was free"
+            }
+        });
+    } else if !parsed.is_indexed && records.iter().all(|it| it.begin.is_some()) {
+        order_joined(records, history);
+    }
+    Ok(())
+}
 
-    /// Settles records of which each is one end of an operation.
-    fn resolve_events(&mut self, parsed: &RecordSet, is_nobodys: bool) -> ParseResult<()> {
-        let records = &mut self.records;
-        let is_untimed = records.iter().any(|it| it.begin.is_none());
-        // Without a clear pause, the order of the file counts.
-        self.notes
-            .extend(parsed.clock.pass_midnight(records).unwrap_or_default());
-        parsed.clock.normalize(records);
-        let is_begin = |it: &OpRecord| it.part == Begin;
-        let have_begins = records.iter().any(is_begin);
-        if is_nobodys {
-            let mut both = records.windows(2);
-            if let Some([_, second]) = both.find(|both| both.iter().all(is_begin)) {
-                ambiguity::ask_for_clients(records, second.place)?;
-            }
-            for (number, record) in records.iter_mut().enumerate() {
-                let number = if have_begins { 0 } else { number as u64 };
-                record.client = Some(Process::Client(number));
-            }
-            if have_begins {
-                self.add_note("no operation names its process, so all count as one client's");
-            }
-        }
-        self.has_made_up = is_nobodys && !have_begins;
-        if !have_begins && !self.records.is_empty() {
-            self.begin_all(is_nobodys);
-        } else if !parsed.is_indexed && !is_untimed {
-            self.order_joined();
-        }
-        Ok(())
+/// Begins every operation of which the end alone is there: as early as it may have been, which
+/// is when its client was free.
+fn begin_all(records: &mut Vec<OpRecord>) {
+    let ends = std::mem::take(records);
+    // Of each client the place behind which its next operation may begin.
+    let mut free: HashMap<Option<Process>, usize> = HashMap::new();
+    let mut begins: Vec<Vec<OpRecord>> = ends.iter().map(|_| Vec::new()).collect();
+    for (place, end) in ends.iter().enumerate().filter(|(_, it)| !it.is_nemesis()) {
+        let after = free.insert(end.client, place + 1).unwrap_or(0);
+        begins[after].push(begin_of(end));
     }
+    for (begins, end) in begins.into_iter().zip(ends) {
+        records.extend(begins);
+        records.push(end);
+    }
+}
 
-    /// Begins every operation of which the end alone is there: as early as it may have been, which
-    /// is when its client was free.
-    fn begin_all(&mut self, is_nobodys: bool) {
-        let ends = std::mem::take(&mut self.records);
-        // Of each client the place behind which its next operation may begin.
-        let mut free: HashMap<Option<Process>, usize> = HashMap::new();
-        let mut begins: Vec<Vec<OpRecord>> = ends.iter().map(|_| Vec::new()).collect();
-        for (place, end) in ends.iter().enumerate().filter(|(_, it)| !it.is_nemesis()) {
-            let after = free.insert(end.client, place + 1).unwrap_or(0);
-            begins[after].push(begin_of(end));
+/// Puts logs of several clients that stand behind each other into the order of their times.
+///
+/// A file of one clock stays as it is: published ones run back by up to a millisecond here and
+/// there. Where logs were joined, every client stands in one of them, and the next log begins
+/// far before the end of the one before.
+fn order_joined(records: &mut [OpRecord], history: &mut History) {
+    let time = |record: &OpRecord| record.begin.unwrap_or(0);
+    let clients = records
+        .iter()
+        .enumerate()
+        .filter(|(_, it)| !it.is_nemesis());
+    let last: HashMap<_, _> = clients.map(|(place, it)| (it.client, place)).collect();
+    // The last place of the clients of the log that is read, and its times.
+    let (mut until, mut begun, mut ended) = (0, RawTime::MAX, 0);
+    let mut joined = 0;
+    for (place, record) in records.iter().enumerate() {
+        let back = ended - time(record);
+        // Less is a clock that several threads read.
+        if place > until && back > 0 && back >= (ended - begun) / 2 {
+            joined += 1;
+            (begun, ended) = (RawTime::MAX, 0);
         }
-        for (begins, end) in begins.into_iter().zip(ends) {
-            self.records.extend(begins);
-            self.records.push(end);
-        }
-        let who = match is_nobodys {
-            true => "all may have overlapped",
-            false => "each may have begun as soon as its process was free",
-        };
-        self.add_note(format!("operations have no start: {who}"));
+        (begun, ended) = (begun.min(time(record)), ended.max(time(record)));
+        until = until.max(last.get(&record.client).copied().unwrap_or(0));
     }
-
-    /// Puts logs of several clients that stand behind each other into the order of their times.
-    ///
-    /// A file of one clock stays as it is: published ones run back by up to a millisecond here and
-    /// there. Where logs were joined, every client stands in one of them, and the next log begins
-    /// far before the end of the one before.
-    fn order_joined(&mut self) {
-        let time = |record: &OpRecord| record.begin.unwrap_or(0);
-        let records = || self.records.iter().enumerate();
-        let clients = records().filter(|(_, it)| !it.is_nemesis());
-        let last: HashMap<_, _> = clients.map(|(place, it)| (it.client, place)).collect();
-        // The last place of the clients of the log that is read, and its times.
-        let (mut until, mut begun, mut ended) = (0, RawTime::MAX, 0);
-        let mut joined = 0;
-        for (place, record) in records() {
-            let back = ended - time(record);
-            // Less is a clock that several threads read.
-            if place > until && back > 0 && back >= (ended - begun) / 2 {
-                joined += 1;
-                (begun, ended) = (RawTime::MAX, 0);
-            }
-            (begun, ended) = (begun.min(time(record)), ended.max(time(record)));
-            until = until.max(last.get(&record.client).copied().unwrap_or(0));
-        }
-        if joined == 0 {
-            self.doubt = running_back(&self.records);
-            return;
-        }
-        self.records.sort_by_key(time);
-        self.add_note(format!(
-            "the file joins {} logs, each of which begins before the previous one ends; they were \
-             sorted by time",
-            joined + 1
-        ));
+    if joined == 0 {
+        history.doubt = running_back(records);
+        return;
     }
+    records.sort_by_key(time);
+    history.add_note(format!(
+        "the file joins {} logs, each of which begins before the previous one ends; they were \
+         sorted by time",
+        joined + 1
+    ));
 }
 
 /// Shorter files say nothing of their clock.

@@ -39,10 +39,8 @@ pub(super) fn unit_of_field(name: &str) -> Option<f64> {
 }
 
 pub(super) fn is_time_field(name: &str) -> bool {
-    matches!(
-        Field::named(name),
-        Some(Field::Start | Field::End | Field::Time)
-    )
+    use Field::{End, Start, Time};
+    matches!(Field::named(name), Some(Start | End | Time))
 }
 
 pub(super) fn parse_time(value: &Value) -> Option<RawTime> {
@@ -50,10 +48,8 @@ pub(super) fn parse_time(value: &Value) -> Option<RawTime> {
         Value::Int(number) => Some(RawTime::from(*number) * MILLION),
         Value::Text(text) => {
             // As PowerShell writes dates.
-            let text = text
-                .trim()
-                .trim_start_matches("/Date(")
-                .trim_end_matches(")/");
+            let text = text.trim().trim_start_matches("/Date(");
+            let text = text.trim_end_matches(")/");
             if let Ok(whole) = text.parse() {
                 return parse_time(&Value::Int(whole));
             }
@@ -128,13 +124,13 @@ impl Clock {
         };
         let first = self.first_zone.get_or_insert_with(|| zone.to_owned());
         if first != zone && zone_offset(first).and(zone_offset(zone)).is_none() {
+            let earlier = match first.is_empty() {
+                true => "without a zone".to_owned(),
+                false => format!("in {first}"),
+            };
             return Err(place.expected(format!(
                 "an offset such as +01:00 or Z in every time, because {value} cannot be compared \
-                 with an earlier time {}",
-                match first.is_empty() {
-                    true => "without a zone".to_owned(),
-                    false => format!("in {first}"),
-                }
+                 with an earlier time {earlier}"
             )));
         }
         self.check_date(local, place)?;
@@ -145,11 +141,8 @@ impl Clock {
     /// Moves times of day to the next day if they pass midnight: the log begins after the longest
     /// pause of the day. Returns a note, or an error if no pause stands out.
     pub(super) fn pass_midnight(&self, records: &mut [OpRecord]) -> ParseResult<Option<String>> {
-        let all = records
-            .iter()
-            .filter(|_| self.lacks_dates)
-            .flat_map(|it| [it.begin, it.end]);
-        let mut times: Vec<RawTime> = all.flatten().collect();
+        let undated = all_times(records).filter(|_| self.lacks_dates);
+        let mut times: Vec<RawTime> = undated.map(|it| *it).collect();
         times.sort_unstable();
         let Some((pause, first)) = times.windows(2).map(|it| (it[1] - it[0], it[1])).max() else {
             return Ok(None);
@@ -159,19 +152,14 @@ impl Clock {
             return Ok(None);
         }
         if pause < (2 * night).max(DAY / 24) {
-            return Err(records[0]
-                .place
-                .expected("dates with the times, because these may pass midnight"));
+            let expected = "dates with the times, because these may pass midnight";
+            return Err(records[0].place.expected(expected));
         }
-        let all = records
-            .iter_mut()
-            .flat_map(|it| [&mut it.begin, &mut it.end])
-            .flatten();
-        all.filter(|time| **time < first)
-            .for_each(|time| *time += DAY);
-        Ok(Some(
-            "the times have no dates, and were taken to pass midnight".to_owned(),
-        ))
+        for time in all_times(records).filter(|time| **time < first) {
+            *time += DAY;
+        }
+        let note = "the times have no dates, and were taken to pass midnight";
+        Ok(Some(note.to_owned()))
     }
 
     /// Refuses unclear dates if there are several days.
@@ -196,21 +184,22 @@ impl Clock {
     /// Converts all times to those of events, which are whole and not negative. Times with fractions
     /// count as seconds, unless they are too large for that.
     pub(super) fn normalize(&self, records: &mut [OpRecord]) {
-        let times = || records.iter().flat_map(|it| [it.begin, it.end]).flatten();
-        let zero = times().fold(0, RawTime::min);
-        let factor = match (times().fold(zero, RawTime::max) - zero) / MILLION {
+        let zero = all_times(records).fold(0, |least, it| RawTime::min(least, *it));
+        let latest = all_times(records).fold(zero, |most, it| most.max(*it));
+        let factor = match (latest - zero) / MILLION {
             0..9_200_000_000 if self.has_fractions => 1_000 * MILLION,
             0..9_200_000_000_000 if self.has_fractions => MILLION,
             _ => 1,
         };
-        for time in records
-            .iter_mut()
-            .flat_map(|it| [&mut it.begin, &mut it.end])
-            .flatten()
-        {
+        for time in all_times(records) {
             *time = ((*time - zero) * factor / MILLION).min(u64::MAX.into());
         }
     }
+}
+
+fn all_times(records: &mut [OpRecord]) -> impl Iterator<Item = &mut RawTime> {
+    let both = records.iter_mut().map(|it| [&mut it.begin, &mut it.end]);
+    both.flatten().flatten()
 }
 
 /// How long something took, as it is written.
@@ -272,13 +261,9 @@ pub(super) fn apply_durations(
     records: &mut [OpRecord],
     clock: &Clock,
 ) -> ParseResult<Option<String>> {
-    let duration = |record: &OpRecord| record.extras().duration.clone();
-    let Some((first, sample)) = records.iter().find_map(|it| Some((it, duration(it)?))) else {
-        return Ok(None);
-    };
-    let (scale, note) = unit_beside(records, first, &sample, clock)?;
+    let (scale, note) = unit_beside(records, clock)?;
     for record in records {
-        let Some(duration) = duration(record) else {
+        let Some(duration) = &record.extras().duration else {
             continue;
         };
         let span = match clock.has_fractions {
@@ -293,12 +278,10 @@ pub(super) fn apply_durations(
 
 /// By what a duration is multiplied to be in the unit of the times beside it, and how that is known
 /// if not by a name.
-fn unit_beside(
-    records: &[OpRecord],
-    record: &OpRecord,
-    duration: &RawDuration,
-    clock: &Clock,
-) -> ParseResult<(f64, Option<String>)> {
+fn unit_beside(records: &[OpRecord], clock: &Clock) -> ParseResult<(f64, Option<String>)> {
+    let Some((record, duration)) = with_durations(records).next() else {
+        return Ok((1.0, None));
+    };
     let time = record.begin.or(record.end).unwrap_or(0);
     let of_times = duration.scale.or(match time.abs() / MILLION {
         0..100_000_000 if !clock.has_fractions => None,
@@ -320,26 +303,28 @@ fn unit_beside(
             }
             let question = format!("what is the unit of `{name}`: seconds, milliseconds, …?");
             let units = ["duration_s", "duration_ms", "duration_us", "duration_ns"];
-            let answers = units.map(|unit| vec![(&**name, unit)]);
-            ambiguity::ask_fields(record.place, &question, &answers)
+            Err(ambiguity::ask_meaning(
+                record.place,
+                &question,
+                name,
+                &units,
+            ))
         }
     }
+}
+
+fn with_durations(records: &[OpRecord]) -> impl Iterator<Item = (&OpRecord, &RawDuration)> {
+    let records = records.iter();
+    records.filter_map(|it| Some((it, it.extras().duration.as_ref()?)))
 }
 
 /// The only unit in which operations fill a good part of the time until their client begins the next,
 /// and not more than that; as a multiple of that of the times, which have so many seconds.
 fn infer_unit(records: &[OpRecord], times: f64) -> Option<(&'static str, f64)> {
-    let mut calls: Vec<_> = records
-        .iter()
-        .filter_map(|it| {
-            let duration = it.extras().duration.as_ref()?;
-            Some((
-                it.client?,
-                it.begin.or(it.end)? as f64 / 1e6,
-                duration.number,
-            ))
-        })
-        .collect();
+    let call = |(it, took): (&OpRecord, &RawDuration)| {
+        Some((it.client?, it.begin.or(it.end)? as f64 / 1e6, took.number))
+    };
+    let mut calls: Vec<_> = with_durations(records).filter_map(call).collect();
     calls.sort_by(|one, other| one.0.cmp(&other.0).then(one.1.total_cmp(&other.1)));
     let pairs = calls.windows(2).filter(|both| both[0].0 == both[1].0);
     // A few may look like anything.
@@ -354,47 +339,35 @@ fn infer_unit(records: &[OpRecord], times: f64) -> Option<(&'static str, f64)> {
 
 /// Fills in the begins or ends that whole operations lack; how that was done, in words.
 pub(super) fn fill_missing(records: &mut [OpRecord]) -> Option<String> {
-    let mut order: Vec<usize> = (0..records.len()).collect();
+    let mut records: Vec<&mut OpRecord> = records.iter_mut().collect();
     let missing = records.iter().filter(|it| it.begin.is_none()).count();
     if missing > 0 {
-        order.sort_by_key(|place| records[*place].end);
+        records.sort_by_key(|it| it.end);
         // When each client was free.
         let mut free: HashMap<u64, RawTime> = HashMap::new();
-        for place in order {
-            let record = &mut records[place];
-            let free = record
-                .client_number()
-                .map(|number| free.entry(number).or_insert(0));
-            record
-                .begin
-                .get_or_insert(free.as_deref().copied().unwrap_or(0));
-            if let (Some(free), Some(end)) = (free, record.end) {
-                *free = end;
-            }
+        for record in &mut records {
+            let client = record.client_number();
+            let since = client.and_then(|it| free.get(&it).copied());
+            record.begin = record.begin.or(since).or(Some(0));
+            free.extend(client.zip(record.end));
         }
         let which = match missing == records.len() {
             true => "operations have".to_owned(),
             false => format!("{missing} of {} operations have", records.len()),
         };
-        return Some(format!(
-            "{which} no start: each may have begun as soon as its client was free"
-        ));
+        let how = "each may have begun as soon as its client was free";
+        return Some(format!("{which} no start: {how}"));
     }
     if records.len() < 2 || records.iter().any(|it| it.end.is_some()) {
         return None;
     }
-    order.sort_by_key(|place| records[*place].begin);
-    let latest = order.last().and_then(|place| records[*place].begin)?;
+    records.sort_by_key(|it| it.begin);
+    let latest = records.last()?.begin;
     let mut next: HashMap<u64, RawTime> = HashMap::new();
-    for place in order.into_iter().rev() {
-        let record = &mut records[place];
-        let next = record
-            .client_number()
-            .map(|number| next.entry(number).or_insert(latest));
-        record.end = record.begin.max(next.as_deref().copied().or(Some(latest)));
-        if let (Some(next), Some(begin)) = (next, record.begin) {
-            *next = begin;
-        }
+    for record in records.into_iter().rev() {
+        let client = record.client_number();
+        record.end = client.and_then(|it| next.get(&it).copied()).or(latest);
+        next.extend(client.zip(record.begin));
     }
     let how = "operations have no end: each may have lasted until its client began the next";
     Some(how.to_owned())
@@ -403,10 +376,8 @@ pub(super) fn fill_missing(records: &mut [OpRecord]) -> Option<String> {
 /// Describes a clock that orders little, because most operations share their start and their end
 /// with those of another client. The flag is set if it orders next to nothing.
 pub(super) fn coarseness(records: &[OpRecord]) -> Option<(String, bool)> {
-    let mut calls: Vec<_> = records
-        .iter()
-        .map(|it| (it.begin, it.end, it.client))
-        .collect();
+    let calls = records.iter().map(|it| (it.begin, it.end, it.client));
+    let mut calls: Vec<_> = calls.collect();
     calls.sort_unstable();
     let ticks = calls.chunk_by(|one, other| (one.0, one.1) == (other.0, other.1));
     let is_tie = |tick: &&[(_, _, Option<_>)]| {

@@ -8,7 +8,8 @@ use std::mem::discriminant;
 use base64::prelude::{BASE64_STANDARD_NO_PAD, Engine};
 
 use super::is_count;
-use crate::formats::fields::RecordPart::{End, Whole};
+use crate::formats::ambiguity::abbreviate;
+use crate::formats::fields::RecordPart::End;
 use crate::formats::fields::{OpRecord, is_cas};
 use crate::objects::is_query;
 use crate::{History, Kind, OpenQuestion, Value};
@@ -24,20 +25,14 @@ const NOTATIONS: [(&str, Decoder); 5] = [
         Some(it.as_text()?.strip_prefix("b'")?.strip_suffix('\'')?.into())
     }),
     ("base64", |it| {
-        BASE64_STANDARD_NO_PAD
-            .decode(it.as_text()?.trim_end_matches('='))
-            .ok()
+        let digits = it.as_text()?.trim_end_matches('=');
+        BASE64_STANDARD_NO_PAD.decode(digits).ok()
     }),
     ("hexadecimal digits", |it| {
-        let digits = it.to_text();
-        let pairs = digits
-            .trim_start_matches("0x")
-            .trim_start_matches("\\x")
-            .as_bytes()
-            .chunks(2);
-        pairs
-            .map(|pair| u8::from_str_radix(str::from_utf8(pair).ok()?, 16).ok())
-            .collect()
+        let text = it.to_text();
+        let digits = text.trim_start_matches("0x").trim_start_matches("\\x");
+        let byte = |pair| u8::from_str_radix(str::from_utf8(pair).ok()?, 16).ok();
+        digits.as_bytes().chunks(2).map(byte).collect()
     }),
     ("lists of bytes", |it| {
         let bytes = it.field("data").unwrap_or(it).as_list()?.iter();
@@ -53,7 +48,39 @@ struct WrittenValues<'a> {
     are_numbers: bool,
 }
 
-impl WrittenValues<'_> {
+impl<'a> WrittenValues<'a> {
+    fn new(updates: impl Iterator<Item = &'a OpRecord>) -> Self {
+        let values = updates.flat_map(|it| match &it.value {
+            Some(Value::List(both)) if is_cas(&it.f) => &both[..],
+            value => value.as_slice(),
+        });
+        let values: HashSet<&Value> = values.filter(|it| **it != Value::Null).collect();
+        let objects = values.iter().filter_map(|it| it.as_map());
+        WrittenValues {
+            fields: objects.flat_map(|it| it.keys()).collect(),
+            are_numbers: values.iter().all(|it| matches!(it, Value::Int(_))),
+            values,
+        }
+    }
+
+    /// Whether a notation turns an answer into a value that may have been written.
+    fn fits(&self, answer: &Value, (name, decoder): (&str, Decoder)) -> bool {
+        match self.decode(answer, decoder) {
+            Value::Int(_) if name == "text" && self.are_numbers => answer.as_text().is_some(),
+            // Any number has digits.
+            decoded => self.explain(&decoded) && (!self.are_numbers || answer.as_u64().is_none()),
+        }
+    }
+
+    /// An answer that suggests an unknown notation. A single wrong value of the right type does not.
+    fn find_strange<'b>(&self, answers: &[&'b Value]) -> Option<&'b Value> {
+        let mut different: BTreeSet<&Value> = answers.iter().copied().collect();
+        different.remove(&Value::List(Vec::new()));
+        let first = different.pop_first().filter(|_| !self.values.is_empty())?;
+        let is_alike = |it: &&Value| discriminant(*it) == discriminant(first);
+        (!different.is_empty() || !self.values.iter().any(is_alike)).then_some(first)
+    }
+
     /// Whether an answer was written, or has a part that was.
     fn explain(&self, answer: &Value) -> bool {
         let fields = answer.as_map().into_iter().flat_map(|it| it.values());
@@ -86,106 +113,51 @@ impl WrittenValues<'_> {
 
 /// Decodes the answers if none is a written value. Asks if no notation explains them.
 pub fn decode_answers(records: &mut [OpRecord], history: &mut History) {
-    let updates = records
-        .iter()
-        .filter(|it| it.part != End && !it.is_nemesis() && !is_query(&it.f));
-    let values = updates.clone().flat_map(|it| match &it.value {
-        Some(Value::List(both)) if is_cas(&it.f) => &both[..],
-        value => value.as_slice(),
-    });
-    let values: HashSet<&Value> = values.filter(|it| **it != Value::Null).collect();
-    let written = WrittenValues {
-        fields: values
-            .iter()
-            .filter_map(|it| it.as_map())
-            .flat_map(|it| it.keys())
-            .collect(),
-        are_numbers: values.iter().all(|it| matches!(it, Value::Int(_))),
-        values,
-    };
-    let is_answered =
-        |it: &OpRecord| it.kind == Some(Kind::Ok) && (is_query(&it.f) || it.f == "swap");
-    let answers = records.iter().enumerate().filter(|(_, it)| is_answered(it));
-    let answers = answers.filter_map(|(at, it)| Some((at, it.result()?)));
-    let answers: Vec<(usize, &Value)> = answers.filter(|(_, it)| **it != Value::Null).collect();
-    let has = |names: &[&str]| {
-        updates
-            .clone()
-            .any(|it| names.iter().any(|f| it.f.eq_ignore_ascii_case(f)))
-    };
+    let is_update = |it: &&OpRecord| it.part != End && !it.is_nemesis() && !is_query(&it.f);
+    let updates = || records.iter().filter(is_update);
+    let is_called = |it: &OpRecord, f: &str| it.f.eq_ignore_ascii_case(f);
+    let has = |names: &[&str]| updates().any(|it| names.iter().any(|f| is_called(it, f)));
+    if updates().next().is_none() || has(&["transfer", "txn"]) {
+        return;
+    }
+    let written = WrittenValues::new(updates());
+    let answers: Vec<&Value> = records.iter().filter_map(returned_value).collect();
     // One element each may be the rows of a query, and not a set.
-    let is_row =
-        |it: &Value| it.as_list().is_some_and(|all| all.len() == 1) && !written.values.contains(it);
-    let are_rows = has(&["write", "set", "update"])
-        && answers.len() > 1
-        && answers.iter().all(|it| is_row(it.1));
-    if updates.clone().next().is_none()
-        || has(&["transfer", "txn"])
-        || answers.iter().any(|it| written.explain(it.1)) && !are_rows
-    {
+    let is_row = |it: &&Value| matches!(it.as_list(), Some([_])) && !written.values.contains(it);
+    let are_rows =
+        has(&["write", "set", "update"]) && answers.len() > 1 && answers.iter().all(is_row);
+    if !are_rows && answers.iter().any(|it| written.explain(it)) {
         return;
     }
     // Sums and concatenations need not have been written.
     let is_derived = has(&["add", "append", "add-and-get", "get-and-add"])
-        || updates.clone().any(|it| is_count(&it.f));
-    let fits = |(name, decoder): &&(&str, Decoder)| {
-        answers
-            .iter()
-            .any(|(_, answer)| match written.decode(answer, *decoder) {
-                Value::Int(_) if *name == "text" && written.are_numbers => {
-                    answer.as_text().is_some()
-                }
-                // Any number has digits.
-                decoded => {
-                    written.explain(&decoded) && (!written.are_numbers || answer.as_u64().is_none())
-                }
-            })
-    };
-    if let Some((name, decoder)) = NOTATIONS.iter().find(fits).filter(|_| !are_rows) {
-        let decode = |(at, answer): &(usize, &Value)| (*at, written.decode(answer, *decoder));
-        let decoded: Vec<(usize, Value)> = answers.iter().map(decode).collect();
-        let (before, after) = (truncate(answers[0].1), truncate(&decoded[0].1));
-        let name = answers[0]
-            .1
-            .as_map()
-            .map_or(*name, |_| "objects with more fields");
+        || updates().any(|it| is_count(&it.f));
+    let fits = |notation: &_| !are_rows && answers.iter().any(|it| written.fits(it, *notation));
+    if let Some((name, decoder)) = NOTATIONS.into_iter().find(fits) {
+        let (first, decode) = (answers[0], |answer| written.decode(answer, decoder));
+        let (before, after) = (abbreviate(first), abbreviate(&decode(first)));
+        let name = first.as_map().map_or(name, |_| "objects with more fields");
         history.warnings.push(format!(
             "values were read as {name}, so {before} counts as {after} (to prevent this, use --as-written)"
         ));
-        for (at, answer) in decoded {
-            match &mut records[at] {
-                record if record.part == Whole => record.answer = Some(answer),
-                record => record.value = Some(answer),
-            }
+        let decoded: Vec<Value> = answers.into_iter().map(decode).collect();
+        let reads = records.iter_mut().filter(|it| returned_value(it).is_some());
+        for (read, answer) in reads.zip(decoded) {
+            *read.result_mut() = Some(answer);
         }
-        return;
-    }
-    let different: BTreeSet<&Value> = answers
-        .iter()
-        .map(|it| it.1)
-        .filter(|it| it.as_list() != Some(&[]))
-        .collect();
-    let is_alike = |answer: &Value| {
-        written
-            .values
-            .iter()
-            .any(|it| discriminant(*it) == discriminant(answer))
-    };
-    if let Some(first) = different
-        .first()
-        .filter(|_| !is_derived && !written.values.is_empty())
-        && (different.len() > 1 || !is_alike(first))
-    {
+    } else if !is_derived && let Some(strange) = written.find_strange(&answers) {
         let topic = format!(
             "whether answers such as {} are in another notation, since no read returned a value that \
              was written; if they are, decode them first",
-            truncate(first)
+            abbreviate(strange)
         );
         let question = OpenQuestion::new(topic, ["--as-written"]);
         history.questions.push(question.limited_to(false, true));
     }
 }
 
-fn truncate(value: &Value) -> String {
-    crate::formats::ambiguity::truncate(&value.to_string()).to_owned()
+/// The value that a read or a swap returned, unless it is nil.
+fn returned_value(record: &OpRecord) -> Option<&Value> {
+    let is_read = record.kind == Some(Kind::Ok) && (is_query(&record.f) || record.f == "swap");
+    record.result().filter(|it| is_read && **it != Value::Null)
 }

@@ -1,0 +1,258 @@
+//! Questions about ignored fields that may change the verdict. Such a field may be a part of the key,
+//! an amount, a condition, an expiry, or a sign that the call never happened.
+
+use std::collections::HashSet;
+
+use super::FieldPattern::{self, Descriptive, Label, Unexplained};
+use super::{Column, CompletedOp, FieldProfile, columns, completed_ops, count_by_name, gather};
+use crate::escape::shell_flag;
+use crate::formats::ambiguity::{field_flag, field_flags};
+use crate::formats::fields::micro_name;
+use crate::formats::outcome::{Meanings, is_count};
+use crate::formats::pairs::PairedRecords;
+use crate::formats::times::parse_time;
+use crate::objects::{KV, canonical_name};
+use crate::{History, OpenQuestion, Value};
+
+/// The most fields that are described or tried, and the most values of a field that are tried one by one.
+const FIELDS_MAX: usize = 16;
+const VALUES_MAX: usize = 8;
+
+/// Facts about the operations of a file, which limit the meanings of its fields.
+struct FileFacts<'a> {
+    written: HashSet<&'a Value>,
+    has_keys: bool,
+    has_misses: bool,
+}
+
+/// A field that may change the verdict.
+struct OpenField<'a> {
+    column: &'a Column<'a>,
+    /// The flag for each meaning that is tried.
+    flags: Vec<String>,
+    /// Whether it may have other meanings.
+    is_open_ended: bool,
+}
+
+fn is_no(value: &Value) -> bool {
+    matches!(value, Value::Bool(false) | Value::Int(0))
+}
+
+impl<'a> FieldProfile<'a> {
+    /// The meanings that may change this verdict; `None` if there are none.
+    fn meanings(&self, is_valid: bool, file: &FileFacts) -> Option<OpenField<'a>> {
+        let column = self.column;
+        let pattern = self.pattern(self.is_answer() && is_valid);
+        let is_option = self.may_be_option(pattern);
+        let may_matter = match is_valid {
+            true => pattern == Unexplained && self.is_on_updates,
+            false => pattern == Unexplained || is_option,
+        };
+        let field = |meaning| field_flag(column.name, meaning);
+        let is_key = self.may_be_key(pattern, is_valid, file);
+        let mut flags = Vec::from_iter(is_key.then(|| field("key")));
+        flags.extend(self.may_be_amount(pattern).then(|| field("amount")));
+        if may_matter {
+            flags.extend(self.condition_flag(file));
+            let refusals = column.values.iter().filter(|it| is_no(it));
+            flags.extend(refusals.map(|it| self.outcome_flag(&it.to_text(), "fail")));
+        }
+        if may_matter && !is_valid {
+            flags.extend(self.may_be_expiry(file).then(|| field("expiry")));
+            flags.extend(self.doubt_flags(is_option));
+        }
+        // Any condition may turn a write into a cas that should have failed. It only makes writes
+        // stricter, but an option may let several clients hold a lock.
+        let is_open_ended = may_matter && (is_valid || !self.are_updates_writes());
+        (is_open_ended || !flags.is_empty()).then_some(OpenField {
+            column,
+            flags,
+            is_open_ended,
+        })
+    }
+
+    fn is_answer(&self) -> bool {
+        self.column.name.contains("answer")
+    }
+
+    fn are_updates_writes(&self) -> bool {
+        let is_write = |f: &str| f == "txn" || canonical_name(KV, f).is_some();
+        let mut ops = self.cells().map(|(op, _)| op);
+        ops.all(|op| op.is_query || is_write(&op.begin.f))
+    }
+
+    /// Whether it has a pattern, but looks like an option of some operations: `shared: true`, `ttl: 9`.
+    fn may_be_option(&self, pattern: FieldPattern) -> bool {
+        // A deadline grows with time, and so may a priority.
+        let is_later = |(op, it): (&CompletedOp, _)| {
+            parse_time(it).map(|it| it / 1_000_000) > Some(op.span[0].min(100_000_000))
+        };
+        let is_deadline = || !self.are_updates_writes() || self.cells().all(is_later);
+        let is_true = |it: &Value| *it == Value::Bool(true);
+        let is_flag = self.is_on_updates != self.is_on_queries && self.column.all(is_true);
+        let is_number = |it: &Value| parse_time(it).is_some_and(|number| number != 0);
+        let is_limit = !self.is_on_queries && (!self.is_everywhere || self.column.has_unit());
+        (is_flag || is_limit && self.column.all(is_number))
+            && (pattern == Label || pattern == Descriptive && !self.is_answer() && is_deadline())
+    }
+
+    fn may_be_key(&self, pattern: FieldPattern, is_valid: bool, file: &FileFacts) -> bool {
+        let column = self.column;
+        let is_on_begin = |(op, _): (&CompletedOp, _)| {
+            let mut fields = op.begin.extras().ignored.iter();
+            op.begin.f != "txn" && fields.any(|(name, _)| name == column.name)
+        };
+        let has_names = !self.is_answer() && column.has_names() && column.repeats();
+        if !has_names || !self.is_everywhere || !self.cells().all(is_on_begin) {
+            return false;
+        }
+        match pattern {
+            Label => false,
+            Unexplained => true,
+            // A tenant has several clients; another name for the client is not a part of the key.
+            Descriptive if file.has_keys => {
+                self.constant_in(|it| it.client) != Some(column.values.len())
+                    && self.constant_in(|it| &it.key).is_none()
+                    && self.is_reused()
+                    && self.keeps_data_apart() == Some(true)
+            }
+            Descriptive => !is_valid && self.keeps_data_apart() != Some(false),
+        }
+    }
+
+    /// Whether every value that was read was also written with the same value of this field; `None`
+    /// if no read shows it.
+    fn keeps_data_apart(&self) -> Option<bool> {
+        let (mut written, mut written_with) = (HashSet::new(), HashSet::new());
+        for (op, field) in self.cells() {
+            written.insert((&op.begin.key, op.written()));
+            written_with.insert(((&op.begin.key, op.written()), field));
+        }
+        let reads = self.cells().filter(|(op, _)| op.is_query && !op.is_miss());
+        let reads = reads.map(|(op, field)| ((&op.begin.key, op.end.result()), field));
+        let explained = reads.filter(|(data, _)| written.contains(data));
+        explained.map(|read| written_with.contains(&read)).min()
+    }
+
+    fn may_be_amount(&self, pattern: FieldPattern) -> bool {
+        let lacks_amount = |(op, _): (&CompletedOp, _)| {
+            let value = op.begin.value.as_ref().unwrap_or(&Value::Null);
+            let is_sum = is_count(&op.begin.f) || op.begin.f.contains("-and-");
+            is_sum && matches!(value, Value::Null | Value::Int(-1 | 1))
+        };
+        let varies = pattern == Unexplained || pattern == Label && self.column.values.len() > 1;
+        (varies || !self.is_everywhere)
+            && self.column.all(|it| matches!(it, Value::Int(_)))
+            && self.cells().any(lacks_amount)
+    }
+
+    fn may_be_expiry(&self, file: &FileFacts) -> bool {
+        let is_limit = |(op, it): (&CompletedOp, _)| !op.is_query && parse_time(it).is_some();
+        !self.is_everywhere && file.has_misses && self.cells().any(is_limit)
+    }
+
+    /// A field of writes that holds written values may be the value that they expect, or replaced.
+    fn condition_flag(&self, file: &FileFacts) -> Option<String> {
+        let (column, f) = (self.column, &self.cells().next()?.0.begin.f);
+        let is_on_writes = !self.is_on_queries && micro_name(f) == Some("w");
+        let flag = || match column.name.ends_with(".answer") {
+            true => shell_flag("--op", format!("{f}=swap")),
+            false => field_flag(column.name, "condition"),
+        };
+        (is_on_writes && column.all(|it| file.written.contains(it))).then(flag)
+    }
+
+    /// Flags that make the outcome unknown for the calls with one value, or with any.
+    fn doubt_flags(&self, is_option: bool) -> Vec<String> {
+        let values = &self.column.values;
+        // A count on an update is a version or a limit, and does not say that the update was refused.
+        let is_count = self.column.all(|it| matches!(it, Value::Int(1..100)));
+        let is_limit = is_count || is_option && !self.is_switch();
+        let may_refuse = self.is_on_queries || !is_limit;
+        let has_many = values.len() > VALUES_MAX;
+        let is_tried = |it: &&&Value| may_refuse && !has_many && !is_no(it);
+        let each = values.iter().filter(is_tried).map(|it| it.to_text());
+        let tries_any = may_refuse && has_many || !self.is_on_updates && values.len() > 1;
+        let all = each.chain(tries_any.then(|| "*".to_owned()));
+        all.map(|it| self.outcome_flag(&it, "info")).collect()
+    }
+
+    fn outcome_flag(&self, value: &str, kind: &str) -> String {
+        shell_flag("--outcome", format!("{}:{value}={kind}", self.column.name))
+    }
+}
+
+/// Lists the ignored fields in the history, and asks about those that may change its verdict.
+pub fn add_questions(pairs: &PairedRecords, meanings: &Meanings, history: &mut History) {
+    let names = columns(&pairs.records).into_iter().map(|it| it.name);
+    let names = names.filter(|it| !meanings.explains(it));
+    history.left_out = names.take(FIELDS_MAX).map(str::to_owned).collect();
+    if history.left_out.is_empty() {
+        return;
+    }
+    let ops = completed_ops(pairs);
+    let numbered = ops.iter().enumerate();
+    let mut fields = gather(numbered.flat_map(|(at, op)| [(at, op.begin), (at, op.end)]));
+    fields.retain(|it| !it.cells.is_empty() && !meanings.explains(it.name));
+    let counts = count_by_name(ops.iter());
+    let file = FileFacts {
+        written: ops.iter().filter_map(CompletedOp::written).collect(),
+        has_keys: ops.iter().any(|it| it.begin.key.is_some()),
+        has_misses: ops.iter().any(CompletedOp::is_miss),
+    };
+    for is_valid in [true, false] {
+        let profiles = fields.iter().map(|it| FieldProfile::new(it, &ops, &counts));
+        let open = profiles.filter_map(|it| it.meanings(is_valid, &file));
+        let mut open: Vec<OpenField> = open.collect();
+        for field in &mut open {
+            // A meaning that the user gave had no effect, so it would have none now.
+            if meanings.field(field.column.name).is_some() {
+                (field.flags, field.is_open_ended) = (Vec::new(), true);
+            }
+        }
+        if !open.is_empty() {
+            history.questions.push(ask_about(&open, is_valid, history));
+        }
+        if !file.has_keys {
+            history.may_be_keys = key_fields(&open).map(str::to_owned).collect();
+        }
+    }
+}
+
+fn key_fields<'a>(open: &[OpenField<'a>]) -> impl Iterator<Item = &'a str> {
+    let is_key = |it: &&OpenField| it.flags.contains(&field_flag(it.column.name, "key"));
+    let tried = open.iter().take(FIELDS_MAX);
+    tried.filter(is_key).map(|it| it.column.name)
+}
+
+/// The question for one verdict. Each answer gives one field a meaning, or makes several the key.
+fn ask_about(open: &[OpenField], is_valid: bool, history: &History) -> OpenQuestion {
+    let client = history.may_be_clients.iter().flatten().next();
+    let harmless = |name| match client.is_some_and(|it| it == name) {
+        true => (name, "client"),
+        false => (name, "none"),
+    };
+    // An answer also says that all fields but `explained` are harmless.
+    let answer = |explained: &[&str], flags: &str| {
+        let names = open.iter().map(|it| it.column.name);
+        let others = field_flags(names.filter(|it| !explained.contains(it)).map(harmless));
+        format!("{others} {flags}").trim().to_owned()
+    };
+    let (mut answers, mut names) = (vec![answer(&[], "")], Vec::new());
+    for OpenField { column, flags, .. } in open.iter().take(FIELDS_MAX) {
+        answers.extend(flags.iter().map(|it| answer(&[column.name], it)));
+        names.push(column.describe());
+    }
+    let keys: Vec<&str> = key_fields(open).collect();
+    let all_keys = field_flags(keys.iter().map(|it| (*it, "key")));
+    answers.extend((keys.len() > 1).then(|| answer(&keys, &all_keys)));
+    answers.sort_by_key(|it| it.contains("=info"));
+    let hint = match is_valid {
+        true => "a condition on an update may hide a violation",
+        false => "fail: such calls had no effect; info: they may have had none",
+    };
+    let names = names.join(", ");
+    let topic = format!("the meaning of {names} (none: it changes nothing; {hint})");
+    let is_open_ended = open.len() > FIELDS_MAX || open.iter().any(|it| it.is_open_ended);
+    OpenQuestion::new(topic, answers).limited_to(is_valid, is_open_ended)
+}
