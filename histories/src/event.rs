@@ -39,6 +39,12 @@ pub struct Header {
 const FORMAT: &str = "tribunal-history";
 const VERSION: u32 = 1;
 
+impl Default for Header {
+    fn default() -> Self {
+        Header::new("register")
+    }
+}
+
 impl Header {
     /// The header of a history of `workload` with the defaults: every key is nil at first, a read
     /// of nil found the initial value, and a failed cas proves nothing.

@@ -120,8 +120,7 @@ impl Format {
     /// Guesses the format of a file from its first bytes, or else from its name; the default is
     /// `jsonl`. The guess is never `knossos`, which looks like `edn`.
     pub fn guess(prefix: &[u8], path: &Path) -> Format {
-        let prefix = envelope::unwrap_start(prefix);
-        let prefix = String::from_utf8_lossy(&prefix);
+        let prefix = envelope::sniff(prefix).unwrap_or(String::from_utf8_lossy(prefix).into());
         let mut lines = prefix.split(['\n', '\r']).map(str::trim);
         if dbcop::is_dbcop(&prefix) {
             return Format::Dbcop;
@@ -159,8 +158,7 @@ fn detect_format(line: &str) -> Option<Format> {
         let is_comment = !line.starts_with("#_") && !rest.contains('{');
         return match is_comment {
             true if rest.starts_with("@object") => Some(Format::Limo),
-            true if polylin::workload_of(rest.trim_end()).is_some() => Some(Format::Polylin),
-            true => None,
+            true => polylin::workload_of(rest.trim_end()).map(|_| Format::Polylin),
             false => Some(Format::Edn),
         };
     }

@@ -11,7 +11,7 @@ use crate::operation::{Pair, pair_events};
 use crate::{Event, Header, Operation, Process};
 
 /// A recorded history.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
     /// Describes the history, and how to read its values.
     pub header: Header,
@@ -77,13 +77,9 @@ impl OpenQuestion {
     }
 
     /// The same question, for one verdict only.
-    pub(crate) fn limited_to(self, is_valid: bool, is_open_ended: bool) -> Self {
-        let if_valid = Some(is_valid);
-        OpenQuestion {
-            if_valid,
-            is_open_ended,
-            ..self
-        }
+    pub(crate) fn limited_to(mut self, is_valid: bool, is_open_ended: bool) -> Self {
+        (self.if_valid, self.is_open_ended) = (Some(is_valid), is_open_ended);
+        self
     }
 }
 
@@ -177,22 +173,7 @@ impl History {
         History {
             header,
             events,
-            truncated: None,
-            notes: Vec::new(),
-            because: None,
-            clients: BTreeMap::new(),
-            doubt: None,
-            left_out: Vec::new(),
-            may_be_keys: Vec::new(),
-            may_be_clients: None,
-            says_nothing: false,
-            request: None,
-            numbers: None,
-            questions: Vec::new(),
-            warnings: Vec::new(),
-            final_reads: BTreeSet::new(),
-            path: None,
-            lines: Vec::new(),
+            ..History::default()
         }
     }
 
@@ -304,9 +285,14 @@ impl History {
 
     /// The events of the nemesis.
     pub fn nemesis(&self) -> impl Iterator<Item = &Event> {
-        self.events
-            .iter()
-            .filter(|event| event.process == Process::Nemesis)
+        let events = self.events.iter();
+        events.filter(|event| event.process == Process::Nemesis)
+    }
+
+    /// The events of the clients.
+    pub fn client_events(&self) -> impl Iterator<Item = &Event> + Clone {
+        let events = self.events.iter();
+        events.filter(|event| event.process != Process::Nemesis)
     }
 
     /// The line of the event at `place`, or the line that it would have in a file.

@@ -19,11 +19,10 @@ fn replace(
     history: &mut History,
     parts: impl Fn(&Event, Option<&Event>) -> Option<(Vec<OpPart>, bool)>,
 ) -> Result<(), HistoryError> {
-    let numbers = history.events.iter().map(|event| match event.process {
-        Process::Client(number) => number.saturating_add(1),
-        Process::Nemesis => 0,
-    });
-    let first = numbers.max().unwrap_or(0);
+    let first = match history.client_events().map(|it| it.process).max() {
+        Some(Process::Client(number)) => number.saturating_add(1),
+        _ => 0,
+    };
     let mut next = first;
     let mut replaced: HashMap<usize, Vec<Event>> = HashMap::new();
     for Pair { invoked, completed } in history.pairs()? {
@@ -34,11 +33,14 @@ fn replace(
         };
         replaced.extend([begun].into_iter().chain(ended).map(|at| (at, Vec::new())));
         for (number, (f, key, value)) in parts.into_iter().enumerate() {
-            let process = if number == 0 {
-                begin.process
-            } else {
-                Process::Client(next)
-            };
+            let mut process = begin.process;
+            if let (1.., Process::Client(client)) = (number, process) {
+                let name = history.clients.get(&client).cloned();
+                let name = name.unwrap_or(client.to_string());
+                history.clients.insert(next, name);
+                process = Process::Client(next);
+                next += 1;
+            }
             let part = |of: &Event, kind, value| Event {
                 process,
                 kind,
@@ -51,19 +53,8 @@ fn replace(
             let invocation = part(&history.events[at], Kind::Invoke, Value::Null);
             replaced.entry(at).or_default().push(invocation);
             if let Some((at, end)) = ended.zip(end) {
-                replaced
-                    .entry(at)
-                    .or_default()
-                    .push(part(end, end.kind, value));
-            }
-            if let Process::Client(client) = begin.process
-                && number > 0
-            {
-                let name = history.clients.get(&client).cloned();
-                history
-                    .clients
-                    .insert(next, name.unwrap_or(client.to_string()));
-                next += 1;
+                let completion = part(end, end.kind, value);
+                replaced.entry(at).or_default().push(completion);
             }
         }
         if next - first > PARTS_MAX as u64 {
@@ -71,10 +62,8 @@ fn replace(
             return Err(history.malformed_at(begun, expected));
         }
     }
-    let (events, lines) = (
-        std::mem::take(&mut history.events),
-        std::mem::take(&mut history.lines),
-    );
+    let events = std::mem::take(&mut history.events);
+    let lines = std::mem::take(&mut history.lines);
     for (at, (event, line)) in events.into_iter().zip(lines).enumerate() {
         for event in replaced.remove(&at).unwrap_or_else(|| vec![event]) {
             let index = history.events.len() as u64;
@@ -88,9 +77,8 @@ fn replace(
 pub fn split_batches(history: &mut History) -> Result<(), HistoryError> {
     let lengths = |f| {
         let events = history.events.iter().filter(move |it| it.f == f);
-        events
-            .filter_map(|it| Some(it.value.as_list()?.len()))
-            .max()
+        let lists = events.filter_map(|it| it.value.as_list());
+        lists.map(<[_]>::len).max()
     };
     let (None, Some(longest)) = (lengths("enqueue"), lengths("dequeue")) else {
         return Ok(());
@@ -113,14 +101,12 @@ pub fn split_batches(history: &mut History) -> Result<(), HistoryError> {
             latest = latest.max(it.invoked);
             it.outcome != crate::Outcome::Info && it.completed < Some(latest)
         });
-        let parts = elements
-            .into_iter()
-            .map(|it| ("dequeue", begin.key.clone(), it));
-        Some((parts.collect(), is_reversed && are_unique))
+        let part = |element| ("dequeue", begin.key.clone(), element);
+        let parts = elements.into_iter().map(part).collect();
+        Some((parts, is_reversed && are_unique))
     })?;
-    history.warnings.push(
-        "a dequeue of several elements was checked element by element, not as one step".to_owned(),
-    );
+    let warning = "a dequeue of several elements was checked element by element, not as one step";
+    history.warnings.push(warning.to_owned());
     Ok(())
 }
 
@@ -132,40 +118,25 @@ pub(crate) fn split_whole_store(history: &mut History) -> Result<(), HistoryErro
     if !history.events.iter().any(is_whole) {
         return Ok(());
     }
-    let keys: BTreeSet<Value> = history
-        .events
-        .iter()
-        .filter_map(|it| it.key.clone())
-        .collect();
+    let keys = history.events.iter().filter_map(|it| it.key.clone());
+    let keys: BTreeSet<Value> = keys.collect();
     let names: BTreeSet<String> = keys.iter().map(Value::to_text).collect();
     replace(history, |begin, end| {
-        let answer = end.filter(|it| it.kind == Kind::Ok).map(|it| &it.value);
-        let (f, found) = match &*normalize(&begin.f) {
+        let (f, found) = match end.filter(|it| it.kind == Kind::Ok) {
             _ if !is_whole(begin) || keys.is_empty() => return None,
-            "clear" => ("delete", None),
-            _ => (
-                "get",
-                answer.map_or(Some(None), |it| it.as_map().map(Some))?,
-            ),
+            _ if normalize(&begin.f) == "clear" => ("delete", None),
+            Some(end) => ("get", Some(end.value.as_map()?)),
+            None => ("get", None),
         };
-        let others = found
-            .into_iter()
-            .flat_map(|it| it.keys())
-            .filter(|it| !names.contains(*it));
-        let all = keys
-            .iter()
-            .cloned()
-            .chain(others.map(|it| Value::from(&**it)));
+        let listed = found.into_iter().flat_map(|it| it.keys());
+        let others = listed.filter(|it| !names.contains(*it)).cloned();
+        let all = keys.iter().cloned().chain(others.map(Value::Text));
         let value = |key: &Value| found?.get(&key.to_text()).cloned();
-        Some((
-            all.map(|key| (f, Some(key.clone()), value(&key).unwrap_or_default()))
-                .collect(),
-            false,
-        ))
+        let part = |key: Value| (f, Some(key.clone()), value(&key).unwrap_or_default());
+        Some((all.map(part).collect(), false))
     })?;
     history.says_nothing = true;
-    history
-        .warnings
-        .push("operations on all keys were checked key by key, not as one step".to_owned());
+    let warning = "operations on all keys were checked key by key, not as one step";
+    history.warnings.push(warning.to_owned());
     Ok(())
 }

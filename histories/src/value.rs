@@ -60,7 +60,7 @@ impl Value {
     }
 
     /// A text without quotes, or any other value as JSON.
-    pub(crate) fn to_text(&self) -> String {
+    pub fn to_text(&self) -> String {
         self.as_text()
             .map_or_else(|| self.to_string(), str::to_owned)
     }

@@ -3,7 +3,6 @@
 //!
 //! The beginning of a file shows whether it has envelopes. Lines keep their numbers.
 
-use std::borrow::Cow;
 use std::io::{self, BufRead, BufReader, Cursor, Read};
 
 use super::fields::Field;
@@ -15,87 +14,62 @@ use crate::{decompress, synonyms};
 /// a field `log`, because that may say something about the operation.
 fn contents(line: &str) -> Option<String> {
     let (text, rest) = match after_prefix(line).map(|rest| after_prefix(rest).unwrap_or(rest)) {
-        // The digits of a prefix are a time, or the number of a container.
-        Some(text) => (
-            text.to_owned(),
-            line[..line.len() - text.len()]
-                .replace(char::is_numeric, "")
-                .into(),
-        ),
+        Some(text) => {
+            // The digits of a prefix are a time, or the number of a container.
+            let prefix = line[..line.len() - text.len()].replace(char::is_numeric, "");
+            (text.to_owned(), serde_json::Value::String(prefix))
+        }
         None => {
             let mut fields: serde_json::Map<_, _> = serde_json::from_str(line).ok()?;
-            let is_op = fields
-                .keys()
-                .any(|name| Field::named(name) == Some(Field::Op));
-            let name = fields
-                .keys()
-                .find(|it| !is_op && synonyms::matches("envelope", "field", it))?;
-            let text = fields.remove(&name.clone())?;
-            (
-                text.as_str()?.trim_end().replace('\n', " "),
-                serde_json::Value::Object(fields),
-            )
+            let is_op = fields.keys().any(|it| Field::named(it) == Some(Field::Op));
+            let is_envelope = |it: &&String| !is_op && synonyms::matches("envelope", "field", it);
+            let text = fields.remove(&fields.keys().find(is_envelope)?.clone())?;
+            (text.as_str()?.trim_end().replace('\n', " "), fields.into())
         }
     };
-    let is_record = |it: &&str| it.starts_with("{\"") && !it.contains("\"format\"");
-    let record = text.strip_suffix('}').filter(is_record);
-    Some(
-        record
-            .map(|it| format!("{it},\"log\":{rest}}}"))
-            .unwrap_or(text),
-    )
+    let is_record = text.starts_with("{\"") && !text.contains("\"format\"");
+    match text.strip_suffix('}') {
+        Some(record) if is_record => Some(format!("{record},\"log\":{rest}}}")),
+        _ => Some(text),
+    }
 }
 
 fn after_prefix(line: &str) -> Option<&str> {
     // Before an object, a prefix may be anything but JSON or EDN: a time and a level, say.
     let (before, object) = line.split_at(line.find(" {").unwrap_or(line.len()));
     let is_data = before.trim_start().starts_with([';', '#', '('])
-        || before.contains(['{', '"'])
+        || ["{", "\"", " :", "\t:"]
+            .iter()
+            .any(|it| before.contains(it))
         || before.matches('[').count() != before.matches(']').count();
-    if object.ends_with('}')
-        && object.contains(':')
-        && !is_data
-        && !before.trim().is_empty()
-        && !before.contains(" :")
-        && !before.contains("\t:")
-    {
+    if object.ends_with('}') && object.contains(':') && !is_data && !before.trim().is_empty() {
         return Some(&object[1..]);
     }
-    let (name, rest) = line.split_once(' ')?;
+    let (name, rest) = line.split_once(' ').filter(|_| !line.starts_with('{'))?;
     let is_pod = name.starts_with('[') && name.ends_with(']') && name.contains('/');
-    let after_bar = rest
-        .trim_start()
-        .strip_prefix("| ")
-        .filter(|it| !it.contains('|'));
-    after_bar
-        .or(is_pod.then_some(rest))
-        .filter(|_| !line.starts_with('{'))
+    match rest.trim_start().strip_prefix("| ") {
+        Some(after_bar) if !after_bar.contains('|') => Some(after_bar),
+        _ => is_pod.then_some(rest),
+    }
 }
 
 /// What the envelopes at the beginning of a file contain, if they contain records.
-fn sniff(start: &[u8]) -> Option<String> {
+pub(super) fn sniff(start: &[u8]) -> Option<String> {
     let start = String::from_utf8_lossy(start);
     // Jepsen's log has many lines before its first operation.
     if start.starts_with('{') && start.contains("\"logger_name\":") && start.contains("\"jepsen") {
         return Some("0 :invoke".to_owned());
     }
-    let (inner, bare): (Vec<_>, Vec<_>) = start
-        .lines()
-        .map(|it| (contents(it), it))
-        .partition(|it| it.0.is_some());
-    let is_table = bare
-        .iter()
-        .any(|(_, line)| table::find_separator(line).is_some());
-    let inner: Vec<String> = inner.into_iter().filter_map(|it| it.0).collect();
-    let first = inner
-        .iter()
-        .position(|line| detect_format(line).is_some())?;
+    let (mut inner, mut bare) = (Vec::new(), Vec::new());
+    for line in start.lines() {
+        match contents(line) {
+            Some(text) => inner.push(text),
+            None => bare.push(line),
+        }
+    }
+    let is_table = bare.iter().any(|it| table::find_separator(it).is_some());
+    let first = inner.iter().position(|it| detect_format(it).is_some())?;
     (inner.len() >= bare.len() && !is_table).then(|| inner[first..].join("\n"))
-}
-
-/// The beginning of a file without its envelopes.
-pub(super) fn unwrap_start(start: &[u8]) -> Cow<'_, [u8]> {
-    sniff(start).map_or(start.into(), |text| text.into_bytes().into())
 }
 
 /// A file without its envelopes, and a note if it had any.
@@ -119,7 +93,7 @@ pub(super) fn unwrap<'a>(
 
 struct UnwrappedLines<R> {
     source: R,
-    line: Cursor<Vec<u8>>,
+    line: Cursor<String>,
     /// Whether records are in braces, so that other lines are only messages.
     has_objects: bool,
 }
@@ -128,23 +102,19 @@ impl<R: BufRead> Read for UnwrappedLines<R> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         if self.line.fill_buf()?.is_empty() {
             let mut line = Vec::new();
-            if (&mut self.source)
-                .take(TEXT_MAX as u64)
-                .read_until(b'\n', &mut line)?
-                == 0
-            {
+            let mut limited = (&mut self.source).take(TEXT_MAX as u64);
+            if limited.read_until(b'\n', &mut line)? == 0 {
                 return Ok(0);
             }
             let text = String::from_utf8_lossy(&line);
             let (text, end) = text.split_at(text.trim_end().len());
             let inner = contents(text).unwrap_or(text.into());
-            let is_message = self.has_objects && !inner.contains('{');
-            let end = if end.ends_with('\n') || is_message {
-                "\n"
-            } else {
-                " "
+            let line = match end.ends_with('\n') {
+                _ if self.has_objects && !inner.contains('{') => "\n".to_owned(),
+                true => inner + "\n",
+                false => inner + " ",
             };
-            self.line = Cursor::new([if is_message { "" } else { &inner }, end].concat().into());
+            self.line = Cursor::new(line);
         }
         self.line.read(into)
     }

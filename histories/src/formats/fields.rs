@@ -7,7 +7,7 @@ mod accounts;
 mod keys;
 mod record;
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::LazyLock;
 
 use serde::Deserialize;
@@ -22,7 +22,7 @@ use super::outcome::{Meaning, StatusField, StatusKind, Vocabulary};
 use super::rows::RawRow;
 use super::source::{ParseError, ParseResult, Position};
 use super::times::{self, Clock, RawDuration, RawTime};
-use crate::objects::{is_known, is_query};
+use crate::objects::{canonical_name, is_known, is_query};
 use crate::synonyms::normalize;
 use crate::{Kind, Process, Value, synonyms};
 
@@ -115,14 +115,10 @@ impl Field {
             synonyms::words_in("beginning").filter_map(|(_, begin)| plain.strip_prefix(begin));
         let mut both = endings.chain(beginnings);
         let of_time = || both.find_map(|name| known(name).filter(is_end));
-        let with_unit = || {
-            let mut names = times::without_unit(&plain);
-            names.find_map(|(name, scale)| match known(name) {
-                Some(Field::Duration) => Some(Field::Duration),
-                Some(Field::Time) if scale < 1.0 => Some(Field::Time),
-                _ => None,
-            })
+        let is_timed = |(name, scale)| {
+            known(name).filter(|it| *it == Field::Duration || *it == Field::Time && scale < 1.0)
         };
+        let with_unit = || times::without_unit(&plain).find_map(is_timed);
         known(&plain).or_else(of_time).or_else(with_unit)
     }
 
@@ -139,20 +135,21 @@ impl Field {
     /// Whether it only says who did an operation, or when.
     pub(super) fn is_inert(self) -> bool {
         use Field::{Aside, Client, Duration, End, Final, Node, Start, Time};
-        matches!(
-            self,
-            Aside | Client | Duration | End | Final | Node | Start | Time
-        )
+        [Aside, Client, Duration, End, Final, Node, Start, Time].contains(&self)
     }
 
     /// Whether what is no value is refused here, and not left out.
     fn is_strict(self) -> bool {
         use Field::{Amount, Args, Input, Key, KeyPart, New, Old, Parts, Result, Type, Value};
-        matches!(
-            self,
-            Key | KeyPart | Value | Input | Result | Old | New | Args | Amount | Parts | Type
-        )
+        matches!(self, Key | KeyPart | Parts | Type)
+            || matches!(self, Value | Input | Result | Old | New | Args | Amount)
     }
+}
+
+/// Whether an object has a field with one of these meanings.
+pub(super) fn has_role(fields: &BTreeMap<String, Value>, roles: &[Field]) -> bool {
+    let mut known = fields.keys().filter_map(|name| Field::named(name));
+    known.any(|role| roles.contains(&role))
 }
 
 /// Which part of an operation a record is.
@@ -283,6 +280,12 @@ struct TypeField {
     word: Option<(Position, String)>,
 }
 
+impl TypeField {
+    fn is_empty(&self) -> bool {
+        self.part.is_none() && self.word.is_none()
+    }
+}
+
 fn missing_field(place: Position, field: &str, shown: &str) -> ParseError {
     place.expected(format!("an operation with a field `{field}`: {shown}"))
 }
@@ -326,25 +329,19 @@ impl RecordSet {
                     client = parsed.or(client);
                     self.client_field.get_or_insert_with(|| name.to_owned());
                 }
-                Field::Type if name == "type" || typed.part.is_none() && typed.word.is_none() => {
-                    match field.value {
-                        Value::Null => {}
-                        Value::Text(word) => typed = self.parse_type(field.place, word),
-                        // As Porcupine has it for events.
-                        Value::Int(end @ (0 | 1)) if name == "Kind" => {
-                            typed.part = Some(if end == 0 { Begin } else { End });
-                        }
-                        // It may be the operation, by its number.
-                        number @ (Value::Int(_) | Value::Bool(_)) => {
-                            fields.add(Field::Op, name, number)
-                        }
-                        _ => {
-                            let expected = "a type: invoke, ok, fail or info".to_owned();
-                            return Err(field.place.expected(expected));
-                        }
-                    }
+                Field::Type if name != "type" && !typed.is_empty() => {
+                    fields.add(Field::Unknown, name, field.value)
                 }
-                Field::Type => fields.add(Field::Unknown, name, field.value),
+                Field::Type => match field.value {
+                    Value::Null => {}
+                    Value::Text(word) => typed = self.parse_type(field.place, word),
+                    // As Porcupine has it for events.
+                    Value::Int(0) if name == "Kind" => typed.part = Some(Begin),
+                    Value::Int(1) if name == "Kind" => typed.part = Some(End),
+                    // It may be the operation, by its number.
+                    Value::Int(_) | Value::Bool(_) => fields.add(Field::Op, name, field.value),
+                    _ => return Err(field.place.expected("a type: invoke, ok, fail or info")),
+                },
                 // The unit may be in what it was said to be.
                 Field::Duration => {
                     fields.add(role, meanings.field(name).unwrap_or(name), field.value)
@@ -354,14 +351,12 @@ impl RecordSet {
                     fields.add(Field::Start, name, field.value.clone());
                     fields.add(Field::End, name, field.value);
                 }
-                Field::Request | Field::Result => {
-                    let known = match role {
+                Field::Request | Field::Result if meanings.field(name).is_none() => {
+                    let first = match role {
                         Field::Request => &mut self.request,
                         _ => &mut self.result,
                     };
-                    if meanings.field(name).is_none() {
-                        known.get_or_insert_with(|| name.to_owned());
-                    }
+                    first.get_or_insert_with(|| name.to_owned());
                     fields.add(role, name, field.value);
                 }
                 _ => fields.add(role, name, field.value),
@@ -372,9 +367,8 @@ impl RecordSet {
             return Err(place.expected(expected));
         }
         self.is_indexed |= fields.has(Field::Index);
-        let names_it = fields
-            .get(Field::Op)
-            .is_some_and(|f| f.value != Value::Null);
+        let op = fields.get(Field::Op);
+        let names_it = op.is_some_and(|f| f.value != Value::Null);
         let f = self.operation_name(&mut fields, &mut typed, place);
         self.expire |= fields.take_some(Field::Expiry).is_some();
         if f.as_deref() == Some("none") {
@@ -400,36 +394,28 @@ impl RecordSet {
         };
         self.fill_values(&mut record, &mut fields);
         let is_named = !record.f.is_empty() || record.part == End && client.is_some();
-        let (error, is_operation) = match part {
-            Some(_) if is_named => {
-                self.fill_times(&mut record, &mut fields)?;
-                let ignored = fields.into_ignored();
-                if !ignored.is_empty() && !is_nemesis {
-                    record.extras_mut().ignored = ignored;
-                }
-                self.records.push(record);
-                return Ok(());
+        if part.is_some() && is_named {
+            self.fill_times(&mut record, &mut fields)?;
+            let ignored = fields.into_ignored();
+            if !ignored.is_empty() && !is_nemesis {
+                record.extras_mut().ignored = ignored;
             }
-            Some(_) => {
-                let question = ambiguity::ask_for_function(place, &fields.into_ignored());
-                let missing = || missing_function(place);
-                (question.err().unwrap_or_else(missing), client.is_some())
-            }
-            None => {
-                let may_be_time = |role: Field| role == Field::Time || !role.is_inert();
-                let left = fields.fields.into_iter().filter(|it| may_be_time(it.role));
-                let left: Vec<_> = left.map(|it| (it.name.into_owned(), it.value)).collect();
-                let question = ambiguity::ask_for_times(place, &left);
-                let missing = || {
-                    let shown = "invoke, ok, fail or info; or with its times, `start` and `end`";
-                    missing_field(place, "type", shown)
-                };
-                // TiPocket ends its files with a `dump`.
-                let is_clients = matches!(client, Some(Process::Client(_))) && record.f != "dump";
-                let is_operation = record.f == "txn" || is_known(&record.f);
-                let is_operation = is_operation || is_clients && names_it;
-                (question.err().unwrap_or_else(missing), is_operation)
-            }
+            self.records.push(record);
+            return Ok(());
+        }
+        let (error, is_operation) = if part.is_some() {
+            let error = ambiguity::ask_for_function(place, &fields.into_ignored()).err();
+            (error.unwrap_or(missing_function(place)), client.is_some())
+        } else {
+            let may_be_time = |role: Field| role == Field::Time || !role.is_inert();
+            let left = fields.fields.into_iter().filter(|it| may_be_time(it.role));
+            let left: Vec<_> = left.map(|it| (it.name.into_owned(), it.value)).collect();
+            let shown = "invoke, ok, fail or info; or with its times, `start` and `end`";
+            let error = ambiguity::ask_for_times(place, &left).err();
+            let error = error.unwrap_or(missing_field(place, "type", shown));
+            // TiPocket ends its files with a `dump`.
+            let is_clients = record.client_number().is_some() && record.f != "dump";
+            (error, is_known(&record.f) || is_clients && names_it)
         };
         if is_operation {
             return Err(error);
@@ -458,38 +444,28 @@ impl RecordSet {
             }),
             Value::Null => None,
             _ if field != "process" => None,
-            _ => {
-                let expected = "a process: a whole number, a name, or nemesis";
-                return Err(place.expected(expected));
-            }
+            _ => return Err(place.expected("a process: a whole number, a name, or nemesis")),
         })
     }
 
     fn parse_type(&mut self, place: Position, word: String) -> TypeField {
-        let is = |part, kind| TypeField {
-            part: Some(part),
-            kind,
-            word: None,
-        };
         let end = match &*word {
-            "invoke" => Some("invoke"),
-            "ok" => return is(End, Some(Kind::Ok)),
+            jepsens @ ("invoke" | "ok") => Some(jepsens),
             _ if self.words.user_outcome(&word).is_some() => None,
             _ => synonyms::meaning("end", &normalize(&word)),
         };
-        match end {
-            Some("invoke") => is(Begin, None),
-            Some(_) => is(End, None),
+        let (part, kind, word) = match end {
+            Some("invoke") => (Some(Begin), None, None),
+            Some("ok") => (Some(End), Some(Kind::Ok), None),
+            Some(_) => (Some(End), None, None),
             None => match self.words.classify(&word) {
-                Meaning::Outcome(kind) | Meaning::Wrong(kind) => is(End, Some(kind)),
-                Meaning::Absent => is(End, Some(Kind::Fail)),
-                Meaning::Nothing => TypeField::default(),
-                Meaning::Unknown => TypeField {
-                    word: Some((place, word)),
-                    ..TypeField::default()
-                },
+                Meaning::Outcome(kind) | Meaning::Wrong(kind) => (Some(End), Some(kind), None),
+                Meaning::Absent => (Some(End), Some(Kind::Fail), None),
+                Meaning::Nothing => (None, None, None),
+                Meaning::Unknown => (None, None, Some((place, word))),
             },
-        }
+        };
+        TypeField { part, kind, word }
     }
 
     /// What is done: by a field of its own, in the object that is the argument, or by a `type`
@@ -501,21 +477,14 @@ impl RecordSet {
         place: Position,
     ) -> Option<String> {
         let mut f = fields.take_operation();
-        let is_silent = typed.part.is_none() && typed.word.is_none();
-        let end = match f.as_ref().and_then(Value::as_text) {
-            Some("call") if is_silent => Some(Begin),
-            Some("return") if is_silent => Some(End),
-            _ => None,
-        };
-        if end.is_some() {
+        let word = f.as_ref().and_then(Value::as_text);
+        if typed.is_empty() && matches!(word, Some("call" | "return")) {
             // As TiPocket writes its histories.
-            typed.part = end;
+            typed.part = Some(if word == Some("call") { Begin } else { End });
             f = fields.take_some(Field::Op);
-            if let Some(Value::Int(number)) = f {
-                let name = |number| synonyms::words_in("tipocket").nth(number);
-                let name = usize::try_from(number).ok().and_then(name);
-                f = name.map(|(_, name)| name.into()).or(f);
-            }
+            let number = f.as_ref().and_then(Value::as_u64);
+            let name = number.and_then(|it| synonyms::words_in("tipocket").nth(it as usize));
+            f = name.map(|(_, name)| name.into()).or(f);
         }
         let f = f.or_else(|| Some(Value::Text(typed.word.take()?.1)))?;
         let (name, is_clear) = match f {
@@ -548,23 +517,17 @@ impl RecordSet {
         let mut value = value.or_else(|| fields.take(Field::Input));
         // An end that has a value has no other answer.
         let mut answer = fields.take_if(Field::Result, |_| record.part != End || value.is_none());
-        let is_plain = ![Field::Offset, Field::Partition, Field::Token]
-            .iter()
-            .any(|it| fields.has(*it));
-        let plain = if is_plain {
-            String::new()
-        } else {
-            normalize(f)
-        };
-        if plain == "acquire" || !is_plain && synonyms::means("call", "acquire", &plain) {
+        if fields.has(Field::Token) && canonical_name(&["acquire"], f).is_some() {
             answer = fields.take_some(Field::Token).or(answer);
         }
-        if matches!(&*plain, "send" | "produce" | "append" | "poll" | "consume") {
+        if (fields.has(Field::Offset) || fields.has(Field::Partition))
+            && let plain @ ("send" | "produce" | "append" | "poll" | "consume") = &*normalize(f)
+        {
             record.key = match (record.key.take(), fields.take_some(Field::Partition)) {
                 (Some(key), Some(part)) => Some(Value::List(vec![key, part])),
                 (key, part) => key.or(part),
             };
-            match (&*plain, &value, fields.take_some(Field::Offset)) {
+            match (plain, &value, fields.take_some(Field::Offset)) {
                 ("append", Some(entry), Some(offset)) => {
                     answer = Some(Value::List(vec![offset, entry.clone()]));
                 }
@@ -595,52 +558,33 @@ impl RecordSet {
             End => (value.or(answer), None),
             Whole => (value, answer),
         };
-        match &mut record.answer {
-            // Redis' sets answer how many elements are new, and Java's maps what was there before.
-            Some(answer @ Value::Int(0 | 1))
-                if record.f.starts_with(['s', 'S'])
-                    && matches!(&*normalize(&record.f), "sadd" | "srem") =>
-            {
-                self.named = Some("set");
-                *answer = Value::Bool(*answer == Value::Int(1));
+        if let Some(answer) = record.answer.as_mut().filter(|_| !is_query(&record.f)) {
+            match (&*normalize(&record.f), &*answer) {
+                // Redis' sets answer how many elements are new, and Java's maps what was there before.
+                ("sadd" | "srem", Value::Int(count @ (0 | 1))) => {
+                    (self.named, *answer) = (Some("set"), Value::Bool(*count == 1));
+                }
+                ("putifabsent", Value::Bool(_)) => {}
+                ("putifabsent", before) => *answer = Value::Bool(*before == Value::Null),
+                ("setxx", Value::Null) | ("withdraw" | "deposit", Value::Bool(false)) => {
+                    fields.add(Field::Status(StatusKind::Ok), "result", Value::Bool(false));
+                }
+                _ => {}
             }
-            Some(answer)
-                if record.f.len() > 10
-                    && !matches!(answer, Value::Bool(_))
-                    && normalize(&record.f) == "putifabsent" =>
-            {
-                *answer = Value::Bool(*answer == Value::Null);
-            }
-            _ => {}
-        }
-        let is_refused = match record.answer {
-            Some(Value::Null) => record.f == "setxx",
-            Some(Value::Bool(false)) => {
-                matches!(&*normalize(&record.f), "withdraw" | "deposit")
-            }
-            _ => false,
-        };
-        if is_refused {
-            fields.add(Field::Status(StatusKind::Ok), "result", Value::Bool(false));
         }
         let statuses = std::mem::take(&mut fields.statuses);
         let request = fields.take_some(Field::Request);
-        let transaction = fields
-            .take_some(Field::Parts)
-            .filter(|_| record.part == Whole);
+        let transaction = fields.take_some(Field::Parts);
         let node = fields.take_some(Field::Node);
         if !statuses.is_empty() || request.is_some() || transaction.is_some() || node.is_some() {
             let extras = record.extras_mut();
             extras.error = statuses.iter().find_map(StatusField::error);
             extras.replayed = statuses.iter().find_map(StatusField::replayed);
             extras.node = node.as_ref().and_then(Value::as_text).map(str::to_owned);
-            (extras.statuses, extras.request, extras.transaction) =
-                (statuses, request, transaction);
+            extras.transaction = transaction;
+            (extras.statuses, extras.request) = (statuses, request);
         }
-        let is_there = record.value.is_some();
-        let mut inner = record.value.take().unwrap_or_default();
-        record::generalize(&mut record.f, &mut inner, record.part == End);
-        record.value = Some(inner).filter(|inner| is_there || *inner != Value::Null);
+        record::generalize(record);
     }
 
     fn fill_times(&mut self, record: &mut OpRecord, fields: &mut RowFields) -> ParseResult<()> {
@@ -648,12 +592,10 @@ impl RecordSet {
         if record.part != Whole {
             // Events are in the order of the file, so they need no times.
             fields.take(Field::Index);
-            // Jepsen writes -1 if it has none.
-            let time = fields.take(Field::Time).unwrap_or_default();
-            let time = if time == Value::Int(-1) {
-                0.into()
-            } else {
-                time
+            let time = match fields.take(Field::Time).unwrap_or_default() {
+                // Jepsen writes -1 if it has none.
+                Value::Int(-1) => 0.into(),
+                time => time,
             };
             record.begin = self.clock.read(&time, place).ok().flatten();
             return Ok(());
@@ -667,38 +609,36 @@ impl RecordSet {
             let Some(value) = fields.take_some(role).filter(is_time) else {
                 return Ok(None);
             };
+            let on = |date: &Value| Value::Text(format!("{} {}", date.to_text(), value.to_text()));
             let dated = date
-                .as_ref()
-                .map(|it| format!("{} {}", it.to_text(), value.to_text()));
-            let dated = dated
-                .map(Value::Text)
-                .filter(|it| times::parse_time(it).is_some());
+                .iter()
+                .map(on)
+                .find(|it| times::parse_time(it).is_some());
             let time = self.clock.read(dated.as_ref().unwrap_or(&value), place)?;
             let expected = "to be a number or a time such as 2026-12-20T03:14:51.2Z";
             time.map(Some)
                 .ok_or_else(|| place.expected(format!("`{name}` {expected}, found {value}")))
         };
         (record.begin, record.end) = (time(Field::Start, "start")?, time(Field::End, "end")?);
-        let duration = fields
-            .get(Field::Duration)
-            .filter(|it| it.value != Value::Null);
-        match (record.begin, record.end, duration) {
+        let duration = fields.get(Field::Duration);
+        let duration = duration.filter(|it| it.value != Value::Null);
+        let RowField { name, value, .. } = match (record.begin, record.end, duration) {
             (None, None, _) => return Err(missing_field(place, "start", "a number")),
-            (Some(_), Some(_), _) | (.., None) => {}
-            // A `responseTime` may be the time of the response.
-            (Some(begin), _, Some(it))
-                if times::parse_time(&it.value)
-                    .is_some_and(|end| times::is_timestamp(begin, end)) =>
-            {
-                record.end = self.clock.read(&it.value, place)?;
-            }
-            (.., Some(RowField { name, value, .. })) => {
-                let expected = || format!("`{name}` to be a duration such as 5ms, found {value}");
-                let duration = RawDuration::new(value, name, scale);
-                record.extras_mut().duration =
-                    Some(duration.ok_or_else(|| place.expected(expected()))?);
-            }
+            (Some(_), Some(_), _) | (.., None) => return Ok(()),
+            (.., Some(duration)) => duration,
+        };
+        // A `responseTime` may be the time of the response.
+        if times::is_timestamp(record.begin, value) {
+            record.end = self.clock.read(value, place)?;
+            return Ok(());
         }
+        let expected = || {
+            place.expected(format!(
+                "`{name}` to be a duration such as 5ms, found {value}"
+            ))
+        };
+        let duration = RawDuration::new(value, name, scale).ok_or_else(expected)?;
+        record.extras_mut().duration = Some(duration);
         Ok(())
     }
 
@@ -708,12 +648,9 @@ impl RecordSet {
             self.unclear.sort_unstable();
             return ambiguity::ask_operations(place, &self.unclear);
         }
-        let nobodys = self.records.iter().filter(|it| it.client.is_none()).count();
-        if nobodys > 0 && nobodys < self.records.len() {
-            let all = self.records.len();
-            self.records
-                .retain(|it| it.client.is_some() || it.f == "txn" || is_known(&it.f));
-            self.others += all - self.records.len();
+        if self.records.iter().any(|it| it.client.is_some()) {
+            let is_other = |it: &mut OpRecord| it.client.is_none() && !is_known(&it.f);
+            self.others += self.records.extract_if(.., is_other).count();
             if let Some(nobodys) = self.records.iter().find(|it| it.client.is_none()) {
                 let shown = "a whole number, a name or nemesis";
                 return Err(missing_field(nobodys.place, "process", shown));

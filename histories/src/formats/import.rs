@@ -13,7 +13,7 @@ use super::source::{ParseError, ParseResult, Position};
 use super::{ambiguity, ignored, merge_records, pairs, times, workload};
 use crate::escape::in_line;
 use crate::objects::is_query;
-use crate::{Event, Header, History, Kind, OpenQuestion, Process, Truncated, Value, split};
+use crate::{Event, History, Kind, OpenQuestion, Process, Truncated, Value, split};
 
 /// So many names are told with their numbers.
 const NAMES_SHOWN: usize = 8;
@@ -50,7 +50,7 @@ pub(super) fn read(notation: impl RecordReader, words: Vocabulary) -> ParseResul
 
 /// Makes a history of what all rows say.
 pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
-    let mut history = History::new(Header::new("register"), Vec::new());
+    let mut history = History::default();
     history.notes = parsed.finish()?;
     let mut pairs = pairs::pair_records(&mut parsed, &mut history)?;
     outcome::resolve_outcomes(&mut pairs, &mut parsed, &mut history)?;

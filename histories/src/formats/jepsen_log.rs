@@ -25,7 +25,7 @@ use super::lines::LineReader;
 use super::outcome::Vocabulary;
 use super::rows::{RawField, RawRow, RecordReader};
 use super::source::{ByteReader, ParseResult, Position};
-use crate::{History, Value};
+use crate::History;
 
 const LOGGER: &str = "jepsen.util";
 
@@ -42,10 +42,10 @@ fn find_operation(line: &str) -> Option<usize> {
     let rest = match line.find(LOGGER) {
         Some(logger) => {
             let rest = line[logger + LOGGER.len()..].trim_start();
-            let after = rest
-                .strip_prefix([':', '-'])
-                .filter(|_| !rest.starts_with(":nemesis"));
-            after.unwrap_or(rest).trim_start()
+            match rest.strip_prefix([':', '-']) {
+                Some(after) if !rest.starts_with(":nemesis") => after.trim_start(),
+                _ => rest,
+            }
         }
         None => line,
     };
@@ -63,13 +63,10 @@ pub(super) fn read(source: impl BufRead, words: Vocabulary) -> ParseResult<Histo
     let mut parsed = RecordSet::new(words);
     while lines.next()? {
         // The lines of other loggers need not be UTF-8.
-        if find_operation(&String::from_utf8_lossy(&lines.line)).is_none() {
-            continue;
-        }
-        let line = lines.text()?;
-        let Some(at) = find_operation(line) else {
+        let Some(at) = find_operation(&String::from_utf8_lossy(&lines.line)) else {
             continue;
         };
+        let line = lines.text()?;
         let place = Position {
             line: lines.number,
             column: at + 1,
@@ -88,28 +85,20 @@ const COLUMNS: [&str; 5] = ["process", "type", "f", "value", "error"];
 
 fn parse_row(mut edn: EdnReader<std::io::Empty>, place: Position) -> ParseResult<RawRow> {
     let mut fields: Vec<RawField> = Vec::new();
-    for mut name in 0..4 {
-        if edn.has_ended()? {
-            break;
+    while fields.len() < 4 && !edn.has_ended()? {
+        let field = edn.read_field(fields.len())?;
+        if field.name == 2 && (field.invalid.is_some() || field.value.as_text().is_none()) {
+            return Err(field.place.expected("an operation such as :read"));
         }
-        let (place, value) = (edn.place()?, edn.next_value()?);
-        let invalid = edn.invalid_mut().take();
-        if name == 2 && (invalid.is_some() || !matches!(value, Value::Text(_))) {
-            return Err(place.expected("an operation such as :read"));
-        }
-        let is = |at: usize, words: &[&str]| {
-            let field = fields.get(at).map(|field: &RawField| &field.value);
-            matches!(field, Some(Value::Text(word)) if words.contains(&&**word))
-        };
-        if name == 3
-            && matches!(value, Value::Text(_))
-            && is(1, &["fail", "info"])
-            && !is(0, &["nemesis"])
-        {
-            name = 4;
-        }
-        let field = RawField::new(name, place, value);
-        fields.push(RawField { invalid, ..field });
+        fields.push(field);
+    }
+    if let [process, kind, _, last] = &mut fields[..]
+        && matches!(kind.value.as_text(), Some("fail" | "info"))
+        && process.value.as_text() != Some("nemesis")
+        && last.value.as_text().is_some()
+    {
+        // It is the error, and not the value.
+        last.name = 4;
     }
     Ok(RawRow { place, fields })
 }

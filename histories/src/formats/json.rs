@@ -8,12 +8,11 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::io::Read;
 
-use super::fields::Field;
-use super::rows::{RecordReader, are_records};
+use super::fields::Field::{self, Client, End, Input, Key, Op, Start, Time, Type};
+use super::fields::has_role;
+use super::rows::{RawField, RecordReader, are_records};
 use super::source::{ByteReader, ParseResult, Position, TEXT_MAX, TOKEN_MAX, into_string, utf8};
-use super::times;
-use crate::Value;
-use crate::synonyms;
+use crate::{Value, synonyms};
 
 pub(super) struct JsonReader<R> {
     source: ByteReader<R>,
@@ -28,12 +27,10 @@ pub(super) struct JsonReader<R> {
     client: Option<String>,
 }
 
-struct BufferedField {
-    name: Vec<u8>,
-    place: Position,
-    value: Value,
-    invalid: Option<(Position, String)>,
-}
+type BufferedField = RawField<String>;
+
+/// The fields that belong to an operation itself.
+const OWN_FIELDS: [Field; 6] = [Op, Client, Key, Input, Field::Value, Field::Result];
 
 /// What surrounds the operations: nothing in a `Row`, or else an array.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -78,59 +75,50 @@ impl<R: Read> JsonReader<R> {
     fn scan_object(&mut self, depth: usize) -> ParseResult<Option<Vec<BufferedField>>> {
         self.source.check_depth(depth)?;
         let mut fields: Vec<BufferedField> = Vec::new();
-        while let Some(first) = self.next_element(b'}', fields.is_empty())? {
-            let mut name = Vec::new();
-            self.field_name(first, &mut name)?;
+        // A list in an operation's own field, such as its value, is data. An object with a start time
+        // may be a transaction, whose steps have no times.
+        let (mut may_hold, mut has_begin) = (true, false);
+        while let Some(name) = self.next_name(fields.is_empty())? {
             let next = self.skip_blanks()?;
             let place = self.source.place();
-            // A list in an operation's own field, such as its value, is data.
-            let is_own = |name: &[u8]| {
-                use Field::{Client, Input, Key, Op, Result, Value};
-                matches!(
-                    field_kind(name),
-                    Some(Value | Input | Result | Key | Client | Op)
-                )
-            };
-            // An object with a start time may be a transaction, whose steps have no times.
-            let is_time = |name: &[u8]| field_kind(name) == Some(Field::Start);
-            let has_begin = fields.iter().any(|field| is_time(&field.name));
-            let may_hold = !is_own(&name) && !fields.iter().any(|field| is_own(&field.name));
+            let role = Field::named(&name);
+            may_hold &= !role.is_some_and(|it| OWN_FIELDS.contains(&it));
             let value = match next {
-                Some(b'[') if may_hold => match self.list_of_operations(&name, has_begin)? {
-                    Some(value) => value,
-                    None => {
-                        self.outer = JsonContainer::Inside(depth);
-                        return Ok(None);
-                    }
-                },
+                Some(b'[') if may_hold => self.scan_array(&name, has_begin, depth)?,
                 Some(b'{') if may_hold => {
                     self.source.advance();
-                    let Some(inner) = self.scan_object(depth + 1)? else {
-                        return Ok(None);
-                    };
-                    let named = |field: BufferedField| {
-                        (
-                            String::from_utf8_lossy(&field.name).into_owned(),
-                            field.value,
-                        )
-                    };
-                    Value::Map(inner.into_iter().map(named).collect())
+                    let inner = self.scan_object(depth + 1)?;
+                    let entry = |it: BufferedField| (it.name, it.value);
+                    inner.map(|all| Value::Map(all.into_iter().map(entry).collect()))
                 }
-                next => self.value_here(next)?,
+                next => Some(self.value_here(next)?),
             };
-            let invalid = self.invalid.take();
-            fields.push(BufferedField {
-                name,
-                place,
-                value,
-                invalid,
-            });
+            let Some(value) = value else { return Ok(None) };
+            has_begin |= role == Some(Start);
+            let mut field = RawField::new(name, place, value);
+            field.invalid = self.invalid.take();
+            fields.push(field);
         }
         Ok(Some(fields))
     }
 
+    /// The name of an object's next field, or none at its end.
+    fn next_name(&mut self, is_first: bool) -> ParseResult<Option<String>> {
+        let Some(first) = self.next_element(b'}', is_first)? else {
+            return Ok(None);
+        };
+        let mut name = Vec::new();
+        self.field_name(first, &mut name)?;
+        Ok(Some(String::from_utf8_lossy(&name).into_owned()))
+    }
+
     /// Reads an array. If it contains operations, returns none, with the first in `buffered`.
-    fn list_of_operations(&mut self, name: &[u8], has_begin: bool) -> ParseResult<Option<Value>> {
+    fn scan_array(
+        &mut self,
+        name: &str,
+        has_begin: bool,
+        depth: usize,
+    ) -> ParseResult<Option<Value>> {
         self.enter()?;
         let mut values = Vec::new();
         while let Some(first) = self.next_element(b']', values.is_empty())? {
@@ -139,22 +127,18 @@ impl<R: Read> JsonReader<R> {
             if let Value::Map(fields) = &value
                 && values.is_empty()
                 && is_operation(fields)
-                && (!has_begin || fields.keys().any(|name| times::is_time_field(name)))
+                && (!has_begin || has_role(fields, &[Start, End, Time]))
             {
                 self.depth -= 1;
                 let invalid = self.invalid.take();
-                let queue = fields.iter().map(|(name, value)| BufferedField {
-                    name: name.clone().into_bytes(),
-                    place,
-                    value: value.clone(),
+                let queue = fields.iter().map(|(name, value)| RawField {
                     invalid: invalid.clone().filter(|_| matches!(value, Value::Text(_))),
+                    ..RawField::new(name.clone(), place, value.clone())
                 });
                 let mut queue: VecDeque<BufferedField> = queue.collect();
-                let name = String::from_utf8_lossy(name);
-                let is_client = !synonyms::matches("list", "field", &name);
-                self.client = is_client.then(|| name.into_owned());
+                self.client = (!synonyms::matches("list", "field", name)).then(|| name.to_owned());
                 queue.extend(self.client_field(place));
-                self.buffered = Some(queue);
+                (self.buffered, self.outer) = (Some(queue), JsonContainer::Inside(depth));
                 return Ok(None);
             }
             values.push(value);
@@ -165,34 +149,24 @@ impl<R: Read> JsonReader<R> {
 
     /// The last field of an operation in a client's list.
     fn client_field(&self, place: Position) -> Option<BufferedField> {
-        Some(BufferedField {
-            name: b"client".to_vec(),
-            place,
-            value: Value::Text(self.client.clone()?),
-            invalid: None,
-        })
+        let client = Value::Text(self.client.clone()?);
+        Some(RawField::new("client".to_owned(), place, client))
     }
 
     /// Skips the rest of `depth` objects, up to the next client's list. Refuses any other list.
     fn leave_objects(&mut self, depth: usize) -> ParseResult<()> {
         for left in (1..=depth).rev() {
-            while let Some(first) = self.next_element(b'}', false)? {
-                let mut name = Vec::new();
-                self.field_name(first, &mut name)?;
+            while let Some(name) = self.next_name(false)? {
                 let next = self.skip_blanks()?;
                 let place = self.source.place();
                 if self.client.is_some() && next == Some(b'[') {
-                    if self.list_of_operations(&name, false)?.is_none() {
-                        self.outer = JsonContainer::Inside(left);
+                    if self.scan_array(&name, false, left)?.is_none() {
                         return Ok(());
                     }
-                    continue;
-                }
-                if let Value::List(all) = self.next_value()?
+                } else if let Value::List(all) = self.next_value()?
                     && let Some(Value::Map(fields)) = all.first()
                     && is_operation(fields)
                 {
-                    let name = String::from_utf8_lossy(&name).into_owned();
                     let expected = format!("one list of operations, found another in `{name}`");
                     return Err(place.expected(expected));
                 }
@@ -204,7 +178,11 @@ impl<R: Read> JsonReader<R> {
 
     fn value_here(&mut self, first: Option<u8>) -> ParseResult<Value> {
         match first {
-            Some(b'"') => Ok(Value::Text(self.read_string()?)),
+            Some(b'"') => {
+                let (place, mut bytes) = (self.source.place(), Vec::new());
+                self.string_into(&mut bytes)?;
+                into_string(bytes, place).map(Value::Text)
+            }
             Some(b'[') => self.read_array(),
             Some(b'{') => self.read_object(),
             Some(b'-' | b'0'..=b'9') => self.read_number(),
@@ -254,13 +232,6 @@ impl<R: Read> JsonReader<R> {
             self.invalid = Some((place, expected));
         }
         Ok(Value::Text(number.to_owned()))
-    }
-
-    fn read_string(&mut self) -> ParseResult<String> {
-        let begins = self.source.place();
-        let mut bytes = Vec::new();
-        self.string_into(&mut bytes)?;
-        into_string(bytes, begins)
     }
 
     fn string_into(&mut self, bytes: &mut Vec<u8>) -> ParseResult<()> {
@@ -324,8 +295,7 @@ impl<R: Read> JsonReader<R> {
         self.enter()?;
         let mut map = BTreeMap::new();
         while let Some(first) = self.next_element(b'}', map.is_empty())? {
-            let place = self.source.place();
-            let mut name = Vec::new();
+            let (place, mut name) = (self.source.place(), Vec::new());
             self.field_name(first, &mut name)?;
             let name = into_string(name, place)?;
             let value = self.next_value()?;
@@ -355,15 +325,12 @@ impl<R: Read> RecordReader for JsonReader<R> {
     fn next_record(&mut self) -> ParseResult<Option<Position>> {
         self.buffered = None;
         if self.outer == JsonContainer::Unknown {
-            self.outer = match self.skip_blanks()? {
-                Some(b'[') => {
-                    self.source.advance();
-                    JsonContainer::Begun
-                }
-                _ => JsonContainer::Row,
-            };
-            let place = self.source.place();
-            if self.outer == JsonContainer::Row && self.source.peek()? == Some(b'{') {
+            let (first, place) = (self.skip_blanks()?, self.source.place());
+            self.outer = JsonContainer::Row;
+            if first == Some(b'[') {
+                self.source.advance();
+                self.outer = JsonContainer::Begun;
+            } else if first == Some(b'{') {
                 self.source.advance();
                 if let Some(fields) = self.scan_object(1)? {
                     self.buffered = Some(fields.into());
@@ -371,33 +338,21 @@ impl<R: Read> RecordReader for JsonReader<R> {
                 return Ok(Some(place));
             }
         }
-        let next = match self.outer {
-            JsonContainer::Inside(depth) => {
-                let next = self.next_element(b']', false)?;
-                if next.is_none() {
-                    self.outer = JsonContainer::Ended;
-                    self.leave_objects(depth)?;
-                    if let Some(first) = self.buffered.as_ref().and_then(VecDeque::front) {
-                        return Ok(Some(first.place));
-                    }
-                }
-                next
+        let (outer, is_first) = (self.outer, self.outer == JsonContainer::Begun);
+        if is_first {
+            self.outer = JsonContainer::Array;
+        }
+        let is_in_array = !matches!(outer, JsonContainer::Row | JsonContainer::Ended);
+        if is_in_array && self.next_element(b']', is_first)?.is_none() {
+            self.outer = JsonContainer::Ended;
+            if let JsonContainer::Inside(depth) = outer {
+                self.leave_objects(depth)?;
             }
-            JsonContainer::Begun | JsonContainer::Array => {
-                let next = self.next_element(b']', self.outer == JsonContainer::Begun)?;
-                self.outer = match next {
-                    Some(_) => JsonContainer::Array,
-                    None => JsonContainer::Ended,
-                };
-                next
+            if let Some(first) = self.buffered.as_ref().and_then(VecDeque::front) {
+                return Ok(Some(first.place));
             }
-            _ => None,
-        };
-        let next = match next {
-            Some(byte) => Some(byte),
-            None => self.skip_blanks()?,
-        };
-        match next {
+        }
+        match self.skip_blanks()? {
             None if matches!(self.outer, JsonContainer::Row | JsonContainer::Ended) => Ok(None),
             Some(_) if self.outer == JsonContainer::Ended => Err(self
                 .source
@@ -416,7 +371,7 @@ impl<R: Read> RecordReader for JsonReader<R> {
     fn next_field(&mut self, into: &mut Vec<u8>) -> ParseResult<bool> {
         into.clear();
         if let Some(queue) = &self.buffered {
-            into.extend(queue.front().iter().flat_map(|field| &field.name));
+            into.extend(queue.front().iter().flat_map(|field| field.name.bytes()));
             return Ok(!queue.is_empty());
         }
         let Some(first) = self.next_element(b'}', !self.has_field)? else {
@@ -460,18 +415,9 @@ impl<R: Read> RecordReader for JsonReader<R> {
 
 const EXAMPLE: &str = r#"an object such as {"process":0,"type":"invoke","f":"read","value":null}"#;
 
-fn field_kind(name: &[u8]) -> Option<Field> {
-    Field::named(&String::from_utf8_lossy(name))
-}
-
 fn is_operation(fields: &BTreeMap<String, Value>) -> bool {
-    use Field::{Client, Input, Key, Op, Result, Start, Type, Value};
-    if fields.values().any(are_records) {
-        return true;
-    }
-    let has = |is: fn(Field) -> bool| fields.keys().any(|name| Field::named(name).is_some_and(is));
-    has(|role| matches!(role, Key | Value | Input | Result | Client))
-        && has(|role| matches!(role, Op | Type | Start))
+    let has_part = has_role(fields, &[Key, Field::Value, Input, Field::Result, Client]);
+    has_part && has_role(fields, &[Op, Type, Start]) || fields.values().any(are_records)
 }
 
 #[cfg(test)]

@@ -2,11 +2,11 @@
 //!
 //! A list of records that is a field of a record becomes rows of its own: those of one client.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
-use super::fields::Field;
+use super::fields::Field::{self, Client, Content, End, Id, Op, Parts, Start, Time};
+use super::fields::has_role;
 use super::source::{ParseResult, Position};
-use super::times;
 use crate::Value;
 
 /// So many names of fields are told apart.
@@ -23,6 +23,12 @@ pub(super) trait RecordReader {
     fn place(&mut self) -> ParseResult<Position>;
     /// The first thing in the record that is no value, and what was expected in its place.
     fn invalid_mut(&mut self) -> &mut Option<(Position, String)>;
+    /// Reads the next value as a field with this name.
+    fn read_field<N>(&mut self, name: N) -> ParseResult<RawField<N>> {
+        let mut field = RawField::new(name, self.place()?, self.next_value()?);
+        field.invalid = self.invalid_mut().take();
+        Ok(field)
+    }
     /// How something was taken, if that is to be told.
     fn note(&self) -> Option<String> {
         None
@@ -42,18 +48,18 @@ pub(super) struct RawRow {
     pub(super) fields: Vec<RawField>,
 }
 
-pub(super) struct RawField {
-    /// The number of its name.
-    pub(super) name: usize,
+/// A field with its name, or with the number of its name.
+pub(super) struct RawField<N = usize> {
+    pub(super) name: N,
     pub(super) place: Position,
     pub(super) value: Value,
     /// What in it is no value, and what was expected there.
     pub(super) invalid: Option<(Position, String)>,
 }
 
-impl RawField {
+impl<N> RawField<N> {
     /// A field with a valid value.
-    pub(super) fn new(name: usize, place: Position, value: Value) -> RawField {
+    pub(super) fn new(name: N, place: Position, value: Value) -> Self {
         let invalid = None;
         RawField {
             name,
@@ -95,36 +101,30 @@ impl<N: RecordReader> RowReader<N> {
         let mut fields = Vec::with_capacity(self.names.len());
         while self.notation.next_field(&mut self.name)? {
             let name = intern_name(&mut self.names, &self.name, fields.len());
-            let place = self.notation.place()?;
-            let value = self.notation.next_value()?;
-            let invalid = self.notation.invalid_mut().take();
+            let field = self.notation.read_field(name)?;
             if !self.notation.is_blank() {
-                let field = RawField::new(name, place, value);
-                fields.push(RawField { invalid, ..field });
+                fields.push(field);
             }
         }
-        self.split(RawRow { place, fields })
+        let mut row = RawRow { place, fields };
+        self.unpack_operation(&mut row);
+        self.split(row)
     }
 
-    /// The row, or the first of the records in it.
-    fn split(&mut self, mut row: RawRow) -> ParseResult<Option<RawRow>> {
-        // A logger may keep the whole operation in one field, such as `fields`.
-        let is_op = |name: &String| Field::named(name) == Some(Field::Op);
-        let is_whole = |it: &BTreeMap<_, _>| {
-            it.keys().any(is_op)
-                && it
-                    .keys()
-                    .any(|it| times::is_time_field(it) || Field::named(it) == Some(Field::Client))
+    fn role(&self, field: &RawField) -> Option<Field> {
+        Field::named(&self.names[field.name])
+    }
+
+    /// A logger may keep the whole operation in one field, such as `fields`.
+    fn unpack_operation(&mut self, row: &mut RawRow) {
+        let is_whole = |it: &RawField| {
+            it.value.as_map().is_some_and(|inner| {
+                has_role(inner, &[Op]) && has_role(inner, &[Start, End, Time, Client])
+            })
         };
-        if let Some(at) = row
-            .fields
-            .iter()
-            .position(|it| it.value.as_map().is_some_and(is_whole))
-            && !row.fields.iter().any(|it| is_op(&self.names[it.name]))
-            && matches!(
-                Field::named(&self.names[row.fields[at].name]),
-                None | Some(Field::Content)
-            )
+        if let Some(at) = row.fields.iter().position(is_whole)
+            && !row.fields.iter().any(|it| self.role(it) == Some(Op))
+            && matches!(self.role(&row.fields[at]), None | Some(Content))
             && let Value::Map(inner) = row.fields.remove(at).value
         {
             for (name, value) in inner {
@@ -132,23 +132,22 @@ impl<N: RecordReader> RowReader<N> {
                 row.fields.insert(0, RawField::new(name, row.place, value));
             }
         }
-        let kind = |field: &RawField| Field::named(&self.names[field.name]);
-        let holds =
-            |field: &RawField| are_records(&field.value) && kind(field) == Some(Field::Parts);
+    }
+
+    /// The row, or the first of the records in it.
+    fn split(&mut self, mut row: RawRow) -> ParseResult<Option<RawRow>> {
+        let holds = |it: &RawField| are_records(&it.value) && self.role(it) == Some(Parts);
         let Some(at) = row.fields.iter().position(holds) else {
             return Ok(Some(row));
         };
-        let RawRow { place, mut fields } = row;
-        let Value::List(records) = fields.swap_remove(at).value else {
+        let (place, Value::List(records)) = (row.place, row.fields.swap_remove(at).value) else {
             return self.next();
         };
-        let client = |field: &&RawField| matches!(kind(field), Some(Field::Client | Field::Id));
-        let client = fields.iter().find(client).map(|field| field.value.clone());
-        let is_client = |name: &str| Field::named(name) == Some(Field::Client);
+        let is_client = |it: &RawField| matches!(self.role(it), Some(Client | Id));
+        let client = row.fields.into_iter().find(is_client).map(|it| it.value);
         for record in records {
             let Value::Map(inner) = record else { continue };
-            let names_client = inner.keys().any(|name| is_client(name));
-            let client = client.clone().filter(|_| !names_client);
+            let client = client.clone().filter(|_| !has_role(&inner, &[Client]));
             let client = client.map(|client| ("client".to_owned(), client));
             let mut fields = Vec::new();
             for (name, value) in inner.into_iter().chain(client) {
@@ -177,7 +176,7 @@ fn intern_name(names: &mut Vec<String>, name: &[u8], probable: usize) -> usize {
 
 /// Whether a list holds records: the steps of a transaction have no times.
 pub(super) fn are_records(list: &Value) -> bool {
-    let is_timed = |fields: &BTreeMap<String, _>| fields.keys().any(|it| times::is_time_field(it));
-    let is_record = |one: &Value| one.as_map().is_some_and(is_timed);
+    let is_record =
+        |one: &Value| matches!(one, Value::Map(it) if has_role(it, &[Start, End, Time]));
     matches!(list, Value::List(all) if !all.is_empty() && all.iter().all(is_record))
 }

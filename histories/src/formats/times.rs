@@ -96,8 +96,8 @@ fn zone_offset(zone: &str) -> Option<i64> {
 }
 
 /// Whether a number beside a time of today is one as well, and not before it.
-pub(super) fn is_timestamp(begin: RawTime, number: RawTime) -> bool {
-    begin >= 100_000_000 * MILLION && number >= begin
+pub(super) fn is_timestamp(begin: Option<RawTime>, number: &Value) -> bool {
+    begin >= Some(100_000_000 * MILLION) && parse_time(number) >= begin
 }
 
 /// What the times of a file have in common. Only their order decides a verdict.

@@ -28,7 +28,7 @@ struct ValueShapes {
 /// called, such as `queue`.
 pub(super) fn guess(history: &mut History, named: Option<&str>) {
     let functions = operation_names(history);
-    let has_keys = client_events(&history.events).any(|event| event.key.is_some());
+    let has_keys = history.client_events().any(|event| event.key.is_some());
     let is_set = named == Some("set");
     let named = match named {
         Some("queue") => Some(objects::QUEUE),
@@ -36,66 +36,51 @@ pub(super) fn guess(history: &mut History, named: Option<&str>) {
         _ => None,
     };
     let named = named.filter(|it| functions.iter().all(|f| canonical_name(it, f).is_some()));
-    // As Go's are called, which anybody may release.
-    let is_gos = !functions.is_empty() && functions.iter().all(|f| matches!(*f, "Lock" | "Unlock"));
-    let is_gos = is_gos && client_events(&history.events).all(|event| event.value == Value::Null);
-    if is_gos {
-        rename_all(history, objects::LOCK);
-        history.header = Header::new("mutex");
-        history.because = Some("its operations are Lock and Unlock".to_owned());
-        return;
-    }
-    if named.is_none()
-        && let Some(choice) = find_choice(&functions, has_keys)
-        // A lock that gives out tokens is another one.
-        && !client_events(&history.events).any(|it| choice.workload == "a lock" && it.value != Value::Null)
-    {
-        if choice.workload == "a lock" {
+    // A lock that gives out tokens is another one.
+    let has_tokens = || history.client_events().any(|it| it.value != Value::Null);
+    let choice = find_choice(&functions, has_keys).filter(|_| named.is_none());
+    if let Some(choice) = choice.filter(|it| it.workload != A_LOCK || !has_tokens()) {
+        // As Go's are called, which anybody may release.
+        let (workload, because) = match functions.iter().all(|f| matches!(*f, "Lock" | "Unlock")) {
+            true => ("mutex", "its operations are Lock and Unlock"),
+            false => (choice.workload, ""),
+        };
+        if choice.workload == A_LOCK {
             rename_all(history, objects::LOCK);
         }
-        history.header = Header::new(choice.workload);
-        history.because = Some(String::new());
+        (history.header, history.because) = (Header::new(workload), Some(because.to_owned()));
         return;
     }
     without_versions(history);
-    let shapes = ValueShapes::infer(&history.events);
-    match shapes.has_offsets {
-        true => rename_all(history, objects::OFFSET_LOG),
-        false => canonicalize_all(history, named),
+    let shapes = ValueShapes::infer(history);
+    if shapes.has_offsets {
+        rename_all(history, objects::OFFSET_LOG);
+    } else if let Some(object) = named.or_else(|| object_with_synonyms(history)) {
+        let note = rename_all(history, object);
+        history.notes.extend(note);
     }
     if shapes.are_transactions {
-        for event in clients_mut(&mut history.events) {
-            if event.f != "txn" {
-                event.f = "txn".to_owned();
-            }
-            name_as_elle(event);
-        }
+        clients_mut(history).for_each(name_as_elle);
     }
-    let functions = operation_names(history);
-    let (workload, because) = match is_set {
-        true => (
-            "set".into(),
-            "its operations are those of Redis' sets".into(),
-        ),
-        false => name_workload(&functions, &ValueShapes::infer(&history.events)),
-    };
-    history.header = Header::new(&workload);
-    history.because = Some(because);
+    let (workload, because) = name_workload(history, is_set);
+    (history.header, history.because) = (Header::new(&workload), Some(because));
 }
 
 /// Takes the values out of what reads return with the version beside them. A set cannot hold what
 /// nobody wrote, or the same twice.
 fn without_versions(history: &mut History) {
-    let begins =
-        client_events(&history.events).filter(|it| it.kind == Kind::Invoke && it.f != "read");
+    let is_write = |it: &&Event| it.kind == Kind::Invoke && it.f != "read";
+    let begins = history.client_events().filter(is_write);
     let written: BTreeSet<&Value> = begins.map(|it| &it.value).collect();
-    let are_writes = client_events(&history.events).all(|it| matches!(&*it.f, "read" | "write"));
+    let are_writes = history
+        .client_events()
+        .all(|it| matches!(&*it.f, "read" | "write"));
     if !are_writes || written.iter().any(|it| matches!(it, Value::List(_))) {
         return;
     }
     let is_known = |value: &Value| *value == Value::Null || written.contains(value);
     let (mut are_pairs, mut are_sets) = (false, true);
-    for event in client_events(&history.events).filter(|it| it.kind == Kind::Ok) {
+    for event in history.client_events().filter(|it| it.kind == Kind::Ok) {
         let Value::List(both) = &event.value else {
             continue;
         };
@@ -111,7 +96,7 @@ fn without_versions(history: &mut History) {
     if !are_pairs || are_sets {
         return;
     }
-    for event in clients_mut(&mut history.events) {
+    for event in clients_mut(history) {
         if let (Value::List(both), Kind::Ok) = (&mut event.value, event.kind) {
             event.value = both.swap_remove(0);
         }
@@ -121,58 +106,54 @@ fn without_versions(history: &mut History) {
 }
 
 fn operation_names(history: &History) -> BTreeSet<&str> {
-    client_events(&history.events)
-        .map(|event| &*event.f)
-        .collect()
+    history.client_events().map(|event| &*event.f).collect()
 }
 
-/// Gives all operations the standard names of an object.
-fn rename_all(history: &mut History, object: &[&'static str]) {
-    clients_mut(&mut history.events).for_each(|event| objects::canonicalize(event, object));
+/// Gives all operations the standard names of an object. Returns a note on those that had other words.
+fn rename_all(history: &mut History, object: &[&'static str]) -> Option<String> {
+    let with_usual = |f: &str| Some((f.to_owned(), canonical_name(object, f)?));
+    let functions = operation_names(history).into_iter();
+    let names: BTreeMap<String, &str> = functions.filter_map(with_usual).collect();
+    for event in clients_mut(history) {
+        if let Some(usual) = names.get(&event.f) {
+            event.f = (*usual).to_owned();
+        }
+    }
+    let others = names.iter().filter(|(f, it)| !f.eq_ignore_ascii_case(it));
+    let notes: Vec<_> = others
+        .map(|(f, it)| format!("{f} treated as {it}"))
+        .collect();
+    (!notes.is_empty()).then(|| notes.join(", "))
 }
 
-fn client_events(events: &[Event]) -> impl Iterator<Item = &Event> {
-    events.iter().filter(|it| it.process != Process::Nemesis)
-}
-
-fn clients_mut(events: &mut [Event]) -> impl Iterator<Item = &mut Event> {
-    events
-        .iter_mut()
-        .filter(|event| event.process != Process::Nemesis)
+fn clients_mut(history: &mut History) -> impl Iterator<Item = &mut Event> {
+    let events = history.events.iter_mut();
+    events.filter(|event| event.process != Process::Nemesis)
 }
 
 impl ValueShapes {
-    fn infer(events: &[Event]) -> ValueShapes {
+    fn infer(history: &History) -> ValueShapes {
         let mut shapes = ValueShapes::default();
         let mut is_other = false;
-        for event in client_events(events) {
-            let is_read = event.f == "read";
+        for event in history.client_events() {
             match &event.value {
-                Value::Null => {}
-                Value::List(all) if is_log(&event.f, all) => {
-                    shapes.has_offsets = true;
-                    is_other = true;
-                }
+                Value::Null => continue,
+                Value::List(all) if is_log(&event.f, all) => shapes.has_offsets = true,
                 Value::List(micros) if !micros.is_empty() && is_transaction(&event.value) => {
                     shapes.are_transactions = true;
                     shapes.appends |= micros.iter().any(is_append);
+                    continue;
                 }
-                Value::List(_) if is_read => {
-                    shapes.reads_several |= event.kind == Kind::Ok;
-                    is_other = true;
+                Value::List(_) if event.f == "read" => {
+                    shapes.reads_several |= event.kind == Kind::Ok
                 }
-                Value::List(_) => {
-                    shapes.writes_several |= event.f != "cas";
-                    is_other |= event.f != "txn";
-                }
-                Value::Map(_) => {
-                    shapes.has_maps = true;
-                    is_other = true;
-                }
-                _ => is_other = true,
+                Value::List(_) => shapes.writes_several |= event.f != "cas",
+                Value::Map(_) => shapes.has_maps = true,
+                _ => {}
             }
+            is_other |= event.f != "txn" || event.value.as_list().is_none();
         }
-        shapes.are_transactions &= !is_other;
+        shapes.are_transactions &= !is_other && !shapes.has_offsets;
         shapes
     }
 }
@@ -193,7 +174,8 @@ fn is_append(micro: &Value) -> bool {
 
 /// The workload that records such operations, and why it is taken for that. A name
 /// that nothing judges where they do not show it: the operations' own.
-fn name_workload(functions: &BTreeSet<&str>, shapes: &ValueShapes) -> (String, String) {
+fn name_workload(history: &History, is_set: bool) -> (String, String) {
+    let (functions, shapes) = (operation_names(history), ValueShapes::infer(history));
     let all_of = |known: &[&str]| functions.iter().all(|f| known.contains(f));
     let has = |f: &str| functions.contains(f);
     let brief = |f: &&str| f.chars().take(20).collect::<String>();
@@ -201,18 +183,20 @@ fn name_workload(functions: &BTreeSet<&str>, shapes: &ValueShapes) -> (String, S
     let more = if functions.len() > 6 { ", …" } else { "" };
     let names = names.join(", ") + more;
     let since = |what: &str| format!("its operations are {what}");
-    let found = if functions.is_empty() {
+    let found = if is_set {
+        ("set", since("those of Redis' sets"))
+    } else if functions.is_empty() {
         ("register", String::new())
     } else if shapes.has_offsets && all_of(objects::OFFSET_LOG) {
         ("offset-log", since(&names))
     } else if all_of(objects::UNIQUE_IDS) {
         ("unique-ids", since(&names))
     } else if all_of(&["txn"]) {
-        let workload = match shapes.appends {
-            true => "list-append",
-            false => "rw-register",
-        };
-        (workload, since("lists of micro-operations"))
+        let because = since("lists of micro-operations");
+        match shapes.appends {
+            true => ("list-append", because),
+            false => ("rw-register", because),
+        }
     } else if all_of(&["transfer", "read"]) && shapes.has_maps {
         ("bank", since("transfers and reads of all accounts"))
     } else if all_of(&["read", "write", "cas"]) {
@@ -236,6 +220,8 @@ fn name_workload(functions: &BTreeSet<&str>, shapes: &ValueShapes) -> (String, S
 
 /// The workload of writes with one value and reads of several. The user has to name the object.
 pub const SEVERAL: &str = "writes of one value, reads of several";
+
+const A_LOCK: &str = "a lock";
 
 /// Operations that several objects share. The user has to choose one.
 #[derive(Debug)]
@@ -275,7 +261,7 @@ pub const CHOICES: [SpecChoice; 5] = [
         specs: &["counter --initial 0", "counter --initial unknown"],
     },
     SpecChoice {
-        workload: "a lock",
+        workload: A_LOCK,
         question: "may anybody release this lock (mutex), only its holder (owned-mutex), or may its \
             holder also take it again (reentrant-mutex)?",
         specs: &["mutex", "owned-mutex", "reentrant-mutex"],
@@ -299,53 +285,35 @@ fn find_choice(functions: &BTreeSet<&str>, has_keys: bool) -> Option<&'static Sp
     CHOICES.get(place)
 }
 
-/// Operations in other letters, or with other words for the same, get their usual names;
-/// those of the first object that has them all.
-fn canonicalize_all(history: &mut History, named: Option<&'static [&'static str]>) {
+/// The first object that has all operations in other letters or with other words, unless one has them
+/// as they are.
+fn object_with_synonyms(history: &History) -> Option<&'static [&'static str]> {
     let functions = operation_names(history);
-    let has_all = |object: &&&[&str]| functions.iter().all(|f| object.contains(f));
     // Without offsets, messages are those of a queue.
-    let all = || objects::ALL.iter().filter(|it| **it != objects::OFFSET_LOG);
-    if functions.is_empty() || named.is_none() && all().any(|it| has_all(&it)) {
-        return;
+    let all = || {
+        objects::ALL
+            .into_iter()
+            .filter(|it| *it != objects::OFFSET_LOG)
+    };
+    if all().any(|object| functions.iter().all(|f| object.contains(f))) {
+        return None;
     }
     // Those that differ in their letters alone are the same to everybody.
     let small: BTreeSet<String> = functions.iter().map(|f| f.to_ascii_lowercase()).collect();
-    let is_small = |object: &&&[&str]| small.iter().all(|f| object.contains(&f.as_str()));
-    // What a counter has as well shows no register that is changed in one step.
-    let has_more = |object: &[&'static str]| {
-        let is_more =
-            |f: &&str| canonical_name(object, f).is_some_and(|f| !objects::COUNTER.contains(&f));
-        object != objects::RMW_REGISTER || functions.iter().any(is_more)
+    let is_small = |object: &&[&str]| small.iter().all(|f| object.contains(&f.as_str()));
+    let has_names = |object: &&[&'static str]| {
+        let mut names = functions.iter().map(|f| canonical_name(object, f));
+        // What a counter has as well shows no register that is changed in one step.
+        let is_more = |f| *object != objects::RMW_REGISTER || !objects::COUNTER.contains(&f);
+        names.clone().flatten().any(is_more) && names.all(|f| f.is_some())
     };
-    let has_names = |object: &&&[&'static str]| {
-        let is_known = |f: &&str| canonical_name(object, f).is_some();
-        functions.iter().all(is_known) && has_more(object)
-    };
-    let found = || all().find(is_small).or_else(|| all().find(has_names));
-    let Some(object) = named.or_else(|| found().copied()) else {
-        return;
-    };
-    let names: BTreeMap<String, &str> = functions
-        .iter()
-        .filter_map(|f| Some(((*f).to_owned(), canonical_name(object, f)?)))
-        .collect();
-    let differs = |(f, usual): &(&String, &&str)| !f.eq_ignore_ascii_case(usual);
-    let note = |(f, usual)| format!("{f} treated as {usual}");
-    let notes: Vec<String> = names.iter().filter(differs).map(note).collect();
-    for event in clients_mut(&mut history.events) {
-        if let Some(usual) = names.get(&event.f) {
-            event.f = (*usual).to_owned();
-        }
-    }
-    if !notes.is_empty() {
-        history.add_note(notes.join(", "));
-    }
+    all().find(is_small).or_else(|| all().find(has_names))
 }
 
 /// Knossos's names of micro-operations become Elle's, and a read that does not say
 /// what it found has found nothing yet.
 fn name_as_elle(event: &mut Event) {
+    "txn".clone_into(&mut event.f);
     let Value::List(micros) = &mut event.value else {
         return;
     };

@@ -7,9 +7,8 @@ use crate::Value;
 
 /// Answers reads with what each account holds, if transfers name the columns.
 pub(super) fn fill_balances(records: &mut [OpRecord]) {
-    let transfers = records
-        .iter()
-        .filter(|it| it.f.eq_ignore_ascii_case("transfer"));
+    let is_transfer = |it: &&OpRecord| it.f.eq_ignore_ascii_case("transfer");
+    let transfers = records.iter().filter(is_transfer);
     let ends = transfers.flat_map(|it| ["from", "to"].map(|end| it.value.as_ref()?.field(end)));
     // As transfers write them, by how they are called in small letters.
     let names = ends.flatten().map(Value::to_text);

@@ -11,17 +11,13 @@ use crate::Value;
 
 /// Makes keys and values of values that hold both.
 pub(super) fn split_tuples(records: &mut [OpRecord]) {
-    let are_all = {
-        let begins = || {
-            let all = records.iter();
-            all.filter(|it| it.part == Begin && !it.is_nemesis())
-        };
-        let reads_nothing = |it: &OpRecord| matches!(tuple_value(it), Some(Value::Null));
-        let is_register = |it: &OpRecord| matches!(&*it.f, "read" | "write" | "cas");
-        begins().next().is_some()
-            && begins().all(|it| it.key.is_none() && it.f != "txn" && tuple_value(it).is_some())
-            && (begins().any(reads_nothing) || begins().all(is_register))
-    };
+    let is_begin = |it: &&OpRecord| it.part == Begin && !it.is_nemesis();
+    let begins = || records.iter().filter(is_begin);
+    let reads_nothing = |it: &OpRecord| matches!(tuple_value(it), Some(Value::Null));
+    let is_register = |it: &OpRecord| matches!(&*it.f, "read" | "write" | "cas");
+    let are_all = begins().next().is_some()
+        && begins().all(|it| it.key.is_none() && it.f != "txn" && tuple_value(it).is_some())
+        && (begins().any(reads_nothing) || begins().all(is_register));
     let clients = records.iter_mut().filter(|it| are_all && !it.is_nemesis());
     for record in clients {
         if tuple_value(record).is_some()

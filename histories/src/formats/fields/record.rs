@@ -6,11 +6,12 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use super::{Field, IgnoredFields};
+use super::{Field, IgnoredFields, OpRecord, RecordPart, has_role};
 use crate::Value;
 use crate::formats::outcome::{self, Meanings, StatusField, StatusKind};
 use crate::formats::times;
-use crate::objects::{self, ArgumentChange, is_known};
+use crate::objects::ArgumentChange::{IfAbsent, Same, Times};
+use crate::objects::{self, is_known};
 use crate::synonyms;
 
 /// The fields of a record. Those that nothing takes are ignored in the end.
@@ -61,11 +62,8 @@ impl<'a> RowFields<'a> {
     pub(super) fn add_unknown(&mut self, name: Cow<'a, str>, value: Value) {
         match value {
             Value::Map(inner) if times::parse_time(&value).is_none() => {
-                self.add_nested(
-                    inner
-                        .into_iter()
-                        .map(|(part, it)| (format!("{name}.{part}"), it)),
-                );
+                let qualify = |(part, it)| (format!("{name}.{part}"), it);
+                self.add_nested(inner.into_iter().map(qualify));
             }
             value => self.add(Field::Unknown, name, value),
         }
@@ -81,12 +79,11 @@ impl<'a> RowFields<'a> {
 
     /// Takes a `timestamp` for the start, where a later `responseTime` is beside it.
     pub(super) fn detect_times(&mut self) {
-        if self.has(Field::Start) || self.has(Field::End) || !self.has(Field::Duration) {
-            return;
-        }
-        let time = |role| times::parse_time(&self.get(role)?.value);
-        if let (Some(begin), Some(end)) = (time(Field::Time), time(Field::Duration))
-            && times::is_timestamp(begin, end)
+        let value = |role| Some(&self.get(role)?.value);
+        if let Some(end) = value(Field::Duration)
+            && !self.has(Field::Start)
+            && !self.has(Field::End)
+            && times::is_timestamp(value(Field::Time).and_then(times::parse_time), end)
         {
             for field in &mut self.fields {
                 match field.role {
@@ -126,9 +123,7 @@ impl<'a> RowFields<'a> {
     /// Takes in the fields of an object that stands in the record.
     fn add_nested(&mut self, fields: impl IntoIterator<Item = (String, Value)>) {
         for (name, value) in fields {
-            let role = self
-                .meanings
-                .map_or(Field::named(&name), |it| it.role(&name));
+            let role = self.meanings.and_then(|it| it.role(&name));
             self.add(role.unwrap_or(Field::Unknown), name, value);
         }
     }
@@ -136,8 +131,7 @@ impl<'a> RowFields<'a> {
     /// Takes apart what names an operation and holds its parts, such as `{"Put":{"key":1}}` or
     /// `{"type":"put","key":1}`; its name.
     fn open_operation(&mut self, fields: BTreeMap<String, Value>) -> Option<Value> {
-        let names_it = |name: &String| matches!(Field::named(name), Some(Field::Op | Field::Type));
-        if fields.keys().any(names_it) {
+        if has_role(&fields, &[Field::Op, Field::Type]) {
             self.add_nested(fields);
             return self.take(Field::Op).or_else(|| self.take(Field::Type));
         }
@@ -156,26 +150,16 @@ impl<'a> RowFields<'a> {
 
     /// What is done, by a field of its own or in one of the others.
     pub(super) fn take_operation(&mut self) -> Option<Value> {
-        let mut f = self.take_some(Field::Op);
-        match f {
-            Some(Value::Map(inner)) => f = self.open_operation(inner),
+        let mut f = match self.take_some(Field::Op) {
+            Some(Value::Map(inner)) => self.open_operation(inner),
             // As Redis' clients hand it over: `["SET", "x", "1"]`.
-            Some(Value::List(mut all)) if matches!(all.first(), Some(Value::Text(_))) => {
-                let mut rest = all.split_off(1);
-                if let Some(Value::Text(name)) = all.first_mut() {
-                    self.take_options(name, &mut rest);
-                }
-                self.add(Field::Args, "args", Value::List(rest));
-                f = all.pop();
+            Some(Value::List(ref all)) if let [Value::Text(name), arguments @ ..] = &all[..] => {
+                Some(self.add_call(name, arguments.to_vec()))
             }
-            _ => {}
-        }
-        let others = if f.is_none() {
-            &[Field::Input, Field::Content, Field::Value][..]
-        } else {
-            &[Field::Input, Field::Content]
+            f => f,
         };
-        for &role in others {
+        let may_hold = [Field::Input, Field::Content].into_iter();
+        for role in may_hold.chain(f.is_none().then_some(Field::Value)) {
             if f.is_none()
                 && let Some(Value::Map(inner)) = self.take_if(role, is_variant)
             {
@@ -188,36 +172,26 @@ impl<'a> RowFields<'a> {
                 f = f.or_else(|| self.take(Field::Op).or_else(|| self.take(Field::Type)));
             }
         }
-        match f {
-            Some(Value::Text(text)) => Some(Value::Text(match parse_call(&text) {
-                Some((name, mut all)) => {
-                    let mut name = name.to_owned();
-                    self.take_options(&mut name, &mut all);
-                    self.add(Field::Args, "args", Value::List(all));
-                    name
-                }
-                None => text,
-            })),
-            f => f,
-        }
+        let call = f.as_ref().and_then(Value::as_text).and_then(parse_call);
+        call.map(|(name, all)| self.add_call(name, all)).or(f)
     }
 
-    /// Takes the options of Redis' `SET` that stand behind the value. Three of them change what it
-    /// does.
-    fn take_options(&mut self, name: &mut String, all: &mut Vec<Value>) {
-        if !name.eq_ignore_ascii_case("set") || all.len() < 3 {
-            return;
-        }
-        for option in all.split_off(2) {
+    /// Keeps the arguments of a call, and returns its name. Three of the options behind the value of
+    /// Redis' `SET` change what it does.
+    fn add_call(&mut self, mut name: &str, mut all: Vec<Value>) -> Value {
+        let has_options = name.eq_ignore_ascii_case("set") && all.len() > 2;
+        for option in all.split_off(if has_options { 2 } else { all.len() }) {
             match &*option.to_text().to_ascii_lowercase() {
-                "nx" => *name = "setnx".to_owned(),
-                "xx" => *name = "setxx".to_owned(),
-                "get" => *name = "getset".to_owned(),
+                "nx" => name = "setnx",
+                "xx" => name = "setxx",
+                "get" => name = "getset",
                 "ex" | "px" | "exat" | "pxat" => self.add(Field::Expiry, "expiry", option),
                 word if word == "keepttl" || word.parse::<u64>().is_ok() => {}
                 word => self.add(Field::Unknown, word.to_owned(), Value::Bool(true)),
             }
         }
+        self.add(Field::Args, "args", Value::List(all));
+        name.into()
     }
 
     /// What names the object: its key, with that in which it is one of many.
@@ -281,12 +255,9 @@ impl<'a> RowFields<'a> {
 
     /// The micro-operations of a transaction whose steps are objects, if they are.
     fn parse_steps(&mut self, steps: &Value) -> Option<Value> {
-        let steps = steps.as_list()?;
-        let has_objects = steps.iter().any(|step| matches!(step, Value::Map(_)));
-        let micros = has_objects
-            .then_some(steps)?
-            .iter()
-            .map(|step| self.parse_micro(step));
+        let has_objects = |all: &&[Value]| all.iter().any(|step| matches!(step, Value::Map(_)));
+        let steps = steps.as_list().filter(has_objects)?;
+        let micros = steps.iter().map(|step| self.parse_micro(step));
         micros.collect::<Option<_>>().map(Value::List)
     }
 
@@ -300,18 +271,16 @@ impl<'a> RowFields<'a> {
         };
         let f = micro_name(row.open_operation(step.as_map()?.clone())?.as_text()?)?;
         use Field::{Content, Input, New, Result};
-        let mut value = [Result, Field::Value, Input, New, Content]
-            .into_iter()
-            .find_map(|role| row.take_some(role));
+        let roles = [Result, Field::Value, Input, New, Content];
+        let mut value = roles.into_iter().find_map(|role| row.take_some(role));
         let mut key = row.take_key();
         if let Some(Value::List(all)) = row.take(Field::Args) {
             let (first, rest) = split_arguments(f, all);
             (key, value) = (key.or(first), Some(rest));
         }
         let micro = Value::List(vec![f.into(), key?, value.unwrap_or_default()]);
-        let statuses = std::mem::take(&mut row.statuses)
-            .into_iter()
-            .map(|it| (it.name, it.value));
+        let statuses = std::mem::take(&mut row.statuses).into_iter();
+        let statuses = statuses.map(|it| (it.name, it.value));
         for (name, value) in statuses.chain(row.into_ignored()) {
             self.add(Field::Unknown, name, value);
         }
@@ -321,14 +290,9 @@ impl<'a> RowFields<'a> {
     /// The argument of an operation whose parts stand in fields of their own.
     fn take_parts(&mut self, f: &str) -> Option<Value> {
         if f.eq_ignore_ascii_case("transfer") {
-            let parts = [
-                ("from", Field::From),
-                ("to", Field::To),
-                ("amount", Field::Amount),
-            ];
-            let parts = parts.map(|(name, role)| Some((name.to_owned(), self.take_some(role)?)));
-            let parts: Option<BTreeMap<String, Value>> = parts.into_iter().collect();
-            return parts.map(Value::Map);
+            let parts = [Field::From, Field::To, Field::Amount];
+            let [from, to, amount] = parts.map(|role| self.take_some(role));
+            return Some(transfer(from?, to?, amount?));
         }
         match (is_cas(f), self.take_some(Field::New)) {
             // It may expect that there is nothing.
@@ -365,27 +329,19 @@ impl<'a> RowFields<'a> {
 /// Whether an operation writes on a condition.
 pub fn is_cas(f: &str) -> bool {
     // Most are called so that their first letter tells it.
-    f.starts_with(['c', 'C', 't', 'T']) && {
-        let plain = synonyms::normalize(f);
-        plain == "cas" || synonyms::means("call", "cas", &plain)
-    }
+    f.starts_with(['c', 'C', 't', 'T'])
+        && (f == "cas" || objects::canonical_name(&["cas"], f).is_some())
 }
 
 /// Whether an object holds an operation with parts of its own; one that is named already has a
 /// key in there.
 fn is_operation(value: &Value, is_named: bool) -> bool {
-    let Value::Map(fields) = value else {
-        return false;
-    };
-    let mut roles = fields.keys().map(|name| Field::named(name));
-    let is_part = |role| {
-        use Field::{Key, New, Old, Op, Type, Value};
-        matches!(role, Some(Key | Value | Old | New | Op | Type))
-    };
-    match is_named {
-        true => roles.clone().any(|role| role == Some(Field::Key)) && roles.all(is_part),
-        false => roles.any(|role| matches!(role, Some(Field::Op | Field::Type))),
-    }
+    use Field::{Key, New, Old, Op, Type};
+    let is_part = |role| matches!(role, Some(Key | Field::Value | Old | New | Op | Type));
+    value.as_map().is_some_and(|fields| match is_named {
+        true => has_role(fields, &[Key]) && fields.keys().all(|it| is_part(Field::named(it))),
+        false => has_role(fields, &[Op, Type]),
+    })
 }
 
 /// Whether an object is the variant of an enum that is an operation.
@@ -404,9 +360,7 @@ fn split_arguments(f: &str, mut all: Vec<Value>) -> (Option<Value>, Value) {
     let has_key = all.len() == takes + 1 || has_pair || has_more;
     let key = has_key.then(|| all.remove(0));
     if let ("transfer", [from, to, amount]) = (&*synonyms::normalize(f), &all[..]) {
-        let parts = [("from", from), ("to", to), ("amount", amount)];
-        let parts = parts.map(|(name, part)| (name.to_owned(), part.clone()));
-        return (key, Value::Map(parts.into()));
+        return (key, transfer(from.clone(), to.clone(), amount.clone()));
     }
     let value = match all.len() {
         0 => Value::Null,
@@ -414,6 +368,11 @@ fn split_arguments(f: &str, mut all: Vec<Value>) -> (Option<Value>, Value) {
         _ => Value::List(all),
     };
     (key, value)
+}
+
+fn transfer(from: Value, to: Value, amount: Value) -> Value {
+    let parts = [("from", from), ("to", to), ("amount", amount)];
+    Value::Map(parts.map(|(name, part)| (name.to_owned(), part)).into())
 }
 
 /// Takes apart a call that is written as one text, such as `SET x 1` or `enqueue(5)`: its name
@@ -460,21 +419,18 @@ pub fn micro_name(f: &str) -> Option<&'static str> {
 }
 
 /// Replaces a special case by its [general form](objects::general_form).
-pub(super) fn generalize(f: &mut String, value: &mut Value, is_end: bool) {
-    let is_usual = matches!(&**f, "read" | "write" | "get" | "put" | "cas" | "txn");
-    let general = (!is_usual).then(|| objects::general_form(f));
+pub(super) fn generalize(record: &mut OpRecord) {
+    let is_usual = matches!(&*record.f, "read" | "write" | "get" | "put" | "cas" | "txn");
+    let general = (!is_usual).then(|| objects::general_form(&record.f));
     let Some((name, argument)) = general.flatten() else {
         return;
     };
-    *f = name.to_owned();
-    match argument {
-        ArgumentChange::Times(by) if !is_end => match value {
-            Value::Int(number) => *number = number.saturating_mul(by),
-            _ => *value = Value::Int(by),
-        },
-        ArgumentChange::IfAbsent if !matches!(value, Value::Bool(_) | Value::List(_)) => {
-            *value = Value::List(vec![Value::Null, std::mem::take(value)]);
-        }
-        _ => {}
-    }
+    record.f = name.to_owned();
+    record.value = match (argument, record.value.take()) {
+        (Times(_), value) if record.part == RecordPart::End => value,
+        (Times(by), Some(Value::Int(number))) => Some(number.saturating_mul(by).into()),
+        (Times(by), _) => Some(by.into()),
+        (Same, value) | (IfAbsent, value @ Some(Value::Bool(_) | Value::List(_))) => value,
+        (IfAbsent, value) => Some(Value::List(vec![Value::Null, value.unwrap_or_default()])),
+    };
 }

@@ -8,12 +8,12 @@ use super::status_words::{
     Meaning, StatusField, StatusKind, Vocabulary, is_http, is_no, is_nothing,
 };
 use crate::formats::ambiguity;
-use crate::formats::fields::RecordPart::{Begin, End, Whole};
+use crate::formats::fields::RecordPart::{End, Whole};
 use crate::formats::fields::{Field, IgnoredFields, OpRecord, is_cas};
-use crate::formats::source::{ParseResult, Position};
-use crate::objects::{is_known, is_query};
+use crate::formats::source::ParseResult;
+use crate::objects::{canonical_name, is_known, is_query};
 use crate::synonyms::normalize;
-use crate::{Kind, Value, synonyms};
+use crate::{Kind, Value};
 
 /// What all operations of a file show together of how their answers are meant.
 #[derive(Default)]
@@ -68,17 +68,11 @@ fn is_write(f: &str) -> bool {
 
 /// Whether an answer of no to this can only mean that it was not done.
 fn may_be_refused(f: &str) -> bool {
-    matches!(
-        f,
-        "transfer" | "withdraw" | "deposit" | "enqueue" | "offer" | "push"
-    )
+    matches!(f, "transfer" | "withdraw" | "deposit") || matches!(f, "enqueue" | "offer" | "push")
 }
 
 pub fn is_count(f: &str) -> bool {
-    let plain = normalize(f);
-    ["increment", "decrement"]
-        .iter()
-        .any(|name| plain == *name || synonyms::means("call", name, &plain))
+    canonical_name(&["increment", "decrement"], f).is_some()
 }
 
 fn is_lock(f: &str) -> bool {
@@ -92,8 +86,7 @@ fn is_word(text: &str) -> bool {
 }
 
 fn are_offsets(value: &Value) -> bool {
-    let is_one =
-        |one: &Value| matches!(one, Value::List(pair) if matches!(pair[..], [Value::Int(_), _]));
+    let is_one = |one: &Value| matches!(one.as_list(), Some([Value::Int(_), _]));
     matches!(value, Value::List(all) if !all.is_empty() && all.iter().all(is_one))
 }
 
@@ -124,21 +117,17 @@ impl AnswerStyle {
             are_truths: true,
             ..AnswerStyle::default()
         };
-        let answer = |record: &&OpRecord| match record.part {
-            Begin => false,
-            Whole => record.answer.iter().any(may_hold_status),
-            End => {
-                let may = |value: &Value| matches!(value, Value::Map(_)) || is_query(&record.f);
-                let mut value = record.value.iter();
-                value.any(|it| may(it) && may_hold_status(it))
-            }
+        let may_say_more = |record: &OpRecord| {
+            let is_free =
+                |it: &Value| record.part == Whole || it.as_map().is_some() || is_query(&record.f);
+            record
+                .result()
+                .is_some_and(|it| may_hold_status(it) && is_free(it))
         };
-        let mut clients = records.iter().filter(|it| !it.is_nemesis());
-        let has_more = clients.clone().any(|record| answer(&record));
+        let clients = records.iter().filter(|it| !it.is_nemesis());
+        let has_more = clients.clone().any(may_say_more);
         let (mut http, mut has_others) = (None, false);
-        let (mut counts, mut sums) = (Vec::new(), Vec::new());
-
-        for record in clients.by_ref() {
+        for record in clients {
             if has_more && record.part != End {
                 it.writes_objects |= record.f.eq_ignore_ascii_case("transfer");
                 record.value.iter().for_each(|value| it.add_written(value));
@@ -148,7 +137,6 @@ impl AnswerStyle {
             let Some(answer) = &record.answer else {
                 continue;
             };
-
             if is_cas(&record.f) {
                 match parse_bool(answer) {
                     Some(truth) => it.cas_answers[usize::from(truth)] = true,
@@ -160,28 +148,24 @@ impl AnswerStyle {
                 has_others |= !is_http(*number);
                 http = Some(http == Some(true) || *number < 300);
             } else if is_count(&record.f) {
-                counts.push(*number);
+                it.has_counts |= !is_http(*number);
             } else if record.f.eq_ignore_ascii_case("add")
                 && matches!(record.value, Some(Value::Int(_)))
             {
-                sums.push(*number);
+                // A set answers how many elements are new.
+                it.has_sums |= !is_http(*number) && !(0..=1).contains(number);
             }
         }
-        // A set answers how many elements are new.
-        it.has_sums = !sums
-            .iter()
-            .all(|sum| is_http(*sum) || (0..=1).contains(sum));
         it.speaks_http = http.filter(|_| !has_others);
-        it.has_counts = !counts.into_iter().all(is_http);
         it
     }
 
     fn ignore(&mut self, fields: impl IntoIterator<Item = (String, Value)>) {
-        let fields = fields.into_iter().filter(|it| {
-            !Field::named(&it.0).is_some_and(|it| it.is_inert() || it == Field::Index)
-        });
-        self.ignored
-            .extend(fields.map(|(name, value)| (format!("answer.{name}"), value)));
+        for (name, value) in fields {
+            if !Field::named(&name).is_some_and(|it| it.is_inert() || it == Field::Index) {
+                self.ignored.push((format!("answer.{name}"), value));
+            }
+        }
     }
 
     fn add_written(&mut self, value: &Value) {
@@ -207,10 +191,10 @@ impl AnswerStyle {
         let (Some(Value::Int(by)), Value::Int(_)) = (&it.argument, answer) else {
             return None;
         };
-        let plain = normalize(&it.f);
-        let is_less = plain == "decrement" || synonyms::means("call", "decrement", &plain);
-        let is_told = self.has_counts && is_count(&it.f) || self.has_sums && plain == "add";
-        (it.is_whole && is_told).then(|| Value::Int(if is_less { -by } else { *by }))
+        let is_sum = it.is_whole && self.has_sums && normalize(&it.f) == "add";
+        let is_told = is_sum || it.is_whole && self.has_counts && is_count(&it.f);
+        let is_less = || canonical_name(&["decrement"], &it.f).is_some();
+        is_told.then(|| Value::Int(if is_less() { -by } else { *by }))
     }
 
     /// How answers were taken, in words.
@@ -242,7 +226,6 @@ impl AnswerStyle {
             *outcome = kind;
             answer = None;
         }
-        let is_given = answer.is_some();
         if let Some(given) = &mut answer
             && *outcome == Kind::Ok
         {
@@ -255,7 +238,7 @@ impl AnswerStyle {
             }
             let is_object = matches!(given, Value::Map(_));
             if may_hold_status(given) && (it.is_whole || it.is_read || is_object) {
-                *outcome = self.unwrap_answer(&f, it.is_read, given, it.place, words)?;
+                *outcome = self.unwrap_answer(&f, it, given, words)?;
             } else if it.is_whole
                 && is_write(&f)
                 && let (Some(has_good), Value::Int(_)) = (self.speaks_http, &*given)
@@ -286,15 +269,14 @@ impl AnswerStyle {
             matches!(answer, Value::Null | Value::List(_)) || answer == argument || !is_write(&f)
         };
         match answer {
-            None if it.is_whole && !is_cas(&f) => Ok(argument.clone()),
             Some(answer) if it.is_read => Ok(answer),
             answer if !it.is_whole && answer.as_ref().is_none_or(is_its_own) => {
                 Ok(answer.unwrap_or_default())
             }
-            answer if is_cas(&f) => {
-                let answer = answer.unwrap_or_default();
-                self.cas_result(argument, &answer, is_given, words, it.place)
-            }
+            answer if is_cas(&f) => match self.has_swapped(it, answer, words)? {
+                true => Ok(argument.clone()),
+                false => Ok(Value::Bool(false)),
+            },
             Some(answer) => self.write_result(&f, argument, answer, it, words),
             None => Ok(argument.clone()),
         }
@@ -304,40 +286,33 @@ impl AnswerStyle {
     fn unwrap_answer(
         &mut self,
         f: &str,
-        is_query: bool,
+        it: &PendingAnswer,
         answer: &mut Value,
-        place: Position,
         words: &mut Vocabulary,
     ) -> ParseResult<Kind> {
         if let Value::Map(fields) = answer
             && !self.writes_objects
         {
             let wrapped = WrappedAnswer::parse(fields);
-            let may_be_there = wrapped
-                .as_ref()
-                .is_none_or(|it| it.name.is_none() && !it.others.is_empty());
-            let meaning = match &wrapped {
-                Some(wrapped) => words.combine(&wrapped.statuses, place)?,
-                None => Meaning::Nothing,
-            };
-            let is_read = matches!(f, "read" | "get") && self.writes_others;
-            match meaning {
-                Meaning::Outcome(Kind::Ok) | Meaning::Nothing if is_read && may_be_there => {
-                    let names: Vec<&str> = fields.keys().take(6).map(String::as_str).collect();
-                    let expected = format!(
-                        "the value of a {f} in a field `value`, found an object with the fields \
-                         {}; rename the one that holds it",
-                        names.join(", ")
-                    );
-                    return Err(place.expected(expected));
-                }
+            let statuses = wrapped.as_ref().map_or(&[][..], |it| &it.statuses);
+            match words.combine(statuses, it.place)? {
                 Meaning::Outcome(Kind::Ok) | Meaning::Nothing => {}
-                Meaning::Absent if is_query => {
+                Meaning::Absent if it.is_read => {
                     *answer = Value::Null;
                     return Ok(Kind::Ok);
                 }
                 Meaning::Outcome(kind) => return Ok(kind),
                 _ => return Ok(Kind::Fail),
+            }
+            let may_be_there = |it: &WrappedAnswer| it.name.is_none() && !it.others.is_empty();
+            let is_read = matches!(f, "read" | "get") && self.writes_others;
+            if is_read && wrapped.as_ref().is_none_or(may_be_there) {
+                let names: Vec<&str> = fields.keys().take(6).map(String::as_str).collect();
+                return Err(it.place.expected(format!(
+                    "the value of a {f} in a field `value`, found an object with the fields {}; \
+                     rename the one that holds it",
+                    names.join(", ")
+                )));
             }
             let Some(wrapped) = wrapped else {
                 return Ok(Kind::Ok);
@@ -345,14 +320,11 @@ impl AnswerStyle {
             self.value_field = self.value_field.take().or(wrapped.name);
             *answer = wrapped.value;
             // A read that also returns a version or a date is still a read.
-            let counts = |it: &(_, Value)| !is_query || !it.1.to_text().contains(char::is_numeric);
-            self.ignore(wrapped.others.into_iter().filter(counts));
-            return match answer {
-                Value::Map(_) | Value::Text(_) => {
-                    self.unwrap_answer(f, is_query, answer, place, words)
-                }
-                _ => Ok(Kind::Ok),
+            let counts = |(_, value): &(_, Value)| {
+                !it.is_read || !value.to_text().contains(char::is_numeric)
             };
+            self.ignore(wrapped.others.into_iter().filter(counts));
+            return self.unwrap_answer(f, it, answer, words);
         }
         let Value::Text(text) = answer else {
             return Ok(Kind::Ok);
@@ -360,7 +332,7 @@ impl AnswerStyle {
         if !may_be_status(text) || self.texts.contains(text) {
             return Ok(Kind::Ok);
         }
-        Ok(match (words.classify(text), is_query) {
+        Ok(match (words.classify(text), it.is_read) {
             (Meaning::Nothing | Meaning::Absent, true) => {
                 *answer = Value::Null;
                 Kind::Ok
@@ -403,92 +375,70 @@ impl AnswerStyle {
         it: &PendingAnswer,
         words: &mut Vocabulary,
     ) -> ParseResult<Value> {
-        let is_written = |answer: &Value| match answer {
+        let is_written = match &answer {
             Value::Text(text) => self.texts.contains(text),
             answer => matches!(answer, Value::Int(_)),
         };
-        let asks_for = |answer: &Value| it.ask_meaning(f, answer);
-        let meaning = match &answer {
-            Value::Text(word) if is_word(word) => Some(words.classify(word)),
-            _ => None,
-        };
-        Ok(match answer {
-            answer if f == "contains" => parse_bool(&answer).map_or(Value::Null, Value::Bool),
-            answer if f == "count" => answer,
-            answer if matches!(f, "add-and-get" | "get-and-add") => match answer {
-                Value::Int(_) => answer,
-                _ => Value::Null,
-            },
-            Value::Int(_) if self.has_counts && is_count(f) || self.has_sums && f == "add" => {
-                answer
-            }
-            Value::Int(_) if self.has_offsets && matches!(f, "send" | "produce") => answer,
+        let word = answer.as_text().filter(|it| is_word(it));
+        let meaning = word.map(|it| words.classify(it));
+        let is_sum = self.has_counts && is_count(f) || self.has_sums && f == "add";
+        let is_offset = self.has_offsets && matches!(f, "send" | "produce");
+        let is_unclear = is_write(f) && parse_bool(&answer) == Some(false)
+            || meaning == Some(Meaning::Unknown) && it.is_whole && is_known(f);
+        Ok(match (f, &answer) {
+            ("contains", _) => parse_bool(&answer).map_or(Value::Null, Value::Bool),
+            ("add-and-get" | "get-and-add", Value::Int(_)) | ("count", _) => answer,
+            ("add-and-get" | "get-and-add", _) => Value::Null,
+            (_, Value::Int(_)) if is_sum || is_offset || is_lock(f) => answer,
             // Of a queue it is what was first, and of a swap what was there before.
-            answer if f == "remove" && *argument == Value::Null => answer,
-            answer if f == "swap" => answer,
-            Value::Int(_) if is_lock(f) => answer,
-            Value::Text(ref word) if is_lock(f) && is_no(word) => Value::Bool(false),
-            answer if is_lock(f) && meaning.is_some() => match meaning {
-                Some(Meaning::Outcome(Kind::Ok)) => argument.clone(),
-                _ => return asks_for(&answer),
-            },
-            answer if is_write(f) && parse_bool(&answer) == Some(false) && !is_written(&answer) => {
-                return asks_for(&answer);
+            ("remove", _) if *argument == Value::Null => answer,
+            ("swap", _) => answer,
+            (_, Value::Text(word)) if is_lock(f) && is_no(word) => Value::Bool(false),
+            _ if is_lock(f) && meaning == Some(Meaning::Outcome(Kind::Ok)) => argument.clone(),
+            _ if is_lock(f) && meaning.is_some() || is_unclear && !is_written => {
+                return it.ask_meaning(f, &answer);
             }
-            answer if !is_known(f) => answer,
-            answer if meaning == Some(Meaning::Unknown) && !is_written(&answer) && it.is_whole => {
-                return asks_for(&answer);
+            _ if !is_known(f) => answer,
+            (_, Value::Bool(_) | Value::List(_)) => answer,
+            // What a write did is what it was asked to do, whatever was answered.
+            _ if answer == *argument || matches!(meaning, Some(Meaning::Outcome(_))) => {
+                argument.clone()
             }
-            answer @ (Value::Bool(_) | Value::List(_)) => answer,
-            answer => {
-                // What a write did is what it was asked to do, whatever was answered.
-                if answer != Value::Null
-                    && answer != *argument
-                    && !matches!(meaning, Some(Meaning::Outcome(_)))
-                {
-                    self.has_append_numbers |= f == "append" && matches!(answer, Value::Int(_));
-                    match answer {
-                        Value::Map(fields) => self.ignore(fields),
-                        Value::Text(text) if text.is_empty() => {}
-                        answer => self.ignored.push((format!("{f}.answer"), answer)),
-                    }
+            _ => {
+                self.has_append_numbers |= f == "append" && matches!(answer, Value::Int(_));
+                match answer {
+                    Value::Map(fields) => self.ignore(fields),
+                    Value::Null => {}
+                    Value::Text(text) if text.is_empty() => {}
+                    answer => self.ignored.push((format!("{f}.answer"), answer)),
                 }
                 argument.clone()
             }
         })
     }
 
-    /// What is told of a cas: false if it found another value than its old one.
-    fn cas_result(
+    /// Whether a cas found its old value.
+    fn has_swapped(
         &self,
-        argument: &Value,
-        answer: &Value,
-        is_given: bool,
+        it: &PendingAnswer,
+        answer: Option<Value>,
         words: &mut Vocabulary,
-        place: Position,
-    ) -> ParseResult<Value> {
-        let word = answer.to_text();
-        let pair = argument.as_list().unwrap_or_default();
-        let swapped = match (answer, parse_bool(answer)) {
-            (Value::Null, _) => match (self.cas_answers, is_given) {
-                // Nothing is the other of the two.
-                ([true, false], _) => true,
-                ([false, true], _) => false,
-                (_, false) => true,
-                _ => return ambiguity::ask_outcome(place, "a cas returned", "null"),
-            },
+    ) -> ParseResult<bool> {
+        let (is_given, answer) = (answer.is_some(), answer.unwrap_or_default());
+        let pair = it.argument.as_ref().and_then(Value::as_list);
+        let is_in_pair = pair.is_some_and(|pair| pair.contains(&answer));
+        Ok(match (&answer, parse_bool(&answer)) {
+            // Nothing is the other of the two.
+            (Value::Null, _) if self.cas_answers[0] != self.cas_answers[1] => self.cas_answers[0],
+            (Value::Null, _) if !is_given => true,
             (Value::Int(_), Some(truth)) if self.are_truths => truth,
-            (Value::Int(_) | Value::Text(_), _) if pair.contains(answer) => true,
-            (Value::Int(_), _) => return ambiguity::ask_outcome(place, "a cas returned", &word),
+            (Value::Int(_) | Value::Text(_), _) if is_in_pair => true,
+            (Value::Null | Value::Int(_), _) => return it.ask_meaning("cas", &answer),
             (_, Some(truth)) => truth,
             // What a cas did, written once more.
             (Value::List(_), None) => true,
-            (_, None) if matches!(words.classify(&word), Meaning::Outcome(Kind::Ok)) => true,
-            _ => return ambiguity::ask_outcome(place, "a cas returned", &word),
-        };
-        Ok(match swapped {
-            true => argument.clone(),
-            false => Value::Bool(false),
+            _ if words.classify(&answer.to_text()) == Meaning::Outcome(Kind::Ok) => true,
+            _ => return it.ask_meaning("cas", &answer),
         })
     }
 }
@@ -515,25 +465,22 @@ impl WrappedAnswer {
             let is_result = matches!(&*plain, "ok" | "some") && is_rusts && fields.len() == 1;
             let is_value = matches!(&*plain, "data" | "payload" | "body" | "content")
                 || matches!(role, Some(Field::Value | Field::Input | Field::Result));
-            let status = |kind, value| StatusField::new(kind, name, value);
-            match role {
+            let mut add_status =
+                |kind, value| wrapped.statuses.push(StatusField::new(kind, name, value));
+            match (role, value) {
                 _ if is_result || is_value => {
                     if wrapped.name.is_some() {
                         return None;
                     }
                     (wrapped.name, wrapped.value) = (Some(name.clone()), value.clone());
                 }
-                Some(Field::Status(kind)) => wrapped.statuses.push(status(kind, value.clone())),
+                (Some(Field::Status(kind)), _) => add_status(kind, value.clone()),
                 // `type` says how it ended, or what kind of value it is.
-                Some(Field::Type) if matches!(value, Value::Text(_)) => {
-                    match Vocabulary::default().classify(&value.to_text()) {
+                (Some(Field::Type), Value::Text(word)) => {
+                    match Vocabulary::default().classify(word) {
                         Meaning::Unknown => {}
-                        Meaning::Nothing => wrapped
-                            .statuses
-                            .push(status(StatusKind::Http, Value::Int(404))),
-                        _ => wrapped
-                            .statuses
-                            .push(status(StatusKind::Status, value.clone())),
+                        Meaning::Nothing => add_status(StatusKind::Http, Value::Int(404)),
+                        _ => add_status(StatusKind::Status, value.clone()),
                     }
                 }
                 _ => wrapped.others.push((name.clone(), value.clone())),

@@ -65,11 +65,8 @@ impl StatusField {
 
     /// Whether it was done before, if it says that.
     pub fn replayed(&self) -> Option<bool> {
-        let is_replayed = !matches!(
-            &self.value,
-            Value::Bool(false) | Value::Null | Value::Int(0)
-        );
-        (self.kind == StatusKind::Replayed).then_some(is_replayed)
+        let is_no = matches!(self.value, Value::Bool(false) | Value::Null | Value::Int(0));
+        (self.kind == StatusKind::Replayed).then_some(!is_no)
     }
 }
 
@@ -181,10 +178,9 @@ fn message_outcome(text: &str, plain: &str) -> Option<Kind> {
         return Some(kind);
     }
     // `rpc error: code = Aborted desc = …`
-    let code = text
-        .split_once("code = ")
-        .and_then(|(_, code)| code.split(' ').next());
-    if let Some(kind) = code.and_then(|code| outcome_word(&self::normalize(code))) {
+    if let Some((_, code)) = text.split_once("code = ")
+        && let Some(kind) = outcome_word(&normalize(code.split(' ').next()?))
+    {
         return Some(kind);
     }
     if let Some((kind, part)) = synonyms::words_in("part").find(|(_, part)| plain.contains(part)) {
@@ -198,9 +194,9 @@ fn message_outcome(text: &str, plain: &str) -> Option<Kind> {
     // `StatusCode.ABORTED`, `java.io.EOFException: …`; a sentence that begins so may say anything.
     let name = text.split([':', '(']).next()?.trim();
     let name = self::normalize(name.rsplit('.').next().filter(|name| !name.contains(' '))?);
-    let bare = name
-        .strip_suffix("exception")
-        .or(name.strip_suffix("error"));
+    let bare = ["exception", "error"]
+        .iter()
+        .find_map(|it| name.strip_suffix(it));
     let name = bare.unwrap_or(&name);
     outcome_word(name).filter(|kind| *kind != Kind::Ok && !synonyms::means("bare", "word", name))
 }
@@ -245,10 +241,8 @@ impl Vocabulary {
 
     pub fn user_outcome(&self, word: &str) -> Option<Kind> {
         let words = &self.meanings.words;
-        if words.is_empty() {
-            return None;
-        }
-        words.get(&normalize(truncate(word))).copied()
+        let word = (!words.is_empty()).then(|| normalize(truncate(word)))?;
+        words.get(&word).copied()
     }
 
     /// What a text means that says how an operation ended.
@@ -306,19 +300,17 @@ impl Vocabulary {
             (StatusKind::Error, Some(false), _) => return Meaning::Nothing,
             (StatusKind::Error, Some(true), _) => return Meaning::Outcome(Kind::Info),
             (StatusKind::Error, ..) => return self.classify_error(value, &text),
-            (StatusKind::Ok, Some(is_ok), _) | (StatusKind::Status, Some(is_ok), None) => {
-                return match is_ok {
-                    true => Meaning::Outcome(Kind::Ok),
-                    false => Meaning::Wrong(Kind::Fail),
-                };
+            (StatusKind::Ok, Some(true), _) | (StatusKind::Status, Some(true), None) => {
+                Some(Kind::Ok)
+            }
+            (StatusKind::Ok, Some(false), _) | (StatusKind::Status, Some(false), None) => {
+                return Meaning::Wrong(Kind::Fail);
             }
             (StatusKind::Fail, Some(true), _) => Some(Kind::Fail),
             (StatusKind::Info, Some(true), _) => Some(Kind::Info),
             // How long it might have taken, say.
             (StatusKind::Fail | StatusKind::Info, Some(false), _)
-            | (StatusKind::Fail | StatusKind::Info, _, Some(_)) => {
-                return Meaning::Nothing;
-            }
+            | (StatusKind::Fail | StatusKind::Info, _, Some(_)) => return Meaning::Nothing,
             (StatusKind::Found, Some(false), _) => return Meaning::Absent,
             (StatusKind::Found, ..) => return Meaning::Nothing,
             (StatusKind::Grpc, _, Some(5)) => return Meaning::Absent,
