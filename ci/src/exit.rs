@@ -29,7 +29,7 @@ pub const HARNESS: u8 = 255;
 pub struct UsageError(pub String);
 
 /// A question about a file, which the user can answer with flags.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct FileQuestion {
     /// Includes the position in the file.
     pub text: String,

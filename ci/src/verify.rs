@@ -42,7 +42,7 @@ use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use clap::Parser;
@@ -56,8 +56,9 @@ use tribunal_histories::{
     FailedCas, Format, History, HistoryError, LimitReached, Nil, ReadOptions as Limited, Value,
 };
 
+use self::infer_spec::FilePrompt;
 use self::initial_values::InitialArg;
-use self::interpretations::{Agreement, FlagVerdict};
+use self::interpretations::{Agreement, FlagVerdict, ReadingBudget};
 use self::joint::{FileErrors, JointReport, joint_report, print_report};
 use self::recorded::RecordedRun;
 use crate::campaign::checks::detection;
@@ -148,9 +149,9 @@ pub struct VerifyArgs {
     /// How many answers were tried to come here, where several ways to read a file are compared.
     #[arg(skip)]
     pub tried: usize,
-    /// When the first of these ways was tried, and how many have been since.
+    /// Shared by all ways that follow from the first answer.
     #[arg(skip)]
-    pub tried_since: Option<Arc<(Instant, AtomicUsize)>>,
+    pub budget: Option<Arc<ReadingBudget>>,
 }
 
 /// What was concluded about one.
@@ -273,40 +274,30 @@ pub fn run(args: VerifyArgs, format: output::OutputFormat) -> anyhow::Result<Con
     let pages = pages.transpose()?.unwrap_or_default();
     // What took too long to read has its report already.
     let mut unread = Vec::new();
-    // What cannot be judged without an answer is judged with each.
-    let mut ambiguous = Vec::new();
     for (number, file) in args.files.iter().enumerate() {
+        let page = pages.get(number).cloned();
         let read = match load_file(file, &args, checker) {
             Err(error) if let Some(&HistoryError::Ended { ended, .. }) = error.downcast_ref() => {
                 unread.push(cut_short_report(file, ended, &args));
                 continue;
             }
-            Err(error) if error.is::<FileQuestion>() => {
-                ambiguous.push((file, error, pages.get(number)));
-                continue;
-            }
-            other => other,
+            Err(error) => error.downcast::<FileQuestion>().map(Err),
+            Ok(case) => Ok(Ok(InputFile { page, ..case })),
         };
-        if let Some(mut case) = set_aside.catch_error(file, read) {
-            case.page = pages.get(number).cloned();
-            cases.push(case);
-        }
+        cases.extend(set_aside.catch_error(file, read).map(|it| (number, it)));
     }
-    let names = cases.iter().map(|case| case.file.as_path());
-    let names = names.chain(ambiguous.iter().map(|(file, ..)| file.as_path()));
-    let names: Vec<&Path> = names.collect();
+    // A file that cannot be judged without an answer is judged with each, after the others.
+    cases.sort_by_key(|(_, case)| case.is_err());
+    let names: Vec<&Path> = cases.iter().map(|(at, _)| &*args.files[*at]).collect();
     let mut files = progress::show_during(&names, |current| {
         let mut files = Vec::new();
-        for (number, case) in cases.iter().enumerate() {
-            current.store(number, Ordering::Relaxed);
-            files.extend(set_aside.catch_panic(&case.file, || judge_file(case, &args)));
-        }
-        for (number, (file, error, page)) in ambiguous.iter_mut().enumerate() {
-            current.store(cases.len() + number, Ordering::Relaxed);
-            let question = error.downcast_mut::<FileQuestion>().map(std::mem::take);
-            let settle =
-                || interpretations::try_answers(file, question.unwrap_or_default(), *page, &args);
-            files.extend(set_aside.catch_panic(file, settle));
+        for (done, (number, case)) in cases.iter().enumerate() {
+            current.store(done, Ordering::Relaxed);
+            let (file, page) = (names[done], pages.get(*number));
+            files.extend(set_aside.catch_panic(file, || match case {
+                Ok(case) => judge_file(case, &args),
+                Err(question) => interpretations::try_answers(file, question, page, &args),
+            }));
         }
         anyhow::Ok(files)
     })?;
@@ -323,11 +314,11 @@ fn load_file(
     args: &VerifyArgs,
     checker: Option<Checker>,
 ) -> anyhow::Result<InputFile> {
-    let path = input::history_path(file, "verify")?;
-    let again = format!("{}{}", show::command(file), args.to_flags());
-    let case = match transactions_only::read(file, &path, args, checker, &again)? {
+    let (path, again) = (&input::history_path(file, "verify")?, args.to_command(file));
+    let prompt = FilePrompt { path, again };
+    let case = match transactions_only::read(file, &prompt, args, checker)? {
         Some(case) => case,
-        None => load_history(file, &path, args, checker, &again)?,
+        None => load_history(file, &prompt, args, checker)?,
     };
     let case = sessions::adapt_level(case, args)?;
     Ok(match args.own_writes_unseen {
@@ -338,22 +329,22 @@ fn load_file(
 
 fn load_history(
     file: &Path,
-    path: &Path,
+    prompt: &FilePrompt,
     args: &VerifyArgs,
     checker: Option<Checker>,
-    again: &str,
 ) -> anyhow::Result<InputFile> {
+    let FilePrompt { path, again } = prompt;
     let (mut history, format) = input::read(path, args.from, args.read_options(), again)?;
     if args.tried == 0 {
         input::print_notes(&history, path);
     }
-    infer_spec::order_events(&mut history, args.order.as_deref(), path, again)?;
+    infer_spec::order_events(&mut history, args.order.as_deref(), prompt)?;
     let warning = infer_spec::unify_numbers(&mut history, args.as_numbers);
     history.warnings.extend(warning);
-    infer_spec::ask_about_size(&history, path, again)?;
-    let judge = judge_for(checker, &mut history, path, again)?;
+    infer_spec::ask_about_size(&history, prompt)?;
+    let judge = judge_for(checker, &mut history, prompt)?;
     infer_spec::adapt_operations(judge, &mut history)?;
-    infer_spec::ask_clients(judge, &history, path, again)?;
+    infer_spec::ask_clients(judge, &history, prompt)?;
     if judge == Judge::Detection && !file.is_dir() {
         refuse!(
             "{}: a failure detector is checked against the faults of its run; pass the run's folder",
@@ -364,8 +355,7 @@ fn load_history(
     let is_semaphore = judge == Judge::History(Checker::Order(Spec::Semaphore));
     if is_semaphore && history.header.initial == Value::Null {
         let question = "the initial number of permits is unknown; is it 1?";
-        let answers = ["--initial 1".to_owned()];
-        return Err(infer_spec::ask_user(path, question, again, answers));
+        return Err(prompt.ask(question, ["--initial 1"]).into());
     }
     if matches!(judge, Judge::History(Checker::Bank { .. })) {
         outside_accounts::add_to_reads(&mut history);
@@ -378,23 +368,21 @@ fn load_history(
 fn judge_for(
     checker: Option<Checker>,
     history: &mut History,
-    path: &Path,
-    again: &str,
+    prompt: &FilePrompt,
 ) -> anyhow::Result<Judge> {
     let judge = match checker {
         Some(checker) => Judge::History(checker.meant_for(history)),
         None => {
-            let judge = infer_spec::infer_judge(history, path, again)?;
-            level_of(path).map_or(judge, |level| judge.at_level(&level))
+            let judge = infer_spec::infer_judge(history, prompt)?;
+            level_of(prompt.path).map_or(judge, |level| judge.at_level(&level))
         }
     };
     let mut entries = workload::WORKLOADS.iter();
     let entry = entries.find(|entry| entry.name == history.header.workload);
     match (judge, entry) {
-        (Judge::History(checker), Some(entry)) => match entry.level_error(checker) {
-            Some(why) => Err(usage(why)),
-            None => Ok(judge),
-        },
+        (Judge::History(checker), Some(it)) if let Some(why) = it.level_error(checker) => {
+            Err(usage(why))
+        }
         _ => Ok(judge),
     }
 }
@@ -524,10 +512,7 @@ impl VerifyArgs {
             certificate: None,
             html: None,
             tried: self.tried + 1,
-            tried_since: self
-                .tried_since
-                .clone()
-                .or_else(|| Some(Arc::new((Instant::now(), 0.into())))),
+            budget: Some(self.budget.clone().unwrap_or_else(ReadingBudget::start)),
             ..self.clone()
         })
     }
@@ -553,6 +538,11 @@ impl VerifyArgs {
         let time = time.map(|time| format!(" --timeout {time}"));
         let memory = memory.map(|memory| format!(" --memory {memory}"));
         time.into_iter().chain(memory).collect()
+    }
+
+    /// The command that checks a file with the same flags.
+    fn to_command(&self, file: &Path) -> String {
+        show::command(file) + &self.to_flags()
     }
 
     /// The flags that decide a verdict, as they were typed.
@@ -609,20 +599,15 @@ fn judge_detection(case: &InputFile, args: &VerifyArgs) -> anyhow::Result<FileRe
     let begun = Instant::now();
     let path = case.file.join(VERDICT);
     let (file, kept) = (path.display(), std::fs::read_to_string(&path));
-    let kept = kept.map_err(|error| {
-        usage(format!(
-            "{file}: {error}; the check needs the faults in this file"
-        ))
-    })?;
+    let why = "the check needs the faults in this file";
+    let kept = kept.map_err(|error| usage(format!("{file}: {error}; {why}")))?;
     let check = detection::check_again(&case.history, &kept);
     let mut check = check.map_err(|error| usage(format!("{file}: {error:#}")))?;
     let recorded = RecordedRun::read(&case.file, check.verdict);
+    let operations = case.history.operations().map_err(read_error)?;
     if let Some(recorded) = &recorded {
         let seen = check.says.as_ref().unwrap_or(&check.about);
         recorded.excuse(&mut check.verdict, &mut check.reason, seen);
-    }
-    let operations = case.history.operations().map_err(read_error)?;
-    if let Some(recorded) = &recorded {
         recorded.check_count(operations.len(), &mut check.verdict, &mut check.reason);
     }
     let keys: BTreeSet<_> = operations.iter().map(|operation| &operation.key).collect();
@@ -724,11 +709,8 @@ fn judge_history(
     let idle = (judged.completed_ok == 0 && judged.operations > 0).then(|| {
         "no operation is known to have taken effect, so any order explains the history".to_owned()
     });
-    let warnings = truncated
-        .iter()
-        .chain(&idle)
-        .chain(&case.history.warnings)
-        .chain(&more);
+    let of_file = case.history.warnings.iter().cloned();
+    let warnings = truncated.into_iter().chain(idle).chain(of_file).chain(more);
     Ok(FileReport {
         limited: (judged.limited && judged.operations > 0)
             .then(|| args.higher_limits(judged.ran_out)),
@@ -784,7 +766,7 @@ mod tests {
             own_writes_unseen: false,
             html: None,
             tried: 0,
-            tried_since: None,
+            budget: None,
         }
     }
 

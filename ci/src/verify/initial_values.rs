@@ -8,7 +8,6 @@ use tribunal_checker::Spec;
 use tribunal_checker::checkers::Checker;
 use tribunal_histories::{Event, History, Kind, Nil, Process, Value};
 
-use super::infer_spec::client_events;
 use crate::output::shell_flag;
 
 /// The value of `--initial`.
@@ -60,7 +59,7 @@ pub fn candidate_flags(history: &History, checker: Checker) -> Option<Vec<String
     }
     if write_op(checker).is_some() {
         let each = first.held.iter();
-        let named = each.map(|(key, value)| Some((key_name(key.as_ref()?), value.clone())));
+        let named = each.map(|(key, value)| Some((key.as_ref()?.to_text(), value.clone())));
         let named: Option<BTreeMap<String, Value>> = named.collect();
         if let Some(named) = named.filter(|named| ways.is_empty() && named.len() <= 4) {
             ways.push(flag(InitialArg::Value(Value::Map(named))));
@@ -68,14 +67,6 @@ pub fn candidate_flags(history: &History, checker: Checker) -> Option<Vec<String
         ways.push(flag(InitialArg::Unknown));
     }
     Some(ways)
-}
-
-/// How a key is written in an object with one value for each.
-fn key_name(key: &Value) -> String {
-    match key {
-        Value::Text(name) => name.clone(),
-        other => other.to_string(),
-    }
 }
 
 /// What lets a key of such an object hold a value.
@@ -115,7 +106,9 @@ struct AddedSums {
 impl InitialScan {
     fn new(history: &History) -> InitialScan {
         let mut first = InitialScan::default();
-        client_events(history).for_each(|event| first.on_event(event));
+        history
+            .client_events()
+            .for_each(|event| first.on_event(event));
         first
     }
 
@@ -244,7 +237,7 @@ fn all_keys(history: &History) -> BTreeSet<Value> {
         }
         _ => Vec::from_iter(event.key.clone()),
     };
-    client_events(history).flat_map(of).collect()
+    history.client_events().flat_map(of).collect()
 }
 
 /// Lets the keys hold what was said. One value is that of every key; else each is written before
@@ -256,7 +249,7 @@ pub fn apply(history: &mut History, initial: &InitialArg, checker: Checker) -> R
             let keys = all_keys(history);
             let mut held = BTreeMap::new();
             for (named, value) in each {
-                let same = keys.iter().filter(|key| key_name(key) == *named);
+                let same = keys.iter().filter(|key| key.to_text() == *named);
                 if same.clone().next().is_none() {
                     return Err(format!("--initial: there is no key {named}"));
                 }

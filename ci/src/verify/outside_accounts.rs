@@ -9,58 +9,43 @@ const OUTSIDE: &str = "(outside)";
 /// Merges all such accounts into one, which holds whatever a read does not find in the others. So the
 /// total is constant, and the order of the transfers must explain each balance.
 pub fn add_to_reads(history: &mut History) {
-    let name = |account: &Value| match account {
-        Value::Text(name) => name.clone(),
-        other => other.to_string(),
-    };
-    let (mut balances, mut transfers) = (vec![&mut history.header.initial], Vec::new());
+    let (mut balances, mut transfers) = (Vec::new(), Vec::new());
+    if let Value::Map(initial) = &mut history.header.initial {
+        balances.push(initial);
+    }
     for event in &mut history.events {
         match (&*event.f, event.kind, &mut event.value) {
-            ("read", Kind::Ok, value) => balances.push(value),
+            ("read", Kind::Ok, Value::Map(all)) => balances.push(all),
             ("transfer", _, Value::Map(parts)) => transfers.extend(parts),
             _ => {}
         }
     }
-    let balances = balances.into_iter().filter_map(|it| {
-        if let Value::Map(all) = it {
-            Some(all)
-        } else {
-            None
-        }
-    });
-    let balances: Vec<_> = balances.collect();
     let shown: BTreeSet<&String> = balances.iter().flat_map(|it| it.keys()).collect();
-    let (amounts, mut ends): (Vec<_>, Vec<_>) =
-        transfers.into_iter().partition(|it| it.0 == "amount");
-    ends.retain(|(part, it)| matches!(&***part, "from" | "to") && !shown.contains(&name(it)));
-    let Some((_, first)) = ends
-        .first()
-        .filter(|_| history.because.is_some() && !shown.is_empty())
-    else {
+    let amounts = transfers.iter().filter(|(part, _)| *part == "amount");
+    let transferred = sum(amounts.map(|(_, amount)| &**amount));
+    let mut ends = transfers;
+    ends.retain(|(part, it)| matches!(&***part, "from" | "to") && !shown.contains(&it.to_text()));
+    if history.because.is_none() || shown.is_empty() || ends.is_empty() {
         return;
-    };
-    history.warnings.push(format!(
-        "no read shows the account {first}, so it counts as outside the bank; {OUTSIDE} holds the rest"
-    ));
-    ends.into_iter()
-        .for_each(|(_, account)| *account = OUTSIDE.into());
-    let add = |sum: i64, value: &Value| {
-        if let Value::Int(it) = value {
-            sum.saturating_add(*it)
-        } else {
-            sum
-        }
-    };
-    // It holds enough for every transfer.
-    let total = amounts
-        .iter()
-        .map(|it| &*it.1)
-        .chain(balances[0].values())
-        .fold(0, add);
-    for all in balances {
-        all.insert(
-            OUTSIDE.to_owned(),
-            total.saturating_sub(all.values().fold(0, add)).into(),
-        );
     }
+    history.warnings.push(format!(
+        "no read shows the account {}, so it counts as outside the bank; {OUTSIDE} holds the rest",
+        ends[0].1
+    ));
+    for (_, account) in ends {
+        *account = OUTSIDE.into();
+    }
+    // It holds enough for every transfer.
+    let total = transferred.saturating_add(sum(balances[0].values()));
+    for all in balances {
+        let rest = total.saturating_sub(sum(all.values()));
+        all.insert(OUTSIDE.to_owned(), rest.into());
+    }
+}
+
+fn sum<'a>(values: impl Iterator<Item = &'a Value>) -> i64 {
+    values.fold(0, |sum, value| match value {
+        Value::Int(number) => sum.saturating_add(*number),
+        _ => sum,
+    })
 }

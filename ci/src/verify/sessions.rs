@@ -6,7 +6,7 @@ use tribunal_checker::transactions::level::ExtraOrder;
 use tribunal_checker::transactions::{Level, Levels};
 use tribunal_histories::{History, Order};
 
-use super::infer_spec::ask_user;
+use super::infer_spec::FilePrompt;
 use super::{InputFile, VerifyArgs, show};
 use crate::exit::usage;
 use crate::workload::Judge;
@@ -54,7 +54,8 @@ fn needs_times(case: &InputFile, args: &VerifyArgs, name: &str, level: Level) ->
     let again = format!("{}{typed}", show::command(&case.file));
     let why = format!("{name} needs times, and {NO_TIMES}; the strongest possible check is");
     let level = format!("--level {}", session_level(level));
-    usage(ask_user(&case.file, &why, &again, [level]).to_string())
+    let path = &case.file;
+    usage(FilePrompt { path, again }.ask(&why, [level]).to_string())
 }
 
 pub fn session_levels(mut levels: Levels, history: &History) -> Levels {

@@ -27,8 +27,7 @@ pub fn pages(files: &[FileReport], html: Option<&Path>) -> String {
     }
     // A violation beyond the contract refutes nothing, but it still has a page.
     let is_drawn = |file: &&FileReport| file.verdict == Conclusion::Invalid || file.page.is_some();
-    let refuted = files.iter().filter(is_drawn);
-    let mut refuted = refuted.peekable();
+    let mut refuted = files.iter().filter(is_drawn).peekable();
     if refuted.peek().is_none() {
         return "page:    none, because nothing was refuted\n".to_owned();
     }
@@ -85,14 +84,12 @@ pub fn files(files: &[FileReport]) -> String {
             };
             let says = file.says.as_deref().unwrap_or_default();
             let _ = write!(text, "\n{name} {broken}:\n{says}\n{witness}");
-        }
-        if let Some(levels) = file.levels.as_ref().filter(|_| file.shown.is_some()) {
-            let _ = write!(text, "\n{}", levels_text(levels));
-        }
-        if let Some(staleness) = file.staleness.filter(|_| file.verdict == Conclusion::Valid) {
-            let _ = writeln!(text, "\n{name}: {staleness}");
+            text.extend(file.levels.as_ref().map(levels_text));
         }
         let mut note = |note: String| text += &format!("\n{name}: {note}\n");
+        if let Some(staleness) = file.staleness.filter(|_| file.verdict == Conclusion::Valid) {
+            note(staleness.to_string());
+        }
         if let Some(reason) = &file.reason {
             note(format!("unknown: {reason}"));
         }
@@ -166,5 +163,5 @@ fn levels_text(levels: &Levels) -> String {
         false => format!("Strongest levels that hold: {}", names(&levels.hold)),
     };
     let broken = names(&levels.broken);
-    format!("{hold}\nWeakest levels that are violated: {broken}\n")
+    format!("\n{hold}\nWeakest levels that are violated: {broken}\n")
 }

@@ -6,17 +6,16 @@ use tribunal_checker::checkers::Checker;
 use tribunal_histories::transactions;
 use tribunal_histories::{Format, History};
 
-use super::{InputFile, VerifyArgs, judge_for};
+use super::{FilePrompt, InputFile, VerifyArgs, judge_for};
 use crate::input::read_error;
 use crate::workload::Judge;
 
 /// Returns none if the check needs a history, or if flags say how to read the file.
 pub fn read(
     file: &Path,
-    path: &Path,
+    prompt: &FilePrompt,
     args: &VerifyArgs,
     checker: Option<Checker>,
-    again: &str,
 ) -> anyhow::Result<Option<InputFile>> {
     let has_flags = !args.meanings.to_flags().is_empty()
         || args.order.is_some()
@@ -24,10 +23,11 @@ pub fn read(
         || args.initial.is_some()
         || args.engine.is_some();
     let is_level = |checker: &Checker| matches!(checker, Checker::Level(_));
-    if has_flags || !path.is_file() || !checker.iter().all(is_level) {
+    if has_flags || !prompt.path.is_file() || !checker.iter().all(is_level) {
         return Ok(None);
     }
-    let read = transactions::read(path, args.from, &args.read_options()).map_err(read_error)?;
+    let read = transactions::read(prompt.path, args.from, &args.read_options());
+    let read = read.map_err(read_error)?;
     let Some(read) = read.filter(|read| !read.transactions.txns.is_empty()) else {
         return Ok(None);
     };
@@ -35,7 +35,7 @@ pub fn read(
     if read.format != Format::Jsonl {
         history.because = Some("its operations are lists of micro-operations".to_owned());
     }
-    let judge = judge_for(checker, &mut history, path, again)?;
+    let judge = judge_for(checker, &mut history, prompt)?;
     let is_level = matches!(judge, Judge::History(Checker::Level(_)));
     Ok(is_level.then(|| InputFile {
         transactions: Some(read.transactions),
