@@ -43,13 +43,12 @@ pub fn parse_cell(text: &str) -> Option<u64> {
     let day = match date {
         None => 0,
         Some(date) => {
-            let [one, two, three] = ['/', '.', '-']
-                .iter()
-                .find_map(|it| three_numbers(date, *it))?;
+            let separator = date.chars().find(|it| "/.-".contains(*it))?;
+            let [one, two, three] = three_numbers(date, separator)?;
             // The year comes first in Sweden, the month in America, and the day elsewhere.
             epoch_days(match () {
                 () if one > 31 => [one, two, three],
-                () if date.contains('/') && one <= 12 && (half.is_some() || two > 12) => {
+                () if separator == '/' && one <= 12 && (half.is_some() || two > 12) => {
                     [three, one, two]
                 }
                 () => [three, two, one],
@@ -84,9 +83,8 @@ pub(crate) fn utc_offset(zone: &str) -> i64 {
 
 fn three_numbers(text: &str, between: char) -> Option<[i64; 3]> {
     let is_plain = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit());
-    let mut parts = text
-        .split(between)
-        .map(|part| part.parse().ok().filter(|_| is_plain(part)));
+    let number = |part: &str| part.parse().ok().filter(|_| is_plain(part));
+    let mut parts = text.split(between).map(number);
     let all = [parts.next()??, parts.next()??, parts.next()??];
     (parts.next().is_none() && all[0] < 10_000).then_some(all)
 }

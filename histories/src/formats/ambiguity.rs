@@ -88,9 +88,8 @@ fn ask_which(place: Position, question: &str, names: &[&str], meaning: &str) -> 
 pub(super) fn ask_for_value(records: &[OpRecord], f: &str, place: Position) -> ParseResult<()> {
     let mut fields = columns(records);
     let is_of_f = |(at, _): &(usize, &Value)| records[*at].f == f;
-    fields.retain(|it| {
-        objects::is_known(f) && it.cells.iter().any(is_of_f) && !it.name.ends_with(".answer")
-    });
+    let may_hold = |it: &Column| it.cells.iter().any(is_of_f) && !it.name.ends_with(".answer");
+    fields.retain(|it| objects::is_known(f) && may_hold(it));
     // A field that other operations lack is more likely.
     fields.sort_by_key(|it| it.cells.len() == records.len());
     let (what, known) = match objects::is_query(f) {

@@ -38,9 +38,9 @@ fn after_prefix(line: &str) -> Option<&str> {
     // Before an object, a prefix may be anything but JSON or EDN: a time and a level, say.
     let (before, object) = line.split_at(line.find(" {").unwrap_or(line.len()));
     let is_data = before.trim_start().starts_with([';', '#', '('])
-        || ["{", "\"", " :", "\t:"]
-            .iter()
-            .any(|it| before.contains(it))
+        || before.contains(['{', '"'])
+        || before.contains(" :")
+        || before.contains("\t:")
         || before.matches('[').count() != before.matches(']').count();
     if object.ends_with('}') && object.contains(':') && !is_data && !before.trim().is_empty() {
         return Some(&object[1..]);

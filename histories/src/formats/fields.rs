@@ -141,8 +141,10 @@ impl Field {
     /// Whether what is no value is refused here, and not left out.
     fn is_strict(self) -> bool {
         use Field::{Amount, Args, Input, Key, KeyPart, New, Old, Parts, Result, Type, Value};
-        matches!(self, Key | KeyPart | Parts | Type)
-            || matches!(self, Value | Input | Result | Old | New | Args | Amount)
+        matches!(
+            self,
+            Key | KeyPart | Value | Input | Result | Old | New | Args | Amount | Parts | Type
+        )
     }
 }
 
@@ -609,11 +611,9 @@ impl RecordSet {
             let Some(value) = fields.take_some(role).filter(is_time) else {
                 return Ok(None);
             };
-            let on = |date: &Value| Value::Text(format!("{} {}", date.to_text(), value.to_text()));
-            let dated = date
-                .iter()
-                .map(on)
-                .find(|it| times::parse_time(it).is_some());
+            let with_date = |it: &Value| format!("{} {}", it.to_text(), value.to_text());
+            let mut dated = date.as_ref().map(with_date).map(Value::Text);
+            dated.take_if(|it| times::parse_time(it).is_none());
             let time = self.clock.read(dated.as_ref().unwrap_or(&value), place)?;
             let expected = "to be a number or a time such as 2026-12-20T03:14:51.2Z";
             time.map(Some)

@@ -51,7 +51,7 @@ pub(super) fn read(notation: impl RecordReader, words: Vocabulary) -> ParseResul
 /// Makes a history of what all rows say.
 pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
     let mut history = History::default();
-    history.notes = parsed.finish()?;
+    history.notes.extend(parsed.finish()?);
     let mut pairs = pairs::pair_records(&mut parsed, &mut history)?;
     outcome::resolve_outcomes(&mut pairs, &mut parsed, &mut history)?;
     let meanings = &parsed.words.meanings;

@@ -68,10 +68,8 @@ pub(super) fn merge_steps(records: &mut Vec<OpRecord>) -> ParseResult<Option<Str
             _ => {}
         }
     }
-    let note = format!(
-        "the records were combined into {} transactions",
-        transactions.len()
-    );
+    let count = transactions.len();
+    let note = format!("the records were combined into {count} transactions");
     for steps in transactions {
         records.push(merge_txn(steps, has_ends)?);
     }

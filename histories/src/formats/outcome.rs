@@ -117,7 +117,7 @@ pub(super) fn resolve_outcomes(
         if record.is_nemesis() || record.part == Begin {
             continue;
         }
-        let (is_whole, at) = (record.part == Whole, record.place);
+        let is_whole = record.part == Whole;
         // An end need not repeat what is done.
         let f = match (&*record.f, begun) {
             ("", Some(begun)) => pairs.records[begun].f.clone(),
@@ -127,7 +127,7 @@ pub(super) fn resolve_outcomes(
             is_read: is_query(&f),
             is_whole,
             argument: begun.and_then(|begun| pairs.records[begun].value.take()),
-            place: at,
+            place: pairs.records[place].place,
             f,
         };
         let record = &mut pairs.records[place];

@@ -163,11 +163,8 @@ fn begin_all(records: &mut Vec<OpRecord>) {
 /// far before the end of the one before.
 fn order_joined(records: &mut [OpRecord], history: &mut History) {
     let time = |record: &OpRecord| record.begin.unwrap_or(0);
-    let clients = records
-        .iter()
-        .enumerate()
-        .filter(|(_, it)| !it.is_nemesis());
-    let last: HashMap<_, _> = clients.map(|(place, it)| (it.client, place)).collect();
+    let mut last: HashMap<_, _> = records.iter().map(|it| it.client).zip(0..).collect();
+    last.remove(&Some(Process::Nemesis));
     // The last place of the clients of the log that is read, and its times.
     let (mut until, mut begun, mut ended) = (0, RawTime::MAX, 0);
     let mut joined = 0;

@@ -69,18 +69,16 @@ pub(super) fn guess(history: &mut History, named: Option<&str>) {
 /// Takes the values out of what reads return with the version beside them. A set cannot hold what
 /// nobody wrote, or the same twice.
 fn without_versions(history: &mut History) {
-    let is_write = |it: &&Event| it.kind == Kind::Invoke && it.f != "read";
-    let begins = history.client_events().filter(is_write);
-    let written: BTreeSet<&Value> = begins.map(|it| &it.value).collect();
-    let are_writes = history
-        .client_events()
-        .all(|it| matches!(&*it.f, "read" | "write"));
+    let events = || history.client_events();
+    let writes = events().filter(|it| it.kind == Kind::Invoke && it.f != "read");
+    let written: BTreeSet<&Value> = writes.map(|it| &it.value).collect();
+    let are_writes = events().all(|it| matches!(&*it.f, "read" | "write"));
     if !are_writes || written.iter().any(|it| matches!(it, Value::List(_))) {
         return;
     }
     let is_known = |value: &Value| *value == Value::Null || written.contains(value);
     let (mut are_pairs, mut are_sets) = (false, true);
-    for event in history.client_events().filter(|it| it.kind == Kind::Ok) {
+    for event in events().filter(|it| it.kind == Kind::Ok) {
         let Value::List(both) = &event.value else {
             continue;
         };
@@ -120,9 +118,8 @@ fn rename_all(history: &mut History, object: &[&'static str]) -> Option<String> 
         }
     }
     let others = names.iter().filter(|(f, it)| !f.eq_ignore_ascii_case(it));
-    let notes: Vec<_> = others
-        .map(|(f, it)| format!("{f} treated as {it}"))
-        .collect();
+    let note = |(f, usual)| format!("{f} treated as {usual}");
+    let notes: Vec<String> = others.map(note).collect();
     (!notes.is_empty()).then(|| notes.join(", "))
 }
 
@@ -290,11 +287,8 @@ fn find_choice(functions: &BTreeSet<&str>, has_keys: bool) -> Option<&'static Sp
 fn object_with_synonyms(history: &History) -> Option<&'static [&'static str]> {
     let functions = operation_names(history);
     // Without offsets, messages are those of a queue.
-    let all = || {
-        objects::ALL
-            .into_iter()
-            .filter(|it| *it != objects::OFFSET_LOG)
-    };
+    let has_no_offsets = |object: &&[&str]| *object != objects::OFFSET_LOG;
+    let all = || objects::ALL.into_iter().filter(has_no_offsets);
     if all().any(|object| functions.iter().all(|f| object.contains(f))) {
         return None;
     }
@@ -319,12 +313,10 @@ fn name_as_elle(event: &mut Event) {
     };
     for micro in micros {
         let Value::List(parts) = micro else { continue };
-        if let Some(Value::Text(name)) = parts.first_mut() {
-            match name.as_str() {
-                "read" => *name = "r".to_owned(),
-                "write" => *name = "w".to_owned(),
-                _ => {}
-            }
+        match parts.first().and_then(Value::as_text) {
+            Some("read") => parts[0] = "r".into(),
+            Some("write") => parts[0] = "w".into(),
+            _ => {}
         }
         if parts.len() == 2 && parts[0] == Value::from("r") {
             parts.push(Value::Null);

@@ -51,11 +51,11 @@ fn may_be_status(text: &str) -> bool {
             || !text.bytes().any(|byte| byte.is_ascii_digit()))
 }
 
-fn may_hold_status(answer: &Value) -> bool {
-    match answer {
-        Value::Map(_) => true,
-        Value::Text(text) => may_be_status(text),
-        _ => false,
+/// A text at the end of an update only repeats its argument, so it counts only if `is_answer`.
+fn may_hold_status(value: &Value, is_answer: bool) -> bool {
+    match value {
+        Value::Text(text) => is_answer && may_be_status(text),
+        _ => matches!(value, Value::Map(_)),
     }
 }
 
@@ -68,7 +68,10 @@ fn is_write(f: &str) -> bool {
 
 /// Whether an answer of no to this can only mean that it was not done.
 fn may_be_refused(f: &str) -> bool {
-    matches!(f, "transfer" | "withdraw" | "deposit") || matches!(f, "enqueue" | "offer" | "push")
+    matches!(
+        f,
+        "transfer" | "withdraw" | "deposit" | "enqueue" | "offer" | "push"
+    )
 }
 
 pub fn is_count(f: &str) -> bool {
@@ -117,12 +120,9 @@ impl AnswerStyle {
             are_truths: true,
             ..AnswerStyle::default()
         };
-        let may_say_more = |record: &OpRecord| {
-            let is_free =
-                |it: &Value| record.part == Whole || it.as_map().is_some() || is_query(&record.f);
-            record
-                .result()
-                .is_some_and(|it| may_hold_status(it) && is_free(it))
+        let may_say_more = |it: &OpRecord| {
+            let may_hold = |answer| may_hold_status(answer, it.part == Whole || is_query(&it.f));
+            it.result().is_some_and(may_hold)
         };
         let clients = records.iter().filter(|it| !it.is_nemesis());
         let has_more = clients.clone().any(may_say_more);
@@ -226,9 +226,7 @@ impl AnswerStyle {
             *outcome = kind;
             answer = None;
         }
-        if let Some(given) = &mut answer
-            && *outcome == Kind::Ok
-        {
+        if let (Some(given), Kind::Ok) = (&mut answer, *outcome) {
             if !it.is_read
                 && it.is_whole
                 && let Some(kind) = words.user_outcome(&given.to_text())
@@ -236,8 +234,7 @@ impl AnswerStyle {
                 *outcome = kind;
                 return Ok(argument.clone());
             }
-            let is_object = matches!(given, Value::Map(_));
-            if may_hold_status(given) && (it.is_whole || it.is_read || is_object) {
+            if may_hold_status(given, it.is_whole || it.is_read) {
                 *outcome = self.unwrap_answer(&f, it, given, words)?;
             } else if it.is_whole
                 && is_write(&f)
@@ -277,7 +274,7 @@ impl AnswerStyle {
                 true => Ok(argument.clone()),
                 false => Ok(Value::Bool(false)),
             },
-            Some(answer) => self.write_result(&f, argument, answer, it, words),
+            Some(answer) => self.write_result(&f, answer, it, words),
             None => Ok(argument.clone()),
         }
     }
@@ -370,11 +367,11 @@ impl AnswerStyle {
     fn write_result(
         &mut self,
         f: &str,
-        argument: &Value,
         answer: Value,
         it: &PendingAnswer,
         words: &mut Vocabulary,
     ) -> ParseResult<Value> {
+        let argument = it.argument.as_ref().unwrap_or(&Value::Null);
         let is_written = match &answer {
             Value::Text(text) => self.texts.contains(text),
             answer => matches!(answer, Value::Int(_)),

@@ -194,10 +194,8 @@ fn message_outcome(text: &str, plain: &str) -> Option<Kind> {
     // `StatusCode.ABORTED`, `java.io.EOFException: …`; a sentence that begins so may say anything.
     let name = text.split([':', '(']).next()?.trim();
     let name = self::normalize(name.rsplit('.').next().filter(|name| !name.contains(' '))?);
-    let bare = ["exception", "error"]
-        .iter()
-        .find_map(|it| name.strip_suffix(it));
-    let name = bare.unwrap_or(&name);
+    let without = |suffix| name.strip_suffix(suffix);
+    let name = without("exception").or(without("error")).unwrap_or(&name);
     outcome_word(name).filter(|kind| *kind != Kind::Ok && !synonyms::means("bare", "word", name))
 }
 
