@@ -130,11 +130,8 @@ impl MeaningArgs {
             typed.extend(all.map(|flag| format!(" {flag}")));
         }
         typed.extend(self.as_written.then_some(" --as-written"));
-        typed.extend(
-            self.duplicates
-                .iter()
-                .map(|it| format!(" --duplicates {it}")),
-        );
+        let duplicates = self.duplicates.iter();
+        typed.extend(duplicates.map(|it| format!(" --duplicates {it}")));
         typed
     }
 }

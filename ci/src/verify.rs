@@ -460,10 +460,9 @@ impl VerifyArgs {
             }
             _ => {}
         }
-        let header = &mut history.header;
         match self.failed_cas.as_deref() {
-            Some("fail") => header.failed_cas = FailedCas::Fail,
-            Some(_) => header.failed_cas = FailedCas::Observed,
+            Some("fail") => history.header.failed_cas = FailedCas::Fail,
+            Some(_) => history.header.failed_cas = FailedCas::Observed,
             None => {}
         }
         if let (Some(initial), Some(checker)) = (&self.initial, checker) {
@@ -499,9 +498,8 @@ impl VerifyArgs {
             #[command(flatten)]
             args: VerifyArgs,
         }
-        let words = ["verify", "-"].map(str::to_owned);
         let typed = shell_words(flags).into_iter().filter(|it| !it.is_empty());
-        let words = words.into_iter().chain(typed);
+        let words = ["verify", "-"].map(str::to_owned).into_iter().chain(typed);
         let more = Line::try_parse_from(words).ok()?.args;
         Some(VerifyArgs {
             spec: more.spec.or(self.spec.clone()),
@@ -682,13 +680,11 @@ fn judge_history(
     let named = |text: String| clients::with_names(&text, &case.history.clients);
     let says = says.map(named);
     certificate::write(case, checker, &judged, args, &limits)?;
-    let (mut verdict, mut reason) = match judged.verdict {
-        Conclusion::Valid if judged.operations == 0 => {
-            let reason = "it contains no operations, so there was nothing to check";
-            (Conclusion::Unknown, Some(reason.to_owned()))
-        }
-        verdict => (verdict, judged.reason),
-    };
+    let (mut verdict, mut reason) = (judged.verdict, judged.reason);
+    if verdict == Conclusion::Valid && judged.operations == 0 {
+        verdict = Conclusion::Unknown;
+        reason = Some("it contains no operations, so there was nothing to check".to_owned());
+    }
     let (witness, shown) = judged.witness.unzip();
     // Another level is another question than the run's.
     let is_asked = args.spec.is_some() || args.level.is_some();

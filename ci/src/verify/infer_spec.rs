@@ -56,22 +56,18 @@ pub fn infer_judge(history: &mut History, prompt: &FilePrompt) -> anyhow::Result
     if let Some(choice) = CHOICES.iter().find(|choice| choice.workload == workload) {
         let only = by_name(choice.specs[0]).filter(|_| choice.specs.len() == 1);
         let flags = choice.specs.iter().map(|spec| format!("--spec {spec}"));
-        return Ok(Judge::History(
-            only.ok_or_else(|| prompt.ask(choice.question, flags))?,
-        ));
+        let checker = only.ok_or_else(|| prompt.ask(choice.question, flags))?;
+        return Ok(Judge::History(checker));
     }
     let functions: BTreeSet<String> = history.client_events().map(|it| it.f.clone()).collect();
     let names = joined(&functions, ", ");
-    let are_sums = !history
-        .client_events()
-        .any(|it| matches!(it.value, Value::List(_)));
+    let values = || history.client_events().map(|it| &it.value);
+    let are_sums = !values().any(|it| matches!(it, Value::List(_)));
     let counter = Checker::Order(Spec::Counter);
     if are_sums && has_operations(&counter, &functions) && !history.final_reads().is_empty() {
         return Ok(Judge::History(counter));
     }
-    let has_tokens = history
-        .client_events()
-        .any(|it| matches!(it.value, Value::Int(_)));
+    let has_tokens = values().any(|it| matches!(it, Value::Int(_)));
     // Only some locks give out tokens, and a semaphore never does.
     let is_lock = |checker: &Checker| match checker {
         Checker::Order(Spec::FencedLock | Spec::Lease) => has_tokens,
@@ -109,12 +105,10 @@ fn has_operations(checker: &Checker, functions: &BTreeSet<String>) -> bool {
 /// Asks who did each operation, where the verdict depends on that and nothing is known to say
 /// it.
 pub fn ask_clients(judge: Judge, history: &History, prompt: &FilePrompt) -> anyhow::Result<()> {
-    let (Judge::History(checker), Some(fields)) = (judge, &history.may_be_clients) else {
-        return Ok(());
+    let (checker, fields) = match (judge, &history.may_be_clients) {
+        (Judge::History(checker), Some(fields)) if checker.goes_by_clients() => (checker, fields),
+        _ => return Ok(()),
     };
-    if !checker.goes_by_clients() {
-        return Ok(());
-    }
     let name = checker.name();
     let why =
         format!("{name} needs the client of each operation, and no field is known to name it");
@@ -287,14 +281,13 @@ pub fn unify_numbers(history: &mut History, as_numbers: bool) -> Option<String> 
 
 fn number_also_as_text<'a>(values: impl Iterator<Item = &'a Value> + Clone) -> Option<i64> {
     let (mut texts, mut found) = (BTreeSet::new(), None);
-    let mut add_text = |leaf: &Value| {
-        if let Value::Text(text) = leaf {
-            texts.extend(text.parse::<i64>().ok());
-        }
-    };
-    values
-        .clone()
-        .for_each(|it| visit_leaves(it, &mut add_text));
+    for value in values.clone() {
+        visit_leaves(value, &mut |leaf| {
+            if let Value::Text(text) = leaf {
+                texts.extend(text.parse::<i64>().ok());
+            }
+        });
+    }
     for value in values.take_while(|_| !texts.is_empty()) {
         visit_leaves(value, &mut |leaf| match leaf {
             Value::Int(number) if texts.contains(number) => found = Some(*number),

@@ -106,9 +106,7 @@ struct AddedSums {
 impl InitialScan {
     fn new(history: &History) -> InitialScan {
         let mut first = InitialScan::default();
-        history
-            .client_events()
-            .for_each(|event| first.on_event(event));
+        history.client_events().for_each(|it| first.on_event(it));
         first
     }
 

@@ -315,8 +315,8 @@ pub fn compare(
             continue;
         }
         // A proof is not better because it doubts some operations.
-        results
-            .retain(|it| !is_doubt(&it.flags) && it.report.as_ref().and_then(progress) > furthest);
+        results.retain(|it| !is_doubt(&it.flags));
+        results.retain(|it| it.report.as_ref().and_then(progress) > furthest);
         if topics.is_empty()
             && let Some((flags, mut report)) = explorer.best_report(&base, results)
         {
