@@ -194,7 +194,7 @@ impl AnswerStyle {
         let is_sum = it.is_whole && self.has_sums && normalize(&it.f) == "add";
         let is_told = is_sum || it.is_whole && self.has_counts && is_count(&it.f);
         let is_less = || canonical_name(&["decrement"], &it.f).is_some();
-        is_told.then(|| Value::Int(if is_less() { -by } else { *by }))
+        is_told.then(|| Value::Int(by.saturating_mul(if is_less() { -1 } else { 1 })))
     }
 
     /// How answers were taken, in words.
