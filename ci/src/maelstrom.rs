@@ -60,7 +60,10 @@ pub fn translate(all: &mut Vec<OsString>, index: usize) {
         return;
     }
     let words = all.split_off(index + 2);
-    let words = words.iter().map(|word| word.to_string_lossy());
+    // One command at fly.io has a dash in place of a hyphen.
+    let words = words
+        .iter()
+        .map(|word| word.to_string_lossy().replace("–-nemesis", "--nemesis"));
     let split = |word: &str| match word.split_once('=').filter(|_| word.starts_with("--")) {
         Some((flag, value)) => vec![flag.to_owned(), value.to_owned()],
         None => vec![word.to_owned()],
@@ -244,7 +247,7 @@ mod tests {
             ),
             ("--nodes n1,n2 --concurrency 4", "--nodes=2 --concurrency=4"),
             (
-                "--nemesis partition --nemesis-interval 3",
+                "–-nemesis partition --nemesis-interval 3",
                 "--faults=partition --fault-interval=6.000s --fault-lasts=3.000s",
             ),
             (

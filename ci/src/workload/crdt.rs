@@ -12,7 +12,8 @@ use tribunal_runtime::adapter::{Completion, Invocation};
 
 use super::{LoadParams, Workload, op, read};
 
-const READS_IN_100: u32 = 25;
+/// As in Maelstrom, so that messages per operation can be compared.
+const READS_IN_100: u32 = 50;
 
 /// The largest number that is added to a counter at once.
 const DELTA_MAX: i64 = 5;

@@ -316,11 +316,12 @@ pub async fn await_convergence(run: &RunState) -> Option<Digests> {
     }
 }
 
-/// A set has no order.
+/// A set has no order, and no element twice.
 fn sorted(value: Value) -> Value {
     match value {
         Value::List(mut all) => {
             all.sort();
+            all.dedup();
             Value::List(all)
         }
         other => other,

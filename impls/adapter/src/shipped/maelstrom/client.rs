@@ -82,16 +82,18 @@ fn reply_value(workload: &str, request: &Json, answer: &Json) -> Result<Value, S
     if answer["type"] != format!("{kind}_ok") {
         return Err(format!("`type` to be {kind}_ok or error"));
     }
+    // Go writes an empty list as null, and Maelstrom accepts that.
+    let is_list = |it: &Json| it.is_null() || it.is_array();
     let all = |list: &Json, is: &dyn Fn(&Json) -> bool| {
-        list.as_array().is_some_and(|it| it.iter().all(is))
+        is_list(list) && list.as_array().into_iter().flatten().all(is)
     };
     let is_entry = |it: &Json| matches!(it.as_array().map(Vec::as_slice), Some([offset, _]) if offset.is_i64());
     let (field, shape, fits): (_, _, &dyn Fn(&Json) -> bool) = match (kind, workload) {
         ("echo", _) => ("echo", "any value", &|_| true),
         ("generate", _) => ("id", "any value", &|_| true),
         ("read", "lin-kv") => ("value", "any value", &|_| true),
-        ("read", "broadcast") => ("messages", "a list", &Json::is_array),
-        ("read", "g-set") => ("value", "a list", &Json::is_array),
+        ("read", "broadcast") => ("messages", "a list", &is_list),
+        ("read", "g-set") => ("value", "a list", &is_list),
         ("read", _) => ("value", "a whole number", &Json::is_i64),
         ("send", _) => ("offset", "a whole number", &Json::is_i64),
         ("poll", _) => (
@@ -122,6 +124,7 @@ fn reply_value(workload: &str, request: &Json, answer: &Json) -> Result<Value, S
         .and_then(|it| it.keys().next())
     {
         Some(key) => &answer[field][key],
+        None if shape == "a list" && answer[field].is_null() => &json!([]),
         None => &answer[field],
     };
     serde_json::from_value(value.clone()).map_err(|error| format!("another `{field}` ({error})"))
@@ -197,7 +200,7 @@ mod tests {
                 "broadcast",
                 &read,
                 r#"{"type":"read_ok","messages":null}"#,
-                Err("`messages`"),
+                Ok("[]"),
             ),
             (
                 "g-counter",
