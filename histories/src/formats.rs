@@ -27,6 +27,9 @@
 //! | 3 | `pairs` | operations: each begin with its end |
 //! | 4 | [`outcome`] | ok, fail or info, and the answer |
 //!
+//! Before them, `envelope` removes what a logger put around each line. After them, `ignored` asks
+//! about the fields that are left, unless they are harmless.
+//!
 //! `../words.txt` has the words that people use. What is missing is filled in where there is one
 //! sensible reading, and [`History::notes`] lists these decisions.
 //!

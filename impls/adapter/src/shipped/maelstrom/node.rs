@@ -95,6 +95,7 @@ pub fn run(arguments: &[String]) -> io::Result<bool> {
         peers.insert(0, (first, address));
         name = if name == last { first } else { name };
     }
+    let listener = TcpListener::bind((address.as_str(), PORT))?;
     let copy = create_input_log()?;
     let mut child = Command::new(&program[0])
         .args(&program[1..])
@@ -128,7 +129,6 @@ pub fn run(arguments: &[String]) -> io::Result<bool> {
     // It waits in the queue, so nothing can overtake it.
     node.deliver(name, Message::new(HARNESS, name, init).line());
     let (reply_to, replies) = channel();
-    let listener = TcpListener::bind((address.as_str(), PORT))?;
     let mut draw = latencies(latency, distribution, address);
     let [reading, accepting, delaying] = [(); 3].map(|()| Arc::clone(&node));
     thread::spawn(move || {
