@@ -66,11 +66,9 @@ fn from_words(words: &[&str], near: f64) -> Option<f64> {
                 _ => None,
             }
         }
-        [date, time, zone, ..] => {
+        [date, time, rest @ ..] => {
+            let zone = rest.first().unwrap_or(&"");
             from_iso(&format!("{} {time}{zone}", date.replace('/', "-"))).or_else(|| from_iso(date))
-        }
-        [date, time] => {
-            from_iso(&format!("{} {time}", date.replace('/', "-"))).or_else(|| from_iso(date))
         }
         [date] => from_iso(date),
         [] => None,

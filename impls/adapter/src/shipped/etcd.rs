@@ -37,17 +37,14 @@ pub fn stale_client(access: Access, address: &str) -> OpHandler {
 /// A lock is a key: its holder creates it, and deletes it again.
 fn lock_or_unlock(at: &HostPort, op: &DriverOp, token: &str) -> Result<Value, OpError> {
     let key = encode(&op.key);
-    let done = match &*op.f {
-        "acquire" => {
-            let put = json!({ "requestPut": { "key": key, "value": token } });
-            change_if(at, &key, None, put)
-        }
-        _ => {
-            let delete = json!({ "requestDeleteRange": { "key": key } });
-            change_if(at, &key, Some(token), delete)
-        }
+    let (holder, change) = match &*op.f {
+        "acquire" => (
+            None,
+            json!({ "requestPut": { "key": key, "value": token } }),
+        ),
+        _ => (Some(token), json!({ "requestDeleteRange": { "key": key } })),
     };
-    done.map(Value::Bool)
+    change_if(at, &key, holder, change).map(Value::Bool)
 }
 
 /// Makes a change if a key has this value, or does not exist. Returns whether it was made.

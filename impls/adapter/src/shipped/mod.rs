@@ -79,15 +79,12 @@ struct RequestLine {
     asked: DriverOp,
 }
 
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
+#[serde(default)]
 struct DriverOp {
-    #[serde(default)]
     id: u64,
-    #[serde(default)]
     f: String,
-    #[serde(default)]
     key: Value,
-    #[serde(default)]
     value: Value,
 }
 

@@ -193,9 +193,8 @@ fn call(stream: &mut TcpStream, words: &[&str]) -> Result<Vec<Option<String>>, O
         let (kind, rest) = line.trim_end().split_at(size.min(1));
         let count = rest.parse::<i64>().unwrap_or_default();
         match kind {
-            "*" if count < 0 => all.push(None),
+            "*" | "$" if count < 0 => all.push(None),
             "*" => left += count,
-            "$" if count < 0 => all.push(None),
             "$" => {
                 let mut text = vec![0; count as usize + 2];
                 answer.read_exact(&mut text).map_err(unknown)?;
