@@ -14,6 +14,7 @@ use crate::settings::Settings;
 use crate::span::parse_span;
 use crate::system::NodeNumber;
 use crate::template::Template;
+use crate::toml_fields::parsed_from_text;
 
 mod client;
 
@@ -260,15 +261,11 @@ checked! {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limit(pub Duration);
 
-impl<'de> Deserialize<'de> for Limit {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let text = String::deserialize(deserializer)?;
-        let given = parse_span(&text).filter(|given| !given.is_zero());
-        given.map(Limit).ok_or_else(|| {
-            de::Error::custom(format!("expected a time such as \"90s\", not {text:?}"))
-        })
-    }
-}
+parsed_from_text!(Limit, |text| {
+    let given = parse_span(text).filter(|given| !given.is_zero());
+    let expected = || format!("expected a time such as \"90s\", not {text:?}");
+    given.map(Limit).ok_or_else(expected)
+});
 
 /// A program and its arguments.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -349,29 +346,20 @@ impl<'de> Deserialize<'de> for Nodes {
 /// `n1` and the like.
 struct NodeName(NodeNumber);
 
-impl<'de> Deserialize<'de> for NodeName {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let text = String::deserialize(deserializer)?;
-        let digits = text.strip_prefix('n');
-        let digits = digits.filter(|digits| !digits.starts_with(['0', '+']));
-        let node = digits.and_then(|digits| digits.parse().ok());
-        let in_range = node.filter(|node| (1..=64).contains(node));
-        in_range.map(NodeName).ok_or_else(|| {
-            de::Error::custom(format!("expected a node from n1 to n64, not {text:?}"))
-        })
-    }
-}
+parsed_from_text!(NodeName, |text| {
+    let digits = text.strip_prefix('n');
+    let digits = digits.filter(|digits| !digits.starts_with(['0', '+']));
+    let node = digits.and_then(|digits| digits.parse().ok());
+    let in_range = node.filter(|node| (1..=64).contains(node));
+    let expected = || format!("expected a node from n1 to n64, not {text:?}");
+    in_range.map(NodeName).ok_or_else(expected)
+});
 
-impl<'de> Deserialize<'de> for NodeAddress {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let text = String::deserialize(deserializer)?;
-        NodeAddress::parse(&text).ok_or_else(|| {
-            de::Error::custom(format!(
-                "expected an address such as \"10.0.0.1\" or \"localhost:7001\", not {text:?}"
-            ))
-        })
-    }
-}
+parsed_from_text!(NodeAddress, |text| {
+    NodeAddress::parse(text).ok_or_else(|| {
+        format!("expected an address such as \"10.0.0.1\" or \"localhost:7001\", not {text:?}")
+    })
+});
 
 impl NodeAddress {
     pub(crate) fn parse(text: &str) -> Option<NodeAddress> {

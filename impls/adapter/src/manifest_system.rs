@@ -114,9 +114,8 @@ impl ManifestSystem {
 
     /// The address of a node for the driver.
     fn address(&self, plan: &NodePlan) -> String {
-        let place = self.manifest.says.nodes.place(plan.node);
-        let own = || plan.client_listen.ip().to_string();
-        place.map_or_else(own, |place| place.text.clone())
+        let ip = plan.client_listen.ip();
+        self.context(plan).address(plan.node, ip)
     }
 
     fn commands(&self) -> Option<&Commands> {

@@ -15,6 +15,7 @@ use crate::manifest_schema::Command;
 use crate::shipped;
 use crate::system::BoxFuture;
 use crate::template::{Template, TemplateContext};
+use crate::toml_fields::parsed_from_text;
 
 /// The line in a node's log that marks a start. A line that shows that the node is ready counts
 /// only after the last start.
@@ -47,15 +48,10 @@ impl PartialEq for Pattern {
     }
 }
 
-impl<'de> Deserialize<'de> for Pattern {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let text = String::deserialize(deserializer)?;
-        let read = Regex::new(&text).map(Pattern);
-        read.map_err(|error| {
-            serde::de::Error::custom(format!("expected a regular expression: {error}"))
-        })
-    }
-}
+parsed_from_text!(Pattern, |text| {
+    let read = Regex::new(text).map(Pattern);
+    read.map_err(|error| format!("expected a regular expression: {error}"))
+});
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -70,20 +66,17 @@ struct ProbeFields {
 
 struct PortAndPath(Option<u16>, String);
 
-impl<'de> Deserialize<'de> for PortAndPath {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let text = String::deserialize(deserializer)?;
-        let parts = text.split_once('/').unwrap_or((&text, ""));
-        let path = format!("/{}", parts.1);
-        match parts.0.parse() {
-            Ok(port) => Ok(PortAndPath(Some(port), path)),
-            Err(_) if text.starts_with('/') => Ok(PortAndPath(None, path)),
-            Err(_) => Err(serde::de::Error::custom(format!(
-                "expected a port and a path, such as \"7000/health\", not {text:?}"
-            ))),
-        }
+parsed_from_text!(PortAndPath, |text| {
+    let parts = text.split_once('/').unwrap_or((text, ""));
+    let path = format!("/{}", parts.1);
+    match parts.0.parse() {
+        Ok(port) => Ok(PortAndPath(Some(port), path)),
+        Err(_) if text.starts_with('/') => Ok(PortAndPath(None, path)),
+        Err(_) => Err(format!(
+            "expected a port and a path, such as \"7000/health\", not {text:?}"
+        )),
     }
-}
+});
 
 impl<'de> Deserialize<'de> for NodeProbe {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {

@@ -18,12 +18,12 @@
 //! the text `{word}`. Any other brace is plain text.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::path::Path;
-
-use serde::{Deserialize, Deserializer};
 
 use crate::manifest_schema::Nodes;
 use crate::system::{NodeNumber, NodePlan};
+use crate::toml_fields::parsed_from_text;
 
 /// A text with placeholders.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,15 +36,18 @@ enum Token {
     Number,
     Address,
     AddressOf(NodeNumber),
-    Each {
-        skips_self: bool,
-        between: &'static str,
-        of: Template,
-    },
+    Each(NodeList),
     Data,
     Folder,
     Here,
     Tribunal,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct NodeList {
+    skips_self: bool,
+    between: &'static str,
+    of: Template,
 }
 
 /// Placeholders that do not depend on a node.
@@ -66,30 +69,24 @@ impl TemplateContext<'_> {
     pub fn reach(&self, port: Option<u16>) -> Option<(String, u16)> {
         let plan = self.plan?;
         let place = self.nodes.and_then(|nodes| nodes.place(plan.node));
-        Some(match place {
-            Some(place) => {
-                let own = place.port.unwrap_or(plan.client_listen.port());
-                (place.host.clone(), port.unwrap_or(own))
-            }
-            None => {
-                let at = plan.client_listen;
-                (at.ip().to_string(), port.unwrap_or(at.port()))
-            }
-        })
+        let at = plan.client_listen;
+        let host = place.map_or_else(|| at.ip().to_string(), |place| place.host.clone());
+        let port = port.or(place.and_then(|place| place.port));
+        Some((host, port.unwrap_or(at.port())))
     }
 
     /// The address of every node, as this node should use it.
     fn addresses(&self, plan: &NodePlan) -> BTreeMap<NodeNumber, String> {
         let others = plan.peers.iter().map(|(node, at)| (*node, at.ip()));
         let all = others.chain([(plan.node, plan.client_listen.ip())]);
-        let all = all.map(|(node, ip)| {
-            let place = self.nodes.and_then(|nodes| nodes.place(node));
-            (
-                node,
-                place.map_or_else(|| ip.to_string(), |place| place.text.clone()),
-            )
-        });
-        all.collect()
+        all.map(|(node, ip)| (node, self.address(node, ip)))
+            .collect()
+    }
+
+    /// The address of a node: the one in the manifest if it runs elsewhere, otherwise `ip`.
+    pub(crate) fn address(&self, node: NodeNumber, ip: IpAddr) -> String {
+        let place = self.nodes.and_then(|nodes| nodes.place(node));
+        place.map_or_else(|| ip.to_string(), |place| place.text.clone())
     }
 }
 
@@ -131,7 +128,7 @@ impl Template {
     pub fn is_for_one(&self) -> bool {
         let about_one = |token: &Token| match token {
             Token::Node | Token::Number | Token::Address | Token::Data | Token::Folder => true,
-            Token::Each { skips_self, .. } => *skips_self,
+            Token::Each(list) => list.skips_self,
             Token::Text(_) | Token::AddressOf(_) | Token::Here | Token::Tribunal => false,
         };
         self.0.iter().any(about_one)
@@ -176,19 +173,11 @@ impl Template {
                     let folder = plan.data.parent().unwrap_or(&plan.data);
                     folder.to_string_lossy().into_owned()
                 }
-                (
-                    Token::Each {
-                        skips_self,
-                        between,
-                        of,
-                    },
-                    Some(plan),
-                    _,
-                ) => {
+                (Token::Each(list), Some(plan), _) => {
                     let nodes = context.addresses(plan).into_iter();
-                    let nodes = nodes.filter(|(node, _)| !skips_self || *node != plan.node);
-                    let each = nodes.map(|listed| of.expand(context, Some(&listed)));
-                    each.collect::<Vec<String>>().join(between)
+                    let nodes = nodes.filter(|(node, _)| !list.skips_self || *node != plan.node);
+                    let each = nodes.map(|listed| list.of.expand(context, Some(&listed)));
+                    each.collect::<Vec<String>>().join(list.between)
                 }
                 // The manifest's checks refuse this case.
                 (_, None, _) | (_, _, None) => String::new(),
@@ -238,11 +227,11 @@ fn parse_token(text: &str) -> Result<(Token, usize), String> {
                 "expected only {{node}}, {{number}} and {{address}} within {{{name}:…}}"
             ));
         }
-        let each = Token::Each {
+        let each = Token::Each(NodeList {
             skips_self,
             between,
             of,
-        };
+        });
         return Ok((each, 1 + end + 1 + length + 1));
     }
     if !behind.starts_with('}') {
@@ -256,11 +245,7 @@ fn parse_token(text: &str) -> Result<(Token, usize), String> {
         "folder" => Token::Folder,
         "here" => Token::Here,
         "tribunal" => Token::Tribunal,
-        "peers" => Token::Each {
-            skips_self: false,
-            between: ",",
-            of: Template(vec![Token::Node, Token::Text("=".into()), Token::Address]),
-        },
+        "peers" => parse_token("{peers:{node}={address}}")?.0,
         _ => match name.strip_prefix('n').map(str::parse) {
             Some(Ok(node)) if node > 0 => Token::AddressOf(node),
             _ => {
@@ -289,12 +274,7 @@ fn closing_brace(text: &str) -> Option<usize> {
     None
 }
 
-impl<'de> Deserialize<'de> for Template {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let text = String::deserialize(deserializer)?;
-        Template::parse(&text).map_err(serde::de::Error::custom)
-    }
-}
+parsed_from_text!(Template, Template::parse);
 
 /// A text that does not belong to a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -318,12 +298,7 @@ impl GlobalTemplate {
     }
 }
 
-impl<'de> Deserialize<'de> for GlobalTemplate {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let text = String::deserialize(deserializer)?;
-        GlobalTemplate::parse(&text).map_err(serde::de::Error::custom)
-    }
-}
+parsed_from_text!(GlobalTemplate, GlobalTemplate::parse);
 
 #[doc(hidden)] // former names
 pub use self::{GlobalTemplate as Common, TemplateContext as Surroundings};

@@ -38,6 +38,20 @@ impl<T> Visitor<'_> for TextVisitor<T> {
     }
 }
 
+/// Implements `Deserialize` for a type that is parsed from a string. The parser's error is shown.
+macro_rules! parsed_from_text {
+    ($name:ty, $parse:expr) => {
+        impl<'de> serde::Deserialize<'de> for $name {
+            fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                let parse: fn(&str) -> Result<Self, String> = $parse;
+                let text: String = serde::Deserialize::deserialize(deserializer)?;
+                parse(&text).map_err(serde::de::Error::custom)
+            }
+        }
+    };
+}
+pub(crate) use parsed_from_text;
+
 struct LineWriter;
 
 impl<'de> Visitor<'de> for LineWriter {

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Deserializer};
+use serde::Deserialize;
 
 use super::{Command, ManifestSchema, Processes};
 use crate::shipped::protocols::{self, Access, ClientProtocol, Isolation};
 use crate::template::GlobalTemplate;
+use crate::toml_fields::parsed_from_text;
 
 /// The client of a system.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
@@ -53,13 +54,7 @@ struct ClientFields {
 
 struct ProtocolName(&'static ClientProtocol);
 
-impl<'de> Deserialize<'de> for ProtocolName {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let name = String::deserialize(deserializer)?;
-        let known = protocols::protocol(&name).map(ProtocolName);
-        known.map_err(serde::de::Error::custom)
-    }
-}
+parsed_from_text!(ProtocolName, |name| protocols::protocol(name).map(Self));
 
 impl TryFrom<ClientFields> for ClientTable {
     type Error = String;
@@ -127,13 +122,11 @@ impl ManifestSchema {
     pub(crate) fn check_operations(&mut self) -> Result<(), (&'static str, String)> {
         let speaks = self.client.speaks.as_ref();
         let Some(protocol) = speaks.and_then(|it| protocols::protocol(&it.speaks).ok()) else {
-            return match self.operations.is_empty() {
-                true => Err((
-                    "operations",
-                    "missing field `operations`, which the driver performs".to_owned(),
-                )),
-                false => Ok(()),
-            };
+            if self.operations.is_empty() {
+                let what = "missing field `operations`, which the driver performs";
+                return Err(("operations", what.to_owned()));
+            }
+            return Ok(());
         };
         let known = protocol.operations;
         if self.operations.is_empty() {
@@ -143,10 +136,8 @@ impl ManifestSchema {
         let unknown = given.find(|f| !known.contains(&f.as_str()));
         unknown.map_or(Ok(()), |f| {
             let (name, known) = (protocol.name, known.join(", "));
-            Err((
-                "operations",
-                format!("the client for {name} does not support {f:?}; it supports {known}"),
-            ))
+            let what = format!("the client for {name} does not support {f:?}; it supports {known}");
+            Err(("operations", what))
         })
     }
 }
