@@ -29,6 +29,7 @@ use tribunal_search::bounds::{Bounds, Limit, Profile, Setting};
 use crate::object::Object;
 use crate::protocol::{Disk, Setup};
 
+use self::node::{Action, LibraryRecord};
 use self::packet::Packet;
 
 pub use self::hosted::{HEARTBEATS, HostedNode};
@@ -173,23 +174,20 @@ pub struct Command<C> {
 pub struct Output<L: Library>(Vec<OutputEvent<L>>);
 
 enum OutputEvent<L: Library> {
-    Save(<L::Disk as Disk>::Saved),
-    Send(NodeId, L::Message),
+    Act(Action<L>),
     Decided(u64, Command<Call<L>>),
     Restored(u64, Vec<Command<Call<L>>>),
-    Refuse(RequestId, String),
-    Redirect(RequestId, NodeId),
 }
 
 impl<L: Library> Output<L> {
     /// Saves a record, which then survives a crash.
     pub fn save(&mut self, saved: <L::Disk as Disk>::Saved) {
-        self.0.push(OutputEvent::Save(saved));
+        self.act(Action::Save(LibraryRecord::Disk(saved)));
     }
 
     /// Sends a message.
     pub fn send(&mut self, to: NodeId, message: L::Message) {
-        self.0.push(OutputEvent::Send(to, message));
+        self.act(Action::Send(to, Packet::encode(&message)));
     }
 
     /// Reports a decided command. `index` is its place in the log, and the same on every node.
@@ -205,11 +203,15 @@ impl<L: Library> Output<L> {
 
     /// Tells a client to ask another node. The request had no effect here.
     pub fn redirect(&mut self, request: RequestId, to: NodeId) {
-        self.0.push(OutputEvent::Redirect(request, to));
+        self.act(Action::Redirect(request, to));
     }
 
     /// Tells a client that its request did not take effect, and never will.
     pub fn refuse(&mut self, request: RequestId, why: impl ToString) {
-        self.0.push(OutputEvent::Refuse(request, why.to_string()));
+        self.act(Action::Refuse(request, why.to_string()));
+    }
+
+    fn act(&mut self, action: Action<L>) {
+        self.0.push(OutputEvent::Act(action));
     }
 }

@@ -154,9 +154,11 @@ impl<L: Library> LiveNode<L> {
         let mut actions = Vec::new();
         for event in out.0 {
             match event {
-                OutputEvent::Save(saved) => actions.push(Action::Save(LibraryRecord::Disk(saved))),
-                OutputEvent::Send(to, sent) => {
-                    actions.push(Action::Send(to, Packet::encode(&sent)))
+                OutputEvent::Act(action) => {
+                    if let Action::Redirect(request, _) | Action::Refuse(request, _) = &action {
+                        self.waiting.remove(request);
+                    }
+                    actions.push(action);
                 }
                 OutputEvent::Decided(index, command) => {
                     let returned = L::Object::perform_at(&mut self.object, &command.call, setup);
@@ -174,14 +176,6 @@ impl<L: Library> LiveNode<L> {
                     // The snapshot does not tell which of these took effect, or what they returned.
                     let waiting = std::mem::take(&mut self.waiting);
                     actions.extend(waiting.into_iter().map(Action::Doubt));
-                }
-                OutputEvent::Redirect(request, to) => {
-                    self.waiting.remove(&request);
-                    actions.push(Action::Redirect(request, to));
-                }
-                OutputEvent::Refuse(request, why) => {
-                    self.waiting.remove(&request);
-                    actions.push(Action::Refuse(request, why));
                 }
             }
         }
