@@ -29,14 +29,12 @@ settings! {
 /// Returns bounds in which clients start at a later change of the object ([`Object::change`]), for
 /// searches with other kinds of operations.
 pub fn beginning_with<P: Protocol>(first: u8, bounds: Bounds) -> Bounds {
-    bounds.with_setting(AllSettings::<P>::ALL, FIRST_CHANGE.name, first)
+    bounds.with_setting(Model::<P>::ALL_SETTINGS, FIRST_CHANGE.name, first)
 }
 
-/// The settings of the protocol, then those that every protocol has.
-struct AllSettings<P>(PhantomData<P>);
-
-impl<P: Protocol> AllSettings<P> {
-    const ALL: &'static [Setting] = {
+impl<P: Protocol> Model<P> {
+    /// The settings of the protocol, then those that every protocol has.
+    const ALL_SETTINGS: &'static [Setting] = {
         let all: &'static [Setting; SETTINGS_MAX] = &const { padded(P::SETTINGS, FIRST_CHANGE) };
         all.split_at(P::SETTINGS.len() + 1).0
     };
@@ -234,12 +232,10 @@ impl<P: Protocol> ModelSystem for Model<P> {
     fn wide_bounds() -> Bounds {
         let most = |bounds: Bounds, profile: Profile| {
             let limits = Limit::ALL.into_iter();
-            let mut wider = limits.fold(bounds, |bounds, limit| {
-                let more = profile.bounds.get(limit).max(bounds.get(limit));
-                bounds.with(limit, more)
-            });
-            wider.nodes = bounds.nodes.max(profile.bounds.nodes);
-            wider
+            let nodes = bounds.nodes.max(profile.bounds.nodes);
+            limits.fold(bounds.with_nodes(nodes), |bounds, limit| {
+                bounds.with(limit, profile.bounds.get(limit).max(bounds.get(limit)))
+            })
         };
         let wide = P::profiles().into_iter().fold(Self::default_bounds(), most);
         wide.with(Limit::InFlight, 0)
@@ -250,7 +246,7 @@ impl<P: Protocol> ModelSystem for Model<P> {
     }
 
     fn settings() -> &'static [Setting] {
-        AllSettings::<P>::ALL
+        Self::ALL_SETTINGS
     }
 
     fn bugs() -> &'static [Bug] {
@@ -334,18 +330,12 @@ impl<P: Protocol> ModelSystem for Model<P> {
 
     fn properties(&self) -> Vec<system::Property<Self>> {
         let own = P::properties().into_iter();
-        let mut all: Vec<_> = own.map(Property::into_search).collect();
-        all.push(system::Property {
-            name: "Fail Means Never",
-            about: "an operation that was reported as failed never takes effect",
-            check: Check::FailMeansNever,
-        });
-        all.push(system::Property {
-            name: P::Object::PROMISE.0,
-            about: P::Object::PROMISE.1,
-            check: Check::Linearizable,
-        });
-        all
+        let about = "an operation that was reported as failed never takes effect";
+        let failures = Property::new("Fail Means Never", about, Check::FailMeansNever);
+        let (name, about) = P::Object::PROMISE;
+        let promise = Property::new(name, about, Check::Linearizable);
+        let all = own.chain([failures, promise]);
+        all.map(Property::into_search).collect()
     }
 
     fn weaknesses(&self) -> Vec<system::Property<Self>> {
