@@ -13,11 +13,10 @@ use tribunal_machine::{Channel, Clock, ClockUse, Machine, NodeId, Span};
 use crate::action::{ModelStep, NodeOutcome};
 use crate::bounds::{Bounds, Limit, Profile, START, Setting, WHOLE};
 use crate::cluster::AnyCluster;
-use crate::judge::{BUILT_IN, HistoryMode};
+use crate::judge::HistoryMode;
 use crate::labels::{AnyAnswer, AnyEnvelope, AnyHistory, AnyNode, TimerName};
 use crate::model::Settings;
 use crate::opaque::AnyValue;
-use crate::registry::AboutProperty;
 use crate::script::Transition;
 use crate::shared::Shared;
 use crate::system::{Judgement, ModelSystem, SeedParams, Synchrony, Violation};
@@ -133,14 +132,6 @@ impl SystemSpec {
         let all = (self.profiles)().into_iter().map(|profile| profile.bounds);
         let mut all = all.chain([(self.default_bounds)(), (self.wide_bounds)()]);
         all.any(|bounds| bounds.get(limit) > 0)
-    }
-
-    pub(crate) fn properties(&self) -> Vec<AboutProperty> {
-        let system = (self.build)(&(self.default_bounds)(), None);
-        let own = system.properties().into_iter();
-        let always = own.map(|it| (it.name, it.about)).chain(BUILT_IN);
-        let goals = system.goals().into_iter();
-        AboutProperty::list(always, goals.map(|it| (it.name, it.about)))
     }
 }
 

@@ -9,9 +9,10 @@ use tribunal_machine::bugs::Bug;
 use crate::bounds::{Bounds, Limit, Profile, Setting, WHOLE};
 use crate::check::{CheckError, CheckOptions, CheckResult, ClusterCheck, known_bug};
 use crate::dyn_system::SystemSpec;
+use crate::judge::BUILT_IN;
 use crate::report::{PropertyKind, Report};
 use crate::search::{OnProgress, SearchModel};
-use crate::simulate::{self, Fault, OnSimProgress, SimulateOptions};
+use crate::simulate::{self, Fault, OnSimProgress, SimSetup, SimulateOptions};
 use crate::system::ModelSystem;
 
 /// A system that can be checked.
@@ -239,7 +240,11 @@ impl System for SystemSpec {
     }
 
     fn properties(&self) -> Vec<AboutProperty> {
-        self.properties()
+        let system = (self.build)(&(self.default_bounds)(), None);
+        let own = system.properties().into_iter();
+        let always = own.map(|it| (it.name, it.about)).chain(BUILT_IN);
+        let goals = system.goals().into_iter();
+        AboutProperty::list(always, goals.map(|it| (it.name, it.about)))
     }
 
     fn prefixes(&self) -> Vec<(&'static str, &'static str)> {
@@ -288,7 +293,8 @@ impl System for SystemSpec {
         options: &SimulateOptions,
         progress: OnSimProgress<'_>,
     ) -> CheckResult<simulate::Report> {
-        simulate::simulate_any(self, faults, fixed, options, progress)
+        let setup = SimSetup::new(self, faults, fixed, options.bug.as_deref())?;
+        simulate::simulate_any(setup, options, progress)
     }
 
     fn trace(
@@ -298,7 +304,7 @@ impl System for SystemSpec {
         bug: Option<&str>,
         seed: u64,
     ) -> CheckResult<Vec<String>> {
-        simulate::trace_any(self, faults, fixed, bug, seed)
+        Ok(SimSetup::new(self, faults, fixed, bug)?.trace_seed(seed))
     }
 
     fn does_without(&self, nodes: u8, gone: &[NodeId], settings: &[(&str, u8)]) -> bool {

@@ -2,7 +2,6 @@
 //! the simulator breaks a promise.
 
 use crate::action::{Action, ReplayStep};
-use crate::bounds::Limit;
 use crate::dyn_system::SystemSpec;
 use crate::judge::HistoryMode;
 use crate::system::ModelSystem;
@@ -81,7 +80,6 @@ pub fn pairs_of_features<S: ModelSystem>() -> usize {
         let has = |feature: &SwarmFeature| match *feature {
             SwarmFeature::Fault(fault) => drawn.faults.contains(&fault),
             SwarmFeature::Has(limit) => drawn.bounds.get(limit) > 0,
-            SwarmFeature::Reads => drawn.bounds.get(Limit::Reads) > 0,
             SwarmFeature::Losses => drawn.lost > 0,
             SwarmFeature::Copies => drawn.copied > 0,
             SwarmFeature::EarlyTimers => drawn.early > 0,

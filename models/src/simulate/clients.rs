@@ -115,7 +115,7 @@ impl SimPhase {
 
     fn pick_node(&mut self) -> Option<NodeId> {
         let leader = match self.rng.chance(self.conditions.to_leader) {
-            true => self.leaders().first().copied(),
+            true => self.draw_leader(),
             false => None,
         };
         let nodes: Vec<NodeId> = self.world.state.nodes().collect();

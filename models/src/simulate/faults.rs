@@ -211,7 +211,7 @@ impl SimPhase {
     fn draw_targets(&mut self) -> Vec<NodeId> {
         let all: Vec<NodeId> = self.world.state.nodes().collect();
         if self.rng.chance(self.conditions.at_leader) {
-            return self.leaders().into_iter().take(1).collect();
+            return self.draw_leader().into_iter().collect();
         }
         let minority = all.len() - majority(all.len());
         let count = match self.rng.between(1, 10) {
@@ -223,12 +223,10 @@ impl SimPhase {
         self.rng.sample(all, count)
     }
 
-    pub(super) fn leaders(&mut self) -> Vec<NodeId> {
+    pub(super) fn draw_leader(&mut self) -> Option<NodeId> {
         let nodes = self.world.state.nodes();
         let leaders: Vec<NodeId> = nodes.filter(|node| self.world.leads(*node)).collect();
-        let first = self.rng.pick(&leaders).copied();
-        let rest = leaders.into_iter().filter(|node| Some(*node) != first);
-        first.into_iter().chain(rest).collect()
+        self.rng.pick(&leaders).copied()
     }
 
     fn partition(&mut self) {
@@ -237,8 +235,8 @@ impl SimPhase {
             return;
         }
         self.counts.count_fault(Fault::Partition);
-        let side = match self.leaders().first() {
-            Some(leader) if self.rng.chance(self.conditions.at_leader) => vec![*leader],
+        let side = match self.draw_leader() {
+            Some(leader) if self.rng.chance(self.conditions.at_leader) => vec![leader],
             _ => {
                 let size = self.rng.between(1, all.len() as u64 / 2) as usize;
                 self.rng.sample(all.clone(), size)

@@ -14,9 +14,8 @@ use super::world::ON_OFF_LIMITS;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SwarmFeature {
     Fault(Fault),
-    /// The limit does not apply.
+    /// The limit is above zero.
     Has(Limit),
-    Reads,
     Losses,
     Copies,
     /// Timers expire early.
@@ -27,7 +26,7 @@ pub(super) fn all_features(spec: &SystemSpec, faults: &[Fault]) -> Vec<SwarmFeat
     let strikes = faults.iter().copied().map(SwarmFeature::Fault);
     let limits = ON_OFF_LIMITS.into_iter().map(SwarmFeature::Has);
     let others = [
-        SwarmFeature::Reads,
+        SwarmFeature::Has(Limit::Reads),
         SwarmFeature::Losses,
         SwarmFeature::Copies,
         SwarmFeature::EarlyTimers,
@@ -36,7 +35,7 @@ pub(super) fn all_features(spec: &SystemSpec, faults: &[Fault]) -> Vec<SwarmFeat
         SwarmFeature::Has(limit) => Some(*limit),
         // Sessions neither lose nor repeat messages.
         SwarmFeature::Losses | SwarmFeature::Copies => Some(Limit::Duplicates),
-        SwarmFeature::Fault(_) | SwarmFeature::Reads | SwarmFeature::EarlyTimers => None,
+        SwarmFeature::Fault(_) | SwarmFeature::EarlyTimers => None,
     };
     let all = strikes.chain(limits).chain(others);
     all.filter(|feature| needs(feature).is_none_or(|limit| spec.lacks(limit).is_none()))
@@ -45,10 +44,8 @@ pub(super) fn all_features(spec: &SystemSpec, faults: &[Fault]) -> Vec<SwarmFeat
 
 pub(super) fn pair_for_seed(features: &[SwarmFeature], seed: u64) -> Vec<SwarmFeature> {
     let count = features.len();
-    let pairs = (0..count).flat_map(|one| (one + 1..count).map(move |other| [one, other]));
+    let mut pairs = (0..count).flat_map(|one| (one + 1..count).map(move |other| [one, other]));
     let turn = seed % (count * (count - 1) / 2).max(1) as u64;
-    let pair = pairs.into_iter().nth(turn as usize);
-    pair.map_or(Vec::new(), |pair| {
-        pair.map(|place| features[place]).to_vec()
-    })
+    let pair = pairs.nth(turn as usize).into_iter().flatten();
+    pair.map(|place| features[place]).collect()
 }

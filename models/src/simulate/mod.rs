@@ -39,8 +39,7 @@ use std::time::{Duration, Instant};
 pub use self::counts::Counts;
 pub use self::report::{FailingSeed, Report};
 pub use self::seed::PROGRESS;
-use self::seed::SimSetup;
-pub(crate) use self::seed::does_without;
+pub(crate) use self::seed::{SimSetup, does_without};
 use self::shorten::SeedFinding;
 pub use self::swarm::Fault;
 use crate::check::{CheckError, CheckResult};
@@ -123,17 +122,17 @@ pub fn simulate<S: ModelSystem>(
     options: &SimulateOptions,
     progress: OnSimProgress<'_>,
 ) -> CheckResult<Report> {
-    simulate_any(&SystemSpec::of::<S>(), None, &[], options, progress)
+    let spec = SystemSpec::of::<S>();
+    let setup = SimSetup::new(&spec, None, &[], options.bug.as_deref())?;
+    simulate_any(setup, options, progress)
 }
 
 pub(crate) fn simulate_any(
-    spec: &SystemSpec,
-    faults: Option<&[Fault]>,
-    fixed: &[(&'static str, u8)],
+    setup: SimSetup<'_>,
     options: &SimulateOptions,
     progress: OnSimProgress<'_>,
 ) -> CheckResult<Report> {
-    let setup = SimSetup::new(spec, faults, fixed, options.bug.as_deref())?;
+    let SimSetup { spec, faults, .. } = setup;
     swarm::check_settings(setup).map_err(CheckError::Bounds)?;
     let known = seed::system_faults(spec);
     let mut chosen = faults.unwrap_or_default().iter();
@@ -161,22 +160,7 @@ pub(crate) fn simulate_any(
 
 /// Every event of one seed, one per line.
 pub fn trace<S: ModelSystem>(bug: Option<&str>, seed: u64) -> CheckResult<Vec<String>> {
-    trace_any(&SystemSpec::of::<S>(), None, &[], bug, seed)
-}
-
-pub(crate) fn trace_any(
-    spec: &SystemSpec,
-    faults: Option<&[Fault]>,
-    fixed: &[(&'static str, u8)],
-    bug: Option<&str>,
-    seed: u64,
-) -> CheckResult<Vec<String>> {
-    let setup = SimSetup {
-        trace: true,
-        ..SimSetup::new(spec, faults, fixed, bug)?
-    };
-    let outcome = seed::run(setup, seed, &|| false);
-    Ok(outcome.map(|outcome| outcome.lines).unwrap_or_default())
+    Ok(SimSetup::new(&SystemSpec::of::<S>(), None, &[], bug)?.trace_seed(seed))
 }
 
 /// A path of more steps is hard to read, and another seed often has a shorter one.

@@ -37,7 +37,7 @@ pub(super) struct SeedRun {
 }
 
 #[derive(Clone, Copy)]
-pub(super) struct SimSetup<'a> {
+pub(crate) struct SimSetup<'a> {
     pub(super) spec: &'a SystemSpec,
     pub(super) fixed: &'a [(&'static str, u8)],
     pub(super) bug: Option<&'static str>,
@@ -47,7 +47,7 @@ pub(super) struct SimSetup<'a> {
 }
 
 impl<'a> SimSetup<'a> {
-    pub(super) fn new(
+    pub(crate) fn new(
         spec: &'a SystemSpec,
         faults: Option<&'a [Fault]>,
         fixed: &'a [(&'static str, u8)],
@@ -61,11 +61,18 @@ impl<'a> SimSetup<'a> {
             trace: false,
         })
     }
+
+    pub(crate) fn trace_seed(mut self, seed: u64) -> Vec<String> {
+        self.trace = true;
+        run(self, seed, &|| false).map_or(Vec::new(), |outcome| outcome.lines)
+    }
 }
 
 pub(super) fn run(setup: SimSetup<'_>, seed: u64, stopped: &dyn Fn() -> bool) -> Option<SeedRun> {
     let mut rng = SimRng::new(seed, RngStream::Conditions);
-    let mut conditions = SwarmConfig::draw(setup, seed, &mut rng, &enabled_faults(setup));
+    let mut faults = system_faults(setup.spec);
+    faults.retain(|fault| setup.faults.is_none_or(|chosen| chosen.contains(fault)));
+    let mut conditions = SwarmConfig::draw(setup, seed, &mut rng, &faults);
     let world = SimCluster::new(setup.spec, &conditions.bounds, setup.bug);
     if world.is_lossless() {
         conditions.lost = 0;
@@ -116,12 +123,6 @@ pub(super) fn run(setup: SimSetup<'_>, seed: u64, stopped: &dyn Fn() -> bool) ->
         outcome.taken.extend(later.taken);
     }
     Some(outcome)
-}
-
-fn enabled_faults(setup: SimSetup<'_>) -> Vec<Fault> {
-    let mut all = system_faults(setup.spec);
-    all.retain(|fault| setup.faults.is_none_or(|chosen| chosen.contains(fault)));
-    all
 }
 
 /// The faults that the system has.

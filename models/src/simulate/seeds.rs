@@ -66,16 +66,11 @@ pub(super) fn run_all(
             })
             .collect();
         drop(sender);
-        let mut collector = SeedCollector::new();
-        let ended = collector.collect(&queue, &results, deadline, progress);
+        let totals = queue.collect(&results, deadline, progress);
         for worker in workers {
             worker.join().map_err(|_| "a thread panicked")??;
         }
-        // Results that arrived after the last poll.
-        for result in results.try_iter() {
-            collector.add_result(&queue, result);
-        }
-        Ok(collector.finish(&queue, ended))
+        Ok(totals)
     })
 }
 
@@ -107,87 +102,68 @@ impl SeedQueue {
             }
         }
     }
-}
 
-struct SeedCollector {
-    began: Instant,
-    waiting: BTreeMap<u64, SeedResult>,
-    totals: SeedTotals,
-}
-
-impl SeedCollector {
-    fn new() -> Self {
-        SeedCollector {
-            began: Instant::now(),
-            waiting: BTreeMap::new(),
-            totals: SeedTotals::default(),
-        }
-    }
-
+    /// Adds up the results in the order of their seeds, until all workers have ended.
     fn collect(
-        &mut self,
-        queue: &SeedQueue,
+        &self,
         results: &Receiver<SeedResult>,
         deadline: Option<Instant>,
         progress: OnSimProgress<'_>,
-    ) -> Option<Stop> {
+    ) -> SeedTotals {
+        let began = Instant::now();
+        let (mut totals, mut waiting) = (SeedTotals::default(), BTreeMap::new());
         let mut ended = None;
         let mut polled = Instant::now();
         loop {
             match results.recv_timeout(POLL_INTERVAL) {
-                Ok(each) => self.add_result(queue, each),
+                Ok(each) => _ = waiting.insert(each.seed, each),
                 Err(RecvTimeoutError::Timeout) => {}
-                Err(RecvTimeoutError::Disconnected) => return ended,
+                Err(RecvTimeoutError::Disconnected) => break,
+            }
+            while totals.failing.is_none()
+                && let Some(seed) = self.seeds.at(totals.seeds)
+                && let Some(next) = waiting.remove(&seed)
+            {
+                totals.add(next);
             }
             if polled.elapsed() < POLL_INTERVAL {
                 continue;
             }
             polled = Instant::now();
-            let asked = progress(self.progress()).is_break().then_some(Stop::Asked);
+            let flow = progress(totals.progress(began));
+            let asked = flow.is_break().then_some(Stop::Asked);
             let late = deadline.is_some_and(|deadline| polled >= deadline);
             ended = ended.or(asked).or(late.then_some(Stop::Time));
             if ended.is_some() {
-                queue.stop.store(true, Ordering::Relaxed);
+                self.stop.store(true, Ordering::Relaxed);
             }
         }
+        // A failing seed is reported even if an earlier one was not finished.
+        let lowest = self.failing.load(Ordering::Relaxed);
+        totals.failing = totals.failing.or((lowest < u64::MAX).then_some(lowest));
+        if totals.failing.is_none() && totals.seeds < self.seeds.count() {
+            totals.ended = ended;
+        }
+        totals
     }
+}
 
-    fn progress(&self) -> Progress {
-        let seconds = self.began.elapsed().as_secs_f64().max(1e-6);
+impl SeedTotals {
+    fn progress(&self, began: Instant) -> Progress {
+        let seconds = began.elapsed().as_secs_f64().max(1e-6);
         Progress {
-            seeds: self.totals.seeds,
-            steps: self.totals.counts.steps,
-            seeds_per_second: self.totals.seeds as f64 / seconds,
-            steps_per_second: self.totals.counts.steps as f64 / seconds,
+            seeds: self.seeds,
+            steps: self.counts.steps,
+            seeds_per_second: self.seeds as f64 / seconds,
+            steps_per_second: self.counts.steps as f64 / seconds,
             shortening: false,
         }
     }
 
-    fn add_result(&mut self, queue: &SeedQueue, each: SeedResult) {
-        self.waiting.insert(each.seed, each);
-        while self.totals.failing.is_none() {
-            let next = queue.seeds.at(self.totals.seeds);
-            let Some(each) = next.and_then(|seed| self.waiting.remove(&seed)) else {
-                return;
-            };
-            self.totals.seeds += 1;
-            self.totals.counts.add(&each.counts);
-            self.totals.digest = content_hash(self.totals.digest, &each.digest);
-            if each.failed {
-                self.totals.failing = Some(each.seed);
-            }
-        }
-    }
-
-    /// A failing seed is reported even if an earlier one was not finished.
-    fn finish(mut self, queue: &SeedQueue, ended: Option<Stop>) -> SeedTotals {
-        let lowest = queue.failing.load(Ordering::Relaxed);
-        if self.totals.failing.is_none() && lowest < u64::MAX {
-            self.totals.failing = Some(lowest);
-        }
-        if self.totals.failing.is_none() && self.totals.seeds < queue.seeds.count() {
-            self.totals.ended = ended;
-        }
-        self.totals
+    fn add(&mut self, next: SeedResult) {
+        self.seeds += 1;
+        self.counts.add(&next.counts);
+        self.digest = content_hash(self.digest, &next.digest);
+        self.failing = next.failed.then_some(next.seed);
     }
 }

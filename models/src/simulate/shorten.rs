@@ -5,6 +5,7 @@
 //! is not shortened. It runs again after the shorter safety phase, with its own random stream.
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::mem::discriminant;
 
 use crate::action::ReplayStep;
@@ -49,8 +50,17 @@ pub(super) fn shorten_outcome(
         core: &outcome.core,
         trace: false,
     };
-    let world = || SimCluster::new(setup.spec, &outcome.conditions.bounds, setup.bug);
-    let mut shrinker = PathShrinker::new(&world, liveness, property);
+    let fresh = || SimCluster::new(setup.spec, &outcome.conditions.bounds, setup.bug);
+    let world = fresh();
+    let mut shrinker = PathShrinker {
+        fresh: &fresh,
+        liveness,
+        property,
+        snapshots: vec![world.snapshot()],
+        world,
+        tried: Vec::new(),
+        cost: 0,
+    };
     // The better way depends on the path.
     let paths = [true, false].map(|groups_first| {
         shrinker.cost = 0;
@@ -124,9 +134,7 @@ fn without_groups<T: Clone>(
     group: impl Fn(&T) -> u64,
     attempt: &mut Attempt<'_, T>,
 ) -> Vec<T> {
-    let mut groups: Vec<u64> = list.iter().map(&group).collect();
-    groups.sort_unstable();
-    groups.dedup();
+    let groups: BTreeSet<u64> = list.iter().map(&group).collect();
     groups.into_iter().fold(list, |best, left_out| {
         let others = best.iter().filter(|each| group(each) != left_out);
         let rest: Vec<T> = others.cloned().collect();
@@ -171,24 +179,7 @@ struct PathShrinker<'a> {
     cost: u64,
 }
 
-impl<'a> PathShrinker<'a> {
-    fn new(
-        fresh: &'a dyn Fn() -> SimCluster,
-        liveness: LivenessPhase<'a>,
-        property: &'static str,
-    ) -> Self {
-        let world = fresh();
-        PathShrinker {
-            snapshots: vec![world.snapshot()],
-            world,
-            fresh,
-            liveness,
-            property,
-            tried: Vec::new(),
-            cost: 0,
-        }
-    }
-
+impl PathShrinker<'_> {
     fn try_candidate(&mut self, choices: &[SimChoice]) -> Option<Vec<SimChoice>> {
         self.replay(choices);
         let broken = self.world.broken.as_ref().map(|broken| broken.property);
@@ -254,16 +245,14 @@ impl<'a> PathShrinker<'a> {
 
 /// The whole liveness phase as one step, with the final state of each node.
 fn liveness_step(world: &SimCluster, walk: &StatePath, broken: &Violation) -> PathStep {
-    let nodes = world.state.nodes();
-    let now = |node| format!("{node}: {}", world.model.describe_node(&world.state, node));
-    let same = |node| {
-        let then = world.model.describe_node(&walk.end, node);
-        then == world.model.describe_node(&world.state, node)
+    let change = |node| {
+        let [then, now] = [&walk.end, &world.state].map(|it| world.model.describe_node(it, node));
+        (then != now).then(|| format!("{node}: {now}"))
     };
     PathStep {
         number: walk.steps.len() + 1,
         prefix: false,
         action: broken.why.clone(),
-        changes: nodes.filter(|node| !same(*node)).map(now).collect(),
+        changes: world.state.nodes().filter_map(change).collect(),
     }
 }

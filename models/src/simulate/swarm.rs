@@ -190,7 +190,7 @@ fn draw_bounds(setup: SimSetup<'_>, rng: &mut SimRng, pair: &[SwarmFeature]) -> 
     let bounds = drawn.or_else(|| fixed_bounds(setup).find(fits));
     let bounds = bounds.expect("some cluster has the settings that are fixed");
     let operations = rng.between(1, u64::from(draws.operations_max - RESERVED)) as u8 + RESERVED;
-    let reads_min = pair.contains(&SwarmFeature::Reads).into();
+    let reads_min = pair.contains(&SwarmFeature::Has(Limit::Reads)).into();
     let reads = rng.between(reads_min, draws.reads_max.into()) as u8;
     let bounds = bounds
         .with(Limit::Operations, operations)
