@@ -6,9 +6,10 @@
 //! The files have no names, so they disappear with the process, however it ends.
 
 use std::fs::File;
-use std::io::{self, BufReader, BufWriter, Read, Seek, Write};
+use std::io::{self, BufReader, BufWriter, Seek, Write};
 use std::path::PathBuf;
 
+use super::checkpoint::read_u64;
 use crate::limits::resident;
 
 /// The least number of fingerprints that one look-up reads.
@@ -113,14 +114,14 @@ impl SpillFiles {
     fn merge_pair(&self, one: &SortedRun, other: &SortedRun) -> io::Result<SortedRun> {
         let mut writer = RunWriter::new(&self.config, one.length + other.length)?;
         let (mut ones, mut others) = (one.reader()?, other.reader()?);
-        let (mut one, mut other) = (ones.next()?, others.next()?);
+        let (mut one, mut other) = (ones.next().transpose()?, others.next().transpose()?);
         while let Some(hash) = one.into_iter().chain(other).min() {
             writer.push(hash)?;
             if one == Some(hash) {
-                one = ones.next()?;
+                one = ones.next().transpose()?;
             }
             if other == Some(hash) {
-                other = others.next()?;
+                other = others.next().transpose()?;
             }
         }
         writer.finish()
@@ -132,10 +133,7 @@ impl SpillFiles {
 
     pub(super) fn for_each(&self, mut take: impl FnMut(u64) -> io::Result<()>) -> io::Result<()> {
         for run in &self.runs {
-            let mut hashes = run.reader()?;
-            while let Some(hash) = hashes.next()? {
-                take(hash)?;
-            }
+            run.reader()?.try_for_each(|hash| take(hash?))?;
         }
         Ok(())
     }
@@ -156,30 +154,11 @@ impl SortedRun {
             .any(|other| other == hash.to_le_bytes()))
     }
 
-    fn reader(&self) -> io::Result<RunReader<'_>> {
+    fn reader(&self) -> io::Result<impl Iterator<Item = io::Result<u64>>> {
         let mut file = &self.file;
         file.rewind()?;
-        Ok(RunReader {
-            from: BufReader::with_capacity(1 << 16, file),
-            left: self.length,
-        })
-    }
-}
-
-struct RunReader<'a> {
-    from: BufReader<&'a File>,
-    left: u64,
-}
-
-impl RunReader<'_> {
-    fn next(&mut self) -> io::Result<Option<u64>> {
-        let Some(left) = self.left.checked_sub(1) else {
-            return Ok(None);
-        };
-        self.left = left;
-        let mut bytes = [0; 8];
-        self.from.read_exact(&mut bytes)?;
-        Ok(Some(u64::from_le_bytes(bytes)))
+        let mut from = BufReader::with_capacity(1 << 16, file);
+        Ok((0..self.length).map(move |_| read_u64(&mut from)))
     }
 }
 
