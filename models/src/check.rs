@@ -180,42 +180,36 @@ impl<'a> ClusterCheck<'a> {
         path: ReplayPath,
         progress: OnProgress<'_>,
     ) -> CheckResult<Vec<PathViolation>> {
-        let (_, broken) = self.verify_path(&path)?;
+        let broken = self.verify_path(&path)?.broken;
         let shortening = self.model.fresh_copy();
         let short = with_timeout(SHORTENING_TIME_MAX, &shortening.stats, || {
             shortening.shorten(path, broken.property)
         });
-        let (walk, broken) = self.verify_path(&short)?;
-        let mut violations = vec![PathViolation {
-            broken,
-            is_shortest: walk.steps.is_empty(),
-            walk,
-        }];
+        let known = self.verify_path(&short)?;
         if short.is_empty() {
-            return Ok(violations);
+            return Ok(vec![known]);
         }
         // Allow paths as long as the known one: if several properties can break in that many steps,
         // the report then always names the same one, whichever the first search found.
         let model = self.model.fresh_copy();
-        if let (_, Some(path)) = self.run.search_shortest(model, short.len(), progress)? {
-            let (walk, broken) = self.verify_path(&path)?;
-            let same = broken.property == violations[0].broken.property;
-            let nearest = PathViolation {
-                broken,
-                walk,
-                is_shortest: true,
-            };
-            if same {
-                violations[0] = nearest;
-            } else {
-                violations.insert(0, nearest);
-            }
-        }
-        Ok(violations)
+        let (_, Some(path)) = self.run.search_shortest(model, short.len(), progress)? else {
+            return Ok(vec![known]);
+        };
+        let mut nearest = self.verify_path(&path)?;
+        nearest.is_shortest = true;
+        Ok(match nearest.broken.property == known.broken.property {
+            true => vec![nearest],
+            false => vec![nearest, known],
+        })
     }
 
-    fn verify_path(&self, path: &ReplayPath) -> CheckResult<(StatePath, Violation)> {
-        self.model.verify_path(path).ok_or_else(replay_error)
+    fn verify_path(&self, path: &ReplayPath) -> CheckResult<PathViolation> {
+        let (walk, broken) = self.model.verify_path(path).ok_or_else(replay_error)?;
+        Ok(PathViolation {
+            broken,
+            is_shortest: walk.steps.is_empty(),
+            walk,
+        })
     }
 
     /// Replays the walk of a seeded bug on the correct version, as far as that can follow.

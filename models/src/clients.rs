@@ -194,8 +194,7 @@ impl<R: Clone, O: Specification> History<R, O> {
                 operation.owing = 0;
             }
             Outcome::Unknown(_) => {
-                *pending = pending.saturating_sub(1);
-                *doubtful = true;
+                self.lose_answer(index, node);
                 return false;
             }
             Outcome::Never(_) | Outcome::Redirect(_) => {

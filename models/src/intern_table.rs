@@ -4,7 +4,6 @@
 //! total. So each thread has its own front cache, backed by shared shards with a lock each.
 
 use std::cell::RefCell;
-use std::collections::hash_map::Entry as Slot;
 use std::hash::{BuildHasher, Hash};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -112,10 +111,7 @@ impl<K: Hash + Eq + Clone + Send, V: Clone + Send> MemoTable<K, V> {
             return known.clone();
         }
         let value = compute();
-        match lock(shard).entry(key.clone()) {
-            Slot::Occupied(known) => known.get().clone(),
-            Slot::Vacant(slot) => slot.insert(value).clone(),
-        }
+        lock(shard).entry(key.clone()).or_insert(value).clone()
     }
 }
 

@@ -318,21 +318,16 @@ impl<'a, M: Machine> NodeStepper<'a, M> {
     }
 
     fn handle_outputs(&mut self, outputs: Vec<Output<M>>) {
-        let at_once = match self.host.granularity {
-            Granularity::Atomic => true,
-            Granularity::Staged => self.may_complete_at_once(&outputs),
-        };
+        let is_atomic = self.host.granularity == Granularity::Atomic;
+        let at_once = !is_atomic && self.may_complete_at_once(&outputs);
         for output in outputs {
             self.handle_output(output);
         }
-        match self.host.granularity {
-            Granularity::Atomic => {
-                while !self.node.outstanding.is_empty() {
-                    self.complete(1);
-                }
-            }
-            Granularity::Staged if at_once => self.complete(1),
-            Granularity::Staged => {}
+        if at_once {
+            self.complete(1);
+        }
+        while is_atomic && !self.node.outstanding.is_empty() {
+            self.complete(1);
         }
     }
 

@@ -238,7 +238,7 @@ impl RecoveryCheck {
         // Nothing depends on it from here on.
         start.had_faults = true;
         start.touched = ALL_TOUCHED;
-        let hash = self.hash(&start);
+        let hash = content_hash(start.salt, &start);
         (start, hash)
     }
 
@@ -255,10 +255,6 @@ impl RecoveryCheck {
             state = self.model.successor(&state, &restart);
         }
         state
-    }
-
-    fn hash(&self, state: &AnyCluster) -> u64 {
-        content_hash(state.salt, state)
     }
 
     /// The actions for a recovery path, timers last, because paths are shorter without them.
@@ -325,7 +321,7 @@ impl<'a> RecoverySearch<'a> {
             if next.broken.is_some() {
                 continue;
             }
-            let hash = self.check.hash(&next);
+            let hash = content_hash(next.salt, &next);
             let to = match self.indices.get(&hash) {
                 Some(index) => *index,
                 None => self.visit(next, hash),

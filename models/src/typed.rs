@@ -20,8 +20,8 @@ pub(crate) struct TypedSystem<S: ModelSystem> {
     plan: Vec<ClientOp<S::Operation>>,
     administration: Vec<Administration<S::Machine>>,
     properties: Vec<Property<S>>,
-    /// The number of weaknesses, which are the last properties.
-    weaknesses: usize,
+    /// The number of properties before the weaknesses, which come last.
+    required_count: usize,
     goals: Vec<Goal<S>>,
     /// Whether a client ever received a result that could be wrong.
     has_result: AtomicBool,
@@ -32,15 +32,14 @@ pub(crate) struct TypedSystem<S: ModelSystem> {
 impl<S: ModelSystem> TypedSystem<S> {
     pub(crate) fn new(system: S, nodes: u8) -> Self {
         let mut properties = system.properties();
-        let weaknesses = system.weaknesses();
-        let known = weaknesses.len();
-        properties.extend(weaknesses);
+        let required_count = properties.len();
+        properties.extend(system.weaknesses());
         TypedSystem {
             configs: (1..=nodes).map(|id| system.config(NodeId(id))).collect(),
             plan: system.plan(),
             administration: system.administration(),
             properties,
-            weaknesses: known,
+            required_count,
             goals: system.goals(),
             has_result: AtomicBool::new(false),
             refused: AtomicBool::new(false),
@@ -53,14 +52,10 @@ impl<S: ModelSystem> TypedSystem<S> {
     }
 
     fn judged_properties(&self, only: OnlyProperty) -> impl Iterator<Item = &Property<S>> {
-        let (properties, weaknesses) = self.properties.split_at(self.required_count());
+        let (properties, weaknesses) = self.properties.split_at(self.required_count);
         let asked = weaknesses.iter();
         let asked = asked.filter(move |property| only == Some(property.name));
         properties.iter().chain(asked)
-    }
-
-    fn required_count(&self) -> usize {
-        self.properties.len() - self.weaknesses
     }
 
     fn call(&self, index: usize, only: OnlyProperty) -> Option<CallOf<S>> {

@@ -73,11 +73,6 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
         Err(Violation::new("OneValuePerBallot", why))
     }
 
-    fn has_promised(&self, node: NodeId, ballot: B) -> bool {
-        let promised = self.promised.get(&node);
-        promised.is_some_and(|promised| *promised >= ballot)
-    }
-
     fn promise(&mut self, node: NodeId, ballot: B) {
         let promised = self.promised.get_or_insert_with(node, || ballot);
         *promised = ballot.max(*promised);
@@ -127,11 +122,8 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
                 let mut above = self.of_slot(slot).filter(|(other, _)| *other > lower);
                 above.any(|(_, votable)| votable.voters.contains(node))
             };
-            let is_past = |node: &NodeId| {
-                let promised = self.promised.get(node);
-                promised.is_some_and(|promised| *promised > lower) || has_voted_above(node)
-            };
-            let may_vote = |node: &&NodeId| other.voters.contains(*node) || !is_past(node);
+            let is_past = |node| self.promised_by(node) > Some(lower) || has_voted_above(&node);
+            let may_vote = |node: &&NodeId| other.voters.contains(*node) || !is_past(**node);
             let voters = quorums.members().iter().filter(may_vote).copied();
             if quorums.is_quorum(Phase::Two, &voters.collect()) {
                 let why = format!(
@@ -155,13 +147,6 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
         let voted = self.ballots.iter();
         let voted = voted.filter(move |(_, votable)| votable.voters.contains(&node));
         voted.map(|(slot_and_ballot, _)| *slot_and_ballot)
-    }
-
-    fn voted_from(&self, slot: u64, ballot: B) -> Vec<B> {
-        let of_slot = self.of_slot(slot);
-        let voted =
-            of_slot.filter(|(other, votable)| *other >= ballot && !votable.voters.is_empty());
-        voted.map(|(ballot, _)| ballot).collect()
     }
 
     fn chosen<'a>(&'a self, slot: u64, quorums: &'a Quorums) -> impl Iterator<Item = (B, &'a V)> {
@@ -189,16 +174,12 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
 
     /// Whether a matching value was proposed in more than one ballot.
     pub fn is_any_repeated(&self, counts: impl Fn(&V) -> bool) -> bool {
-        let proposed = || {
-            self.ballots
-                .iter()
-                .map(|((slot, _), votable)| (slot, &votable.value))
-        };
-        let repeated = |(slot, value)| {
-            let same = proposed().filter(|other| *other == (slot, value));
-            counts(value) && same.count() > 1
-        };
-        proposed().any(repeated)
+        self.ballots
+            .iter()
+            .any(|((slot, _), Votable { value, .. })| {
+                let same = self.of_slot(*slot).filter(|(_, it)| it.value == *value);
+                counts(value) && same.count() > 1
+            })
     }
 
     /// Whether a matching value was ever proposed.
@@ -253,7 +234,7 @@ pub struct Ledger<'a, 'g, G: Voting> {
 impl<G: Voting> Ledger<'_, '_, G> {
     /// Records that an acceptor accepts nothing below a ballot.
     pub fn promise(&mut self, node: NodeId, ballot: G::Ballot) {
-        if !self.ghost.votes().has_promised(node, ballot) {
+        if self.ghost.votes().promised_by(node) < Some(ballot) {
             self.ghost.votes_mut().promise(node, ballot);
         }
     }
@@ -282,7 +263,8 @@ impl<G: Voting> Ledger<'_, '_, G> {
         self.broken.extend(voted.err());
         // A late vote can make votes in higher ballots unsafe.
         let votes = self.ghost.votes();
-        for ballot in votes.voted_from(slot, ballot) {
+        let later = votes.of_slot(slot).filter(|(other, _)| *other >= ballot);
+        for (ballot, _) in later.filter(|(_, votable)| !votable.voters.is_empty()) {
             let safe = votes.judge_safety(slot, ballot, self.quorums);
             self.broken.extend(safe.err());
         }

@@ -15,7 +15,7 @@ impl<S: ModelSystem> DynJudge for TypedSystem<S> {
             name: property.name,
             about: property.about,
             check: check_kind(&property.check),
-            is_optional: index >= self.required_count(),
+            is_optional: index >= self.required_count,
         });
         properties.collect()
     }

@@ -231,9 +231,7 @@ impl<'a, S: ModelSystem> GhostObserver<'a, S> {
     fn observe(&mut self, index: usize, event: NodeEvent<'_, S::Machine>) {
         let mut broken = Vec::new();
         self.system.observe(&mut self.draft, event, &mut broken);
-        for broken in broken {
-            take_first(&mut self.first, index, Some(broken), self.only);
-        }
+        take_first(&mut self.first, index, broken, self.only);
     }
 
     /// Shows a node unless some of its outputs are still waiting.
@@ -285,11 +283,11 @@ fn may_break(property: &'static str, only: OnlyProperty) -> bool {
 fn take_first(
     first: &mut FirstViolation,
     at: usize,
-    broken: Option<Violation>,
+    broken: impl IntoIterator<Item = Violation>,
     only: OnlyProperty,
 ) {
-    let judged = broken.filter(|broken| may_break(broken.property, only));
-    if let (Some(broken), None) = (judged, &first) {
-        *first = Some((at, broken));
+    if first.is_none() {
+        let judged = broken.into_iter().find(|it| may_break(it.property, only));
+        *first = judged.map(|broken| (at, broken));
     }
 }
