@@ -19,7 +19,7 @@
 //! - **Lost**: the polls of an operation, or two polls of an assigned client, skip an offset that
 //!   holds a message; or nobody polled an acknowledged message, although a later one was polled; or
 //!   a poll after the last `send` found nothing, although there is a message from its offset on, and
-//!   no later poll returned that message.
+//!   no later poll at the same node found one.
 //!
 //! Kafka does not promise the rest: an offset may have no message, polls may miss new messages
 //! while clients still send, and a rebalance may move a subscribed client. A client that neither
@@ -56,8 +56,7 @@ struct LogSlot<'a> {
     message: &'a Value,
     /// The first operation that shows it.
     by: &'a Operation,
-    /// The end of the last poll that returned it.
-    polled: Option<u64>,
+    was_polled: bool,
 }
 
 /// The offsets between two messages that a client received in a row.
@@ -409,6 +408,12 @@ impl<'a> LogChecker<'a> {
             }
             last = Some(offset);
         }
+        if op.invoked > self.sends_end && !list.is_empty() {
+            // Earlier polls met a copy that was only behind.
+            log.gaps.retain(|it| {
+                it.before != i64::MAX || it.by.node != op.node || Some(it.after) >= last
+            });
+        }
         match (from, last) {
             (None, Some(last)) => {
                 if client.mode != ConsumerMode::Subscribed {
@@ -446,10 +451,10 @@ impl<'a> KeyLog<'a> {
             LogSlot {
                 message,
                 by,
-                polled: None,
+                was_polled,
             }
         });
-        place.polled = place.polled.max(by.completed.filter(|_| was_polled));
+        place.was_polled |= was_polled;
         (place.message != message).then(|| {
             let why = format!("offset {offset} holds {} and {message}", place.message);
             ("inconsistent-offset", why, vec![place.by, by])
@@ -492,8 +497,6 @@ impl<'a> KeyLog<'a> {
         self.gaps.iter().find_map(|gap| {
             let (offset, place) = self.places.range(gap.after + 1..gap.before).next()?;
             let end = match gap.before {
-                // The poll met a copy that was behind.
-                i64::MAX if place.polled > Some(gap.by.invoked) => return None,
                 i64::MAX => format!("found nothing from offset {} on", gap.after + 1),
                 before => format!("went on to offset {before}"),
             };
@@ -505,14 +508,14 @@ impl<'a> KeyLog<'a> {
     /// The last message, if nobody polled it.
     fn unpolled_tail(&self) -> Option<&'a Value> {
         let (_, last) = self.places.last_key_value()?;
-        (last.polled.is_none()).then_some(last.message)
+        (!last.was_polled).then_some(last.message)
     }
 
     /// Finds a message that nobody polled, although a later one was polled.
     fn find_unpolled(&self) -> Option<LogViolation<'a>> {
         let (reached, by) = self.reached?;
         let mut before = self.places.range(..reached);
-        let (offset, place) = before.find(|(_, place)| place.polled.is_none())?;
+        let (offset, place) = before.find(|(_, place)| !place.was_polled)?;
         let why = format!(
             "{} was acknowledged at offset {offset} and never polled, but offset {reached} was",
             place.message

@@ -6,7 +6,6 @@ use std::ffi::OsString;
 use std::fs;
 
 use serde_json::json;
-use tribunal_checker::checkers::Checker;
 
 use crate::campaign::Campaign;
 use crate::campaign::meter::OpCounts;
@@ -30,7 +29,9 @@ const WORKLOADS: [(&str, &str); 10] = [
 ];
 
 /// Flags that only have another name here.
-const RENAMED: [(&str, &str); 3] = [
+const RENAMED: [(&str, &str); 5] = [
+    ("--consistency-models", "--level"),
+    ("--max-txn-length", "--txn-keys"),
     ("--nemesis", "--faults"),
     ("--key-count", "--keys"),
     ("--max-writes-per-key", "--ops-per-key"),
@@ -71,9 +72,22 @@ pub fn translate(all: &mut Vec<OsString>, index: usize) {
     let words: Vec<Vec<String>> = words.map(|word| split(&word)).collect();
     let flat = words.concat();
     let given = |flags: &[&str]| Some(&*flat.windows(2).rfind(|it| flags.contains(&&*it[0]))?[1]);
-    let nodes = given(&["--node-count", "--nodes", "-n"]).map_or(5, count_nodes);
-    let has_txns = given(&["--workload", "-w"]).is_some_and(|it| it.starts_with("txn-"));
-    let has_faults = given(&["--nemesis", "--faults", "-f", "--schedule", "--campaign"]).is_some();
+    let nodes = given(&["--node-count"])
+        .or(given(&["--nodes", "-n"]))
+        .map_or(5, count_nodes);
+    let workload = given(&["--workload", "-w"]).unwrap_or("lin-kv");
+    let about_faults = [
+        "--fault",
+        "--schedule",
+        "--campaign",
+        "--targets",
+        "--shapes",
+        "--cuts",
+    ];
+    let has_faults = given(&["--nemesis", "-f"]).is_some()
+        || flat
+            .iter()
+            .any(|word| about_faults.iter().any(|it| word.starts_with(it)));
     let is_maelstroms = given(&["--bin"]).is_some();
     // A command of Maelstrom's has Maelstrom's defaults.
     let mut new: Vec<String> = Vec::new();
@@ -130,8 +144,8 @@ pub fn translate(all: &mut Vec<OsString>, index: usize) {
             "--time-limit" => new.push(format!("--time={}s", value())),
             // Maelstrom waits this long before it begins a partition, and before it ends one.
             "--nemesis-interval" if has_faults || !is_maelstroms => {
-                let limit = given(&["--time-limit"])
-                    .and_then(|it| it.parse().ok())
+                let limit = given(&["--time-limit", "--time", "-t"])
+                    .and_then(|it| it.trim_end_matches('s').parse().ok())
                     .unwrap_or(20.0);
                 let text = value();
                 // At least one partition must fit.
@@ -145,20 +159,7 @@ pub fn translate(all: &mut Vec<OsString>, index: usize) {
                     format!("--fault-lasts={}s", times(1.0)),
                 ]);
             }
-            "--consistency-models" if has_txns => {
-                let models = value();
-                let mut models: Vec<&str> = models.split(',').map(str::trim).collect();
-                models.sort_by_key(|name| {
-                    Checker::LEVELS
-                        .iter()
-                        .position(|it| it.name() == *name)
-                        .unwrap_or(usize::MAX)
-                });
-                new.extend(models.pop().map(|strongest| format!("--level={strongest}")));
-                unused.extend(models.iter().map(|it| format!("{flag}={it}")));
-            }
-            "--max-txn-length" if has_txns => new.push(format!("--txn-keys={}", value())),
-            "--consistency-models" | "--max-txn-length" | "--nemesis-interval" => {
+            _ if flag == "--nemesis-interval" || is_unused(flag, workload) => {
                 unused.push(format!("{flag}={}", value()))
             }
             "--availability" | "--latency" | "--latency-dist" | "--topology" => {
@@ -173,6 +174,18 @@ pub fn translate(all: &mut Vec<OsString>, index: usize) {
     }
     new.extend((!unused.is_empty()).then(|| format!("--set=unused={}", unused.join(","))));
     all.extend(new.into_iter().map(OsString::from));
+}
+
+/// Whether a flag means nothing for a workload.
+fn is_unused(flag: &str, workload: &str) -> bool {
+    let has_txns = workload.starts_with("txn-");
+    match flag {
+        "--consistency-models" | "--max-txn-length" => !has_txns,
+        "--key-count" | "--max-writes-per-key" => {
+            !has_txns && !["lin-kv", "kafka"].contains(&workload)
+        }
+        _ => flag == "--topology" && workload != "broadcast",
+    }
 }
 
 /// The number of nodes, or of names such as `n1,n2`.
@@ -251,8 +264,8 @@ mod tests {
                 "--faults=partition --fault-interval=6.000s --fault-lasts=3.000s",
             ),
             (
-                "-w txn-rw-register --consistency-models serializable,read-committed",
-                "--workload=rw-register --set=workload=txn-rw-register --level=serializable --set=unused=--consistency-models=read-committed",
+                "-w txn-rw-register --consistency-models serializable",
+                "--workload=rw-register --set=workload=txn-rw-register --level=serializable",
             ),
             (
                 "--log-stderr --max-txn-length 2",

@@ -41,6 +41,10 @@ struct NodeBridge {
     peers: HashMap<String, SyncSender<String>>,
     /// The connection of the driver, which has the clients and the services.
     driver: Mutex<Option<TcpStream>>,
+    /// Requests that wait until the program is ready; `None` once it is.
+    early: Mutex<Option<Vec<String>>>,
+    /// Whether the messages of peers wait, too.
+    needs_topology: bool,
     /// Lines for the program.
     input: Sender<String>,
     /// Lines that take the latency of the network, each with its receiver.
@@ -120,6 +124,8 @@ pub fn run(arguments: &[String]) -> io::Result<bool> {
             .map(|(peer, address)| (peer.to_string(), spawn_link(address)))
             .collect(),
         driver: Mutex::default(),
+        needs_topology: workload == "broadcast",
+        early: Mutex::new(Some(Vec::new())),
         input,
         network,
         end,
@@ -146,12 +152,17 @@ pub fn run(arguments: &[String]) -> io::Result<bool> {
     }
     thread::spawn(move || write_input(lines, stdin, copy));
     expect_reply("init", &replies);
-    if workload == "broadcast" {
+    if node.needs_topology {
         let body =
             json!({ "type": "topology", "topology": topology_of(topology, &names), "msg_id": 2 });
         node.deliver(name, Message::new(HARNESS, name, body).line());
         expect_reply("topology", &replies);
     }
+    lock(&node.early)
+        .take()
+        .into_iter()
+        .flatten()
+        .for_each(|line| node.deliver(name, line));
     eprintln!("{READY}");
     accepting
         .join()
@@ -352,12 +363,16 @@ impl NodeBridge {
                 (src, _) if NAMES.contains(&src) => {
                     drop(self.network.send((self.name.clone(), line)))
                 }
-                // Clients do not know the names of nodes.
-                _ if message.dest.is_empty() => {
+                _ => {
+                    // Clients do not know the names of nodes.
+                    let is_request = message.dest.is_empty();
                     message.dest.clone_from(&self.name);
-                    self.deliver(&self.name, message.line());
+                    let line = if is_request { message.line() } else { line };
+                    match &mut *lock(&self.early) {
+                        Some(early) if is_request || self.needs_topology => early.push(line),
+                        _ => self.deliver(&self.name, line),
+                    }
                 }
-                _ => self.deliver(&self.name, line),
             }
         }
         Ok(())
