@@ -171,9 +171,10 @@ mod sweeps {
         ];
         let events = events.join("\n").replace("KEY", "\u{202e}abc");
         fs::write(file("h.jsonl"), events.replace("LONG", &long)).unwrap();
-        let (code, _, stderr) = json(&["verify", &file("h.jsonl"), "--html", &file("h.html")]);
+        let (history, page) = (file("h.jsonl"), file("h.html"));
+        let (code, _, stderr) = json(&["verify", &history, "--as-written", "--html", &page]);
         assert_eq!(code, 1, "{stderr}");
-        let (document, complaints) = opened(&at(Path::new(&file("h.html"))), 500);
+        let (document, complaints) = opened(&at(Path::new(&page)), 500);
         assert_eq!(complaints, [""; 0]);
         let headline = document.split("<h1").nth(1).unwrap();
         let headline = headline.split("</h1>").next().unwrap();
