@@ -29,7 +29,7 @@ const WORKLOADS: [(&str, &str); 10] = [
 ];
 
 /// Flags that only have another name here.
-const RENAMED: [(&str, &str); 5] = [
+const RENAMED_FLAGS: [(&str, &str); 5] = [
     ("--consistency-models", "--level"),
     ("--max-txn-length", "--txn-keys"),
     ("--nemesis", "--faults"),
@@ -38,7 +38,7 @@ const RENAMED: [(&str, &str); 5] = [
 ];
 
 /// Switches without an effect here, each with the reason.
-const SWITCHES: [(&str, &str); 3] = [
+const UNUSED_SWITCHES: [(&str, &str); 3] = [
     (
         "--log-stderr",
         "every node's standard error is in nodes/N/log",
@@ -88,11 +88,13 @@ pub fn translate(all: &mut Vec<OsString>, index: usize) {
         || flat
             .iter()
             .any(|word| about_faults.iter().any(|it| word.starts_with(it)));
-    let is_maelstroms = given(&["--bin"]).is_some();
+    let has_maelstrom_defaults = given(&["--bin"]).is_some();
     // A command of Maelstrom's has Maelstrom's defaults.
     let mut new: Vec<String> = Vec::new();
-    new.extend((is_maelstroms && !has_faults).then(|| "--faults=none".to_owned()));
-    new.extend((is_maelstroms && given(&["--rate"]).is_none()).then(|| "--rate=5".to_owned()));
+    new.extend((has_maelstrom_defaults && !has_faults).then(|| "--faults=none".to_owned()));
+    new.extend(
+        (has_maelstrom_defaults && given(&["--rate"]).is_none()).then(|| "--rate=5".to_owned()),
+    );
     let (mut words, mut unused) = (words.iter(), Vec::new());
     while let Some(word) = words.next() {
         let flag = &*word[0];
@@ -143,7 +145,7 @@ pub fn translate(all: &mut Vec<OsString>, index: usize) {
             }
             "--time-limit" => new.push(format!("--time={}s", value())),
             // Maelstrom waits this long before it begins a partition, and before it ends one.
-            "--nemesis-interval" if has_faults || !is_maelstroms => {
+            "--nemesis-interval" if has_faults || !has_maelstrom_defaults => {
                 let limit = given(&["--time-limit", "--time", "-t"])
                     .and_then(|it| it.trim_end_matches('s').parse().ok())
                     .unwrap_or(20.0);
@@ -165,8 +167,8 @@ pub fn translate(all: &mut Vec<OsString>, index: usize) {
             "--availability" | "--latency" | "--latency-dist" | "--topology" => {
                 new.push(set(&flag[2..], &value()))
             }
-            _ if SWITCHES.iter().any(|it| it.0 == flag) => unused.push(flag.to_owned()),
-            _ => match RENAMED.iter().find(|it| it.0 == flag) {
+            _ if UNUSED_SWITCHES.iter().any(|it| it.0 == flag) => unused.push(flag.to_owned()),
+            _ => match RENAMED_FLAGS.iter().find(|it| it.0 == flag) {
                 Some((_, ours)) => new.push(format!("{ours}={}", value())),
                 None => new.push(word.join("=")),
             },
@@ -202,7 +204,7 @@ fn setting(campaign: &Campaign, name: &str) -> Option<String> {
 /// What a reader of the report must know about the flags.
 pub fn notes(campaign: &Campaign) -> Vec<String> {
     let unused = setting(campaign, "unused").unwrap_or_default();
-    let why = |flag: &str| match SWITCHES.iter().find(|it| it.0 == flag) {
+    let why = |flag: &str| match UNUSED_SWITCHES.iter().find(|it| it.0 == flag) {
         Some((_, why)) => format!("{flag} is not needed: {why}"),
         None => format!("{} had no effect on this run", flag.replace('=', " ")),
     };

@@ -80,14 +80,14 @@ fn is_doubt(flags: &str) -> bool {
 }
 
 /// A file that is judged with the answers to its questions.
-struct Explorer<'a> {
+struct ReadingExplorer<'a> {
     file: &'a Path,
     /// What was read, for a pipe, which cannot be read again.
     case: Option<&'a InputFile>,
     page: Option<&'a PathBuf>,
 }
 
-impl Explorer<'_> {
+impl ReadingExplorer<'_> {
     fn judge(&self, args: &VerifyArgs, page: Option<&PathBuf>) -> anyhow::Result<FileReport> {
         let mut case = match self.case.filter(|_| !can_reread(self.file)) {
             None => load_file(self.file, args, args.checker()?)?,
@@ -179,7 +179,9 @@ impl Explorer<'_> {
     ) -> Option<(String, FileReport)> {
         let with_flags = |it: AnswerResult| Some((it.flags, it.report?));
         let reports = results.into_iter().filter_map(with_flags);
-        let (flags, report) = reports.rev().max_by_key(|(_, report)| progress(report))?;
+        let (flags, report) = reports
+            .rev()
+            .max_by_key(|(_, report)| report_reach(report))?;
         let draw = |page| self.judge(&args.with_flags(&flags)?, Some(page)).ok();
         let report = self.page.and_then(draw).unwrap_or(report);
         Some((flags, report))
@@ -191,12 +193,12 @@ fn all_readings(results: &[AnswerResult]) -> Vec<FlagVerdict> {
 }
 
 /// How far a proof gets: minus the number of events after the first that no order explains.
-fn explained(witness: Option<&serde_json::Value>, operations: usize) -> Option<i64> {
+fn proof_reach(witness: Option<&serde_json::Value>, operations: usize) -> Option<i64> {
     Some(witness?["prefix"]["last"].as_i64()? - 2 * operations as i64)
 }
 
-fn progress(report: &FileReport) -> Option<i64> {
-    explained(report.witness.as_ref(), report.operations)
+fn report_reach(report: &FileReport) -> Option<i64> {
+    proof_reach(report.witness.as_ref(), report.operations)
 }
 
 fn can_reread(file: &Path) -> bool {
@@ -241,7 +243,7 @@ pub fn try_answers(
         return Err(question.clone().into());
     }
     let (case, text, answers) = (None, &*question.text, &question.flags);
-    let explorer = Explorer { file, case, page };
+    let explorer = ReadingExplorer { file, case, page };
     let mut results = explorer.try_each(args, answers, &|_| false)?;
     let readings = all_readings(&results);
     let first = readings.first().and_then(|it| it.verdict);
@@ -293,10 +295,10 @@ pub fn compare(
         verdict => open_questions(case, checker, verdict == Conclusion::Valid, args),
     };
     let (file, case, page) = (&*case.file, Some(case), case.page.as_ref());
-    let explorer = Explorer { file, case, page };
+    let explorer = ReadingExplorer { file, case, page };
     let mut readings = vec![FlagVerdict::plain(Some(judged.verdict))];
     let (mut topics, mut best) = (Vec::new(), None);
-    let mut furthest = explained(judged.witness.as_ref().map(|it| &it.0), judged.operations);
+    let mut furthest = proof_reach(judged.witness.as_ref().map(|it| &it.0), judged.operations);
     // Each answer is combined with the usual answers to earlier questions, and with all to later ones.
     while let Some(question) = questions.pop() {
         let earlier = joined(questions.iter().filter_map(|it| it.answers.first()), " ");
@@ -316,11 +318,11 @@ pub fn compare(
         }
         // A proof is not better because it doubts some operations.
         results.retain(|it| !is_doubt(&it.flags));
-        results.retain(|it| it.report.as_ref().and_then(progress) > furthest);
+        results.retain(|it| it.report.as_ref().and_then(report_reach) > furthest);
         if topics.is_empty()
             && let Some((flags, mut report)) = explorer.best_report(&base, results)
         {
-            furthest = progress(&report);
+            furthest = report_reach(&report);
             let why = format!(
                 "it is invalid however it is read; this proof is for {flags}, which explains the most"
             );

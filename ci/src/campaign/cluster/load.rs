@@ -152,7 +152,7 @@ pub struct MissedReads {
 }
 
 /// How long a copy of a log may take to catch up at the end, as in Maelstrom.
-const COPY_TIMEOUT: Duration = Duration::from_secs(10);
+const LOG_CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Performs the final reads at every node, and returns the nodes that did not answer. A node that
 /// leaves one read unanswered for `limit` is skipped. A read is repeated for up to `settles` while
@@ -271,7 +271,7 @@ pub async fn await_answer(run: &RunState, deadline: Instant) -> Result<(), Strin
 pub async fn await_convergence(run: &RunState) -> Option<Digests> {
     let (awaited, until) = (
         run.workload().awaited_reads(),
-        Instant::now() + COPY_TIMEOUT,
+        Instant::now() + LOG_CATCH_UP_TIMEOUT,
     );
     await_values(run, &awaited, until, |it| {
         *it == Value::Null || *it == Value::List(Vec::new())

@@ -200,9 +200,12 @@ pub fn add_questions(pairs: &PairedRecords, meanings: &Meanings, history: &mut H
         has_keys: ops.iter().any(|it| it.begin.key.is_some()),
         has_misses: ops.iter().any(CompletedOp::is_miss),
     };
+    let profiles = fields.iter().map(|it| FieldProfile::new(it, &ops, &counts));
+    let profiles: Vec<FieldProfile> = profiles.collect();
     for is_valid in [true, false] {
-        let profiles = fields.iter().map(|it| FieldProfile::new(it, &ops, &counts));
-        let open = profiles.filter_map(|it| it.meanings(is_valid, &file));
+        let open = profiles
+            .iter()
+            .filter_map(|it| it.meanings(is_valid, &file));
         let mut open: Vec<OpenField> = open.collect();
         for field in &mut open {
             // A meaning that the user gave had no effect, so it would have none now.

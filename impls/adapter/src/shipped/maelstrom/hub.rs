@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::TcpStream;
 use std::sync::mpsc::{Sender, channel};
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -14,6 +14,7 @@ use serde_json::{Value as Json, json};
 
 use super::services::{KvServices, NAMES};
 use super::{DRIVER, Message, PORT};
+use crate::driver::lock;
 use crate::shipped::{connect, host_port};
 
 /// How long to wait before connecting again to a node that is down.
@@ -30,10 +31,6 @@ static LINKS: Mutex<BTreeMap<String, Sender<String>>> = Mutex::new(BTreeMap::new
 
 /// The clients that wait, each with the address of its node.
 static CLIENTS: Mutex<BTreeMap<String, (String, Inbox)>> = Mutex::new(BTreeMap::new());
-
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// A client gets its messages until this is dropped.
 pub(super) struct WaitingClient<'a>(&'a str);

@@ -18,9 +18,9 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value as Json, json};
 
-use super::hub::lock;
 use super::services::NAMES;
 use super::{DRIVER, Message, PORT};
+use crate::driver::lock;
 
 /// How long a program may take to answer `init`, as in Maelstrom.
 const INIT_TIMEOUT: Duration = Duration::from_secs(10);
