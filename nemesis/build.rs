@@ -1,6 +1,7 @@
-//! Compiles the library that moves clocks, for programs that use the C library of GNU.
+//! Compiles the libraries that nodes preload, for programs that use the C library of GNU. One moves
+//! clocks, and the other repeats interrupted calls on files.
 //!
-//! Without it everything else works. The program then says that it cannot move clocks, and why.
+//! Without them everything else works. The program then says that it cannot move clocks, and why.
 
 use std::env;
 use std::fs;
@@ -11,17 +12,26 @@ fn main() {
     println!("cargo::rerun-if-changed=build.rs");
     println!("cargo::rerun-if-changed=src/mechanisms/clock/preload.rs");
     println!("cargo::rerun-if-changed=src/mechanisms/clock/page.rs");
+    println!("cargo::rerun-if-changed=src/mechanisms/disk/retry/preload.rs");
+
+    let why = build("clock", "src/mechanisms/clock/preload.rs");
+    println!("cargo::rustc-env=TRIBUNAL_NO_CLOCK={why}");
+    build("retry", "src/mechanisms/disk/retry/preload.rs");
+}
+
+/// Writes `NAME.so`. If that cannot be compiled, the file is empty, and the reason is returned.
+fn build(name: &str, source: &str) -> String {
     let folder = env::var("OUT_DIR").expect("cargo says where");
-    let library = Path::new(&folder).join("clock.so");
-    let why = compile(&library).err().unwrap_or_default();
+    let library = Path::new(&folder).join(format!("{name}.so"));
+    let why = compile(name, source, &library).err().unwrap_or_default();
     if !why.is_empty() {
         fs::write(&library, "").expect("cargo's folder can be written");
     }
-    println!("cargo::rustc-env=TRIBUNAL_NO_CLOCK={why}");
+    why
 }
 
 /// Compiles it; why not, in a line.
-fn compile(library: &Path) -> Result<(), String> {
+fn compile(name: &str, source: &str, library: &Path) -> Result<(), String> {
     let said = |name: &str| env::var(name).unwrap_or_default();
     let target = ["OS", "ENV", "ARCH"].map(|name| said(&format!("CARGO_CFG_TARGET_{name}")));
     let [system, library_of, machine] = target.each_ref().map(String::as_str);
@@ -31,7 +41,8 @@ fn compile(library: &Path) -> Result<(), String> {
     let mut command = Command::new(said("RUSTC"));
     command
         .args([
-            "--crate-name=clock",
+            "--crate-name",
+            name,
             "--crate-type=cdylib",
             "--edition=2024",
         ])
@@ -40,7 +51,7 @@ fn compile(library: &Path) -> Result<(), String> {
         .args(["-O", "-C", "panic=abort", "-C", "strip=symbols"])
         // What it takes of `core` names what unwinds a panic, and it has none.
         .args(["-C", "link-arg=-Wl,--defsym=rust_eh_personality=0"])
-        .arg("src/mechanisms/clock/preload.rs");
+        .arg(source);
     let linker = said("RUSTC_LINKER");
     if !linker.is_empty() {
         command.args(["-C", &format!("linker={linker}")]);
@@ -53,7 +64,7 @@ fn compile(library: &Path) -> Result<(), String> {
     match done.status.success() {
         true => Ok(()),
         false => Err(format!(
-            "the build could not compile its clock library: {}",
+            "the build could not compile its {name} library: {}",
             first.unwrap_or("rustc gave no reason")
         )),
     }

@@ -26,6 +26,7 @@ use tokio::sync::watch;
 mod calls;
 pub mod crash;
 mod pages;
+pub(crate) mod retry;
 #[cfg_attr(not(target_os = "linux"), path = "unsupported.rs")]
 mod seccomp;
 mod synced;
@@ -66,6 +67,9 @@ pub enum DiskRule {
 pub(crate) enum CallReply {
     Continue,
     Fail(i32),
+    /// The call returns this value without reaching the kernel.
+    #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
+    Return(i64),
     /// None: the caller waits until it is killed.
     Hang,
     /// None yet: another thread will answer, because it can wait.

@@ -10,6 +10,7 @@
 //! and include sockets, so it stops them only if a fault needs it.
 
 mod recorded;
+mod syncs;
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -31,6 +32,7 @@ use nix::libc::{self, c_int, c_long, c_void, sock_filter};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::prctl;
 
+use self::syncs::SyncScope;
 use super::calls::{FileCall, OpenFile, WriteCall, read_memory};
 use super::{CallPhase, CallReply};
 use crate::vocabulary::DiskCall;
@@ -46,40 +48,59 @@ const BY_FLAG: &str = "it has files open that sync at every write";
 
 const SYNCS_AT_ONCE: c_int = libc::RWF_DSYNC | libc::RWF_SYNC;
 
-/// A system call. If only some uses matter, the argument and the bits that identify them.
+/// A system call, and its uses that matter.
 #[derive(Clone, Copy)]
-struct WatchedCall(c_long, Option<(u32, c_int)>);
+struct WatchedCall(c_long, Uses);
+
+#[derive(Clone, Copy)]
+enum Uses {
+    All,
+    /// The argument at this place has one of these bits. Later entries for the call do not apply.
+    WithBits(u32, c_int),
+    /// The argument at this place has this value.
+    WithValue(u32, u32),
+}
 
 const OPENS: c_int = libc::O_DSYNC | libc::O_TRUNC;
 
 /// Calls that sync, and those that cut off a file.
 const SYNCS: &[WatchedCall] = &[
-    WatchedCall(libc::SYS_fsync, None),
-    WatchedCall(libc::SYS_fdatasync, None),
-    WatchedCall(libc::SYS_sync, None),
-    WatchedCall(libc::SYS_syncfs, None),
-    WatchedCall(libc::SYS_msync, Some((2, libc::MS_SYNC))),
-    WatchedCall(libc::SYS_openat, Some((2, OPENS))),
+    WatchedCall(libc::SYS_fsync, Uses::All),
+    WatchedCall(libc::SYS_fdatasync, Uses::All),
+    WatchedCall(libc::SYS_sync, Uses::All),
+    WatchedCall(libc::SYS_syncfs, Uses::All),
+    WatchedCall(libc::SYS_msync, Uses::WithBits(2, libc::MS_SYNC)),
+    WatchedCall(libc::SYS_openat, Uses::WithBits(2, OPENS)),
     #[cfg(target_arch = "x86_64")]
-    WatchedCall(libc::SYS_open, Some((1, OPENS))),
-    WatchedCall(libc::SYS_ftruncate, None),
-    WatchedCall(libc::SYS_truncate, None),
-    WatchedCall(libc::SYS_openat2, None),
-    WatchedCall(libc::SYS_io_submit, None),
-    WatchedCall(libc::SYS_pwritev2, Some((5, SYNCS_AT_ONCE))),
-    WatchedCall(libc::SYS_io_uring_setup, None),
+    WatchedCall(libc::SYS_open, Uses::WithBits(1, OPENS)),
+    WatchedCall(libc::SYS_ftruncate, Uses::All),
+    WatchedCall(libc::SYS_truncate, Uses::All),
+    WatchedCall(libc::SYS_openat2, Uses::All),
+    WatchedCall(libc::SYS_io_submit, Uses::All),
+    WatchedCall(libc::SYS_pwritev2, Uses::WithBits(5, SYNCS_AT_ONCE)),
+    WatchedCall(libc::SYS_io_uring_setup, Uses::All),
 ];
 
 const WRITES: &[WatchedCall] = &[
-    WatchedCall(libc::SYS_sendfile, None),
-    WatchedCall(libc::SYS_copy_file_range, None),
-    WatchedCall(libc::SYS_splice, None),
-    WatchedCall(libc::SYS_write, None),
-    WatchedCall(libc::SYS_pwrite64, None),
-    WatchedCall(libc::SYS_writev, None),
-    WatchedCall(libc::SYS_pwritev, None),
-    WatchedCall(libc::SYS_pwritev2, None),
-    WatchedCall(libc::SYS_fallocate, None),
+    WatchedCall(libc::SYS_sendfile, Uses::All),
+    WatchedCall(libc::SYS_copy_file_range, Uses::All),
+    WatchedCall(libc::SYS_splice, Uses::All),
+    WatchedCall(libc::SYS_write, Uses::All),
+    WatchedCall(libc::SYS_pwrite64, Uses::All),
+    WatchedCall(libc::SYS_writev, Uses::All),
+    WatchedCall(libc::SYS_pwritev, Uses::All),
+    WatchedCall(libc::SYS_pwritev2, Uses::All),
+    WatchedCall(libc::SYS_fallocate, Uses::All),
+];
+
+/// The `at` forms of the calls on names, with the arguments that are a folder and a path in it.
+const ON_NAMES: [(c_long, &str, &[usize]); 6] = [
+    (libc::SYS_renameat, "rename", &[0, 2]),
+    (libc::SYS_renameat2, "rename", &[0, 2]),
+    (libc::SYS_linkat, "link", &[0, 2]),
+    (libc::SYS_symlinkat, "symlink", &[1]),
+    (libc::SYS_unlinkat, "delete", &[0]),
+    (libc::SYS_mkdirat, "mkdir", &[0]),
 ];
 
 type Arguments = [u64; 6];
@@ -244,15 +265,22 @@ fn build_filter(calls: Vec<WatchedCall>) -> Vec<sock_filter> {
     const ARCH: u32 = 4;
     const ARGUMENTS: u32 = 16;
     let mut steps = vec![load(ARCH), is(OWN_ARCH, 1, 0), end(pass), load(NUMBER)];
-    for WatchedCall(number, flag) in calls {
-        match flag {
-            None => steps.extend([is(number as u32, 0, 1), end(ask)]),
-            Some((argument, bits)) => steps.extend([
+    for WatchedCall(number, uses) in calls {
+        match uses {
+            Uses::All => steps.extend([is(number as u32, 0, 1), end(ask)]),
+            Uses::WithBits(argument, bits) => steps.extend([
                 is(number as u32, 0, 4),
                 load(ARGUMENTS + 8 * argument),
                 jump(libc::BPF_JSET, bits as u32, 0, 1),
                 end(ask),
                 end(pass),
+            ]),
+            Uses::WithValue(argument, value) => steps.extend([
+                is(number as u32, 0, 4),
+                load(ARGUMENTS + 8 * argument),
+                is(value, 0, 1),
+                end(ask),
+                load(NUMBER),
             ]),
         }
     }
@@ -312,14 +340,15 @@ impl NotifyFd {
     }
 
     fn respond(&self, notice: &libc::seccomp_notif, answer: CallReply) {
-        let (error, flags) = match answer {
-            CallReply::Continue => (0, libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32),
-            CallReply::Fail(error) => (-error, 0),
+        let (val, error, flags) = match answer {
+            CallReply::Continue => (0, 0, libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32),
+            CallReply::Fail(error) => (0, -error, 0),
+            CallReply::Return(value) => (value, 0, 0),
             CallReply::Hang | CallReply::Wait(_) => return,
         };
         let mut response = libc::seccomp_notif_resp {
             id: notice.id,
-            val: 0,
+            val,
             error,
             flags,
         };
@@ -374,7 +403,19 @@ impl SystemCall {
             (process, number @ 0..) => OpenFile { process, number }.proc_link(),
             (process, _) => PathBuf::from(format!("/proc/{process}/cwd")),
         };
-        folder.join(self.read_path(argument))
+        let path = folder.join(self.read_path(argument));
+
+        // For the harness, these links lead to its own process.
+        let process = PathBuf::from(format!("/proc/{}", self.process));
+        for own in ["/proc/self", "/proc/thread-self"] {
+            if let Ok(rest) = path.strip_prefix(own) {
+                return process.join(rest);
+            }
+        }
+        match path.strip_prefix("/dev/fd") {
+            Ok(rest) => process.join("fd").join(rest),
+            Err(_) => path,
+        }
     }
 
     fn read_path(self, argument: usize) -> PathBuf {
@@ -392,6 +433,13 @@ impl SystemCall {
 
     /// The meaning of the call for faults.
     fn decode(self) -> FileCall {
+        match self.sync_scope() {
+            Some(SyncScope::Nothing) => return FileCall::Other,
+            Some(SyncScope::File(open)) => return FileCall::Sync(Some(open)),
+            Some(_) => return FileCall::Sync(None),
+            None => {}
+        }
+
         let (open, arguments) = (self.target(), self.arguments);
         let write = |at, length, bytes| {
             FileCall::Write(WriteCall {
@@ -403,7 +451,6 @@ impl SystemCall {
         };
         let syncs_at_once = arguments[5] as i32 & SYNCS_AT_ONCE != 0;
         match self.number {
-            libc::SYS_fsync | libc::SYS_fdatasync => FileCall::Sync(Some(open)),
             libc::SYS_io_uring_setup => FileCall::Unseen(IO_URING),
             libc::SYS_io_submit => self.decode_aio().unwrap_or(FileCall::Sync(None)),
             libc::SYS_ftruncate => truncation(open.proc_link(), arguments[1]),
@@ -427,7 +474,7 @@ impl SystemCall {
                 0 => write(Some(arguments[2]), arguments[3], None),
                 _ => write(Some(0), 0, None),
             },
-            _ => FileCall::Sync(None),
+            _ => FileCall::Other,
         }
     }
 

@@ -19,6 +19,7 @@ use super::inspect::ProcessTree;
 use super::mark;
 use super::sandbox::{ENDS_WITH_PARENT, Sandbox};
 use super::{NodeCommand, NodeSetup};
+use crate::mechanisms::disk::retry;
 use crate::mechanisms::worker::Worker;
 
 pub(super) struct SpawnedNode {
@@ -88,6 +89,9 @@ fn spawn(
         .process_group(0);
     if let Some(clock) = &setup.clock {
         clock.give_to(&mut builder);
+    }
+    if setup.disk.is_some() {
+        retry::preload(&mut builder, &command.directory)?;
     }
     let announcer = guardian.and_then(Guardian::announcer);
     if announcer.is_none() && !ENDS_WITH_PARENT {

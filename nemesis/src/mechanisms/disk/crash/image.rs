@@ -1,18 +1,19 @@
 //! The data folders of all nodes in memory, and the smallest changes to them.
 
 use std::collections::BTreeMap;
-use std::ffi::OsString;
-use std::fs::{self, DirBuilder, File};
+use std::ffi::{CString, OsString};
+use std::fs::{self, File, Permissions};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash, Hasher};
 use std::io;
 use std::ops::Range;
-use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, symlink};
+use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use nix::errno::Errno;
 use nix::unistd::{Whence, lseek};
 
+use super::attributes::{self, Attributes};
 use crate::disk::pages::{EMPTY, PAGE};
 
 /// The position of a file or folder in [`DiskImage::inodes`].
@@ -33,6 +34,8 @@ pub enum Change {
     Resize(u64),
     /// The new meaning of names in folders. A rename has two.
     Names(Vec<(InodeId, OsString, Option<InodeId>)>),
+    /// The new value of an extended attribute, or its removal.
+    Attribute(CString, Option<Vec<u8>>),
     /// A sync of these bytes, which began after this many steps.
     Sync(Range<u64>, usize),
 }
@@ -46,6 +49,7 @@ pub struct Inode {
     pub pages: BTreeMap<u64, Page>,
     pub entries: BTreeMap<OsString, InodeId>,
     pub target: Option<PathBuf>,
+    pub attributes: Attributes,
 }
 
 /// The data folders of all nodes.
@@ -75,6 +79,12 @@ impl Inode {
         page
     }
 
+    /// The permissions come last, because they may forbid a change of attributes.
+    fn write_metadata(&self, file: &File) -> io::Result<()> {
+        attributes::write(file, &self.attributes)?;
+        file.set_permissions(Permissions::from_mode(self.mode & 0o7777))
+    }
+
     fn is_folder(&self) -> bool {
         self.mode & 0o170_000 == 0o040_000
     }
@@ -83,7 +93,7 @@ impl Inode {
     fn fingerprint(&self) -> u64 {
         let (mut hasher, last) = (DefaultHasher::new(), self.size / PAGE);
         let tail = &self.page(last)[..(self.size % PAGE) as usize];
-        (self.size, &self.target, tail).hash(&mut hasher);
+        (self.size, &self.target, &self.attributes, tail).hash(&mut hasher);
         for (number, page) in self.pages.range(..last) {
             (number, page.1).hash(&mut hasher);
         }
@@ -121,6 +131,9 @@ impl DiskImage {
     pub(super) fn import(&mut self, path: &Path) -> io::Result<InodeId> {
         let (about, mut inode) = (fs::symlink_metadata(path)?, Inode::default());
         (inode.mode, inode.target) = (about.mode(), fs::read_link(path).ok());
+        if about.is_file() || about.is_dir() {
+            inode.attributes = attributes::read(&File::open(path)?);
+        }
         if about.is_file() {
             let pages = read_pages(&File::open(path)?)?.into_iter();
             inode.pages = pages.map(|(at, bytes)| (at, Page::new(&bytes))).collect();
@@ -149,18 +162,17 @@ impl DiskImage {
             if let Some(target) = &inode.target {
                 symlink(target, &path)?;
             } else if inode.is_folder() {
-                let mut builder = DirBuilder::new();
-                builder.recursive(true).mode(inode.mode).create(&path)?;
+                fs::create_dir_all(&path)?;
+                inode.write_metadata(&File::open(&path)?)?;
             } else if *first != path {
                 fs::hard_link(first, &path)?;
             } else {
-                let mut options = File::options();
-                let file = options.write(true).create_new(true).mode(inode.mode);
-                let file = file.open(&path)?;
+                let file = File::create_new(&path)?;
                 for (number, page) in &inode.pages {
                     file.write_all_at(&page.0, number * PAGE)?;
                 }
                 file.set_len(inode.size)?;
+                inode.write_metadata(&file)?;
             }
         }
         Ok(())
@@ -205,6 +217,10 @@ impl DiskImage {
                     entries.extend(meaning.map(|id| (name.clone(), id)));
                 }
             }
+            Change::Attribute(name, Some(value)) => {
+                inode.attributes.insert(name.clone(), value.clone());
+            }
+            Change::Attribute(name, None) => drop(inode.attributes.remove(name)),
             Change::Sync(..) => {}
         }
     }

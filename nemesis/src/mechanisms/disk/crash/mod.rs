@@ -9,6 +9,7 @@
 // Only Linux records calls.
 #![cfg_attr(not(target_os = "linux"), allow(dead_code, unused_imports))]
 
+pub(crate) mod attributes;
 mod image;
 mod plan;
 mod recorder;

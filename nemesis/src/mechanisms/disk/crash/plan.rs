@@ -62,7 +62,7 @@ enum Chain<'a> {
     Metadata(usize),
     Name(InodeId, &'a OsStr),
     Size(Option<InodeId>),
-    Resize(Option<InodeId>),
+    Attributes(Option<InodeId>),
     Page(Option<InodeId>, u64),
 }
 
@@ -94,23 +94,56 @@ fn covers(sync: &Step, bytes: &Range<u64>, earlier: &Step, is_ordered: bool) -> 
     }
 }
 
+/// For each step that writes a page, the latest truncation that cut into that page or below it. The
+/// old data there is gone before the new data arrives. No page waits for a file to grow.
+fn truncations_before(recording: &Recording) -> HashMap<usize, usize> {
+    let mut sizes = Vec::from_iter(recording.first.inodes.iter().map(|inode| inode.size));
+    let mut cuts = HashMap::<InodeId, Vec<(usize, u64)>>::new();
+    let mut found = HashMap::new();
+    for (index, step) in recording.steps.iter().enumerate() {
+        let Some(id) = step.inode else { continue };
+        match &step.change {
+            Change::Grow(size) | Change::Resize(size) => {
+                if *size < sizes[id] {
+                    cuts.entry(id).or_default().push((index, *size));
+                }
+                sizes[id] = *size;
+            }
+            Change::Page(bytes, _) => {
+                let page_end = (bytes.start / PAGE + 1) * PAGE;
+                let mut earlier = cuts.get(&id).into_iter().flatten();
+                if let Some((cut, _)) = earlier.rfind(|(_, size)| *size < page_end) {
+                    found.insert(index, *cut);
+                }
+            }
+            _ => {}
+        }
+    }
+    found
+}
+
 impl Dependencies {
-    fn new(steps: &[Step], model: DiskModel) -> Dependencies {
+    fn new(recording: &Recording, model: DiskModel) -> Dependencies {
+        let steps = &recording.steps;
+        let truncations = truncations_before(recording);
         let (mut needs, mut safe_after) = (Vec::<Vec<_>>::new(), vec![usize::MAX; steps.len()]);
         let (mut last, mut unsynced) = (HashMap::new(), Vec::<usize>::new());
         let (is_ordered, is_prefix) = (model < DiskModel::Posix, model < DiskModel::Zeros);
         for (index, step) in steps.iter().enumerate() {
             let metadata = is_ordered.then_some(Chain::Metadata(step.node));
-            let (size, resize) = (Chain::Size(step.inode), Chain::Resize(step.inode));
+            let size = Chain::Size(step.inode);
             let page = |offset: u64| Chain::Page(step.inode, offset / PAGE);
             // The chains that the step continues, and others that it waits for.
             let (own, other): (Vec<_>, _) = match &step.change {
-                Change::Page(bytes, _) => (vec![Some(page(bytes.start))], vec![Some(resize)]),
+                Change::Page(bytes, _) => (vec![Some(page(bytes.start))], vec![]),
                 Change::Grow(end) => {
                     let data = is_prefix.then(|| page(end - 1));
                     (vec![Some(size)], vec![metadata, data])
                 }
-                Change::Resize(_) => (vec![Some(resize), Some(size), metadata], vec![]),
+                Change::Resize(_) => (vec![Some(size), metadata], vec![]),
+                Change::Attribute(..) => {
+                    (vec![Some(Chain::Attributes(step.inode)), metadata], vec![])
+                }
                 Change::Names(names) => {
                     let names = names.iter().map(|it| Some(Chain::Name(it.0, &it.1)));
                     (names.chain([metadata]).collect(), vec![])
@@ -129,7 +162,8 @@ impl Dependencies {
                 }
             };
             let chains = own.iter().chain(&other).flatten();
-            needs.push(chains.filter_map(|it| last.get(it).copied()).collect());
+            let earlier = chains.filter_map(|it| last.get(it));
+            needs.push(earlier.chain(truncations.get(&index)).copied().collect());
             last.extend(own.into_iter().flatten().map(|chain| (chain, index)));
             match model == DiskModel::Kill || matches!(step.change, Change::Sync(..)) {
                 true => safe_after[index] = index,
@@ -178,7 +212,7 @@ impl CrashPlan<'_> {
         let mut points: Vec<_> = points.map(|(call, _)| call).collect();
         let models = [Kill, Ext4, Zeros, Posix].into_iter();
         let models = models.filter(|it| *it <= weakest);
-        let apply = |model| Dependencies::new(&recording.steps, model);
+        let apply = |model| Dependencies::new(recording, model);
         let models: Vec<_> = models.map(apply).collect();
         // Most points look alike. The others come first, because the time may not suffice for all.
         let shape = |call: &usize| recording.calls[call.saturating_sub(1)].steps.len();

@@ -1,6 +1,7 @@
 //! Records the calls of all nodes in one order, and splits each into its smallest changes.
 
 use std::collections::BTreeMap;
+use std::ffi::CString;
 use std::fs::{self, File};
 use std::io;
 use std::mem::replace;
@@ -17,9 +18,16 @@ use crate::disk::pages::{EMPTY, PAGE, READS_MAX};
 use crate::disk::synced::{FileId, id_and_length};
 use crate::lock;
 
+const REFUSED: &str =
+    "Tribunal refused io_uring or Linux AIO with ENOSYS, because it cannot record their writes";
+
 /// Records the changes to the data folders of all nodes.
 #[derive(Debug)]
-pub struct CallRecorder(Mutex<Recording>);
+pub struct CallRecorder {
+    recording: Mutex<Recording>,
+    /// The device of the data folders.
+    device: Option<u64>,
+}
 
 /// The changes to the data folders of all nodes.
 #[derive(Debug, Default)]
@@ -32,7 +40,9 @@ pub struct Recording {
     pub start_calls: Option<usize>,
     /// Limits of the recording, for the user: each sentence with the first file that it concerns.
     pub notes: BTreeMap<&'static str, Option<PathBuf>>,
-    /// A file whose content arrived without recorded calls.
+    /// The call that met a file whose content had arrived without recorded calls.
+    pub unexplained_call: Option<String>,
+    /// That file.
     unexplained: Option<PathBuf>,
     /// The files that a call on names has met: an open file may have lost its name since.
     met: BTreeMap<FileId, InodeId>,
@@ -40,8 +50,21 @@ pub struct Recording {
     /// The folders before the first call, and later files as they were created.
     pub(super) first: DiskImage,
     latest: DiskImage,
-    /// Files that change without a call that shows the data, with their nodes and names.
-    watched: BTreeMap<InodeId, (usize, PathBuf, File)>,
+    watched: BTreeMap<InodeId, WatchedFile>,
+    /// The number of recordings that its recorder has ended before.
+    pub(crate) generation: u64,
+}
+
+/// A file that changes without a call that shows the data.
+#[derive(Debug)]
+struct WatchedFile {
+    node: usize,
+    name: String,
+    file: File,
+    /// A file without a name can get one only if it never had one (`O_TMPFILE`).
+    had_name: bool,
+    /// The threads that are copying into it with `O_DSYNC`, and since when.
+    synced_copies: BTreeMap<u32, Instant>,
 }
 
 /// A call of a node, or changes that were found in a mapped file.
@@ -72,13 +95,40 @@ impl CallRecorder {
     /// Begins to record. The present content of the folders counts as synced.
     pub fn new(folders: Vec<PathBuf>) -> io::Result<CallRecorder> {
         folders.iter().try_for_each(fs::create_dir_all)?;
+        let device = folders.first().map(fs::metadata).transpose()?;
+        let recorder = CallRecorder {
+            recording: Mutex::default(),
+            device: device.map(|about| about.dev()),
+        };
+        recorder.begin(folders)?;
+        Ok(recorder)
+    }
+
+    /// Begins another recording. The present content of the folders counts as synced.
+    pub fn begin(&self, folders: Vec<PathBuf>) -> io::Result<()> {
         let first = DiskImage::read(&folders)?;
-        Ok(CallRecorder(Mutex::new(Recording {
+        let mut recording = self.lock();
+        *recording = Recording {
             folders,
             latest: first.clone(),
             first,
+            generation: recording.generation + 1,
             ..Recording::default()
-        })))
+        };
+        Ok(())
+    }
+
+    /// A sentence for the user, if a call was refused since the recording began or ended.
+    pub fn refusal(&self) -> Option<&'static str> {
+        let recording = self.lock();
+        recording
+            .notes
+            .get_key_value(REFUSED)
+            .map(|(note, _)| *note)
+    }
+
+    pub(crate) fn is_on_data_device(&self, file: OpenFile) -> bool {
+        file.metadata().map(|about| about.dev()) == self.device
     }
 
     /// Notes that the cluster serves. Crashes are tried from here on.
@@ -121,11 +171,17 @@ impl CallRecorder {
             let mode = &mut recording.first.inodes[id].mode;
             *mode = fs::symlink_metadata(path).map_or(*mode, |about| about.mode() | *mode & 0o700);
         }
-        std::mem::take(&mut recording)
+        recording.watched.clear();
+
+        let idle = Recording {
+            generation: recording.generation + 1,
+            ..Recording::default()
+        };
+        replace(&mut recording, idle)
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, Recording> {
-        lock(&self.0)
+        lock(&self.recording)
     }
 }
 
@@ -140,9 +196,55 @@ impl Recording {
         (self.name_of(node, path)?.iter()).try_fold(self.latest.roots[node], enter)
     }
 
-    pub(crate) fn find_open(&self, node: usize, file: OpenFile) -> Option<InodeId> {
-        let by_identity = || self.met.get(&id_and_length(&file.metadata()?).0).copied();
-        self.find(node, &file.path()?).or_else(by_identity)
+    /// The recorded file behind a descriptor. Adds a file of the data folder that has no name yet.
+    pub(crate) fn find_open(&mut self, node: usize, file: OpenFile) -> Option<InodeId> {
+        let path = file.path()?;
+        if let Some(id) = self.find(node, &path) {
+            return Some(id);
+        }
+        let about = file.metadata()?;
+        let (identity, length) = id_and_length(&about);
+        if let Some(id) = self.met.get(&identity) {
+            return Some(*id);
+        }
+
+        // `O_TMPFILE` shows no file when it is opened, so the file's first use does.
+        self.name_of(node, &path)?;
+        if !about.is_file() || about.nlink() > 0 || length > 0 {
+            return None;
+        }
+        let id = self.create(about.mode());
+        self.met.insert(identity, id);
+        Some(id)
+    }
+
+    /// The recorded file behind a mapping, which shows only an inode and the file's first name.
+    pub(crate) fn find_mapped(&self, node: usize, path: &Path, inode: u64) -> Option<InodeId> {
+        self.name_of(node, path)?;
+        // The mapping keeps the inode in use, so no later file can have the same one.
+        let same_inode = self.met.iter().filter(|(identity, _)| identity.1 == inode);
+        let newest = same_inode.max_by_key(|(identity, _)| identity.2);
+        self.find(node, path).or(newest.map(|(_, id)| *id))
+    }
+
+    /// Notes if a call meets a file in the data folder that no recorded call has created.
+    pub(crate) fn check_is_known(&mut self, node: usize, path: &Path, call: &str) {
+        let is_unknown = self.name_of(node, path).is_some() && self.find(node, path).is_none();
+        if is_unknown && path.is_file() {
+            self.note_unexplained(path, call.to_owned());
+        }
+    }
+
+    /// Files of the start are exempt: they count as synced.
+    fn note_unexplained(&mut self, path: &Path, call: String) {
+        if self.start_calls.is_some() && self.unexplained.is_none() {
+            self.unexplained = Some(path.to_owned());
+            self.unexplained_call = Some(call);
+        }
+    }
+
+    pub(crate) fn note_refusal(&mut self) {
+        self.notes.insert(REFUSED, None);
     }
 
     /// Remembers a file that is about to lose or change its name.
@@ -166,13 +268,19 @@ impl Recording {
 
     /// Begins a call, to which the next changes belong. Returns the number of earlier steps.
     pub(crate) fn begin_call(&mut self, node: usize, text: String) -> usize {
-        let began = Instant::now();
-        self.compare_watched();
-        self.add_call(node, text, Some(began..Instant::now()));
+        let time = self.catch_up();
+        self.add_call(node, text, Some(time));
         self.steps.len()
     }
 
-    fn add_call(&mut self, node: usize, text: String, time: Option<Range<Instant>>) {
+    /// Records the changes of watched files, and returns the time for a call that begins now.
+    pub(crate) fn catch_up(&mut self) -> Range<Instant> {
+        let began = Instant::now();
+        self.compare_watched();
+        began..Instant::now()
+    }
+
+    pub(crate) fn add_call(&mut self, node: usize, text: String, time: Option<Range<Instant>>) {
         self.calls.push(RecordedCall {
             node,
             text,
@@ -198,13 +306,14 @@ impl Recording {
         // Otherwise the next comparison could come before the write, and take it back. A write
         // at the end is awaited instead, because it must not happen twice.
         let is_inside = offset + bytes.len() as u64 <= self.size(id);
-        if let Some((.., file)) = self.watched.get(&id).filter(|_| is_inside) {
-            let _ = file.write_all_at(bytes, offset);
+        if let Some(watched) = self.watched.get(&id).filter(|_| is_inside) {
+            let _ = watched.file.write_all_at(bytes, offset);
         }
         self.add_pages(id, offset, bytes);
     }
 
-    fn add_pages(&mut self, id: InodeId, mut offset: u64, mut bytes: &[u8]) {
+    /// Records a write that has happened.
+    pub(crate) fn add_pages(&mut self, id: InodeId, mut offset: u64, mut bytes: &[u8]) {
         while !bytes.is_empty() {
             let part = bytes.len().min((PAGE - offset % PAGE) as usize);
             let (inode, end) = (&self.latest.inodes[id], offset + part as u64);
@@ -220,10 +329,14 @@ impl Recording {
     }
 
     pub(crate) fn resize(&mut self, id: InodeId, size: u64) {
-        if let Some((.., file)) = self.watched.get(&id) {
-            let _ = file.set_len(size);
+        if let Some(watched) = self.watched.get(&id) {
+            let _ = watched.file.set_len(size);
         }
         self.add_step(Some(id), Change::Resize(size));
+    }
+
+    pub(crate) fn set_attribute(&mut self, id: InodeId, name: CString, value: Option<Vec<u8>>) {
+        self.add_step(Some(id), Change::Attribute(name, value));
     }
 
     /// The number of changes so far, which a sync that begins now will cover.
@@ -251,10 +364,12 @@ impl Recording {
     pub(crate) fn import(&mut self, path: &Path) -> Option<InodeId> {
         let id = self.latest.import(path);
         let new = &self.latest.inodes[self.first.inodes.len()..];
-        if self.start_calls.is_some() && new.iter().any(|inode| inode.size > 0) {
-            self.unexplained = Some(path.to_owned());
-        }
+        let has_data = new.iter().any(|inode| inode.size > 0);
         self.first.inodes.extend_from_slice(new);
+        if has_data {
+            let call = self.calls.last().map(|call| call.text.clone());
+            self.note_unexplained(path, call.unwrap_or_default());
+        }
         id.ok()
     }
 
@@ -270,33 +385,86 @@ impl Recording {
         }
     }
 
-    /// Compares this file with the recording before every call from now on.
-    pub(crate) fn watch(&mut self, node: usize, path: &Path) -> Option<()> {
-        let (id, name) = (self.find(node, path)?, self.name_of(node, path)?);
+    /// Compares a file with the recording before every call from now on. `path` leads to it now.
+    pub(crate) fn watch(
+        &mut self,
+        node: usize,
+        id: InodeId,
+        name: String,
+        path: &Path,
+    ) -> Option<()> {
         let file = File::options().read(true).write(true).open(path).ok()?;
-        self.watched.entry(id).or_insert((node, name.into(), file));
+        self.watched.entry(id).or_insert(WatchedFile {
+            node,
+            name,
+            file,
+            had_name: false,
+            synced_copies: BTreeMap::new(),
+        });
         Some(())
     }
 
+    /// Counts the changes of a watched file as synced, until this thread makes its next call.
+    pub(crate) fn begin_synced_copy(&mut self, id: InodeId, thread: u32) {
+        let time = self.catch_up();
+        if let Some(watched) = self.watched.get_mut(&id) {
+            watched.synced_copies.insert(thread, time.start);
+        }
+    }
+
+    /// A thread makes a call, so its earlier copies have returned.
+    pub(crate) fn end_copies_of(&mut self, thread: u32) {
+        let mut files = self.watched.values();
+        if !files.any(|watched| watched.synced_copies.contains_key(&thread)) {
+            return;
+        }
+
+        self.compare_watched();
+        for watched in self.watched.values_mut() {
+            watched.synced_copies.remove(&thread);
+        }
+    }
+
     fn compare_watched(&mut self) {
-        let mut watched = std::mem::take(&mut self.watched);
-        for (id, (node, name, file)) in &watched {
-            // Two equal reads show one moment, although other threads keep running.
-            let mut found = self.changed_pages(*id, file);
-            for _ in 0..READS_MAX {
-                if found.is_empty() || replace(&mut found, self.changed_pages(*id, file)) == found {
-                    break;
-                }
-            }
-            for (offset, bytes) in found {
-                let (size, name) = (bytes.len(), name.display());
-                let text = format!("change {size} bytes at {offset} of {name}, in memory");
-                self.add_call(*node, text, None);
-                self.add_pages(*id, offset, &bytes);
+        let mut all = std::mem::take(&mut self.watched);
+        all.retain(|id, watched| {
+            self.record_changes(*id, watched);
+
+            let has_name = watched.file.metadata().is_ok_and(|about| about.nlink() > 0);
+            watched.had_name |= has_name;
+            has_name || !watched.had_name
+        });
+        self.watched = all;
+    }
+
+    fn record_changes(&mut self, id: InodeId, watched: &WatchedFile) {
+        // Two equal reads show one moment, although other threads keep running.
+        let WatchedFile {
+            node, name, file, ..
+        } = watched;
+        let mut found = self.changed_pages(id, file);
+        for _ in 0..READS_MAX {
+            if found.is_empty() || replace(&mut found, self.changed_pages(id, file)) == found {
+                break;
             }
         }
-        watched.retain(|_, (.., file)| file.metadata().is_ok_and(|about| about.nlink() > 0));
-        self.watched = watched;
+
+        for (offset, bytes) in &found {
+            let text = format!(
+                "change {} bytes at {offset} of {name}, in memory",
+                bytes.len()
+            );
+            self.add_call(*node, text, None);
+            self.add_pages(id, *offset, bytes);
+        }
+
+        if let Some(copy_began) = watched.synced_copies.values().min()
+            && let (Some((first, _)), Some((last, _))) = (found.first(), found.last())
+        {
+            let time = *copy_began..Instant::now();
+            self.add_call(*node, format!("sync that copy to {name}"), Some(time));
+            self.sync(Some(id), *first..last + PAGE, self.steps.len());
+        }
     }
 
     /// The pages of a file that differ from the recording, by offset.

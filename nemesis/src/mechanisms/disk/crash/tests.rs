@@ -146,3 +146,21 @@ fn data_after_a_truncation_never_meets_the_data_before_it() {
     "#]]
     .assert_eq(&disks("resize old 0, write old 0 a"));
 }
+
+#[test]
+fn a_page_does_not_wait_for_its_file_to_grow() {
+    expect![[r#"
+        Kill: old=ax0
+        Ext4: old=ax
+        Ext4: old=xx
+        Ext4: old=xx0
+        Posix: old=?x0
+    "#]]
+    .assert_eq(&disks("resize old 3, write old 0 a"));
+}
+
+#[test]
+fn a_page_does_not_wait_for_a_truncation_behind_it() {
+    let disks = disks("resize old 1, write old 0 a");
+    assert!(disks.contains("Ext4: old=ax\n"), "{disks}");
+}

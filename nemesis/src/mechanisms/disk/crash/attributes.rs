@@ -1,0 +1,69 @@
+//! Reads and writes the extended attributes of real files.
+
+use std::collections::BTreeMap;
+use std::ffi::{CStr, CString};
+use std::fs::File;
+use std::io;
+#[cfg(target_os = "linux")]
+use std::os::fd::AsRawFd;
+
+/// The values of a file's attributes, by name.
+pub type Attributes = BTreeMap<CString, Vec<u8>>;
+
+/// The other namespaces hold access rights and labels, which the kernel sets by itself.
+pub fn is_kept(name: &CStr) -> bool {
+    name.to_bytes().starts_with(b"user.")
+}
+
+/// The attributes of a file. Empty if its file system has none.
+#[cfg(target_os = "linux")]
+pub fn read(file: &File) -> Attributes {
+    let descriptor = file.as_raw_fd();
+    // SAFETY: `read_sized` passes a buffer with its size.
+    let names = read_sized(|to, size| unsafe { libc::flistxattr(descriptor, to.cast(), size) });
+
+    let mut attributes = Attributes::new();
+    for name in names.unwrap_or_default().split(|byte| *byte == 0) {
+        let name = CString::new(name).unwrap_or_default();
+        // SAFETY: as above, and the name outlives the call.
+        let get = |to: *mut u8, size| unsafe {
+            libc::fgetxattr(descriptor, name.as_ptr(), to.cast(), size)
+        };
+        if is_kept(&name)
+            && let Some(value) = read_sized(get)
+        {
+            attributes.insert(name, value);
+        }
+    }
+    attributes
+}
+
+/// Calls a function that returns the size it needs if it gets no buffer.
+#[cfg(target_os = "linux")]
+fn read_sized(fill: impl Fn(*mut u8, usize) -> isize) -> Option<Vec<u8>> {
+    let mut bytes = vec![0; fill(std::ptr::null_mut(), 0).try_into().ok()?];
+    let filled = fill(bytes.as_mut_ptr(), bytes.len());
+    bytes.truncate(filled.try_into().ok()?);
+    Some(bytes)
+}
+
+#[cfg(target_os = "linux")]
+pub fn write(file: &File, attributes: &Attributes) -> io::Result<()> {
+    for (name, value) in attributes {
+        let (name, start) = (name.as_ptr(), value.as_ptr().cast());
+        // SAFETY: the name and the value outlive the call.
+        let result = unsafe { libc::fsetxattr(file.as_raw_fd(), name, start, value.len(), 0) };
+        nix::errno::Errno::result(result)?;
+    }
+    Ok(())
+}
+
+#[cfg(not(target_os = "linux"))]
+pub fn read(_: &File) -> Attributes {
+    Attributes::new()
+}
+
+#[cfg(not(target_os = "linux"))]
+pub fn write(_: &File, _: &Attributes) -> io::Result<()> {
+    Ok(())
+}

@@ -1,0 +1,114 @@
+//! Performs and records calls on names: renames, links, deletions and new folders.
+
+use std::ffi::CString;
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt;
+
+use super::*;
+
+impl NodeCall<'_> {
+    /// Performs a call on names, and records it if it succeeds.
+    pub(super) fn change_names(&mut self, verb: &str, folders: &[usize]) -> Option<CallReply> {
+        let paths = folders.iter().map(|at| self.call.resolved_path(*at));
+        let paths: Vec<_> = paths.collect::<Option<_>>()?;
+        let names = paths.iter();
+        let names = names.filter_map(|path| self.recording.name_of(self.node, path));
+        let names: Vec<_> = names.map(|name| name.display().to_string()).collect();
+        if names.is_empty() {
+            return None;
+        }
+        let text = format!("{verb} {}", names.join(" to "));
+
+        let mut before = Vec::new();
+        for path in &paths {
+            self.recording.check_is_known(self.node, path, &text);
+            before.push(self.recording.meet(self.node, path));
+        }
+        if self.call.follows_link_source() {
+            before[0] = self.find_link_source(&paths[0]);
+        }
+
+        let result = self.call.perform(folders, &paths)?;
+        if result.is_ok() {
+            self.begin(text);
+            self.record_meanings(verb, &paths, before);
+        }
+        Some(reply_with(result))
+    }
+
+    /// The file behind a symbolic link, or behind a descriptor in `/proc`.
+    fn find_link_source(&mut self, path: &Path) -> Option<InodeId> {
+        if !path.starts_with("/proc") {
+            return self.recording.meet(self.node, &path.canonicalize().ok()?);
+        }
+
+        let file = OpenFile {
+            process: path.iter().nth(2)?.to_str()?.parse().ok()?,
+            number: path.file_name()?.to_str()?.parse().ok()?,
+        };
+        self.recording.find_open(self.node, file)
+    }
+
+    /// Records what the paths name after a call, given what they named before it.
+    fn record_meanings(&mut self, verb: &str, paths: &[PathBuf], before: Vec<Option<InodeId>>) {
+        let (node, recording) = (self.node, &mut *self.recording);
+        // After an exchange, or a rename to another name of the same file, both names exist.
+        let mut meanings = Vec::new();
+        let changed = paths.iter().zip(before.into_iter().rev());
+        for (path, known) in changed.skip(usize::from(verb == "link")) {
+            let exists = recording.name_of(node, path).is_some() && path.symlink_metadata().is_ok();
+            let id = if exists {
+                known.or_else(|| recording.import(path))
+            } else {
+                None
+            };
+            meanings.push((path.as_path(), id));
+        }
+        recording.set_names(node, &meanings);
+    }
+}
+
+impl SystemCall {
+    fn follows_link_source(self) -> bool {
+        let flags = self.arguments[4] as i32;
+        self.number == SYS_linkat && flags & (AT_SYMLINK_FOLLOW | AT_EMPTY_PATH) != 0
+    }
+
+    /// Performs a call on names in the harness, with these paths in place of the node's.
+    fn perform(self, folders: &[usize], paths: &[PathBuf]) -> Option<nix::Result<c_long>> {
+        let texts: Vec<_> = paths.iter().map(|it| c_path(it)).collect::<Option<_>>()?;
+        let target = c_path(&self.read_path(0))?;
+        let umask = self.umask()?;
+
+        let mut a = self.arguments;
+        for (folder, text) in folders.iter().zip(&texts) {
+            (a[*folder], a[folder + 1]) = (CWD, text.as_ptr() as u64);
+        }
+        if self.number == SYS_symlinkat {
+            a[0] = target.as_ptr() as u64;
+        }
+        // An empty path has become the link to its descriptor in `/proc`.
+        if self.follows_link_source() && paths[0].starts_with("/proc") {
+            a[4] = AT_SYMLINK_FOLLOW as u64;
+        }
+
+        // SAFETY: the paths outlive the call, and its other arguments are numbers.
+        let result = unsafe { syscall(self.number, a[0], a[1], a[2], a[3], a[4]) };
+        if result == 0 && self.number == SYS_mkdirat {
+            // The kernel has applied the umask of the harness.
+            let _ = set_permissions(&paths[0], a[2] as u32 & !umask);
+            return Some(Ok(0));
+        }
+        Some(Errno::result(result))
+    }
+}
+
+/// Sets the permissions of a folder, and keeps its other bits, such as an inherited set-group-ID.
+fn set_permissions(folder: &Path, permissions: u32) -> io::Result<()> {
+    let others = fs::metadata(folder)?.mode() & 0o7000;
+    fs::set_permissions(folder, Permissions::from_mode(others | permissions & 0o777))
+}
+
+pub(super) fn c_path(path: &Path) -> Option<CString> {
+    CString::new(path.as_os_str().as_bytes()).ok()
+}

@@ -1,0 +1,158 @@
+//! Records a sync for each file that the kernel would have synced.
+
+use std::ops::Range;
+
+use super::*;
+use crate::disk::seccomp::syncs::{MappedRange, file_system_of};
+
+const ALL: Range<u64> = 0..u64::MAX;
+
+const OUTSIDE: &str = "a file outside the data folder was synced, and no crash takes it back";
+const NOTHING_SYNCED: &str = "Linux refuses or ignores a sync of the node, so it made nothing safe";
+
+/// The part of a file that a sync covers.
+struct SyncedRange {
+    /// `None` stands for all files.
+    inode: Option<InodeId>,
+    name: String,
+    bytes: Range<u64>,
+}
+
+/// A sync that has begun.
+pub(super) struct PendingSync {
+    ranges: Vec<SyncedRange>,
+    /// The number of changes before it.
+    began: usize,
+    /// Tells its recording from later ones.
+    generation: u64,
+    takes_time: bool,
+}
+
+impl PendingSync {
+    /// Lets the time of the sync pass, and records it.
+    pub fn finish(self, recorder: &CallRecorder, node: usize) {
+        if self.takes_time {
+            thread::sleep(SYNC_TIME);
+        }
+
+        let mut recording = recorder.lock();
+        if recording.generation != self.generation {
+            return;
+        }
+        for range in self.ranges {
+            recording.begin_call(node, format!("sync {}", range.name));
+            recording.sync(range.inode, range.bytes, self.began);
+        }
+    }
+}
+
+impl NodeCall<'_> {
+    /// `None` if there is nothing to record.
+    pub(super) fn begin_sync(&mut self, scope: SyncScope) -> Option<PendingSync> {
+        self.recording.folders.first()?;
+        let ranges = match scope {
+            SyncScope::File(file) => vec![self.synced_file(file)?],
+            SyncScope::Mapped(ranges) => {
+                let ranges = ranges.into_iter();
+                ranges.filter_map(|it| self.synced_mapping(it)).collect()
+            }
+            SyncScope::FileSystem(file) if self.is_on_data_file_system(file) => vec![all_files()],
+            SyncScope::Everything => vec![all_files()],
+            SyncScope::FileSystem(_) | SyncScope::Nothing => {
+                self.note_useless_sync();
+                return None;
+            }
+        };
+
+        Some(PendingSync {
+            ranges,
+            began: self.recording.begin_sync(),
+            generation: self.recording.generation,
+            takes_time: self.recording.start_calls.is_some(),
+        })
+    }
+
+    fn note_useless_sync(&mut self) {
+        // The first argument of `msync` is an address.
+        let mut file = None;
+        if self.call.number != SYS_msync {
+            file = self.call.file(0).path();
+        }
+        self.recording.notes.entry(NOTHING_SYNCED).or_insert(file);
+    }
+
+    fn is_on_data_file_system(&self, file: OpenFile) -> bool {
+        let Ok(folder) = File::open(&self.recording.folders[self.node]) else {
+            return true;
+        };
+        let folder = OpenFile {
+            process: nix::unistd::gettid().as_raw() as u32,
+            number: folder.as_raw_fd(),
+        };
+        match (file_system_of(file), file_system_of(folder)) {
+            (Some(synced), Some(data)) => synced == data,
+            // In doubt, the store is not accused.
+            _ => true,
+        }
+    }
+
+    fn synced_file(&mut self, file: OpenFile) -> Option<SyncedRange> {
+        let path = file.path()?;
+        let id = match self.find_open() {
+            Some(id) => id,
+            None => self.synced_elsewhere(&path, self.is_on_data_file_system(file))?,
+        };
+        Some(SyncedRange {
+            inode: Some(id),
+            name: self.name(&path),
+            bytes: ALL,
+        })
+    }
+
+    fn synced_mapping(&mut self, range: MappedRange) -> Option<SyncedRange> {
+        let (path, name) = (&range.path, self.name(&range.path));
+        let id = match self.recording.find_mapped(self.node, path, range.inode) {
+            Some(id) => id,
+            None => self.synced_elsewhere(path, self.is_on_data_device(path))?,
+        };
+        // `mprotect` may have made it writable since it was mapped.
+        if range.is_writable && self.recording.find(self.node, path) == Some(id) {
+            self.recording.watch(self.node, id, name.clone(), path);
+        }
+        Some(SyncedRange {
+            inode: Some(id),
+            name,
+            bytes: range.bytes,
+        })
+    }
+
+    fn is_on_data_device(&self, path: &Path) -> bool {
+        let device = |path: &Path| fs::metadata(path).map(|about| about.dev()).ok();
+        device(path) == device(&self.recording.folders[self.node])
+    }
+
+    /// A stand-in for a synced file that the recording does not have. On ext4, such a sync commits
+    /// the names in the data folder too, if both share a file system.
+    fn synced_elsewhere(&mut self, path: &Path, shares_file_system: bool) -> Option<InodeId> {
+        if self.recording.name_of(self.node, path).is_some() {
+            let call = format!("sync {}", self.name(path));
+            self.recording.check_is_known(self.node, path, &call);
+        } else if path.is_file() {
+            let note = self.recording.notes.entry(OUTSIDE);
+            note.or_insert(Some(path.to_owned()));
+        }
+
+        if !shares_file_system {
+            return None;
+        }
+        Some(self.recording.create(0))
+    }
+}
+
+fn all_files() -> SyncedRange {
+    SyncedRange {
+        inode: None,
+        name: "all files".to_owned(),
+        bytes: ALL,
+    }
+}

@@ -1,0 +1,204 @@
+//! Performs and records writes.
+
+use super::*;
+use crate::disk::pages::PAGE;
+
+/// After this time, a write that has not arrived has probably failed.
+const WRITE_MAX: Duration = Duration::from_secs(1);
+
+/// Linux refuses a write with more parts (`IOV_MAX`).
+const PARTS_MAX: u64 = 1024;
+
+/// A part of a write, copied from the node. It has the same place within a page as the original,
+/// so the kernel refuses it for `O_DIRECT` exactly if it would refuse the original.
+struct WritePart {
+    buffer: Vec<u8>,
+    start: usize,
+}
+
+/// A write in the terms of `pwritev2`.
+struct NodeWrite {
+    parts: Vec<WritePart>,
+    /// `None` for the position of the descriptor.
+    offset: Option<i64>,
+    flags: c_int,
+}
+
+impl WritePart {
+    fn read(process: u32, address: u64, length: u64) -> Option<WritePart> {
+        let bytes = read_memory(process, address, length)?;
+        let mut buffer: Vec<u8> = Vec::with_capacity(bytes.len() + PAGE as usize);
+        let start = (address.wrapping_sub(buffer.as_ptr() as u64) % PAGE) as usize;
+        buffer.resize(start, 0);
+        buffer.extend(bytes);
+        Some(WritePart { buffer, start })
+    }
+
+    fn bytes(&self) -> &[u8] {
+        &self.buffer[self.start..]
+    }
+}
+
+#[allow(non_upper_case_globals)]
+impl NodeWrite {
+    /// `None` if the kernel will refuse its arguments.
+    fn read(call: SystemCall) -> Option<NodeWrite> {
+        let [_, address, count, offset, _, flags] = call.arguments;
+        let mut parts = Vec::new();
+        if matches!(call.number, SYS_write | SYS_pwrite64) {
+            parts.push(WritePart::read(call.process, address, count)?);
+        } else if count <= PARTS_MAX {
+            for entry in (0..count).map(|index| address.wrapping_add(16 * index)) {
+                let (start, length) = (call.read_word(entry)?, call.read_word(entry + 8)?);
+                parts.push(WritePart::read(call.process, start, length)?);
+            }
+        } else {
+            return None;
+        }
+
+        let offset = match (call.number, offset as i64) {
+            (SYS_write | SYS_writev, _) | (SYS_pwritev2, -1) => None,
+            (_, ..0) => return None,
+            (_, offset) => Some(offset),
+        };
+        let flags = match call.number {
+            SYS_pwritev2 => flags as c_int,
+            _ => 0,
+        };
+        Some(NodeWrite {
+            parts,
+            offset,
+            flags,
+        })
+    }
+
+    fn appends(&self, open_flags: c_int) -> bool {
+        let by_default = open_flags & O_APPEND != 0 && self.flags & RWF_NOAPPEND == 0;
+        by_default || self.flags & RWF_APPEND != 0
+    }
+
+    fn perform(&self, file: &File) -> nix::Result<c_long> {
+        let parts = self.parts.iter().map(|part| io::IoSlice::new(part.bytes()));
+        let parts: Vec<_> = parts.collect();
+        let (descriptor, offset) = (c_long::from(file.as_raw_fd()), self.offset.unwrap_or(-1));
+        let (list, count, flags) = (parts.as_ptr(), parts.len(), c_long::from(self.flags));
+        // SAFETY: an `IoSlice` is an `iovec`, and the parts outlive the call.
+        Errno::result(unsafe {
+            syscall(SYS_pwritev2, descriptor, list, count, offset, 0_i64, flags)
+        })
+    }
+}
+
+impl NodeCall<'_> {
+    /// Performs a write, and records the part that the kernel accepted. Where the harness cannot
+    /// use the node's descriptor, the call continues, and is assumed to succeed.
+    pub(super) fn write(&mut self) -> Option<CallReply> {
+        let (file, id) = (self.call.file(0), self.find_open()?);
+        let write = NodeWrite::read(self.call)?;
+        let name = self.name(&file.path()?);
+        if self.recording.may_have_answered() {
+            thread::sleep(SYNC_TIME / 2);
+        }
+
+        let time = self.recording.catch_up();
+        let size_before = self.recording.size(id);
+        let (open_flags, position) = file.flags_and_position()?;
+        let offset = if write.appends(open_flags) {
+            size_before
+        } else {
+            write.offset.map_or(position, |offset| offset as u64)
+        };
+        let mut bytes = Vec::from_iter(write.parts.iter().map(WritePart::bytes)).concat();
+
+        // The limit would not apply to the harness, so the node makes such a write itself.
+        let room = self.call.file_size_limit().saturating_sub(offset);
+        let mut result = None;
+        if bytes.len() as u64 > room {
+            bytes.truncate(room as usize);
+        } else if let Some(borrowed) = self.call.borrow_descriptor() {
+            let written = write.perform(&borrowed);
+            bytes.truncate(written.unwrap_or(0) as usize);
+            result = Some(written);
+        }
+        if bytes.is_empty() {
+            return result.map(reply_with);
+        }
+
+        let size = bytes.len() as u64;
+        let text = format!("write {size} bytes at {offset} of {name}");
+        self.recording.add_call(self.node, text, Some(time));
+        if result.is_some() {
+            self.recording.add_pages(id, offset, &bytes);
+        } else {
+            self.recording.write(id, offset, &bytes);
+        }
+        if open_flags & O_DSYNC != 0 || write.flags & SYNCS_AT_ONCE != 0 {
+            let began = self.recording.begin_sync();
+            self.begin(format!("sync that write to {name}"));
+            self.recording.sync(Some(id), offset..offset + size, began);
+        }
+
+        if result.is_none() && self.recording.size(id) > size_before {
+            self.grown = Some((File::open(file.proc_link()).ok()?, self.recording.size(id)));
+        }
+        result.map(reply_with)
+    }
+
+    /// Lets the kernel copy into a file. A later comparison finds the data.
+    pub(super) fn copy(&mut self) -> Option<()> {
+        let id = self.watch_target()?;
+        let (flags, _) = self.call.target().flags_and_position()?;
+        if flags & O_DSYNC != 0 {
+            self.recording.begin_synced_copy(id, self.call.process);
+        }
+        Some(())
+    }
+}
+
+impl SystemCall {
+    /// A duplicate of the descriptor in the first argument, which shares its flags and position.
+    /// Some containers forbid `pidfd_getfd`.
+    fn borrow_descriptor(self) -> Option<File> {
+        let process: c_long = self.status_field("Tgid:")?.parse().ok()?;
+        let own = |number: c_long| {
+            let number = Errno::result(number).ok()? as c_int;
+            // SAFETY: the descriptor is new and has no other owner.
+            Some(unsafe { File::from_raw_fd(number) })
+        };
+        // SAFETY: both calls take only numbers.
+        let file = unsafe {
+            let handle = own(syscall(SYS_pidfd_open, process, 0))?;
+            own(syscall(
+                SYS_pidfd_getfd,
+                handle.as_raw_fd(),
+                self.file(0).number,
+                0,
+            ))?
+        };
+
+        // A thread can have other descriptors than its process.
+        let (borrowed, meant) = (file.metadata().ok()?, self.file(0).metadata()?);
+        if (borrowed.dev(), borrowed.ino()) != (meant.dev(), meant.ino()) {
+            return None;
+        }
+        Some(file)
+    }
+
+    fn file_size_limit(self) -> u64 {
+        let limits = fs::read_to_string(format!("/proc/{}/limits", self.process));
+        let limits = limits.unwrap_or_default();
+        let mut lines = limits.lines();
+        let line = lines.find_map(|line| line.strip_prefix("Max file size"));
+        // The word `unlimited` is no number.
+        let limit = line.and_then(|line| line.split_whitespace().next()?.parse().ok());
+        limit.unwrap_or(u64::MAX)
+    }
+}
+
+/// Waits until a write has made its file this long, so that appends happen in the recorded order.
+pub(super) fn await_size((file, size): (File, u64)) {
+    let began = Instant::now();
+    while file.metadata().is_ok_and(|about| about.len() < size) && began.elapsed() < WRITE_MAX {
+        thread::sleep(Duration::from_micros(50));
+    }
+}

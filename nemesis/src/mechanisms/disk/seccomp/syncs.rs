@@ -1,0 +1,126 @@
+//! What Linux syncs for each of the calls that sync, and which of them it refuses.
+
+use std::fs;
+use std::ops::Range;
+use std::path::PathBuf;
+
+use nix::libc;
+use nix::unistd::{SysconfVar, sysconf};
+
+use super::SystemCall;
+use crate::disk::calls::OpenFile;
+use crate::disk::pages::PAGE;
+
+/// The files that a call asks to sync.
+pub(super) enum SyncScope {
+    /// The kernel refuses the call, or has nothing to do for it.
+    Nothing,
+    File(OpenFile),
+    Mapped(Vec<MappedRange>),
+    /// The file system that holds this file.
+    FileSystem(OpenFile),
+    Everything,
+}
+
+/// A part of a file that is mapped into memory.
+pub(super) struct MappedRange {
+    /// The name under which the file was opened. It may be gone.
+    pub path: PathBuf,
+    pub inode: u64,
+    pub bytes: Range<u64>,
+    pub is_writable: bool,
+}
+
+impl SystemCall {
+    /// `None` if the call is no sync.
+    pub(super) fn sync_scope(self) -> Option<SyncScope> {
+        let file = self.file(0);
+        Some(match self.number {
+            libc::SYS_fsync | libc::SYS_fdatasync if can_sync(file) => SyncScope::File(file),
+            libc::SYS_syncfs if is_opened(file) => SyncScope::FileSystem(file),
+            libc::SYS_fsync | libc::SYS_fdatasync | libc::SYS_syncfs => SyncScope::Nothing,
+            libc::SYS_msync => match self.msync_ranges() {
+                Some(ranges) if !ranges.is_empty() => SyncScope::Mapped(ranges),
+                _ => SyncScope::Nothing,
+            },
+            libc::SYS_sync => SyncScope::Everything,
+            _ => return None,
+        })
+    }
+
+    /// The ranges that an `msync` syncs. `None` if it fails with EINVAL (`man 2 msync`).
+    fn msync_ranges(self) -> Option<Vec<MappedRange>> {
+        let [from, length, flags, ..] = self.arguments;
+        let page_size = sysconf(SysconfVar::PAGE_SIZE).ok().flatten();
+        let page_size = page_size.map_or(PAGE, |size| size as u64);
+        if !from.is_multiple_of(page_size) || flags as i32 & !libc::MS_INVALIDATE != libc::MS_SYNC {
+            return None;
+        }
+
+        let to = from.checked_add(length.checked_next_multiple_of(page_size)?)?;
+        let mappings = fs::read_to_string(format!("/proc/{}/smaps", self.process)).ok()?;
+        Some(shared_ranges(&mappings, from..to))
+    }
+}
+
+/// False for a closed descriptor, and for one with `O_PATH`: both give EBADF (`man 2 open`).
+fn is_opened(file: OpenFile) -> bool {
+    let state = file.flags_and_position();
+    state.is_some_and(|(flags, _)| flags & libc::O_PATH == 0)
+}
+
+fn can_sync(file: OpenFile) -> bool {
+    let about = file.metadata();
+    about.is_some_and(|about| about.is_file() || about.is_dir()) && is_opened(file)
+}
+
+/// The parts of files that are mapped as shared at these addresses, from the text of `smaps`.
+fn shared_ranges(mappings: &str, addresses: Range<u64>) -> Vec<MappedRange> {
+    let mut ranges = Vec::new();
+    let mut current = None;
+    for line in mappings.lines() {
+        if let Some(flags) = line.strip_prefix("VmFlags:") {
+            // A shared mapping of a read-only descriptor lacks this flag, and `msync` skips it.
+            let is_shared = flags.split(' ').any(|flag| flag == "sh");
+            if let Some(range) = current.take()
+                && is_shared
+            {
+                ranges.push(range);
+            }
+        } else if let Some(range) = parse_mapping(line, &addresses) {
+            current = Some(range);
+        }
+    }
+    ranges
+}
+
+/// Parses `START-END PERMISSIONS OFFSET DEVICE INODE PATH`, if it overlaps these addresses.
+fn parse_mapping(line: &str, addresses: &Range<u64>) -> Option<MappedRange> {
+    let mut fields = line.split(' ');
+    let (start, end) = fields.next()?.split_once('-')?;
+    let start = u64::from_str_radix(start, 16).ok()?;
+    let end = u64::from_str_radix(end, 16).ok()?;
+    let permissions = fields.next()?;
+    let offset = u64::from_str_radix(fields.next()?, 16).ok()?;
+
+    let overlap = addresses.start.max(start)..addresses.end.min(end);
+    if overlap.is_empty() {
+        return None;
+    }
+    Some(MappedRange {
+        path: line[line.find('/')?..].into(),
+        inode: fields.nth(1)?.parse().ok()?,
+        bytes: overlap.start - start + offset..overlap.end - start + offset,
+        is_writable: permissions.contains('w'),
+    })
+}
+
+/// The device of the file system that holds a file. `stat` cannot tell: it gives each subvolume of
+/// btrfs, and each layer of an overlay, a device of its own.
+pub(super) fn file_system_of(file: OpenFile) -> Option<String> {
+    let mount = file.info_field("mnt_id:")?;
+    let mounts = fs::read_to_string(format!("/proc/{}/mountinfo", file.process)).ok()?;
+    let mut lines = mounts.lines();
+    let line = lines.find(|line| line.split(' ').next() == Some(&mount))?;
+    line.split(' ').nth(2).map(str::to_owned)
+}
