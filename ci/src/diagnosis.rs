@@ -73,11 +73,18 @@ pub fn explain_output(output: &ChildOutput) -> Option<String> {
     let all = [&output.object["checks"], &output.object["files"]];
     let mut all = all.into_iter().filter_map(Json::as_array).flatten();
     let refuted = all.find(|it| it["verdict"] == "invalid" && it["says"].is_string());
+    // The report of `crashes` has its counted cases first.
+    if output.object["verdict"] == "invalid"
+        && let case = &output.object["cases"][0]
+        && let Some(crash) = case["crash"].as_str()
+    {
+        return Some(format!("{}\n{crash}", with_evidence(case)));
+    }
     refuted.map(with_evidence).or_else(|| output.why.clone())
 }
 
 /// The sentence of a check, with a line for each operation that proves it, or each step of a cycle.
-fn with_evidence(check: &Json) -> String {
+pub fn with_evidence(check: &Json) -> String {
     let text = |value: &Json| value.as_str().unwrap_or_default().to_owned();
     let listed = |field: &str| check["witness"][field].as_array().into_iter().flatten();
     let shown = |value: &Json| brief(&Value::deserialize(value).unwrap_or_default());

@@ -1,61 +1,133 @@
 //! `tribunal crashes`: records a short run, and restarts the nodes on each disk that a crash during
 //! it could have left.
 
+mod case;
+mod jobs;
+mod judge;
+mod recoveries;
 mod report;
+mod scenario;
+mod search;
+mod status;
 mod trial;
 
-use std::collections::{BTreeSet, HashMap, hash_map::Entry};
 use std::fs::{self, File};
-use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use serde_json::json;
+use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tribunal_adapter::Completion;
 use tribunal_checker::checkers::Checker;
 use tribunal_histories::History;
-use tribunal_nemesis::disk::crash::{CrashPlan, DiskImage, DiskModel, RecordedCall, Recording};
+use tribunal_nemesis::disk::crash::{CrashState, DiskImage, DiskModel, PrivateMachine};
 use tribunal_nemesis::{FaultScope, node_name};
 
-use self::report::CrashCase;
+use self::case::CrashCase;
+use self::jobs::JobCount;
+use self::report::CrashReport;
+use self::scenario::Scenario;
+use self::search::{RecordedRun, Search};
+use self::status::StatusLine;
 pub use self::trial::KEPT;
-use self::trial::{KeptDisk, OPTIONS, TrialCluster, WORKLOAD, history_until};
+use self::trial::{KeptDisk, OPTIONS, TrialCluster, TrialDisk, WORKLOAD, with_refusal};
 use super::cluster::fd_limit;
 use super::cluster::run_state::RunState;
 use super::folder::RunFolder;
-use super::{Campaign, CrashArgs, OUT, ReplayArgs, UserOptions, block_on};
+use super::progress::RunProgress;
+use super::{Campaign, CrashArgs, OUT, ReplayArgs, THREADS, UserOptions};
 use crate::exit::{Conclusion, usage};
-use crate::interrupt::Interrupt;
+use crate::interrupt::{Interrupt, new_runtime};
 use crate::output::{OutputFormat, shell_path};
 use crate::progress::ProgressLine;
-use crate::units::{plural, with_commas};
-use crate::workload::{Judge, ObjectKind, REST_AFTER_FAILURE, is_write};
+use crate::units::plural;
+use crate::workload::{Judge, ObjectKind, REST_AFTER_FAILURE, WorkloadInfo, is_write};
 
 pub fn run(args: &CrashArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
+    let rights = PrivateMachine::obtain_rights();
     let campaign = resolve(UserOptions::from(json!(args)))?;
     let model = match (args.kill, &*args.disk) {
         (true, _) => DiskModel::Kill,
         (_, "posix") => DiskModel::Posix,
         _ => DiskModel::Zeros,
     };
-    let report = block_on(async {
-        let interrupt = Interrupt::listen("reporting the disks so far", "")?;
-        let folder = RunFolder::create_named(&args.out, &campaign.info.name, "crashes")?;
-        let mut cluster = TrialCluster::start(campaign, folder, model, interrupt).await?;
-        let searched = cluster.search(args, began).await;
-        cluster.stop().await;
-        searched.map(|()| cluster.report)
-    });
-    report??.print(began, format)
+
+    let folder = RunFolder::create_named(&args.out, &campaign.info.name, "crashes")?;
+    let setup = CrashSetup {
+        campaign,
+        folder,
+        model,
+        rights,
+    };
+    let report = setup.with_cluster(
+        "reporting the disks so far",
+        |runtime, cluster, mut report| {
+            let Some(run) = runtime.block_on(cluster.record(args, &mut report))? else {
+                return Ok(report);
+            };
+            cluster.search(runtime, &run, report, args, began)
+        },
+    );
+    report?.print(began, format)
+}
+
+/// All that the first cluster needs for its start.
+struct CrashSetup {
+    campaign: Campaign,
+    folder: RunFolder,
+    model: DiskModel,
+    /// Whether this process can create private machines. It must ask before it has threads.
+    rights: std::io::Result<()>,
+}
+
+impl CrashSetup {
+    /// Starts the cluster, lets `work` fill in the report, and stops the cluster.
+    fn with_cluster(
+        self,
+        on_interrupt: &'static str,
+        work: impl FnOnce(&Runtime, &mut TrialCluster, CrashReport) -> anyhow::Result<CrashReport>,
+    ) -> anyhow::Result<CrashReport> {
+        let CrashSetup {
+            campaign,
+            folder,
+            model,
+            rights,
+        } = self;
+        let (name, seed, shown) = (&campaign.info.name, campaign.seed, folder.shown().display());
+        let first_line = format!("{name} with seed {seed} in {shown}");
+        RunProgress::new(Instant::now(), None).print_line(&first_line);
+
+        // The threads of the runtime inherit the machine.
+        let mut report = CrashReport::new(&campaign, &folder, model);
+        let machine = rights.and_then(|()| PrivateMachine::enter(folder.absolute()));
+        if let Err(why) = &machine {
+            report.notes.push(format!(
+                "this machine allows no namespaces ({why}), so the boot id stays the same, and \
+                 disks are tried one at a time"
+            ));
+        }
+
+        let runtime = new_runtime(THREADS)?;
+        let _context = runtime.enter();
+        let interrupt = Interrupt::listen(on_interrupt, "")?;
+        let start = TrialCluster::start(campaign, folder, model, machine.ok(), interrupt);
+        let mut cluster = runtime.block_on(start)?;
+        runtime.block_on(cluster.await_service())?;
+
+        let report = work(&runtime, &mut cluster, report);
+        runtime.block_on(cluster.stop());
+        report
+    }
 }
 
 /// Restarts the nodes on a disk that was kept.
 pub fn replay(args: &ReplayArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
     let (began, file) = (Instant::now(), args.run.join(KEPT));
+    let rights = PrivateMachine::obtain_rights();
     let unreadable = |why: &dyn ToString| usage(format!("{}: {}", file.display(), why.to_string()));
     let text = fs::read_to_string(&file).map_err(|why| unreadable(&why))?;
     let mut kept: KeptDisk = serde_json::from_str(&text).map_err(|why| unreadable(&why))?;
@@ -71,25 +143,39 @@ pub fn replay(args: &ReplayArgs, format: OutputFormat) -> anyhow::Result<Conclus
         false => RunFolder::create_named(&out, &campaign.info.name, "crashes")?,
     };
     let _ = fs::remove_dir_all(folder.absolute().join("nodes"));
-    let report = block_on(async {
-        let interrupt = Interrupt::listen("stopping the nodes", "")?;
-        let mut cluster = TrialCluster::start(campaign, folder, kept.asked, interrupt).await?;
+
+    let setup = CrashSetup {
+        campaign,
+        folder,
+        model: kept.asked,
+        rights,
+    };
+    let disk = TrialDisk {
+        image,
+        node: kept.case.node,
+        starts_twice: true,
+    };
+    let report = setup.with_cluster("stopping the nodes", |runtime, cluster, mut report| {
+        report
+            .notes
+            .extend(cluster.recorder.refusal().map(str::to_owned));
         cluster.recorder.finish();
         (cluster.requests, kept.case.count) = (kept.requests, 1);
         for _ in 0..args.times {
-            let Some(restart) = cluster.try_disk(&image, kept.case.node).await? else {
+            let Some(restart) = runtime.block_on(cluster.restart_on(&disk))? else {
+                report.unknown = Some("interrupted".to_owned());
                 break;
             };
-            if let Some(violation) = cluster.judge(&before, &restart)? {
+            report.disks += 1;
+            if let Some(violation) = report.judge(&cluster.campaign, &before, &restart)? {
                 kept.case.violation = violation;
-                cluster.report.add(kept.case);
+                report.add(kept.case);
                 break;
             }
         }
-        cluster.stop().await;
-        anyhow::Ok(cluster.report)
+        Ok(report)
     });
-    report??.print(began, format)
+    report?.print(began, format)
 }
 
 /// The campaign without faults, and with as few nodes as the system allows.
@@ -111,16 +197,26 @@ fn resolve(options: UserOptions) -> anyhow::Result<Campaign> {
             "the nodes of {name} run elsewhere; their calls can only be recorded on this machine"
         );
     }
-    let is_vague = match campaign.judge() {
-        Judge::History(Checker::Converging(_) | Checker::LocalReads) => true,
-        _ => campaign.workload().object == ObjectKind::Locks,
-    };
-    if is_vague {
+    if !can_show_loss(campaign.workload()) {
         refuse!(
             "the workload `{workload}` cannot show what a crash lost; choose another --workload"
         );
     }
     Ok(campaign)
+}
+
+/// Whether the answers after a restart are wrong if an acknowledged operation was lost.
+fn can_show_loss(workload: &WorkloadInfo) -> bool {
+    match workload.judge {
+        // The nodes need not store anything.
+        Judge::Detection | Judge::History(Checker::Echo) => false,
+        // A read may be stale.
+        Judge::History(Checker::Converging(_) | Checker::LocalReads | Checker::Weaker { .. }) => {
+            false
+        }
+        // A crash may release a lock.
+        Judge::History(_) => workload.object != ObjectKind::Locks,
+    }
 }
 
 /// Performs operations until enough writes have taken effect, or none does for a long time. Returns
@@ -162,15 +258,20 @@ async fn perform_writes(run: &Arc<RunState>, args: &CrashArgs) -> anyhow::Result
 }
 
 impl TrialCluster {
-    /// Records the workload, and the shutdown after it.
-    async fn record(&mut self, args: &CrashArgs) -> anyhow::Result<(Recording, History)> {
+    /// Records the workload, and the shutdown after it. `None` if the verdict is unknown.
+    async fn record(
+        &mut self,
+        args: &CrashArgs,
+        report: &mut CrashReport,
+    ) -> anyhow::Result<Option<RecordedRun>> {
         let live = &self.running.cluster;
         self.recorder.end_start();
-        self.report.writes = tokio::select! {
+        report.writes = tokio::select! {
             writes = perform_writes(&live.run, args) => writes?,
             Some(event) = self.running.exits.recv() => {
                 let why = format!("{} {} before any crash", node_name(event.node), event.exit);
-                return Err(usage(live.with_log_tail(event.node, &why)));
+                let why = usage(live.with_log_tail(event.node, &why));
+                return Err(with_refusal(why, &self.recorder));
             }
             () = self.interrupt.wait() => refuse!("interrupted before the workload was recorded"),
         };
@@ -186,120 +287,192 @@ impl TrialCluster {
             recording.notes.insert(note, Some(path));
         }
         for (note, file) in &recording.notes {
-            self.report.notes.push(match file {
+            report.notes.push(match file {
                 Some(file) => format!("{note}: {}", file.display()),
                 None => note.to_string(),
             });
         }
+
         let during_load = &recording.calls[recording.start_calls.unwrap_or(0)..];
-        let stores_data = self.campaign.judge() != Judge::Detection;
-        let why = if let Err(path) = loaded {
-            let path = path.display();
-            format!("{path} changed in a way that was not recorded, so no disk can be built")
-        } else if self.report.writes < args.writes {
-            let writes = plural(self.report.writes, "write");
-            let file = shell_path(&self.folder.shown().join(WORKLOAD));
-            format!("only {writes} took effect; {file} has the reasons")
-        } else if stores_data && during_load.iter().all(|call| call.steps.is_empty()) {
-            "no node changed a file in its {data} folder, so there is no disk to try".to_owned()
-        } else if let Some(found) = self.judge(&history, &Ok(Vec::new()))? {
-            format!("the answers are wrong without any crash. {}", found.says)
-        } else {
-            return Ok((recording, history));
+        let why = match loaded {
+            Err(path) => {
+                let call = recording.unexplained_call.as_ref();
+                let call = call
+                    .map(|call| format!(" before `{call}`"))
+                    .unwrap_or_default();
+                let path = path.display();
+                format!(
+                    "{path} changed in a way that was not recorded{call}, so no disk can be built"
+                )
+            }
+            Ok(_) if report.writes < args.writes => {
+                let writes = plural(report.writes, "write");
+                let file = shell_path(&self.folder.shown().join(WORKLOAD));
+                format!("only {writes} took effect; {file} has the reasons")
+            }
+            Ok(_) if during_load.iter().all(|call| call.steps.is_empty()) => {
+                "no node changed a file in its {data} folder, so there is no disk to try".to_owned()
+            }
+            Ok(calls) => match report.judge_answers(&self.campaign, &history, &[])? {
+                Some(found) => format!("the answers are wrong without any crash. {}", found.says),
+                None if report.unknown.is_some() => return Ok(None),
+                None => {
+                    return Ok(Some(RecordedRun {
+                        campaign: self.campaign.clone(),
+                        model: self.model,
+                        started: self.running.cluster.run.recorder.started(),
+                        last_call: calls - 1,
+                        recording,
+                        history,
+                    }));
+                }
+            },
         };
-        self.report.unknown = Some(why);
-        Ok((recording, history))
+        report.unknown = Some(why);
+        Ok(None)
     }
 
-    /// Records a run, and tries the disks that its crashes can leave.
-    async fn search(&mut self, args: &CrashArgs, began: Instant) -> anyhow::Result<()> {
-        let (recording, history) = self.record(args).await?;
-        if self.report.unknown.is_some() {
-            return Ok(());
-        }
+    /// Tries the disks that the crashes of a run can leave.
+    fn search(
+        &mut self,
+        runtime: &Runtime,
+        run: &RecordedRun,
+        mut report: CrashReport,
+        args: &CrashArgs,
+        began: Instant,
+    ) -> anyhow::Result<CrashReport> {
         self.draw_requests();
-        let started = self.running.cluster.run.recorder.started();
-        let mut plan = CrashPlan::new(&recording, self.model, self.campaign.seed);
-        let (mut restarts, hasher) = (HashMap::new(), RandomState::new());
-        let (points, mut tried, mut line) = (plan.points, BTreeSet::new(), ProgressLine::new());
-        self.report.is_exhaustive = loop {
-            let Some(crash) = plan.next() else {
-                break plan.is_exhaustive;
-            };
-            let is_enough = tried.len() == points || self.report.verdict() == Conclusion::Invalid;
-            if is_enough && began.elapsed() > args.limit.0 {
-                break false;
+        let end = format!("; ends after {} and all points", args.limit);
+        let status = StatusLine::start(began, "restarting with nothing lost".to_owned(), end);
+
+        // If the nodes cannot recover from this disk, the losses on all others prove nothing.
+        runtime.block_on(self.try_intact_disk(run, &mut report))?;
+        if report.verdict() == Conclusion::Valid {
+            let mut search = Search::new(run, report, began + args.limit.0);
+            // The history lacks the operation that sets up such a workload.
+            if self.running.cluster.run.workload().set_up().is_none() {
+                search.include_first_start();
             }
-            line.show(|| {
-                let (disks, found) = (with_commas(self.report.disks), self.report.violations());
-                let (tried, seconds, limit) = (tried.len(), began.elapsed().as_secs(), &args.limit);
-                let done = format!("{disks} disks, {tried} of {points} crash points, {found}");
-                format!("{seconds} s: {done}; ends after {limit} and all points")
-            });
-            let (call, image) = (&recording.calls[crash.call], recording.disk_after(&crash));
-            // A recovery that leaves the rest of a call in place can hide the writes after it.
-            let is_partial = |it: &RecordedCall| {
-                (1..it.steps.len()).contains(&crash.lost.range(it.steps.clone()).count())
-            };
-            self.starts_twice = crash.torn.is_some() || recording.calls.iter().any(is_partial);
-            let fingerprint =
-                hasher.hash_one((image.fingerprints(&recording.folders), self.starts_twice));
-            // Many crashes leave the same disk, and differ in what was acknowledged.
-            let restart = match restarts.entry(fingerprint) {
-                Entry::Occupied(known) => known.into_mut(),
-                Entry::Vacant(new) => match self.try_disk(&image, call.node).await? {
-                    Some(restart) => new.insert(restart),
-                    None => break false,
-                },
-            };
-            tried.insert(crash.call);
-            let before = history_until(&history, call, started);
-            if let Some(violation) = self.judge(&before, restart)? {
-                let case = CrashCase::new(&recording, crash, before, violation, self.model);
-                self.report.add(case);
+            status.set(search.progress());
+            let count = self.job_count(args);
+            report = jobs::work_through(search, runtime, self, count, &status)?.into_report();
+        }
+        drop(status);
+
+        let text = "starting again on the disks with violations".to_owned();
+        let _status = StatusLine::start(began, text, String::new());
+        for case in std::mem::take(&mut report.cases) {
+            runtime.block_on(self.confirm(case, run, &mut report))?;
+        }
+        if args.keep {
+            self.keep_cases(run, &mut report)?;
+        }
+        Ok(report)
+    }
+
+    async fn try_intact_disk(
+        &mut self,
+        run: &RecordedRun,
+        report: &mut CrashReport,
+    ) -> anyhow::Result<()> {
+        let intact = run.intact();
+        let Some(restart) = self.restart_on(&run.trial_disk(&intact)).await? else {
+            report.unknown = Some("interrupted".to_owned());
+            return Ok(());
+        };
+
+        if let Some(case) = run.judge(&intact, &restart, report)? {
+            report.add(case);
+            (report.disks, report.crash_points) = (1, 1);
+            let note = "no other disk was tried, because the restart with nothing lost went wrong";
+            report.notes.push(note.to_owned());
+        }
+        Ok(())
+    }
+
+    fn job_count(&self, args: &CrashArgs) -> JobCount {
+        let clusters = match args.jobs {
+            _ if self.machine.is_none() => 1,
+            Some(jobs) => jobs.into(),
+            None => {
+                return JobCount::to_fill_cores(self.slowest.unwrap_or_default(), self.cpu_time());
             }
         };
-        let tried = tried.len();
-        self.report.crash_points = tried as u64;
-        if tried < points {
-            let note = format!("the search ended after {tried} of {points} crash points");
-            self.report.notes.push(note);
+        JobCount {
+            clusters,
+            delay: Duration::ZERO,
         }
-        for case in std::mem::take(&mut self.report.cases) {
-            line.show(|| "starting again on the disks with violations".to_owned());
-            self.confirm(case, &recording, args.keep).await?;
-        }
-        line.finish();
-        Ok(())
     }
 
     /// Puts a case back into the report. A violation counts only if the same disk shows it again.
     async fn confirm(
         &mut self,
-        mut case: CrashCase,
-        recording: &Recording,
-        keeps: bool,
+        case: CrashCase,
+        run: &RecordedRun,
+        report: &mut CrashReport,
     ) -> anyhow::Result<()> {
-        let (crash, before) = case.origin.take().expect("the search found this case");
-        let (image, number) = (recording.disk_after(&crash), self.report.cases.len() + 1);
-        (self.slowest, self.starts_twice) = (None, true);
-        if case.is_counted {
-            if let Some(restart) = self.restart_on(&image, case.node).await? {
-                let Some(again) = self.judge(&before, &restart)? else {
-                    let why = "a second start on the same disk did not repeat this";
-                    self.report.unknown = Some(format!("{why}: {}", case.violation.says));
-                    return Ok(());
-                };
-                case.violation = again;
-            } else {
-                let note = format!("interrupted: case {number} was seen only once on its disk");
-                self.report.notes.push(note);
+        let (scenario, _) = case.origin.as_ref().expect("the search found this case");
+        if !case.is_counted {
+            report.add(case);
+            return Ok(());
+        }
+
+        // The losses are not to blame if the same crash goes wrong without them.
+        let intact = Scenario::of(CrashState::with_nothing_lost(scenario.first.call));
+        let mut suspects = vec![scenario];
+        if !scenario.first.lost.is_empty() {
+            suspects.insert(0, &intact);
+        }
+
+        for suspect in suspects {
+            let mut disk = run.trial_disk(suspect);
+            (self.slowest, disk.starts_twice) = (None, true);
+            let Some(restart) = self.restart_on(&disk).await? else {
+                report.note_once("interrupted: a case was seen only once on its disk".to_owned());
+                report.add(case);
+                return Ok(());
+            };
+            if let Some(mut again) = run
+                .judge(suspect, &restart, report)?
+                .filter(|it| it.is_counted)
+            {
+                again.count = case.count;
+                report.add(again);
+                return Ok(());
             }
         }
-        if keeps {
-            case.kept = Some(self.keep(&case, &image, &before)?);
+
+        let why = "a second start on the same disk did not repeat this";
+        report.unknown = Some(format!("{why}: {}", case.violation.says));
+        if report.jobs > 1 {
+            let note = "several clusters ran at once; if they disturb each other, use --jobs 1";
+            report.note_once(note.to_owned());
         }
-        self.report.cases.push(case);
         Ok(())
+    }
+
+    fn keep_cases(&self, run: &RecordedRun, report: &mut CrashReport) -> anyhow::Result<()> {
+        for (case, number) in report.cases.iter_mut().zip(1..) {
+            let (scenario, before) = case.origin.take().expect("the search found this case");
+            let image = scenario.disk(&run.recording);
+            case.kept = Some(self.keep(number, case, &image, &before)?);
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::workload::WORKLOADS;
+
+    #[test]
+    fn workloads_that_cannot_show_a_loss_are_refused() {
+        let refused = WORKLOADS.iter().filter(|workload| !can_show_loss(workload));
+        let refused = Vec::from_iter(refused.map(|workload| workload.name)).join(" ");
+        assert_eq!(
+            refused,
+            "g-set g-counter pn-counter echo lock local-reads suspects"
+        );
     }
 }

@@ -142,6 +142,10 @@ pub struct CrashArgs {
     /// Time after which the search ends, if it has found a violation or tried each crash point
     #[arg(long = "for", value_name = "TIME", default_value = "90s")]
     pub limit: Time,
+    /// Number of disks that are tried at once [default: enough to keep the cores busy, at most 8]
+    #[arg(long, short, value_name = "N", value_parser = in_range(1..=64_u8))]
+    #[serde(skip)]
+    pub jobs: Option<u8>,
     /// Operations that clients perform (see `tribunal list workloads`) [default: the system's]
     #[arg(long, short, value_name = "NAME")]
     pub workload: Option<String>,

@@ -6,6 +6,7 @@
 //! On Linux, all these addresses work. On macOS, each must be added first. So there is only one
 //! cluster, and [`lacking`] returns the command that adds its addresses.
 
+use std::cell::Cell;
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::io;
 use std::net::{Ipv4Addr, TcpListener};
@@ -16,6 +17,21 @@ use crate::mechanisms::claim::{self, Claim};
 use crate::vocabulary::Node;
 
 const CLUSTERS: u8 = if cfg!(target_os = "linux") { 254 } else { 1 };
+
+thread_local! {
+    /// The cluster that this thread leases if it is free.
+    static PREFERRED: Cell<Option<u8>> = const { Cell::new(None) };
+}
+
+/// Makes this thread lease the cluster of an address. In a network of its own, that one is free.
+#[cfg(target_os = "linux")]
+pub(super) fn prefer_cluster_of(address: std::net::IpAddr) {
+    if let std::net::IpAddr::V4(address) = address
+        && let [127, cluster @ 1..=CLUSTERS, ..] = address.octets()
+    {
+        PREFERRED.set(Some(cluster));
+    }
+}
 
 /// Addresses that no other cluster uses. They are released when this is dropped.
 #[derive(Debug)]
@@ -36,7 +52,8 @@ impl Loopback {
             LazyLock::new(|| AtomicU64::new(RandomState::new().build_hasher().finish() >> 1));
         let all = u64::from(CLUSTERS);
         let begin = NEXT.fetch_add(1, Ordering::Relaxed) % all;
-        let mut clusters = (0..all).map(|step| 1 + ((begin + step) % all) as u8);
+        let clusters = (0..all).map(|step| 1 + ((begin + step) % all) as u8);
+        let mut clusters = PREFERRED.get().into_iter().chain(clusters);
         let leased = clusters.find_map(|cluster| {
             let _claim = claim::cluster(cluster)?;
             Some(Loopback { cluster, _claim })

@@ -4,24 +4,20 @@ use std::fmt::Write;
 use std::path::PathBuf;
 use std::time::Instant;
 
-use serde::{Deserialize, Serialize};
-use tribunal_adapter::Invocation;
-use tribunal_histories::{History, Kind};
+use serde::Serialize;
 use tribunal_nemesis::FaultKind;
-use tribunal_nemesis::disk::crash::{CrashState, DiskModel, RecordedCall, Recording};
+use tribunal_nemesis::disk::crash::DiskModel;
 
+use super::case::CrashCase;
 use crate::campaign::Campaign;
 use crate::campaign::folder::{RunFolder, write};
 use crate::campaign::options::contract::beyond_contract_reason;
 use crate::exit::Conclusion;
-use crate::output::{CliOutput, OutputFormat, shell_path};
-use crate::program;
+use crate::output::{CliOutput, OutputFormat};
 use crate::units::{HumanTime, plural, times};
-use crate::workload::is_write;
 
-/// How many cases are reported, and how many calls of each.
+/// How many cases are reported.
 const CASES_MAX: usize = 5;
-const CALLS_MAX: usize = 16;
 
 #[derive(Default, Serialize)]
 pub struct CrashReport {
@@ -35,7 +31,15 @@ pub struct CrashReport {
     pub crash_points: u64,
     /// The number of different disks on which the nodes were started.
     pub disks: u64,
-    /// Whether these were all disks of the model.
+    /// The number of crashes during recoveries, and during the first start.
+    pub recovery_crashes: u64,
+    pub first_start_crashes: u64,
+    /// The number of clusters that restarted at the same time.
+    pub jobs: u64,
+    /// Whether a note says that a further cluster failed.
+    #[serde(skip)]
+    pub has_dropout: bool,
+    /// Whether these were all disks that one crash can leave in the model.
     pub is_exhaustive: bool,
     pub cases: Vec<CrashCase>,
     pub notes: Vec<String>,
@@ -43,171 +47,6 @@ pub struct CrashReport {
     beyond_contract: Option<String>,
     #[serde(skip)]
     pub unknown: Option<String>,
-}
-
-/// What went wrong after a restart. Without a witness, the nodes did not serve.
-#[derive(Clone, Default, Serialize, Deserialize)]
-pub struct Violation {
-    pub says: String,
-    pub witness: Option<serde_json::Value>,
-    #[serde(skip)]
-    pub shown: String,
-}
-
-#[derive(Clone, Serialize, Deserialize)]
-pub struct CrashCase {
-    /// The crash in words.
-    crash: String,
-    /// The position of the node that crashed.
-    pub node: usize,
-    pub model: DiskModel,
-    /// The calls that were not safe yet, each with `kept`, `lost` or `partly`.
-    calls: Vec<(String, String)>,
-    #[serde(flatten)]
-    pub violation: Violation,
-    /// The number of crashes with the same kind of violation.
-    pub count: u64,
-    /// False for a refusal to start on zeros, unless the model is `posix`.
-    pub is_counted: bool,
-    pub kept: Option<PathBuf>,
-    #[serde(skip)]
-    pub origin: Option<(CrashState, History)>,
-}
-
-impl CrashCase {
-    pub fn new(
-        recording: &Recording,
-        crash: CrashState,
-        before: History,
-        violation: Violation,
-        asked: DiskModel,
-    ) -> CrashCase {
-        let (earlier, call) = (&recording.calls[..crash.call], &recording.calls[crash.call]);
-        let fate = |call: &RecordedCall| {
-            let is_torn = crash.torn.is_some_and(|step| call.steps.contains(&step));
-            let fate = match crash.lost.range(call.steps.clone()).count() {
-                0 => "kept",
-                lost if lost == call.steps.len() && !is_torn => "lost",
-                _ => "partly",
-            };
-            let unsynced = crash.unsynced.range(call.steps.clone()).next();
-            // A kill loses nothing, so its last calls say most.
-            let recent = &earlier[earlier.len().saturating_sub(CALLS_MAX / 4)..];
-            let is_recent =
-                asked == DiskModel::Kill && recent.iter().any(|it| it.steps == call.steps);
-            let is_shown = unsynced.is_some() || is_recent && !call.steps.is_empty();
-            is_shown.then(|| (fate.to_owned(), call.text.clone()))
-        };
-        let calls: Vec<_> = earlier.iter().filter_map(fate).collect();
-        let kept = calls.iter().filter(|it| it.0 == "kept").count();
-        let lost = calls.iter().filter(|it| it.0 == "lost").count();
-        let is_last_kept = calls.last().is_some_and(|it| it.0 == "kept");
-        let disk = match calls.len() {
-            _ if asked == DiskModel::Kill => "",
-            all if kept == all => ", and nothing was lost",
-            all if lost == all => ", and all unsynced data was lost",
-            all if lost + 1 == all && is_last_kept => " with only the last write on the disk",
-            _ => ", and a part of the unsynced data was lost",
-        };
-        let is_own_sync = |it: &&RecordedCall| it.is_sync && it.node == call.node;
-        let of_load = earlier[recording.start_calls.unwrap_or(0)..].iter();
-        let syncs = of_load.filter(is_own_sync).count();
-        // A call without text ends a phase: first the workload, then the shutdown.
-        let ends_workload = |it: &RecordedCall| it.text.is_empty() && it.node == call.node;
-        let moment = match &*call.text {
-            "" if earlier.iter().any(ends_workload) => "after its shutdown".to_owned(),
-            "" => "at the end of the workload".to_owned(),
-            text if asked == DiskModel::Kill => format!("before `{text}`"),
-            text => format!("before sync {} (`{text}`)", syncs + 1),
-        };
-        let node = call.node + 1;
-        let event = match asked {
-            DiskModel::Kill => format!("n{node} was killed"),
-            _ => format!("the power of n{node} failed"),
-        };
-        CrashCase {
-            crash: format!("{}, {event} {moment}{disk}.", last_acknowledged(&before)),
-            node: call.node,
-            model: crash.model,
-            calls,
-            count: 1,
-            is_counted: violation.witness.is_some()
-                || crash.model != DiskModel::Zeros
-                || asked == DiskModel::Posix,
-            violation,
-            kept: None,
-            origin: Some((crash, before)),
-        }
-    }
-
-    /// What equal cases share: the kind of anomaly, or the node's words without their numbers.
-    fn group(&self) -> String {
-        let Violation { says, witness, .. } = &self.violation;
-        let kind = says.split([':', '(']).next().filter(|_| witness.is_some());
-        let words = kind.unwrap_or(says).split_whitespace();
-        let has_no_digit = |word: &&str| !word.contains(|it: char| it.is_ascii_digit());
-        words.filter(has_no_digit).collect()
-    }
-
-    /// Orders cases: those that count, in the strictest model, with few and early changes.
-    fn size(&self) -> impl Ord + use<> {
-        let crash = self.origin.as_ref().map(|it| &it.0);
-        let kept = |it: &CrashState| it.unsynced.len() - it.lost.len();
-        let size = crash.map(|it| (it.lost.len().min(kept(it)), it.call, kept(it)));
-        (!self.is_counted, self.model, size)
-    }
-
-    fn show(&self, text: &mut String) -> std::fmt::Result {
-        let Violation { says, shown, .. } = &self.violation;
-        writeln!(text, "{}\n{says}\n", self.crash)?;
-        let skipped = self.calls.len().saturating_sub(CALLS_MAX);
-        if skipped > 0 {
-            let skipped = plural(skipped as u64, "earlier call");
-            writeln!(text, "  …       {skipped} (--format json has all)")?;
-        }
-        for (fate, call) in &self.calls[skipped..] {
-            writeln!(text, "  {fate:7} {call}")?;
-        }
-        if !shown.is_empty() {
-            writeln!(text, "\n{}", shown.trim_end())?;
-        }
-        let model = match self.model {
-            DiskModel::Kill => "This needs no loss of data: a kill is enough.",
-            DiskModel::Ext4 => "ext4 or XFS can leave this disk.",
-            DiskModel::Zeros if self.is_counted => {
-                "ext4 or XFS can leave this disk, with zeros for appended data."
-            }
-            DiskModel::Zeros => {
-                "Not counted: the disk has zeros for appended data, which many programs leave to a repair tool. --disk posix counts it."
-            }
-            DiskModel::Posix => {
-                "This needs --disk posix: the model of ext4 and XFS does not allow the disk."
-            }
-        };
-        writeln!(text, "\nSeen {}. {model}", times(self.count))?;
-        if let Some(kept) = self.kept.as_deref().map(shell_path) {
-            let (node, program) = (self.node + 1, program::name());
-            writeln!(text, "start the node on it: sh {kept}/start-n{node}.sh")?;
-            writeln!(text, "judge it again: {program} replay {kept}")?;
-        }
-        writeln!(text)
-    }
-}
-
-fn last_acknowledged(history: &History) -> String {
-    let done = history.events.iter().rev().filter(|it| it.kind == Kind::Ok);
-    let mut done = done.map(|it| Invocation {
-        f: it.f.clone(),
-        key: it.key.clone().unwrap_or_default(),
-        value: it.value.clone(),
-    });
-    let Some(Invocation { f, key, value }) = done.find(is_write) else {
-        return "Before any write was acknowledged".to_owned();
-    };
-    match key == Default::default() {
-        true => format!("After the {f} {value} was acknowledged"),
-        false => format!("After the {f} of {value} to key {key} was acknowledged"),
-    }
 }
 
 impl CrashReport {
@@ -220,6 +59,7 @@ impl CrashReport {
             beyond_contract: excess.map(|(fault, _)| fault.to_string()),
             system: campaign.info.name.clone(),
             seed: campaign.seed,
+            jobs: 1,
             run: folder.shown().to_owned(),
             disk: ["kill", "ext4", "ext4", "posix"][model as usize],
             ..CrashReport::default()
@@ -236,6 +76,12 @@ impl CrashReport {
         self.cases.push(case);
         self.cases.sort_by_key(CrashCase::size);
         self.cases.truncate(CASES_MAX);
+    }
+
+    pub fn note_once(&mut self, note: String) {
+        if !self.notes.contains(&note) {
+            self.notes.push(note);
+        }
     }
 
     pub fn violations(&self) -> String {
@@ -261,7 +107,8 @@ impl CrashReport {
         };
         let mut text = String::new();
         for case in &self.cases {
-            case.show(&mut text)?;
+            // A replay is about one disk, so it has room for the details.
+            case.show(&mut text, self.writes == 0)?;
         }
         for note in &self.notes {
             writeln!(text, "note: {note}")?;
@@ -273,6 +120,16 @@ impl CrashReport {
             let disks = plural(self.disks, "different disk");
             let tried = format!("{writes}, {points}, {disks} of the model {model}");
             writeln!(text, "{tried}; seed {seed}; {time}")?;
+        }
+        if self.recovery_crashes + self.first_start_crashes > 0 {
+            let (recoveries, start) = (
+                times(self.recovery_crashes),
+                times(self.first_start_crashes),
+            );
+            writeln!(
+                text,
+                "recoveries were crashed {recoveries}, and the first start {start}"
+            )?;
         }
         let about = match verdict {
             Conclusion::Invalid => &self.violations(),

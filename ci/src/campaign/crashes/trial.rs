@@ -1,4 +1,4 @@
-//! Restarts the nodes on one disk, reads every key, and judges the answers.
+//! Restarts the nodes on one disk, and reads every key.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -11,25 +11,24 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 use tribunal_adapter::log_tail::{cause_in, log_tail};
 use tribunal_adapter::{Completion, Invocation};
-use tribunal_checker::checkers::Checker;
-use tribunal_histories::{Event, Header, History, Kind, Process, Value};
-use tribunal_nemesis::disk::crash::{CallRecorder, DiskImage, DiskModel, RecordedCall};
+use tribunal_histories::{Event, Header, History, Value};
+use tribunal_nemesis::disk::crash::{
+    CallRecorder, DiskImage, DiskModel, PrivateMachine, Recording,
+};
 use tribunal_nemesis::process::ProcessState;
 use tribunal_nemesis::schedule::Schedule;
 use tribunal_nemesis::{Cluster, Node, node_name};
 
-use super::report::{CrashCase, CrashReport, Violation};
+use super::case::CrashCase;
 use crate::campaign::Campaign;
-use crate::campaign::checks::history;
 use crate::campaign::conduct::{ActiveRun, STOP_GRACE};
 use crate::campaign::folder::{RunFolder, node_folder, write};
 use crate::campaign::progress::RunProgress;
-use crate::diagnosis;
-use crate::exit::first_lines;
+use crate::exit::{first_lines, usage};
 use crate::interrupt::Interrupt;
 use crate::output::{joined, shell_path, shell_word};
 use crate::units::HumanTime;
-use crate::workload::{Judge, is_write};
+use crate::workload::is_write;
 
 /// The description of a disk that was kept.
 pub const KEPT: &str = "crash.json";
@@ -45,31 +44,50 @@ const RESTARTS_MAX: u32 = 3;
 /// The search waits this long for a restart, or ten times as long as for the slowest so far.
 const WAIT_MIN: Duration = Duration::from_secs(3);
 
-/// `None` after Ctrl-C. An error is a failure of the harness.
-type RestartResult = anyhow::Result<Option<Restart>>;
+/// The operation, its key and its value.
+pub type Request = (String, Value, Value);
+
+/// What clients saw after one start, or why the nodes did not serve.
+type StartResult = Result<Vec<Event>, String>;
 
 /// A cluster that restarts again and again.
 pub struct TrialCluster {
     pub campaign: Campaign,
     pub folder: RunFolder,
     pub model: DiskModel,
-    pub report: CrashReport,
     pub running: ActiveRun,
     pub recorder: Arc<CallRecorder>,
+    /// Without it, the nodes see the real boot id.
+    pub machine: Option<PrivateMachine>,
     pub interrupt: Interrupt,
     /// The operations after each restart: a write for each of the two starts, then the reads.
-    pub requests: Vec<(String, Value, Value)>,
+    pub requests: Vec<Request>,
     /// The longest successful restart, while the search wants to save time on the others.
     pub slowest: Option<Duration>,
-    /// Whether the nodes are killed after their answers, and must give them again.
-    pub starts_twice: bool,
     pub header: Header,
     /// All that clients do. The file of the run only gets the workload.
     pub events: Receiver<Event>,
 }
 
-/// What clients saw after a restart, or why the nodes did not serve.
-pub type Restart = Result<Vec<Event>, String>;
+/// A disk to restart on.
+pub struct TrialDisk {
+    pub image: DiskImage,
+    /// The position of the node that crashed.
+    pub node: usize,
+    /// Whether the nodes are killed after their answers, and must give them again.
+    pub starts_twice: bool,
+}
+
+/// The result of the starts on one disk.
+#[derive(Default)]
+pub struct Restart {
+    /// What clients saw after each start in which the nodes served.
+    pub answers: Vec<Vec<Event>>,
+    /// Why the nodes did not serve in the last start.
+    pub failure: Option<String>,
+    /// The sentence about calls that the harness has refused, if it has.
+    pub refusal: Option<&'static str>,
+}
 
 #[derive(Serialize, Deserialize)]
 pub struct KeptDisk {
@@ -77,7 +95,7 @@ pub struct KeptDisk {
     pub asked: DiskModel,
     /// The folder of the run.
     pub run: PathBuf,
-    pub requests: Vec<(String, Value, Value)>,
+    pub requests: Vec<Request>,
 }
 
 pub fn data_folders(run: &Path, nodes: u8) -> Vec<PathBuf> {
@@ -85,84 +103,40 @@ pub fn data_folders(run: &Path, nodes: u8) -> Vec<PathBuf> {
     (1..=nodes).map(data_folder).collect()
 }
 
-/// The history up to a crash before this call. Operations without an answer by then stay open.
-pub fn history_until(whole: &History, call: &RecordedCall, started: Instant) -> History {
-    let time = call.time.clone().unwrap_or(started..started);
-    let [answered, invoked] = [time.start, time.end].map(|it| (it - started).as_nanos() as u64);
-    let cut = |event: &Event| match event.kind {
-        _ if event.time < answered => Some(event.clone()),
-        // The disk may hold its effect, and its process may still be waiting for another answer.
-        Kind::Invoke if event.time <= invoked => Some(Event {
-            process: Process::Client(1_000_000 + event.index),
-            ..event.clone()
-        }),
-        _ => None,
-    };
-    let events = whole.events.iter().filter_map(cut).collect();
-    History::new(whole.header.clone(), events)
-}
-
-/// The history before a crash, continued with the operations after the restart.
-fn history_across(before: &History, after: &[Event]) -> History {
-    let mut events = before.events.clone();
-    let crash = events.last().map_or(0, |event| event.time) + 1;
-    let first = after.first().map_or(0, |event| event.time);
-    let processes = events.iter().filter_map(|event| match event.process {
-        Process::Client(number @ ..1_000_000) => Some(number + 1),
-        _ => None,
-    });
-    let mut process = processes.max().unwrap_or(0);
-    // A request that failed was sent again with the same values.
-    let counts = |pair: &&[Event]| pair.iter().all(|it| it.kind != Kind::Fail);
-    for event in after.chunks(2).filter(counts).flatten() {
-        events.push(Event {
-            time: crash + event.time - first,
-            process: Process::Client(process),
-            ..event.clone()
-        });
-        process += u64::from(event.kind == Kind::Info);
+/// Adds to a node's failure that the harness has refused one of its calls, if it has.
+pub fn with_refusal(error: anyhow::Error, recorder: &CallRecorder) -> anyhow::Error {
+    match recorder.refusal() {
+        Some(refusal) => usage(format!("{error:#}\n{refusal}")),
+        None => error,
     }
-    (events.iter_mut().zip(0..)).for_each(|(event, index)| event.index = index);
-    History::new(before.header.clone(), events)
 }
 
 impl TrialCluster {
-    /// Starts the nodes on empty disks, and waits until they serve.
+    /// Starts the nodes on empty disks.
     pub async fn start(
         campaign: Campaign,
         folder: RunFolder,
         model: DiskModel,
-        mut interrupt: Interrupt,
+        machine: Option<PrivateMachine>,
+        interrupt: Interrupt,
     ) -> anyhow::Result<Self> {
-        let (name, seed, nodes) = (&campaign.info.name, campaign.seed, campaign.nodes);
         let system = (campaign.info).start(campaign.bug.as_deref(), campaign.tuning())?;
         let progress = Arc::new(RunProgress::new(Instant::now(), None));
-        let shown = folder.shown().display();
-        progress.print_line(&format!("{name} with seed {seed} in {shown}"));
         let no_faults = Schedule::default();
-        let mut running =
-            ActiveRun::start(system, &campaign, &no_faults, &folder, &progress).await?;
+        let running = ActiveRun::start(system, &campaign, &no_faults, &folder, &progress).await?;
+
         // The recorder keeps writing, to a file without a name.
         let header = History::open(&folder.history())?.header;
         fs::remove_file(folder.history())?;
-        let serves = tokio::select! {
-            serves = running.await_service() => serves?,
-            () = interrupt.wait() => refuse!("interrupted before the cluster served"),
-        };
-        if !serves {
-            let why = running.record.never_served.take();
-            let why = why.unwrap_or_else(|| running.cluster.with_log_tail(1, "a node ended"));
-            refuse!("{why}\nit was started with --nodes {nodes}");
-        }
+
         let disk = running.cluster.host.disk(1);
         let recorder = disk.and_then(|disk| disk.recorder());
         Ok(TrialCluster {
             recorder: recorder.context("the nodes have no recorder")?,
-            report: CrashReport::new(&campaign, &folder, model),
+            machine,
             model,
             requests: Vec::new(),
             slowest: None,
-            starts_twice: true,
             header,
             events: running.cluster.run.recorder.watch(),
             campaign,
@@ -170,6 +144,24 @@ impl TrialCluster {
             running,
             interrupt,
         })
+    }
+
+    /// Waits until the nodes serve for the first time.
+    pub async fn await_service(&mut self) -> anyhow::Result<()> {
+        let serves = tokio::select! {
+            serves = self.running.await_service() => serves,
+            () = self.interrupt.wait() => refuse!("interrupted before the cluster served"),
+        };
+
+        if !serves.map_err(|why| with_refusal(why, &self.recorder))? {
+            let why = self.running.record.never_served.take();
+            let why = why.unwrap_or_else(|| self.running.cluster.with_log_tail(1, "a node ended"));
+            let why = format!("{why}\nit was started with --nodes {}", self.campaign.nodes);
+            return Err(with_refusal(usage(why), &self.recorder));
+        }
+        // The operations so far belong to the start.
+        self.events.try_iter().for_each(drop);
+        Ok(())
     }
 
     pub async fn stop(&self) {
@@ -188,77 +180,116 @@ impl TrialCluster {
         self.requests = all.map(|it| (it.f, it.key, it.value)).collect();
     }
 
-    /// The checker. Weaker levels would allow a read to miss an acknowledged write.
-    fn checker(&self) -> Option<Checker> {
-        let judge = self.campaign.workload().judge_of_run();
-        let is_strict = self.campaign.judge() == judge.at_level("strict-serializable");
-        let judge = match (is_strict || self.campaign.concurrency == 1, judge) {
-            (true, Judge::History(Checker::Level(_))) => judge.at_level("strict-serializable"),
-            (_, Judge::History(Checker::Level(_))) => judge.at_level("strong-snapshot-isolation"),
-            _ => judge,
-        };
-        match judge {
-            Judge::History(checker) => Some(checker),
-            Judge::Detection => None,
+    pub async fn kill(&self) {
+        for node in 1..=self.campaign.nodes {
+            // It may be dead already.
+            let _ = self.running.cluster.host.kill(node).await;
         }
     }
 
-    /// Restarts the nodes on a disk, and counts it. After Ctrl-C, the verdict is unknown.
-    pub async fn try_disk(&mut self, image: &DiskImage, crashed: usize) -> RestartResult {
-        let restart = self.restart_on(image, crashed).await?;
-        match restart {
-            Some(_) => self.report.disks += 1,
-            None => self.report.unknown = Some("interrupted".to_owned()),
-        }
-        Ok(restart)
+    /// The processor time of the nodes since their last start.
+    pub fn cpu_time(&self) -> Duration {
+        let (host, nodes) = (&self.running.cluster.host, 1..=self.campaign.nodes);
+        nodes.filter_map(|node| host.cpu_time(node)).sum()
     }
 
     /// Kills the nodes, and starts them on this disk. `None` after Ctrl-C.
-    pub async fn restart_on(&mut self, image: &DiskImage, crashed: usize) -> RestartResult {
-        let mut seen = match self.start_again(Some(image), crashed).await? {
-            Some(Ok(seen)) if self.starts_twice => seen,
-            other => return Ok(other),
-        };
-        let again = self.start_again(None, crashed).await?;
-        Ok(again.map(|again| {
-            seen.extend(again.map_err(|why| format!("One restart later: {why}"))?);
-            Ok(seen)
-        }))
+    pub async fn restart_on(&mut self, disk: &TrialDisk) -> anyhow::Result<Option<Restart>> {
+        self.put_in_place(&disk.image).await?;
+
+        let mut restart = Restart::default();
+        for start in 0..=usize::from(disk.starts_twice) {
+            self.kill().await;
+            let write = self.requests.get(start).into_iter();
+            let requests = Vec::from_iter(write.chain(self.requests.iter().skip(2)).cloned());
+            match self.start_again(disk.node, requests).await? {
+                None => return Ok(None),
+                Some(Ok(answers)) => restart.answers.push(answers),
+                Some(Err(why)) => {
+                    restart.failure = Some(why);
+                    restart.refusal = self.recorder.refusal();
+                    break;
+                }
+            }
+        }
+        Ok(Some(restart))
     }
 
-    /// Without a disk, the nodes keep their files, and get the second write.
-    async fn start_again(&mut self, image: Option<&DiskImage>, crashed: usize) -> RestartResult {
-        let live = Arc::clone(&self.running.cluster);
-        let (host, nodes) = (&live.host, live.nodes());
-        for node in &nodes {
-            // It may be dead already.
-            let _ = host.kill(*node).await;
-            File::create(self.folder.node(*node).join("log"))?;
+    /// Records a start on this disk, until the nodes serve. `None` if they do not, or if the
+    /// recording is incomplete.
+    pub async fn record_recovery(
+        &mut self,
+        image: &DiskImage,
+    ) -> anyhow::Result<Option<Recording>> {
+        self.put_in_place(image).await?;
+        self.recorder.begin(self.data_folders())?;
+
+        // The probe changes nothing, so the history before the first crash stays complete.
+        let Invocation { f, key, value } = self.running.cluster.run.workload().probe();
+        // A recorded start is slower than the others, and must not set their limit.
+        let slowest = self.slowest.take();
+        let served = self.start_again(0, vec![(f, key, value)]).await?;
+        self.slowest = slowest;
+
+        let is_complete =
+            matches!(served, Some(Ok(_))) && matches!(self.recorder.end_phase(), Ok(Ok(_)));
+        let recording = self.recorder.finish();
+        if !is_complete {
+            return Ok(None);
         }
-        let folders = data_folders(self.folder.absolute(), self.campaign.nodes);
-        let written = image.map(|image| image.write(&folders)).transpose();
+        Ok(Some(recording))
+    }
+
+    fn data_folders(&self) -> Vec<PathBuf> {
+        data_folders(self.folder.absolute(), self.campaign.nodes)
+    }
+
+    /// Kills the nodes, and leaves their machine as the crash with this disk would.
+    async fn put_in_place(&self, image: &DiskImage) -> anyhow::Result<()> {
+        self.kill().await;
+        let written = image.write(&self.data_folders());
         self.folder.check_space()?;
         written.context("write a disk")?;
+
+        if let Some(machine) = &self.machine
+            && self.model != DiskModel::Kill
+        {
+            machine.reboot().context("change the boot id")?;
+        }
+        Ok(())
+    }
+
+    /// Starts the dead nodes on the files that they have. `None` after Ctrl-C.
+    async fn start_again(
+        &mut self,
+        crashed: usize,
+        requests: Vec<Request>,
+    ) -> anyhow::Result<Option<StartResult>> {
+        let live = Arc::clone(&self.running.cluster);
+        let nodes = live.nodes();
         for node in &nodes {
-            host.restart_in_doubt(*node).await?;
+            File::create(self.folder.node(*node).join("log"))?;
+            live.host.restart_in_doubt(*node).await?;
         }
         self.events.try_iter().for_each(drop);
+
         let (limit, began) = (live.run.system.patience().restart, Instant::now());
         let shorten = |slowest: Duration| limit.min(WAIT_MIN.max(10 * slowest));
         let limit = self.slowest.map_or(limit, shorten);
         let (mut waiting, mut interrupt) = (String::new(), self.interrupt.clone());
         let served = tokio::select! {
-            served = timeout(limit, self.send_requests(image.is_some(), crashed, &mut waiting)) => served,
+            served = timeout(limit, self.send_requests(requests, crashed, &mut waiting)) => served,
             () = interrupt.wait() => return Ok(None),
         };
-        let restart = served.unwrap_or_else(|_| {
+
+        let result = served.unwrap_or_else(|_| {
             let (limit, cause) = (HumanTime(limit), self.last_words(nodes[crashed]));
             Ok(Err(format!("Within {limit}, {waiting}\n  {cause}")))
         })?;
-        if restart.is_ok() {
+        if result.is_ok() {
             self.slowest = self.slowest.max(Some(began.elapsed()));
         }
-        Ok(Some(restart))
+        Ok(Some(result))
     }
 
     fn last_words(&self, node: Node) -> String {
@@ -285,10 +316,10 @@ impl TrialCluster {
     /// Repeats each request until a node answers it. `waiting` says what is missing so far.
     async fn send_requests(
         &self,
-        is_first: bool,
+        requests: Vec<Request>,
         mut index: usize,
         waiting: &mut String,
-    ) -> anyhow::Result<Restart> {
+    ) -> anyhow::Result<StartResult> {
         let (live, began) = (&self.running.cluster, Instant::now());
         let run = &live.run;
         let mut restarts = RESTARTS_MAX * u32::from(run.system.manners(&run.plans[0]).restarts);
@@ -301,9 +332,7 @@ impl TrialCluster {
             }
         }
         let (mut process, mut client) = run.client(index);
-        let write = self.requests.get(usize::from(!is_first));
-        let requests = write.into_iter().chain(self.requests.iter().skip(2));
-        for (place, (f, key, value)) in requests.cloned().enumerate() {
+        for (place, (f, key, value)) in requests.into_iter().enumerate() {
             let request = Invocation { f, key, value };
             *waiting = format!("no `{}` is answered", request.f);
             loop {
@@ -333,43 +362,15 @@ impl TrialCluster {
         Ok(Ok(self.events.try_iter().collect()))
     }
 
-    /// Judges the history before a crash together with the answers after it. If the checker gives
-    /// up, the verdict is unknown.
-    pub fn judge(
-        &mut self,
-        before: &History,
-        restart: &Restart,
-    ) -> anyhow::Result<Option<Violation>> {
-        let (all, checker) = match (restart, self.checker()) {
-            (Err(says), _) => {
-                return Ok(Some(Violation {
-                    says: says.clone(),
-                    ..Violation::default()
-                }));
-            }
-            (Ok(after), Some(checker)) => (history_across(before, after), checker),
-            (Ok(_), None) => return Ok(None),
-        };
-        let judged = checker.judge(&all, None, None, history::limits(&self.campaign))?;
-        let says = diagnosis::sentence(&all, &judged).unwrap_or_else(|| judged.about.clone());
-        if judged.witness.is_none() && self.report.unknown.is_none() {
-            self.report.unknown = judged.reason;
-        }
-        Ok(judged.witness.map(|(witness, shown)| Violation {
-            says,
-            witness: Some(witness),
-            shown,
-        }))
-    }
-
-    /// Saves the disk of the report's next case, with all that `replay` needs and a start script.
+    /// Saves the disk of the case with this number, with all that `replay` needs and a start script.
     pub fn keep(
         &self,
+        number: usize,
         case: &CrashCase,
         image: &DiskImage,
         before: &History,
     ) -> anyhow::Result<PathBuf> {
-        let name = format!("disk-{}", self.report.cases.len() + 1);
+        let name = format!("disk-{number}");
         let run = &self.running.cluster.run;
         let folder = self.folder.absolute().join(&name);
         let copies = data_folders(&folder, self.campaign.nodes);

@@ -243,7 +243,7 @@ fn netlink(what: u16, flags: i32, attributes: &[u8]) -> Result<()> {
     }
 }
 
-fn set_up(device: &str, flags: i32) -> Result<()> {
+pub(in crate::mechanisms) fn set_up(device: &str, flags: i32) -> Result<()> {
     let mut request = if_request(device);
     request.ifr_ifru.ifru_flags = (libc::IFF_UP | flags) as libc::c_short;
     let handle = socket(libc::AF_INET, libc::SOCK_DGRAM)?;

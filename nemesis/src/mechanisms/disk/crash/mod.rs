@@ -11,12 +11,18 @@
 
 pub(crate) mod attributes;
 mod image;
+#[cfg_attr(target_os = "linux", path = "machine/linux.rs")]
+#[cfg_attr(not(target_os = "linux"), path = "machine/unsupported.rs")]
+mod machine;
 mod plan;
 mod recorder;
+mod summary;
 #[cfg(test)]
 mod tests;
 
 pub use image::DiskImage;
 pub(crate) use image::InodeId;
+pub use machine::PrivateMachine;
 pub use plan::{CrashPlan, CrashState, DiskModel};
 pub use recorder::{CallRecorder, RecordedCall, Recording};
+pub use summary::UnsyncedFile;

@@ -47,6 +47,19 @@ pub struct CrashState {
     pub torn: Option<usize>,
 }
 
+impl CrashState {
+    /// A crash before this call that loses nothing.
+    pub fn with_nothing_lost(call: usize) -> CrashState {
+        CrashState {
+            call,
+            model: DiskModel::Kill,
+            unsynced: BTreeSet::new(),
+            lost: BTreeSet::new(),
+            torn: None,
+        }
+    }
+}
+
 /// A model, applied to each step of a recording.
 struct Dependencies {
     model: DiskModel,
@@ -203,9 +216,24 @@ impl Dependencies {
 impl CrashPlan<'_> {
     /// Plans a crash before each sync and at the end; for a kill, before each call.
     pub fn new(recording: &Recording, weakest: DiskModel, seed: u64) -> CrashPlan<'_> {
+        let calls = recording.start_calls.unwrap_or(0)..recording.calls.len();
+        CrashPlan::within(calls, recording, weakest, seed)
+    }
+
+    /// The same for the time before the cluster served.
+    pub fn of_start(recording: &Recording, weakest: DiskModel, seed: u64) -> CrashPlan<'_> {
+        let calls = 0..recording.start_calls.unwrap_or(0);
+        CrashPlan::within(calls, recording, weakest, seed)
+    }
+
+    fn within(
+        calls: Range<usize>,
+        recording: &Recording,
+        weakest: DiskModel,
+        seed: u64,
+    ) -> CrashPlan<'_> {
         use DiskModel::*;
-        let calls = recording.calls.iter().enumerate();
-        let calls = calls.skip(recording.start_calls.unwrap_or(0));
+        let calls = calls.map(|place| (place, &recording.calls[place]));
         let points = calls.filter(|(_, call)| {
             call.time.is_some() && (weakest == Kill || call.is_sync || call.text.is_empty())
         });

@@ -131,7 +131,7 @@ impl CallRecorder {
         file.metadata().map(|about| about.dev()) == self.device
     }
 
-    /// Notes that the cluster serves. Crashes are tried from here on.
+    /// Notes that the cluster serves.
     pub fn end_start(&self) {
         let mut recording = self.lock();
         recording.start_calls = Some(recording.calls.len());

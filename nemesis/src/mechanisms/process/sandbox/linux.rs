@@ -119,7 +119,7 @@ impl FakeUser {
         }
     }
 
-    fn enter(&self) -> io::Result<()> {
+    pub fn enter(&self) -> io::Result<()> {
         unshare(CloneFlags::CLONE_NEWUSER)?;
         self.map_users()
     }

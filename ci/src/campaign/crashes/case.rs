@@ -1,0 +1,353 @@
+//! One violation with the crash that caused it, in words.
+
+use std::collections::BTreeSet;
+use std::fmt::{self, Write};
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use tribunal_adapter::Invocation;
+use tribunal_histories::{History, Kind};
+use tribunal_nemesis::disk::crash::{CrashState, DiskModel, RecordedCall, Recording, UnsyncedFile};
+
+use super::scenario::{Scenario, fate_of, without_digits};
+use super::search::RecordedRun;
+use crate::output::shell_path;
+use crate::units::{plural, times};
+use crate::workload::is_write;
+use crate::{diagnosis, program};
+
+/// How many calls and files the text shows for a crash, so that a case fits on a screen.
+const CALLS_MAX: usize = 8;
+const FILES_MAX: usize = 5;
+
+/// A kill loses nothing, so its last calls say most.
+const CALLS_OF_KILL: usize = 4;
+
+/// What went wrong after a restart. Without a witness, the nodes did not serve.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct Violation {
+    pub says: String,
+    pub witness: Option<serde_json::Value>,
+    #[serde(skip)]
+    pub shown: String,
+    /// Whether the first restart was right, and only the one after another kill was not.
+    #[serde(default)]
+    pub is_after_second_kill: bool,
+}
+
+/// The part of a node's life in which the last crash of a case came.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum CrashPhase {
+    #[default]
+    Workload,
+    Recovery,
+    FirstStart,
+}
+
+/// What was not safe at a crash.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct UnsafeChanges {
+    /// The calls, each with `kept`, `lost` or `partly`.
+    calls: Vec<(String, String)>,
+    #[serde(default)]
+    files: Vec<UnsyncedFile>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub struct CrashCase {
+    /// The crash in words.
+    crash: String,
+    /// The position of the node that crashed.
+    pub node: usize,
+    pub model: DiskModel,
+    #[serde(default)]
+    pub phase: CrashPhase,
+    #[serde(flatten)]
+    changes: UnsafeChanges,
+    /// The changes of the recovery, if a second crash interrupted it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    recovery: Option<UnsafeChanges>,
+    #[serde(flatten)]
+    pub violation: Violation,
+    /// The number of crashes with the same kind of violation.
+    pub count: u64,
+    /// False for a refusal to start on zeros, unless the model is `posix`, and for one after a crash
+    /// of the first start.
+    pub is_counted: bool,
+    pub kept: Option<PathBuf>,
+    #[serde(skip)]
+    pub origin: Option<(Scenario, History)>,
+}
+
+/// What cases with the same cause have in common.
+#[derive(PartialEq, Eq)]
+pub enum CaseGroup {
+    /// One loss shows as many kinds of anomaly, so only the files that lost data tell causes apart.
+    WrongAnswers {
+        phase: CrashPhase,
+        is_after_second_kill: bool,
+        file: Option<String>,
+    },
+    /// The node's words without their numbers.
+    Refusal {
+        is_in_first_start: bool,
+        words: String,
+    },
+}
+
+impl UnsafeChanges {
+    fn at(recording: &Recording, crash: &CrashState, asked: DiskModel) -> UnsafeChanges {
+        let mut calls = Vec::new();
+        for (place, call) in recording.calls[..crash.call].iter().enumerate() {
+            let is_recent = asked == DiskModel::Kill && place + CALLS_OF_KILL >= crash.call;
+            let is_unsynced = crash.unsynced.range(call.steps.clone()).next().is_some();
+            if is_unsynced || is_recent && !call.steps.is_empty() {
+                calls.push((fate_of(call, crash).to_owned(), call.text.clone()));
+            }
+        }
+
+        UnsafeChanges {
+            calls,
+            files: recording.unsynced_files(crash),
+        }
+    }
+
+    /// The end of the sentence about a power failure.
+    fn describe_loss(&self) -> &'static str {
+        let count = |fate: &str| self.calls.iter().filter(|call| call.0 == fate).count();
+        let is_last_kept = self.calls.last().is_some_and(|call| call.0 == "kept");
+        match self.calls.len() {
+            all if count("kept") == all => ", and nothing was lost",
+            all if count("lost") == all => ", and all unsynced data was lost",
+            all if count("lost") + 1 == all && is_last_kept => {
+                " with only the last write on the disk"
+            }
+            _ => ", and a part of the unsynced data was lost",
+        }
+    }
+
+    fn show(&self, text: &mut String) -> fmt::Result {
+        for file in self.files.iter().take(FILES_MAX) {
+            let (name, lost, writes) = (&file.name, file.lost, plural(file.writes, "write"));
+            let since = if file.was_synced {
+                " since its last sync"
+            } else {
+                ", never synced"
+            };
+            writeln!(text, "  `{name}`: {writes}{since}; {lost} lost")?;
+        }
+        if self.files.len() > FILES_MAX {
+            let more = plural((self.files.len() - FILES_MAX) as u64, "more file");
+            writeln!(text, "  … {more}")?;
+        }
+        if !self.files.is_empty() {
+            writeln!(text)?;
+        }
+
+        let skipped = self.calls.len().saturating_sub(CALLS_MAX);
+        if skipped > 0 {
+            let skipped = plural(skipped as u64, "earlier call");
+            writeln!(text, "  …       {skipped} (--format json has all)")?;
+        }
+        for (fate, call) in &self.calls[skipped..] {
+            writeln!(text, "  {fate:7} {call}")?;
+        }
+        if !self.calls.is_empty() {
+            writeln!(text)?;
+        }
+        Ok(())
+    }
+}
+
+impl CrashCase {
+    pub fn new(
+        run: &RecordedRun,
+        scenario: Scenario,
+        before: History,
+        violation: Violation,
+    ) -> CrashCase {
+        let (recording, asked) = (&run.recording, run.model);
+        let phase = match scenario.second {
+            Some(_) => CrashPhase::Recovery,
+            None if scenario.is_in_first_start(recording) => CrashPhase::FirstStart,
+            None => CrashPhase::Workload,
+        };
+
+        let changes = UnsafeChanges::at(recording, &scenario.first, asked);
+        let event = describe_crash(recording, &scenario.first, &changes, asked);
+        let mut crash = match phase {
+            CrashPhase::FirstStart => format!("During the first start, {event}."),
+            _ => format!("{}, {event}.", last_acknowledged(&before)),
+        };
+        let mut recovery = None;
+        if let Some((recording, second)) = &scenario.second {
+            let changes = recovery.insert(UnsafeChanges::at(recording, second, asked));
+            let event = describe_crash(recording, second, changes, asked);
+            crash += &format!("\nDuring the recovery, {event}.");
+        }
+
+        let model = scenario.model(recording);
+        let may_refuse = phase == CrashPhase::FirstStart
+            || model == DiskModel::Zeros && asked != DiskModel::Posix;
+        let (last_recording, last) = scenario.last(recording);
+        CrashCase {
+            crash,
+            node: last_recording.calls[last.call].node,
+            model,
+            phase,
+            changes,
+            recovery,
+            count: 1,
+            is_counted: violation.witness.is_some() || !may_refuse,
+            violation,
+            kept: None,
+            origin: Some((scenario, before)),
+        }
+    }
+
+    pub fn group(&self) -> CaseGroup {
+        if self.violation.witness.is_none() {
+            let words = self.violation.says.split_whitespace();
+            let words = words.filter(|word| !word.contains(|it: char| it.is_ascii_digit()));
+            return CaseGroup::Refusal {
+                is_in_first_start: self.phase == CrashPhase::FirstStart,
+                words: words.collect(),
+            };
+        }
+
+        let files = &self.recovery.as_ref().unwrap_or(&self.changes).files;
+        let damaged = files.iter().filter(|file| file.lost > 0);
+        let damaged = BTreeSet::from_iter(damaged.map(|file| without_digits(&file.name)));
+        CaseGroup::WrongAnswers {
+            phase: self.phase,
+            is_after_second_kill: self.violation.is_after_second_kill,
+            file: damaged.into_iter().next(),
+        }
+    }
+
+    /// Orders cases: those that count, with one crash, in the strictest model, with few and early
+    /// changes.
+    pub fn size(&self) -> impl Ord + use<> {
+        let size = self.origin.as_ref().map(|(scenario, _)| {
+            let crash = scenario.second.as_ref().map_or(&scenario.first, |it| &it.1);
+            let kept = crash.unsynced.len() - crash.lost.len();
+            (crash.lost.len().min(kept), crash.call, kept)
+        });
+        (!self.is_counted, self.phase, self.model, size)
+    }
+
+    /// The violation with its shortest proof, or with the checker's whole explanation.
+    pub fn show(&self, text: &mut String, is_detailed: bool) -> fmt::Result {
+        writeln!(text, "{}", self.crash)?;
+        let violation = &self.violation;
+        if violation.is_after_second_kill {
+            writeln!(
+                text,
+                "The first restart answered correctly. This came only after a second kill:"
+            )?;
+        }
+        if is_detailed && violation.witness.is_some() {
+            writeln!(
+                text,
+                "{}\n\n{}\n",
+                violation.says,
+                violation.shown.trim_end()
+            )?;
+        } else {
+            writeln!(text, "{}\n", diagnosis::with_evidence(&json!(violation)))?;
+        }
+
+        self.changes.show(text)?;
+        if let Some(recovery) = self.recovery.as_ref().filter(|it| !it.calls.is_empty()) {
+            writeln!(text, "In the recovery:")?;
+            recovery.show(text)?;
+        }
+
+        writeln!(text, "Seen {}. {}", times(self.count), self.conclusion())?;
+        if let Some(kept) = self.kept.as_deref().map(shell_path) {
+            let (node, program) = (self.node + 1, program::name());
+            writeln!(text, "start the node on it: sh {kept}/start-n{node}.sh")?;
+            writeln!(text, "judge it again: {program} replay {kept}")?;
+        }
+        writeln!(text)
+    }
+
+    fn conclusion(&self) -> &'static str {
+        match self.model {
+            _ if !self.is_counted && self.phase == CrashPhase::FirstStart => {
+                "Not counted: nothing had been acknowledged, so deleting the data folder loses nothing."
+            }
+            DiskModel::Kill if self.violation.witness.is_none() => {
+                "The recovery is wrong: it fails with nothing lost, so a kill is enough."
+            }
+            DiskModel::Kill => {
+                "The recovery is wrong, or the node answers before it writes: nothing was lost, so a kill is enough."
+            }
+            DiskModel::Ext4 => "ext4 or XFS can leave this disk.",
+            DiskModel::Zeros if self.is_counted => {
+                "ext4 or XFS can leave this disk, with zeros for appended data."
+            }
+            DiskModel::Zeros => {
+                "Not counted: the disk has zeros for appended data, which many programs leave to a repair tool. --disk posix counts it."
+            }
+            DiskModel::Posix => {
+                "This needs --disk posix: the model of ext4 and XFS does not allow the disk."
+            }
+        }
+    }
+}
+
+fn describe_crash(
+    recording: &Recording,
+    crash: &CrashState,
+    changes: &UnsafeChanges,
+    asked: DiskModel,
+) -> String {
+    let node = recording.calls[crash.call].node + 1;
+    let moment = describe_moment(recording, crash.call, asked);
+    if asked == DiskModel::Kill {
+        return format!("n{node} was killed {moment}");
+    }
+    format!(
+        "the power of n{node} failed {moment}{}",
+        changes.describe_loss()
+    )
+}
+
+fn describe_moment(recording: &Recording, place: usize, asked: DiskModel) -> String {
+    let call = &recording.calls[place];
+    let phase_began = recording.start_calls.filter(|start| *start <= place);
+    let earlier = &recording.calls[phase_began.unwrap_or(0)..place];
+    let mut own = earlier.iter().filter(|earlier| earlier.node == call.node);
+
+    // A call without text ends a phase: first the workload, then the shutdown.
+    let ends_phase = |earlier: &RecordedCall| earlier.text.is_empty();
+    match &*call.text {
+        "" if phase_began.is_none() => "as soon as it served".to_owned(),
+        "" if own.any(ends_phase) => "after its shutdown".to_owned(),
+        "" => "at the end of the workload".to_owned(),
+        text if asked == DiskModel::Kill => format!("before `{text}`"),
+        text => {
+            let syncs = own.filter(|earlier| earlier.is_sync).count();
+            format!("before sync {} (`{text}`)", syncs + 1)
+        }
+    }
+}
+
+fn last_acknowledged(history: &History) -> String {
+    let done = history.events.iter().rev().filter(|it| it.kind == Kind::Ok);
+    let mut done = done.map(|it| Invocation {
+        f: it.f.clone(),
+        key: it.key.clone().unwrap_or_default(),
+        value: it.value.clone(),
+    });
+    let Some(Invocation { f, key, value }) = done.find(is_write) else {
+        return "Before any write was acknowledged".to_owned();
+    };
+    match key == Default::default() {
+        true => format!("After the {f} {value} was acknowledged"),
+        false => format!("After the {f} of {value} to key {key} was acknowledged"),
+    }
+}

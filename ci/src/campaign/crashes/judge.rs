@@ -1,0 +1,138 @@
+//! Judges the history before a crash together with the answers after it.
+
+use std::time::Instant;
+
+use tribunal_checker::checkers::Checker;
+use tribunal_histories::{Event, History, Kind, Process};
+use tribunal_nemesis::disk::crash::RecordedCall;
+
+use super::case::Violation;
+use super::report::CrashReport;
+use super::trial::Restart;
+use crate::campaign::Campaign;
+use crate::campaign::checks::history;
+use crate::diagnosis;
+use crate::workload::Judge;
+
+/// The history up to a crash before this call. Operations without an answer by then stay open.
+pub fn history_until(whole: &History, call: &RecordedCall, started: Instant) -> History {
+    let time = call.time.clone().unwrap_or(started..started);
+    let [answered, invoked] = [time.start, time.end].map(|it| (it - started).as_nanos() as u64);
+    let cut = |event: &Event| match event.kind {
+        _ if event.time < answered => Some(event.clone()),
+        // The disk may hold its effect, and its process may still be waiting for another answer.
+        Kind::Invoke if event.time <= invoked => Some(Event {
+            process: Process::Client(1_000_000 + event.index),
+            ..event.clone()
+        }),
+        _ => None,
+    };
+    let events = whole.events.iter().filter_map(cut).collect();
+    History::new(whole.header.clone(), events)
+}
+
+/// The history before a crash, continued with the operations after the restart.
+fn history_across(before: &History, after: &[Event]) -> History {
+    let mut events = before.events.clone();
+    let crash = events.last().map_or(0, |event| event.time) + 1;
+    let first = after.first().map_or(0, |event| event.time);
+    let processes = events.iter().filter_map(|event| match event.process {
+        Process::Client(number @ ..1_000_000) => Some(number + 1),
+        _ => None,
+    });
+    let mut process = processes.max().unwrap_or(0);
+    // A request that failed was sent again with the same values.
+    let counts = |pair: &&[Event]| pair.iter().all(|it| it.kind != Kind::Fail);
+    for event in after.chunks(2).filter(counts).flatten() {
+        events.push(Event {
+            time: crash + event.time - first,
+            process: Process::Client(process),
+            ..event.clone()
+        });
+        process += u64::from(event.kind == Kind::Info);
+    }
+    (events.iter_mut().zip(0..)).for_each(|(event, index)| event.index = index);
+    History::new(before.header.clone(), events)
+}
+
+/// The checker. Weaker levels would allow a read to miss an acknowledged write.
+fn checker(campaign: &Campaign) -> Option<Checker> {
+    let judge = campaign.workload().judge_of_run();
+    let is_strict = campaign.judge() == judge.at_level("strict-serializable");
+    let judge = match (is_strict || campaign.concurrency == 1, judge) {
+        (true, Judge::History(Checker::Level(_))) => judge.at_level("strict-serializable"),
+        (_, Judge::History(Checker::Level(_))) => judge.at_level("strong-snapshot-isolation"),
+        _ => judge,
+    };
+    match judge {
+        Judge::History(checker) => Some(checker),
+        Judge::Detection => None,
+    }
+}
+
+impl CrashReport {
+    /// Returns what is wrong with a restart after this history. If that cannot be decided, the
+    /// verdict is unknown.
+    pub fn judge(
+        &mut self,
+        campaign: &Campaign,
+        before: &History,
+        restart: &Restart,
+    ) -> anyhow::Result<Option<Violation>> {
+        // Wrong answers of the first start come before anything that the second one did.
+        let mut seen = Vec::new();
+        for (start, answers) in restart.answers.iter().enumerate() {
+            seen.extend_from_slice(answers);
+            if let Some(mut violation) = self.judge_answers(campaign, before, &seen)? {
+                violation.is_after_second_kill = start > 0;
+                return Ok(Some(violation));
+            }
+        }
+
+        let Some(why) = &restart.failure else {
+            return Ok(None);
+        };
+        // A node that served in spite of a refused call does not depend on it.
+        if let Some(refusal) = restart.refusal
+            && !self.notes.iter().any(|note| note == refusal)
+        {
+            self.unknown = Some(format!("{refusal}. After that, {why}"));
+            return Ok(None);
+        }
+
+        let is_after_second_kill = !restart.answers.is_empty();
+        let mut says = why.clone();
+        if is_after_second_kill {
+            says.insert_str(0, "One restart later: ");
+        }
+        Ok(Some(Violation {
+            says,
+            is_after_second_kill,
+            ..Violation::default()
+        }))
+    }
+
+    pub fn judge_answers(
+        &mut self,
+        campaign: &Campaign,
+        before: &History,
+        after: &[Event],
+    ) -> anyhow::Result<Option<Violation>> {
+        let Some(checker) = checker(campaign) else {
+            return Ok(None);
+        };
+        let all = history_across(before, after);
+        let judged = checker.judge(&all, None, None, history::limits(campaign))?;
+
+        let says = diagnosis::sentence(&all, &judged).unwrap_or_else(|| judged.about.clone());
+        if judged.witness.is_none() && self.unknown.is_none() {
+            self.unknown = judged.reason;
+        }
+        Ok(judged.witness.map(|(witness, shown)| Violation {
+            says,
+            witness: Some(witness),
+            shown,
+            is_after_second_kill: false,
+        }))
+    }
+}

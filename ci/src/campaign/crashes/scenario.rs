@@ -1,0 +1,69 @@
+//! The crashes that lead to one disk.
+
+use std::sync::Arc;
+
+use tribunal_nemesis::disk::crash::{CrashState, DiskImage, DiskModel, RecordedCall, Recording};
+
+/// A crash of the recorded run, and perhaps another one during the recovery from it.
+#[derive(Clone)]
+pub struct Scenario {
+    pub first: CrashState,
+    /// The recording of the recovery, and its crash.
+    pub second: Option<(Arc<Recording>, CrashState)>,
+}
+
+impl Scenario {
+    pub fn of(first: CrashState) -> Scenario {
+        Scenario {
+            first,
+            second: None,
+        }
+    }
+
+    /// The last crash, with its recording. `run` is the recording of the first one.
+    pub fn last<'a>(&'a self, run: &'a Recording) -> (&'a Recording, &'a CrashState) {
+        match &self.second {
+            Some((recovery, crash)) => (recovery, crash),
+            None => (run, &self.first),
+        }
+    }
+
+    pub fn disk(&self, run: &Recording) -> DiskImage {
+        let (recording, crash) = self.last(run);
+        recording.disk_after(crash)
+    }
+
+    /// The first model that allows all its crashes.
+    pub fn model(&self, run: &Recording) -> DiskModel {
+        self.first.model.max(self.last(run).1.model)
+    }
+
+    pub fn is_in_first_start(&self, run: &Recording) -> bool {
+        self.first.call < run.start_calls.unwrap_or(0)
+    }
+
+    /// Whether only a part of some call is on the disk. A recovery that leaves this part in place
+    /// can hide the writes after it.
+    pub fn has_partial_call(&self, run: &Recording) -> bool {
+        let (recording, crash) = self.last(run);
+        let is_partial = |call: &RecordedCall| {
+            (1..call.steps.len()).contains(&crash.lost.range(call.steps.clone()).count())
+        };
+        crash.torn.is_some() || recording.calls.iter().any(is_partial)
+    }
+}
+
+/// `kept`, `lost` or `partly`.
+pub fn fate_of(call: &RecordedCall, crash: &CrashState) -> &'static str {
+    let is_torn = crash.torn.is_some_and(|step| call.steps.contains(&step));
+    match crash.lost.range(call.steps.clone()).count() {
+        0 => "kept",
+        lost if lost == call.steps.len() && !is_torn => "lost",
+        _ => "partly",
+    }
+}
+
+/// Leaves out offsets, sizes and the numbers in the names of files.
+pub fn without_digits(text: &str) -> String {
+    text.replace(|letter: char| letter.is_ascii_digit(), "")
+}

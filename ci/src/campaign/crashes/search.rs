@@ -1,0 +1,244 @@
+//! Decides which disk comes next, and judges the restarts. All clusters share one [`Search`].
+
+use std::collections::{BTreeSet, HashMap};
+use std::hash::{BuildHasher, RandomState};
+use std::time::Instant;
+
+use tribunal_histories::History;
+use tribunal_nemesis::disk::crash::{CrashPlan, CrashState, DiskImage, DiskModel, Recording};
+
+use super::case::CrashCase;
+use super::judge::history_until;
+use super::recoveries::{Recoveries, RecoveryJob};
+use super::report::CrashReport;
+use super::scenario::Scenario;
+use super::trial::{Restart, TrialDisk};
+use crate::campaign::Campaign;
+use crate::exit::Conclusion;
+use crate::units::with_commas;
+
+const UNRECORDED_RECOVERY: &str =
+    "a recovery was not crashed, because it could not be recorded completely";
+
+/// The run whose crashes are tried.
+pub struct RecordedRun {
+    pub campaign: Campaign,
+    pub model: DiskModel,
+    pub recording: Recording,
+    pub history: History,
+    /// The moment from which the history counts its times.
+    pub started: Instant,
+    /// The crash point at the end of the workload.
+    pub last_call: usize,
+}
+
+pub enum Job {
+    /// Restart on a disk with this fingerprint.
+    Restart(u64, TrialDisk),
+    /// Record the recovery from this crash.
+    Record(CrashState, DiskImage),
+    /// Another cluster's result may bring more work.
+    Wait,
+}
+
+enum DiskStatus {
+    /// A cluster is restarting on it. These scenarios wait for the result.
+    Running(Vec<Scenario>),
+    Tried(Restart),
+}
+
+pub struct Search<'a> {
+    pub report: CrashReport,
+    pub run: &'a RecordedRun,
+    plan: CrashPlan<'a>,
+    recoveries: Recoveries,
+    /// Many crashes leave the same disk, and differ in what was acknowledged.
+    disks: HashMap<u64, DiskStatus>,
+    hasher: RandomState,
+    /// The crash points for which a disk has been handed out, and those with a result.
+    begun: BTreeSet<usize>,
+    tried: BTreeSet<usize>,
+    running_jobs: usize,
+    is_turn_of_recoveries: bool,
+    deadline: Instant,
+}
+
+impl RecordedRun {
+    pub fn trial_disk(&self, scenario: &Scenario) -> TrialDisk {
+        let (recording, crash) = scenario.last(&self.recording);
+        TrialDisk {
+            image: scenario.disk(&self.recording),
+            node: recording.calls[crash.call].node,
+            starts_twice: scenario.has_partial_call(&self.recording),
+        }
+    }
+
+    /// The end of the workload, with nothing lost.
+    pub fn intact(&self) -> Scenario {
+        Scenario::of(CrashState::with_nothing_lost(self.last_call))
+    }
+
+    /// The case, if the restart after this scenario has a violation.
+    pub fn judge(
+        &self,
+        scenario: &Scenario,
+        restart: &Restart,
+        report: &mut CrashReport,
+    ) -> anyhow::Result<Option<CrashCase>> {
+        let call = &self.recording.calls[scenario.first.call];
+        let before = history_until(&self.history, call, self.started);
+        let violation = report.judge(&self.campaign, &before, restart)?;
+        Ok(violation.map(|violation| CrashCase::new(self, scenario.clone(), before, violation)))
+    }
+}
+
+impl<'a> Search<'a> {
+    pub fn new(run: &'a RecordedRun, report: CrashReport, deadline: Instant) -> Search<'a> {
+        Search {
+            report,
+            run,
+            plan: CrashPlan::new(&run.recording, run.model, run.campaign.seed),
+            recoveries: Recoveries::new(run.model, run.campaign.seed),
+            disks: HashMap::new(),
+            hasher: RandomState::new(),
+            begun: BTreeSet::new(),
+            tried: BTreeSet::new(),
+            running_jobs: 0,
+            is_turn_of_recoveries: false,
+            deadline,
+        }
+    }
+
+    pub fn include_first_start(&mut self) {
+        self.recoveries.add_first_start(&self.run.recording);
+    }
+
+    /// `None` if the search is over.
+    pub fn next_job(&mut self) -> anyhow::Result<Option<Job>> {
+        while !self.is_time_up() {
+            let job = match self.next_step() {
+                Some(RecoveryJob::Try(scenario)) => self.job_for(scenario)?,
+                Some(RecoveryJob::Record(crash)) => {
+                    let image = self.run.recording.disk_after(&crash);
+                    Some(Job::Record(crash, image))
+                }
+                None if self.running_jobs > 0 => return Ok(Some(Job::Wait)),
+                None => break,
+            };
+
+            if job.is_some() {
+                self.running_jobs += 1;
+                self.is_turn_of_recoveries ^= true;
+                return Ok(job);
+            }
+        }
+        Ok(None)
+    }
+
+    fn is_time_up(&self) -> bool {
+        let is_enough = self.has_begun_all_points() || self.report.verdict() == Conclusion::Invalid;
+        is_enough && Instant::now() > self.deadline
+    }
+
+    fn has_begun_all_points(&self) -> bool {
+        self.begun.len() == self.plan.points
+    }
+
+    /// Once each crash point has had a disk, recoveries get every other restart.
+    fn next_step(&mut self) -> Option<RecoveryJob> {
+        if self.is_turn_of_recoveries
+            && self.has_begun_all_points()
+            && let Some(job) = self.recoveries.next_job()
+        {
+            return Some(job);
+        }
+
+        let Some(crash) = self.plan.next() else {
+            self.report.is_exhaustive = self.plan.is_exhaustive;
+            return self.recoveries.next_job();
+        };
+        self.begun.insert(crash.call);
+        Some(RecoveryJob::Try(Scenario::of(crash)))
+    }
+
+    /// `None` if the scenario's disk needs no restart of its own.
+    fn job_for(&mut self, scenario: Scenario) -> anyhow::Result<Option<Job>> {
+        let disk = self.run.trial_disk(&scenario);
+        let files = disk.image.fingerprints(&self.run.recording.folders);
+        let fingerprint = self.hasher.hash_one((files, disk.starts_twice));
+
+        match self.disks.get_mut(&fingerprint) {
+            Some(DiskStatus::Running(waiting)) => waiting.push(scenario),
+            Some(DiskStatus::Tried(restart)) => {
+                let case = self.run.judge(&scenario, restart, &mut self.report)?;
+                self.count(&scenario, case);
+            }
+            None => {
+                self.disks
+                    .insert(fingerprint, DiskStatus::Running(vec![scenario]));
+                return Ok(Some(Job::Restart(fingerprint, disk)));
+            }
+        }
+        Ok(None)
+    }
+
+    pub fn finish_restart(&mut self, fingerprint: u64, restart: Restart) -> anyhow::Result<()> {
+        self.running_jobs -= 1;
+        self.report.disks += 1;
+
+        if let Some(DiskStatus::Running(waiting)) = self.disks.remove(&fingerprint) {
+            for scenario in waiting {
+                let case = self.run.judge(&scenario, &restart, &mut self.report)?;
+                self.count(&scenario, case);
+            }
+        }
+        self.disks.insert(fingerprint, DiskStatus::Tried(restart));
+        Ok(())
+    }
+
+    pub fn finish_recording(&mut self, crash: &CrashState, recovery: Option<Recording>) {
+        self.running_jobs -= 1;
+        match recovery {
+            Some(recovery) => self.recoveries.add_recorded(crash, recovery),
+            None => self.report.note_once(UNRECORDED_RECOVERY.to_owned()),
+        }
+    }
+
+    fn count(&mut self, scenario: &Scenario, case: Option<CrashCase>) {
+        if scenario.second.is_some() {
+            self.report.recovery_crashes += 1;
+        } else if scenario.is_in_first_start(&self.run.recording) {
+            self.report.first_start_crashes += 1;
+        } else {
+            self.tried.insert(scenario.first.call);
+            if case.is_none() {
+                self.recoveries.offer(&self.run.recording, &scenario.first);
+            }
+        }
+
+        if let Some(case) = case {
+            self.report.add(case);
+        }
+    }
+
+    pub fn progress(&self) -> String {
+        let (disks, found) = (with_commas(self.report.disks), self.report.violations());
+        let (tried, points) = (self.tried.len(), self.plan.points);
+        format!("{disks} disks, {tried} of {points} crash points, {found}")
+    }
+
+    pub fn into_report(mut self) -> CrashReport {
+        let (tried, points) = (self.tried.len(), self.plan.points);
+        self.report.crash_points = tried as u64;
+        self.report.is_exhaustive &= self.running_jobs == 0;
+
+        if tried < points {
+            let note = format!("the search ended after {tried} of {points} crash points");
+            self.report.notes.push(note);
+        } else if self.report.recovery_crashes == 0 && self.report.verdict() == Conclusion::Valid {
+            let note = "no recovery was crashed; a longer --for leaves time for that";
+            self.report.notes.push(note.to_owned());
+        }
+        self.report
+    }
+}

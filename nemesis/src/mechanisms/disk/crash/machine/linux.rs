@@ -1,0 +1,98 @@
+//! Lets a thread, and all that it starts, see a machine of its own. That needs no root.
+//!
+//! A power failure gives a machine a new boot id, and some stores check their files only then. And
+//! many stores save their paths and addresses, so clusters that restart on the same disk at the
+//! same time must all find the same ones.
+
+use std::fs::{self, File};
+use std::io;
+use std::net::IpAddr;
+use std::os::unix::fs::FileExt;
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::Command;
+
+use nix::mount::{MntFlags, MsFlags, mount, umount2};
+use nix::sched::{CloneFlags, unshare};
+use nix::unistd::{getegid, geteuid};
+
+use crate::mechanisms::loopback;
+use crate::mechanisms::process::FakeUser;
+use crate::mechanisms::switch::device;
+
+const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
+
+/// Holds another random id each time it is read.
+const RANDOM_ID: &str = "/proc/sys/kernel/random/uuid";
+
+const NONE: Option<&str> = None;
+
+/// The mounts of a thread, with a boot id of their own.
+#[derive(Debug)]
+pub struct PrivateMachine {
+    boot_id: File,
+}
+
+impl PrivateMachine {
+    /// Gives this process the right to create private machines. Without root, that is a user
+    /// namespace in which the user stays the same, and the process must have only one thread.
+    pub fn obtain_rights() -> io::Result<()> {
+        if succeeds_in_child(unshare_mounts).is_ok() {
+            return Ok(());
+        }
+
+        // Some systems allow a user namespace, and nothing in it. There is no way back from there.
+        let (user, group) = (geteuid().as_raw(), getegid().as_raw());
+        let same_user = FakeUser::new(user, group);
+        succeeds_in_child(move || same_user.enter().and_then(|()| unshare_mounts()))?;
+        FakeUser::new(user, group).enter()
+    }
+
+    /// Moves this thread to a machine that differs only in its boot id, and only after a
+    /// [`reboot`](Self::reboot). `folder` holds a file for a moment.
+    pub fn enter(folder: &Path) -> io::Result<PrivateMachine> {
+        unshare_mounts()?;
+        // The thread may have inherited the boot id of another private machine.
+        let _ = umount2(BOOT_ID, MntFlags::MNT_DETACH);
+
+        let path = folder.join("boot_id");
+        fs::write(&path, fs::read(BOOT_ID)?)?;
+        let boot_id = File::options().write(true).open(&path)?;
+        let mounted = mount(Some(&path), BOOT_ID, NONE, MsFlags::MS_BIND, NONE);
+        fs::remove_file(&path)?;
+        mounted?;
+        Ok(PrivateMachine { boot_id })
+    }
+
+    /// Like [`enter`](Self::enter), and the thread also sees `copy` in place of `folder`. It has a
+    /// network of its own, in which it leases the cluster addresses that `address` belongs to.
+    pub fn enter_copy(folder: &Path, copy: &Path, address: IpAddr) -> io::Result<PrivateMachine> {
+        let machine = PrivateMachine::enter(copy)?;
+        mount(Some(copy), folder, NONE, MsFlags::MS_BIND, NONE)?;
+
+        unshare(CloneFlags::CLONE_NEWNET)?;
+        device::set_up("lo", 0)?;
+        loopback::prefer_cluster_of(address);
+        Ok(machine)
+    }
+
+    /// Changes the boot id.
+    pub fn reboot(&self) -> io::Result<()> {
+        self.boot_id.write_all_at(&fs::read(RANDOM_ID)?, 0)
+    }
+}
+
+/// Gives this thread its own mounts, and hides them from all others.
+fn unshare_mounts() -> io::Result<()> {
+    unshare(CloneFlags::CLONE_NEWNS)?;
+    mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_SLAVE, NONE)?;
+    Ok(())
+}
+
+/// Tries a few system calls in a temporary process.
+fn succeeds_in_child(calls: impl Fn() -> io::Result<()> + Send + Sync + 'static) -> io::Result<()> {
+    let mut command = Command::new("true");
+    // SAFETY: both callers pass a few system calls without allocation.
+    unsafe { command.pre_exec(calls) };
+    command.status().map(drop)
+}

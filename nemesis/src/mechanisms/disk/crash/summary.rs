@@ -1,0 +1,67 @@
+//! Sums up the unsynced writes of a crash by file.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+
+use super::image::{Change, InodeId};
+use super::plan::CrashState;
+use super::recorder::Recording;
+
+/// The writes to one file that were not safe at a crash.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnsyncedFile {
+    /// Its name in the data folder, with no change lost.
+    pub name: String,
+    /// The number of writes.
+    pub writes: u64,
+    /// The number of those that were lost, completely or partly.
+    pub lost: u64,
+    /// Whether the node had ever synced the file before.
+    pub was_synced: bool,
+}
+
+impl Recording {
+    /// The files with unsynced writes, those with the most lost ones first. Deleted files are left out.
+    pub fn unsynced_files(&self, crash: &CrashState) -> Vec<UnsyncedFile> {
+        let mut files = BTreeMap::<InodeId, UnsyncedFile>::new();
+        for call in &self.calls[..crash.call] {
+            let mut unsynced = crash.unsynced.range(call.steps.clone());
+            let written = unsynced.find_map(|step| self.written_file(*step));
+            if let Some(id) = written {
+                let file = files.entry(id).or_default();
+                file.writes += 1;
+                file.lost += u64::from(crash.lost.range(call.steps.clone()).next().is_some());
+            }
+        }
+
+        let intact = self.disk_after(&CrashState::with_nothing_lost(crash.call));
+        for (path, id) in intact.list(&vec![PathBuf::new(); self.folders.len()]) {
+            if let Some(file) = files.get_mut(&id) {
+                file.name = path.display().to_string();
+                file.was_synced = self.is_synced_before(id, crash.call);
+            }
+        }
+
+        let mut files = Vec::from_iter(files.into_values().filter(|file| !file.name.is_empty()));
+        files.sort_by_key(|file| std::cmp::Reverse(file.lost));
+        files
+    }
+
+    fn written_file(&self, step: usize) -> Option<InodeId> {
+        let step = &self.steps[step];
+        match step.change {
+            Change::Page(..) | Change::Grow(_) => step.inode,
+            _ => None,
+        }
+    }
+
+    fn is_synced_before(&self, id: InodeId, call: usize) -> bool {
+        let call = &self.calls[call];
+        self.steps[..call.steps.start].iter().any(|step| {
+            let is_covered = step.node == call.node && step.inode.is_none_or(|synced| synced == id);
+            is_covered && matches!(step.change, Change::Sync(..))
+        })
+    }
+}
