@@ -274,7 +274,12 @@ async fn run_with(script: &str, painted: bool) -> Run {
             clock: clock.map(Arc::new),
             disk: script.contains("sync ").then(|| {
                 let data = folder.path().join(format!("disk-n{node}"));
-                Arc::new(FaultyDisk::new(data, DiskCall::Write))
+                let calls = if script.contains("cat disk") {
+                    DiskCall::Read
+                } else {
+                    DiskCall::Write
+                };
+                Arc::new(FaultyDisk::new(data, calls))
             }),
             ..NodeSetup::default()
         };
@@ -727,6 +732,99 @@ async fn files_on_a_full_disk_grow_no_longer_and_all_others_do() {
         says.contains("n2 was about to write; n2: log lost "),
         "{says}"
     );
+}
+
+#[cfg(target_os = "linux")]
+fn read_in(run: &Run, name: &str) -> String {
+    std::fs::read_to_string(run.cluster.folder.path().join(name)).unwrap_or_default()
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_power_loss_spares_a_file_that_was_written_with_o_sync_under_another_name() {
+    let script = r#"
+        [ ! -e disk-$0/log ] || exec sleep 1000
+        mkdir disk-$0
+        while :; do
+            n=$((n + 1))
+            echo $n | dd of=disk-$0/new oflag=sync status=none
+            mv disk-$0/new disk-$0/meta
+            echo $n >> disk-$0/log
+            sync disk-$0/log
+        done"#;
+    let run = run_with(script, false).await;
+    wait_until(|| !read_in(&run, "disk-n2/log").is_empty()).await;
+
+    let fault = r#"{"fault":"power-loss","sync":3,"targets":["n2"]}"#;
+    let says = struck(&run, fault, async || {}).await.evidence.says;
+
+    assert!(
+        says.contains("n2 synced every write to meta; n2: log lost "),
+        "{says}"
+    );
+    let synced = read_in(&run, "disk-n2/log").lines().count();
+    assert_eq!(read_in(&run, "disk-n2/meta"), format!("{}\n", synced + 1));
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_power_loss_during_a_disk_error_takes_the_data_of_the_failed_syncs() {
+    // It ignores its errors, and writes to `failed` from the third one on.
+    let script = r#"
+        [ ! -e disk-$0/log ] || exec sleep 1000
+        mkdir disk-$0
+        while :; do
+            echo $((n += 1)) >> disk-$0/log
+            if sync disk-$0/log; then
+                echo $n >> synced-$0
+            elif [ $((errors += 1)) -ge 3 ]; then
+                echo >> disk-$0/failed
+            fi
+        done"#;
+    let run = run_with(script, false).await;
+    wait_until(|| !read_in(&run, "synced-n2").is_empty()).await;
+
+    let running = run.start(
+        r#"{"at":"0s","for":"1h","fault":"disk-error","targets":["n2"]},
+           {"after":{"write":1},"file":"failed","for":"1h","fault":"power-loss","targets":["n2"]}"#,
+        Duration::from_secs(7200),
+    );
+    run.wait_for_report(1, |report| report.effective).await;
+    let reports = run.heal(running).await;
+
+    assert!(
+        reports.iter().all(|it| it.effective && it.healed),
+        "{reports:?}"
+    );
+    assert!(run.all_run());
+    // One line may have been written before the disk error began.
+    let (left, synced) = (read_in(&run, "disk-n2/log"), read_in(&run, "synced-n2"));
+    assert!(left.starts_with(&synced), "{left:?} {synced:?}");
+    assert!(
+        left.lines().count() <= synced.lines().count() + 1,
+        "{left:?} {synced:?}"
+    );
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn reads_fail_only_in_the_data_folder() {
+    let script = r#"
+        mkdir -p disk-$0
+        echo data > disk-$0/log
+        sync disk-$0/log
+        while :; do
+            cat disk-$0/log > /dev/null 2>> errors-$0
+            cat errors-$0 > /dev/null || exit 7
+        done"#;
+    let run = run_with(script, false).await;
+
+    let fault = r#"{"fault":"disk-error","call":"read","error":"eio-once","targets":["n2"]}"#;
+    let has_failed =
+        async || wait_until(|| read_in(&run, "errors-n2").contains("disk-n2/log")).await;
+    let says = struck(&run, fault, has_failed).await.evidence.says;
+
+    assert_eq!(says, "1 read of n2 failed");
 }
 
 #[tokio::test]

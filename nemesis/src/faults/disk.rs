@@ -10,23 +10,28 @@ pub(super) static DISK_ERROR: FaultDef = FaultDef {
         options: &["error", "call"],
         ends: ExitEffect::Maybe,
         about: summary!(
-            "one or all syncs or writes fail, as on a broken (EIO) or full (ENOSPC) disk",
+            "one or all syncs, writes or reads fail, as on a broken (EIO) or full (ENOSPC) disk",
             "for nodes on Linux"
         ),
         install: "fsync, fdatasync and similar calls of every process of the node fail, and sync \
-            nothing; or write and similar calls on files in its data folder fail, and write \
-            nothing. A node may exit because of that.",
-        evidence: "the number of failed syncs or writes",
+            nothing, so that a later power loss takes their data; or write, read and similar calls \
+            on files in its data folder fail, and do nothing. A node may exit because of that.",
+        evidence: "the number of failed calls",
         heal: "the calls work again; a node that has exited is restarted, as after a kill",
         ..BASE.info
     },
     check: |fault, _| {
-        fault.error.get_or_insert(DiskError::Eio);
+        let error = fault.error.get_or_insert(DiskError::Eio);
+        let is_full = matches!(error, DiskError::Enospc | DiskError::EnospcOnce);
+        if is_full && fault.call == Some(DiskCall::Read) {
+            return Err(format!("expected eio or eio-once for reads, found {error}"));
+        }
         Ok(())
     },
     draw: |fault, dice, _| {
         fault.error = Some(dice.one_of(DiskError::ALL));
-        fault.call = Some(dice.one_of(DiskCall::ALL));
+        // Most stores read only when they start, so failing reads would rarely take effect.
+        fault.call = Some(dice.one_of(&[DiskCall::Sync, DiskCall::Write]));
     },
     calls: |fault| Some(fault.call.unwrap_or_default()),
     ..BASE

@@ -12,7 +12,7 @@ use crate::nemesis::NemesisCore;
 use crate::process::{KillInfo, PauseInfo, ProcessError, ProcessState};
 use crate::report::AFTER_ACKNOWLEDGED;
 use crate::schedule::Targets;
-use crate::vocabulary::{Node, node_name};
+use crate::vocabulary::{FaultKind, Node, node_name};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -79,6 +79,14 @@ impl Injection<'_> {
         for node in nodes.iter().copied() {
             let name = node_name(node);
             let mut state = self.core.lock();
+            // The disk error may have ended the node, and its cache can still be lost.
+            if self.report.fault == FaultKind::PowerLoss && state.failing_disks.remove(&node) {
+                state
+                    .claims
+                    .insert(node, (self.report.id, self.report.fault));
+                taken.push(node);
+                continue;
+            }
             let why = match (state.claims.get(&node), self.processes().state(node)) {
                 (Some((id, fault)), _) => format!("{name} is under fault {id} ({fault})"),
                 (None, ProcessState::Running { .. }) => {

@@ -109,6 +109,8 @@ pub(crate) struct NemesisState {
     requested: BTreeMap<u64, FaultKind>,
     /// The fault on processes that has claimed each node.
     pub claims: BTreeMap<Node, (u64, FaultKind)>,
+    /// The claimed nodes whose calls on files are failing. A power loss may take them over.
+    pub failing_disks: BTreeSet<Node>,
     held: BTreeMap<u64, HeldCall>,
     /// Nodes whose clocks a fault has changed.
     pub skewed: BTreeSet<Node>,
@@ -277,12 +279,13 @@ impl NemesisCore {
                 vec![node]
             }
         };
-        let is_blocked = fault.fault.claims_nodes() && !self.are_free_by(&nodes, last_call).await;
+        let is_blocked =
+            fault.fault.claims_nodes() && !self.are_free_by(&nodes, fault.fault, last_call).await;
         if is_blocked && !self.lock().has_effect(fault.fault) {
             // The load lasts longer for it.
             self.lock().requested.insert(id, fault.fault);
             last_call = last_call.max(latest.if_only);
-            self.are_free_by(&nodes, last_call).await;
+            self.are_free_by(&nodes, fault.fault, last_call).await;
         }
         it.timing = FaultTiming {
             end: due + fault.lasts,
@@ -297,10 +300,14 @@ impl NemesisCore {
 
     /// Waits while another fault has these nodes: one that takes long to start delays its heal.
     /// Returns whether they are free in time.
-    async fn are_free_by(&self, nodes: &[Node], last_call: Instant) -> bool {
+    async fn are_free_by(&self, nodes: &[Node], fault: FaultKind, last_call: Instant) -> bool {
         let are_free = || {
             let state = self.lock();
-            !nodes.iter().any(|node| state.claims.contains_key(node))
+            nodes.iter().all(|node| {
+                let can_take_over =
+                    fault == FaultKind::PowerLoss && state.failing_disks.contains(node);
+                can_take_over || !state.claims.contains_key(node)
+            })
         };
         while !are_free() {
             let is_over = Instant::now() >= last_call;

@@ -211,14 +211,21 @@ impl Schedule {
         self.faults.iter().find_map(ScheduledFault::waits_for_call)
     }
 
-    /// The calls that the harness must intercept, if any. Writes include syncs.
+    /// The calls that the harness must intercept, if any. Each kind includes the earlier ones.
     #[cfg(unix)]
     pub fn asks(&self) -> Option<DiskCall> {
         let of_fault = |fault: &ScheduledFault| {
             let own = (fault.fault.def().calls)(fault);
             fault.waits_for_call().into_iter().chain(own)
         };
-        self.faults.iter().flat_map(of_fault).max()
+        let calls = self.faults.iter().flat_map(of_fault).max();
+
+        // Only the writes show which data a failed sync has dropped, for a power loss to take.
+        let kinds = self.kinds();
+        if kinds.contains(&FaultKind::DiskError) && kinds.contains(&FaultKind::PowerLoss) {
+            return calls.max(Some(DiskCall::Write));
+        }
+        calls
     }
 
     /// The kinds of faults, each once.

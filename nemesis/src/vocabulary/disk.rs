@@ -9,6 +9,8 @@ words! {
         Sync = "sync",
         /// Writes data.
         Write = "write",
+        /// Reads data.
+        Read = "read",
     }
 }
 

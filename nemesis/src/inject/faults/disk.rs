@@ -1,8 +1,8 @@
-//! Makes the syncs or writes of nodes fail or wait.
+//! Makes the syncs, writes or reads of nodes fail or wait.
 
 use super::*;
 use crate::ExitEffect;
-use crate::disk::DiskRule;
+use crate::disk::{DiskRule, FaultyDisk};
 use crate::schedule::{ScheduledFault, plural};
 use nix::errno::Errno;
 use std::collections::BTreeMap;
@@ -20,20 +20,47 @@ pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult
     for (_, disk) in &disks {
         disk.set(rule, calls.clone());
     }
-    let is_hit = || disks.iter().any(|(_, disk)| disk.treated() > 0);
+    if fails {
+        it.core.lock().failing_disks.extend(&nodes);
+    }
+
+    let affected = |disk: &FaultyDisk| if fails { disk.failed() } else { disk.treated() };
+    let is_hit = || disks.iter().any(|(_, disk)| affected(disk) > 0);
     it.poll_until(POLL_INTERVAL, is_hit).await;
     it.took_effect(is_hit());
     it.await_heal().await;
-    let (call, mut counts) = (calls.call, BTreeMap::new());
+
+    let (call, mut counts, mut own_nodes) = (calls.call, BTreeMap::new(), Vec::new());
     for (node, disk) in &disks {
-        let (name, count) = (node_name(*node), disk.treated());
-        disk.heal();
+        let (name, count) = (node_name(*node), affected(disk));
+        if heal(it, *node, disk) {
+            own_nodes.push(*node);
+        }
         let what = if fails { "failed" } else { "delayed" };
         it.say(format!("{} of {name} {what}", plural(count, call.name())));
         counts.insert(name, Value::Int(count as i64));
     }
     it.fact(&format!("{call}s"), Value::Map(counts));
-    Ok(!fails || it.restart_ended(&nodes).await)
+    Ok(!fails || it.restart_ended(&own_nodes).await)
+}
+
+/// Lets the calls of a node work again. False if a power loss has taken the node over, and will
+/// restart it.
+fn heal(it: &Injection<'_>, node: Node, disk: &FaultyDisk) -> bool {
+    let mut state = it.core.lock();
+    let claim = state.claims.get(&node).copied();
+    let is_own = claim.is_some_and(|(id, _)| id == it.report.id);
+    if is_own {
+        state.failing_disks.remove(&node);
+    }
+    drop(state);
+
+    if is_own {
+        disk.heal();
+    } else if matches!(claim, Some((_, FaultKind::PowerLoss))) {
+        disk.end_error();
+    }
+    is_own
 }
 
 fn disk_rule(fault: &ScheduledFault) -> DiskRule {

@@ -10,6 +10,7 @@ use crate::disk::{DiskRule, FaultyDisk, LostData};
 use crate::process::ProcessState;
 use crate::rng::{FaultRng, stream};
 use std::sync::Arc;
+use std::time::SystemTime;
 
 /// The files whose loss the report names.
 const SHOWN_MAX: usize = 3;
@@ -21,6 +22,7 @@ pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult
         return Err(format!("the syncs of {name} are not known: {why}"));
     }
     let (nodes, disks) = it.claim_disks(nodes)?;
+    let began = SystemTime::now();
     let before = it.plan.sync.unwrap_or(1).saturating_sub(1);
     let calls = it.calls();
     let call = calls.call;
@@ -36,22 +38,43 @@ pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult
         (place, ()) = first(disks.iter().map(|(_, disk)| disk.reached())) => Some(nodes[place]),
         _ = it.core.until(by) => None,
     };
-    it.kill(&nodes).await;
+    // A disk error may have ended some of them.
+    let is_alive =
+        |node: &Node| !matches!(it.processes().state(*node), ProcessState::Exited { .. });
+    let alive = Vec::from_iter(nodes.iter().copied().filter(is_alive));
+    it.kill(&alive).await;
     let number = before + 1;
     it.say(match at_sync.map(node_name) {
         Some(name) if call == DiskCall::Write => format!("{name} was about to write"),
         Some(name) => format!("{name} was about to begin {call} {number}"),
         None => format!("no target reached {call} {number}"),
     });
-    let mut lost = 0;
+    let mut files = 0;
     for (node, disk) in disks {
-        lost += drop_unsynced(it, node, disk).await;
+        files += report_written_through(it, node, &disk, began);
+        files += drop_unsynced(it, node, disk).await;
     }
-    if lost == 0 {
+    if files == 0 {
         it.because("nothing had been written since the last sync");
     }
-    it.took_effect(lost > 0);
+    it.took_effect(files > 0);
     Ok(it.restart_later(&nodes).await)
+}
+
+/// Reports the files that a node wrote with `O_SYNC` during the fault, and returns their number.
+/// They met the power loss, although they have nothing to lose.
+fn report_written_through(
+    it: &mut Injection<'_>,
+    node: Node,
+    disk: &FaultyDisk,
+    began: SystemTime,
+) -> usize {
+    let files = disk.written_through_since(began);
+    if let Some(first) = files.first() {
+        let (name, first) = (node_name(node), first.display());
+        it.say(format!("{name} synced every write to {first}"));
+    }
+    files.len()
 }
 
 /// Takes back what a dead node had not synced. Returns the number of files that it changed.

@@ -14,12 +14,25 @@ pub(crate) enum FileCall {
     /// A sync of one file, or of unknown files.
     Sync(Option<OpenFile>),
     Write(WriteCall),
+    Read(OpenFile),
     /// The file with this device and inode is about to be cut off at this length.
     Truncate(u64, u64, u64),
     /// No call: from now on the process can sync without being intercepted.
     Unseen(&'static str),
     /// One that neither syncs nor writes.
     Other,
+}
+
+/// A call that no fault affects, but that a power loss must know of.
+#[derive(Debug)]
+#[cfg_attr(not(target_os = "linux"), allow(dead_code))]
+pub(crate) enum FileEvent {
+    /// This file is about to be opened with `O_SYNC` or `O_DSYNC`.
+    OpenThrough(PathBuf),
+    /// A single write to this file has such a flag.
+    WriteThrough(OpenFile),
+    /// A file is about to get another name.
+    Rename,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -37,6 +50,8 @@ pub(crate) struct WriteCall {
     pub length: u64,
     /// The address of the data in the process, if it is contiguous.
     pub bytes: Option<u64>,
+    /// Whether it changes the range that its offset and length give, and no other.
+    pub is_exact: bool,
 }
 
 /// The calls that a fault affects, on files in the node's data folder.
@@ -159,6 +174,7 @@ impl CallFilter {
             {
                 write.open
             }
+            (DiskCall::Read, FileCall::Read(open)) => open,
             _ => return false,
         };
         if self.are_any_syncs() {
@@ -197,6 +213,7 @@ mod tests {
                 at,
                 length,
                 bytes,
+                is_exact: true,
             };
             write.needs_room()
         };

@@ -19,26 +19,30 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Condvar, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use tokio::sync::watch;
 
 mod calls;
 pub mod crash;
+mod failed_syncs;
 mod pages;
 pub(crate) mod retry;
 #[cfg_attr(not(target_os = "linux"), path = "unsupported.rs")]
 mod seccomp;
 mod synced;
 mod torn;
+mod write_through;
 
 pub use calls::CallFilter;
 use calls::FileCall;
 use crash::CallRecorder;
+use failed_syncs::FailedSyncs;
 pub(crate) use seccomp::SeccompFilter;
 pub use synced::LostData;
 use synced::SyncedData;
 use torn::TornWrite;
+use write_through::WriteThroughFiles;
 
 use crate::lock;
 use crate::rng::FaultRng;
@@ -120,6 +124,12 @@ struct DiskState {
     /// The number of affected calls since the rule was set.
     matched: u64,
     affected: u64,
+    /// The error of the last [`DiskRule::Fail`]. It stays in place while a power loss is coming.
+    error: Option<CallError>,
+    /// The number of calls that have failed with it.
+    failed: u64,
+    failed_syncs: FailedSyncs,
+    write_through: WriteThroughFiles,
     /// The synced content of its files, if a power loss needs it.
     synced: SyncedData,
     torn: Option<TornWrite>,
@@ -132,6 +142,13 @@ struct DiskState {
     is_signal_due: bool,
     /// The synced content before the next held call, where the power may fail.
     synced_before: SyncedData,
+}
+
+#[derive(Debug)]
+struct CallError {
+    calls: CallFilter,
+    number: i32,
+    is_once: bool,
 }
 
 #[derive(Debug)]
@@ -175,10 +192,16 @@ impl FaultyDisk {
             Some(_) => SeccompFilter::for_recorder()?,
             None => SeccompFilter::new(self.intercepts)?,
         };
+        // A recovery reads the dropped data from the cache, and cannot know that the disk lacks it.
+        // Few stores survive that, so a node that restarts is not held to it.
+        self.lock().failed_syncs = FailedSyncs::default();
+
         let disk = Arc::clone(self);
         let serve = move || match &disk.recorder {
             Some((recorder, node)) => server.record(recorder, *node),
-            None => server.serve(&|call, phase| disk.answer(call, phase)),
+            None => server.serve(&|call, phase| disk.answer(call, phase), &|event| {
+                disk.lock().write_through.observe(event)
+            }),
         };
         let thread = thread::Builder::new().name("answer-calls".to_owned());
         thread.spawn(serve)?;
@@ -198,6 +221,18 @@ impl FaultyDisk {
             DiskRule::Never(_) => SyncedData::lengths(&self.data),
             _ => SyncedData::default(),
         };
+        match rule {
+            DiskRule::Fail { error, once } => {
+                state.error = Some(CallError {
+                    calls: calls.clone(),
+                    number: error,
+                    is_once: once,
+                });
+                state.failed = 0;
+            }
+            DiskRule::Never(_) => {}
+            DiskRule::Done | DiskRule::Late(_) => state.error = None,
+        }
         (state.rule, state.calls, state.synced) = (rule, calls, synced);
         (state.matched, state.affected, state.torn) = (0, 0, None);
         self.reached.send_replace(false);
@@ -212,6 +247,21 @@ impl FaultyDisk {
     /// The number of calls that the present rule has affected.
     pub fn treated(&self) -> u64 {
         self.lock().affected
+    }
+
+    /// The number of calls that the last [`DiskRule::Fail`] has affected, even if it is over.
+    pub(crate) fn failed(&self) -> u64 {
+        self.lock().failed
+    }
+
+    /// Lets no more calls fail, and leaves a coming power loss in place.
+    pub(crate) fn end_error(&self) {
+        self.lock().error = None;
+    }
+
+    /// The files that were written with `O_SYNC` or `O_DSYNC` since this time.
+    pub(crate) fn written_through_since(&self, time: SystemTime) -> Vec<PathBuf> {
+        self.lock().write_through.written_since(&self.data, time)
     }
 
     /// Returns why the harness cannot tell which data is synced, or `None` if it can.
@@ -263,10 +313,22 @@ impl FaultyDisk {
     /// Removes unsynced data from a dead node's files, in some only partly, and ends the fault.
     pub(crate) fn drop_unsynced(&self, rng: &mut FaultRng) -> io::Result<Vec<LostData>> {
         let mut state = self.lock();
-        let (synced, torn) = (std::mem::take(&mut state.synced), state.torn.take());
+        let (mut synced, torn) = (std::mem::take(&mut state.synced), state.torn.take());
+        let mut failed_syncs = std::mem::take(&mut state.failed_syncs);
+        synced.write_through = state.write_through.all().clone();
         drop(state);
         self.heal();
+
         let mut lost = synced.drop_unsynced(&self.data, rng)?;
+        for file in &synced.write_through {
+            failed_syncs.forget(file);
+        }
+        for dropped in failed_syncs.drop_cache(&self.data)? {
+            match lost.iter_mut().find(|other| other.file == dropped.file) {
+                Some(other) => other.bytes += dropped.bytes,
+                None => lost.push(dropped),
+            }
+        }
         if let Some(torn) = torn {
             lost.extend(torn.write_prefix(&self.data, rng)?);
         }
@@ -280,6 +342,7 @@ impl FaultyDisk {
             return CallReply::Continue;
         }
         if let FileCall::Truncate(device, inode, length) = call {
+            state.failed_syncs.before_truncate((device, inode), length);
             if matches!(state.rule, DiskRule::Never(_)) {
                 state.synced.before_truncate((device, inode), length);
             }
@@ -306,52 +369,35 @@ impl FaultyDisk {
             // After the time limit, a held call is done like any other.
             (state.is_held, state.is_signal_due) = (false, false);
         }
-        if let FileCall::Sync(open) = call
-            && let Some(left) = state.awaited.values().map(AwaitedCall::syncs_left).min()
-        {
-            state.synced_before.before_sync(&self.data, open, left);
+
+        let is_matched = state.rule != DiskRule::Done && state.calls.matches(call, &self.data);
+        state.matched += u64::from(is_matched);
+        if is_matched && matches!(state.rule, DiskRule::Never(after) if state.matched > after) {
+            return self.stop_at(state, call);
         }
-        if state.rule != DiskRule::Done && state.calls.matches(call, &self.data) {
-            state.matched += 1;
-            return self.apply_rule(state, call);
+        if let Some(error) = state.fail(call, &self.data) {
+            return CallReply::Fail(error);
         }
-        if let (DiskRule::Never(_), FileCall::Sync(open)) = (state.rule, call) {
-            state.synced.before_sync(&self.data, open, 1);
+
+        state.before_success(call, is_matched, &self.data);
+        if is_matched && let DiskRule::Late(by) = state.rule {
+            state.affected += 1;
+            let is_late = |state: &mut DiskState| state.rule == DiskRule::Late(by);
+            drop(self.changed.wait_timeout_while(state, by, is_late));
         }
         CallReply::Continue
     }
 
-    fn apply_rule(&self, mut state: MutexGuard<'_, DiskState>, call: FileCall) -> CallReply {
-        match state.rule {
-            DiskRule::Never(after) if state.matched > after => {
-                state.affected += 1;
-                if let FileCall::Write(write) = call
-                    && state.torn.is_none()
-                {
-                    state.torn = TornWrite::capture(write);
-                }
-                self.reached.send_replace(true);
-                CallReply::Hang
-            }
-            DiskRule::Never(after) => {
-                if let FileCall::Sync(open) = call {
-                    let left = state.calls.syncs_left(after - state.matched);
-                    state.synced.before_sync(&self.data, open, left);
-                }
-                CallReply::Continue
-            }
-            DiskRule::Fail { error, once } if !once || state.affected == 0 => {
-                state.affected += 1;
-                CallReply::Fail(error)
-            }
-            DiskRule::Late(by) => {
-                state.affected += 1;
-                let is_late = |state: &mut DiskState| state.rule == DiskRule::Late(by);
-                drop(self.changed.wait_timeout_while(state, by, is_late));
-                CallReply::Continue
-            }
-            DiskRule::Fail { .. } | DiskRule::Done => CallReply::Continue,
+    /// The power fails at this call.
+    fn stop_at(&self, mut state: MutexGuard<'_, DiskState>, call: FileCall) -> CallReply {
+        state.affected += 1;
+        if let FileCall::Write(write) = call
+            && state.torn.is_none()
+        {
+            state.torn = TornWrite::capture(write);
         }
+        self.reached.send_replace(true);
+        CallReply::Hang
     }
 
     fn lock(&self) -> MutexGuard<'_, DiskState> {
@@ -360,6 +406,55 @@ impl FaultyDisk {
 }
 
 impl DiskState {
+    /// The error with which this call fails, if it does.
+    fn fail(&mut self, call: FileCall, data: &Path) -> Option<i32> {
+        let error = self.error.as_ref()?;
+        if !error.calls.matches(call, data) {
+            return None;
+        }
+
+        let number = error.number;
+        if error.is_once {
+            self.error = None;
+        }
+        self.failed += 1;
+        self.affected += 1;
+        if let FileCall::Sync(Some(open)) = call {
+            self.failed_syncs.fail_sync(open);
+        }
+        Some(number)
+    }
+
+    /// Notes what a call is about to change on the disk. `is_matched` says whether the rule counts it.
+    fn before_success(&mut self, call: FileCall, is_matched: bool, data: &Path) {
+        match call {
+            FileCall::Write(write) => {
+                let sync = FileCall::Sync(Some(write.open));
+                let may_fail = self
+                    .error
+                    .as_ref()
+                    .is_some_and(|error| error.calls.matches(sync, data))
+                    && write.open.path().is_some_and(|path| path.starts_with(data));
+                self.failed_syncs.before_write(write, may_fail);
+            }
+            FileCall::Sync(open) => {
+                self.failed_syncs.before_sync(open);
+                if let Some(left) = self.awaited.values().map(AwaitedCall::syncs_left).min() {
+                    self.synced_before.before_sync(data, open, left);
+                }
+                if let DiskRule::Never(after) = self.rule {
+                    let left = if is_matched {
+                        self.calls.syncs_left(after - self.matched)
+                    } else {
+                        1
+                    };
+                    self.synced.before_sync(data, open, left);
+                }
+            }
+            _ => {}
+        }
+    }
+
     /// Counts a call for every waiting fault, and returns whether one of them waited for it.
     fn count_call(&mut self, call: FileCall, data: &Path) -> bool {
         let mut is_it = false;

@@ -33,7 +33,7 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::prctl;
 
 use self::syncs::SyncScope;
-use super::calls::{FileCall, OpenFile, WriteCall, read_memory};
+use super::calls::{FileCall, FileEvent, OpenFile, WriteCall, read_memory};
 use super::{CallPhase, CallReply};
 use crate::vocabulary::DiskCall;
 
@@ -44,7 +44,7 @@ const OWN_ARCH: u32 = 0xc000_003e;
 const OWN_ARCH: u32 = 0xc000_00b7;
 
 const IO_URING: &str = "it writes through io_uring, whose syncs cannot be intercepted";
-const BY_FLAG: &str = "it has files open that sync at every write";
+const BY_FLAG: &str = "it syncs at every write to a file that the harness cannot identify";
 
 const SYNCS_AT_ONCE: c_int = libc::RWF_DSYNC | libc::RWF_SYNC;
 
@@ -92,6 +92,28 @@ const WRITES: &[WatchedCall] = &[
     WatchedCall(libc::SYS_pwritev2, Uses::All),
     WatchedCall(libc::SYS_fallocate, Uses::All),
 ];
+
+const READS: &[WatchedCall] = &[
+    WatchedCall(libc::SYS_read, Uses::All),
+    WatchedCall(libc::SYS_pread64, Uses::All),
+    WatchedCall(libc::SYS_readv, Uses::All),
+    WatchedCall(libc::SYS_preadv, Uses::All),
+    WatchedCall(libc::SYS_preadv2, Uses::All),
+];
+
+/// Calls that give a file another name.
+const RENAMES: &[WatchedCall] = &[
+    WatchedCall(libc::SYS_renameat, Uses::All),
+    WatchedCall(libc::SYS_renameat2, Uses::All),
+    WatchedCall(libc::SYS_linkat, Uses::All),
+    #[cfg(target_arch = "x86_64")]
+    WatchedCall(libc::SYS_rename, Uses::All),
+    #[cfg(target_arch = "x86_64")]
+    WatchedCall(libc::SYS_link, Uses::All),
+];
+
+/// Linux refuses a write with more parts (`IOV_MAX`).
+const PARTS_MAX: u64 = 1024;
 
 /// The `at` forms of the calls on names, with the arguments that are a folder and a path in it.
 const ON_NAMES: [(c_long, &str, &[usize]); 6] = [
@@ -152,8 +174,11 @@ struct NotifyFd(OwnedFd);
 impl SeccompFilter {
     pub fn new(asks: DiskCall) -> io::Result<(SeccompFilter, SeccompServer)> {
         // Intercepted writes come first, because their flags no longer matter then.
-        let writes = WRITES.iter().filter(|_| asks == DiskCall::Write);
-        SeccompFilter::watching(writes.chain(SYNCS).copied().collect())
+        SeccompFilter::watching(match asks {
+            DiskCall::Sync => [SYNCS, RENAMES].concat(),
+            DiskCall::Write => [WRITES, SYNCS, RENAMES].concat(),
+            DiskCall::Read => [READS, WRITES, SYNCS, RENAMES].concat(),
+        })
     }
 
     fn watching(calls: Vec<WatchedCall>) -> io::Result<(SeccompFilter, SeccompServer)> {
@@ -210,9 +235,13 @@ impl SeccompFilter {
 
 impl SeccompServer {
     /// Answers until no process is left that could ask, or returns at once if none ever could.
-    pub fn serve(self, answer: &(dyn Fn(FileCall, CallPhase) -> CallReply + Sync)) {
+    pub fn serve(
+        self,
+        answer: &(dyn Fn(FileCall, CallPhase) -> CallReply + Sync),
+        observe: &dyn Fn(FileEvent),
+    ) {
         if let Ok(listener) = self.listener() {
-            listener.serve(answer);
+            listener.serve(answer, observe);
         }
     }
 
@@ -291,7 +320,11 @@ fn build_filter(calls: Vec<WatchedCall>) -> Vec<sock_filter> {
 impl NotifyFd {
     /// Syncs get their own thread: files may be read before their answers, and writes must not wait
     /// for that. A call that is delayed waits in a thread of its own.
-    fn serve(&self, answer: &(dyn Fn(FileCall, CallPhase) -> CallReply + Sync)) {
+    fn serve(
+        &self,
+        answer: &(dyn Fn(FileCall, CallPhase) -> CallReply + Sync),
+        observe: &dyn Fn(FileEvent),
+    ) {
         let (syncs, asked_for) = mpsc::channel::<(libc::seccomp_notif, FileCall)>();
         thread::scope(|threads| {
             let take = move |notice, call| match answer(call, CallPhase::First) {
@@ -305,11 +338,21 @@ impl NotifyFd {
                     take(notice, call);
                 }
             });
-            self.for_each_notice(|notice| match SystemCall::of(&notice).decode() {
-                FileCall::Other => self.respond(&notice, CallReply::Continue),
-                call @ (FileCall::Write(_) | FileCall::Truncate(..)) => take(notice, call),
-                // The receiver lives as long as the sender.
-                call => drop(syncs.send((notice, call))),
+            self.for_each_notice(|notice| {
+                let call = SystemCall::of(&notice);
+                if let Some(event) = call.decode_event() {
+                    observe(event);
+                    return self.respond(&notice, CallReply::Continue);
+                }
+
+                match call.decode() {
+                    FileCall::Other => self.respond(&notice, CallReply::Continue),
+                    call @ (FileCall::Write(_) | FileCall::Read(_) | FileCall::Truncate(..)) => {
+                        take(notice, call)
+                    }
+                    // The receiver lives as long as the sender.
+                    call => drop(syncs.send((notice, call))),
+                }
             });
             drop(syncs);
         });
@@ -418,6 +461,12 @@ impl SystemCall {
         }
     }
 
+    /// The path in the argument after a folder. A link at its end is not followed.
+    fn resolved_path(self, folder: usize) -> Option<PathBuf> {
+        let path = self.path_in(self.arguments[folder], folder + 1);
+        Some(path.parent()?.canonicalize().ok()?.join(path.file_name()?))
+    }
+
     fn read_path(self, argument: usize) -> PathBuf {
         let mut text = [0; libc::PATH_MAX as usize];
         let memory = File::open(format!("/proc/{}/mem", self.process));
@@ -431,6 +480,36 @@ impl SystemCall {
         bytes.try_into().ok().map(u64::from_ne_bytes)
     }
 
+    /// `None` if the call is no such event, or if its file cannot be identified.
+    fn decode_event(self) -> Option<FileEvent> {
+        match self.number {
+            libc::SYS_renameat | libc::SYS_renameat2 | libc::SYS_linkat => Some(FileEvent::Rename),
+            libc::SYS_pwritev2 if self.arguments[5] as i32 & SYNCS_AT_ONCE != 0 => {
+                Some(FileEvent::WriteThrough(self.file(0)))
+            }
+            libc::SYS_openat | libc::SYS_openat2 => {
+                let flags = self.open_option(0)? as i32;
+                if flags & libc::O_DSYNC == 0 || flags & libc::O_TMPFILE == libc::O_TMPFILE {
+                    return None;
+                }
+                // Without its folder, the call fails, and the path never names a file.
+                let path = self.resolved_path(0).unwrap_or_default();
+                Some(FileEvent::OpenThrough(path))
+            }
+            _ => None,
+        }
+    }
+
+    /// The number of bytes in all parts of a `writev`.
+    fn vector_length(self) -> Option<u64> {
+        let [_, address, count, ..] = self.arguments;
+        let parts = read_memory(self.process, address, 16 * count.min(PARTS_MAX))?;
+        let mut lengths = parts.chunks(16).filter_map(|part| part.last_chunk());
+        lengths.try_fold(0_u64, |sum, length| {
+            sum.checked_add(u64::from_ne_bytes(*length))
+        })
+    }
+
     /// The meaning of the call for faults.
     fn decode(self) -> FileCall {
         match self.sync_scope() {
@@ -441,15 +520,20 @@ impl SystemCall {
         }
 
         let (open, arguments) = (self.target(), self.arguments);
+        let is_exact = match self.number {
+            libc::SYS_write | libc::SYS_pwrite64 | libc::SYS_writev | libc::SYS_pwritev => true,
+            libc::SYS_pwritev2 => arguments[5] == 0,
+            _ => false,
+        };
         let write = |at, length, bytes| {
             FileCall::Write(WriteCall {
                 open,
                 at,
                 length,
                 bytes,
+                is_exact,
             })
         };
-        let syncs_at_once = arguments[5] as i32 & SYNCS_AT_ONCE != 0;
         match self.number {
             libc::SYS_io_uring_setup => FileCall::Unseen(IO_URING),
             libc::SYS_io_submit => self.decode_aio().unwrap_or(FileCall::Sync(None)),
@@ -462,14 +546,17 @@ impl SystemCall {
                     _ => FileCall::Unseen(BY_FLAG),
                 }
             }
-            libc::SYS_pwritev2 if syncs_at_once => FileCall::Unseen(BY_FLAG),
+            number if READS.iter().any(|read| read.0 == number) => FileCall::Read(open),
             libc::SYS_write => write(None, arguments[2], Some(arguments[1])),
             libc::SYS_pwrite64 => write(Some(arguments[3]), arguments[2], Some(arguments[1])),
             libc::SYS_sendfile => write(None, arguments[3], None),
             libc::SYS_copy_file_range | libc::SYS_splice => write(None, arguments[4], None),
-            // The length is in the memory of the process; at least one byte.
-            libc::SYS_writev => write(None, 1, None),
-            libc::SYS_pwritev | libc::SYS_pwritev2 => write(Some(arguments[3]), 1, None),
+            libc::SYS_writev | libc::SYS_pwritev | libc::SYS_pwritev2 => {
+                // The offset -1 stands for the position of the descriptor.
+                let has_offset = self.number != libc::SYS_writev && arguments[3] as i64 >= 0;
+                let length = self.vector_length().unwrap_or(1);
+                write(has_offset.then_some(arguments[3]), length, None)
+            }
             libc::SYS_fallocate => match arguments[1] as i32 & !libc::FALLOC_FL_KEEP_SIZE {
                 0 => write(Some(arguments[2]), arguments[3], None),
                 _ => write(Some(0), 0, None),
@@ -526,10 +613,13 @@ pub(super) fn probe() -> io::Result<()> {
         let (asked, was_asked) = mpsc::channel();
         let (over, is_over) = mpsc::channel();
         thread::spawn(move || {
-            server.serve(&|_, _| {
-                let _ = asked.send(());
-                reply
-            });
+            server.serve(
+                &|_, _| {
+                    let _ = asked.send(());
+                    reply
+                },
+                &drop,
+            );
             let _ = over.send(());
         });
         let mut child = sync.spawn()?;

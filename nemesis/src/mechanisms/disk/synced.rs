@@ -1,6 +1,6 @@
 //! The synced content of the files in a folder.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, Metadata};
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -36,6 +36,8 @@ pub(super) struct SyncedData {
     /// The shortest length to which each file was cut off since then, by device and inode. What is
     /// written after that is never on the disk together with what was there before.
     cut_off: BTreeMap<(u64, u64), u64>,
+    /// The files that lose nothing.
+    pub write_through: BTreeSet<FileId>,
 }
 
 pub(super) fn id_and_length(about: &Metadata) -> (FileId, u64) {
@@ -97,6 +99,9 @@ impl SyncedData {
         let mut lost = Vec::new();
         for (path, about) in list_files(folder) {
             let (identity, mut length) = id_and_length(&about);
+            if self.write_through.contains(&identity) {
+                continue;
+            }
             let mut synced = self.lengths.get(&identity).copied().unwrap_or(0);
             let pages = self.pages.get(&identity);
             let cut_off = self.cut_off.get(&(about.dev(), about.ino()));
@@ -131,7 +136,7 @@ impl SyncedData {
 }
 
 /// All files in a folder and its subfolders, in order. Skips files that vanish in the meantime.
-fn list_files(folder: &Path) -> Vec<(PathBuf, Metadata)> {
+pub(super) fn list_files(folder: &Path) -> Vec<(PathBuf, Metadata)> {
     let mut folders = vec![folder.to_owned()];
     let mut files = Vec::new();
     while let Some(folder) = folders.pop() {

@@ -74,6 +74,7 @@ mod tests {
                 at: None,
                 length: text.len() as u64,
                 bytes: Some(text.as_ptr() as u64),
+                is_exact: true,
             };
             let mut rng = FaultRng(stream(seed, "test"));
             let torn = TornWrite::capture(write).unwrap();

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use super::calls::FileCall;
+use super::calls::{FileCall, FileEvent};
 use super::{CallPhase, CallReply};
 use crate::vocabulary::DiskCall;
 
@@ -31,7 +31,11 @@ impl SeccompServer {
         match self {}
     }
 
-    pub fn serve(self, _: &(dyn Fn(FileCall, CallPhase) -> CallReply + Sync)) {
+    pub fn serve(
+        self,
+        _: &(dyn Fn(FileCall, CallPhase) -> CallReply + Sync),
+        _: &dyn Fn(FileEvent),
+    ) {
         match self {}
     }
 }

@@ -219,12 +219,6 @@ impl NodeCall<'_> {
 }
 
 impl SystemCall {
-    /// The path in the argument after a folder. A link at its end is not followed.
-    fn resolved_path(self, folder: usize) -> Option<PathBuf> {
-        let path = self.path_in(self.arguments[folder], folder + 1);
-        Some(path.parent()?.canonicalize().ok()?.join(path.file_name()?))
-    }
-
     /// A line of `/proc/PID/status`, without its name.
     fn status_field(self, name: &str) -> Option<String> {
         let status = fs::read_to_string(format!("/proc/{}/status", self.process)).ok()?;

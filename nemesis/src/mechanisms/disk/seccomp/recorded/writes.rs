@@ -6,9 +6,6 @@ use crate::disk::pages::PAGE;
 /// After this time, a write that has not arrived has probably failed.
 const WRITE_MAX: Duration = Duration::from_secs(1);
 
-/// Linux refuses a write with more parts (`IOV_MAX`).
-const PARTS_MAX: u64 = 1024;
-
 /// A part of a write, copied from the node. It has the same place within a page as the original,
 /// so the kernel refuses it for `O_DIRECT` exactly if it would refuse the original.
 struct WritePart {

@@ -1,0 +1,242 @@
+//! The data that failed syncs have dropped.
+//!
+//! When Linux cannot write a page, it reports the error once and marks the page as clean. The
+//! program still reads its data from the cache, but no later sync writes it to the disk, unless the
+//! program writes to that page again (Rebello et al., *Can Applications Recover from fsync
+//! Failures?*, ATC 2020). So a power loss takes it away, however many syncs have succeeded since.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+
+use super::calls::{OpenFile, WriteCall};
+use super::pages::{EMPTY, PAGE};
+use super::synced::{FileId, LostData, id_and_length, list_files};
+
+/// What the disk holds for some pages of a file, by page number.
+type DiskPages = BTreeMap<u64, Vec<u8>>;
+
+#[derive(Debug, Default)]
+pub(super) struct FailedSyncs(BTreeMap<FileId, CachedFile>);
+
+/// A file whose content in the cache differs from that on the disk.
+#[derive(Debug, Default)]
+struct CachedFile {
+    /// The pages that the next sync writes.
+    dirty: DiskPages,
+    /// The pages that count as clean, although they were never written.
+    dropped: DiskPages,
+    /// Its length on the disk, if it was written since its last successful sync.
+    synced_length: Option<u64>,
+    has_failed: bool,
+}
+
+impl FailedSyncs {
+    /// A write is about to happen. With `may_fail`, the next sync of its file may fail.
+    pub fn before_write(&mut self, write: WriteCall, may_fail: bool) {
+        if self.0.is_empty() && !may_fail {
+            return;
+        }
+        let Some((id, length)) = write.open.metadata().as_ref().map(id_and_length) else {
+            return;
+        };
+        if !may_fail && !self.0.contains_key(&id) {
+            return;
+        }
+
+        let file = self.0.entry(id).or_default();
+        if file.mark_dirty(write, length).is_none() {
+            // The write may repair any page. In doubt, nothing is lost.
+            self.0.remove(&id);
+        }
+    }
+
+    pub fn before_truncate(&mut self, (device, inode): (u64, u64), length: u64) {
+        let files = self.0.iter_mut();
+        for (_, file) in files.filter(|(id, _)| (id.0, id.1) == (device, inode)) {
+            // The kernel writes the page at the cut again.
+            file.dirty.split_off(&(length / PAGE));
+            file.dropped.split_off(&(length / PAGE));
+            file.synced_length = file.synced_length.map(|synced| synced.min(length));
+        }
+    }
+
+    /// A sync of this file, or of unknown ones, is about to succeed.
+    pub fn before_sync(&mut self, open: Option<OpenFile>) {
+        let synced = open.and_then(file_id);
+        self.0.retain(|id, file| {
+            if synced.is_some_and(|synced| synced != *id) {
+                return true;
+            }
+            file.dirty.clear();
+            file.synced_length = None;
+            !file.dropped.is_empty()
+        });
+    }
+
+    /// A sync of this file fails.
+    pub fn fail_sync(&mut self, open: OpenFile) {
+        let Some(id) = file_id(open).filter(|id| self.0.contains_key(id)) else {
+            return;
+        };
+
+        // A write through memory could repair a page unseen.
+        if is_mapped_for_writes(open.process, id.1) {
+            self.0.remove(&id);
+        } else if let Some(file) = self.0.get_mut(&id) {
+            file.dropped.append(&mut file.dirty);
+            file.has_failed = true;
+        }
+    }
+
+    pub fn forget(&mut self, id: &FileId) {
+        self.0.remove(id);
+    }
+
+    /// Gives the files of a dead node the content that their disk has.
+    pub fn drop_cache(&self, folder: &Path) -> io::Result<Vec<LostData>> {
+        let mut lost = Vec::new();
+        for (path, about) in list_files(folder) {
+            let (id, length) = id_and_length(&about);
+            let Some(file) = self.0.get(&id).filter(|file| file.has_failed) else {
+                continue;
+            };
+
+            let bytes = file.restore(&path, length)?;
+            if bytes > 0 {
+                lost.push(LostData {
+                    file: path.strip_prefix(folder).unwrap_or(&path).to_owned(),
+                    bytes,
+                    of: length,
+                });
+            }
+        }
+        Ok(lost)
+    }
+}
+
+impl CachedFile {
+    /// `None` if the range of the write, or the earlier content of its pages, is unknown.
+    fn mark_dirty(&mut self, write: WriteCall, length: u64) -> Option<()> {
+        if !write.is_exact {
+            return None;
+        }
+        let (flags, _) = write.open.flags_and_position()?;
+        // With this flag, Linux appends even if the call has an offset.
+        let offset = if flags & libc::O_APPEND == 0 {
+            write.offset()?
+        } else {
+            length
+        };
+
+        let content = File::open(write.open.proc_link()).ok()?;
+        self.synced_length.get_or_insert(length);
+        for number in offset / PAGE..offset.checked_add(write.length)?.div_ceil(PAGE) {
+            if let Some(on_disk) = self.dropped.remove(&number) {
+                self.dirty.insert(number, on_disk);
+            } else if !self.dirty.contains_key(&number) {
+                let mut on_disk = EMPTY.to_vec();
+                content.read_at(&mut on_disk, number * PAGE).ok()?;
+                self.dirty.insert(number, on_disk);
+            }
+        }
+        Some(())
+    }
+
+    /// Returns the number of bytes that it takes back.
+    fn restore(&self, path: &Path, length: u64) -> io::Result<u64> {
+        let file = File::options().read(true).write(true).open(path)?;
+        let kept = self.synced_length.unwrap_or(length).min(length);
+        file.set_len(kept)?;
+
+        let mut lost = length - kept;
+        for (number, on_disk) in self.dropped.iter().chain(&self.dirty) {
+            let size = kept.saturating_sub(number * PAGE).min(PAGE) as usize;
+            let mut cached = vec![0; size];
+            file.read_exact_at(&mut cached, number * PAGE)?;
+            lost += cached
+                .iter()
+                .zip(on_disk)
+                .filter(|(new, old)| new != old)
+                .count() as u64;
+            file.write_all_at(&on_disk[..size], number * PAGE)?;
+        }
+        Ok(lost)
+    }
+}
+
+fn file_id(open: OpenFile) -> Option<FileId> {
+    Some(id_and_length(&open.metadata()?).0)
+}
+
+fn is_mapped_for_writes(process: u32, inode: u64) -> bool {
+    let mappings = fs::read_to_string(format!("/proc/{process}/maps")).unwrap_or_default();
+    mappings.lines().any(|line| {
+        let fields = Vec::from_iter(line.split(' ').take(5));
+        matches!(fields[..], [_, "rw-s", _, _, mapped] if mapped.parse() == Ok(inode))
+    })
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use std::os::fd::AsRawFd;
+
+    use super::*;
+
+    /// The pages that a power loss leaves after a script, of a file that began as `xx`. `a1` writes
+    /// page 1 full of `a`.
+    fn pages_after(script: &str) -> String {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("db");
+        fs::write(&path, [b'x'; 2 * PAGE as usize]).unwrap();
+        let file = File::options().write(true).open(&path).unwrap();
+        let open = OpenFile {
+            process: std::process::id(),
+            number: file.as_raw_fd(),
+        };
+
+        let mut failed = FailedSyncs::default();
+        for step in script.split(' ') {
+            match step.as_bytes() {
+                b"fail" => failed.fail_sync(open),
+                b"sync" => failed.before_sync(Some(open)),
+                [letter, page] => {
+                    let at = u64::from(page - b'0') * PAGE;
+                    let write = WriteCall {
+                        open,
+                        at: Some(at),
+                        length: PAGE,
+                        bytes: None,
+                        is_exact: true,
+                    };
+                    failed.before_write(write, true);
+                    file.write_all_at(&[*letter; PAGE as usize], at).unwrap();
+                }
+                _ => panic!("{step}"),
+            }
+        }
+
+        failed.drop_cache(folder.path()).unwrap();
+        let bytes = fs::read(path).unwrap();
+        let letters = bytes.chunks(PAGE as usize).map(|page| page[0].max(b'0'));
+        letters.map(char::from).collect()
+    }
+
+    #[test]
+    fn a_later_sync_does_not_bring_back_what_a_failed_one_dropped() {
+        assert_eq!(pages_after("a0 fail sync"), "xx");
+        assert_eq!(pages_after("a0 fail b1 sync"), "xb");
+        assert_eq!(pages_after("a2 fail b3 sync"), "xx0b");
+        assert_eq!(pages_after("a2 fail b3 fail"), "xx");
+    }
+
+    #[test]
+    fn data_that_is_written_again_or_was_synced_before_stays() {
+        assert_eq!(pages_after("a0 fail a0 sync"), "ax");
+        assert_eq!(pages_after("a0 sync b0 fail"), "ax");
+        assert_eq!(pages_after("a0 fail b0 fail sync"), "xx");
+        assert_eq!(pages_after("a0 b2"), "axb");
+    }
+}
