@@ -24,10 +24,10 @@ def save(page):
     elif way in ("dsync", "late"):
         os.pwritev(file, [page[:9], page[9:]], 0)
     elif way == "unseen":
-        # The harness cannot follow a path through /proc/self.
+        # The harness does not record mknod.
         os.pwrite(file, page, 0)
         if not os.path.exists("copy"):
-            os.link(f"/proc/self/fd/{file}", "copy", src_dir_fd=file, follow_symlinks=True)
+            os.mknod("copy")
     elif way == "moved-in":
         with open("../new", "wb") as new:
             new.write(page)

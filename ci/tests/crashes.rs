@@ -8,8 +8,12 @@ use serde_json::Value;
 
 use crate::support::{command, json};
 
-/// Runs `crashes` on `crashes.py` with this way to keep data, or on the store of `adapter new`.
-fn crashes(folder: &Path, way: Option<&str>, flags: &[&str]) -> (i32, Value) {
+const SNAPSHOT_STORE: &str = include_str!("crashes.py");
+const LOG_STORE: &str = include_str!("crashes_log.py");
+
+/// Creates the store of `adapter new`, or one with this server and this way to keep data. Returns the
+/// words of a `crashes` on it.
+fn set_up(folder: &Path, store: Option<(&str, &str)>) -> Vec<String> {
     let system = folder.join("mine");
     if !system.exists() {
         let new = command(&["adapter", "new", "mine"])
@@ -17,8 +21,8 @@ fn crashes(folder: &Path, way: Option<&str>, flags: &[&str]) -> (i32, Value) {
             .output();
         assert!(new.unwrap().status.success());
     }
-    if let Some(way) = way {
-        fs::write(system.join("server.py"), include_str!("crashes.py")).unwrap();
+    if let Some((server, way)) = store {
+        fs::write(system.join("server.py"), server).unwrap();
         let manifest = format!(
             "version = 1\nname = 'mine'\noperations = ['read', 'write', 'txn']\nlevel = 'serializable'\n\
              node.command = ['python3', '{{here}}/server.py', '{{address}}', '{{data}}', '{way}']\n\
@@ -26,6 +30,7 @@ fn crashes(folder: &Path, way: Option<&str>, flags: &[&str]) -> (i32, Value) {
         );
         fs::write(system.join("system.toml"), manifest).unwrap();
     }
+
     let (system, out) = (system.to_str().unwrap(), folder.join("runs"));
     let words = [
         "crashes",
@@ -37,14 +42,33 @@ fn crashes(folder: &Path, way: Option<&str>, flags: &[&str]) -> (i32, Value) {
         "--out",
         out.to_str().unwrap(),
     ];
+    words.map(str::to_owned).to_vec()
+}
+
+fn run(words: &[String], flags: &[&str]) -> (i32, Value) {
+    let words = Vec::from_iter(words.iter().map(String::as_str));
     let (code, report, stderr) = json(&[&words, flags].concat());
-    assert!(code < 3, "{stderr}");
+    assert!(code < 3, "{report}{stderr}");
     (code, report)
+}
+
+/// Runs `crashes` on `crashes.py` with this way to keep data, or on the store of `adapter new`.
+fn crashes(folder: &Path, way: Option<&str>, flags: &[&str]) -> (i32, Value) {
+    run(&set_up(folder, way.map(|way| (SNAPSHOT_STORE, way))), flags)
 }
 
 fn verdict(way: &str, flags: &[&str]) -> (i32, Value) {
     crashes(tempfile::tempdir().unwrap().path(), Some(way), flags)
 }
+
+/// Runs `crashes` on `crashes_log.py`.
+fn log_verdict(way: &str, flags: &[&str]) -> (i32, Value) {
+    let folder = tempfile::tempdir().unwrap();
+    run(&set_up(folder.path(), Some((LOG_STORE, way))), flags)
+}
+
+/// Ends the search once each crash point has had the disk that loses all unsynced data.
+const ONE_ROUND: &[&str] = &["--for", "1ms"];
 
 #[test]
 fn a_store_that_syncs_in_any_correct_way_is_valid() {
@@ -178,5 +202,163 @@ fn a_recovery_that_leaves_a_torn_record_in_its_log_is_found() {
     assert!(
         says.starts_with("One restart later: n1 does not start"),
         "{report}"
+    );
+}
+
+#[test]
+fn a_sync_that_linux_refuses_or_ignores_makes_nothing_safe() {
+    for way in [
+        "msync-unaligned",
+        "fsync-o-path",
+        "syncfs-elsewhere",
+        "failed-dsync",
+    ] {
+        let (code, report) = log_verdict(way, ONE_ROUND);
+        assert_eq!(
+            (code, &report["cases"][0]["model"]),
+            (1, &"ext4".into()),
+            "{way}: {report}"
+        );
+    }
+}
+
+#[test]
+fn rare_ways_to_store_data_are_recorded() {
+    for way in ["splice-dsync", "msync-renamed", "tmpfile", "attribute"] {
+        let (code, report) = log_verdict(way, ONE_ROUND);
+        assert_eq!(code, 0, "{way}: {report}");
+    }
+}
+
+#[test]
+fn a_node_keeps_its_umask_and_sees_no_eintr() {
+    for way in ["umask", "signals"] {
+        let (code, report) = log_verdict(way, ONE_ROUND);
+        assert_eq!(code, 0, "{way}: {report}");
+    }
+}
+
+fn lacks_namespaces(report: &Value) -> bool {
+    report["notes"].to_string().contains("no namespaces")
+}
+
+#[test]
+fn a_power_failure_changes_the_boot_id_and_a_kill_does_not() {
+    let (code, report) = log_verdict("boot-id", ONE_ROUND);
+    assert_eq!(code, i32::from(lacks_namespaces(&report)), "{report}");
+
+    let (_, report) = log_verdict("boot-id", &["--kill"]);
+    assert!(
+        report["cases"][0]["says"]
+            .to_string()
+            .contains("the same boot"),
+        "{report}"
+    );
+}
+
+#[test]
+fn a_call_that_cannot_be_recorded_is_named() {
+    let (code, report) = log_verdict("passing-file", ONE_ROUND);
+    assert!(
+        code == 2 && report["reason"].to_string().contains("`delete passing`"),
+        "{report}"
+    );
+
+    let folder = tempfile::tempdir().unwrap();
+    let words = set_up(folder.path(), Some((LOG_STORE, "io-uring")));
+    let (code, report, _) = json(&Vec::from_iter(words.iter().map(String::as_str)));
+    assert!(
+        code == 254 && report["error"].to_string().contains("refused io_uring"),
+        "{report}"
+    );
+}
+
+#[test]
+fn a_recovery_that_fails_with_nothing_lost_is_blamed_and_no_write() {
+    let (code, report) = log_verdict("never-recovers", &[]);
+
+    let case = &report["cases"][0];
+    assert_eq!((code, &report["disks"]), (1, &1.into()), "{report}");
+    assert!(
+        case["model"] == "kill" && case["calls"] == serde_json::json!([]),
+        "{case}"
+    );
+}
+
+#[test]
+fn a_loss_that_comes_only_after_the_second_kill_is_told_as_such() {
+    let (code, report) = log_verdict("forgets-at-start", ONE_ROUND);
+
+    let case = &report["cases"][0];
+    assert!(
+        code == 1 && case["is_after_second_kill"] == true && case["model"] == "kill",
+        "{report}"
+    );
+}
+
+#[test]
+fn a_recovery_that_rewrites_its_log_in_place_loses_it_in_a_second_crash() {
+    let (code, report) = log_verdict("rewrites-in-place", &[]);
+
+    let case = &report["cases"][0];
+    assert!(code == 1 && case["phase"] == "recovery", "{report}");
+    assert!(
+        case["recovery"]["calls"]
+            .to_string()
+            .contains("set the size of log to 0"),
+        "{case}"
+    );
+}
+
+#[test]
+fn a_refusal_after_a_crash_of_the_first_start_is_reported_and_not_counted() {
+    let (code, report) = verdict("dsync", &[]);
+
+    let case = &report["cases"][0];
+    assert!(
+        code == 0 && case["phase"] == "first-start" && case["is_counted"] == false,
+        "{report}"
+    );
+}
+
+#[test]
+fn further_clusters_find_the_paths_and_addresses_of_the_first() {
+    let folder = tempfile::tempdir().unwrap();
+    let (code, report) = run(
+        &set_up(folder.path(), Some((LOG_STORE, "own-path"))),
+        &["--jobs", "3"],
+    );
+
+    let jobs = if lacks_namespaces(&report) { 1 } else { 3 };
+    assert_eq!((code, &report["jobs"]), (0, &jobs.into()), "{report}");
+    assert!(
+        !Path::new(report["run"].as_str().unwrap())
+            .join("job-2")
+            .exists()
+    );
+}
+
+#[test]
+fn a_violation_is_told_once_with_its_file_and_a_suite_gets_the_reason() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut words = set_up(folder.path(), Some((LOG_STORE, "syncfs-elsewhere")));
+    words.extend(ONE_ROUND.iter().map(|word| word.to_string()));
+
+    let output = command(&[]).args(&words).output().unwrap();
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert!(
+        text.contains("`log`: 2 writes since its last sync; 2 lost"),
+        "{text}"
+    );
+    assert_eq!(text.matches("Seen ").count(), 1, "{text}");
+
+    let suite = format!("[[entry]]\nname = 'mine'\nexpected = 'valid'\ncommand = {words:?}\n");
+    fs::write(folder.path().join("suite.toml"), suite).unwrap();
+    let mut run_suite = command(&["suite", "suite.toml", "--junit", "junit.xml"]);
+    let output = run_suite.current_dir(folder.path()).output().unwrap();
+    let junit = fs::read_to_string(folder.path().join("junit.xml")).unwrap_or_default();
+    assert!(
+        junit.contains("A stale read") && junit.contains("the power of n1 failed"),
+        "{junit}{output:?}"
     );
 }

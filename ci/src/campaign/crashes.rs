@@ -376,7 +376,11 @@ impl TrialCluster {
         report: &mut CrashReport,
     ) -> anyhow::Result<()> {
         let intact = run.intact();
-        let Some(restart) = self.restart_on(&run.trial_disk(&intact)).await? else {
+        let disk = TrialDisk {
+            starts_twice: true,
+            ..run.trial_disk(&intact)
+        };
+        let Some(restart) = self.restart_on(&disk).await? else {
             report.unknown = Some("interrupted".to_owned());
             return Ok(());
         };

@@ -135,6 +135,15 @@ fn truncations_before(recording: &Recording) -> HashMap<usize, usize> {
     found
 }
 
+/// The unsynced changes in the order in which they are singled out: from the latest one back, but
+/// calls that set a size first. Those are rare, and come before the many pages that need the room.
+fn singled_out(steps: &[Step], unsynced: &BTreeSet<usize>) -> impl Iterator<Item = usize> {
+    let is_resize = |step: &usize| matches!(steps[*step].change, Change::Resize(_));
+    let latest_first = unsynced.iter().rev().copied();
+    let resizes = latest_first.clone().filter(is_resize);
+    resizes.chain(latest_first.filter(move |step| !is_resize(step)))
+}
+
 impl Dependencies {
     fn new(recording: &Recording, model: DiskModel) -> Dependencies {
         let steps = &recording.steps;
@@ -265,14 +274,13 @@ impl CrashPlan<'_> {
     }
 
     /// Fills in the `number`-th selection of lost changes, if there are so many. The first loses
-    /// all. The next ones single out each change, from the latest one back. Then come all
-    /// combinations.
+    /// all. The next ones single out each change. Then come all combinations.
     fn select(&mut self, crash: &mut CrashState, number: usize) -> Option<()> {
         const KINDS: usize = 6;
         let (steps, count) = (&self.recording.steps, crash.unsynced.len());
         let age = number.checked_sub(1).map(|it| it / KINDS);
         let kind = (number + KINDS - 1) % KINDS;
-        let chosen = age.and_then(|age| crash.unsynced.iter().nth_back(age).copied());
+        let chosen = age.and_then(|age| singled_out(steps, &crash.unsynced).nth(age));
         let mask = number.saturating_sub(count * KINDS + 1);
         if number > 0 && chosen.is_none() && (count > EXHAUSTIVE_MAX || mask >> count > 0) {
             return None;
