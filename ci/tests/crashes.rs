@@ -52,9 +52,10 @@ fn run(words: &[String], flags: &[&str]) -> (i32, Value) {
     (code, report)
 }
 
-/// Runs `crashes` on `crashes.py` with this way to keep data, or on the store of `adapter new`.
+/// Crashes the workload of `crashes.py` with this way to keep data, or of the store of `adapter new`.
 fn crashes(folder: &Path, way: Option<&str>, flags: &[&str]) -> (i32, Value) {
-    run(&set_up(folder, way.map(|way| (SNAPSHOT_STORE, way))), flags)
+    let words = set_up(folder, way.map(|way| (SNAPSHOT_STORE, way)));
+    run(&words, &[flags, &["--workload-only"]].concat())
 }
 
 fn verdict(way: &str, flags: &[&str]) -> (i32, Value) {
@@ -312,7 +313,8 @@ fn a_recovery_that_rewrites_its_log_in_place_loses_it_in_a_second_crash() {
 
 #[test]
 fn a_refusal_after_a_crash_of_the_first_start_is_reported_and_not_counted() {
-    let (code, report) = verdict("dsync", &[]);
+    let folder = tempfile::tempdir().unwrap();
+    let (code, report) = run(&set_up(folder.path(), Some((SNAPSHOT_STORE, "dsync"))), &[]);
 
     let case = &report["cases"][0];
     assert!(

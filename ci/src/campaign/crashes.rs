@@ -349,9 +349,12 @@ impl TrialCluster {
         runtime.block_on(self.try_intact_disk(run, &mut report))?;
         if report.verdict() == Conclusion::Valid {
             let mut search = Search::new(run, report, began + args.limit.0);
-            // The history lacks the operation that sets up such a workload.
-            if self.running.cluster.run.workload().set_up().is_none() {
-                search.include_first_start();
+            if !args.workload_only {
+                search.include_recoveries();
+                // The history lacks the operation that sets up such a workload.
+                if self.running.cluster.run.workload().set_up().is_none() {
+                    search.include_first_start();
+                }
             }
             status.set(search.progress());
             let count = self.job_count(args);

@@ -142,6 +142,10 @@ pub struct CrashArgs {
     /// Time after which the search ends, if it has found a violation or tried each crash point
     #[arg(long = "for", value_name = "TIME", default_value = "90s")]
     pub limit: Time,
+    /// Crash only the workload and the shutdown, and neither recoveries nor the first start
+    #[arg(long)]
+    #[serde(skip)]
+    pub workload_only: bool,
     /// Number of disks that are tried at once [default: enough to keep the cores busy, at most 8]
     #[arg(long, short, value_name = "N", value_parser = in_range(1..=64_u8))]
     #[serde(skip)]

@@ -146,12 +146,23 @@ impl UnsafeChanges {
             writeln!(text)?;
         }
 
-        let skipped = self.calls.len().saturating_sub(CALLS_MAX);
-        if skipped > 0 {
-            let skipped = plural(skipped as u64, "earlier call");
+        // A lost name or size is in no file's sum, so it is shown even if it came earlier.
+        let (earlier, last) = self
+            .calls
+            .split_at(self.calls.len().saturating_sub(CALLS_MAX));
+        let is_data = |call: &str| call.starts_with("write ") || call.starts_with("change ");
+        let notable = earlier
+            .iter()
+            .filter(|(fate, call)| fate != "kept" && !is_data(call));
+        let notable = Vec::from_iter(notable.take(CALLS_MAX / 2));
+        for (fate, call) in &notable {
+            writeln!(text, "  {fate:7} {call}")?;
+        }
+        if earlier.len() > notable.len() {
+            let skipped = plural((earlier.len() - notable.len()) as u64, "other call");
             writeln!(text, "  …       {skipped} (--format json has all)")?;
         }
-        for (fate, call) in &self.calls[skipped..] {
+        for (fate, call) in last {
             writeln!(text, "  {fate:7} {call}")?;
         }
         if !self.calls.is_empty() {

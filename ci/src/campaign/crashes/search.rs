@@ -52,6 +52,7 @@ pub struct Search<'a> {
     pub run: &'a RecordedRun,
     plan: CrashPlan<'a>,
     recoveries: Recoveries,
+    crashes_recoveries: bool,
     /// Many crashes leave the same disk, and differ in what was acknowledged.
     disks: HashMap<u64, DiskStatus>,
     hasher: RandomState,
@@ -99,6 +100,7 @@ impl<'a> Search<'a> {
             run,
             plan: CrashPlan::new(&run.recording, run.model, run.campaign.seed),
             recoveries: Recoveries::new(run.model, run.campaign.seed),
+            crashes_recoveries: false,
             disks: HashMap::new(),
             hasher: RandomState::new(),
             begun: BTreeSet::new(),
@@ -107,6 +109,10 @@ impl<'a> Search<'a> {
             is_turn_of_recoveries: false,
             deadline,
         }
+    }
+
+    pub fn include_recoveries(&mut self) {
+        self.crashes_recoveries = true;
     }
 
     pub fn include_first_start(&mut self) {
@@ -211,7 +217,7 @@ impl<'a> Search<'a> {
             self.report.first_start_crashes += 1;
         } else {
             self.tried.insert(scenario.first.call);
-            if case.is_none() {
+            if case.is_none() && self.crashes_recoveries {
                 self.recoveries.offer(&self.run.recording, &scenario.first);
             }
         }
@@ -235,7 +241,10 @@ impl<'a> Search<'a> {
         if tried < points {
             let note = format!("the search ended after {tried} of {points} crash points");
             self.report.notes.push(note);
-        } else if self.report.recovery_crashes == 0 && self.report.verdict() == Conclusion::Valid {
+        } else if self.crashes_recoveries
+            && self.report.recovery_crashes == 0
+            && self.report.verdict() == Conclusion::Valid
+        {
             let note = "no recovery was crashed; a longer --for leaves time for that";
             self.report.notes.push(note.to_owned());
         }
