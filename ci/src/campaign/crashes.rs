@@ -427,7 +427,7 @@ impl TrialCluster {
         // The losses are not to blame if the same crash goes wrong without them.
         let intact = Scenario::of(CrashState::with_nothing_lost(scenario.first.call));
         let mut suspects = vec![scenario];
-        if !scenario.first.lost.is_empty() {
+        if scenario.first.model != DiskModel::Kill {
             suspects.insert(0, &intact);
         }
 

@@ -74,27 +74,19 @@ pub struct CrashCase {
     /// The number of crashes with the same kind of violation.
     pub count: u64,
     /// False for a refusal to start on zeros, unless the model is `posix`, and for one after a crash
-    /// of the first start.
+    /// of a start before any write was acknowledged.
     pub is_counted: bool,
     pub kept: Option<PathBuf>,
     #[serde(skip)]
     pub origin: Option<(Scenario, History)>,
 }
 
-/// What cases with the same cause have in common.
-#[derive(PartialEq, Eq)]
-pub enum CaseGroup {
-    /// One loss shows as many kinds of anomaly, so only the files that lost data tell causes apart.
-    WrongAnswers {
-        phase: CrashPhase,
-        is_after_second_kill: bool,
-        file: Option<String>,
-    },
-    /// The node's words without their numbers.
-    Refusal {
-        is_in_first_start: bool,
-        words: String,
-    },
+impl Violation {
+    /// The words of its sentence that have no digit.
+    fn words(&self) -> impl Iterator<Item = &str> {
+        let words = self.says.split_whitespace();
+        words.filter(|word| !word.contains(|letter: char| letter.is_ascii_digit()))
+    }
 }
 
 impl UnsafeChanges {
@@ -200,8 +192,9 @@ impl CrashCase {
         }
 
         let model = scenario.model(recording);
-        let may_refuse = phase == CrashPhase::FirstStart
-            || model == DiskModel::Zeros && asked != DiskModel::Posix;
+        let is_before_any_write = phase != CrashPhase::Workload && last_write(&before).is_none();
+        let may_refuse =
+            is_before_any_write || model == DiskModel::Zeros && asked != DiskModel::Posix;
         let (last_recording, last) = scenario.last(recording);
         CrashCase {
             crash,
@@ -218,24 +211,32 @@ impl CrashCase {
         }
     }
 
-    pub fn group(&self) -> CaseGroup {
-        if self.violation.witness.is_none() {
-            let words = self.violation.says.split_whitespace();
-            let words = words.filter(|word| !word.contains(|it: char| it.is_ascii_digit()));
-            return CaseGroup::Refusal {
-                is_in_first_start: self.phase == CrashPhase::FirstStart,
-                words: words.collect(),
-            };
+    /// Whether two cases probably have the same cause.
+    pub fn is_like(&self, other: &CrashCase) -> bool {
+        let (own, others) = (&self.violation, &other.violation);
+        match (&own.witness, &others.witness) {
+            // One loss shows as many kinds of anomaly, so only the files tell causes apart.
+            (Some(_), Some(_)) => {
+                let (own_files, other_files) = (self.damaged_files(), other.damaged_files());
+                let are_nested =
+                    own_files.is_subset(&other_files) || other_files.is_subset(&own_files);
+                are_nested
+                    && self.phase == other.phase
+                    && own.is_after_second_kill == others.is_after_second_kill
+            }
+            (None, None) => {
+                let is_first_start = |case: &CrashCase| case.phase == CrashPhase::FirstStart;
+                is_first_start(self) == is_first_start(other) && own.words().eq(others.words())
+            }
+            _ => false,
         }
+    }
 
+    /// The files that lost writes in the last crash, without the numbers in their names.
+    fn damaged_files(&self) -> BTreeSet<String> {
         let files = &self.recovery.as_ref().unwrap_or(&self.changes).files;
         let damaged = files.iter().filter(|file| file.lost > 0);
-        let damaged = BTreeSet::from_iter(damaged.map(|file| without_digits(&file.name)));
-        CaseGroup::WrongAnswers {
-            phase: self.phase,
-            is_after_second_kill: self.violation.is_after_second_kill,
-            file: damaged.into_iter().next(),
-        }
+        damaged.map(|file| without_digits(&file.name)).collect()
     }
 
     /// Orders cases: those that count, with one crash, in the strictest model, with few and early
@@ -287,7 +288,10 @@ impl CrashCase {
 
     fn conclusion(&self) -> &'static str {
         match self.model {
-            _ if !self.is_counted && self.phase == CrashPhase::FirstStart => {
+            model
+                if !self.is_counted
+                    && (self.phase == CrashPhase::FirstStart || model != DiskModel::Zeros) =>
+            {
                 "Not counted: nothing had been acknowledged, so deleting the data folder loses nothing."
             }
             DiskModel::Kill if self.violation.witness.is_none() => {
@@ -347,14 +351,18 @@ fn describe_moment(recording: &Recording, place: usize, asked: DiskModel) -> Str
     }
 }
 
-fn last_acknowledged(history: &History) -> String {
+fn last_write(history: &History) -> Option<Invocation> {
     let done = history.events.iter().rev().filter(|it| it.kind == Kind::Ok);
     let mut done = done.map(|it| Invocation {
         f: it.f.clone(),
         key: it.key.clone().unwrap_or_default(),
         value: it.value.clone(),
     });
-    let Some(Invocation { f, key, value }) = done.find(is_write) else {
+    done.find(is_write)
+}
+
+fn last_acknowledged(history: &History) -> String {
+    let Some(Invocation { f, key, value }) = last_write(history) else {
         return "Before any write was acknowledged".to_owned();
     };
     match key == Default::default() {

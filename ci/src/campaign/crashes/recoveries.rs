@@ -8,11 +8,15 @@ use tribunal_nemesis::disk::crash::{CrashPlan, CrashState, DiskModel, Recording}
 use super::scenario::{Scenario, fate_of, without_digits};
 
 /// The disks of one start beyond the first of each crash point. They suffice to single out each of
-/// eight unsynced changes in every way, and leave time for other recoveries.
-const MORE_DISKS: usize = 48;
+/// seven unsynced changes in every way, and leave time for other recoveries.
+const MORE_DISKS: usize = 50;
 
 /// All disks of one start wait in memory. `initdb` alone has a thousand crash points.
 const DISKS_MAX: usize = 256;
+
+/// Each kind of crash gets a recovery in this many parts of the workload. Many stores use two
+/// headers in turn, and four tries rarely miss one of them.
+const WORKLOAD_PARTS: usize = 4;
 
 pub enum RecoveryJob {
     /// Record the recovery from this crash.
@@ -31,8 +35,9 @@ struct CrashKind {
     next_call: String,
     /// The kinds of unsynced calls, each with its fate.
     unsynced: BTreeSet<(String, &'static str)>,
-    /// Early in the workload, a recovery has little to lose.
-    is_late: bool,
+    has_torn_start: bool,
+    /// The same calls meet other data in each part of the workload.
+    part: usize,
 }
 
 pub struct Recoveries {
@@ -51,10 +56,12 @@ impl CrashKind {
             }
         }
 
+        let start = run.start_calls.unwrap_or(0);
         CrashKind {
             next_call: without_digits(&run.calls[crash.call].text),
             unsynced,
-            is_late: crash.call > run.start_calls.unwrap_or(0).midpoint(run.calls.len()),
+            has_torn_start: crash.has_torn_start(),
+            part: WORKLOAD_PARTS * (crash.call - start) / (run.calls.len() - start),
         }
     }
 }

@@ -67,7 +67,7 @@ impl CrashReport {
     }
 
     pub fn add(&mut self, mut case: CrashCase) {
-        if let Some(place) = self.cases.iter().position(|it| it.group() == case.group()) {
+        if let Some(place) = self.cases.iter().position(|it| it.is_like(&case)) {
             let mut other = self.cases.remove(place);
             case.count += other.count;
             other.count = case.count;

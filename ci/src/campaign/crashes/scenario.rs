@@ -57,8 +57,9 @@ impl Scenario {
 pub fn fate_of(call: &RecordedCall, crash: &CrashState) -> &'static str {
     let is_torn = crash.torn.is_some_and(|step| call.steps.contains(&step));
     match crash.lost.range(call.steps.clone()).count() {
+        _ if is_torn => "partly",
         0 => "kept",
-        lost if lost == call.steps.len() && !is_torn => "lost",
+        lost if lost == call.steps.len() => "lost",
         _ => "partly",
     }
 }

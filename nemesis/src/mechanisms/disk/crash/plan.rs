@@ -43,11 +43,17 @@ pub struct CrashState {
     pub unsynced: BTreeSet<usize>,
     /// Those that are not on the disk.
     pub lost: BTreeSet<usize>,
-    /// One of those, whose first half is on the disk.
+    /// A write of which one half is on the disk: the first if it is among the lost ones, and else
+    /// the second.
     pub torn: Option<usize>,
 }
 
 impl CrashState {
+    /// Whether the disk has only the second half of a write.
+    pub fn has_torn_start(&self) -> bool {
+        self.torn.is_some_and(|step| !self.lost.contains(&step))
+    }
+
     /// A crash before this call that loses nothing.
     pub fn with_nothing_lost(call: usize) -> CrashState {
         CrashState {
@@ -135,13 +141,17 @@ fn truncations_before(recording: &Recording) -> HashMap<usize, usize> {
     found
 }
 
-/// The unsynced changes in the order in which they are singled out: from the latest one back, but
-/// calls that set a size first. Those are rare, and come before the many pages that need the room.
-fn singled_out(steps: &[Step], unsynced: &BTreeSet<usize>) -> impl Iterator<Item = usize> {
-    let is_resize = |step: &usize| matches!(steps[*step].change, Change::Resize(_));
-    let latest_first = unsynced.iter().rev().copied();
-    let resizes = latest_first.clone().filter(is_resize);
-    resizes.chain(latest_first.filter(move |step| !is_resize(step)))
+/// The unsynced changes in the order in which they are singled out: new sizes, then first pages, and
+/// then the others, each from the latest one back. Sizes and headers say where everything else is,
+/// and often come before many other pages.
+fn singled_out(steps: &[Step], unsynced: &BTreeSet<usize>) -> Vec<usize> {
+    let mut order = Vec::from_iter(unsynced.iter().rev().copied());
+    order.sort_by_key(|step| match &steps[*step].change {
+        Change::Resize(_) => 0,
+        Change::Page(bytes, _) if bytes.start == 0 => 1,
+        _ => 2,
+    });
+    order
 }
 
 impl Dependencies {
@@ -276,11 +286,11 @@ impl CrashPlan<'_> {
     /// Fills in the `number`-th selection of lost changes, if there are so many. The first loses
     /// all. The next ones single out each change. Then come all combinations.
     fn select(&mut self, crash: &mut CrashState, number: usize) -> Option<()> {
-        const KINDS: usize = 6;
+        const KINDS: usize = 7;
         let (steps, count) = (&self.recording.steps, crash.unsynced.len());
         let age = number.checked_sub(1).map(|it| it / KINDS);
         let kind = (number + KINDS - 1) % KINDS;
-        let chosen = age.and_then(|age| singled_out(steps, &crash.unsynced).nth(age));
+        let chosen = age.and_then(|age| singled_out(steps, &crash.unsynced).get(age).copied());
         let mask = number.saturating_sub(count * KINDS + 1);
         if number > 0 && chosen.is_none() && (count > EXHAUSTIVE_MAX || mask >> count > 0) {
             return None;
@@ -293,6 +303,7 @@ impl CrashPlan<'_> {
             (Some(file), 3) => steps[step].inode == steps[file].inode,
             // The size arrives, so that the first half of the write can be seen.
             (Some(torn), 4) => step == torn || step > torn + 1,
+            (Some(torn), 5) => step > torn + 1,
             _ => self.rng.below(4) == 0,
         };
         let lost = crash.unsynced.iter().copied().enumerate().filter(is_lost);
@@ -300,7 +311,7 @@ impl CrashPlan<'_> {
         let rules = &self.models[crash.model as usize];
         let keeps_more = chosen.is_some() && kind == 0;
         rules.close(&crash.unsynced, &mut crash.lost, keeps_more);
-        let may_tear = crash.model == DiskModel::Posix && kind == 4;
+        let may_tear = crash.model == DiskModel::Posix && matches!(kind, 4 | 5);
         crash.torn = chosen.filter(|it| may_tear && matches!(steps[*it].change, Change::Page(..)));
         Some(())
     }
@@ -348,8 +359,14 @@ impl Recording {
         for (index, step) in steps.iter().enumerate() {
             match (step.inode, &step.change) {
                 (Some(id), Change::Page(at, page)) if crash.torn == Some(index) => {
-                    let half = &page.0[(at.start % PAGE) as usize..][..at.clone().count() / 2];
-                    let page = Page::new(&image.inodes[id].overwritten(at.start, half));
+                    let middle = at.start.midpoint(at.end);
+                    let kept = if crash.lost.contains(&index) {
+                        at.start..middle
+                    } else {
+                        middle..at.end
+                    };
+                    let half = &page.0[(kept.start % PAGE) as usize..][..kept.clone().count()];
+                    let page = Page::new(&image.inodes[id].overwritten(kept.start, half));
                     image.apply(id, &Change::Page(at.clone(), page));
                 }
                 (Some(id), change) if !crash.lost.contains(&index) => image.apply(id, change),

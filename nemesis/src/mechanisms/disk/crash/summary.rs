@@ -32,7 +32,9 @@ impl Recording {
             if let Some(id) = written {
                 let file = files.entry(id).or_default();
                 file.writes += 1;
-                file.lost += u64::from(crash.lost.range(call.steps.clone()).next().is_some());
+                let is_torn = crash.torn.is_some_and(|step| call.steps.contains(&step));
+                let is_lost = crash.lost.range(call.steps.clone()).next().is_some();
+                file.lost += u64::from(is_torn || is_lost);
             }
         }
 

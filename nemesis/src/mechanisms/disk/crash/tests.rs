@@ -164,3 +164,30 @@ fn a_page_does_not_wait_for_a_truncation_behind_it() {
     let disks = disks("resize old 1, write old 0 a");
     assert!(disks.contains("Ext4: old=ax\n"), "{disks}");
 }
+
+#[test]
+fn either_half_of_a_write_can_arrive_alone_under_posix() {
+    let folder = tempfile::tempdir().unwrap();
+    let (folders, path) = (
+        vec![folder.path().join("data")],
+        folder.path().join("data/db"),
+    );
+    fs::create_dir(&folders[0]).unwrap();
+    fs::write(&path, "xxxx").unwrap();
+    let recorder = CallRecorder::new(folders.clone()).unwrap();
+    {
+        let mut recording = recorder.lock();
+        let id = recording.find(0, &path).unwrap();
+        recording.begin_call(0, "write".into());
+        recording.write(id, 0, b"abcd");
+        recording.begin_call(0, String::new());
+    }
+    let recording = recorder.finish();
+
+    let mut found = BTreeSet::new();
+    for crash in CrashPlan::new(&recording, DiskModel::Posix, 1) {
+        recording.disk_after(&crash).write(&folders).unwrap();
+        found.insert(fs::read_to_string(&path).unwrap());
+    }
+    assert_eq!(Vec::from_iter(found), ["abcd", "abxx", "xxcd", "xxxx"]);
+}
