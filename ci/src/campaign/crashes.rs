@@ -33,7 +33,9 @@ use self::scenario::Scenario;
 use self::search::{RecordedRun, Search};
 use self::status::StatusLine;
 pub use self::trial::KEPT;
-use self::trial::{KeptDisk, OPTIONS, TrialCluster, TrialDisk, WORKLOAD, with_refusal};
+use self::trial::{
+    KeptDisk, OPTIONS, TrialCluster, TrialDisk, WAIT_FACTOR, WORKLOAD, with_refusal,
+};
 use super::cluster::fd_limit;
 use super::cluster::run_state::RunState;
 use super::folder::RunFolder;
@@ -154,6 +156,7 @@ pub fn replay(args: &ReplayArgs, format: OutputFormat) -> anyhow::Result<Conclus
         image,
         node: kept.case.node,
         starts_twice: true,
+        wait_factor: WAIT_FACTOR,
     };
     let report = setup.with_cluster("stopping the nodes", |runtime, cluster, mut report| {
         report

@@ -12,7 +12,7 @@ use super::judge::history_until;
 use super::recoveries::{Recoveries, RecoveryJob};
 use super::report::CrashReport;
 use super::scenario::Scenario;
-use super::trial::{Restart, TrialDisk};
+use super::trial::{FIRST_START_WAIT_FACTOR, Restart, TrialDisk, WAIT_FACTOR};
 use crate::campaign::Campaign;
 use crate::exit::Conclusion;
 use crate::units::with_commas;
@@ -71,6 +71,11 @@ impl RecordedRun {
             image: scenario.disk(&self.recording),
             node: recording.calls[crash.call].node,
             starts_twice: scenario.has_partial_call(&self.recording),
+            wait_factor: if scenario.is_in_first_start(&self.recording) {
+                FIRST_START_WAIT_FACTOR
+            } else {
+                WAIT_FACTOR
+            },
         }
     }
 
@@ -171,7 +176,9 @@ impl<'a> Search<'a> {
     fn job_for(&mut self, scenario: Scenario) -> anyhow::Result<Option<Job>> {
         let disk = self.run.trial_disk(&scenario);
         let files = disk.image.fingerprints(&self.run.recording.folders);
-        let fingerprint = self.hasher.hash_one((files, disk.starts_twice));
+        let fingerprint = self
+            .hasher
+            .hash_one((files, disk.starts_twice, disk.wait_factor));
 
         match self.disks.get_mut(&fingerprint) {
             Some(DiskStatus::Running(waiting)) => waiting.push(scenario),

@@ -41,8 +41,14 @@ pub const OPTIONS: &str = "options.toml";
 /// How often a node with `restarts = "on-failure"` is started again on one disk.
 const RESTARTS_MAX: u32 = 3;
 
-/// The search waits this long for a restart, or ten times as long as for the slowest so far.
+/// The search waits this long for a restart, or [`WAIT_FACTOR`] times as long as the slowest so far.
 const WAIT_MIN: Duration = Duration::from_secs(3);
+
+/// Generous, because a timeout that does not repeat makes the verdict unknown.
+pub const WAIT_FACTOR: u32 = 10;
+
+/// For a crash of the first start, after which a timeout does not count.
+pub const FIRST_START_WAIT_FACTOR: u32 = 3;
 
 /// The operation, its key and its value.
 pub type Request = (String, Value, Value);
@@ -76,6 +82,8 @@ pub struct TrialDisk {
     pub node: usize,
     /// Whether the nodes are killed after their answers, and must give them again.
     pub starts_twice: bool,
+    /// How many times as long as the slowest restart so far a start may take.
+    pub wait_factor: u32,
 }
 
 /// The result of the starts on one disk.
@@ -202,7 +210,10 @@ impl TrialCluster {
             self.kill().await;
             let write = self.requests.get(start).into_iter();
             let requests = Vec::from_iter(write.chain(self.requests.iter().skip(2)).cloned());
-            match self.start_again(disk.node, requests).await? {
+            match self
+                .start_again(disk.node, requests, disk.wait_factor)
+                .await?
+            {
                 None => return Ok(None),
                 Some(Ok(answers)) => restart.answers.push(answers),
                 Some(Err(why)) => {
@@ -228,7 +239,9 @@ impl TrialCluster {
         let Invocation { f, key, value } = self.running.cluster.run.workload().probe();
         // A recorded start is slower than the others, and must not set their limit.
         let slowest = self.slowest.take();
-        let served = self.start_again(0, vec![(f, key, value)]).await?;
+        let served = self
+            .start_again(0, vec![(f, key, value)], WAIT_FACTOR)
+            .await?;
         self.slowest = slowest;
 
         let is_complete =
@@ -264,6 +277,7 @@ impl TrialCluster {
         &mut self,
         crashed: usize,
         requests: Vec<Request>,
+        wait_factor: u32,
     ) -> anyhow::Result<Option<StartResult>> {
         let live = Arc::clone(&self.running.cluster);
         let nodes = live.nodes();
@@ -274,7 +288,7 @@ impl TrialCluster {
         self.events.try_iter().for_each(drop);
 
         let (limit, began) = (live.run.system.patience().restart, Instant::now());
-        let shorten = |slowest: Duration| limit.min(WAIT_MIN.max(10 * slowest));
+        let shorten = |slowest: Duration| limit.min(WAIT_MIN.max(wait_factor * slowest));
         let limit = self.slowest.map_or(limit, shorten);
         let (mut waiting, mut interrupt) = (String::new(), self.interrupt.clone());
         let served = tokio::select! {

@@ -2,10 +2,11 @@
 //!
 //! When Linux cannot write a page, it reports the error once and marks the page as clean. The
 //! program still reads its data from the cache, but no later sync writes it to the disk, unless the
-//! program writes to that page again (Rebello et al., *Can Applications Recover from fsync
-//! Failures?*, ATC 2020). So a power loss takes it away, however many syncs have succeeded since.
+//! program writes to that page again. So a power loss takes it away, however many syncs have
+//! succeeded since.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -136,10 +137,10 @@ impl CachedFile {
         for number in offset / PAGE..offset.checked_add(write.length)?.div_ceil(PAGE) {
             if let Some(on_disk) = self.dropped.remove(&number) {
                 self.dirty.insert(number, on_disk);
-            } else if !self.dirty.contains_key(&number) {
+            } else if let Entry::Vacant(page) = self.dirty.entry(number) {
                 let mut on_disk = EMPTY.to_vec();
                 content.read_at(&mut on_disk, number * PAGE).ok()?;
-                self.dirty.insert(number, on_disk);
+                page.insert(on_disk);
             }
         }
         Some(())
