@@ -146,8 +146,11 @@ impl DynSteps for KvSteps {
                 continue;
             }
             let is_seen = !matches!(
-                self.calls[class as usize].0,
-                KvCall::Register(RegisterCall::Write(_))
+                self.calls[class as usize],
+                (
+                    KvCall::Register(RegisterCall::Write(_)),
+                    None | Some(RegisterReturn::Done)
+                )
             );
             if let Some(text) = growing.as_ref().filter(|_| is_seen) {
                 let named = self.kv.symbols().find_text(text);

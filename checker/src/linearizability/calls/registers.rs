@@ -54,6 +54,24 @@ impl RegisterParser {
         }
     }
 
+    /// The answer of a delete that tells how many keys it removed: 1, or else 0 or false.
+    fn parse_removed(&self, raw: RawCall<'_>, answer: &Value) -> Option<RegisterReturn<Symbol>> {
+        if raw.f != "delete" || answer == raw.argument {
+            return None;
+        }
+        let returned = match answer {
+            Value::Int(1) => RegisterReturn::Mismatch,
+            Value::Int(0) | Value::Bool(false) => RegisterReturn::Value(Symbol::NULL),
+            _ => return None,
+        };
+
+        // A delete brings the initial value back. Only null shows that the key is gone.
+        if self.initial != Symbol::NULL {
+            return Some(RegisterReturn::Done);
+        }
+        Some(returned)
+    }
+
     /// The call of an operation, and its answer if it has one; `None` for a read without information.
     pub(crate) fn parse(
         &mut self,
@@ -69,6 +87,7 @@ impl RegisterParser {
             RawAnswer::Ok(value) if is_read => RegisterReturn::Value(self.intern(value)),
             RawAnswer::Ok(value) if is_cas => done_or_refused(value, raw.argument, Done, Mismatch)
                 .map_err(DecodeError::InAnswer)?,
+            RawAnswer::Ok(value) if let Some(told) = self.parse_removed(raw, value) => told,
             RawAnswer::Ok(value) => {
                 expect_done(value, raw.argument).map_err(DecodeError::InAnswer)?;
                 Done

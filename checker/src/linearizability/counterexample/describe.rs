@@ -95,6 +95,7 @@ impl Witness {
                 let refused = seen.as_ref().map_or("", |_| " -> false");
                 format!("{f} {}>{}{refused}", brief(&pair[0]), brief(&pair[1]))
             }
+            (Some(seen), _) if f == "delete" => format!("{f} -> {}", brief(&seen.0)),
             (Some(seen), _) => format!("{f} {}", brief(&seen.0)),
             (None, Value::Null) => f.clone(),
             (None, value) => format!("{f} {}", brief(value)),
@@ -183,6 +184,10 @@ fn claim_of_register(operation: &WitnessOp, key: &str) -> String {
             };
             format!("process {process}'s cas of {key} from {old} to {new} {result}")
         }
+        ("delete", Some(WitnessAnswer(Value::Int(1))), _) => {
+            format!("process {process}'s delete of {key} found a value")
+        }
+        ("delete", Some(_), _) => format!("process {process}'s delete of {key} found no value"),
         (_, Some(WitnessAnswer(value)), _) => {
             format!("process {process} read {} from {key}", brief(value))
         }
@@ -207,7 +212,9 @@ impl Spec {
             ),
         };
         if self.is_register() {
-            return looks || f == "cas" && *answer == Value::Bool(false);
+            let is_count = matches!(answer, Value::Int(0 | 1) | Value::Bool(false));
+            let counts_keys = f == "delete" && is_count && answer != argument;
+            return looks || counts_keys || f == "cas" && *answer == Value::Bool(false);
         }
         let takes = ["dequeue", "pop", "peek", "poll"];
         let takes = takes.iter().any(|word| f.starts_with(word));
