@@ -271,6 +271,8 @@ impl<'a> LogChecker<'a> {
                     };
                     self.send(key_name(Some(key)), message, offset, op);
                 }
+                // Maelstrom's `history.edn` can lack the answers of its final polls.
+                _ if matches!(answers, Some([_])) => self.poll(&Value::Null, None, op)?,
                 _ => {
                     let polled = answers.map(|answers| answers.get(1).unwrap_or(&Value::Null));
                     self.poll(&Value::Null, polled, op)?;

@@ -62,7 +62,7 @@ fn parse_operation(text: &str) -> Result<WordMeaning, String> {
 fn parse_field(text: &str) -> Result<WordMeaning, String> {
     let fits = |name: &str, known: &str| Meanings::default().say_field(name, known);
     let wanted = "a field and its meaning (client, op, key, value, result, start, end, duration_ms, \
-                  status or none), such as paid_in=value";
+                  status or none), such as paid_in=value; `*` for all unknown fields only takes none";
     WordMeaning::parse(text, fits, wanted)
 }
 
@@ -78,7 +78,7 @@ pub struct MeaningArgs {
     #[arg(long, value_parser = parse_operation, allow_hyphen_values = true, value_name = "WORD=OPERATION")]
     pub op: Vec<WordMeaning>,
     /// What a field or column with an unclear name means: client, op, key, value, result, start,
-    /// end, duration_ms, status, …, or none; repeat the flag for several fields
+    /// end, duration_ms, status, …, or none; repeat the flag for several fields; '*=none' ignores all unknown fields
     #[arg(long, value_parser = parse_field, allow_hyphen_values = true, value_name = "NAME=WHAT")]
     pub field: Vec<WordMeaning>,
     /// Compare answers with written values as they are [default: if no answer is a written value, try
@@ -150,7 +150,9 @@ pub fn history_path(file: &Path, command: &str) -> anyhow::Result<PathBuf> {
     if !file.is_dir() || !etcd_robustness::clients(file).is_empty() {
         return Ok(file.to_owned());
     }
-    let mut here = HISTORIES.iter().map(|name| file.join(name));
+    let names = [HISTORY, "history.jsonl.gz"].into_iter();
+    let names = names.chain(JEPSEN_HISTORIES).chain([JEPSEN_LOG]);
+    let mut here = names.map(|name| file.join(name));
     here.find(|path| path.is_file())
         .ok_or_else(|| no_run_error(file, HISTORY, command))
 }
@@ -158,16 +160,14 @@ pub fn history_path(file: &Path, command: &str) -> anyhow::Result<PathBuf> {
 /// An error this early may come from a wrong format.
 const FIRST_LINES: usize = 3;
 
-/// The names of the history in a run's folder, for Tribunal and Jepsen.
-const HISTORIES: [&str; 7] = [
-    HISTORY,
+/// The names of the history in the folder of a Jepsen run. Its log repeats the operations.
+pub const JEPSEN_HISTORIES: [&str; 4] = [
     "history.edn",
     "history.edn.gz",
-    "history.jsonl.gz",
     "history.txt",
     "history.txt.gz",
-    "jepsen.log",
 ];
+pub const JEPSEN_LOG: &str = "jepsen.log";
 
 /// Reads a history in the given format, or detects it. If the reader has a question, the error
 /// repeats the command `again` with each possible answer.

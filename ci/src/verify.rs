@@ -1,8 +1,7 @@
 //! `tribunal verify`: checks recorded histories.
 //!
-//! A history is a file, or the folder of a run, whose own verdict is shown too. Every file is read
-//! before the first is checked. If one cannot be read, the others are checked all the same, but there
-//! is no joint verdict.
+//! A history is a file, or the folder of a run, whose own verdict is shown too. If one cannot be read,
+//! the others are checked all the same, but there is no joint verdict.
 //!
 //! | module | holds |
 //! |---|---|
@@ -10,6 +9,7 @@
 //! | [`clients`] | the names that a file has for its clients |
 //! | [`initial_values`] | what the keys held at first |
 //! | [`infer_spec`] | the specification of a file that does not name one, and questions |
+//! | [`jepsen_store`] | the runs in a `store`, and what their folders say |
 //! | [`outside_accounts`] | transfers that leave a bank |
 //! | [`transactions`] | files of transactions: the fast reader, sessions without times, own writes, certificates |
 //! | [`pages`] | the pages of refuted histories |
@@ -23,6 +23,7 @@ mod clients;
 mod infer_spec;
 mod initial_values;
 mod interpretations;
+mod jepsen_store;
 mod joint;
 mod outside_accounts;
 mod pages;
@@ -44,15 +45,16 @@ use serde::Serialize;
 use serde_json::Value as Json;
 use tribunal_checker::consistency::{Property, Staleness};
 use tribunal_checker::transactions::Levels;
-use tribunal_checker::{Engine, Limits, Resource, Spec};
+use tribunal_checker::{Engine, Limits, Resource, Spec, interrupt};
 use tribunal_histories::transactions::Transactions;
 use tribunal_histories::{
-    FailedCas, Format, History, HistoryError, LimitReached, Nil, ReadOptions, Value,
+    FailedCas, Format, History, HistoryError, Kind, LimitReached, Nil, ReadOptions, Value,
 };
 
 use self::infer_spec::FilePrompt;
 use self::initial_values::InitialArg;
 use self::interpretations::{FlagVerdict, ReadingBudget};
+use self::jepsen_store::JepsenTest;
 use self::joint::FileErrors;
 use self::recorded::RecordedRun;
 use crate::campaign::checks::detection;
@@ -63,7 +65,7 @@ use crate::output::{self, shell_flag, shell_words};
 use crate::units::{Size, Time};
 use crate::workload::{self, Judge};
 use crate::{diagnosis, lookup, oom};
-use tribunal_checker::checkers::{Checker, of_transactions};
+use tribunal_checker::checkers::{Checker, CheckerReport, of_transactions};
 
 /// How long an order is searched for, where nobody says.
 const TIMEOUT: Duration = Duration::from_secs(300);
@@ -74,7 +76,7 @@ const MEMORY: usize = 4 << 30;
 /// What can be asked of `tribunal verify`.
 #[derive(Parser, Clone, Debug)]
 pub struct VerifyArgs {
-    /// Histories to check: files, run folders, or `-` for standard input
+    /// Histories to check: files, run folders, Jepsen's `store` with all its runs, or `-` for standard input
     #[arg(required = true, value_name = "FILE|RUN")]
     pub files: Vec<PathBuf>,
     /// Check this specification of each key, or of all keys together; `tribunal list specs` shows
@@ -254,13 +256,14 @@ impl InputFile {
 }
 
 /// Judges the histories and prints what was concluded.
-pub fn run(args: VerifyArgs, format: output::OutputFormat) -> anyhow::Result<Conclusion> {
+pub fn run(mut args: VerifyArgs, format: output::OutputFormat) -> anyhow::Result<Conclusion> {
     if args.trace {
         return trace::run(&args.files, format);
     }
     let begun = Instant::now();
     args.checker()?;
     args.engine()?;
+    args.files = args.files.iter().flat_map(|it| histories_in(it)).collect();
     if args.certificate.is_some() && args.files.len() > 1 {
         refuse!("--certificate takes a single history");
     }
@@ -268,26 +271,53 @@ pub fn run(args: VerifyArgs, format: output::OutputFormat) -> anyhow::Result<Con
     let html = args.html.as_deref();
     let pages = html.map(|html| pages::targets(html, &args.files));
     let pages = pages.transpose()?.unwrap_or_default();
-    let mut cases = Vec::new();
-    for (number, file) in args.files.iter().enumerate() {
-        let case = load_file(file, &args);
-        cases.push((&**file, (case, pages.get(number).cloned())));
-    }
-    // A file with a question is judged after the others, and one that met a limit comes last.
-    cases.sort_by_key(|(_, (case, _))| case.as_ref().err().map(|it| it.is::<HistoryError>()));
+
+    // One file at a time is in memory, since a store can have hundreds. The first is read before Ctrl-C
+    // is caught, because it may be a pipe that never ends.
+    let mut first = args.files.first().map(|file| load_file(file, &args));
     let (mut files, mut set_aside) = (Vec::new(), FileErrors::default());
-    progress::for_each_file(cases, |file, (case, page)| {
-        files.extend(set_aside.catch_panic(file, || match case {
-            Ok(case) => judge_file(&InputFile { page, ..case }, &args),
-            Err(error) if let Some(&HistoryError::Ended { ended, .. }) = error.downcast_ref() => {
-                Ok(cut_short_report(file, ended, &args))
-            }
-            Err(error) => interpretations::try_answers(file, error.downcast()?, page, &args),
+    progress::for_each_file(&args.files, |number, file| {
+        let page = pages.get(number).cloned();
+        files.extend(set_aside.catch_panic(file, || match first.take() {
+            Some(loaded) => judge_loaded(file, loaded, page, &args),
+            None if interrupt::is_requested() => Ok(unread_report(file, "interrupted", &args)),
+            None => judge_loaded(file, load_file(file, &args), page, &args),
         }));
     });
+
     let judged: fn(&FileReport) -> (_, &_) = |it| (it.verdict, &it.reason);
     let text = show::report(&files, html.is_some());
     joint::print_report(format, begun, &set_aside, &files, judged, text)
+}
+
+/// Judges a file, or tries the answers to the question that reading it raised.
+fn judge_loaded(
+    file: &Path,
+    loaded: anyhow::Result<InputFile>,
+    page: Option<PathBuf>,
+    args: &VerifyArgs,
+) -> anyhow::Result<FileReport> {
+    match loaded {
+        Ok(case) => judge_file(&InputFile { page, ..case }, args),
+        Err(error) if let Some(&HistoryError::Ended { ended, .. }) = error.downcast_ref() => {
+            Ok(cut_short_report(file, ended, args))
+        }
+        Err(error) => interpretations::try_answers(file, error.downcast()?, page, args),
+    }
+}
+
+/// The runs of a store, or else the path itself.
+fn histories_in(path: &Path) -> Vec<PathBuf> {
+    let runs = jepsen_store::runs_in(path);
+    let Some(last) = runs.last() else {
+        return vec![path.to_owned()];
+    };
+
+    if runs.len() > 1 {
+        let (store, count, one) = (path.display(), runs.len(), show::command(last));
+        eprintln!("note: {store}: checking all {count} runs; `{one}` checks one");
+    }
+    runs
 }
 
 fn load_file(file: &Path, args: &VerifyArgs) -> anyhow::Result<InputFile> {
@@ -304,7 +334,9 @@ fn load_file(file: &Path, args: &VerifyArgs) -> anyhow::Result<InputFile> {
 fn load_history(prompt: &FilePrompt) -> anyhow::Result<InputFile> {
     let FilePrompt { file, path, args } = *prompt;
     let again = args.to_command(file);
-    let (mut history, format) = input::read(path, args.from, args.read_options(), &again)?;
+    let mut options = args.read_options();
+    options.meanings.is_literal |= JepsenTest::of_history(path).is_literal();
+    let (mut history, format) = input::read(path, args.from, options, &again)?;
     if args.tried == 0 {
         input::print_notes(&history, path);
     }
@@ -323,8 +355,10 @@ fn load_history(prompt: &FilePrompt) -> anyhow::Result<InputFile> {
     let judge = args.apply_flags(judge, &mut history)?;
     let is_semaphore = judge == Judge::History(Checker::Order(Spec::Semaphore));
     if is_semaphore && history.header.initial == Value::Null {
-        let question = "the initial number of permits is unknown; is it 1?";
-        return Err(prompt.ask(question, ["--initial 1"]).into());
+        refuse!(
+            "{}: a semaphore needs its number of permits, as in\n  {again} --initial 1",
+            path.display()
+        );
     }
     if matches!(judge, Judge::History(Checker::Bank { .. })) {
         outside_accounts::add_to_reads(&mut history);
@@ -337,10 +371,7 @@ fn load_history(prompt: &FilePrompt) -> anyhow::Result<InputFile> {
 fn judge_for(history: &mut History, prompt: &FilePrompt) -> anyhow::Result<Judge> {
     let judge = match prompt.args.checker()? {
         Some(checker) => Judge::History(checker.meant_for(history)),
-        None => {
-            let judge = infer_spec::infer_judge(history, prompt)?;
-            level_of(prompt.path).map_or(judge, |level| judge.at_level(&level))
-        }
+        None => default_judge(history, prompt)?,
     };
     let mut entries = workload::WORKLOADS.iter();
     let entry = entries.find(|entry| entry.name == history.header.workload);
@@ -350,6 +381,23 @@ fn judge_for(history: &mut History, prompt: &FilePrompt) -> anyhow::Result<Judge
         }
         _ => Ok(judge),
     }
+}
+
+/// The judge of a history for which no flag names one. The folder of its run may say more than the
+/// history does.
+fn default_judge(history: &mut History, prompt: &FilePrompt) -> anyhow::Result<Judge> {
+    let test = JepsenTest::of_history(prompt.path);
+    if let Some(checker) = test.converging_checker(history) {
+        return Ok(Judge::History(checker));
+    }
+
+    let judge = infer_spec::infer_judge(history, prompt)?;
+    if matches!(judge, Judge::History(Checker::Level(_)))
+        && let Some(level) = test.level(history)
+    {
+        return Ok(Judge::History(Checker::Level(level)));
+    }
+    Ok(level_of(prompt.path).map_or(judge, |level| judge.at_level(&level)))
 }
 
 impl VerifyArgs {
@@ -525,12 +573,18 @@ fn cut_short_report(file: &Path, ended: LimitReached, args: &VerifyArgs) -> File
         LimitReached::Memory(_) => Resource::Memory,
     };
     FileReport {
+        again: Some(args.with_higher_limits(file, Some(resource))),
+        ..unread_report(file, &ended.to_string(), args)
+    }
+}
+
+fn unread_report(file: &Path, reason: &str, args: &VerifyArgs) -> FileReport {
+    FileReport {
         file: file.to_owned(),
         format: args.from.map_or("–", Format::name),
         spec: "–",
         checker: "–",
-        reason: Some(ended.to_string()),
-        again: Some(args.with_higher_limits(file, Some(resource))),
+        reason: Some(reason.to_owned()),
         ..FileReport::default()
     }
 }
@@ -604,9 +658,15 @@ fn judge_history(
         let judged = checker.judge(&*case.full_history(args)?, nil, engine, limits.clone());
         judged.map_err(read_error)?
     };
-    if judged.completed_ok == 0 && judged.operations > 0 {
-        let idle = "no operation is known to have taken effect, so any order explains the history";
-        report.warn(idle);
+    if judged.verdict == Conclusion::Valid
+        && let Some(reason) = untested_reason(case, checker, &judged)
+    {
+        // Knossos's tests are cut out of longer histories, and it calls such a part valid.
+        if case.format == Format::Knossos && judged.operations > 0 {
+            report.warn(reason);
+        } else {
+            (judged.verdict, judged.reason) = (Conclusion::Unknown, Some(reason.to_owned()));
+        }
     }
     case.history.warnings.iter().for_each(|it| report.warn(it));
     if let Some(better) = interpretations::compare(case, checker, &mut judged, &mut report, args) {
@@ -618,10 +678,6 @@ fn judge_history(
     let page = pages::write(case, &judged, says.as_ref(), args);
     let page = page.inspect_err(|error| eprintln!("error: {error:#}"));
     transactions::write_certificate(case, checker, &judged, args, &limits)?;
-    if judged.verdict == Conclusion::Valid && judged.operations == 0 {
-        judged.verdict = Conclusion::Unknown;
-        judged.reason = Some("it contains no operations, so there was nothing to check".to_owned());
-    }
     // A page has the clients' numbers.
     let named = |text: String| clients::with_names(&text, &case.history.clients);
     let (witness, shown) = judged.witness.unzip();
@@ -658,6 +714,29 @@ fn judge_history(
         (_, None) => Some(args.with_higher_limits(&case.file, judged.ran_out)),
     };
     Ok(report)
+}
+
+/// Why a history tests nothing: any order explains it if nothing took effect.
+fn untested_reason(
+    case: &InputFile,
+    checker: Checker,
+    judged: &CheckerReport,
+) -> Option<&'static str> {
+    if judged.operations == 0 {
+        return Some("it contains no operations, so there was nothing to check");
+    }
+    if judged.completed_ok == 0 {
+        return Some("no operation succeeded, so the system was not tested");
+    }
+
+    let mut succeeded = case
+        .history
+        .client_events()
+        .filter(|it| it.kind == Kind::Ok);
+    if matches!(checker, Checker::Converging(_)) && succeeded.all(|it| it.f == "read") {
+        return Some("no update succeeded, so the replicas had nothing to agree on");
+    }
+    None
 }
 
 #[cfg(test)]
@@ -721,8 +800,8 @@ mod tests {
         assert_eq!(report.verdict, Conclusion::Unknown);
         assert!(report.reason.is_some());
         let report = judge_lines(&[HEADER, READ]).unwrap();
-        assert_eq!(report.verdict, Conclusion::Valid);
-        assert!(report.warning.is_some());
+        assert_eq!(report.verdict, Conclusion::Unknown);
+        assert!(report.reason.unwrap().contains("no operation succeeded"));
     }
 
     #[test]

@@ -8,6 +8,7 @@ mod crashes;
 mod environment;
 mod explorer;
 mod findings;
+mod jepsen_store;
 mod maelstrom;
 mod manual;
 mod merge;

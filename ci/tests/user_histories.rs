@@ -1,6 +1,8 @@
 //! Histories as people bring them, one of each kind, with the exit codes that are
-//! right: `user_histories.json`.
+//! right: `user_histories.json`, and `jepsen_histories.json` for the conventions of Jepsen and
+//! Maelstrom.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::Write;
 
@@ -47,7 +49,27 @@ fn bytes(case: &Case) -> Vec<u8> {
 
 #[test]
 fn every_kind_of_history_gets_the_right_verdict() {
-    let cases: Vec<Case> = serde_json::from_str(include_str!("user_histories.json")).unwrap();
+    assert_verdicts(include_str!("user_histories.json"));
+}
+
+#[test]
+fn histories_of_jepsen_and_maelstrom_get_the_right_verdict() {
+    assert_verdicts(include_str!("jepsen_histories.json"));
+}
+
+/// The verdicts of the command lines that a question offers.
+fn offered_verdicts(said: &str) -> BTreeSet<&str> {
+    let words = said
+        .lines()
+        .filter_map(|line| line.strip_prefix("  ")?.split_once(": "));
+    let words = words.map(|(word, _)| word);
+    words
+        .filter(|word| ["valid", "invalid", "unknown"].contains(word))
+        .collect()
+}
+
+fn assert_verdicts(cases: &str) {
+    let cases: Vec<Case> = serde_json::from_str(cases).unwrap();
     let mut wrong = Vec::new();
     for case in &cases {
         let folder = tempfile::tempdir().unwrap();
@@ -66,7 +88,9 @@ fn every_kind_of_history_gets_the_right_verdict() {
         let said = done.stdout + &done.stderr;
         let is_said = case.says.iter().all(|it| said.contains(it));
         let is_hidden = !case.hides.iter().any(|it| said.contains(it));
-        if !case.codes.contains(&done.code) || !is_said || !is_hidden {
+        let is_question = said.contains("it depends on") || said.contains("?\n");
+        let is_one_sided = is_question && offered_verdicts(&said).len() == 1;
+        if !case.codes.contains(&done.code) || !is_said || !is_hidden || is_one_sided {
             wrong.push(format!(
                 "{} ({}): {}: {said}",
                 case.name, case.why, done.code

@@ -6,7 +6,7 @@ use std::path::Path;
 use tribunal_adapter::did_you_mean::did_you_mean;
 use tribunal_checker::Spec;
 use tribunal_checker::checkers::Checker;
-use tribunal_histories::formats::workload::CHOICES;
+use tribunal_histories::formats::workload::{CHOICES, forget_repeated_amounts};
 use tribunal_histories::{Event, History, Kind, Operation, Process, Value, objects, split};
 
 use super::VerifyArgs;
@@ -70,6 +70,8 @@ pub fn infer_judge(history: &mut History, prompt: &FilePrompt) -> anyhow::Result
         // Only some locks give out tokens, and a semaphore never does.
         Checker::Order(Spec::FencedLock | Spec::Lease) if !has_tokens => false,
         Checker::Order(Spec::Semaphore) if has_tokens => false,
+        // With enough permits, a semaphore explains any lock.
+        Checker::Order(Spec::Semaphore) if prompt.args.initial.is_none() => false,
         Checker::Order(spec) => functions.iter().all(|f| spec.allows(f)),
         Checker::Drained => functions.iter().all(|f| f == "enqueue" || f == "dequeue"),
         _ => false,
@@ -184,8 +186,9 @@ pub fn ask_about_size(history: &History, prompt: &FilePrompt) -> anyhow::Result<
         && invocations.clone().any(|it| it.key.is_some())
         && let Some(Event { f, .. }) = invocations.find(is_size)
     {
-        let text =
-            format!("`{f}` is about all keys of a store, which cannot be checked; leave it out?");
+        let text = format!(
+            "`{f}` is about all keys of a store, which cannot be checked; leave it out with"
+        );
         return Err(prompt.propose(&text, &[op_flag(f, "none")]));
     }
     Ok(())
@@ -209,6 +212,9 @@ pub fn adapt_operations(judge: Judge, history: &mut History) -> anyhow::Result<(
     }
     if object.contains(&"increment") {
         rewrite_amounts(history);
+    }
+    if history.because.is_some() && spec == Some(Spec::RmwRegister) {
+        forget_repeated_amounts(history);
     }
     Ok(())
 }
@@ -266,7 +272,9 @@ pub fn unify_numbers(history: &mut History, as_numbers: bool) {
                 _ => {}
             });
         }
-        if let Some(number) = numbers.iter().rfind(|it| texts.contains(*it)) {
+        // The steps of a log hold keys and offsets, and its keys are compared as texts anyway.
+        let is_log = history.header.workload == Checker::OffsetLog.name();
+        if !is_log && let Some(number) = numbers.iter().rfind(|it| texts.contains(*it)) {
             return history.warnings.push(format!(
                 "{number} and \"{number}\" both occur and count as different values; with \
                  --as-numbers, they are the same"

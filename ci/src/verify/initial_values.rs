@@ -48,20 +48,26 @@ pub fn ask_for_values(history: &History, checker: Checker) -> Option<OpenQuestio
     let mut first = InitialScan::new(history);
     if checker == Checker::Order(Spec::Counter) {
         first.held.retain(|_, value| *value != Value::Int(0));
+        first.found_zero = false;
     }
     // Where nobody writes, nothing would be left to check.
-    if first.held.is_empty() || first.written.is_empty() && first.added.is_empty() {
+    if first.written.is_empty() && first.added.is_empty() {
+        first.held.clear();
+    }
+    let may_begin_at_zero = first.found_zero && !first.found_nil;
+    if first.held.is_empty() && !may_begin_at_zero && first.deleted.is_empty() {
         return None;
     }
+
     let mut ways = vec![history.header.initial.to_string()];
     let values: BTreeSet<&Value> = first.held.values().collect();
-    ways.extend(
-        values
-            .first()
-            .filter(|_| values.len() == 1)
-            .map(|it| it.to_string()),
-    );
-    if write_op(checker).is_some() {
+    if values.len() == 1 {
+        ways.extend(values.iter().map(ToString::to_string));
+    }
+    if may_begin_at_zero && !ways.iter().any(|way| way == "0") {
+        ways.push("0".to_owned());
+    }
+    if write_op(checker).is_some() && !(values.is_empty() && first.deleted.is_empty()) {
         let each = first.held.iter();
         let named = each.map(|(key, value)| Some((key.as_ref()?.to_text(), value.clone())));
         let named: Option<BTreeMap<String, Value>> = named.collect();
@@ -98,6 +104,11 @@ struct InitialScan {
     /// Keys that were written, or held nothing, and clients that began to look after that.
     is_over: BTreeSet<Option<Value>>,
     late: BTreeSet<Process>,
+    /// Many registers begin at 0. A write of 0 can make it seem that they do not.
+    found_zero: bool,
+    found_nil: bool,
+    /// Keys that a delete found, without telling their value.
+    deleted: BTreeSet<Option<Value>>,
 }
 
 /// What was added to a key: by operations that ended, and all that was tried.
@@ -121,6 +132,9 @@ impl InitialScan {
             Kind::Invoke if self.is_over.contains(key) => {
                 self.late.insert(event.process);
             }
+            Kind::Invoke => {
+                self.late.remove(&event.process);
+            }
             Kind::Ok if self.late.remove(&event.process) => return,
             Kind::Ok if matches!(&*event.f, "write" | "put") => {
                 self.is_over.insert(key.clone());
@@ -131,6 +145,13 @@ impl InitialScan {
             (_, Kind::Fail | Kind::Info, _) => {}
             ("read" | "get", Kind::Ok, Value::Null) => {
                 self.held.remove(key);
+                self.is_over.insert(key.clone());
+                self.found_nil = true;
+            }
+            ("delete", Kind::Ok, answer) => {
+                if *answer == Value::Int(1) && !self.was_written(key) {
+                    self.deleted.insert(key.clone());
+                }
                 self.is_over.insert(key.clone());
             }
             ("read" | "get", Kind::Ok, value) => self.on_read(key, value),
@@ -186,6 +207,20 @@ impl InitialScan {
         self.written.insert((key.clone(), value.clone()));
     }
 
+    fn was_written(&self, key: &Option<Value>) -> bool {
+        // No value is less than nil.
+        let mut from_key = self.written.range((key.clone(), Value::Null)..);
+        from_key.next().is_some_and(|(written, _)| written == key)
+    }
+
+    /// A value for each key that held one. Any will do for a key that was only deleted.
+    fn into_values(mut self) -> BTreeMap<Option<Value>, Value> {
+        for key in self.deleted {
+            self.held.entry(key).or_insert("(unknown)".into());
+        }
+        self.held
+    }
+
     fn on_read(&mut self, key: &Option<Value>, value: &Value) {
         let mut value = value.clone();
         if let (Value::Int(number), Some(added)) = (&mut value, self.added.get(key)) {
@@ -195,7 +230,9 @@ impl InitialScan {
                 return;
             }
         }
-        if value == Value::Null || self.written.contains(&(key.clone(), value.clone())) {
+        self.found_zero |= value == Value::Int(0);
+        let is_empty = value == Value::Null || value == Value::List(Vec::new());
+        if is_empty || self.written.contains(&(key.clone(), value.clone())) {
             return;
         }
         let held = self.held.entry(key.clone());
@@ -237,7 +274,7 @@ fn split_micros(micros: &Value) -> impl Iterator<Item = (&str, &Value, &Value)> 
 /// all that the file has.
 pub fn apply(history: &mut History, initial: &InitialArg, checker: Checker) -> anyhow::Result<()> {
     let held = match initial {
-        InitialArg::Unknown => InitialScan::new(history).held,
+        InitialArg::Unknown => InitialScan::new(history).into_values(),
         InitialArg::Value(Value::Map(each)) if write_op(checker).is_some() && !each.is_empty() => {
             let (events, is_txn) = (history.client_events(), |it: &&Event| it.f == "txn");
             let micros = events
@@ -266,6 +303,10 @@ pub fn apply(history: &mut History, initial: &InitialArg, checker: Checker) -> a
         let name = checker.name();
         refuse!("{about}, but the history is checked as {name}");
     };
+    // These writes would be the only operations that succeeded.
+    if !history.client_events().any(|it| it.kind == Kind::Ok) {
+        return Ok(());
+    }
     let number = match history.client_events().map(|it| it.process).max() {
         Some(Process::Client(most)) => most.saturating_add(1),
         _ => 0,

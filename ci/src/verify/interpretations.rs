@@ -27,6 +27,10 @@ const LINES_MAX: usize = 6;
 /// The time for a reading in which many outcomes are unknown, which can take very long.
 const DOUBT_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Maelstrom and Jepsen's tutorial wait 10 s before their final reads. A shorter gap than half of that
+/// is taken for a slow client.
+const FINAL_PAUSE: Duration = Duration::from_secs(5);
+
 /// A way to read a file.
 #[derive(Clone, Debug, Serialize)]
 pub struct FlagVerdict {
@@ -67,7 +71,7 @@ struct AnswerResult {
     flags: String,
     /// Its readings: several if it leads to further questions.
     readings: Vec<FlagVerdict>,
-    /// The report, if it has a verdict that depends on nothing else.
+    /// The report, if its verdict depends on nothing else.
     report: Option<FileReport>,
 }
 
@@ -121,6 +125,7 @@ impl ReadingExplorer<'_> {
     /// in this way.
     fn try_answer(&self, args: &VerifyArgs, flags: String) -> anyhow::Result<AnswerResult> {
         let (mut readings, mut report) = (Vec::new(), None);
+        let mut settled = None;
         if let Some(args) = self.args_for(args, &flags) {
             match self.judge(&args, None) {
                 Ok(judged) if judged.readings.is_empty() => report = Some(judged),
@@ -130,7 +135,9 @@ impl ReadingExplorer<'_> {
                     let next = error.downcast_ref::<FileQuestion>();
                     // An answer that cannot be typed, such as one with a line break, leaves the same question.
                     if let Some(next) = next.filter(|it| !it.flags.contains(&flags)) {
-                        readings = all_readings(&self.try_each(&args, &next.flags, &|_| false)?);
+                        let results = self.try_each(&args, &next.flags, &|_| false)?;
+                        readings = all_readings(&results);
+                        settled = self.settle(&args, next, results);
                     }
                 }
             }
@@ -139,12 +146,43 @@ impl ReadingExplorer<'_> {
             readings.push(FlagVerdict::plain(report.as_ref().map(|it| it.verdict)));
         }
         prepend(&flags, &mut readings);
-        report.take_if(|it| it.verdict == Conclusion::Unknown);
-        Ok(AnswerResult {
-            flags,
-            readings,
-            report,
+
+        Ok(match settled {
+            Some((more, report)) => AnswerResult {
+                flags: format!("{flags} {more}"),
+                readings,
+                report: Some(report),
+            },
+            None => AnswerResult {
+                flags,
+                readings,
+                report,
+            },
         })
+    }
+
+    /// The best report with its flags, if all answers to a question give the same verdict.
+    fn settle(
+        &self,
+        args: &VerifyArgs,
+        question: &FileQuestion,
+        mut results: Vec<AnswerResult>,
+    ) -> Option<(String, FileReport)> {
+        // One answer to a question that has no other would be a guess.
+        if question.is_open_ended || question.flags.len() < 2 {
+            return None;
+        }
+
+        let verdict = |result: &AnswerResult| result.report.as_ref().map(|report| report.verdict);
+        let first = verdict(results.first()?)?;
+        // What a lock may do, a semaphore may, too, and what a queue may, one without an order.
+        if first == Conclusion::Valid {
+            results.retain(|it| !matches!(&*it.flags, "--spec semaphore" | "--spec total-queue"));
+        }
+        if results.iter().any(|result| verdict(result) != Some(first)) {
+            return None;
+        }
+        self.best_report(args, results)
     }
 
     /// Tries each answer. Leaves out those that do not fit the file, and fails if none does. Once one
@@ -243,17 +281,9 @@ pub fn try_answers(
     }
     let (case, page, text, answers) = (None, page.as_ref(), &*question.text, &question.flags);
     let explorer = ReadingExplorer { file, case, page };
-    let mut results = explorer.try_each(args, answers, &|_| false)?;
+    let results = explorer.try_each(args, answers, &|_| false)?;
     let readings = all_readings(&results);
-    let first = readings.first().and_then(|it| it.verdict);
-    // What a lock may do, a semaphore may, too, and what a queue may, one without an order.
-    if first == Some(Conclusion::Valid) {
-        results.retain(|it| !matches!(&*it.flags, "--spec semaphore" | "--spec total-queue"));
-    }
-    let is_same = |it: &AnswerResult| it.report.is_some() && verdicts(&it.readings) == [first];
-    // One answer to a question that has no other would be a guess.
-    let is_settled = !question.is_open_ended && answers.len() > 1 && results.iter().all(is_same);
-    if is_settled && let Some((flags, mut report)) = explorer.best_report(args, results) {
+    if let Some((flags, mut report)) = explorer.settle(args, &question, results) {
         // The file is named beside it.
         let asked = text.split_once(": ").map_or(text, |(_, it)| it);
         let answer = match readings.len() {
@@ -349,6 +379,13 @@ fn open_questions(
     use Spec::{CasRegister, Counter, Kv, Log, Register, Set};
     let (history, mut questions) = (&case.history, Vec::new());
     let is_one_of = |specs: &[Spec]| specs.iter().any(|it| checker == Checker::Order(*it));
+    // This comes first, because a converging object takes no answers about initial values.
+    let may_converge = args.spec.is_none() && is_one_of(&[Counter, Set]);
+    if !is_valid && may_converge && has_final_reads(history) {
+        let topic = "whether every read must be up to date, or only the final ones";
+        let answers = ["", "converging-"].map(|it| format!("--spec {it}{}", checker.name()));
+        questions.push(OpenQuestion::new(topic, answers));
+    }
     // A header says what values mean, and so do some formats.
     let say_it = [Format::PorcupineKv, Format::Plume, Format::Dbcop];
     let is_foreign = history.because.is_some() && !say_it.contains(&case.format);
@@ -360,16 +397,11 @@ fn open_questions(
             questions.push(OpenQuestion::new(topic, ["--nil initial", "--nil unknown"]));
         }
         if args.initial.is_none()
+            && !matches!(checker, Checker::Converging(_))
             && let Ok(history) = case.full_history(args)
         {
             questions.extend(initial_values::ask_for_values(&history, checker));
         }
-    }
-    let may_converge = args.spec.is_none() && is_one_of(&[Counter, Set]);
-    if !is_valid && may_converge && !history.final_reads().is_empty() {
-        let topic = "whether every read must be up to date, or only those that are marked as final";
-        let answers = ["", "converging-"].map(|it| format!("--spec {it}{}", checker.name()));
-        questions.push(OpenQuestion::new(topic, answers));
     }
     let mut ask_meaning = |name: &str, topic: &str, meanings: [&str; 2]| {
         let flag = |meaning| shell_flag("--field", format!("{name}={meaning}"));
@@ -387,6 +419,20 @@ fn open_questions(
     let applies = |it: &&OpenQuestion| it.if_valid.is_none_or(|it| it == is_valid);
     questions.extend(history.questions.iter().filter(applies).cloned());
     questions
+}
+
+/// Whether reads are marked as final. Jepsen's tests of sets mark none, but pause before them.
+fn has_final_reads(history: &History) -> bool {
+    let last_time = |kind, f: &str| {
+        let mut events = history.events.iter();
+        Some(events.rfind(|it| it.kind == kind && it.f == f)?.time)
+    };
+    let pause = last_time(Kind::Invoke, "read")
+        .zip(last_time(Kind::Ok, "add"))
+        .map(|(read, add)| Duration::from_nanos(read.saturating_sub(add)));
+    let is_set = history.because.is_some() && history.header.workload == Spec::Set.name();
+
+    !history.final_reads().is_empty() || is_set && pause >= Some(FINAL_PAUSE)
 }
 
 /// Whether a read returned nil, and the file does not say what that means.

@@ -1,6 +1,6 @@
 //! Shows progress during a check. After Ctrl-C, files that are not decided yet are unknown.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::thread;
@@ -17,22 +17,21 @@ const PROGRESS_DELAY: Duration = Duration::from_millis(300);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Calls `check` with each file and its contents.
-pub fn for_each_file<T>(files: Vec<(&Path, T)>, mut check: impl FnMut(&Path, T)) {
-    let names = &Vec::from_iter(files.iter().map(|(name, _)| *name));
+/// Calls `check` with each file and its number.
+pub fn for_each_file(files: &[PathBuf], mut check: impl FnMut(usize, &Path)) {
     let current = &AtomicUsize::new(0);
     thread::scope(|scope| {
         // Dropping the sender ends the thread.
         let (_sender, is_over) = channel();
-        scope.spawn(move || show_progress(names, current, &is_over));
-        for (at, (file, contents)) in files.into_iter().enumerate() {
+        scope.spawn(move || show_progress(files, current, &is_over));
+        for (at, file) in files.iter().enumerate() {
             current.store(at, Ordering::Relaxed);
-            check(file, contents);
+            check(at, file);
         }
     });
 }
 
-fn show_progress(files: &[&Path], current: &AtomicUsize, is_over: &Receiver<()>) {
+fn show_progress(files: &[PathBuf], current: &AtomicUsize, is_over: &Receiver<()>) {
     let lasts = |time| is_over.recv_timeout(time) == Err(RecvTimeoutError::Timeout);
     if !lasts(PROGRESS_DELAY) {
         return;

@@ -101,7 +101,7 @@ fn rows(files: &[FileReport]) -> String {
         if !file.left_out.is_empty() && file.readings.is_empty() {
             let names = file.left_out.join("`, `");
             note(format!(
-                "the fields `{names}` are unknown and were ignored, because they seem harmless; \
+                "the fields `{names}` are unknown and were ignored; \
                  --field NAME=WHAT says what one means: client, key, value, …"
             ));
         }

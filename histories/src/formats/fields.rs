@@ -4,6 +4,7 @@
 //! by another name (`words.txt`); `clientId`, `client_id` and `Client ID` are the same.
 
 mod accounts;
+pub(super) mod jepsen;
 mod keys;
 mod record;
 
@@ -256,6 +257,8 @@ pub(super) struct RecordSet {
     others: usize,
     other: Option<ParseError>,
     pub(super) is_indexed: bool,
+    /// Whether operations are invoked and completed in [Jepsen's own terms](jepsen).
+    pub(super) is_jepsens: bool,
     /// Whether keys are numbers of rows.
     pub(super) has_rows: bool,
     /// Whether some are there for a time only.
@@ -316,12 +319,21 @@ impl RecordSet {
                 _ => meanings.role(name).unwrap_or(Field::Unknown),
             });
         }
+        self.is_jepsens = self.is_jepsens || jepsen::type_of(&row, names) == Some("invoke");
+        let is_jepsens_completion = self.is_jepsens && jepsen::is_completion(&row, names);
         let place = row.place;
         let (mut fields, mut typed) = (RowFields::default(), TypeField::default());
         fields.meanings = Some(meanings);
         let (mut client, mut invalid) = (None, None);
         for field in row.fields {
             let (name, role) = (&*names[field.name], self.kinds[field.name]);
+            if is_jepsens_completion
+                && jepsen::is_suites_own(name, role)
+                && meanings.field(name).is_none()
+            {
+                fields.add(Field::Unknown, name, field.value);
+                continue;
+            }
             if role.is_strict() {
                 invalid = invalid.or(field.invalid);
             }
@@ -663,6 +675,7 @@ impl RecordSet {
         }
         accounts::fill_balances(&mut self.records);
         keys::split_tuples(&mut self.records);
+        jepsen::unwrap_echoes(&mut self.records);
         Ok(match self.others {
             0 => vec![],
             1 => vec!["1 record is no operation, and was ignored".to_owned()],

@@ -57,7 +57,7 @@ pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
     outcome::resolve_outcomes(&mut pairs, &mut parsed, &mut history)?;
     let meanings = &parsed.words.meanings;
     if !meanings.is_literal {
-        outcome::decode_answers(&mut pairs.records, &mut history);
+        outcome::decode_answers(&mut pairs.records, parsed.is_jepsens, &mut history);
     }
     if parsed.expire {
         let is_miss = |it: &&mut OpRecord| is_query(&it.f) && it.result() == Some(&Value::Null);
@@ -69,7 +69,7 @@ pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
         let fields = ambiguity::client_fields(&pairs.records).into_iter();
         history.may_be_clients = Some(fields.map(str::to_owned).collect());
     }
-    ignored::add_questions(&pairs, meanings, &mut history);
+    ignored::add_questions(&pairs, &parsed, &mut history);
     let ends = pairs.records.iter().zip(&pairs.begins);
     let finals = ends.filter_map(|(end, begin)| begin.filter(|_| end.extras().is_final));
     let line_and_time = |it: &OpRecord| (it.place.line, event_time(it.begin));

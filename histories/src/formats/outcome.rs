@@ -6,6 +6,7 @@
 
 mod answer;
 mod notation;
+mod numbers;
 mod status_words;
 
 use std::collections::BTreeMap;
@@ -24,6 +25,12 @@ use super::source::{ParseResult, Position};
 use crate::objects::{is_query, signature};
 use crate::synonyms::normalize;
 use crate::{History, Kind, Value};
+
+/// The name that stands for all unknown fields.
+pub(super) const ALL_FIELDS: &str = "*";
+
+/// An addition that answers the new value.
+const ADD_AND_GET: &str = "add-and-get";
 
 /// Meanings that the user gave for words and fields of a file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -51,9 +58,10 @@ impl Meanings {
     }
 
     /// The field `name` has the meaning of `known`, such as `value` or `start`; with `none`, it is
-    /// ignored. Returns false if there is no field `known`.
+    /// ignored. The name `*` stands for all unknown fields, and only takes `none`. Returns false if
+    /// there is no field `known`.
     pub fn say_field(&mut self, name: &str, known: &str) -> bool {
-        let is_known = Field::declared(known).is_some();
+        let is_known = Field::declared(known).is_some() && (name != ALL_FIELDS || known == "none");
         if is_known {
             self.fields.insert(normalize(name), known.to_owned());
         }
@@ -80,7 +88,14 @@ impl Meanings {
     /// Whether the user has said what an ignored field means.
     pub(super) fn explains(&self, name: &str) -> bool {
         let prefix = name.to_lowercase() + ":";
-        self.field(name) == Some("none") || self.marks.keys().any(|it| it.starts_with(&prefix))
+        self.ignores(name)
+            || self.ignores(ALL_FIELDS)
+            || self.marks.keys().any(|it| it.starts_with(&prefix))
+    }
+
+    /// Whether the user has said that the field of this name changes nothing.
+    pub(super) fn ignores(&self, name: &str) -> bool {
+        self.field(name) == Some("none")
     }
 
     /// Gives operations the outcomes that the user named for the values of their fields.
@@ -108,7 +123,7 @@ pub(super) fn resolve_outcomes(
     history: &mut History,
 ) -> ParseResult<()> {
     parsed.words.meanings.apply_marks(pairs);
-    let mut style = AnswerStyle::infer(&pairs.records);
+    let mut style = AnswerStyle::infer(pairs, &parsed.words.meanings);
     // Whether an operation of each name says what was asked or answered, and where the first stands.
     let mut has_data: BTreeMap<String, (Position, bool)> = BTreeMap::new();
     for place in 0..pairs.records.len() {
@@ -126,6 +141,7 @@ pub(super) fn resolve_outcomes(
         let it = PendingAnswer {
             is_read: is_query(&f),
             is_whole,
+            is_certain: parsed.is_jepsens && pairs.records[place].kind == Some(Kind::Ok),
             argument: begun.and_then(|begun| pairs.records[begun].value.take()),
             place: pairs.records[place].place,
             f,
@@ -166,9 +182,12 @@ pub(super) fn resolve_outcomes(
         if !style.ignored.is_empty() {
             record.extras_mut().ignored.append(&mut style.ignored);
         }
-        record.f = sum.as_ref().map_or(it.f, |_| "add-and-get".to_owned());
+        record.f = sum.as_ref().map_or(it.f, |_| ADD_AND_GET.to_owned());
         *record.result_mut() = Some(value);
         if let Some(begun) = begun {
+            if sum.is_some() {
+                pairs.records[begun].f = ADD_AND_GET.to_owned();
+            }
             pairs.records[begun].value = sum.or(it.argument);
         }
     }
@@ -194,6 +213,8 @@ struct PendingAnswer {
     is_read: bool,
     /// Whether one record has its begin and its end.
     is_whole: bool,
+    /// Whether it ended with Jepsen's `:ok`, which no word in its answer takes back.
+    is_certain: bool,
     argument: Option<Value>,
     place: Position,
 }

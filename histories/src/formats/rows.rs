@@ -5,7 +5,7 @@
 use std::collections::VecDeque;
 
 use super::fields::Field::{self, Client, Content, End, Id, Op, Parts, Start, Time};
-use super::fields::has_role;
+use super::fields::{has_role, jepsen};
 use super::source::{ParseResult, Position};
 use crate::Value;
 
@@ -87,6 +87,10 @@ impl<N: RecordReader> RowReader<N> {
             let Some(mut row) = self.notation.next_row(&mut self.names)? else {
                 break;
             };
+            // The keys that a suite adds to an operation hold no further operations.
+            if jepsen::type_of(&row, &self.names).is_some() {
+                return Ok(Some(row));
+            }
             self.unpack_operation(&mut row);
             let holds = |it: &RawField| are_records(&it.value) && self.role(it) == Some(Parts);
             match row.fields.iter().position(holds) {

@@ -1,6 +1,8 @@
 //! Guesses the kind of object from the names and values of the operations, for files that do not
 //! name it.
 
+mod jepsen;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::fields::is_transaction;
@@ -27,9 +29,22 @@ struct ValueShapes {
 /// names for the same get the usual ones. `named` is the kind of object that a field is
 /// called, such as `queue`.
 pub(super) fn guess(history: &mut History, named: Option<&str>) {
+    if let Some((workload, because)) = jepsen::recognize(history) {
+        history.header = Header::new(workload);
+        history.because = Some(because.to_owned());
+        return;
+    }
+    jepsen::name_accounts(history);
+    jepsen::forget_holders(history);
+
     let functions = operation_names(history);
     let has_keys = history.client_events().any(|event| event.key.is_some());
     let is_set = named == Some("set");
+    if named == Some("semaphore") && are_lock_calls(&functions) {
+        history.header = Header::new("semaphore");
+        history.because = Some("a field names a semaphore".to_owned());
+        return;
+    }
     let named = match named {
         Some("queue") => Some(objects::QUEUE),
         Some("stack") => Some(objects::STACK),
@@ -63,7 +78,25 @@ pub(super) fn guess(history: &mut History, named: Option<&str>) {
         clients_mut(history).for_each(name_as_elle);
     }
     let (workload, because) = name_workload(history, is_set);
+    if workload == "rmw-register" {
+        forget_repeated_amounts(history);
+    }
     (history.header, history.because) = (Header::new(&workload), Some(because));
+}
+
+fn are_lock_calls(functions: &BTreeSet<&str>) -> bool {
+    let is_lock_call = |f: &&str| canonical_name(objects::LOCK, f).is_some();
+    functions.iter().all(is_lock_call)
+}
+
+/// Prepares a history that was read from another tool's file for `rmw-register`, whose `add` answers
+/// the new value. An `add` that did so has become `add-and-get`; the others repeat their amount.
+pub fn forget_repeated_amounts(history: &mut History) {
+    for event in clients_mut(history) {
+        if event.kind == Kind::Ok && event.f == "add" {
+            event.value = Value::Null;
+        }
+    }
 }
 
 /// Takes the values out of what reads return with the version beside them. A set cannot hold what

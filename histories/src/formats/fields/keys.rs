@@ -1,46 +1,95 @@
 //! Keys that stand in values.
 //!
-//! With several keys, Jepsen writes values as `[key value]`, and a cas as `[key [old new]]` or
-//! `[key old new]`; nothing marks them. A value is read like that if every operation begins with
-//! one, and there are no transactions. In addition, a read of nil must show that the pairs are not
-//! the written values, or all operations must be those of a register.
+//! With several keys, Jepsen writes values as `[key value]`, a cas as `[key [old new]]` or
+//! `[key old new]`, and a transaction as `[key transaction]`; nothing marks them. Values are read
+//! like that if every operation begins with a key, and one operation shows that the pairs are not the
+//! written values.
 
-use super::OpRecord;
-use super::RecordPart::Begin;
+use super::RecordPart::{Begin, End, Whole};
+use super::{OpRecord, is_transaction, micro_name};
 use crate::Value;
 
 /// Makes keys and values of values that hold both.
 pub(super) fn split_tuples(records: &mut [OpRecord]) {
-    let is_begin = |it: &&OpRecord| it.part == Begin && !it.is_nemesis();
-    let begins = || records.iter().filter(is_begin);
-    let reads_nothing = |it: &OpRecord| matches!(tuple_value(it), Some(Value::Null));
-    let is_register = |it: &OpRecord| matches!(&*it.f, "read" | "write" | "cas");
-    let are_all = begins().next().is_some()
-        && begins().all(|it| it.key.is_none() && it.f != "txn" && tuple_value(it).is_some())
-        && (begins().any(reads_nothing) || begins().all(is_register));
-    let clients = records.iter_mut().filter(|it| are_all && !it.is_nemesis());
-    for record in clients {
-        if tuple_value(record).is_some()
-            && let Some(Value::List(mut values)) = record.value.take()
-        {
-            let rest = values.split_off(1);
-            record.key = values.pop().filter(|key| *key != Value::Null);
-            record.value = match <[Value; 1]>::try_from(rest) {
-                Ok([value]) => Some(value),
-                Err(rest) => Some(Value::List(rest)),
-            };
+    if !have_tuples(records) {
+        return;
+    }
+
+    for record in records.iter_mut().filter(|record| !record.is_nemesis()) {
+        if tuple_value(record).is_none() {
+            continue;
         }
+        let Some((key, value)) = record.value.as_ref().and_then(split_tuple) else {
+            continue;
+        };
+
+        // The answer of a whole operation may repeat the key.
+        if let Some((same, answer)) = record.answer.as_ref().and_then(split_tuple)
+            && same == key
+        {
+            record.answer = Some(answer);
+        }
+        record.key = Some(key).filter(|key| *key != Value::Null);
+        record.value = Some(value);
+    }
+}
+
+fn have_tuples(records: &[OpRecord]) -> bool {
+    let calls = || {
+        let clients = records.iter().filter(|record| !record.is_nemesis());
+        clients.filter(|record| record.part != End)
+    };
+    let is_tuple = |call: &OpRecord| call.key.is_none() && tuple_value(call).is_some();
+    // In `[nil value]`, nil is a version that is not known yet.
+    let has_key = |call: &OpRecord| {
+        let parts = call.value.as_ref().and_then(Value::as_list);
+        parts.is_some_and(|parts| parts[0] != Value::Null)
+    };
+    if !calls().all(is_tuple) || !calls().any(has_key) {
+        return false;
+    }
+
+    // A whole read may have its answer in this place, so a pair shows nothing there.
+    let is_register_call =
+        |call: &OpRecord| call.part == Begin && matches!(&*call.f, "read" | "write" | "cas");
+    calls().any(shows_key) || calls().all(is_register_call)
+}
+
+/// Whether the value of a call makes no sense without a key in it.
+fn shows_key(call: &OpRecord) -> bool {
+    match call.value.as_ref().and_then(Value::as_list) {
+        Some([_, Value::Null]) => call.part == Begin || call.f == "read",
+        Some([_, Value::List(steps)]) => steps.first().is_some_and(is_step),
+        Some([_, _, _]) => call.part == Whole,
+        _ => false,
     }
 }
 
 /// The second part of a value that begins with its key; of a cas any with an old and a new value.
 fn tuple_value(record: &OpRecord) -> Option<&Value> {
-    let is_cas = record.f == "cas" && record.part == Begin;
+    let is_cas = record.f == "cas" && record.part != End;
     match record.value.as_ref()?.as_list()? {
+        // Two steps are no key and no value.
+        [first, _] if is_step(first) => None,
+        [_, steps] if record.f == "txn" => Some(steps).filter(|steps| is_transaction(steps)),
         [_, both @ Value::List(old_new)] if is_cas => (old_new.len() == 2).then_some(both),
         [_, _] if is_cas => None,
         [_, value] => Some(value),
         [_, old, _] if record.f == "cas" => Some(old),
+        _ => None,
+    }
+}
+
+/// Whether a value is a micro-operation, such as `["w", 1, 5]`.
+fn is_step(value: &Value) -> bool {
+    matches!(value.as_list(), Some([Value::Text(f), ..]) if micro_name(f).is_some())
+}
+
+/// The key of a tuple, and the rest.
+fn split_tuple(tuple: &Value) -> Option<(Value, Value)> {
+    match tuple.as_list()? {
+        [key, value] => Some((key.clone(), value.clone())),
+        [key, old, new] => Some((key.clone(), Value::List(vec![old.clone(), new.clone()]))),
         _ => None,
     }
 }

@@ -44,7 +44,9 @@ impl<'a> RowFields<'a> {
         }
         if role == Field::Name {
             let plain = synonyms::normalize(&name);
-            self.named = ["queue", "stack"].into_iter().find(|kind| *kind == plain);
+            self.named = ["queue", "stack", "semaphore"]
+                .into_iter()
+                .find(|kind| *kind == plain);
             // Each node may have its own address for the same object.
             let url = value.as_text().and_then(|url| url.split_once("://"));
             if let Some((_, path)) = url.and_then(|(_, it)| it.split_once('/')) {
@@ -299,6 +301,13 @@ impl<'a> RowFields<'a> {
             (true, Some(new)) => {
                 let old = self.take_some(Field::Old).unwrap_or_default();
                 Some(Value::List(vec![old, new]))
+            }
+            // It may also leave nothing behind.
+            (true, None)
+                if self.has(Field::New)
+                    && let Some(old) = self.take_some(Field::Old) =>
+            {
+                Some(Value::List(vec![old, Value::Null]))
             }
             (true, None) => {
                 let (from, to) = (self.take_some(Field::From)?, self.take_some(Field::To)?);

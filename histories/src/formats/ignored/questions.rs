@@ -1,14 +1,17 @@
 //! Questions about ignored fields that may change the verdict. Such a field may be a part of the key,
 //! an amount, a condition, an expiry, or a sign that the call never happened.
+//!
+//! Each meaning is a way to read the file that can be checked. If all ways give the same verdict, the
+//! field does not matter.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 
 use super::FieldPattern::{self, Descriptive, Label, Unexplained};
 use super::{Column, CompletedOp, FieldProfile, columns, completed_ops, count_by_name, gather};
 use crate::escape::shell_flag;
 use crate::formats::ambiguity::{field_flag, field_flags};
-use crate::formats::fields::micro_name;
-use crate::formats::outcome::{Meanings, is_count};
+use crate::formats::fields::{RecordSet, micro_name};
+use crate::formats::outcome::{ALL_FIELDS, Meanings, is_count};
 use crate::formats::pairs::PairedRecords;
 use crate::formats::times::parse_time;
 use crate::objects::{KV, canonical_name};
@@ -18,11 +21,16 @@ use crate::{History, OpenQuestion, Value};
 const FIELDS_MAX: usize = 16;
 const VALUES_MAX: usize = 8;
 
+/// A command line names this many harmless fields; with more, it would not fit on a line.
+const NAMED_MAX: usize = 2;
+
 /// Facts about the operations of a file, which limit the meanings of its fields.
 struct FileFacts<'a> {
     written: HashSet<&'a Value>,
     has_keys: bool,
     has_misses: bool,
+    /// Whether the file is in Jepsen's terms, where `:ok` says that a call took effect.
+    is_jepsens: bool,
 }
 
 /// A field that may change the verdict.
@@ -30,8 +38,6 @@ struct OpenField<'a> {
     column: &'a Column<'a>,
     /// The flag for each meaning that is tried.
     flags: Vec<String>,
-    /// Whether it may have other meanings.
-    is_open_ended: bool,
 }
 
 fn is_no(value: &Value) -> bool {
@@ -54,21 +60,47 @@ impl<'a> FieldProfile<'a> {
         flags.extend(self.may_be_amount(pattern).then(|| field("amount")));
         if may_matter {
             flags.extend(self.condition_flag(file));
+        }
+        if may_matter && is_valid {
+            flags.extend(self.refusal_flags());
+        }
+        if may_matter && !is_valid && self.may_be_expiry(file) {
+            flags.push(field("expiry"));
+        }
+        if may_matter && !is_valid && self.may_cast_doubt(file) {
             let refusals = column.values.iter().filter(|it| is_no(it));
             flags.extend(refusals.map(|it| self.outcome_flag(&it.to_text(), "fail")));
-        }
-        if may_matter && !is_valid {
-            flags.extend(self.may_be_expiry(file).then(|| field("expiry")));
             flags.extend(self.doubt_flags(is_option));
         }
-        // Any condition may turn a write into a cas that should have failed. It only makes writes
-        // stricter, but an option may let several clients hold a lock.
-        let is_open_ended = may_matter && (is_valid || !self.are_updates_writes());
-        (is_open_ended || !flags.is_empty()).then_some(OpenField {
-            column,
-            flags,
-            is_open_ended,
-        })
+
+        if flags.is_empty() {
+            return None;
+        }
+        Some(OpenField { column, flags })
+    }
+
+    /// Whether the field may excuse a violation. In Jepsen's terms, a call that is `:ok` took effect,
+    /// so only a mode can: a read may ask for an old value, and a lock may be shared.
+    fn may_cast_doubt(&self, file: &FileFacts) -> bool {
+        // Digits show a node, an id or a time.
+        let is_mode = self
+            .column
+            .all(|it| !it.to_text().contains(char::is_numeric));
+        let is_on_writes = self.is_on_updates && self.are_updates_writes();
+        !file.is_jepsens || is_mode && !is_on_writes
+    }
+
+    /// Flags that say that the field is a condition, and that it should have stopped the update.
+    fn refusal_flags(&self) -> Vec<String> {
+        let updates = self.cells().filter(|(op, _)| !op.is_query);
+        let values: BTreeSet<&Value> = updates.map(|(_, value)| value).collect();
+        let mut values: Vec<String> = values.iter().map(|value| value.to_text()).collect();
+        if values.len() > VALUES_MAX && !self.is_on_queries {
+            values = vec!["*".to_owned()];
+        }
+
+        let tried = values.iter().take(VALUES_MAX);
+        tried.map(|it| self.outcome_flag(it, "fail")).collect()
     }
 
     fn is_answer(&self) -> bool {
@@ -154,8 +186,10 @@ impl<'a> FieldProfile<'a> {
     /// A field of writes that holds written values may be the value that they expect, or replaced.
     fn condition_flag(&self, file: &FileFacts) -> Option<String> {
         let (column, f) = (self.column, &self.cells().next()?.0.begin.f);
-        let is_on_writes = !self.is_on_queries && micro_name(f) == Some("w");
-        let flag = || match column.name.ends_with(".answer") {
+        let is_answer = column.name.ends_with(".answer");
+        let is_delete = is_answer && canonical_name(KV, f) == Some("delete");
+        let is_on_writes = !self.is_on_queries && (micro_name(f) == Some("w") || is_delete);
+        let flag = || match is_answer {
             true => shell_flag("--op", format!("{f}=swap")),
             false => field_flag(column.name, "condition"),
         };
@@ -165,10 +199,10 @@ impl<'a> FieldProfile<'a> {
     /// Flags that make the outcome unknown for the calls with one value, or with any.
     fn doubt_flags(&self, is_option: bool) -> Vec<String> {
         let values = &self.column.values;
-        // A count on an update is a version or a limit, and does not say that the update was refused.
+        // A count on a write is a version or a limit, and does not say that the write was refused.
         let is_count = self.column.all(|it| matches!(it, Value::Int(1..100)));
         let is_limit = is_count || is_option && !self.is_switch();
-        let may_refuse = self.is_on_queries || !is_limit;
+        let may_refuse = self.is_on_queries || !is_limit || !self.are_updates_writes();
         let has_many = values.len() > VALUES_MAX;
         let is_tried = |it: &&&Value| may_refuse && !has_many && !is_no(it);
         let each = values.iter().filter(is_tried).map(|it| it.to_text());
@@ -183,22 +217,24 @@ impl<'a> FieldProfile<'a> {
 }
 
 /// Lists the ignored fields in the history, and asks about those that may change its verdict.
-pub fn add_questions(pairs: &PairedRecords, meanings: &Meanings, history: &mut History) {
+pub fn add_questions(pairs: &PairedRecords, parsed: &RecordSet, history: &mut History) {
+    let meanings = &parsed.words.meanings;
     let names = columns(&pairs.records).into_iter().map(|it| it.name);
     let names = names.filter(|it| !meanings.explains(it));
     history.left_out = names.take(FIELDS_MAX).map(str::to_owned).collect();
     if history.left_out.is_empty() {
         return;
     }
+
     let ops = completed_ops(pairs);
-    let numbered = ops.iter().enumerate();
-    let mut fields = gather(numbered.flat_map(|(at, op)| [(at, op.begin), (at, op.end)]));
-    fields.retain(|it| !it.cells.is_empty() && !meanings.explains(it.name));
+    let mut fields = fields_in_question(&ops, parsed.is_jepsens);
+    fields.retain(|it| !it.cells.is_empty() && !is_settled(it.name, meanings));
     let counts = count_by_name(ops.iter());
     let file = FileFacts {
         written: ops.iter().filter_map(CompletedOp::written).collect(),
         has_keys: ops.iter().any(|it| it.begin.key.is_some()),
         has_misses: ops.iter().any(CompletedOp::is_miss),
+        is_jepsens: parsed.is_jepsens,
     };
     let profiles = fields.iter().map(|it| FieldProfile::new(it, &ops, &counts));
     let profiles: Vec<FieldProfile> = profiles.collect();
@@ -206,13 +242,7 @@ pub fn add_questions(pairs: &PairedRecords, meanings: &Meanings, history: &mut H
         let open = profiles
             .iter()
             .filter_map(|it| it.meanings(is_valid, &file));
-        let mut open: Vec<OpenField> = open.collect();
-        for field in &mut open {
-            // A meaning that the user gave had no effect, so it would have none now.
-            if meanings.field(field.column.name).is_some() {
-                (field.flags, field.is_open_ended) = (Vec::new(), true);
-            }
-        }
+        let open: Vec<OpenField> = open.collect();
         if !open.is_empty() {
             history.questions.push(ask_about(&open, is_valid, history));
         }
@@ -220,6 +250,27 @@ pub fn add_questions(pairs: &PairedRecords, meanings: &Meanings, history: &mut H
             history.may_be_keys = key_fields(&open).map(str::to_owned).collect();
         }
     }
+}
+
+/// The fields that may say something about an operation. In Jepsen's terms, a key that comes only with
+/// the completion was no condition of the call.
+fn fields_in_question<'a>(ops: &[CompletedOp<'a>], is_jepsens: bool) -> Vec<Column<'a>> {
+    let numbered = ops.iter().enumerate();
+    let both_ends = numbered.clone();
+    let mut fields = gather(both_ends.flat_map(|(at, op)| [(at, op.begin), (at, op.end)]));
+    if is_jepsens {
+        // This is the `:value` of a completion, where it differs from that of the call.
+        fields.retain(|field| field.name.ends_with(".answer"));
+        fields.extend(gather(numbered.map(|(at, op)| (at, op.begin))));
+    }
+    fields
+}
+
+/// Whether the user has answered the question about a field. It may still be left over, because an
+/// amount or a condition only applies to some operations.
+fn is_settled(name: &str, meanings: &Meanings) -> bool {
+    let is_tried = matches!(meanings.field(name), Some("key" | "amount" | "condition"));
+    is_tried || meanings.explains(name)
 }
 
 fn key_fields<'a>(open: &[OpenField<'a>]) -> impl Iterator<Item = &'a str> {
@@ -238,8 +289,15 @@ fn ask_about(open: &[OpenField], is_valid: bool, history: &History) -> OpenQuest
     // An answer also says that all fields but `explained` are harmless.
     let answer = |explained: &[&str], flags: &str| {
         let names = open.iter().map(|it| it.column.name);
-        let others = field_flags(names.filter(|it| !explained.contains(it)).map(harmless));
-        format!("{others} {flags}").trim().to_owned()
+        let mut others: Vec<_> = names
+            .filter(|it| !explained.contains(it))
+            .map(harmless)
+            .collect();
+        if others.len() > NAMED_MAX {
+            others.retain(|(_, meaning)| *meaning != "none");
+            others.push((ALL_FIELDS, "none"));
+        }
+        format!("{} {flags}", field_flags(others)).trim().to_owned()
     };
     let (mut answers, mut names) = (vec![answer(&[], "")], Vec::new());
     for OpenField { column, flags, .. } in open.iter().take(FIELDS_MAX) {
@@ -251,11 +309,11 @@ fn ask_about(open: &[OpenField], is_valid: bool, history: &History) -> OpenQuest
     answers.extend((keys.len() > 1).then(|| answer(&keys, &all_keys)));
     answers.sort_by_key(|it| it.contains("=info"));
     let hint = match is_valid {
-        true => "a condition on an update may hide a violation",
+        true => "fail: it is a condition, and such calls should have had no effect",
         false => "fail: such calls had no effect; info: they may have had none",
     };
     let names = names.join(", ");
     let topic = format!("the meaning of {names} (none: it changes nothing; {hint})");
-    let is_open_ended = open.len() > FIELDS_MAX || open.iter().any(|it| it.is_open_ended);
-    OpenQuestion::new(topic, answers).limited_to(is_valid, is_open_ended)
+    // Of more fields, not all are tried.
+    OpenQuestion::new(topic, answers).limited_to(is_valid, open.len() > FIELDS_MAX)
 }

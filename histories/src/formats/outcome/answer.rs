@@ -3,13 +3,15 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashSet};
 
-use super::PendingAnswer;
+use super::numbers::NumberMeanings;
 use super::status_words::{
     Meaning, StatusField, StatusKind, Vocabulary, is_http, is_no, is_nothing,
 };
+use super::{Meanings, PendingAnswer};
 use crate::formats::ambiguity;
 use crate::formats::fields::RecordPart::{End, Whole};
 use crate::formats::fields::{Field, IgnoredFields, OpRecord, is_cas};
+use crate::formats::pairs::PairedRecords;
 use crate::formats::source::ParseResult;
 use crate::objects::{canonical_name, is_known, is_query};
 use crate::synonyms::normalize;
@@ -29,9 +31,7 @@ pub(super) struct AnswerStyle {
     /// Whether the numbers that writes were answered with are HTTP's: then whether one of them is
     /// good, which a revision that looks like them need not be.
     speaks_http: Option<bool>,
-    /// Increments are answered with the new value, and so are additions of numbers.
-    has_counts: bool,
-    has_sums: bool,
+    numbers: NumberMeanings,
     /// Messages are polled with their offsets.
     has_offsets: bool,
 
@@ -115,9 +115,11 @@ impl PendingAnswer {
 }
 
 impl AnswerStyle {
-    pub(super) fn infer(records: &[OpRecord]) -> AnswerStyle {
+    pub(super) fn infer(pairs: &PairedRecords, meanings: &Meanings) -> AnswerStyle {
+        let records = &pairs.records;
         let mut it = AnswerStyle {
             are_truths: true,
+            numbers: NumberMeanings::infer(pairs, meanings),
             ..AnswerStyle::default()
         };
         let may_say_more = |it: &OpRecord| {
@@ -147,13 +149,6 @@ impl AnswerStyle {
             if is_write(&record.f.to_ascii_lowercase()) {
                 has_others |= !is_http(*number);
                 http = Some(http == Some(true) || *number < 300);
-            } else if is_count(&record.f) {
-                it.has_counts |= !is_http(*number);
-            } else if record.f.eq_ignore_ascii_case("add")
-                && matches!(record.value, Some(Value::Int(_)))
-            {
-                // A set answers how many elements are new.
-                it.has_sums |= !is_http(*number) && !(0..=1).contains(number);
             }
         }
         it.speaks_http = http.filter(|_| !has_others);
@@ -191,8 +186,7 @@ impl AnswerStyle {
         let (Some(Value::Int(by)), Value::Int(_)) = (&it.argument, answer) else {
             return None;
         };
-        let is_sum = it.is_whole && self.has_sums && normalize(&it.f) == "add";
-        let is_told = is_sum || it.is_whole && self.has_counts && is_count(&it.f);
+        let is_told = self.numbers.is_new_value(&it.f);
         let is_less = || canonical_name(&["decrement"], &it.f).is_some();
         is_told.then(|| Value::Int(by.saturating_mul(if is_less() { -1 } else { 1 })))
     }
@@ -226,7 +220,9 @@ impl AnswerStyle {
             *outcome = kind;
             answer = None;
         }
-        if let (Some(given), Kind::Ok) = (&mut answer, *outcome) {
+        // In Maelstrom, an id may be any value.
+        let is_id = it.is_certain && f == "generate";
+        if let (Some(given), Kind::Ok, false) = (&mut answer, *outcome, is_id) {
             if !it.is_read
                 && it.is_whole
                 && let Some(kind) = words.user_outcome(&given.to_text())
@@ -235,7 +231,10 @@ impl AnswerStyle {
                 return Ok(argument.clone());
             }
             if may_hold_status(given, it.is_whole || it.is_read) {
-                *outcome = self.unwrap_answer(&f, it, given, words)?;
+                let told = self.unwrap_answer(&f, it, given, words)?;
+                if !it.is_certain {
+                    *outcome = told;
+                }
             } else if it.is_whole
                 && is_write(&f)
                 && let (Some(has_good), Value::Int(_)) = (self.speaks_http, &*given)
@@ -267,6 +266,10 @@ impl AnswerStyle {
         };
         match answer {
             Some(answer) if it.is_read => Ok(answer),
+            Some(answer) if let Some(found) = self.numbers.removal_answer(it, &answer) => Ok(found),
+            Some(answer) if f == "add" && self.numbers.is_repeat(it, &answer) => {
+                Ok(argument.clone())
+            }
             answer if !it.is_whole && answer.as_ref().is_none_or(is_its_own) => {
                 Ok(answer.unwrap_or_default())
             }
@@ -378,7 +381,7 @@ impl AnswerStyle {
         };
         let word = answer.as_text().filter(|it| is_word(it));
         let meaning = word.map(|it| words.classify(it));
-        let is_sum = self.has_counts && is_count(f) || self.has_sums && f == "add";
+        let is_sum = self.numbers.is_new_value(f);
         let is_offset = self.has_offsets && matches!(f, "send" | "produce");
         let is_unclear = is_write(f) && parse_bool(&answer) == Some(false)
             || meaning == Some(Meaning::Unknown) && it.is_whole && is_known(f);

@@ -10,8 +10,8 @@ use base64::prelude::{BASE64_STANDARD_NO_PAD, Engine};
 use super::is_count;
 use crate::formats::ambiguity::abbreviate;
 use crate::formats::fields::RecordPart::End;
-use crate::formats::fields::{OpRecord, is_cas};
-use crate::objects::is_query;
+use crate::formats::fields::{OpRecord, is_cas, is_transaction};
+use crate::objects::{CAS_REGISTER, canonical_name, is_query};
 use crate::{History, Kind, OpenQuestion, Value};
 
 /// Finds the bytes in an answer.
@@ -111,13 +111,21 @@ impl<'a> WrittenValues<'a> {
     }
 }
 
-/// Decodes the answers if none is a written value. Asks if no notation explains them.
-pub fn decode_answers(records: &mut [OpRecord], history: &mut History) {
+/// Decodes the answers if none is a written value. If no notation explains them, a
+/// violation proves nothing, except in Jepsen's terms: its checkers compare values as they are.
+pub fn decode_answers(records: &mut [OpRecord], is_jepsens: bool, history: &mut History) {
     let is_update = |it: &&OpRecord| it.part != End && !it.is_nemesis() && !is_query(&it.f);
     let updates = || records.iter().filter(is_update);
     let is_called = |it: &OpRecord, f: &str| it.f.eq_ignore_ascii_case(f);
     let has = |names: &[&str]| updates().any(|it| names.iter().any(|f| is_called(it, f)));
-    if updates().next().is_none() || has(&["transfer", "txn"]) {
+    // The answers of transactions repeat their steps, so none is ever a written value.
+    let has_steps = |it: &OpRecord| it.value.as_ref().is_some_and(is_transaction);
+    if updates().next().is_none() || has(&["transfer", "txn"]) || updates().any(has_steps) {
+        return;
+    }
+    // A client of a register may record the text that its store returned. But "1" in place of the
+    // message 1 is a mistake of one of Maelstrom's nodes.
+    if is_jepsens && !updates().all(|it| canonical_name(CAS_REGISTER, &it.f).is_some()) {
         return;
     }
     let written = WrittenValues::new(updates());
@@ -145,13 +153,16 @@ pub fn decode_answers(records: &mut [OpRecord], history: &mut History) {
         for (read, answer) in reads.zip(decoded) {
             *read.result_mut() = Some(answer);
         }
-    } else if !is_derived && let Some(strange) = written.find_strange(&answers) {
+    } else if !is_derived
+        && !is_jepsens
+        && let Some(strange) = written.find_strange(&answers)
+    {
         let topic = format!(
             "whether answers such as {} are in another notation, since no read returned a value that \
-             was written; if they are, decode them first",
+             was written; decode them first, or compare them as they are with --as-written",
             abbreviate(strange)
         );
-        let question = OpenQuestion::new(topic, ["--as-written"]);
+        let question = OpenQuestion::new(topic, [""; 0]);
         history.questions.push(question.limited_to(false, true));
     }
 }
