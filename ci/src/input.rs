@@ -150,11 +150,16 @@ pub fn history_path(file: &Path, command: &str) -> anyhow::Result<PathBuf> {
     if !file.is_dir() || !etcd_robustness::clients(file).is_empty() {
         return Ok(file.to_owned());
     }
+    history_in(file).ok_or_else(|| no_run_error(file, HISTORY, command))
+}
+
+/// The history in the folder of a run of Tribunal or Jepsen.
+pub fn history_in(folder: &Path) -> Option<PathBuf> {
     let names = [HISTORY, "history.jsonl.gz"].into_iter();
     let names = names.chain(JEPSEN_HISTORIES).chain([JEPSEN_LOG]);
-    let mut here = names.map(|name| file.join(name));
-    here.find(|path| path.is_file())
-        .ok_or_else(|| no_run_error(file, HISTORY, command))
+    names
+        .map(|name| folder.join(name))
+        .find(|path| path.is_file())
 }
 
 /// An error this early may come from a wrong format.

@@ -314,8 +314,12 @@ fn histories_in(path: &Path) -> Vec<PathBuf> {
     };
 
     if runs.len() > 1 {
-        let (store, count, one) = (path.display(), runs.len(), show::command(last));
-        eprintln!("note: {store}: checking all {count} runs; `{one}` checks one");
+        eprintln!(
+            "note: {}: checking all {} runs; `{}` checks one",
+            path.display(),
+            runs.len(),
+            show::command(last)
+        );
     }
     runs
 }

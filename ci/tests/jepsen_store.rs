@@ -48,7 +48,8 @@ fn verify(path: &Path) -> (i32, Vec<String>) {
 #[test]
 fn every_run_of_a_store_is_checked_once() {
     let folder = tempfile::tempdir().unwrap();
-    let store = folder.path();
+    let store = &folder.path().join("store");
+    write_run(store, "current", STALE_READ);
     let counter = write_run(store, "g-counter/20260105T100000.000Z", LATE_COUNTER);
     write_run(store, "txn-list-append/20260105T110000.000Z", STALE_READ);
     let broken_off = store.join("txn-list-append/20260105T120000.000Z");
@@ -68,6 +69,7 @@ fn every_run_of_a_store_is_checked_once() {
         ["converging-counter valid", "strict-serializable invalid"]
     );
     assert_eq!(code, 1);
+    assert_eq!(verify(folder.path()).1, rows);
     assert_eq!(verify(counter.parent().unwrap()).1, rows[..1]);
 }
 

@@ -43,6 +43,8 @@ pub struct History {
     pub questions: Vec<OpenQuestion>,
     /// Why a verdict says less than it seems to.
     pub warnings: Vec<String>,
+    /// Whether the completions of `add` only repeat its amount, and never have the new value.
+    pub(crate) repeats_amounts: bool,
     /// The reads that the file marks as final, by the line and the time of their invocation.
     pub(crate) final_reads: BTreeSet<(usize, u64)>,
     /// The path of the file, for errors.

@@ -213,7 +213,7 @@ pub fn adapt_operations(judge: Judge, history: &mut History) -> anyhow::Result<(
     if object.contains(&"increment") {
         rewrite_amounts(history);
     }
-    if history.because.is_some() && spec == Some(Spec::RmwRegister) {
+    if spec == Some(Spec::RmwRegister) {
         forget_repeated_amounts(history);
     }
     Ok(())

@@ -10,16 +10,21 @@ use tribunal_checker::crdt::CrdtKind;
 use tribunal_checker::transactions::Level;
 use tribunal_histories::History;
 
-use crate::input::{JEPSEN_HISTORIES, JEPSEN_LOG};
+use crate::input::{JEPSEN_HISTORIES, JEPSEN_LOG, history_in};
 
 /// The log begins with the options of the test, which take about 10 kB.
 const OPTIONS_BYTES_MAX: u64 = 1 << 20;
 
-/// The runs in a store, or in the folder of one of its tests, oldest first within each test. Empty for
+/// The runs in a store, in the folder around it, or in that of one of its tests, oldest first within each test. Empty for
 /// any other path, and for the folder of a single run.
 pub fn runs_in(folder: &Path) -> Vec<PathBuf> {
-    if is_run(folder) {
+    if history_in(folder).is_some() {
         return Vec::new();
+    }
+
+    let store = folder.join("store");
+    if store.is_dir() {
+        return runs_in(&store);
     }
 
     let mut runs = Vec::new();
@@ -29,6 +34,12 @@ pub fn runs_in(folder: &Path) -> Vec<PathBuf> {
         } else {
             runs.extend(folders_in(&inner).into_iter().filter(|it| is_run(it)));
         }
+    }
+
+    // In a copy of a store, these links have become folders.
+    let is_link = |run: &PathBuf| run.ends_with("latest") || run.ends_with("current");
+    if !runs.iter().all(is_link) {
+        runs.retain(|run| !is_link(run));
     }
     runs
 }

@@ -61,7 +61,9 @@ pub(super) fn read(source: impl BufRead, words: Vocabulary) -> ParseResult<Histo
     let mut lines = LineReader::new(source);
     let names = COLUMNS.map(str::to_owned);
     let mut parsed = RecordSet::new(words);
+    let mut is_empty = true;
     while lines.next()? {
+        is_empty = false;
         // The lines of other loggers need not be UTF-8.
         let Some(at) = find_operation(&String::from_utf8_lossy(&lines.line)) else {
             continue;
@@ -71,7 +73,8 @@ pub(super) fn read(source: impl BufRead, words: Vocabulary) -> ParseResult<Histo
         let edn = EdnReader::new(ByteReader::of_line(&line.as_bytes()[at..], place));
         parsed.add_row(parse_row(edn, place)?, &names)?;
     }
-    if parsed.records.is_empty() {
+    // A test that breaks off before its first operation leaves an empty `history.txt`.
+    if parsed.records.is_empty() && !is_empty {
         let expected = "a line such as `0 :invoke :read nil`";
         return Err(Position::of_line(1).expected(expected));
     }

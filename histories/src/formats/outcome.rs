@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 use self::answer::AnswerStyle;
 pub(super) use self::answer::is_count;
 pub(super) use self::notation::decode_answers;
+pub(super) use self::numbers::may_be_results;
 pub(super) use self::status_words::{
     Meaning, StatusField, StatusKind, Vocabulary, is_about, is_nothing,
 };
@@ -150,7 +151,11 @@ pub(super) fn resolve_outcomes(
         let mut answer = record.result_mut().take();
         let statuses = &record.extras().statuses;
         let meaning = match record.kind {
-            Some(Kind::Ok) if it.is_read && parsed.words.is_absent(statuses) => Meaning::Absent,
+            Some(Kind::Ok)
+                if it.may_be_miss(answer.as_ref()) && parsed.words.is_absent(statuses) =>
+            {
+                Meaning::Absent
+            }
             Some(kind) => Meaning::Outcome(kind),
             None => parsed.words.combine(statuses, it.place)?,
         };
@@ -201,6 +206,7 @@ pub(super) fn resolve_outcomes(
         }
     }
     history.numbers = parsed.result.take().filter(|_| style.has_append_numbers);
+    history.repeats_amounts = style.numbers.lacks_sums;
     history.notes.extend(style.note());
     history.notes.extend(parsed.words.summary());
     Ok(())
@@ -217,4 +223,16 @@ struct PendingAnswer {
     is_certain: bool,
     argument: Option<Value>,
     place: Position,
+}
+
+impl PendingAnswer {
+    /// Whether another field, such as `found`, may say that a read found nothing. A value that is
+    /// `:ok` stands, unless it is what Go records in place of nil.
+    fn may_be_miss(&self, answer: Option<&Value>) -> bool {
+        let is_empty = match answer {
+            None | Some(Value::Null | Value::Int(0)) => true,
+            Some(other) => other.as_text() == Some(""),
+        };
+        self.is_read && (is_empty || !self.is_certain)
+    }
 }

@@ -90,8 +90,11 @@ fn are_lock_calls(functions: &BTreeSet<&str>) -> bool {
 }
 
 /// Prepares a history that was read from another tool's file for `rmw-register`, whose `add` answers
-/// the new value. An `add` that did so has become `add-and-get`; the others repeat their amount.
+/// the new value. In many files it only repeats its amount.
 pub fn forget_repeated_amounts(history: &mut History) {
+    if !history.repeats_amounts {
+        return;
+    }
     for event in clients_mut(history) {
         if event.kind == Kind::Ok && event.f == "add" {
             event.value = Value::Null;

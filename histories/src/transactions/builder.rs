@@ -72,20 +72,12 @@ impl TxnBuilder {
             self.end(txn, completion.kind, completion.index);
         }
         for (place, micro) in invoked.iter().enumerate() {
-            let completed = completed.map(|completed| &completed[place]);
-            self.add_micro(invocation.key.as_ref(), micro, completed)?;
+            self.add_micro(micro, completed.map(|completed| &completed[place]))?;
         }
         Ok(())
     }
 
-    /// `group` is the key of the whole transaction. Each group has its own registers, as with
-    /// `jepsen.independent`.
-    fn add_micro(
-        &mut self,
-        group: Option<&Value>,
-        invoked: &Value,
-        completed: Option<&Value>,
-    ) -> Result<(), String> {
+    fn add_micro(&mut self, invoked: &Value, completed: Option<&Value>) -> Result<(), String> {
         let (f, name, value) = split_micro(invoked).ok_or(EXPECTED)?;
         let seen = match completed.map(|completed| (completed, split_micro(completed))) {
             None => None,
@@ -94,8 +86,7 @@ impl TxnBuilder {
                 return Err(format!("a completion of {invoked}, found {completed}"));
             }
         };
-        let in_group = group.map(|group| Value::List(vec![group.clone(), name.clone()]));
-        let name = self.all.atoms.intern(in_group.as_ref().unwrap_or(name));
+        let name = self.all.atoms.intern(name);
         let key = self.intern_key(name);
         let holds = match f {
             "r" => {

@@ -15,6 +15,7 @@ pub(super) fn split_tuples(records: &mut [OpRecord]) {
         return;
     }
 
+    let are_transactions = calls(records).any(holds_steps);
     for record in records.iter_mut().filter(|record| !record.is_nemesis()) {
         if tuple_value(record).is_none() {
             continue;
@@ -29,39 +30,66 @@ pub(super) fn split_tuples(records: &mut [OpRecord]) {
         {
             record.answer = Some(answer);
         }
-        record.key = Some(key).filter(|key| *key != Value::Null);
         record.value = Some(value);
+
+        if are_transactions {
+            let values = record.value.iter_mut().chain(&mut record.answer);
+            values.for_each(|steps| qualify_registers(steps, &key));
+        } else if key != Value::Null {
+            record.key = Some(key);
+        }
     }
 }
 
+/// Gives each key its own registers: `x` becomes `[key x]`. All transactions are checked together.
+fn qualify_registers(steps: &mut Value, key: &Value) {
+    let Value::List(steps) = steps else {
+        return;
+    };
+    for step in steps {
+        if let Value::List(parts) = step
+            && let Some(register) = parts.get_mut(1)
+        {
+            *register = Value::List(vec![key.clone(), std::mem::take(register)]);
+        }
+    }
+}
+
+/// The records that say what a client asked for.
+fn calls(records: &[OpRecord]) -> impl Iterator<Item = &OpRecord> {
+    let clients = records.iter().filter(|record| !record.is_nemesis());
+    clients.filter(|record| record.part != End)
+}
+
 fn have_tuples(records: &[OpRecord]) -> bool {
-    let calls = || {
-        let clients = records.iter().filter(|record| !record.is_nemesis());
-        clients.filter(|record| record.part != End)
-    };
-    let is_tuple = |call: &OpRecord| call.key.is_none() && tuple_value(call).is_some();
-    // In `[nil value]`, nil is a version that is not known yet.
-    let has_key = |call: &OpRecord| {
-        let parts = call.value.as_ref().and_then(Value::as_list);
-        parts.is_some_and(|parts| parts[0] != Value::Null)
-    };
-    if !calls().all(is_tuple) || !calls().any(has_key) {
+    let are_pairs = calls(records).all(|call| call.key.is_none() && tuple_value(call).is_some());
+    if !are_pairs || calls(records).all(lacks_key) {
         return false;
     }
 
     // A whole read may have its answer in this place, so a pair shows nothing there.
-    let is_register_call =
-        |call: &OpRecord| call.part == Begin && matches!(&*call.f, "read" | "write" | "cas");
-    calls().any(shows_key) || calls().all(is_register_call)
+    let are_register_calls = calls(records)
+        .all(|call| call.part == Begin && matches!(&*call.f, "read" | "write" | "cas"));
+    are_register_calls || calls(records).any(shows_key)
+}
+
+/// In `[nil value]`, nil is a version that is not known yet.
+fn lacks_key(call: &OpRecord) -> bool {
+    let parts = call.value.as_ref().and_then(Value::as_list);
+    matches!(parts, Some([Value::Null, ..]))
+}
+
+fn holds_steps(call: &OpRecord) -> bool {
+    let steps = tuple_value(call).and_then(Value::as_list);
+    steps.and_then(<[Value]>::first).is_some_and(is_step)
 }
 
 /// Whether the value of a call makes no sense without a key in it.
 fn shows_key(call: &OpRecord) -> bool {
     match call.value.as_ref().and_then(Value::as_list) {
-        Some([_, Value::Null]) => call.part == Begin || call.f == "read",
-        Some([_, Value::List(steps)]) => steps.first().is_some_and(is_step),
+        Some([_, Value::Null]) => call.part == Begin || call.f == "read" && call.answer.is_some(),
         Some([_, _, _]) => call.part == Whole,
-        _ => false,
+        _ => holds_steps(call),
     }
 }
 

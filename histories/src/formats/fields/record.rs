@@ -319,7 +319,7 @@ impl<'a> RowFields<'a> {
     }
 
     /// Leaves of all that says how it ended what is about `f`. Whether there was something
-    /// counts for reads, and answers whether a set has an element.
+    /// counts for reads, and is the answer of a delete, or of whether a set has an element.
     pub(super) fn retain_statuses(&mut self, f: &str) {
         self.statuses
             .retain(|status| outcome::is_about(&status.name, f));
@@ -327,9 +327,10 @@ impl<'a> RowFields<'a> {
         if !self.statuses.iter().any(is_found) || objects::is_query(f) {
             return;
         }
-        let has_element = objects::canonical_name(objects::SET, f) == Some("contains");
+        let is_answer = matches!(objects::canonical_name(objects::SET, f), Some("contains"))
+            || objects::canonical_name(objects::KV, f) == Some("delete");
         let found = self.statuses.extract_if(.., |it| is_found(it)).last();
-        if let Some(found) = found.filter(|_| has_element && !self.has(Field::Result)) {
+        if let Some(found) = found.filter(|_| is_answer && !self.has(Field::Result)) {
             self.add(Field::Result, found.name, found.value);
         }
     }

@@ -10,14 +10,14 @@ use super::FieldPattern::{self, Descriptive, Label, Unexplained};
 use super::{Column, CompletedOp, FieldProfile, columns, completed_ops, count_by_name, gather};
 use crate::escape::shell_flag;
 use crate::formats::ambiguity::{field_flag, field_flags};
-use crate::formats::fields::{RecordSet, micro_name};
-use crate::formats::outcome::{ALL_FIELDS, Meanings, is_count};
+use crate::formats::fields::{Field, RecordSet, micro_name};
+use crate::formats::outcome::{ALL_FIELDS, Meanings, is_count, may_be_results};
 use crate::formats::pairs::PairedRecords;
 use crate::formats::times::parse_time;
 use crate::objects::{KV, canonical_name};
 use crate::{History, OpenQuestion, Value};
 
-/// The most fields that are described or tried, and the most values of a field that are tried one by one.
+/// The most fields that are described or joined to a key, and the most values of a field that are tried one by one.
 const FIELDS_MAX: usize = 16;
 const VALUES_MAX: usize = 8;
 
@@ -51,15 +51,18 @@ impl<'a> FieldProfile<'a> {
         let pattern = self.pattern(self.is_answer() && is_valid);
         let is_option = self.may_be_option(pattern);
         let may_matter = match is_valid {
-            true => pattern == Unexplained && self.is_on_updates,
-            false => pattern == Unexplained || is_option,
+            true => pattern == Unexplained && self.may_be_condition(file),
+            false => pattern == Unexplained || is_option || self.may_be_result(),
         };
         let field = |meaning| field_flag(column.name, meaning);
         let is_key = self.may_be_key(pattern, is_valid, file);
         let mut flags = Vec::from_iter(is_key.then(|| field("key")));
         flags.extend(self.may_be_amount(pattern).then(|| field("amount")));
+        if self.may_be_result() {
+            flags.push(field("result"));
+        }
         if may_matter {
-            flags.extend(self.condition_flag(file));
+            flags.extend(self.condition_flag(is_valid, file));
         }
         if may_matter && is_valid {
             flags.extend(self.refusal_flags());
@@ -79,15 +82,24 @@ impl<'a> FieldProfile<'a> {
         Some(OpenField { column, flags })
     }
 
+    /// Whether the field may have forbidden an update. Jepsen's suites also pass modes, and keys that
+    /// every call has.
+    fn may_be_condition(&self, file: &FileFacts) -> bool {
+        let is_suites_own = self.is_everywhere || self.is_on_queries || self.is_mode();
+        self.is_on_updates && !(file.is_jepsens && is_suites_own)
+    }
+
     /// Whether the field may excuse a violation. In Jepsen's terms, a call that is `:ok` took effect,
     /// so only a mode can: a read may ask for an old value, and a lock may be shared.
     fn may_cast_doubt(&self, file: &FileFacts) -> bool {
-        // Digits show a node, an id or a time.
-        let is_mode = self
-            .column
-            .all(|it| !it.to_text().contains(char::is_numeric));
         let is_on_writes = self.is_on_updates && self.are_updates_writes();
-        !file.is_jepsens || is_mode && !is_on_writes
+        !file.is_jepsens || self.is_mode() && !is_on_writes
+    }
+
+    /// Whether it only holds words or booleans. Digits show a node, an id, a version or a time.
+    fn is_mode(&self) -> bool {
+        let has_digits = |value: &Value| value.to_text().contains(char::is_numeric);
+        self.column.all(|value| !has_digits(value))
     }
 
     /// Flags that say that the field is a condition, and that it should have stopped the update.
@@ -140,7 +152,7 @@ impl<'a> FieldProfile<'a> {
         }
         match pattern {
             Label => false,
-            Unexplained => true,
+            Unexplained => !(file.is_jepsens && is_valid),
             // A tenant has several clients; another name for the client is not a part of the key.
             Descriptive if file.has_keys => {
                 self.constant_in(|it| it.client) != Some(column.values.len())
@@ -180,20 +192,29 @@ impl<'a> FieldProfile<'a> {
 
     fn may_be_expiry(&self, file: &FileFacts) -> bool {
         let is_limit = |(op, it): (&CompletedOp, _)| !op.is_query && parse_time(it).is_some();
-        !self.is_everywhere && file.has_misses && self.cells().any(is_limit)
+        !self.is_everywhere && !self.is_answer() && file.has_misses && self.cells().any(is_limit)
+    }
+
+    /// Whether these are the answers of deletes or additions, which are never just ignored.
+    fn may_be_result(&self) -> bool {
+        let f = self.column.name.strip_suffix(".answer");
+        f.is_some_and(|f| may_be_results(f, self.column.values.iter().copied()))
     }
 
     /// A field of writes that holds written values may be the value that they expect, or replaced.
-    fn condition_flag(&self, file: &FileFacts) -> Option<String> {
+    fn condition_flag(&self, is_valid: bool, file: &FileFacts) -> Option<String> {
         let (column, f) = (self.column, &self.cells().next()?.0.begin.f);
-        let is_answer = column.name.ends_with(".answer");
-        let is_delete = is_answer && canonical_name(KV, f) == Some("delete");
-        let is_on_writes = !self.is_on_queries && (micro_name(f) == Some("w") || is_delete);
-        let flag = || match is_answer {
-            true => shell_flag("--op", format!("{f}=swap")),
-            false => field_flag(column.name, "condition"),
-        };
-        (is_on_writes && column.all(|it| file.written.contains(it))).then(flag)
+        if self.is_on_queries || micro_name(f) != Some("w") {
+            return None;
+        }
+
+        let holds_values = column.all(|it| file.written.contains(it));
+        if column.name.ends_with(".answer") {
+            return holds_values.then(|| shell_flag("--op", format!("{f}=swap")));
+        }
+        // Of two writes that expect the same version, one must fail, even if nobody reads them.
+        let may_be_broken = is_valid && self.is_reused();
+        (holds_values || may_be_broken).then(|| field_flag(column.name, "condition"))
     }
 
     /// Flags that make the outcome unknown for the calls with one value, or with any.
@@ -269,7 +290,10 @@ fn fields_in_question<'a>(ops: &[CompletedOp<'a>], is_jepsens: bool) -> Vec<Colu
 /// Whether the user has answered the question about a field. It may still be left over, because an
 /// amount or a condition only applies to some operations.
 fn is_settled(name: &str, meanings: &Meanings) -> bool {
-    let is_tried = matches!(meanings.field(name), Some("key" | "amount" | "condition"));
+    let is_tried = matches!(
+        meanings.field(name),
+        Some("key" | "amount" | "condition" | "expiry" | "result")
+    );
     is_tried || meanings.explains(name)
 }
 
@@ -293,27 +317,33 @@ fn ask_about(open: &[OpenField], is_valid: bool, history: &History) -> OpenQuest
             .filter(|it| !explained.contains(it))
             .map(harmless)
             .collect();
-        if others.len() > NAMED_MAX {
+        // A field with a known name may be left over on some operations, and in use on others.
+        let is_in_use = others.iter().any(|(name, _)| Field::named(name).is_some());
+        if is_in_use || others.len() > NAMED_MAX {
             others.retain(|(_, meaning)| *meaning != "none");
             others.push((ALL_FIELDS, "none"));
         }
         format!("{} {flags}", field_flags(others)).trim().to_owned()
     };
-    let (mut answers, mut names) = (vec![answer(&[], "")], Vec::new());
-    for OpenField { column, flags, .. } in open.iter().take(FIELDS_MAX) {
+
+    let mut answers = vec![answer(&[], "")];
+    for OpenField { column, flags, .. } in open {
         answers.extend(flags.iter().map(|it| answer(&[column.name], it)));
-        names.push(column.describe());
     }
     let keys: Vec<&str> = key_fields(open).collect();
     let all_keys = field_flags(keys.iter().map(|it| (*it, "key")));
     answers.extend((keys.len() > 1).then(|| answer(&keys, &all_keys)));
     answers.sort_by_key(|it| it.contains("=info"));
+
     let hint = match is_valid {
         true => "fail: it is a condition, and such calls should have had no effect",
         false => "fail: such calls had no effect; info: they may have had none",
     };
-    let names = names.join(", ");
+    let described = open
+        .iter()
+        .take(FIELDS_MAX)
+        .map(|field| field.column.describe());
+    let names = described.collect::<Vec<_>>().join(", ");
     let topic = format!("the meaning of {names} (none: it changes nothing; {hint})");
-    // Of more fields, not all are tried.
-    OpenQuestion::new(topic, answers).limited_to(is_valid, open.len() > FIELDS_MAX)
+    OpenQuestion::new(topic, answers).limited_to(is_valid, false)
 }

@@ -31,7 +31,7 @@ pub(super) struct AnswerStyle {
     /// Whether the numbers that writes were answered with are HTTP's: then whether one of them is
     /// good, which a revision that looks like them need not be.
     speaks_http: Option<bool>,
-    numbers: NumberMeanings,
+    pub(super) numbers: NumberMeanings,
     /// Messages are polled with their offsets.
     has_offsets: bool,
 
@@ -222,7 +222,7 @@ impl AnswerStyle {
         }
         // In Maelstrom, an id may be any value.
         let is_id = it.is_certain && f == "generate";
-        if let (Some(given), Kind::Ok, false) = (&mut answer, *outcome, is_id) {
+        if !is_id && let (Some(given), Kind::Ok) = (&mut answer, *outcome) {
             if !it.is_read
                 && it.is_whole
                 && let Some(kind) = words.user_outcome(&given.to_text())
@@ -232,7 +232,7 @@ impl AnswerStyle {
             }
             if may_hold_status(given, it.is_whole || it.is_read) {
                 let told = self.unwrap_answer(&f, it, given, words)?;
-                if !it.is_certain {
+                if !it.is_certain || words.user_outcome(&given.to_text()).is_some() {
                     *outcome = told;
                 }
             } else if it.is_whole
@@ -264,7 +264,7 @@ impl AnswerStyle {
         let is_its_own = |answer: &Value| {
             matches!(answer, Value::Null | Value::List(_)) || answer == argument || !is_write(&f)
         };
-        match answer {
+        match answer.map(|answer| self.numbers.parse(&f, answer)) {
             Some(answer) if it.is_read => Ok(answer),
             Some(answer) if let Some(found) = self.numbers.removal_answer(it, &answer) => Ok(found),
             Some(answer) if f == "add" && self.numbers.is_repeat(it, &answer) => {
@@ -441,6 +441,12 @@ impl AnswerStyle {
             _ => return it.ask_meaning("cas", &answer),
         })
     }
+}
+
+/// The value in an answer such as `{"ok":true,"value":1}`.
+pub(super) fn wrapped_value(answer: &Value) -> Option<Value> {
+    let wrapped = WrappedAnswer::parse(answer.as_map()?)?;
+    wrapped.name.and(Some(wrapped.value))
 }
 
 /// An answer that stood in an object.

@@ -1,16 +1,17 @@
-//! The numbers that additions and removals answer.
+//! The answers of additions and removals.
 //!
-//! One number does not show its meaning: 4 may be the new value of a counter, or repeat the amount.
-//! All answers of a file together show it.
+//! One answer does not show its meaning: 4 may be the new value of a counter, or repeat the amount.
+//! All answers of a file together show it. If they do not, they count as a field `F.answer`, and the
+//! user can have them checked with `--field F.answer=result`.
 
-use std::collections::BTreeSet;
-
+use super::answer::wrapped_value;
 use super::status_words::is_http;
 use super::{Meanings, PendingAnswer, is_count};
-use crate::Value;
+use crate::formats::fields::OpRecord;
 use crate::formats::fields::RecordPart::End;
 use crate::formats::pairs::PairedRecords;
-use crate::objects::canonical_name;
+use crate::objects::{canonical_name, is_query};
+use crate::{Kind, Value};
 
 /// What the answers of additions and removals mean in a file.
 #[derive(Default)]
@@ -19,53 +20,92 @@ pub(super) struct NumberMeanings {
     has_counts: bool,
     /// So does `add`.
     has_sums: bool,
+    /// No answer of `add` can be a new value.
+    pub(super) lacks_sums: bool,
     /// Removals answer whether there was something to remove.
     has_removal_counts: bool,
 }
 
+/// The answers that one kind of operation got.
+#[derive(Default)]
+struct Answers {
+    values: Vec<Value>,
+    /// The user has asked to check them.
+    are_results: bool,
+}
+
+impl Answers {
+    fn add(&mut self, f: &str, answer: Value, meanings: &Meanings) {
+        let field = format!("{f}.answer");
+        if !meanings.ignores(&field) {
+            self.values.push(answer);
+            self.are_results |= meanings.field(&field) == Some("result");
+        }
+    }
+
+    fn all(&self, is: impl Fn(&Value) -> bool) -> bool {
+        self.values.iter().all(is)
+    }
+
+    /// Whether they may be HTTP's codes. A counter that passes 200 looks the same.
+    fn may_be_statuses(&self) -> bool {
+        let has_success = !self.all(|answer| !matches!(answer, Value::Int(200..300)));
+        has_success && self.all(is_http_code)
+    }
+
+    fn are_new_values(&self) -> bool {
+        self.are_results || !self.values.is_empty() && !self.may_be_statuses()
+    }
+
+    /// Whether they are 1 and 0, or true and false. `true` alone only acknowledges.
+    fn are_yes_or_no(&self) -> bool {
+        self.all(|answer| matches!(answer, Value::Bool(_) | Value::Int(0 | 1)))
+            && !self.all(|answer| *answer == Value::Bool(true))
+    }
+}
+
 impl NumberMeanings {
     pub(super) fn infer(pairs: &PairedRecords, meanings: &Meanings) -> NumberMeanings {
-        let mut counts = Vec::new();
-        let mut sums = Vec::new();
-        let mut removals = Vec::new();
-        for (record, begin) in pairs.records.iter().zip(&pairs.begins) {
-            let (Some(answer @ (Value::Int(_) | Value::Bool(_))), Some(begin)) =
-                (record.result(), begin)
-            else {
-                continue;
-            };
-            let call = &pairs.records[*begin];
-            let argument = call.value.as_ref().unwrap_or(&Value::Null);
-            let is_repeat = record.part == End && repeats(argument, answer);
-            if is_repeat || matches!(&*call.f, "read" | "write" | "get" | "put") {
-                continue;
-            }
-            if meanings.ignores(&format!("{}.answer", call.f)) {
-                continue;
-            }
-
-            match (argument, answer) {
-                _ if is_removal(&call.f) => removals.push(answer),
-                (_, Value::Int(number)) if is_count(&call.f) => counts.push(*number),
-                (Value::Int(_), Value::Int(number)) if is_add(&call.f) => sums.push(*number),
+        let mut counts = Answers::default();
+        let mut sums = Answers::default();
+        let mut removals = Answers::default();
+        let mut writes_answer_zero = false;
+        for (call, answer) in own_answers(pairs) {
+            let answer = bare_answer(answer);
+            match (&*call.f, &answer) {
+                ("write" | "put" | "set", _) => writes_answer_zero |= answer == Value::Int(0),
+                (f, _) if is_removal(f) => removals.add(f, answer, meanings),
+                (f, Value::Int(_)) if is_count(f) => counts.add(f, answer, meanings),
+                (f, Value::Int(_)) if is_add(f) && matches!(call.value, Some(Value::Int(_))) => {
+                    sums.add(f, answer, meanings)
+                }
                 _ => {}
             }
         }
 
         // A set answers how many elements are new.
-        let are_new_elements = sums.iter().all(|sum| matches!(sum, 0 | 1));
-        // `true` alone only acknowledges.
-        let are_acks = removals.iter().all(|answer| **answer == Value::Bool(true));
+        let may_count_elements = sums.are_yes_or_no() && !sums.are_results;
+        // Then 0 is a status, as it is for a process.
+        let count_keys = removals.are_yes_or_no() && !writes_answer_zero;
         NumberMeanings {
-            has_counts: !counts.is_empty() && !are_statuses(&counts),
-            has_sums: !are_new_elements && !are_statuses(&sums),
-            has_removal_counts: !are_acks && removals.iter().all(|it| was_found(it).is_some()),
+            has_counts: counts.are_new_values(),
+            has_sums: sums.are_new_values() && !may_count_elements,
+            lacks_sums: !sums.are_new_values(),
+            has_removal_counts: removals.are_results || count_keys,
         }
     }
 
     /// Whether a number that `f` answers is the new value of its counter.
     pub(super) fn is_new_value(&self, f: &str) -> bool {
         self.has_counts && is_count(f) || self.has_sums && is_add(f)
+    }
+
+    /// An answer that is checked, as a number if it is one in quotes.
+    pub(super) fn parse(&self, f: &str, answer: Value) -> Value {
+        if self.is_new_value(f) || self.has_removal_counts && is_removal(f) {
+            return unquote(answer);
+        }
+        answer
     }
 
     /// Whether the completion of an addition only repeats its amount.
@@ -77,16 +117,52 @@ impl NumberMeanings {
     /// The answer of a removal as its specification has it: how many keys it removed, or whether it
     /// found its element.
     pub(super) fn removal_answer(&self, op: &PendingAnswer, answer: &Value) -> Option<Value> {
-        if !self.has_removal_counts || !is_removal(&op.f) {
+        if !self.has_removal_counts || !is_removal(&op.f) || *answer == Value::Null {
             return None;
         }
-        let was_found = was_found(answer)?;
+
+        let was_found = !matches!(answer, Value::Bool(false) | Value::Int(0));
         match &op.argument {
             None | Some(Value::Null) => Some(Value::Int(was_found.into())),
             Some(element) if !op.is_whole && element == answer => None,
             Some(_) => Some(Value::Bool(was_found)),
         }
     }
+}
+
+/// The calls that may have taken effect, with those answers that say more than the call did.
+fn own_answers(pairs: &PairedRecords) -> impl Iterator<Item = (&OpRecord, &Value)> {
+    let ends = pairs.records.iter().zip(&pairs.begins);
+    ends.filter_map(|(end, begin)| {
+        let (call, answer) = (&pairs.records[(*begin)?], end.result()?);
+        let argument = call.value.as_ref().unwrap_or(&Value::Null);
+        let is_repeat = end.part == End && repeats(argument, answer);
+        let has_failed = matches!(end.kind, Some(Kind::Fail | Kind::Info));
+        if is_repeat || has_failed || is_query(&call.f) || *answer == Value::Null {
+            return None;
+        }
+        Some((call, answer))
+    })
+}
+
+/// An answer without the object or the quotes around it.
+fn bare_answer(answer: &Value) -> Value {
+    unquote(wrapped_value(answer).unwrap_or_else(|| answer.clone()))
+}
+
+fn unquote(answer: Value) -> Value {
+    let number = answer.as_text().and_then(|text| text.parse().ok());
+    number.map_or(answer, Value::Int)
+}
+
+/// Whether `--field F.answer=result` would check these answers of `f`. Codes that can only say that a
+/// request succeeded are no answers.
+pub fn may_be_results<'a>(f: &str, mut answers: impl Iterator<Item = &'a Value>) -> bool {
+    if is_removal(f) {
+        return !answers.all(is_http_code);
+    }
+    let is_status = |answer: &Value| *answer == Value::Int(200) || !is_http_code(answer);
+    (is_count(f) || is_add(f)) && !answers.all(is_status)
 }
 
 fn is_add(f: &str) -> bool {
@@ -97,25 +173,14 @@ fn is_removal(f: &str) -> bool {
     canonical_name(&["delete"], f).is_some()
 }
 
+fn is_http_code(answer: &Value) -> bool {
+    matches!(answer, Value::Int(code) if is_http(*code))
+}
+
 /// Whether an answer is the argument again. A withdrawal has become an addition with the other sign.
 fn repeats(argument: &Value, answer: &Value) -> bool {
-    matches!((argument, answer), (Value::Int(asked), Value::Int(told))
-        if asked.unsigned_abs() == told.unsigned_abs())
-}
-
-fn was_found(answer: &Value) -> Option<bool> {
-    match answer {
-        Value::Bool(true) | Value::Int(1) => Some(true),
-        Value::Bool(false) | Value::Int(0) => Some(false),
-        _ => None,
+    match (argument, answer) {
+        (Value::Int(asked @ ..0), Value::Int(told)) => asked.unsigned_abs() == told.unsigned_abs(),
+        _ => argument == answer,
     }
-}
-
-/// Whether numbers are HTTP's codes. A counter that passes 200 or 400 looks like them, but it gives
-/// each number only once.
-fn are_statuses(numbers: &[i64]) -> bool {
-    let different: BTreeSet<i64> = numbers.iter().copied().collect();
-    let has_success = different.iter().any(|code| (200..300).contains(code));
-    let is_counting = numbers.len() > 1 && different.len() == numbers.len();
-    has_success && !is_counting && different.into_iter().all(is_http)
 }

@@ -222,7 +222,8 @@ impl Vocabulary {
         let names: BTreeSet<_> = names.iter().map(|name| normalize(name)).collect();
         let mut fields = self.meanings.fields.keys();
         // Those of answers and of nested objects are not among the names.
-        let name = fields.find(|it| !names.contains(*it) && self.meanings.fields[*it] != "none")?;
+        let is_used = |name: &String| names.contains(name) || name.ends_with("answer");
+        let name = fields.find(|it| !is_used(it) && self.meanings.fields[*it] != "none")?;
         Some(format!(
             "no record has a field `{name}`, so --field says nothing of it"
         ))
