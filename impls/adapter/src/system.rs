@@ -390,6 +390,18 @@ pub enum Completion {
     Info(String),
 }
 
+/// The words in an error by which a client says that it has waited in vain. Python and Rust use
+/// them in their own errors.
+pub(crate) const TIMED_OUT: &str = "timed out";
+
+impl Completion {
+    /// Whether the operation failed because an answer did not come. A client can know that a
+    /// transaction never commits, although the node has refused nothing: it may hang.
+    pub fn is_timeout(&self) -> bool {
+        matches!(self, Completion::Fail(why) if why.contains(TIMED_OUT))
+    }
+}
+
 /// A logical client, which performs one operation at a time.
 pub trait Client: Send {
     /// Performs one operation. All errors are part of the completion.

@@ -120,7 +120,7 @@ fn post_to(at: &HostPort, path: &str, body: &Json) -> Result<Option<Json>, OpErr
     let mut answer = String::new();
     let sent = stream.write_all(request.as_bytes());
     let answered = sent.and_then(|()| stream.read_to_string(&mut answer));
-    answered.map_err(|error| OpError::Unknown(format!("no answer: {error}")))?;
+    answered.map_err(|error| OpError::Unknown(super::no_answer(&error)))?;
     let (head, body) = answer.split_once("\r\n\r\n").unwrap_or_default();
     match head.split(' ').nth(1) {
         Some("404") => Ok(None),

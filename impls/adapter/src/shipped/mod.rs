@@ -14,6 +14,7 @@ use tribunal_histories::Value;
 
 use crate::fd_exhaustion::is_out_of_fds;
 use crate::manifest_schema::NodeAddress;
+use crate::system::TIMED_OUT;
 use protocols::{Access, VARIABLE};
 
 mod etcd;
@@ -218,6 +219,17 @@ fn connect((host, port): &HostPort) -> Result<TcpStream, OpError> {
         Ok(stream)
     });
     opened.map_err(|error| OpError::Failed(format!("no connection: {error}")))
+}
+
+/// Describes why an answer did not come, in words that tell a timeout from a refusal.
+fn no_answer(error: &io::Error) -> String {
+    match error.kind() {
+        // The kind depends on the operating system.
+        io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => {
+            format!("no answer: {TIMED_OUT} after {} s", REPLY_TIMEOUT.as_secs())
+        }
+        _ => format!("no answer: {error}"),
+    }
 }
 
 /// Parses a value that a server has stored.

@@ -174,7 +174,7 @@ fn is_definite(error: &str) -> bool {
 
 /// Sends a command; the answer's strings, none for one that is not there.
 fn call(stream: &mut TcpStream, words: &[&str]) -> Result<Vec<Option<String>>, OpError> {
-    let unknown = |error: std::io::Error| OpError::Unknown(format!("no answer: {error}"));
+    let unknown = |error: std::io::Error| OpError::Unknown(super::no_answer(&error));
     let mut command = format!("*{}\r\n", words.len());
     for word in words {
         command += &format!("${}\r\n{word}\r\n", word.len());

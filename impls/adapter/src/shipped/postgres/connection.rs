@@ -13,7 +13,7 @@ use rand::TryRng;
 use rand::rngs::SysRng;
 
 use super::scram::ScramLogin;
-use crate::shipped::{HostPort, OpError, connect};
+use crate::shipped::{HostPort, OpError, connect, no_answer};
 
 /// The version of the protocol that everybody speaks, 3.0.
 const VERSION: i32 = 3 << 16;
@@ -47,7 +47,7 @@ pub enum PgError {
 
 impl From<io::Error> for PgError {
     fn from(error: io::Error) -> PgError {
-        PgError::Lost(format!("no answer: {error}"))
+        PgError::Lost(no_answer(&error))
     }
 }
 
