@@ -4,6 +4,7 @@
 pub mod cpu;
 pub mod fault_exposure;
 pub mod fd_limit;
+pub mod final_reads;
 pub mod leaders;
 pub mod load;
 pub mod net;

@@ -36,11 +36,11 @@ use super::checks::in_doubt::{self, BlockedTxns, DoubtTracker, Termination};
 use super::checks::minority_loss::{self, MinorityLoss, POLL_INTERVAL};
 use super::checks::online::LiveResult;
 use super::checks::{detection, judge};
-use super::cluster::load::{self, MissedReads};
+use super::cluster::final_reads::{self, MissedReads};
 use super::cluster::net::{self, RunNetwork};
 use super::cluster::restarts::Restarts;
 use super::cluster::run_state::RunState;
-use super::cluster::{LiveCluster, NodePoller, cpu, leaders};
+use super::cluster::{LiveCluster, NodePoller, cpu, leaders, load};
 use super::folder::RunFolder;
 use super::options::resolve::OVERTIME;
 use super::progress::{self, RunProgress};
@@ -56,7 +56,7 @@ const WAIT_NOTICE: Duration = Duration::from_secs(4);
 /// How long a healed cluster may take to serve again. A longer restart limit of the system wins.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(30);
 
-/// How long a node may leave a final read unanswered.
+/// How long a node may leave all final reads unanswered.
 const READS_LIMIT: Duration = Duration::from_secs(30);
 
 /// Replaces the other limits after a crash: the verdict is clear, and the node will not come back.
@@ -366,7 +366,7 @@ impl ActiveRun {
         run.enter_phase("final reads");
         let detects = run.system.detects(campaign.nodes);
         let settles = detects.map_or(Duration::ZERO, |it| detection::settle_time(it.within));
-        let unanswered = load::final_reads(run, limit(READS_LIMIT), settles);
+        let unanswered = final_reads::read_everything(run, limit(READS_LIMIT), settles);
         let (unanswered, stalled) = measure_stall(unanswered).await;
         record.unanswered = Some((unanswered?, stalled));
         run.enter_phase("digests");

@@ -1,9 +1,10 @@
 //! Messages that are sent to logs, and polls that start from an offset.
 //!
 //! Most polls start near the end of the log, which keeps the answers short. An answer may leave out
-//! later messages. So the final polls of a log start at its beginning and at its last known offset.
+//! later messages. So the final polls of a log start at its beginning, and each goes on where the one
+//! before it ended. One more starts at the last known offset, and shows what came after it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -12,7 +13,7 @@ use tribunal_histories::Value;
 use tribunal_runtime::adapter::{Completion, Invocation};
 
 use super::keys::KeyPool;
-use super::{LoadParams, Workload, op};
+use super::{LoadParams, ReadProgress, Workload, op};
 
 const POLLS_IN_100: u32 = 50;
 
@@ -25,6 +26,8 @@ pub struct LogWorkload {
     next_message: i64,
     /// The last known offset of each log.
     last: BTreeMap<i64, i64>,
+    /// The logs that acknowledged a message without its offset, so that their end is not known.
+    open_ended: BTreeSet<i64>,
 }
 
 impl LogWorkload {
@@ -34,12 +37,21 @@ impl LogWorkload {
             keys: KeyPool::new(&params),
             next_message: 0,
             last: BTreeMap::new(),
+            open_ended: BTreeSet::new(),
         }
     }
 }
 
 fn poll(key: i64, from: i64) -> Invocation {
     op(POLL, key, Value::Int(from))
+}
+
+/// The offset of the last message in the answer of a poll.
+fn last_offset(answer: &Value) -> Option<i64> {
+    match answer.as_list()?.last()?.as_list()? {
+        [Value::Int(offset), _] => Some(*offset),
+        _ => None,
+    }
 }
 
 impl Workload for LogWorkload {
@@ -57,11 +69,33 @@ impl Workload for LogWorkload {
     }
 
     fn observe(&mut self, _: usize, invocation: &Invocation, completion: &Completion) {
-        if let (SEND, Value::Int(key), Completion::Ok(Value::Int(offset))) =
-            (&*invocation.f, &invocation.key, completion)
-        {
-            let last = self.last.entry(*key).or_insert(*offset);
-            *last = (*last).max(*offset);
+        let (SEND, Value::Int(key)) = (&*invocation.f, &invocation.key) else {
+            return;
+        };
+        match completion {
+            Completion::Ok(Value::Int(offset)) => {
+                let last = self.last.entry(*key).or_insert(*offset);
+                *last = (*last).max(*offset);
+            }
+            Completion::Ok(_) => drop(self.open_ended.insert(*key)),
+            _ => {}
+        }
+    }
+
+    fn read_progress(&self, read: &Invocation, answer: &Value) -> ReadProgress {
+        let (Value::Int(key), Value::Int(from)) = (&read.key, &read.value) else {
+            return ReadProgress::Complete;
+        };
+        let end = self.last.get(key).copied();
+
+        match last_offset(answer) {
+            // The checker refutes a poll that goes backwards.
+            Some(reached) if reached < *from => ReadProgress::Complete,
+            Some(reached) if Some(reached) < end || self.open_ended.contains(key) => {
+                ReadProgress::Continue(poll(*key, reached.saturating_add(1)))
+            }
+            None if Some(*from) <= end => ReadProgress::Behind,
+            _ => ReadProgress::Complete,
         }
     }
 
@@ -104,5 +138,29 @@ mod tests {
             .map(|it| it.value)
             .collect();
         assert_eq!(last, [Value::Int(0), Value::Int(40)]);
+    }
+
+    #[test]
+    fn final_polls_go_on_until_the_last_acknowledged_offset() {
+        let mut log = LogWorkload::new(test_params(3));
+        let send = |key: i64| op(SEND, key, Value::Int(9));
+        log.observe(0, &send(1), &Completion::Ok(Value::Int(40)));
+        log.observe(0, &send(2), &Completion::Ok(Value::Null));
+
+        for (key, from, answer, expected) in [
+            (1, 0, "[[0,5],[19,6]]", ReadProgress::Continue(poll(1, 20))),
+            (1, 20, "[[39,7]]", ReadProgress::Continue(poll(1, 40))),
+            (1, 20, "[[39,7],[40,9]]", ReadProgress::Complete),
+            (1, 40, "[]", ReadProgress::Behind),
+            (1, 20, "null", ReadProgress::Behind),
+            (1, 20, "[[0,5]]", ReadProgress::Complete),
+            (2, 0, "[[0,9]]", ReadProgress::Continue(poll(2, 1))),
+            (2, 1, "[]", ReadProgress::Complete),
+            (3, 0, "[]", ReadProgress::Complete),
+        ] {
+            let answer = serde_json::from_str(answer).unwrap();
+            let progress = log.read_progress(&poll(key, from), &answer);
+            assert_eq!(progress, expected, "key {key} from {from}: {answer}");
+        }
     }
 }

@@ -18,6 +18,7 @@ mod suspects;
 mod total_queue;
 mod transactions;
 mod unique_ids;
+mod unread;
 mod write_skew;
 
 use std::time::Duration;
@@ -40,6 +41,7 @@ use tribunal_runtime::client::SUSPECTS;
 use tribunal_search::simulate::SimWorkload;
 use tribunal_search::system::WorkloadOp;
 
+pub use self::unread::UnreadWrites;
 use crate::program;
 use crate::units::Share;
 
@@ -97,6 +99,16 @@ impl LoadParams {
     }
 }
 
+/// How far the answer to a final read has come.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ReadProgress {
+    Complete,
+    /// The answer has only a part, and this read asks for the rest.
+    Continue(Invocation),
+    /// The answer lacks something that was acknowledged. The node may still catch up.
+    Behind,
+}
+
 pub trait Workload: Send {
     fn next(&mut self, worker: usize) -> Invocation;
 
@@ -129,6 +141,12 @@ pub trait Workload: Send {
 
     /// Reads of everything that the run touched.
     fn final_reads(&self) -> Vec<Invocation>;
+
+    /// Tells whether the answer to a final read is all there is to read.
+    fn read_progress(&self, read: &Invocation, answer: &Value) -> ReadProgress {
+        let _ = (read, answer);
+        ReadProgress::Complete
+    }
 
     /// Reads that should find something at every node before the final reads begin.
     fn awaited_reads(&self) -> Vec<Invocation> {

@@ -31,7 +31,7 @@ use super::digests::Digests;
 use super::in_doubt::{self, Termination};
 use super::minority_loss::MinorityLoss;
 use crate::campaign::Campaign;
-use crate::campaign::cluster::load::MissedReads;
+use crate::campaign::cluster::final_reads::MissedReads;
 use crate::campaign::cluster::run_state::RunState;
 use crate::campaign::conduct::{NoRecovery, RunRecord};
 use crate::campaign::folder::RunFolder;
@@ -40,7 +40,7 @@ use crate::campaign::options::types::List;
 use crate::campaign::report::Check;
 use crate::exit::Conclusion;
 use crate::output::joined;
-use crate::units::HumanTime;
+use crate::units::{HumanTime, plural};
 
 /// Rust's panic message. A crash in other languages shows in the exit code.
 const PANIC: &str = "panicked at";
@@ -301,7 +301,15 @@ fn check_final_reads(unanswered: &[MissedReads], nodes: usize, stalled: Duration
     let silent = unanswered.iter().find(is_silent)?;
     let (node, time) = (node_name(silent.node), HumanTime(silent.time));
     let others = if others_did { ", while others did" } else { "" };
-    let about = format!("{node} answered no read for {time} after the heal{others}");
+    let about = if silent.answers == 0 {
+        format!("{node} answered no read for {time} after the heal{others}")
+    } else {
+        let answered = plural(silent.answers, "final read");
+        let open = &silent.first;
+        format!(
+            "{node} stopped answering after the heal: it answered {answered}, and then not {open} for {time}"
+        )
+    };
     let says = format!("{about}.");
     let stalled = Some(stalled).filter(|stalled| *stalled > silent.time / STALL_DIVISOR);
     let why = silent.why.clone().unwrap_or_default();
@@ -360,6 +368,9 @@ pub fn check_activity(
         let unhealed = record.healing.unhealed.iter();
         missing.extend(unhealed.map(|what| format!("not healed: {what}")));
         missing.extend(why_unsettled(record, campaign.nodes));
+        if record.unanswered.is_some() {
+            missing.extend(run.unread_writes().describe());
+        }
     } else {
         missing.push("interrupted: the checks cover only what was recorded until then".to_owned());
     }
@@ -395,7 +406,11 @@ fn why_unsettled(record: &RunRecord, nodes: u8) -> Option<String> {
     let silent = silent.filter(|node| !(refuses(node) && others_did));
     let silent = silent.map(|node| {
         let name = node_name(node.node);
-        format!("{} final reads of {name} had no answer in time", node.reads)
+        let (reads, first) = (node.reads, &node.first);
+        if node.why.is_none() {
+            return format!("the final read {first} at {name} did not come to an end in time");
+        }
+        format!("{reads} final reads of {name} had no answer in time")
     });
     let silent: Vec<String> = silent.collect();
     (!silent.is_empty()).then(|| silent.join(", "))
@@ -494,6 +509,8 @@ mod tests {
         let reads = |why: Option<&str>| MissedReads {
             node: 3,
             reads: 7,
+            first: "`poll 20` of key 4".to_owned(),
+            answers: 0,
             time: Duration::from_secs(30),
             why: why.map(str::to_owned),
             refused: false,
@@ -524,6 +541,14 @@ mod tests {
             .unwrap()
             .about;
         assert_eq!(about, "n3 answered no read for 30.0 s after the heal");
+
+        let stuck = [MissedReads {
+            answers: 223,
+            ..reads(Some("no leader"))
+        }];
+        let about = check_final_reads(&stuck, 3, Duration::ZERO).unwrap().about;
+        let expected = "it answered 223 final reads, and then not `poll 20` of key 4 for 30.0 s";
+        assert!(about.ends_with(expected), "{about}");
     }
 
     #[test]

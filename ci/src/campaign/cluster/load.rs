@@ -1,4 +1,4 @@
-//! The clients, during the load and for the final reads.
+//! The clients during the load, and the operations around it that are not recorded.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use tribunal_checker::crdt::SETTLE_TIME;
 use tribunal_histories::Value;
 use tribunal_nemesis::node_name;
-use tribunal_runtime::adapter::{BoxFuture, Client, Completion, Invocation, NodeNumber};
+use tribunal_runtime::adapter::{BoxFuture, Client, Completion, Invocation};
 
 use super::fd_limit::BACKGROUND_MAX;
 use super::run_state::RunState;
@@ -21,9 +21,6 @@ use crate::workload::REST_AFTER_FAILURE;
 
 /// How far a worker may fall behind its pace. More would cause a burst after a long fault.
 const LAG_MAX: Duration = Duration::from_millis(500);
-
-/// Number of clients that share the final reads of a node.
-const READERS: usize = 4;
 
 /// The random pace of a worker, so that workers do not run in lockstep. Its mean gives the rate.
 struct WorkerPace {
@@ -145,115 +142,14 @@ async fn invoke(
 }
 
 /// Whether a node of a third-party system refused the request before the timeout, like a standby.
-fn is_refusal(run: &RunState, completion: &Completion, took: Duration) -> bool {
+pub(super) fn is_refusal(run: &RunState, completion: &Completion, took: Duration) -> bool {
     let has_failed = matches!(completion, Completion::Fail(_) | Completion::Refused(_));
-    has_failed && took < run.options.timeout && run.system.described_in().is_some()
-}
-
-pub struct MissedReads {
-    pub node: NodeNumber,
-    /// The number of reads without an answer.
-    pub reads: usize,
-    /// How long the first of them was retried.
-    pub time: Duration,
-    /// The last error; `None` if the node answers but has not come to rest.
-    pub why: Option<String>,
-    /// Whether that was a refusal, which is fine if other nodes serve.
-    pub refused: bool,
-    /// Whether nearly all the time passed in waiting. Then nobody knows whether the node refuses or
-    /// hangs: a client can report both as a failure.
-    pub slow: bool,
-    /// Whether it answered clients before.
-    pub served: bool,
+    let is_late = completion.is_timeout() || took >= run.options.timeout;
+    has_failed && !is_late && run.system.described_in().is_some()
 }
 
 /// How long a copy of a log may take to catch up at the end, as in Maelstrom.
 const LOG_CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Performs the final reads at every node, and returns the nodes that did not answer. A node that
-/// leaves one read unanswered for `limit` is skipped. A read is repeated for up to `settles` while
-/// the answer shows that the system has not come to rest.
-pub async fn final_reads(
-    run: &Arc<RunState>,
-    limit: Duration,
-    settles: Duration,
-) -> anyhow::Result<Vec<MissedReads>> {
-    let rests_by = Instant::now() + settles;
-    let reads = run.workload().final_reads();
-    run.progress.set_total(reads.len() * run.plans.len());
-    let mut nodes = JoinSet::new();
-    for index in 0..run.plans.len() {
-        for part in 0..READERS {
-            let reads = reads.iter().skip(part).step_by(READERS).cloned().collect();
-            let read: BoxFuture<'static, _> =
-                Box::pin(read_all(Arc::clone(run), index, reads, limit, rests_by));
-            nodes.spawn(read);
-        }
-    }
-    let mut unanswered = Vec::new();
-    while let Some(done) = nodes.join_next().await {
-        unanswered.extend(done??);
-    }
-    unanswered.sort_by_key(|reads: &MissedReads| reads.node);
-    unanswered.dedup_by(|next, first| {
-        let is_same = next.node == first.node;
-        first.reads += if is_same { next.reads } else { 0 };
-        is_same
-    });
-    Ok(unanswered)
-}
-
-async fn read_all(
-    run: Arc<RunState>,
-    index: usize,
-    reads: Vec<Invocation>,
-    limit: Duration,
-    rests_by: Instant,
-) -> anyhow::Result<Option<MissedReads>> {
-    let (mut process, mut client) = run.client(index);
-    for (count, read) in reads.iter().enumerate() {
-        let began = Instant::now();
-        let (mut last, mut refused, mut waited) = (None, false, Duration::ZERO);
-        loop {
-            if began.elapsed() >= limit {
-                return Ok(Some(MissedReads {
-                    node: run.plans[index].node,
-                    reads: reads.len() - count,
-                    time: began.elapsed(),
-                    why: last,
-                    refused,
-                    slow: waited > began.elapsed() * 9 / 10,
-                    served: run.meter().ever_answered(index, run.plans.len()),
-                }));
-            }
-            let sent_at = Instant::now();
-            let done = run.perform(process, client.as_mut(), read).await?;
-            refused = is_refusal(&run, &done, sent_at.elapsed());
-            waited += sent_at.elapsed();
-            last = match &done {
-                Completion::Ok(_) => None,
-                Completion::Fail(why) | Completion::Refused(why) | Completion::Info(why) => {
-                    Some(why.clone())
-                }
-            };
-            match done {
-                done if run.entry.is_answer(&done) => {
-                    if run.workload().drains() && !run.workload().is_at_rest(&done) {
-                        continue;
-                    }
-                    if run.workload().is_at_rest(&done) || Instant::now() >= rests_by {
-                        break;
-                    }
-                    sleep(REST_AFTER_FAILURE).await;
-                }
-                Completion::Info(_) => (process, client) = run.client(index),
-                _ => sleep(REST_AFTER_FAILURE).await,
-            }
-        }
-        run.progress.advance();
-    }
-    Ok(None)
-}
 
 /// Sends reads that are not recorded until a node answers. Returns the last error at the deadline.
 pub async fn await_answer(run: &RunState, deadline: Instant) -> Result<(), String> {

@@ -21,7 +21,7 @@ use crate::campaign::meter::{LoadMeter, OpSample};
 use crate::campaign::progress::RunProgress;
 use crate::campaign::report::PhaseReport;
 use crate::campaign::{Campaign, lock};
-use crate::workload::{Judge, SCAN, Workload, WorkloadInfo};
+use crate::workload::{Judge, SCAN, UnreadWrites, Workload, WorkloadInfo};
 
 /// How long to wait for a client after its own timeout before it counts as stuck.
 const CLIENT_GRACE: Duration = Duration::from_secs(2);
@@ -40,6 +40,7 @@ pub struct RunState {
     pub entry: &'static WorkloadInfo,
     pub gate: Arc<ClientGate>,
     workload: Mutex<Box<dyn Workload>>,
+    unread_writes: Mutex<UnreadWrites>,
     meter: Mutex<LoadMeter>,
     /// With the begin of each.
     phases: Mutex<Vec<(&'static str, Instant)>>,
@@ -75,6 +76,7 @@ impl RunState {
             entry,
             gate: Arc::default(),
             workload: Mutex::new(workload),
+            unread_writes: Mutex::default(),
             meter: Mutex::default(),
             phases: Mutex::new(vec![("start", began)]),
             exposure: Mutex::default(),
@@ -140,6 +142,9 @@ impl RunState {
         self.recorder
             .complete(invoked, kind, value, error, Some(&answered))
             .map_err(history_error)?;
+        if kind == Kind::Ok {
+            self.unread_writes().add_acknowledged(invocation);
+        }
         // Another node may have answered after a redirect.
         if answered != node {
             faults.extend(self.exposure().faults_at(&answered));
@@ -199,6 +204,10 @@ impl RunState {
 
     pub fn workload(&self) -> MutexGuard<'_, Box<dyn Workload>> {
         lock(&self.workload)
+    }
+
+    pub fn unread_writes(&self) -> MutexGuard<'_, UnreadWrites> {
+        lock(&self.unread_writes)
     }
 
     /// Which operations met which faults.
