@@ -86,11 +86,16 @@ pub fn until_interrupted(
     if !is_local {
         eprintln!("warning: other machines can open this address");
     }
-    // Protects against DNS rebinding: a foreign page must not read this server.
-    let refusal = "open this page under a local address, such as http://localhost";
-    let respond = move |request: &HttpRequest| match is_local && !is_this_machine(request) {
-        true => Response::error(403, refusal),
-        false => respond(request),
+    let respond = move |request: &HttpRequest| {
+        // Protects against DNS rebinding: a foreign page must not read this server.
+        if is_local && !is_this_machine(request) {
+            let why = "open this page under a local address, such as http://localhost";
+            return Response::error(403, why);
+        }
+        if request.is_from_other_site() {
+            return Response::error(403, "this server answers only its own pages");
+        }
+        respond(request)
     };
     let respond = Arc::new(respond);
     std::thread::spawn(move || {

@@ -153,6 +153,29 @@ fn a_flag_limits_the_steps_and_check_serves_the_same_page() {
 }
 
 #[test]
+fn another_site_can_neither_frame_the_page_nor_send_requests() {
+    let explorer = Explorer::start("explore raft --address");
+    let own = &explorer.address;
+
+    let (head, _) = fetch(own, "/", "");
+    assert!(head.contains("X-Frame-Options: DENY"), "{head}");
+    assert!(head.contains("frame-ancestors 'none'"), "{head}");
+
+    let status_for = |origin: &str| {
+        let mut stream = TcpStream::connect(own).unwrap();
+        let headers = format!("Host: {own}\r\nOrigin: {origin}\r\n");
+        write!(stream, "PUT /state/ HTTP/1.0\r\n{headers}\r\n").unwrap();
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).unwrap();
+        answer.split(' ').nth(1).unwrap().to_owned()
+    };
+    assert_eq!(status_for(&format!("http://{own}")), "200");
+    for other in ["http://example.com", "http://127.0.0.1:1", "null"] {
+        assert_eq!(status_for(other), "403", "{other}");
+    }
+}
+
+#[test]
 fn a_search_appends_the_shortest_path_or_says_why_not() {
     let explorer = Explorer::start("explore raft --bug vote-not-persisted --address");
     let begun = explorer.click(&TWO_LEADERS[1..2]);

@@ -17,6 +17,22 @@ pub struct HttpRequest {
     pub path: String,
     /// The `Host` header.
     pub host: Option<String>,
+    /// The `Origin` header: the site of the page that sent the request.
+    pub origin: Option<String>,
+}
+
+impl HttpRequest {
+    /// Whether a page of another site sent it. Browsers name the site in every request that can
+    /// start work. Other clients name none.
+    pub fn is_from_other_site(&self) -> bool {
+        let Some(origin) = &self.origin else {
+            return false;
+        };
+        match (origin.split_once("://"), &self.host) {
+            (Some((_scheme, site)), Some(host)) => !site.eq_ignore_ascii_case(host),
+            _ => true,
+        }
+    }
 }
 
 pub struct Response {
@@ -48,6 +64,12 @@ impl Response {
         let headers = vec![
             ("Cache-Control", "no-store".to_owned()),
             ("X-Content-Type-Options", "nosniff".to_owned()),
+            // Another site could open a page in a hidden frame, and so make it start work.
+            ("X-Frame-Options", "DENY".to_owned()),
+            (
+                "Content-Security-Policy",
+                "frame-ancestors 'none'".to_owned(),
+            ),
             ("Connection", "close".to_owned()),
         ];
         Response {
@@ -121,12 +143,15 @@ fn read_request(from: impl Read) -> io::Result<Result<HttpRequest, Response>> {
     };
     let first = next()?;
     let mut host = None;
+    let mut origin = None;
     let mut line = first.clone();
     while let Some(header) = line.filter(|line| !line.is_empty()) {
-        if let Some((name, value)) = header.split_once(':')
-            && name.eq_ignore_ascii_case("host")
-        {
-            host = Some(value.trim().to_owned());
+        if let Some((name, value)) = header.split_once(':') {
+            match &*name.to_ascii_lowercase() {
+                "host" => host = Some(value.trim().to_owned()),
+                "origin" => origin = Some(value.trim().to_owned()),
+                _ => {}
+            }
         }
         line = next()?;
         if line.is_none() {
@@ -144,6 +169,7 @@ fn read_request(from: impl Read) -> io::Result<Result<HttpRequest, Response>> {
         method: method.to_owned(),
         path: path.to_owned(),
         host,
+        origin,
     }))
 }
 
@@ -163,6 +189,7 @@ mod tests {
             method: "GET".to_owned(),
             path: "/run/a".to_owned(),
             host: Some("localhost:1".to_owned()),
+            origin: None,
         };
         assert_eq!(request, Ok(wanted));
         let long = |length| format!("GET / HTTP/1.1\r\nA: {}\r\n\r\n", "x".repeat(length));
