@@ -28,6 +28,9 @@ tribunal_histories::named_enum! {
 /// The fact that names the nodes that ended right after the last write was acknowledged.
 pub const AFTER_ACKNOWLEDGED: &str = "after_acknowledged_write";
 
+/// The fact that says how many milliseconds a fault waited for its targets.
+pub const LATE: &str = "late_ms";
+
 /// Observations: a sentence for people, and facts for programs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Evidence {

@@ -25,7 +25,7 @@ use crate::inject::{FaultTiming, HealResult, Injection, faults, join_all};
 use crate::links::{Link, Probe};
 use crate::lock;
 use crate::process::ProcessState;
-use crate::report::{FaultReport, Healing, Notice, Outcome};
+use crate::report::{FaultReport, Healing, LATE, Notice, Outcome};
 use crate::schedule::{self, FaultWindow, Schedule, ScheduledFault, Targets};
 use crate::vocabulary::{Edge, FaultKind, Node, node_name};
 
@@ -42,6 +42,10 @@ struct LatestStart {
 
 /// The time between two looks whether a node is free for another fault.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// A fault that begins this much after its time is reported as late. Timers and the search for a
+/// leader take less, even on a busy machine.
+const LATE_MIN: Duration = Duration::from_millis(250);
 
 /// Time limits. After them, the report shows that something did not happen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -185,6 +189,24 @@ impl Nemesis {
         })
     }
 
+    /// Waits until every fault that was started is over.
+    pub fn await_idle(&self) -> BoxFuture<'_, ()> {
+        Box::pin(self.core.running.closed())
+    }
+
+    /// Carries out one more fault now, whatever its `at` says, and returns when every fault is over.
+    /// `id` must not be that of an earlier fault.
+    pub fn run_added(&self, mut fault: ScheduledFault, id: u64) -> BoxFuture<'_, ()> {
+        let now = Instant::now();
+        let latest = LatestStart {
+            usual: now + fault.lasts,
+            if_only: now + fault.lasts,
+        };
+        fault.at = Duration::ZERO;
+        self.spawn_fault(id, fault, now, latest);
+        self.await_idle()
+    }
+
     fn spawn_fault(&self, id: u64, fault: ScheduledFault, begin: Instant, latest: LatestStart) {
         let (core, running) = (Arc::clone(&self.core), self.core.running.subscribe());
         let task: BoxFuture<'static, ()> = Box::pin(async move {
@@ -283,6 +305,10 @@ impl NemesisCore {
             self.lock().requested.insert(id, fault.fault);
             last_call = last_call.max(latest.if_only);
             self.are_free_by(&nodes, last_call).await;
+        }
+        let late = due.elapsed();
+        if late >= LATE_MIN {
+            it.fact(LATE, late.as_millis() as i64);
         }
         it.timing = FaultTiming {
             end: due + fault.lasts,

@@ -51,6 +51,7 @@ mod draw;
 mod event;
 mod final_fault;
 mod options;
+mod overlap;
 mod read;
 
 pub use crate::rng::stream;
@@ -60,6 +61,7 @@ pub use event::{AwaitedLeader, TriggerEvent};
 pub use final_fault::LastFault;
 pub(crate) use options::plural;
 pub use options::{DrawError, LASTS_MS_MIN, ScheduleOptions};
+pub use overlap::FaultOverlap;
 pub use read::ScheduleError;
 #[cfg(unix)]
 pub(crate) use read::validate;

@@ -119,6 +119,8 @@ impl MessageLink {
         let mut ledger = HeldBytes::new(gate);
         let mut server = None;
         while is_open || !waiting.is_empty() {
+            // In a flood, the next message is always ready, and clients would never get their turn.
+            tokio::task::coop::consume_budget().await;
             let is_held = gate.cut() == Some(Cut::Hold) && !waiting.is_empty();
             if is_held {
                 ledger.hold(waiting.iter().map(|Reverse(it)| it.bytes.len()).sum());

@@ -1,0 +1,106 @@
+//! Faults of a schedule that need the same node at the same time. The later one would have to wait.
+
+use std::fmt;
+
+use super::{Schedule, ScheduledFault, Seconds, Targets};
+use crate::vocabulary::{FaultKind, Node, node_name};
+
+/// Two faults that cannot both be carried out as they are written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FaultOverlap<'a> {
+    earlier: &'a ScheduledFault,
+    later: &'a ScheduledFault,
+    node: Node,
+}
+
+impl Schedule {
+    /// Finds the first two faults that need the same node at the same time, in a cluster of `nodes`
+    /// nodes. The node of a role and the time of an event are only known during the run.
+    pub fn find_overlap(&self, nodes: Node) -> Option<FaultOverlap<'_>> {
+        let is_fixed =
+            |fault: &&ScheduledFault| fault.fault.claims_nodes() && fault.after.is_none();
+        let faults: Vec<&ScheduledFault> = self.faults.iter().filter(is_fixed).collect();
+
+        for (index, earlier) in faults.iter().enumerate() {
+            let taken = named_nodes(earlier, nodes);
+            let following = faults[index + 1..].iter();
+            for later in following.take_while(|later| later.at < earlier.end()) {
+                let mut wanted = named_nodes(later, nodes).into_iter();
+                if let Some(node) = wanted.find(|node| taken.contains(node))
+                    && !can_share_nodes(earlier.fault, later.fault)
+                {
+                    return Some(FaultOverlap {
+                        earlier,
+                        later,
+                        node,
+                    });
+                }
+            }
+        }
+        None
+    }
+}
+
+fn named_nodes(fault: &ScheduledFault, nodes: Node) -> Vec<Node> {
+    match &fault.targets {
+        Targets::Nodes(named) => named.clone(),
+        Targets::All | Targets::Rolling => (1..=nodes).collect(),
+        Targets::Role(_) => Vec::new(),
+    }
+}
+
+/// The power can fail while a disk returns errors.
+fn can_share_nodes(earlier: FaultKind, later: FaultKind) -> bool {
+    earlier == FaultKind::DiskError && later == FaultKind::PowerLoss
+}
+
+impl fmt::Display for FaultOverlap<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (earlier, later) = (self.earlier, self.later);
+        let end = Seconds(earlier.end());
+        write!(
+            f,
+            "the {} at {} needs {}, which is under the {} from {} to {end}; let it begin at {end} \
+             or later, or give it other targets",
+            later.fault,
+            Seconds(later.at),
+            node_name(self.node),
+            earlier.fault,
+            Seconds(earlier.at),
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+
+    /// The overlap of this fault with a pause of n1 and n2 from 1 s to 3 s.
+    fn overlap_with_pause(fault: &str) -> Option<String> {
+        let pause = r#"{"at":"1s","for":"2s","fault":"pause","targets":["n1","n2"]}"#;
+        let text = format!(r#"{{"faults": [{{"for":"1s",{fault}}}, {pause}]}}"#);
+        let schedule = Schedule::parse(Path::new("s.json"), &text, 5).unwrap();
+        schedule.find_overlap(5).map(|overlap| overlap.to_string())
+    }
+
+    #[test]
+    fn two_faults_cannot_have_one_node_at_the_same_time() {
+        let found = overlap_with_pause(r#""at":"2s","fault":"kill","targets":["n2","n3"]"#);
+        let expected = "the kill at 2s needs n2, which is under the pause from 1s to 3s; let it \
+                        begin at 3s or later, or give it other targets";
+        assert_eq!(found.as_deref(), Some(expected));
+        assert!(overlap_with_pause(r#""at":"500ms","fault":"kill","targets":"all""#).is_some());
+
+        for fault in [
+            r#""at":"3s","fault":"kill","targets":["n2"]"#,
+            r#""at":"2s","fault":"kill","targets":["n3"]"#,
+            r#""at":"2s","fault":"kill","targets":"leader""#,
+            r#""at":"2s","after":{"ok":5},"fault":"kill","targets":["n2"]"#,
+            r#""at":"2s","fault":"partition","shape":"isolate-one","targets":["n2"]"#,
+        ] {
+            assert_eq!(overlap_with_pause(fault), None, "{fault}");
+        }
+    }
+}
