@@ -37,6 +37,7 @@ pub mod manifest;
 pub mod manifest_schema;
 pub mod manifest_system;
 pub mod process_group;
+pub mod program_info;
 pub mod quantity;
 pub mod readiness;
 pub mod settings;

@@ -16,6 +16,9 @@ pub const FILE: &str = "system.toml";
 
 const VERSION: u32 = 1;
 
+/// The entry of `path` that stands for the folders of the environment variable.
+const USUAL_PATH: &str = "$PATH";
+
 /// The description of a system.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Manifest {
@@ -82,18 +85,26 @@ impl Manifest {
     }
 
     /// The folders that are searched for programs: those in the manifest, with the newest version
-    /// first, and then `PATH`.
+    /// first. `PATH` comes last, or where the manifest has `$PATH`.
     pub fn path(&self) -> Vec<PathBuf> {
         let named = self.says.program().map_or(&[][..], |program| &program.path);
+        let usual = std::env::var_os("PATH").unwrap_or_default();
+
         let mut folders = Vec::new();
         for pattern in named {
+            if pattern == USUAL_PATH {
+                folders.extend(std::env::split_paths(&usual));
+                continue;
+            }
             let found = glob::glob(pattern).into_iter().flatten().flatten();
             let mut found: Vec<PathBuf> = found.collect();
             found.sort_by_key(|folder| std::cmp::Reverse(version_numbers(folder)));
             folders.extend(found);
         }
-        let usual = std::env::var_os("PATH").unwrap_or_default();
-        folders.extend(std::env::split_paths(&usual));
+
+        if !named.iter().any(|pattern| pattern == USUAL_PATH) {
+            folders.extend(std::env::split_paths(&usual));
+        }
         folders
     }
 
@@ -310,6 +321,25 @@ command = ["sh", "{here}/driver"]
         let found = manifest.program("serve", "").unwrap();
         assert!(found.ends_with("15/bin/serve"), "{found:?}");
         assert!(manifest.program("sh", "").is_ok());
+    }
+
+    #[test]
+    fn a_manifest_says_where_the_usual_path_comes() {
+        let folder = tempfile::tempdir().unwrap();
+        for name in ["sh", "serve"] {
+            std::fs::write(folder.path().join(name), "").unwrap();
+        }
+        let is_own = |before: &str, name: &str| {
+            let own = folder.path().display();
+            let path = format!("ports = [7000]\npath = [{before}\"{own}\"]");
+            let manifest = read(&WHOLE.replace("ports = [7000]", &path)).unwrap();
+            let found = manifest.program(name, "").unwrap();
+            found.starts_with(folder.path())
+        };
+
+        assert!(is_own("", "sh"));
+        assert!(!is_own("\"$PATH\", ", "sh"));
+        assert!(is_own("\"$PATH\", ", "serve"));
     }
 
     const ELSEWHERE: &str = r#"

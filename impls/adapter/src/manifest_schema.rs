@@ -87,6 +87,10 @@ pub struct NodeTable {
     pub ready: NodeProbe,
     /// The check for whether it leads.
     pub leader: Option<NodeProbe>,
+    /// Whether a node may refuse all clients while others serve.
+    pub standbys: bool,
+    /// The command that prints the version of its program.
+    pub version: Option<Command<Template>>,
     /// The command that installs missing programs.
     pub needs: String,
     /// Where and how it runs.
@@ -127,7 +131,7 @@ pub struct Program {
     pub damage: Vec<FilePattern>,
     /// Other programs that the command starts.
     pub programs: Vec<String>,
-    /// Folders that are searched for programs first.
+    /// Folders that are searched for programs, before `PATH` unless `$PATH` is among them.
     pub path: Vec<String>,
 }
 
@@ -396,6 +400,9 @@ struct NodeFields {
     ready: Option<NodeProbe>,
     leader: Option<NodeProbe>,
     #[serde(default)]
+    standbys: bool,
+    version: Option<Command<Template>>,
+    #[serde(default)]
     needs: String,
     command: Option<Command<Template>>,
     advertises: Option<bool>,
@@ -532,6 +539,8 @@ impl TryFrom<NodeFields> for NodeTable {
             ports,
             ready: fields.ready.unwrap_or(NodeProbe::Tcp(None)),
             leader: fields.leader,
+            standbys: fields.standbys,
+            version: fields.version,
             needs: fields.needs,
             runs,
         })
@@ -585,7 +594,8 @@ impl ManifestSchema {
         };
         let of_faults = self.faults.values();
         let of_faults = of_faults.flat_map(|fault| [&fault.install, &fault.heal]);
-        of_node.into_iter().chain(of_faults).collect()
+        let all = of_node.into_iter().chain(of_faults);
+        all.chain(&self.node.version).collect()
     }
 
     /// The fault that the manifest defines with this name.

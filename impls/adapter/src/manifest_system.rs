@@ -11,6 +11,7 @@ use crate::command;
 use crate::driver::{Driver, DriverClient, lock};
 use crate::manifest::Manifest;
 use crate::manifest_schema::{Command, Commands, Deployment, FaultTable, Program};
+use crate::program_info::{ProgramInfo, ask_version, main_file};
 use crate::readiness::NodeProbe;
 use crate::shipped::protocols::{Access, VARIABLE};
 use crate::span::Seconds;
@@ -107,6 +108,22 @@ impl ManifestSystem {
         })
     }
 
+    /// The file that a node runs, if it runs here. A command that starts other programs is only a
+    /// wrapper; of these, the one that is asked for its version counts.
+    fn main_program(&self, plan: &NodePlan, asked: Option<&CommandLine>) -> Option<PathBuf> {
+        let node = self.manifest.says.program()?;
+        let others = node.programs.iter();
+        let others = others.flat_map(|name| self.manifest.program(name, ""));
+        let others: Vec<PathBuf> = others.collect();
+
+        let asked = asked.map(|line| &line.program);
+        let main = asked
+            .filter(|asked| others.contains(asked))
+            .or(others.first());
+        let main = main.cloned();
+        Some(main.unwrap_or_else(|| main_file(&self.command(plan))))
+    }
+
     /// The address of a node for the driver.
     fn address(&self, plan: &NodePlan) -> String {
         let ip = plan.client_listen.ip();
@@ -157,6 +174,26 @@ impl System for ManifestSystem {
         let others = others.map(|name| self.manifest.program(name, needs));
         let main = program_path(&self.manifest, &node.command);
         main.into_iter().chain(others.flatten()).collect()
+    }
+
+    fn program_info<'a>(&'a self, plan: &'a NodePlan) -> BoxFuture<'a, ProgramInfo> {
+        Box::pin(async move {
+            let command = self.manifest.says.node.version.as_ref();
+            let line = command.map(|command| self.command_line(command, plan));
+            let path = self.main_program(plan, line.as_ref());
+            let Some(mut line) = line else {
+                return ProgramInfo {
+                    path,
+                    version: None,
+                };
+            };
+
+            if !self.is_elsewhere() {
+                line.environment = self.command(plan).environment;
+            }
+            let version = Some(ask_version(&line, &self.manifest.here).await);
+            ProgramInfo { path, version }
+        })
     }
 
     fn status<'a>(&'a self, plan: &'a NodePlan) -> BoxFuture<'a, Result<NodeStatus, ClientError>> {

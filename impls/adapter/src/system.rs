@@ -10,6 +10,8 @@ use std::time::Duration;
 
 use tribunal_histories::Value;
 
+use crate::program_info::ProgramInfo;
+
 /// A future that a trait object can return.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
@@ -227,6 +229,16 @@ pub trait System: Send + Sync {
     /// The programs that its nodes run, if they are files on this machine.
     fn programs(&self) -> Vec<PathBuf> {
         Vec::new()
+    }
+
+    /// The program that a node runs, and its version.
+    fn program_info<'a>(&'a self, plan: &'a NodePlan) -> BoxFuture<'a, ProgramInfo> {
+        let _ = plan;
+        let info = ProgramInfo {
+            path: self.programs().into_iter().next(),
+            version: None,
+        };
+        Box::pin(async { info })
     }
 
     /// The status of a running node, or an error while it is not ready.

@@ -7,6 +7,7 @@
 //! Source: github.com/jepsen-io/maelstrom, doc/protocol.md, doc/workloads.md and doc/services.md.
 
 mod client;
+mod flood;
 mod hub;
 mod node;
 mod services;
@@ -15,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 
 pub(super) use client::client;
+pub use flood::FLOOD_FILE;
 pub(super) use hub::serve;
 pub use node::run;
 

@@ -9,7 +9,8 @@ use std::io::{self, BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Child, ChildStdin, Command, Stdio};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, SyncSender, channel, sync_channel};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -17,7 +18,9 @@ use std::time::{Duration, Instant};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value as Json, json};
+use socket2::SockRef;
 
+use super::flood::{self, FLOOD_FILE, QueueGauge, QueueWatch};
 use super::services::NAMES;
 use super::{DRIVER, Message, PORT};
 use crate::driver::lock;
@@ -28,7 +31,10 @@ const INIT_TIMEOUT: Duration = Duration::from_secs(10);
 const DIAL_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Messages that wait for a link that is cut. Later ones are lost.
-const WAITING_MAX: usize = 10_000;
+const WAITING_MAX: u64 = 100_000;
+
+/// The kernel's buffer for a link. By default it grows to megabytes, and would hide a flood for long.
+const SEND_BUFFER_BYTES: usize = 64 << 10;
 
 /// The line in the log that the manifest waits for.
 const READY: &str = "init_ok: the node is ready";
@@ -36,9 +42,15 @@ const READY: &str = "init_ok: the node is ready";
 /// Who sends `init` and `topology`.
 const HARNESS: &str = "c0";
 
+/// The queue of messages to a peer.
+struct PeerLink {
+    queue: Sender<String>,
+    gauge: Arc<QueueGauge>,
+}
+
 struct NodeBridge {
     name: String,
-    peers: HashMap<String, SyncSender<String>>,
+    peers: HashMap<String, PeerLink>,
     /// The connection of the driver, which has the clients and the services.
     driver: Mutex<Option<TcpStream>>,
     /// Requests that wait until the program is ready; `None` once it is.
@@ -47,6 +59,9 @@ struct NodeBridge {
     needs_topology: bool,
     /// Lines for the program.
     input: Sender<String>,
+    input_gauge: Arc<QueueGauge>,
+    /// Set after a flood. Messages between nodes are then dropped, so that clients get their answers.
+    is_flooded: AtomicBool,
     /// Lines that take the latency of the network, each with its receiver.
     network: Sender<(String, String)>,
     /// Takes the reason why the node must end, if its program did not end by itself.
@@ -119,6 +134,8 @@ pub fn run(arguments: &[String]) -> io::Result<bool> {
         needs_topology: workload == "broadcast",
         early: Mutex::new(Some(Vec::new())),
         input,
+        input_gauge: Arc::default(),
+        is_flooded: AtomicBool::new(false),
         network,
         end,
     });
@@ -128,18 +145,20 @@ pub fn run(arguments: &[String]) -> io::Result<bool> {
     node.deliver(name, Message::new(HARNESS, name, init).line());
     let (reply_to, replies) = channel();
     let mut draw = latencies(latency, distribution, address);
-    let [reading, accepting, delaying] = [(); 3].map(|()| Arc::clone(&node));
+    let [reading, accepting, delaying, watching] = [(); 4].map(|()| Arc::clone(&node));
     let stdout = BufReader::new(stdout);
     thread::spawn(move || reading.end.send(reading.route_output(stdout, &reply_to)));
     thread::spawn(move || exit_with(&mut child, ended.recv().unwrap_or(Ok(()))));
     thread::spawn(move || delaying.delay(&in_flight, &mut draw));
+    thread::spawn(move || watching.watch_for_flood());
     let accepting = thread::spawn(move || accept(&accepting, &listener));
     // A program may ask a service or a peer as soon as it knows its name.
     let began = Instant::now();
     while lock(&node.driver).is_none() && began.elapsed() < INIT_TIMEOUT / 2 {
         thread::sleep(Duration::from_millis(10));
     }
-    thread::spawn(move || write_input(lines, stdin, copy));
+    let gauge = Arc::clone(&node.input_gauge);
+    thread::spawn(move || write_input(lines, stdin, copy, &gauge));
     expect_reply("init", &replies);
     if node.needs_topology {
         let body =
@@ -169,8 +188,15 @@ fn latencies(mean: u32, distribution: &str, seed: &str) -> impl FnMut() -> Durat
 }
 
 /// Gives the program its messages, each with an `id` as in Maelstrom, and keeps a copy.
-fn write_input(lines: Receiver<String>, mut program: ChildStdin, mut copy: File) -> io::Result<()> {
+fn write_input(
+    lines: Receiver<String>,
+    mut program: ChildStdin,
+    mut copy: File,
+    gauge: &QueueGauge,
+) -> io::Result<()> {
     for (id, line) in lines.into_iter().enumerate() {
+        gauge.count_taken();
+        gauge.count_sign_of_life();
         let has_id =
             line.contains("\"id\"") && line.parse::<Json>().is_ok_and(|it| it.get("id").is_some());
         let line = match has_id {
@@ -312,11 +338,37 @@ impl NodeBridge {
         }
     }
 
+    /// Waits until a queue shows a flood, and tells the harness, which ends the run.
+    fn watch_for_flood(&self) {
+        let own = QueueWatch::new(&self.input_gauge, flood::LONG_FOR_PROGRAM);
+        let mut queues = vec![("its own program", own)];
+        for (peer, link) in &self.peers {
+            queues.push((peer, QueueWatch::new(&link.gauge, flood::LONG_FOR_PEER)));
+        }
+
+        loop {
+            thread::sleep(flood::SAMPLE_INTERVAL);
+            for (receiver, queue) in &mut queues {
+                if let Some(waiting) = queue.sample() {
+                    let sign = format!("had a growing queue of {waiting} messages for {receiver}");
+                    eprintln!("the nodes flood each other: this one {sign}");
+                    // A full disk is noticed elsewhere.
+                    let _ = std::fs::write(FLOOD_FILE, sign);
+                    self.is_flooded.store(true, Relaxed);
+                    return;
+                }
+            }
+        }
+    }
+
     fn deliver(&self, dest: &str, line: String) {
         match self.peers.get(dest) {
-            // A queue that is full loses the message, like a network.
-            Some(peer) => drop(peer.try_send(line)),
-            None if dest == self.name => drop(self.input.send(line)),
+            Some(_) if self.is_flooded.load(Relaxed) => {}
+            Some(peer) => peer.offer(line),
+            None if dest == self.name => {
+                self.input_gauge.count_offered();
+                let _ = self.input.send(line);
+            }
             None => {
                 let mut driver = lock(&self.driver);
                 let _ = driver.as_mut().map(|to| to.write_all(line.as_bytes()));
@@ -337,7 +389,13 @@ impl NodeBridge {
                 (src, _) if NAMES.contains(&src) => {
                     drop(self.network.send((self.name.clone(), line)))
                 }
-                _ => {
+                (src, _) => {
+                    if let Some(peer) = self.peers.get(src) {
+                        peer.gauge.count_sign_of_life();
+                        if self.is_flooded.load(Relaxed) {
+                            continue;
+                        }
+                    }
                     // Clients do not know the names of nodes.
                     let is_request = message.dest.is_empty();
                     message.dest.clone_from(&self.name);
@@ -357,21 +415,43 @@ fn is_client(name: &str) -> bool {
     name.starts_with('c') && name[1..].parse::<u64>().is_ok()
 }
 
+impl PeerLink {
+    /// A queue that is full loses the message, like a network.
+    fn offer(&self, line: String) {
+        let is_full = self.gauge.waiting() >= WAITING_MAX;
+        self.gauge.count_offered();
+        if is_full || self.queue.send(line).is_err() {
+            self.gauge.count_lost();
+        }
+    }
+}
+
 /// Sends messages to a peer. One that cannot be sent is lost.
-fn spawn_link(address: &str) -> SyncSender<String> {
-    let (send, lines) = sync_channel::<String>(WAITING_MAX);
+fn spawn_link(address: &str) -> PeerLink {
+    let (queue, lines) = channel::<String>();
+    let gauge = Arc::<QueueGauge>::default();
+    let link = PeerLink {
+        queue,
+        gauge: Arc::clone(&gauge),
+    };
+
     let address = format!("{address}:{PORT}").parse::<SocketAddr>();
     thread::spawn(move || {
         let mut stream: Option<TcpStream> = None;
         for line in lines {
+            gauge.count_taken();
             if let (None, Ok(address)) = (&stream, &address) {
                 stream = TcpStream::connect_timeout(address, DIAL_TIMEOUT).ok();
-                stream.as_ref().map(|stream| stream.set_nodelay(true));
+                if let Some(stream) = &stream {
+                    // The link works without either.
+                    let _ = stream.set_nodelay(true);
+                    let _ = SockRef::from(stream).set_send_buffer_size(SEND_BUFFER_BYTES);
+                }
             }
             stream.take_if(|to| to.write_all(line.as_bytes()).is_err());
         }
     });
-    send
+    link
 }
 
 const TOPOLOGIES: [&str; 7] = ["grid", "line", "tree", "tree2", "tree3", "tree4", "total"];

@@ -1,0 +1,102 @@
+//! Finds out which program the nodes of a manifest run, and its version.
+
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Duration;
+
+use tokio::time::timeout;
+
+use crate::command::new_command;
+use crate::system::CommandLine;
+
+/// Printing a version takes milliseconds, or a second with a JVM or through ssh.
+const VERSION_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A version fits on a line of a terminal.
+const VERSION_CHARS_MAX: usize = 120;
+
+/// Programs that only run the script in their first argument. Their names may end with a version.
+const INTERPRETERS: [&str; 6] = ["python", "sh", "bash", "node", "ruby", "perl"];
+
+/// The program that the nodes of a system run.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ProgramInfo {
+    /// Its file, if it is on this machine.
+    pub path: Option<PathBuf>,
+    /// The version that it reports, or why it did not; `None` if nobody knows how to ask it.
+    pub version: Option<Result<String, String>>,
+}
+
+/// The script that a command runs, or else its program.
+pub(crate) fn main_file(command: &CommandLine) -> PathBuf {
+    let name = command.program.file_stem().unwrap_or_default();
+    let name = name.to_string_lossy();
+    let is_interpreter = INTERPRETERS.contains(&name.trim_end_matches(char::is_numeric));
+
+    match command.arguments.first().map(PathBuf::from) {
+        Some(script) if is_interpreter && script.is_absolute() && script.is_file() => script,
+        _ => command.program.clone(),
+    }
+}
+
+/// Runs a command in `folder`, and returns the first line that it prints.
+pub(crate) async fn ask_version(line: &CommandLine, folder: &Path) -> Result<String, String> {
+    let program = line.program.display();
+    let mut command = new_command(line, folder);
+    let output = timeout(VERSION_TIMEOUT, command.stdin(Stdio::null()).output()).await;
+    let output = output
+        .map_err(|_| format!("{program} did not finish within {VERSION_TIMEOUT:?}"))?
+        .map_err(|error| format!("{program} cannot be run: {error}"))?;
+    if !output.status.success() {
+        return Err(format!("{program} ended with {}", output.status));
+    }
+
+    // Java prints its version to standard error.
+    let printed = [output.stdout, output.stderr].join(&b'\n');
+    let printed = String::from_utf8_lossy(&printed);
+    let mut lines = printed.lines().map(str::trim);
+    match lines.find(|line| !line.is_empty()) {
+        Some(line) => Ok(line.chars().take(VERSION_CHARS_MAX).collect()),
+        None => Err(format!("{program} printed nothing")),
+    }
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use super::*;
+
+    fn command(program: &str, arguments: &[&str]) -> CommandLine {
+        CommandLine {
+            program: program.into(),
+            arguments: arguments.iter().map(|word| (*word).to_owned()).collect(),
+            environment: [].into(),
+        }
+    }
+
+    #[test]
+    fn an_interpreter_stands_for_its_script() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let script = file.path().to_str().unwrap();
+        for (program, argument, expected) in [
+            ("/bin/python3.11", script, script),
+            ("/bin/sh", "-c", "/bin/sh"),
+            ("/bin/mykv", script, "/bin/mykv"),
+        ] {
+            let found = main_file(&command(program, &[argument]));
+            assert_eq!(found, Path::new(expected));
+        }
+    }
+
+    #[tokio::test]
+    async fn a_version_is_the_first_line_of_a_command_that_succeeds() {
+        for (script, expected) in [
+            ("echo; echo kv 1.2; echo more", Ok("kv 1.2")),
+            ("echo kv 1.3 >&2", Ok("kv 1.3")),
+            ("echo usage; exit 2", Err("sh ended with exit status: 2")),
+            ("true", Err("sh printed nothing")),
+        ] {
+            let version = ask_version(&command("sh", &["-c", script]), Path::new("/")).await;
+            assert_eq!(version.as_deref().map_err(String::as_str), expected);
+        }
+    }
+}

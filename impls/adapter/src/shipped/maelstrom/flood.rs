@@ -1,0 +1,133 @@
+//! Notices that nodes flood each other: they send more messages than can ever be delivered.
+//!
+//! The sign is a long queue that keeps growing although its receiver runs. A number of messages per
+//! second would depend on the machine.
+
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
+
+/// The file that a node leaves in its folder when it notices a flood. It has the sign in words.
+pub const FLOOD_FILE: &str = "flood.txt";
+
+pub(super) const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
+
+/// A queue must grow in so many samples. The burst after a heal is over sooner.
+const GROWING_SAMPLES: u32 = 4;
+
+/// A long queue for a peer. Clients cause a few thousand messages in a second at most.
+pub(super) const LONG_FOR_PEER: u64 = 5_000;
+
+/// A long queue for the program. After a pause, all peers deliver what they have held.
+pub(super) const LONG_FOR_PROGRAM: u64 = 50_000;
+
+/// Counts the messages of one queue.
+#[derive(Default)]
+pub(super) struct QueueGauge {
+    offered: AtomicU64,
+    lost: AtomicU64,
+    taken: AtomicU64,
+    signs_of_life: AtomicU64,
+}
+
+impl QueueGauge {
+    pub(super) fn count_offered(&self) {
+        self.offered.fetch_add(1, Relaxed);
+    }
+
+    /// Counts an offered message that did not fit.
+    pub(super) fn count_lost(&self) {
+        self.lost.fetch_add(1, Relaxed);
+    }
+
+    pub(super) fn count_taken(&self) {
+        self.taken.fetch_add(1, Relaxed);
+    }
+
+    pub(super) fn waiting(&self) -> u64 {
+        self.surplus().saturating_sub(self.lost.load(Relaxed))
+    }
+
+    /// The messages that were offered and not taken, including lost ones.
+    fn surplus(&self) -> u64 {
+        let taken = self.taken.load(Relaxed);
+        self.offered.load(Relaxed).saturating_sub(taken)
+    }
+
+    /// Notes that the receiver runs. The queue for a paused one grows even if every node is right.
+    pub(super) fn count_sign_of_life(&self) {
+        self.signs_of_life.fetch_add(1, Relaxed);
+    }
+}
+
+/// Compares the samples of one queue.
+pub(super) struct QueueWatch<'a> {
+    gauge: &'a QueueGauge,
+    long: u64,
+    /// The counts of the gauge at the last sample.
+    surplus: u64,
+    signs_of_life: u64,
+    growing_samples: u32,
+}
+
+impl<'a> QueueWatch<'a> {
+    pub(super) fn new(gauge: &'a QueueGauge, long: u64) -> Self {
+        QueueWatch {
+            gauge,
+            long,
+            surplus: 0,
+            signs_of_life: 0,
+            growing_samples: 0,
+        }
+    }
+
+    /// Takes a sample. Returns the length of the queue if it shows a flood.
+    pub(super) fn sample(&mut self) -> Option<u64> {
+        let surplus = self.gauge.surplus();
+        let waiting = self.gauge.waiting();
+        let signs_of_life = self.gauge.signs_of_life.load(Relaxed);
+
+        if waiting < self.long {
+            self.growing_samples = 0;
+        } else if surplus > self.surplus && signs_of_life > self.signs_of_life {
+            self.growing_samples += 1;
+        }
+        self.surplus = surplus;
+        self.signs_of_life = signs_of_life;
+
+        if self.growing_samples < GROWING_SAMPLES {
+            return None;
+        }
+        Some(waiting)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Whether a queue shows a flood after these intervals. Each has the messages that are offered
+    /// and taken, and whether the receiver runs.
+    fn is_flood(intervals: &[(u32, u32, bool)]) -> bool {
+        let gauge = QueueGauge::default();
+        let mut watch = QueueWatch::new(&gauge, 10);
+        intervals.iter().any(|(offered, taken, is_running)| {
+            (0..*offered).for_each(|_| gauge.count_offered());
+            (0..*taken).for_each(|_| gauge.count_taken());
+            if *is_running {
+                gauge.count_sign_of_life();
+            }
+            watch.sample().is_some()
+        })
+    }
+
+    #[test]
+    fn a_flood_is_a_long_queue_that_keeps_growing_while_its_receiver_runs() {
+        assert!(is_flood(&[(30, 10, true); 4]));
+
+        let (busy, paused) = ((900, 900, true), (30, 0, false));
+        assert!(!is_flood(&[busy; 9]));
+        assert!(!is_flood(&[paused; 9]));
+        assert!(!is_flood(&[[paused; 5], [(5, 25, true); 5]].concat()));
+        assert!(!is_flood(&[(30, 0, true), (0, 30, true)].repeat(9)));
+    }
+}
