@@ -201,6 +201,12 @@ fn setting(campaign: &Campaign, name: &str) -> Option<String> {
     settings.remove(name).filter(|_| campaign.info.name == NAME)
 }
 
+/// Whether a node may answer every operation with an error. Maelstrom allows that to the followers
+/// of a key-value store, which need not pass requests on to their leader.
+pub fn allows_standbys(campaign: &Campaign) -> bool {
+    campaign.info.name == NAME && campaign.workload == "register"
+}
+
 /// What a reader of the report must know about the flags.
 pub fn notes(campaign: &Campaign) -> Vec<String> {
     let unused = setting(campaign, "unused").unwrap_or_default();

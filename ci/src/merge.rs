@@ -252,6 +252,11 @@ impl MergeReport {
         }
         text.push('\n');
         text += &self.summary.failures();
+        text = format!(
+            "{}\n\n{}",
+            text.trim_end(),
+            self.summary.remarks().join("\n")
+        );
         let (page, junit) = (self.page.display(), self.junit.display());
         let (text, next) = (text.trim_end(), self.summary.shrink_hint());
         format!("{text}\n\npage:    {page}\njunit:   {junit}{next}")

@@ -12,7 +12,7 @@ use tribunal_nemesis::parse_node;
 
 use crate::campaign::folder::CAMPAIGN;
 use crate::campaign::meter::OpCounts;
-use crate::campaign::report::{Check, RunReport};
+use crate::campaign::report::{Check, RunNote, RunReport};
 use crate::diagnosis::NO_ORDER;
 use crate::exit::Conclusion;
 use crate::html::{document, escape};
@@ -40,6 +40,12 @@ pub struct Summary {
     pub missed: BTreeSet<String>,
     /// Runs without a valid verdict: the worst kind first, then the most frequent.
     pub kinds: Vec<FailureGroup>,
+    /// The programs that the runs tested, with their versions.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub programs: BTreeSet<String>,
+    /// What the runs tested little or not at all. It outlasts the folders of valid runs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<NoteGroup>,
     /// Valid runs whose folders still exist.
     #[serde(skip)]
     pub valid: Vec<ResultRow>,
@@ -54,6 +60,16 @@ pub struct VerdictCounts {
     pub invalid: u32,
     pub unknown: u32,
     pub valid: u32,
+}
+
+/// Notes of several runs that differ only in their numbers.
+#[derive(Serialize, Deserialize)]
+pub struct NoteGroup {
+    /// The note of the first run, and its seed.
+    pub note: String,
+    pub seed: u64,
+    /// How often the runs had such a note.
+    pub count: u64,
 }
 
 /// Runs that failed in the same way.
@@ -92,6 +108,18 @@ impl Summary {
         for fault in report.faults.iter().filter(|fault| fault.effective) {
             self.missed.remove(fault.fault.name());
         }
+
+        self.programs.insert(report.program.to_string());
+        for note in &report.notes {
+            if let RunNote::Thin(note) = note {
+                self.add_note(NoteGroup {
+                    note: note.clone(),
+                    seed: report.seed,
+                    count: 1,
+                });
+            }
+        }
+
         let bug = report.bug.as_deref();
         self.add_group(FailureGroup {
             system: system_label(&report.system, bug),
@@ -99,6 +127,31 @@ impl Summary {
             verdict: report.verdict,
             runs: vec![ResultRow::new(report)],
         })
+    }
+
+    fn add_note(&mut self, new: NoteGroup) {
+        let kind = note_kind(&new.note);
+        let mut known = self.notes.iter_mut();
+        match known.find(|known| note_kind(&known.note) == kind) {
+            Some(known) => known.count += new.count,
+            None => self.notes.push(new),
+        }
+    }
+
+    /// The lines about all runs: their notes, and their programs.
+    pub fn remarks(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for NoteGroup { note, seed, count } in &self.notes {
+            let when = match count {
+                1 => format!("seed {seed}"),
+                _ => format!("{count} times, first with seed {seed}"),
+            };
+            lines.push(format!("note:    {when}: {note}"));
+        }
+        for program in &self.programs {
+            lines.push(format!("program: {program}"));
+        }
+        lines
     }
 
     /// Adds results of one kind, and returns how many of it there are. `None` for valid ones.
@@ -125,6 +178,10 @@ impl Summary {
     pub fn merge(&mut self, other: Summary) {
         self.verdicts.valid += other.verdicts.valid;
         self.valid.extend(other.valid);
+        self.programs.extend(other.programs);
+        for note in other.notes {
+            self.add_note(note);
+        }
         for kind in other.kinds {
             self.add_group(kind);
         }
@@ -182,6 +239,7 @@ impl Summary {
 
     fn with_heading(&self, alike_max: usize, valid_max: usize) -> String {
         let text = format!("{}\n\n{}", self.heading(), self.text(alike_max, valid_max));
+        let text = format!("{}\n\n{}", text.trim_end(), self.remarks().join("\n"));
         text.trim_end().to_owned()
     }
 
@@ -244,7 +302,11 @@ impl Summary {
 
     /// The page in `folder`, with `first` above the failures.
     pub fn page(&self, folder: &Path, heading: &str, first: &str) -> String {
-        let mut body = format!("<h1>{}</h1>\n{first}<ol>\n", escape(heading));
+        let mut body = format!("<h1>{}</h1>\n{first}", escape(heading));
+        for line in self.remarks() {
+            let _ = writeln!(body, "<p><bdi>{}</bdi></p>", escape(&line));
+        }
+        body += "<ol>\n";
         let titles = self.kinds.iter().map(|kind| {
             let runs = match kind.runs.len() {
                 count @ 0..=ON_PAGE => plural(count as u64, "run"),
@@ -361,6 +423,13 @@ impl ResultRow {
     }
 }
 
+/// The words of a note that are the same in every run: no details, nodes, numbers or units of time.
+fn note_kind(note: &str) -> Vec<&str> {
+    let gist = note.split([':', ';']).next().unwrap_or_default();
+    let varies = |word: &str| word.contains(char::is_numeric) || ["ms", "s", "m"].contains(&word);
+    gist.split(' ').filter(|word| !varies(word)).collect()
+}
+
 fn check_sentence(check: &Check) -> Option<&str> {
     check.says.as_deref().or(check.reason.as_deref())
 }
@@ -470,7 +539,7 @@ mod tests {
             valid: [1, 2].map(row).into(),
             time: Duration::from_secs(9000),
             planned: Some(6),
-            missed: BTreeSet::new(),
+            ..Summary::default()
         };
         let text = summary.heading() + "\n\n" + &summary.text(1, 1);
         let begins = "5 of 6 runs in 2 h 30 m: 2 invalid, 1 unknown, 2 valid\n\n\
@@ -502,5 +571,32 @@ mod tests {
         assert_eq!(summary.verdict(), unknown);
         summary.missed.clear();
         assert_eq!(summary.verdict(), (Conclusion::Valid, None));
+    }
+
+    #[test]
+    fn notes_that_differ_in_numbers_are_counted_together_and_survive_a_merge() {
+        let part = |seed: u64, notes: &[&str]| {
+            let mut summary = Summary::default();
+            for note in notes {
+                let note = (*note).to_owned();
+                summary.add_note(NoteGroup {
+                    note,
+                    seed,
+                    count: 1,
+                });
+            }
+            serde_json::from_value::<Summary>(serde_json::to_value(summary).unwrap()).unwrap()
+        };
+        let mut all = part(4, &["n2 refused its final reads: <busy>"]);
+        all.merge(part(
+            5,
+            &["n3 refused its final reads: no", "none of 8 took effect"],
+        ));
+
+        let expected = "note:    2 times, first with seed 4: n2 refused its final reads: <busy>\n\
+                        note:    seed 5: none of 8 took effect";
+        assert!(all.show().ends_with(expected), "{}", all.show());
+        let page = all.page(Path::new("runs"), "", "");
+        assert!(page.contains("final reads: &lt;busy"), "{page}");
     }
 }

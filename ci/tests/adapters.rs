@@ -265,6 +265,9 @@ fn postgres_is_judged_by_what_its_level_promises() {
     assert_eq!(code, 0, "{stderr}");
     let about = said["checks"][0]["about"].to_string();
     assert!(about.contains("snapshot-isolation"), "{said}");
+    let program = &said["program"];
+    assert!(program["path"].as_str().unwrap().ends_with("/postgres"));
+    assert!(program["version"].to_string().contains("(PostgreSQL) "));
 }
 
 #[test]

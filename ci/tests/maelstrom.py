@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A node for `maelstrom.rs`: echoes, and a store of its own. With "broken" in its name, it writes a log line to its output, and with "wrong" it echoes something else. With "hub" n0 answers for all."""
+"""A node for `maelstrom.rs`: echoes, and a store of its own. With "broken" in its name, it writes a log line to its output, and with "wrong" it echoes something else. With "hub" n0 answers for all, and with "flood" it passes every message on."""
 
 import json
 import sys
@@ -10,6 +10,9 @@ if "broken" in sys.argv[0]:
 for line in sys.stdin:
     message = json.loads(line)
     body = message["body"]
+    if "flood" in sys.argv[0] and body["type"] in ("echo", "gossip"):
+        for peer in 4 * [it for it in nodes if it != me]:
+            print(json.dumps({"src": me, "dest": peer, "body": {"type": "gossip"}}), flush=True)
     if body["type"] == "gossip":
         continue
     if "hub" in sys.argv[0] and me not in (None, "n0"):

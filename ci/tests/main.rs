@@ -20,6 +20,7 @@ mod specifications;
 mod suite;
 mod suites;
 mod support;
+mod thin_runs;
 mod usage;
 mod user_histories;
 mod verify;

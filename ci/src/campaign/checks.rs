@@ -4,6 +4,8 @@ pub mod coverage;
 pub mod detection;
 #[cfg(unix)]
 pub mod digests;
+#[cfg(unix)]
+pub mod flood;
 pub mod history;
 #[cfg(unix)]
 pub mod in_doubt;
@@ -13,4 +15,6 @@ pub mod judge;
 pub mod minority_loss;
 #[cfg(unix)]
 pub mod online;
+#[cfg(unix)]
+pub mod thin;
 pub mod traces;

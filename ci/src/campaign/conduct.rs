@@ -3,7 +3,7 @@
 //! ```text
 //!   start ── load ── heal ── last fault ── quiet ── final reads ── digests ── stop
 //!             │                                                                ▲
-//!             └── Ctrl-C, or a violation: heal, then straight to ──────────────┘
+//!             └── Ctrl-C, a violation or a flood: heal, then straight to ──────┘
 //! ```
 //!
 //! An error from here is a harness failure. Dropping [`ActiveRun`] ends all processes and links.
@@ -35,14 +35,15 @@ use super::checks::digests::{self, Digests};
 use super::checks::in_doubt::{self, BlockedTxns, DoubtTracker, Termination};
 use super::checks::minority_loss::{self, MinorityLoss, POLL_INTERVAL};
 use super::checks::online::LiveResult;
-use super::checks::{detection, judge};
+use super::checks::thin::LoadUptime;
+use super::checks::{detection, flood};
 use super::cluster::final_reads::{self, MissedReads};
 use super::cluster::net::{self, RunNetwork};
 use super::cluster::restarts::Restarts;
 use super::cluster::run_state::RunState;
 use super::cluster::{LiveCluster, NodePoller, cpu, leaders, load};
 use super::folder::RunFolder;
-use super::options::resolve::OVERTIME;
+use super::overtime::RunningLoad;
 use super::progress::{self, RunProgress};
 use super::report::{CpuUsage, Leadership};
 use crate::exit::usage;
@@ -95,6 +96,10 @@ pub struct RunRecord {
     pub termination: Termination,
     /// The result of checking while recording.
     pub online: Option<LiveResult>,
+    /// How long the cluster served during the load, if that came to its end.
+    pub uptime: Option<LoadUptime>,
+    /// Set if the run ended early because its nodes flooded each other.
+    pub flood: Option<String>,
     /// Set if a violation ended the load early.
     pub stopped: bool,
     pub interrupted: bool,
@@ -143,13 +148,15 @@ pub async fn conduct(
             folder.save_plan(campaign, schedule)?;
             progress.print_line(&pace_notice(campaign, began.elapsed()));
         }
-        running.run_load(campaign, schedule, &mut interrupt).await?;
+        let load = running.run_load(campaign, schedule, folder, &mut interrupt);
+        load.await?;
     }
     running.record.interrupted |= interrupt.is_set();
-    if serves && !running.record.interrupted && !running.record.stopped {
+    if serves && !running.record.has_ended_early() {
         tokio::select! {
             done = running.run_final_phases(campaign) => done?,
             () = interrupt.wait() => running.record.interrupted = true,
+            flood = flood::await_flood(campaign, folder) => running.record.flood = Some(flood),
         }
     }
     // Stopping the nodes one after the other can cause elections, which do not count.
@@ -293,8 +300,9 @@ impl ActiveRun {
     /// Runs clients and nemesis until the time is up or Ctrl-C, then heals everything.
     async fn run_load(
         &mut self,
-        campaign: &Campaign,
-        schedule: &Schedule,
+        campaign: &mut Campaign,
+        schedule: &mut Schedule,
+        folder: &RunFolder,
         interrupt: &mut Interrupt,
     ) -> anyhow::Result<()> {
         let run = Arc::clone(&self.cluster.run);
@@ -310,9 +318,22 @@ impl ActiveRun {
         let pace = (campaign.seed ^ PACE_STREAM, campaign.rate);
         let (mut workers, stop) = load::spawn_workers(&run, &all, pace, patience);
         let (nemesis, mut errors) = spawn_nemesis(&self.cluster, campaign, schedule);
+
+        let stops_on_invalid = campaign.stop_on_invalid;
+        let flood = flood::await_flood(campaign, folder);
+        let load = RunningLoad {
+            campaign,
+            schedule,
+            folder,
+            run: &run,
+            nemesis: &nemesis,
+            exits: &self.exits,
+            began: Instant::now(),
+        };
         tokio::select! {
-            () = await_load_end(campaign, &run, &nemesis) => {}
-            () = run.await_violation(), if campaign.stop_on_invalid => self.record.stopped = true,
+            uptime = load.await_end() => self.record.uptime = Some(uptime?),
+            flood = flood => self.record.flood = Some(flood),
+            () = run.await_violation(), if stops_on_invalid => self.record.stopped = true,
             () = interrupt.wait() => self.record.interrupted = true,
             Some(ended) = workers.join_next() => {
                 ended.context("a worker panicked")??;
@@ -320,6 +341,7 @@ impl ActiveRun {
             }
             Some(error) = errors.recv() => return Err(error),
         }
+
         run.enter_phase("heal");
         stop.send_replace(true);
         self.record.healing = nemesis.heal_all().await;
@@ -327,7 +349,7 @@ impl ActiveRun {
             ended.context("a worker panicked")??;
         }
         self.drain_exits();
-        let goes_on = !self.record.stopped && !self.record.interrupted;
+        let goes_on = !self.record.has_ended_early();
         let last = schedule.last.as_ref();
         if let Some(last) = last.filter(|_| goes_on && self.record.is_healed()) {
             run.enter_phase(progress::MINORITY_DOWN);
@@ -420,23 +442,13 @@ impl ActiveRun {
 }
 
 impl RunRecord {
+    pub fn has_ended_early(&self) -> bool {
+        self.interrupted || self.stopped || self.flood.is_some()
+    }
+
     /// Whether all nodes and links work again.
     pub fn is_healed(&self) -> bool {
         self.exits.is_empty() && self.healing.complete()
-    }
-}
-
-/// Waits until the load's time is up. It lasts longer while a requested kind of fault or a kind of
-/// operation has not taken effect and there is time left for it: a slow machine does little in a
-/// second.
-async fn await_load_end(campaign: &Campaign, run: &RunState, nemesis: &Nemesis) {
-    let last = Instant::now() + campaign.deadlines().end;
-    sleep(campaign.time.0).await;
-    // At such a rate, a little more time brings nothing.
-    let is_slow = campaign.rate * OVERTIME.as_secs_f64() < 1.0;
-    let is_missing = || !is_slow && !judge::operations_without_effect(run, campaign).is_empty();
-    while (nemesis.awaits_effect() || is_missing()) && Instant::now() < last {
-        sleep(POLL_INTERVAL).await;
     }
 }
 

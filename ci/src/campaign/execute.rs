@@ -3,22 +3,25 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use tribunal_histories::Value;
+use tribunal_nemesis::report::LATE;
 use tribunal_nemesis::schedule::Schedule;
 use tribunal_nemesis::{FaultReport, node_name};
 
 use super::Campaign;
 use super::checks::digests::Digests;
 use super::checks::online::LiveResult;
-use super::checks::{coverage, history, judge, traces};
+use super::checks::{coverage, history, judge, thin, traces};
 use super::cluster::fd_limit;
 use super::cluster::leaders::role_of_node;
-use super::cluster::run_state::{NO_FAULT, RunState};
+use super::cluster::run_state::RunState;
 use super::conduct::{self, ActiveRun, RunRecord};
 use super::folder::{RunFolder, VERDICT, write};
 use super::meter::ByOperation;
 use super::options::CONCURRENCY_MAX;
 use super::progress::RunProgress;
 use super::report::{Check, PhaseReport, RunNote, RunReport, overall_verdict};
+use super::tested_program::TestedProgram;
 use crate::exit::usage;
 use crate::interrupt::Interrupt;
 use crate::maelstrom;
@@ -62,11 +65,12 @@ pub async fn run(
     };
     let conducted = conducted.and_then(|running| fd_limit::check().map(|()| running));
     let mut running = conducted.inspect_err(|_| progress.finish())?;
+    let run = Arc::clone(&running.cluster.run);
+    let program = TestedProgram::find(&*run.system, &run.plans[0]).await;
     if !leave_running {
         running.stop().await;
     }
     let record = running.take_record(&campaign);
-    let run = Arc::clone(&running.cluster.run);
     let running = leave_running.then_some(running);
     run.enter_phase("check");
     let checks = run_checks(&campaign, &schedule, &folder, &run, &record).await;
@@ -74,10 +78,12 @@ pub async fn run(
     let mut checks = checks?;
     let unpromised = judge::unpromised_kinds(&campaign, &schedule, &record.faults);
     judge::excuse_violations(&mut checks, &campaign.info.name, &unpromised);
-    let mut report = summarize(&campaign, &folder, &run, &record, checks);
+    let mut report = summarize(&campaign, &folder, &run, &record, checks, program);
     report.beyond_contract = unpromised;
     let requested = campaign.requested_faults(&schedule);
-    report.untested = coverage::find_gaps(&campaign, &requested, &report.faults);
+    if record.flood.is_none() {
+        report.untested = coverage::find_gaps(&campaign, &requested, &report.faults);
+    }
     let save = |report: &RunReport| -> anyhow::Result<()> {
         let text = pretty(&serde_json::to_string(report)?);
         write(&folder.absolute().join(VERDICT), &format!("{text}\n"))
@@ -135,6 +141,7 @@ fn summarize(
     run: &RunState,
     record: &RunRecord,
     checks: Vec<Check>,
+    tested: TestedProgram,
 ) -> RunReport {
     let (verdict, reason) = overall_verdict(&checks);
     let phases = run.phases();
@@ -155,6 +162,7 @@ fn summarize(
         run: folder.shown().to_owned(),
         system: campaign.info.name.clone(),
         bug: campaign.bug.clone(),
+        program: tested,
         nodes: campaign.nodes,
         seed: campaign.seed,
         operations: meter.all,
@@ -187,18 +195,7 @@ fn collect_notes(
     load: Option<&PhaseReport>,
 ) -> Vec<RunNote> {
     let mut notes = campaign.unknown_operations();
-    notes.extend(load.and_then(|load| rate_note(campaign, load, &run.meter().by_operation())));
-    notes.extend(run.exposure().notes(&record.faults));
-    let conditions = run.meter().by_fault();
-    let mut under_faults = conditions.iter().filter(|it| it.during != NO_FAULT);
-    let had_faults = record.faults.iter().any(|fault| fault.effective);
     let mut note = |text: &str| notes.push(text.to_owned());
-    if had_faults && under_faults.all(|it| it.counts.ok == 0) {
-        note(
-            "no operation took effect while a fault was in place: this run says little about the system \
-             under faults",
-        );
-    }
     if record.interrupted {
         note(
             "interrupted: the checks cover only what was recorded, without final reads or a comparison \
@@ -212,21 +209,77 @@ fn collect_notes(
             "the run stopped at the first violation, without final reads or a comparison of replicas",
         );
     }
-    let reads = record.unanswered.iter().flat_map(|(nodes, _)| nodes);
-    notes.extend(reads.filter(|node| node.refused).map(|node| {
-        let why = node.why.as_deref().unwrap_or_default();
-        format!("{} refused its final reads: {why}", node_name(node.node))
-    }));
+    if campaign.schedule.is_some() {
+        notes.extend(record.faults.iter().filter_map(late_fault_note));
+    }
     notes.extend(record.restarts.notes());
     notes.extend(run.system.troubles());
     let operations = run.meter().all.total();
     notes.extend(messages::summarize(folder, operations));
     notes.extend(maelstrom::notes(campaign));
-    let mut notes: Vec<RunNote> = notes.into_iter().map(RunNote::Telling).collect();
+
+    let telling = notes.into_iter().map(RunNote::Telling);
+    let thin = thin_notes(campaign, (run, record), load).into_iter();
+    let mut notes: Vec<RunNote> = thin.map(RunNote::Thin).chain(telling).collect();
     notes.extend(record.online.as_ref().map(LiveResult::note));
     let without_effect = ineffective_faults(&record.faults).into_iter();
     notes.extend(without_effect.map(RunNote::Telling));
     notes
+}
+
+/// Names what the run tested little or not at all.
+fn thin_notes(
+    campaign: &Campaign,
+    (run, record): (&RunState, &RunRecord),
+    load: Option<&PhaseReport>,
+) -> Vec<String> {
+    // Everything else follows from a flood, and more clients would make it worse.
+    if record.flood.is_some() {
+        return Vec::new();
+    }
+    let mut notes = Vec::new();
+
+    notes.extend(load.and_then(|load| rate_note(campaign, load, &run.meter().by_operation())));
+    notes.extend(record.uptime.and_then(thin::LoadUptime::note));
+    notes.extend(run.exposure().notes(&record.faults));
+
+    let had_faults = record.faults.iter().any(|fault| fault.effective);
+    if had_faults && !run.exposure().has_success_under(&record.faults) {
+        let note = "no operation took effect while a fault was in place: this run says little about \
+                    the system under faults";
+        notes.push(note.to_owned());
+    }
+
+    let missed = record.unanswered.iter().flat_map(|(nodes, _)| nodes);
+    for node in missed.filter(|node| node.refused) {
+        let (name, why) = (
+            node_name(node.node),
+            node.why.as_deref().unwrap_or_default(),
+        );
+        notes.push(format!("{name} refused its final reads: {why}"));
+    }
+
+    let has_final_reads = !run.workload().final_reads().is_empty();
+    if !has_final_reads && run.meter().all.ok > 0 {
+        let name = &campaign.workload;
+        notes.push(format!(
+            "the workload {name} has no read, so nothing was read back in the end"
+        ));
+    }
+    notes
+}
+
+/// Reports a fault that did not begin when its schedule says.
+fn late_fault_note(fault: &FaultReport) -> Option<String> {
+    let Value::Int(late_ms) = fault.evidence.facts.get(LATE)? else {
+        return None;
+    };
+    let (id, kind) = (fault.id, fault.fault);
+    let late = HumanTime::secs(*late_ms as f64 / 1e3);
+    Some(format!(
+        "fault {id} ({kind}) was {late} late: it had to wait until another fault released its nodes, \
+         or until a node had its role"
+    ))
 }
 
 /// Reports that clients were much slower than the requested `--rate` because they waited for

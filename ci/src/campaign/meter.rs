@@ -7,7 +7,7 @@ use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
 use tribunal_histories::Value;
 use tribunal_nemesis::FaultReport;
-use tribunal_runtime::adapter::Completion;
+use tribunal_runtime::adapter::{Completion, NodeNumber};
 
 /// Slower operations count as this slow.
 const SLOWEST_US: u64 = 600_000_000;
@@ -66,8 +66,17 @@ struct OpStats {
     ok_latency_us: Histogram<u32>,
 }
 
+/// The answers to the operations that were sent to a node.
+#[derive(Clone, Debug, Default)]
+pub struct NodeOutcomes {
+    pub successes: u64,
+    pub errors: u64,
+    pub last_error: String,
+}
+
 #[derive(Default)]
 pub struct LoadMeter {
+    by_node: BTreeMap<NodeNumber, NodeOutcomes>,
     by_f: BTreeMap<String, OpStats>,
     by_phase: BTreeMap<&'static str, PhaseCounts>,
     /// By worker, the operations that took effect since the last reset. Empty if all were refused.
@@ -178,12 +187,50 @@ impl LoadMeter {
 
     pub fn add_outages_to(&self, reports: &mut [FaultReport]) {
         for report in reports.iter_mut().filter(|report| report.effective) {
-            let healed = report.times.healed_ns;
-            let until = healed.map_or(Duration::MAX, Duration::from_nanos);
-            let outage = self.longest_outage(Duration::from_nanos(report.times.began_ns), until);
+            let (from, until) = fault_window(report);
+            let outage = self.longest_outage(from, until);
             let outage = Value::Int(outage.as_millis() as i64);
             report.evidence.facts.insert(OUTAGE.to_owned(), outage);
         }
+    }
+
+    /// The total time of the outages that overlap one of these faults, in a load from `began` until
+    /// `now`.
+    pub fn downtime(&self, faults: &[FaultReport], began: Duration, now: Duration) -> Duration {
+        let effective = faults.iter().filter(|fault| fault.effective);
+        let windows: Vec<(Duration, Duration)> = effective.map(fault_window).collect();
+
+        let before_first = (began, self.first_ok.unwrap_or(now));
+        let after_last = (self.last_ok.unwrap_or(now), now);
+        let ends = [before_first, after_last].into_iter();
+        let ends = ends.filter(|(since, until)| *since + OUTAGE_MIN <= *until);
+
+        let mut total = Duration::ZERO;
+        for (since, until) in self.outages.iter().copied().chain(ends) {
+            if windows
+                .iter()
+                .any(|(from, to)| since <= *to && *from < until)
+            {
+                total += until - since;
+            }
+        }
+        total
+    }
+
+    /// Counts the outcome of an operation that was sent to a node. `is_answer` is also true for a
+    /// refusal that the workload expects.
+    pub fn record_at_node(&mut self, node: NodeNumber, completion: &Completion, is_answer: bool) {
+        let outcomes = self.by_node.entry(node).or_default();
+        if is_answer {
+            outcomes.successes += 1;
+        } else if let Completion::Fail(why) | Completion::Refused(why) = completion {
+            outcomes.errors += 1;
+            outcomes.last_error.clone_from(why);
+        }
+    }
+
+    pub fn by_node(&self) -> &BTreeMap<NodeNumber, NodeOutcomes> {
+        &self.by_node
     }
 
     /// The longest outage that overlaps this time.
@@ -256,6 +303,13 @@ impl LoadMeter {
         };
         self.by_condition.iter().map(one).collect()
     }
+}
+
+/// The time from the beginning of a fault until its heal, if it had one.
+fn fault_window(report: &FaultReport) -> (Duration, Duration) {
+    let healed = report.times.healed_ns;
+    let until = healed.map_or(Duration::MAX, Duration::from_nanos);
+    (Duration::from_nanos(report.times.began_ns), until)
 }
 
 #[cfg(test)]
@@ -335,5 +389,30 @@ mod tests {
         assert!(meter.most_frequent(2).is_empty());
         count(&mut meter, 10, Completion::Ok(Value::Null));
         assert_eq!(meter.most_frequent(2), ["read"]);
+    }
+
+    #[test]
+    fn downtime_is_the_sum_of_the_outages_around_faults() {
+        let mut meter = LoadMeter::default();
+        count(&mut meter, 10, Completion::Ok(Value::Null));
+        for (failed_ms, served_ms) in [(1004, 3000), (5004, 5500)] {
+            count(&mut meter, failed_ms, Completion::Fail("down".to_owned()));
+            count(&mut meter, served_ms, Completion::Ok(Value::Null));
+        }
+        let downtime_ms = |healed_ns: Option<u64>, now_ms: u64| {
+            let report = serde_json::json!({
+                "id": 0, "fault": "kill", "shape": null, "targets": ["n1"], "outcome": "installed",
+                "effective": true, "healed": true, "evidence": {"says": "", "facts": {}},
+                "began_ns": 900_000_000, "healed_ns": healed_ns,
+            });
+            let faults = [serde_json::from_value(report).unwrap()];
+            let now = Duration::from_millis(now_ms);
+            meter.downtime(&faults, Duration::ZERO, now).as_millis()
+        };
+
+        assert_eq!(downtime_ms(Some(1_200_000_000), 9000), 2000);
+        assert_eq!(downtime_ms(None, 5510), 2500);
+        // The last outage has not ended.
+        assert_eq!(downtime_ms(None, 9000), 6000);
     }
 }

@@ -7,6 +7,8 @@
 //! | [`checks`] | the checkers that judge a run |
 //! | [`start`] | the commands that start nodes |
 //! | [`execute`], [`conduct`] | one run: from folder to verdict, and from start to stop |
+//! | [`overtime`] | the end of the load, which waits until the run has tested enough |
+//! | [`tested_program`] | the program of the nodes, and its version |
 //! | [`folder`] | a run's folder |
 //! | [`shrink`], [`series`] | a smaller reproduction; seed after seed |
 //! | [`path_replay`] | a path of the model checker as a run |
@@ -23,6 +25,7 @@ pub mod folder;
 pub mod meter;
 pub mod options;
 pub mod report;
+pub mod tested_program;
 
 // Modules that start nodes, or are needed only for that.
 #[cfg(unix)]
@@ -35,6 +38,8 @@ mod conduct;
 mod crashes;
 #[cfg(unix)]
 mod execute;
+#[cfg(unix)]
+mod overtime;
 #[cfg(unix)]
 mod path_replay;
 #[cfg(unix)]

@@ -8,6 +8,7 @@ use tribunal_nemesis::{FaultKind, FaultReport};
 
 use super::checks::coverage::CoverageGap;
 use super::meter::{Availability, ByOperation, OpCounts};
+use super::tested_program::TestedProgram;
 use crate::exit::Conclusion;
 use crate::output::joined;
 
@@ -23,6 +24,7 @@ pub struct RunReport {
     pub system: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bug: Option<String>,
+    pub program: TestedProgram,
     pub nodes: u8,
     pub seed: u64,
     pub operations: OpCounts,
@@ -70,11 +72,13 @@ pub struct Leadership {
     pub until_ms: Option<u64>,
 }
 
-/// A note in addition to the verdict. JSON has all notes, and the terminal only the telling ones.
+/// A note in addition to the verdict. JSON has all notes, and the terminal omits the usual ones.
 #[derive(Clone, Debug, Serialize)]
 #[serde(untagged)]
 pub enum RunNote {
     Telling(String),
+    /// Names something that the run tested little or not at all. The summary of a series keeps it.
+    Thin(String),
     /// Confirms that all was as usual.
     Usual(String),
 }

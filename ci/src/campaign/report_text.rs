@@ -73,7 +73,7 @@ fn footer(report: &RunReport) -> String {
         lines.push(format!("untested: {}", joined(about, "; ")));
     }
     for note in &report.notes {
-        if let RunNote::Telling(note) = note {
+        if let RunNote::Telling(note) | RunNote::Thin(note) = note {
             lines.push(format!("note:    {note}"));
         }
     }
@@ -84,6 +84,7 @@ fn footer(report: &RunReport) -> String {
              against it"
         ));
     }
+    lines.push(format!("program: {}", report.program));
     lines.push(format!("run:     {}", report.run.display()));
     let drawn = report.checks.iter().filter_map(|check| check.page.as_ref());
     let pages = report.page.iter().chain(drawn);

@@ -47,6 +47,8 @@ byId('why').append(...quoting(broken.length > 0 ? broken.map(check => check.says
   : verdict.reason ?? `${verdict.operations?.ok ?? count} operations took effect, and no check failed`));
 
 for (const [name, value] of [
+  ['program', verdict.program?.path ?? undefined],
+  ['version', verdict.program && (verdict.program.version ?? 'unknown')],
   ['seed', verdict.seed],
   ['nodes', verdict.nodes],
   ['lasted', lengthOf((verdict.seconds ?? 0) * 1000)],

@@ -30,6 +30,7 @@ use super::detection;
 use super::digests::Digests;
 use super::in_doubt::{self, Termination};
 use super::minority_loss::MinorityLoss;
+use super::thin;
 use crate::campaign::Campaign;
 use crate::campaign::cluster::final_reads::MissedReads;
 use crate::campaign::cluster::run_state::RunState;
@@ -364,12 +365,19 @@ pub fn check_activity(
     } else {
         missing.extend(needed.iter().filter_map(|it| why_no_effect(*it, faults)));
     }
+    if let Some(flood) = &record.flood {
+        // It explains everything else that is missing.
+        return Check::unknown("activity", about, flood.clone());
+    }
     if !record.interrupted {
         let unhealed = record.healing.unhealed.iter();
         missing.extend(unhealed.map(|what| format!("not healed: {what}")));
         missing.extend(why_unsettled(record, campaign.nodes));
         if record.unanswered.is_some() {
             missing.extend(run.unread_writes().describe());
+        }
+        if !record.stopped {
+            missing.extend(thin::find_reasons(campaign, run, record));
         }
     } else {
         missing.push("interrupted: the checks cover only what was recorded until then".to_owned());

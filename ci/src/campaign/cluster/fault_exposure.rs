@@ -2,6 +2,7 @@
 //! after its restart. A fault that no operation met says nothing about the system.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use tribunal_histories::Value;
@@ -24,6 +25,8 @@ struct ExposedFault {
     operations: u64,
     /// When the successful ones were answered, in nanoseconds since the run began.
     answered: Vec<u64>,
+    /// From when to when the successful operations lasted that began while it was open, at any node.
+    successes: Vec<(Duration, Duration)>,
 }
 
 impl ExposedFault {
@@ -42,6 +45,7 @@ impl FaultExposure {
             is_open: true,
             operations: 0,
             answered: Vec::new(),
+            successes: Vec::new(),
         };
         let fault = self.faults.entry(notice.fault).or_insert(fault);
         fault.is_open = notice.edge == Edge::Begin;
@@ -61,6 +65,34 @@ impl FaultExposure {
         let open = self.current().filter(|(_, fault)| fault.is_open);
         let kinds: BTreeSet<&str> = open.map(|(_, fault)| fault.kind.name()).collect();
         kinds.into_iter().map(str::to_owned).collect()
+    }
+
+    pub fn open_faults(&self) -> Vec<u64> {
+        let open = self.current().filter(|(_, fault)| fault.is_open);
+        open.map(|(id, _)| id).collect()
+    }
+
+    /// Counts a successful operation that began while these faults were open.
+    pub fn record_success(&mut self, open: &[u64], invoked: Duration, completed: Duration) {
+        for id in open {
+            if let Some(fault) = self.faults.get_mut(id) {
+                fault.successes.push((invoked, completed));
+            }
+        }
+    }
+
+    /// Whether an operation took effect under one of these faults. The moments before a fault takes
+    /// effect and after its heal has begun do not count.
+    pub fn has_success_under(&self, reports: &[FaultReport]) -> bool {
+        reports.iter().filter(|it| it.effective).any(|report| {
+            let in_place = time_in_place(report);
+            let from = Duration::from_nanos(*in_place.start());
+            let until = Duration::from_nanos(*in_place.end());
+
+            let fault = self.faults.get(&report.id);
+            let mut successes = fault.iter().flat_map(|fault| &fault.successes);
+            successes.any(|(invoked, completed)| *invoked <= until && from <= *completed)
+        })
     }
 
     /// The faults that an operation on this node would meet now.
@@ -93,9 +125,7 @@ impl FaultExposure {
         let Some(fault) = self.faults.get(&report.id) else {
             return (0, 0);
         };
-        let healed = report.times.heal_began_ns.unwrap_or(u64::MAX);
-        let effective = report.times.effective_ns.filter(|at| *at < healed);
-        let felt = effective.unwrap_or(report.times.began_ns)..=healed;
+        let felt = time_in_place(report);
         let counts = |at: &&u64| fault.kind.ends_processes() || felt.contains(at);
         let served = fault.answered.iter().filter(counts).count();
         (fault.operations, served as u64)
@@ -138,6 +168,13 @@ impl FaultExposure {
         };
         met.into_iter().filter_map(note).collect()
     }
+}
+
+/// The nanoseconds from the effect of a fault until its heal. Some effects are only seen at the heal.
+fn time_in_place(report: &FaultReport) -> RangeInclusive<u64> {
+    let healed = report.times.heal_began_ns.unwrap_or(u64::MAX);
+    let effective = report.times.effective_ns.filter(|at| *at < healed);
+    effective.unwrap_or(report.times.began_ns)..=healed
 }
 
 /// When an operation meets such a fault; `None` if the fault does not hit nodes.
@@ -209,5 +246,32 @@ mod tests {
         assert!(met.notes(&reports).is_empty());
         met.add_to(&mut reports);
         assert_eq!(reports[1].evidence.facts["operations_met"], Value::Int(1));
+    }
+
+    #[test]
+    fn a_success_counts_only_if_the_fault_was_in_place_meanwhile() {
+        let mut reports = [report(0, "partition")];
+        reports[0].times.effective_ns = Some(5);
+
+        for (invoked, completed, expected) in
+            [(1, 4, false), (4, 6, true), (9, 30, true), (11, 12, false)]
+        {
+            let mut exposure = FaultExposure::default();
+            exposure.on_notice(&Notice {
+                fault: 0,
+                kind: FaultKind::Partition,
+                edge: Edge::Begin,
+                value: Value::Null,
+                time_ns: 0,
+                report: reports[0].clone(),
+            });
+            let [invoked, completed] = [invoked, completed].map(Duration::from_nanos);
+            exposure.record_success(&exposure.open_faults(), invoked, completed);
+            assert_eq!(
+                exposure.has_success_under(&reports),
+                expected,
+                "{invoked:?}"
+            );
+        }
     }
 }

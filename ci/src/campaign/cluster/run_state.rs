@@ -116,7 +116,9 @@ impl RunState {
         if conditions.is_empty() {
             conditions.push(NO_FAULT.to_owned());
         }
-        let node = node_name(client.node());
+        let open_faults = self.exposure().open_faults();
+        let asked_node = client.node();
+        let node = node_name(asked_node);
         let mut faults = self.exposure().faults_at(&node);
         let Invocation { f, key, value } = invocation;
         // Operations on several keys have them in their value, and the only object needs no name.
@@ -142,17 +144,21 @@ impl RunState {
         self.recorder
             .complete(invoked, kind, value, error, Some(&answered))
             .map_err(history_error)?;
-        if kind == Kind::Ok {
-            self.unread_writes().add_acknowledged(invocation);
-        }
         // Another node may have answered after a redirect.
         if answered != node {
             faults.extend(self.exposure().faults_at(&answered));
         }
         let at = self.recorder.started().elapsed();
         self.exposure().record_operation(&faults, &completion, at);
+        if kind == Kind::Ok {
+            self.unread_writes().add_acknowledged(invocation);
+            let invoked_at = began.duration_since(self.recorder.started());
+            self.exposure().record_success(&open_faults, invoked_at, at);
+        }
         let phase = lock(&self.phases).last().copied();
         let (phase, _) = phase.expect("the first phase is there");
+        let is_answer = self.entry.is_answer(&completion);
+        (self.meter()).record_at_node(asked_node, &completion, is_answer);
         self.meter().record(&OpSample {
             f,
             refusable: self.entry.refusable.contains(&f.as_str())

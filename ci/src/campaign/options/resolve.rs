@@ -17,7 +17,7 @@ use tribunal_runtime::systems::Tuning;
 use super::fault_flags::{FaultsArg, Intervals, PerFault};
 use super::types::{List, NetKind, SettingArg};
 use super::{Campaign, UserOptions, validate};
-use crate::campaign::folder::SCHEDULE;
+use crate::campaign::folder::{CAMPAIGN, SCHEDULE};
 use crate::exit::usage;
 use crate::units::Time;
 use crate::workload::{self, Judge, LoadParams as WorkloadShape, ObjectKind, TxnParams};
@@ -36,8 +36,9 @@ const CLIENTS_MIN: u16 = 6;
 /// How often the load's time is extended to make room for its faults.
 const EXTENSIONS_MAX: u32 = 4;
 
-/// A start that takes longer than the usual gap between faults.
-const SLOW_START: Duration = Duration::from_secs(3);
+/// A start that takes longer than the usual gap between faults. By default, each of three kinds of
+/// fault comes every 4 s.
+const SLOW_START: Duration = Duration::from_millis(1500);
 
 impl Campaign {
     pub fn resolve(options: &UserOptions) -> anyhow::Result<Campaign> {
@@ -250,6 +251,13 @@ impl Campaign {
             refuse!(
                 "{path}: the last fault is healed after {end}, but the load ends after {time}; try --time {end}"
             );
+        }
+        // A recorded run can always be repeated, even if `shrink` has moved its faults onto one node.
+        let is_recorded = path.ends_with(SCHEDULE) && path.with_file_name(CAMPAIGN).exists();
+        if let Some(overlap) = schedule.find_overlap(self.nodes)
+            && !is_recorded
+        {
+            refuse!("{}: {overlap}", path.display());
         }
         self.check_roles_scheduled(path, &schedule, &self.roles())?;
         self.check_contract_scheduled(path, &schedule)?;
@@ -487,6 +495,24 @@ pub mod tests {
     }
 
     #[test]
+    fn a_schedule_with_two_faults_on_one_node_is_refused_unless_a_run_recorded_it() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join(SCHEDULE);
+        let faults = r#"{"faults": [
+            {"at":"1s","for":"2s","fault":"pause","targets":["n1"]},
+            {"at":"2s","for":"1s","fault":"kill","targets":["n1"]}
+        ]}"#;
+        std::fs::write(&file, faults).unwrap();
+        let fields = json!({ "system": "raft", "schedule": file });
+
+        let error = drawn(fields.clone()).unwrap_err();
+        assert!(error.contains("the kill at 2s needs n1"), "{error}");
+
+        std::fs::write(folder.path().join(CAMPAIGN), "").unwrap();
+        assert_eq!(drawn(fields).err(), None);
+    }
+
+    #[test]
     fn what_hits_a_role_is_drawn_only_where_the_system_has_it() {
         for system in ["raft", "paxos", "zab"] {
             let options = campaign(system, 5).schedule_options();
@@ -535,6 +561,8 @@ pub mod tests {
             (paced && apart, campaign.time.0.as_secs())
         };
         assert_eq!(paced("etcd", 1_000, json!({})), (false, 20));
+        assert_eq!(paced("etcd", 1_600, json!({})), (true, 48));
+        assert_eq!(paced("etcd", 2_800, json!({})), (true, 69));
         assert_eq!(paced("etcd", 4_100, json!({})), (true, 90));
         assert_eq!(paced("raft", 4_100, json!({})), (false, 20));
         assert_eq!(paced("postgres", 1_600, json!({})), (true, 30));

@@ -1,0 +1,214 @@
+//! Runs that test too little: nothing takes effect under faults, a node only returns errors, or the
+//! cluster is down most of the time.
+//!
+//! While one of these holds, the load goes on (`overtime`). If it still holds in the end, the
+//! verdict is unknown.
+
+use std::time::Duration;
+
+use tribunal_nemesis::{FaultReport, FaultScope, node_name, parse_node};
+
+use crate::campaign::Campaign;
+use crate::campaign::cluster::fault_exposure::FaultExposure;
+use crate::campaign::cluster::run_state::RunState;
+use crate::campaign::conduct::RunRecord;
+use crate::maelstrom;
+use crate::units::{HumanTime, plural};
+
+/// A load in which the cluster serves this long is never too thin. It is half of a default load.
+const SERVED_ENOUGH: Duration = Duration::from_secs(10);
+
+/// The length of a load, and the part of it in which faults kept the cluster from serving.
+#[derive(Clone, Copy, Debug)]
+pub struct LoadUptime {
+    load: Duration,
+    down: Duration,
+    /// The least time in which the cluster must serve.
+    needed: Duration,
+}
+
+impl LoadUptime {
+    /// Measures a load that has lasted for `load` until now.
+    pub fn measure(
+        campaign: &Campaign,
+        run: &RunState,
+        faults: &[FaultReport],
+        load: Duration,
+    ) -> LoadUptime {
+        // Whoever sets the time may want a short run with many faults.
+        let divisor = if campaign.may_take_longer { 2 } else { 4 };
+        let now = run.recorder.started().elapsed();
+        LoadUptime {
+            load,
+            down: run
+                .meter()
+                .downtime(faults, now.saturating_sub(load), now)
+                .min(load),
+            needed: SERVED_ENOUGH.min(campaign.time.0 / divisor),
+        }
+    }
+
+    pub fn is_enough(self) -> bool {
+        self.load - self.down >= self.needed
+    }
+
+    /// Describes a load in which the cluster was down for longer than it served.
+    pub fn note(self) -> Option<String> {
+        if self.down <= self.load / 2 {
+            return None;
+        }
+        Some(self.describe())
+    }
+
+    fn describe(self) -> String {
+        let (down, load) = (HumanTime(self.down), HumanTime(self.load));
+        format!(
+            "the cluster served nothing for {down} of a load of {load}; `--recovery 5s` leaves it \
+             more time between faults"
+        )
+    }
+}
+
+/// The reasons why a run that is over has tested too little.
+pub fn find_reasons(campaign: &Campaign, run: &RunState, record: &RunRecord) -> Vec<String> {
+    let mut reasons = Vec::new();
+
+    if !untested_faults(campaign, &run.exposure(), &record.faults).is_empty() {
+        let hint = match campaign.schedule {
+            Some(_) => "let the faults of the schedule last longer, or raise --rate",
+            None => "try other --faults or --targets, or a higher --rate",
+        };
+        reasons.push(format!("no operation took effect under any fault: {hint}"));
+    }
+
+    let too_short = record.uptime.filter(|uptime| !uptime.is_enough());
+    reasons.extend(too_short.map(LoadUptime::describe));
+
+    if record.unanswered.is_some() && !has_only_one_primary(campaign, record) {
+        reasons.extend(failing_nodes(campaign, run));
+    }
+    reasons
+}
+
+/// The faults under which an operation could have taken effect, if none took effect under any.
+pub fn untested_faults<'a>(
+    campaign: &Campaign,
+    exposure: &FaultExposure,
+    faults: &'a [FaultReport],
+) -> Vec<&'a FaultReport> {
+    if exposure.has_success_under(faults) {
+        return Vec::new();
+    }
+    let effective = faults.iter().filter(|fault| fault.effective);
+    effective
+        .filter(|fault| can_serve_under(campaign, fault))
+        .collect()
+}
+
+/// Whether clients can hope for an answer while this fault lasts. Otherwise it tests only what
+/// comes after it, as the kill of a single node does.
+fn can_serve_under(campaign: &Campaign, fault: &FaultReport) -> bool {
+    let hit = fault.targets.iter().filter_map(|name| parse_node(name));
+    let hit: Vec<u8> = hit.collect();
+    let leaves_majority = 2 * hit.len() < usize::from(campaign.nodes);
+
+    match fault.fault.info().strikes {
+        // A request to the cluster may be over before the next operation.
+        FaultScope::Cluster => false,
+        FaultScope::Links | FaultScope::Packets => true,
+        _ if fault.fault.ends_processes() => {
+            leaves_majority && campaign.info.serves_without(campaign.nodes, &hit)
+        }
+        _ => leaves_majority,
+    }
+}
+
+/// Describes the nodes of a third-party system that have answered with nothing but errors. Clients
+/// of built-in systems follow redirects, so the final reads find such a node.
+pub fn failing_nodes(campaign: &Campaign, run: &RunState) -> Vec<String> {
+    let Some(manifest) = campaign.info.manifest() else {
+        return Vec::new();
+    };
+    if manifest.says.node.standbys || maelstrom::allows_standbys(campaign) {
+        return Vec::new();
+    }
+    let hint = match campaign.info.file() {
+        Some(_) => "; if it is a standby, set `standbys = true` under [node]",
+        None => "",
+    };
+
+    let mut failing = Vec::new();
+    for (node, answers) in run.meter().by_node() {
+        if answers.successes == 0 && answers.errors > 0 {
+            let (node, count) = (node_name(*node), plural(answers.errors, "operation"));
+            let error = &answers.last_error;
+            failing.push(format!(
+                "{node} answered {count} with an error and none with success (last: {error}){hint}"
+            ));
+        }
+    }
+    failing
+}
+
+/// Whether the system has a leader, and all nodes but one refused the final reads. These are
+/// standbys, even if the description does not say so.
+fn has_only_one_primary(campaign: &Campaign, record: &RunRecord) -> bool {
+    let manifest = campaign.info.manifest();
+    let has_leader = manifest.is_some_and(|manifest| manifest.says.node.leader.is_some());
+    let missed = record.unanswered.iter().flat_map(|(nodes, _)| nodes);
+    let refusing = missed.filter(|node| node.refused).count();
+    has_leader && refusing + 1 == usize::from(campaign.nodes)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::campaign::options::resolve::tests::resolved;
+
+    #[test]
+    fn service_is_expected_under_a_fault_that_leaves_enough_nodes() {
+        for (system, nodes, fault, targets, expected) in [
+            ("raft", 3, "kill", &["n1"][..], true),
+            ("raft", 3, "kill", &["n1", "n2"], false),
+            ("raft", 1, "kill", &["n1"], false),
+            ("raft", 1, "pause", &["n1"], false),
+            ("raft", 3, "partition", &["n1", "n2"], true),
+            ("raft", 3, "compact", &["n1"], false),
+            // Its contract does not say that it serves without a node.
+            ("redis", 3, "kill", &["n1"], false),
+            ("redis", 3, "pause", &["n1"], true),
+        ] {
+            let campaign = resolved(json!({ "system": system, "nodes": nodes })).unwrap();
+            let report = json!({
+                "id": 0, "fault": fault, "shape": null, "targets": targets, "began_ns": 0,
+                "outcome": "installed", "effective": true, "healed": true,
+                "evidence": {"says": "", "facts": {}},
+            });
+            let faults = [serde_json::from_value(report).unwrap()];
+
+            let untested = untested_faults(&campaign, &FaultExposure::default(), &faults);
+            assert_eq!(
+                !untested.is_empty(),
+                expected,
+                "{system}: {fault} {targets:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_load_needs_time_in_which_the_cluster_serves() {
+        let uptime = |load: u64, down: u64| LoadUptime {
+            load: Duration::from_secs(load),
+            down: Duration::from_secs(down),
+            needed: SERVED_ENOUGH,
+        };
+        assert!(!uptime(20, 12).is_enough());
+        assert!(uptime(22, 12).is_enough());
+
+        let note = uptime(22, 12).note().unwrap();
+        assert!(note.contains("for 12.0 s of a load of 22.0 s"), "{note}");
+        assert_eq!(uptime(20, 10).note(), None);
+    }
+}
