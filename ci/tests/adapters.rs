@@ -56,6 +56,8 @@ fn a_new_system_works_at_once() {
         names,
         ["start", "operations", "answers", "pause", "kill", "stop"]
     );
+    let start = steps[0]["about"].to_string();
+    assert!(start.contains("mine/server.py, modified "), "{start}");
     let (code, said, stderr) = run(
         &system,
         &[

@@ -171,11 +171,11 @@ fn a_load_goes_on_if_the_cluster_was_down_for_most_of_it() {
 #[test]
 fn a_scheduled_fault_that_has_to_wait_is_reported() {
     let system = ThinSystem::new();
-    let pause = r#"{"at":"0s","for":"1500ms","fault":"pause","targets":["n1"]}"#;
+    let pause = r#"{"at":"0s","for":"3s","fault":"pause","targets":["n1"]}"#;
     let kill = r#"{"at":"300ms","after":{"ok":1},"for":"100ms","fault":"kill","targets":["n1"]}"#;
     let schedule = system.schedule(&format!("{pause}, {kill}"));
 
-    let (_, report, _) = system.run(&format!("--time 2s {schedule}"));
+    let (_, report, _) = system.run(&format!("--time 4s {schedule}"));
     assert_contains(&report["notes"], "fault 1 (kill) was ");
 }
 

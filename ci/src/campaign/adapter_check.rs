@@ -23,6 +23,7 @@ use super::folder::RunFolder;
 use super::options::UserOptions;
 use super::options::resolve::random_u64;
 use super::progress::RunProgress;
+use super::tested_program::TestedProgram;
 use super::{Campaign, block_on};
 use crate::exit::{Conclusion, usage};
 use crate::interrupt::Interrupt;
@@ -110,7 +111,10 @@ async fn run_steps(
     }
     let cluster = &running.cluster;
     let (nodes, served) = (campaign.nodes, HumanTime(began.elapsed()));
-    let about = format!("{nodes} nodes ready, and a first operation done, after {served}");
+    let tested = TestedProgram::find(&*cluster.run.system, &cluster.run.plans[0]).await;
+    let about = format!(
+        "{nodes} nodes ready, and a first operation done, after {served}; program: {tested}"
+    );
     report("start", (about, find_closed_port(&cluster.run).await))?;
     let ended = tokio::select! {
         done = check_faults(campaign, folder, cluster, report) => match (done, running.exits.try_recv()) {

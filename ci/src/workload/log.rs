@@ -87,11 +87,12 @@ impl Workload for LogWorkload {
             return ReadProgress::Complete;
         };
         let end = self.last.get(key).copied();
+        let is_end_known = end.is_some() && !self.open_ended.contains(key);
 
         match last_offset(answer) {
             // The checker refutes a poll that goes backwards.
             Some(reached) if reached < *from => ReadProgress::Complete,
-            Some(reached) if Some(reached) < end || self.open_ended.contains(key) => {
+            Some(reached) if Some(reached) < end || !is_end_known => {
                 ReadProgress::Continue(poll(*key, reached.saturating_add(1)))
             }
             None if Some(*from) <= end => ReadProgress::Behind,
@@ -156,6 +157,7 @@ mod tests {
             (1, 20, "[[0,5]]", ReadProgress::Complete),
             (2, 0, "[[0,9]]", ReadProgress::Continue(poll(2, 1))),
             (2, 1, "[]", ReadProgress::Complete),
+            (3, 0, "[[0,8]]", ReadProgress::Continue(poll(3, 1))),
             (3, 0, "[]", ReadProgress::Complete),
         ] {
             let answer = serde_json::from_str(answer).unwrap();

@@ -63,8 +63,8 @@ impl LoadUptime {
     fn describe(self) -> String {
         let (down, load) = (HumanTime(self.down), HumanTime(self.load));
         format!(
-            "the cluster served nothing for {down} of a load of {load}; `--recovery 5s` leaves it \
-             more time between faults"
+            "the cluster served nothing for {down} of a load of {load}; leave more time \
+             between faults, as `--recovery 5s` does"
         )
     }
 }
