@@ -208,4 +208,17 @@ mod sweeps {
         assert_eq!(code, 1, "{}: {stderr}", report["reason"]);
         assert_contains(&report["checks"], "n3 answered no read for 30");
     }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_node_whose_operations_time_out_is_not_healed() {
+        let system = ThinSystem::new();
+        let manifest = format!("{MANIFEST}[limits]\nrestart = \"1s\"\n");
+        fs::write(system.0.path().join("system.toml"), manifest).unwrap();
+        let schedule = system.schedule(r#"{"at":"2s","for":"1s","fault":"nap","targets":["n3"]}"#);
+
+        let (code, report, stderr) = system.run(&format!("--time 4s {schedule} --set flaw=hangs"));
+        assert_eq!(code, 2, "{}: {stderr}", report["checks"]);
+        assert_contains(&report["reason"], "not healed");
+    }
 }

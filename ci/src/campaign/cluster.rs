@@ -207,9 +207,11 @@ impl Cluster for LiveCluster {
             let RunState { plans, options, .. } = &*self.run;
             let probe = self.run.workload().probe();
             let mut client = self.run.system.client(self.plan(node)?, plans, options);
-            match timeout(2 * options.timeout, client.invoke(&probe)).await {
+            let done = timeout(2 * options.timeout, client.invoke(&probe)).await;
+            let is_timeout = done.as_ref().is_ok_and(Completion::is_timeout);
+            match done {
                 Ok(Completion::Info(why)) => Err(why),
-                Ok(Completion::Fail(why)) if plans.len() == 1 => Err(why),
+                Ok(Completion::Fail(why)) if is_timeout || plans.len() == 1 => Err(why),
                 // The node may refer clients to another one.
                 Ok(_) => Ok(()),
                 Err(_) => Err("no answer".to_owned()),
