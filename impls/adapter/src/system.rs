@@ -10,6 +10,8 @@ use std::time::Duration;
 
 use tribunal_histories::Value;
 
+use crate::program_info::ProgramInfo;
+
 /// A future that a trait object can return.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
@@ -229,6 +231,16 @@ pub trait System: Send + Sync {
         Vec::new()
     }
 
+    /// The program that a node runs, and its version.
+    fn program_info<'a>(&'a self, plan: &'a NodePlan) -> BoxFuture<'a, ProgramInfo> {
+        let _ = plan;
+        let info = ProgramInfo {
+            path: self.programs().into_iter().next(),
+            version: None,
+        };
+        Box::pin(async { info })
+    }
+
     /// The status of a running node, or an error while it is not ready.
     fn status<'a>(&'a self, plan: &'a NodePlan) -> BoxFuture<'a, Result<NodeStatus, ClientError>>;
 
@@ -388,6 +400,18 @@ pub enum Completion {
     Refused(String),
     /// Unknown: it may have taken effect, or may do so later.
     Info(String),
+}
+
+/// The words in an error by which a client says that it has waited in vain. Python and Rust use
+/// them in their own errors.
+pub(crate) const TIMED_OUT: &str = "timed out";
+
+impl Completion {
+    /// Whether the operation failed because an answer did not come. A client can know that a
+    /// transaction never commits, although the node has refused nothing: it may hang.
+    pub fn is_timeout(&self) -> bool {
+        matches!(self, Completion::Fail(why) if why.contains(TIMED_OUT))
+    }
 }
 
 /// A logical client, which performs one operation at a time.
