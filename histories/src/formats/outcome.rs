@@ -6,6 +6,7 @@
 
 mod answer;
 mod notation;
+mod numbers;
 mod status_words;
 
 use std::collections::BTreeMap;
@@ -13,6 +14,7 @@ use std::collections::BTreeMap;
 use self::answer::AnswerStyle;
 pub(super) use self::answer::is_count;
 pub(super) use self::notation::decode_answers;
+pub(super) use self::numbers::may_be_results;
 pub(super) use self::status_words::{
     Meaning, StatusField, StatusKind, Vocabulary, is_about, is_nothing,
 };
@@ -24,6 +26,12 @@ use super::source::{ParseResult, Position};
 use crate::objects::{is_query, signature};
 use crate::synonyms::normalize;
 use crate::{History, Kind, Value};
+
+/// The name that stands for all unknown fields.
+pub(super) const ALL_FIELDS: &str = "*";
+
+/// An addition that answers the new value.
+const ADD_AND_GET: &str = "add-and-get";
 
 /// Meanings that the user gave for words and fields of a file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -51,9 +59,10 @@ impl Meanings {
     }
 
     /// The field `name` has the meaning of `known`, such as `value` or `start`; with `none`, it is
-    /// ignored. Returns false if there is no field `known`.
+    /// ignored. The name `*` stands for all unknown fields, and only takes `none`. Returns false if
+    /// there is no field `known`.
     pub fn say_field(&mut self, name: &str, known: &str) -> bool {
-        let is_known = Field::declared(known).is_some();
+        let is_known = Field::declared(known).is_some() && (name != ALL_FIELDS || known == "none");
         if is_known {
             self.fields.insert(normalize(name), known.to_owned());
         }
@@ -80,7 +89,14 @@ impl Meanings {
     /// Whether the user has said what an ignored field means.
     pub(super) fn explains(&self, name: &str) -> bool {
         let prefix = name.to_lowercase() + ":";
-        self.field(name) == Some("none") || self.marks.keys().any(|it| it.starts_with(&prefix))
+        self.ignores(name)
+            || self.ignores(ALL_FIELDS)
+            || self.marks.keys().any(|it| it.starts_with(&prefix))
+    }
+
+    /// Whether the user has said that the field of this name changes nothing.
+    pub(super) fn ignores(&self, name: &str) -> bool {
+        self.field(name) == Some("none")
     }
 
     /// Gives operations the outcomes that the user named for the values of their fields.
@@ -108,7 +124,7 @@ pub(super) fn resolve_outcomes(
     history: &mut History,
 ) -> ParseResult<()> {
     parsed.words.meanings.apply_marks(pairs);
-    let mut style = AnswerStyle::infer(&pairs.records);
+    let mut style = AnswerStyle::infer(pairs, &parsed.words.meanings);
     // Whether an operation of each name says what was asked or answered, and where the first stands.
     let mut has_data: BTreeMap<String, (Position, bool)> = BTreeMap::new();
     for place in 0..pairs.records.len() {
@@ -126,6 +142,7 @@ pub(super) fn resolve_outcomes(
         let it = PendingAnswer {
             is_read: is_query(&f),
             is_whole,
+            is_certain: parsed.is_jepsens && pairs.records[place].kind == Some(Kind::Ok),
             argument: begun.and_then(|begun| pairs.records[begun].value.take()),
             place: pairs.records[place].place,
             f,
@@ -134,7 +151,11 @@ pub(super) fn resolve_outcomes(
         let mut answer = record.result_mut().take();
         let statuses = &record.extras().statuses;
         let meaning = match record.kind {
-            Some(Kind::Ok) if it.is_read && parsed.words.is_absent(statuses) => Meaning::Absent,
+            Some(Kind::Ok)
+                if it.may_be_miss(answer.as_ref()) && parsed.words.is_absent(statuses) =>
+            {
+                Meaning::Absent
+            }
             Some(kind) => Meaning::Outcome(kind),
             None => parsed.words.combine(statuses, it.place)?,
         };
@@ -166,9 +187,12 @@ pub(super) fn resolve_outcomes(
         if !style.ignored.is_empty() {
             record.extras_mut().ignored.append(&mut style.ignored);
         }
-        record.f = sum.as_ref().map_or(it.f, |_| "add-and-get".to_owned());
+        record.f = sum.as_ref().map_or(it.f, |_| ADD_AND_GET.to_owned());
         *record.result_mut() = Some(value);
         if let Some(begun) = begun {
+            if sum.is_some() {
+                pairs.records[begun].f = ADD_AND_GET.to_owned();
+            }
             pairs.records[begun].value = sum.or(it.argument);
         }
     }
@@ -182,6 +206,7 @@ pub(super) fn resolve_outcomes(
         }
     }
     history.numbers = parsed.result.take().filter(|_| style.has_append_numbers);
+    history.repeats_amounts = style.numbers.lacks_sums;
     history.notes.extend(style.note());
     history.notes.extend(parsed.words.summary());
     Ok(())
@@ -194,6 +219,20 @@ struct PendingAnswer {
     is_read: bool,
     /// Whether one record has its begin and its end.
     is_whole: bool,
+    /// Whether it ended with Jepsen's `:ok`, which no word in its answer takes back.
+    is_certain: bool,
     argument: Option<Value>,
     place: Position,
+}
+
+impl PendingAnswer {
+    /// Whether another field, such as `found`, may say that a read found nothing. A value that is
+    /// `:ok` stands, unless it is what Go records in place of nil.
+    fn may_be_miss(&self, answer: Option<&Value>) -> bool {
+        let is_empty = match answer {
+            None | Some(Value::Null | Value::Int(0)) => true,
+            Some(other) => other.as_text() == Some(""),
+        };
+        self.is_read && (is_empty || !self.is_certain)
+    }
 }

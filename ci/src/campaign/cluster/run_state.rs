@@ -21,7 +21,7 @@ use crate::campaign::meter::{LoadMeter, OpSample};
 use crate::campaign::progress::RunProgress;
 use crate::campaign::report::PhaseReport;
 use crate::campaign::{Campaign, lock};
-use crate::workload::{Judge, SCAN, Workload, WorkloadInfo};
+use crate::workload::{Judge, SCAN, UnreadWrites, Workload, WorkloadInfo};
 
 /// How long to wait for a client after its own timeout before it counts as stuck.
 const CLIENT_GRACE: Duration = Duration::from_secs(2);
@@ -40,6 +40,7 @@ pub struct RunState {
     pub entry: &'static WorkloadInfo,
     pub gate: Arc<ClientGate>,
     workload: Mutex<Box<dyn Workload>>,
+    unread_writes: Mutex<UnreadWrites>,
     meter: Mutex<LoadMeter>,
     /// With the begin of each.
     phases: Mutex<Vec<(&'static str, Instant)>>,
@@ -75,6 +76,7 @@ impl RunState {
             entry,
             gate: Arc::default(),
             workload: Mutex::new(workload),
+            unread_writes: Mutex::default(),
             meter: Mutex::default(),
             phases: Mutex::new(vec![("start", began)]),
             exposure: Mutex::default(),
@@ -114,7 +116,9 @@ impl RunState {
         if conditions.is_empty() {
             conditions.push(NO_FAULT.to_owned());
         }
-        let node = node_name(client.node());
+        let open_faults = self.exposure().open_faults();
+        let asked_node = client.node();
+        let node = node_name(asked_node);
         let mut faults = self.exposure().faults_at(&node);
         let Invocation { f, key, value } = invocation;
         // Operations on several keys have them in their value, and the only object needs no name.
@@ -146,8 +150,15 @@ impl RunState {
         }
         let at = self.recorder.started().elapsed();
         self.exposure().record_operation(&faults, &completion, at);
+        if kind == Kind::Ok {
+            self.unread_writes().add_acknowledged(invocation);
+            let invoked_at = began.duration_since(self.recorder.started());
+            self.exposure().record_success(&open_faults, invoked_at, at);
+        }
         let phase = lock(&self.phases).last().copied();
         let (phase, _) = phase.expect("the first phase is there");
+        let is_answer = self.entry.is_answer(&completion);
+        (self.meter()).record_at_node(asked_node, &completion, is_answer);
         self.meter().record(&OpSample {
             f,
             refusable: self.entry.refusable.contains(&f.as_str())
@@ -199,6 +210,10 @@ impl RunState {
 
     pub fn workload(&self) -> MutexGuard<'_, Box<dyn Workload>> {
         lock(&self.workload)
+    }
+
+    pub fn unread_writes(&self) -> MutexGuard<'_, UnreadWrites> {
+        lock(&self.unread_writes)
     }
 
     /// Which operations met which faults.

@@ -44,7 +44,9 @@ impl<'a> RowFields<'a> {
         }
         if role == Field::Name {
             let plain = synonyms::normalize(&name);
-            self.named = ["queue", "stack"].into_iter().find(|kind| *kind == plain);
+            self.named = ["queue", "stack", "semaphore"]
+                .into_iter()
+                .find(|kind| *kind == plain);
             // Each node may have its own address for the same object.
             let url = value.as_text().and_then(|url| url.split_once("://"));
             if let Some((_, path)) = url.and_then(|(_, it)| it.split_once('/')) {
@@ -300,6 +302,13 @@ impl<'a> RowFields<'a> {
                 let old = self.take_some(Field::Old).unwrap_or_default();
                 Some(Value::List(vec![old, new]))
             }
+            // It may also leave nothing behind.
+            (true, None)
+                if self.has(Field::New)
+                    && let Some(old) = self.take_some(Field::Old) =>
+            {
+                Some(Value::List(vec![old, Value::Null]))
+            }
             (true, None) => {
                 let (from, to) = (self.take_some(Field::From)?, self.take_some(Field::To)?);
                 Some(Value::List(vec![from, to]))
@@ -310,7 +319,7 @@ impl<'a> RowFields<'a> {
     }
 
     /// Leaves of all that says how it ended what is about `f`. Whether there was something
-    /// counts for reads, and answers whether a set has an element.
+    /// counts for reads, and is the answer of a delete, or of whether a set has an element.
     pub(super) fn retain_statuses(&mut self, f: &str) {
         self.statuses
             .retain(|status| outcome::is_about(&status.name, f));
@@ -318,9 +327,10 @@ impl<'a> RowFields<'a> {
         if !self.statuses.iter().any(is_found) || objects::is_query(f) {
             return;
         }
-        let has_element = objects::canonical_name(objects::SET, f) == Some("contains");
+        let is_answer = matches!(objects::canonical_name(objects::SET, f), Some("contains"))
+            || objects::canonical_name(objects::KV, f) == Some("delete");
         let found = self.statuses.extract_if(.., |it| is_found(it)).last();
-        if let Some(found) = found.filter(|_| has_element && !self.has(Field::Result)) {
+        if let Some(found) = found.filter(|_| is_answer && !self.has(Field::Result)) {
             self.add(Field::Result, found.name, found.value);
         }
     }
