@@ -24,7 +24,7 @@ fn set_up(folder: &Path, store: Option<(&str, &str)>) -> Vec<String> {
     if let Some((server, way)) = store {
         fs::write(system.join("server.py"), server).unwrap();
         let manifest = format!(
-            "version = 1\nname = 'mine'\noperations = ['read', 'write', 'txn']\nlevel = 'serializable'\n\
+            "version = 1\nname = 'mine'\noperations = ['read', 'write', 'txn', 'send', 'poll']\nlevel = 'serializable'\n\
              node.command = ['python3', '{{here}}/server.py', '{{address}}', '{{data}}', '{way}']\n\
              node.ports = [7000]\nclient.command = ['python3', '{{here}}/driver.py']\n"
         );
@@ -363,4 +363,18 @@ fn a_violation_is_told_once_with_its_file_and_a_suite_gets_the_reason() {
         junit.contains("A stale read") && junit.contains("the power of n1 failed"),
         "{junit}{output:?}"
     );
+}
+
+#[test]
+fn a_log_is_read_to_its_end_although_polls_are_bounded() {
+    for (way, expected) in [("plain", 0), ("hides-second", 1), ("syncfs-elsewhere", 1)] {
+        let folder = tempfile::tempdir().unwrap();
+        let mut words = set_up(folder.path(), Some((LOG_STORE, way)));
+        // Enough messages for a log to have a middle.
+        let writes = words.iter().position(|word| word == "--writes").unwrap();
+        words[writes + 1] = "14".to_owned();
+
+        let (code, report) = run(&words, &[&["--workload", "log"], ONE_ROUND].concat());
+        assert_eq!(code, expected, "{way}: {report}");
+    }
 }

@@ -141,7 +141,16 @@ sync_folder()
 
 text = recover()
 end = len(text)
-store = dict(json.loads(line) for line in text.splitlines())
+records = [json.loads(line) for line in text.splitlines()]
+store = dict(records)
+
+
+def poll(key, start):
+    """Answers with one message at most."""
+    messages = list(enumerate(value for of, value in records if of == key))
+    if way == "hides-second" and text:
+        del messages[1:2]
+    return [message for message in messages if message[0] >= start][:1]
 
 
 class Connection(socketserver.StreamRequestHandler):
@@ -149,11 +158,17 @@ class Connection(socketserver.StreamRequestHandler):
         global end
         for line in self.rfile:
             f, key, value = json.loads(line)
-            if f == "write":
+            if f in ("write", "send"):
                 save(json.dumps([key, value]).encode().ljust(RECORD - 1) + b"\n", end)
                 end += RECORD
                 store[key] = value
-            self.wfile.write(json.dumps({"ok": store.get(key)}).encode() + b"\n")
+                records.append([key, value])
+
+            if f == "send":
+                answer = sum(of == key for of, _ in records) - 1
+            else:
+                answer = poll(key, value) if f == "poll" else store.get(key)
+            self.wfile.write(json.dumps({"ok": answer}).encode() + b"\n")
 
 
 class Server(socketserver.ThreadingTCPServer):

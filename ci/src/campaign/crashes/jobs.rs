@@ -122,7 +122,9 @@ impl Jobs<'_, '_> {
                 }
                 Job::Record(crash, image) => {
                     let recovery = cluster.record_recovery(&image).await?;
-                    lock(&self.search).finish_recording(&crash, recovery);
+                    if !self.interrupt.is_set() {
+                        lock(&self.search).finish_recording(&crash, recovery);
+                    }
                 }
                 Job::Wait => sleep(POLL_INTERVAL).await,
             }

@@ -28,7 +28,7 @@ use crate::exit::{first_lines, usage};
 use crate::interrupt::Interrupt;
 use crate::output::{joined, shell_path, shell_word};
 use crate::units::HumanTime;
-use crate::workload::is_write;
+use crate::workload::{ReadProgress, is_write};
 
 /// The description of a disk that was kept.
 pub const KEPT: &str = "crash.json";
@@ -347,7 +347,7 @@ impl TrialCluster {
         }
         let (mut process, mut client) = run.client(index);
         for (place, (f, key, value)) in requests.into_iter().enumerate() {
-            let request = Invocation { f, key, value };
+            let mut request = Invocation { f, key, value };
             *waiting = format!("no `{}` is answered", request.f);
             loop {
                 let done = run.perform(process, client.as_mut(), &request).await?;
@@ -357,7 +357,16 @@ impl TrialCluster {
                 let is_open = place == 0 && matches!(done, Completion::Info(_));
                 let why = match done {
                     Completion::Ok(_) if is_left => continue,
-                    Completion::Ok(_) => break,
+                    Completion::Ok(_) if place == 0 => break,
+                    Completion::Ok(answer) => {
+                        // After a crash, a log may well end before the last write of the workload.
+                        let progress = run.workload().read_progress(&request, &answer);
+                        let ReadProgress::Continue(rest) = progress else {
+                            break;
+                        };
+                        request = rest;
+                        continue;
+                    }
                     Completion::Refused(_) if place == 0 => break,
                     Completion::Fail(why) | Completion::Refused(why) | Completion::Info(why) => why,
                 };
