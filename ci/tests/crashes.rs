@@ -367,7 +367,7 @@ fn a_violation_is_told_once_with_its_file_and_a_suite_gets_the_reason() {
 
 #[test]
 fn a_log_is_read_to_its_end_although_polls_are_bounded() {
-    for (way, expected) in [("plain", 0), ("hides-second", 1), ("syncfs-elsewhere", 1)] {
+    for (way, expected) in [("plain", 0), ("hides-second", 1), ("ends-early", 1)] {
         let folder = tempfile::tempdir().unwrap();
         let mut words = set_up(folder.path(), Some((LOG_STORE, way)));
         // Enough messages for a log to have a middle.

@@ -150,6 +150,8 @@ def poll(key, start):
     messages = list(enumerate(value for of, value in records if of == key))
     if way == "hides-second" and text:
         del messages[1:2]
+    if way == "ends-early" and text:
+        del messages[1:]
     return [message for message in messages if message[0] >= start][:1]
 
 
