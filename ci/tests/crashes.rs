@@ -189,6 +189,8 @@ fn a_built_in_cluster_with_several_clients_is_valid() {
         code == 0 && report["crash_points"].as_u64() > Some(4),
         "{report}{stderr}"
     );
+    let version = concat!("tribunal ", env!("CARGO_PKG_VERSION"));
+    assert_eq!(report["program"]["version"], version);
 }
 
 #[test]

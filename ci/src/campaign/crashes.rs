@@ -40,6 +40,7 @@ use super::cluster::fd_limit;
 use super::cluster::run_state::RunState;
 use super::folder::RunFolder;
 use super::progress::RunProgress;
+use super::tested_program::TestedProgram;
 use super::{Campaign, CrashArgs, OUT, ReplayArgs, THREADS, UserOptions};
 use crate::exit::{Conclusion, usage};
 use crate::interrupt::{Interrupt, new_runtime};
@@ -119,6 +120,9 @@ impl CrashSetup {
         let start = TrialCluster::start(campaign, folder, model, machine.ok(), interrupt);
         let mut cluster = runtime.block_on(start)?;
         runtime.block_on(cluster.await_service())?;
+        let run = &cluster.running.cluster.run;
+        let program = TestedProgram::find(&*run.system, &run.plans[0]);
+        report.program = Some(runtime.block_on(program));
 
         let report = work(&runtime, &mut cluster, report);
         runtime.block_on(cluster.stop());

@@ -12,6 +12,7 @@ use super::case::CrashCase;
 use crate::campaign::Campaign;
 use crate::campaign::folder::{RunFolder, write};
 use crate::campaign::options::contract::beyond_contract_reason;
+use crate::campaign::tested_program::TestedProgram;
 use crate::exit::Conclusion;
 use crate::output::{CliOutput, OutputFormat};
 use crate::units::{HumanTime, plural, times};
@@ -22,6 +23,7 @@ const CASES_MAX: usize = 5;
 #[derive(Default, Serialize)]
 pub struct CrashReport {
     system: String,
+    pub program: Option<TestedProgram>,
     seed: u64,
     run: PathBuf,
     /// `kill`, `ext4` or `posix`.
@@ -112,6 +114,9 @@ impl CrashReport {
         }
         for note in &self.notes {
             writeln!(text, "note: {note}")?;
+        }
+        if let Some(program) = &self.program {
+            writeln!(text, "program: {program}")?;
         }
         let (model, seed, time) = (self.disk, self.seed, HumanTime(began.elapsed()));
         if self.crash_points > 0 {
