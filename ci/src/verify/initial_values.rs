@@ -55,7 +55,8 @@ pub fn ask_for_values(history: &History, checker: Checker) -> Option<OpenQuestio
         first.held.clear();
     }
     let may_begin_at_zero = first.found_zero && !first.found_nil;
-    if first.held.is_empty() && !may_begin_at_zero && first.deleted.is_empty() {
+    let was_in_use = !first.held.is_empty() || !first.deleted.is_empty();
+    if !was_in_use && !may_begin_at_zero {
         return None;
     }
 
@@ -67,7 +68,7 @@ pub fn ask_for_values(history: &History, checker: Checker) -> Option<OpenQuestio
     if may_begin_at_zero && !ways.iter().any(|way| way == "0") {
         ways.push("0".to_owned());
     }
-    if write_op(checker).is_some() && !(values.is_empty() && first.deleted.is_empty()) {
+    if write_op(checker).is_some() && was_in_use {
         let each = first.held.iter();
         let named = each.map(|(key, value)| Some((key.as_ref()?.to_text(), value.clone())));
         let named: Option<BTreeMap<String, Value>> = named.collect();

@@ -27,8 +27,8 @@ const LINES_MAX: usize = 6;
 /// The time for a reading in which many outcomes are unknown, which can take very long.
 const DOUBT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Maelstrom and Jepsen's tutorial wait 10 s before their final reads. A shorter gap than half of that
-/// is taken for a slow client.
+/// Maelstrom waits 10 s before its final reads. A gap of less than half of that is taken for a slow
+/// client.
 const FINAL_PAUSE: Duration = Duration::from_secs(5);
 
 /// A way to read a file.
@@ -123,7 +123,7 @@ impl ReadingExplorer<'_> {
 
     /// Tries an answer, and all answers to the questions that follow. Fails if the file cannot be read
     /// in this way.
-    fn try_answer(&self, args: &VerifyArgs, flags: String) -> anyhow::Result<AnswerResult> {
+    fn try_answer(&self, args: &VerifyArgs, mut flags: String) -> anyhow::Result<AnswerResult> {
         let (mut readings, mut report) = (Vec::new(), None);
         let mut settled = None;
         if let Some(args) = self.args_for(args, &flags) {
@@ -147,17 +147,14 @@ impl ReadingExplorer<'_> {
         }
         prepend(&flags, &mut readings);
 
-        Ok(match settled {
-            Some((more, report)) => AnswerResult {
-                flags: format!("{flags} {more}"),
-                readings,
-                report: Some(report),
-            },
-            None => AnswerResult {
-                flags,
-                readings,
-                report,
-            },
+        if let Some((more, best)) = settled {
+            flags = format!("{flags} {more}");
+            report = Some(best);
+        }
+        Ok(AnswerResult {
+            flags,
+            readings,
+            report,
         })
     }
 

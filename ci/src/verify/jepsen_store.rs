@@ -15,8 +15,8 @@ use crate::input::{JEPSEN_HISTORIES, JEPSEN_LOG, history_in};
 /// The log begins with the options of the test, which take about 10 kB.
 const OPTIONS_BYTES_MAX: u64 = 1 << 20;
 
-/// The runs in a store, in the folder around it, or in that of one of its tests, oldest first within each test. Empty for
-/// any other path, and for the folder of a single run.
+/// The runs in a store, in the folder around it, or in that of one of its tests, oldest first
+/// within each test. Empty for any other path, and for the folder of a single run.
 pub fn runs_in(folder: &Path) -> Vec<PathBuf> {
     if history_in(folder).is_some() {
         return Vec::new();

@@ -206,7 +206,7 @@ pub(super) fn resolve_outcomes(
         }
     }
     history.numbers = parsed.result.take().filter(|_| style.has_append_numbers);
-    history.repeats_amounts = style.numbers.lacks_sums;
+    history.repeats_amounts = style.numbers.repeats_amounts;
     history.notes.extend(style.note());
     history.notes.extend(parsed.words.summary());
     Ok(())

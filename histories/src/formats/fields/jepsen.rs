@@ -1,7 +1,7 @@
 //! Histories in Jepsen's own terms, which Maelstrom also writes.
 //!
 //! Such a history is no guess. Jepsen documents `:type`, `:f`, `:process` and `:value`, and a suite
-//! may add any other key to an operation (`jepsen.history`, "Operations").
+//! may add any other key to an operation.
 
 use super::RecordPart::End;
 use super::{Field, OpRecord};

@@ -17,7 +17,8 @@ use crate::formats::times::parse_time;
 use crate::objects::{KV, canonical_name};
 use crate::{History, OpenQuestion, Value};
 
-/// The most fields that are described or joined to a key, and the most values of a field that are tried one by one.
+/// The most fields that are described or joined to a key, and the most values of a field that are
+/// tried one by one.
 const FIELDS_MAX: usize = 16;
 const VALUES_MAX: usize = 8;
 
@@ -50,15 +51,17 @@ impl<'a> FieldProfile<'a> {
         let column = self.column;
         let pattern = self.pattern(self.is_answer() && is_valid);
         let is_option = self.may_be_option(pattern);
+        let may_be_result = self.may_be_result();
         let may_matter = match is_valid {
             true => pattern == Unexplained && self.may_be_condition(file),
-            false => pattern == Unexplained || is_option || self.may_be_result(),
+            false => pattern == Unexplained || is_option || may_be_result,
         };
+
         let field = |meaning| field_flag(column.name, meaning);
         let is_key = self.may_be_key(pattern, is_valid, file);
         let mut flags = Vec::from_iter(is_key.then(|| field("key")));
         flags.extend(self.may_be_amount(pattern).then(|| field("amount")));
-        if self.may_be_result() {
+        if may_be_result {
             flags.push(field("result"));
         }
         if may_matter {
@@ -67,19 +70,28 @@ impl<'a> FieldProfile<'a> {
         if may_matter && is_valid {
             flags.extend(self.refusal_flags());
         }
-        if may_matter && !is_valid && self.may_be_expiry(file) {
-            flags.push(field("expiry"));
-        }
-        if may_matter && !is_valid && self.may_cast_doubt(file) {
-            let refusals = column.values.iter().filter(|it| is_no(it));
-            flags.extend(refusals.map(|it| self.outcome_flag(&it.to_text(), "fail")));
-            flags.extend(self.doubt_flags(is_option));
+        if may_matter && !is_valid {
+            flags.extend(self.excuse_flags(is_option, file));
         }
 
         if flags.is_empty() {
             return None;
         }
         Some(OpenField { column, flags })
+    }
+
+    /// The meanings that would explain a violation: an expiry, or calls without an effect.
+    fn excuse_flags(&self, is_option: bool, file: &FileFacts) -> Vec<String> {
+        let mut flags = Vec::new();
+        if self.may_be_expiry(file) {
+            flags.push(field_flag(self.column.name, "expiry"));
+        }
+        if self.may_cast_doubt(file) {
+            let refusals = self.column.values.iter().filter(|value| is_no(value));
+            flags.extend(refusals.map(|value| self.outcome_flag(&value.to_text(), "fail")));
+            flags.extend(self.doubt_flags(is_option));
+        }
+        flags
     }
 
     /// Whether the field may have forbidden an update. Jepsen's suites also pass modes, and keys that

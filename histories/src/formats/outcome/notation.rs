@@ -125,9 +125,10 @@ pub fn decode_answers(records: &mut [OpRecord], is_jepsens: bool, history: &mut 
     }
     // A client of a register may record the text that its store returned. But "1" in place of the
     // message 1 is a mistake of one of Maelstrom's nodes.
-    if is_jepsens && !updates().all(|it| canonical_name(CAS_REGISTER, &it.f).is_some()) {
+    if is_jepsens && !are_register_updates(updates()) {
         return;
     }
+
     let written = WrittenValues::new(updates());
     let answers: Vec<&Value> = records.iter().filter_map(returned_value).collect();
     // One element each may be the rows of a query, and not a set.
@@ -165,6 +166,14 @@ pub fn decode_answers(records: &mut [OpRecord], is_jepsens: bool, history: &mut 
         let question = OpenQuestion::new(topic, [""; 0]);
         history.questions.push(question.limited_to(false, true));
     }
+}
+
+/// Looks each name up once, because a history has millions of updates and a few names.
+fn are_register_updates<'a>(updates: impl Iterator<Item = &'a OpRecord>) -> bool {
+    let mut names = BTreeSet::new();
+    names.extend(updates.map(|update| update.f.as_str()));
+    let is_of_register = |f| canonical_name(CAS_REGISTER, f).is_some();
+    names.into_iter().all(is_of_register)
 }
 
 /// The value that a read or a swap returned, unless it is nil.

@@ -20,8 +20,8 @@ pub(super) struct NumberMeanings {
     has_counts: bool,
     /// So does `add`.
     has_sums: bool,
-    /// No answer of `add` can be a new value.
-    pub(super) lacks_sums: bool,
+    /// No answer of `add` can be a new value. Answers of 0 and 1 can, although `has_sums` is false.
+    pub(super) repeats_amounts: bool,
     /// Removals answer whether there was something to remove.
     has_removal_counts: bool,
 }
@@ -49,8 +49,8 @@ impl Answers {
 
     /// Whether they may be HTTP's codes. A counter that passes 200 looks the same.
     fn may_be_statuses(&self) -> bool {
-        let has_success = !self.all(|answer| !matches!(answer, Value::Int(200..300)));
-        has_success && self.all(is_http_code)
+        let is_success = |answer: &Value| matches!(answer, Value::Int(200..300));
+        self.values.iter().any(is_success) && self.all(is_http_code)
     }
 
     fn are_new_values(&self) -> bool {
@@ -90,7 +90,7 @@ impl NumberMeanings {
         NumberMeanings {
             has_counts: counts.are_new_values(),
             has_sums: sums.are_new_values() && !may_count_elements,
-            lacks_sums: !sums.are_new_values(),
+            repeats_amounts: !sums.are_new_values(),
             has_removal_counts: removals.are_results || count_keys,
         }
     }

@@ -40,7 +40,7 @@ fn is_answered_read(event: &Event) -> bool {
 }
 
 /// Gives the balances of a bank their accounts, if reads list them in order from account 0. Jepsen's
-/// suites for CockroachDB and Galera do that.
+/// suite for CockroachDB does that.
 pub(super) fn name_accounts(history: &mut History) {
     let Some(last_account) = last_account(history) else {
         return;
