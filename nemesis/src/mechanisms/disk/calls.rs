@@ -113,15 +113,6 @@ impl OpenFile {
         false
     }
 
-    /// A line of `/proc/PID/fdinfo`, without its name.
-    #[cfg(target_os = "linux")]
-    pub fn info_field(self, name: &str) -> Option<String> {
-        let about = format!("/proc/{}/fdinfo/{}", self.process, self.number);
-        let about = fs::read_to_string(about).ok()?;
-        let value = about.lines().find_map(|line| line.strip_prefix(name))?;
-        Some(value.trim().to_owned())
-    }
-
     /// The flags with which it was opened, and the current position.
     pub fn flags_and_position(self) -> Option<(i32, u64)> {
         let about = format!("/proc/{}/fdinfo/{}", self.process, self.number);

@@ -317,6 +317,13 @@ fn build_filter(calls: Vec<WatchedCall>) -> Vec<sock_filter> {
     steps
 }
 
+/// The line of a file in `/proc/PID` that begins with this name, without the name.
+fn proc_field(process: u32, file: &str, name: &str) -> Option<String> {
+    let text = fs::read_to_string(format!("/proc/{process}/{file}")).ok()?;
+    let value = text.lines().find_map(|line| line.strip_prefix(name))?;
+    Some(value.trim().to_owned())
+}
+
 impl NotifyFd {
     /// Syncs get their own thread: files may be read before their answers, and writes must not wait
     /// for that. A call that is delayed waits in a thread of its own.

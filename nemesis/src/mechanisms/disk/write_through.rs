@@ -42,9 +42,10 @@ impl WriteThroughFiles {
 
     /// The names of those in a folder that were written since this time.
     pub fn written_since(&mut self, folder: &Path, time: SystemTime) -> Vec<PathBuf> {
+        let known = self.all();
         let mut names = Vec::new();
         for (path, about) in list_files(folder) {
-            if self.all().contains(&id_of(&about)) && about.modified().is_ok_and(|at| at >= time) {
+            if known.contains(&id_of(&about)) && about.modified().is_ok_and(|at| at >= time) {
                 names.push(path.strip_prefix(folder).unwrap_or(&path).to_owned());
             }
         }

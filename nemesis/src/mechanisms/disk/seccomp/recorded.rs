@@ -219,14 +219,7 @@ impl NodeCall<'_> {
 }
 
 impl SystemCall {
-    /// A line of `/proc/PID/status`, without its name.
-    fn status_field(self, name: &str) -> Option<String> {
-        let status = fs::read_to_string(format!("/proc/{}/status", self.process)).ok()?;
-        let value = status.lines().find_map(|line| line.strip_prefix(name))?;
-        Some(value.trim().to_owned())
-    }
-
     fn umask(self) -> Option<u32> {
-        u32::from_str_radix(&self.status_field("Umask:")?, 8).ok()
+        u32::from_str_radix(&proc_field(self.process, "status", "Umask:")?, 8).ok()
     }
 }

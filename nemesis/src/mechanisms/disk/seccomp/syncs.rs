@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use nix::libc;
 use nix::unistd::{SysconfVar, sysconf};
 
-use super::SystemCall;
+use super::{SystemCall, proc_field};
 use crate::disk::calls::OpenFile;
 use crate::disk::pages::PAGE;
 
@@ -118,7 +118,7 @@ fn parse_mapping(line: &str, addresses: &Range<u64>) -> Option<MappedRange> {
 /// The device of the file system that holds a file. `stat` cannot tell: it gives each subvolume of
 /// btrfs, and each layer of an overlay, a device of its own.
 pub(super) fn file_system_of(file: OpenFile) -> Option<String> {
-    let mount = file.info_field("mnt_id:")?;
+    let mount = proc_field(file.process, &format!("fdinfo/{}", file.number), "mnt_id:")?;
     let mounts = fs::read_to_string(format!("/proc/{}/mountinfo", file.process)).ok()?;
     let mut lines = mounts.lines();
     let line = lines.find(|line| line.split(' ').next() == Some(&mount))?;

@@ -156,7 +156,7 @@ impl SystemCall {
     /// A duplicate of the descriptor in the first argument, which shares its flags and position.
     /// Some containers forbid `pidfd_getfd`.
     fn borrow_descriptor(self) -> Option<File> {
-        let process: c_long = self.status_field("Tgid:")?.parse().ok()?;
+        let process: c_long = proc_field(self.process, "status", "Tgid:")?.parse().ok()?;
         let own = |number: c_long| {
             let number = Errno::result(number).ok()? as c_int;
             // SAFETY: the descriptor is new and has no other owner.
@@ -182,10 +182,7 @@ impl SystemCall {
     }
 
     fn file_size_limit(self) -> u64 {
-        let limits = fs::read_to_string(format!("/proc/{}/limits", self.process));
-        let limits = limits.unwrap_or_default();
-        let mut lines = limits.lines();
-        let line = lines.find_map(|line| line.strip_prefix("Max file size"));
+        let line = proc_field(self.process, "limits", "Max file size");
         // The word `unlimited` is no number.
         let limit = line.and_then(|line| line.split_whitespace().next()?.parse().ok());
         limit.unwrap_or(u64::MAX)
