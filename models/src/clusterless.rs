@@ -12,23 +12,23 @@ use std::sync::Arc;
 use stateright::Property as Always;
 use tribunal_machine::bugs::Bug;
 
-use crate::bounds::{Bounds, Limit, Setting};
-use crate::check::{
+use crate::checking::check::{
     CheckError, CheckOptions, CheckResult, check_nodes, known_property, replay_error,
     unknown_prefix,
 };
-use crate::check_run::CheckRun;
-use crate::coverage::{ActionKind, GOALS_MAX, LocalCounts, SearchStats};
+use crate::checking::check_run::CheckRun;
+use crate::checking::search::{OnProgress, SearchModel, StateVerdict, search};
+use crate::definition::bounds::{Bounds, Limit, Setting};
+use crate::definition::system::{Judgement, Violation, WorkloadOp};
 use crate::engine::StateHash;
 use crate::explorer::{
     Exploration, ExploredState, ExploredStep, PathSearch, SearchControl, StateView, shortest_path,
 };
 use crate::registry::{AboutProperty, System, serve_explorer};
-use crate::report::{PathStep, PropertyKind, PropertyReport, Report};
-use crate::search::{OnProgress, SearchModel, StateVerdict, search};
-use crate::shared::content_hash;
+use crate::results::coverage::{ActionKind, GOALS_MAX, LocalCounts, SearchStats};
+use crate::results::report::{PathStep, PropertyKind, PropertyReport, Report};
 use crate::simulate::{self, OnSimProgress, SimulateOptions};
-use crate::system::{Judgement, Violation, WorkloadOp};
+use crate::state::shared::content_hash;
 
 /// A model with plain states.
 pub trait PlainModel: Clone + Debug + Send + Sync + Sized + 'static {

@@ -10,12 +10,12 @@ use rustc_hash::FxHashSet;
 use serde::Serialize;
 
 pub(crate) use self::cluster::explore_cluster;
-use crate::bounds::{Bounds, Limit};
+use crate::checking::search::SearchModel;
+use crate::definition::bounds::{Bounds, Limit};
+use crate::definition::system::Violation;
 use crate::registry::AboutProperty;
-use crate::report::PathStep;
-use crate::script::{Script, Transition};
-use crate::search::SearchModel;
-use crate::system::Violation;
+use crate::results::report::PathStep;
+use crate::results::script::{Script, Transition};
 
 /// A search for a path gives up after this many states, because it keeps most of them in memory.
 pub const STATES_MAX: usize = 5_000_000;

@@ -1,92 +1,53 @@
 //! Model checking: every state of a bounded cluster.
 //!
 //! ```text
-//!   machine (impls/protocol)      system: clients, ghosts, properties, goals
+//!   machine (impls/support/machine)      system: clients, ghosts, properties, goals
 //!            \                      /
 //!             node --- cluster --- model --- driver --- stateright
 //! ```
 //!
-//! | module | content |
-//! |---|---|
-//! | [`system`] | the part of a model that differs from system to system |
-//! | [`bounds`] | bounds, granularities, reductions |
-//! | [`node`] | a machine and its host |
-//! | [`network`] | messages in flight |
-//! | [`clients`] | client operations and their results |
-//! | [`object`] | the object that clients use, which judges their history |
-//! | [`cluster`] | the state |
-//! | [`shared`] | cheap handles to the components of a state |
-//! | [`model`] | the cluster as a `stateright::Model` |
-//! | [`judge`] | judgement of states |
-//! | [`search`], [`limits`] | searches within limits on time and memory |
-//! | [`engine`] | Tribunal's own search loop, besides stateright's |
-//! | [`mod@check`], [`report`], [`coverage`] | the result of a search |
-//! | [`mod@simulate`] | long random runs of larger clusters |
-//! | `nondeterminism`, `growth`, `hints` | common mistakes in machines |
-//! | [`explorer`] | stepping through a model by hand |
-//! | [`script`] | paths for real processes |
-//! | [`registry`] | all systems by name |
-//! | [`register`] | shared parts of systems that replicate the store |
-//! | [`votes`] | shared parts of systems based on Paxos |
-//! | [`clusterless`] | models without a cluster |
+//! | folder | holds | public modules |
+//! |---|---|---|
+//! | `definition` | everything that a system tells the model checker | [`system`], [`bounds`], [`object`], [`prefix`], [`register`], [`votes`] |
+//! | `erased` | systems without their types | |
+//! | `state` | the state of a cluster | [`cluster`], [`node`], [`network`], [`clients`], [`shared`] |
+//! | `steps` | the steps from one state to the next | [`model`] |
+//! | `checking` | searches within limits, and the judgement of states | [`mod@check`], [`search`], [`limits`], [`judge`] |
+//! | `results` | reports, and paths to a violation | [`report`], [`coverage`], [`script`] |
+//! | `engine` | Tribunal's own search loop, besides stateright's | [`engine`] |
+//! | `simulate` | long random runs of larger clusters | [`mod@simulate`] |
+//! | `explorer` | stepping through a model by hand | [`explorer`] |
+//!
+//! [`registry`] has all systems by name, and [`clusterless`] has models without a cluster.
 //!
 //! Decisions that belong to a machine never belong here.
 
-mod action;
-mod boot;
-pub mod bounds;
-pub mod check;
-mod check_run;
-pub mod clients;
-pub mod cluster;
+mod checking;
 pub mod clusterless;
-pub mod coverage;
-mod delta;
-mod dyn_system;
-mod enabled;
+mod definition;
 pub mod engine;
-mod error;
+mod erased;
 pub mod explorer;
-mod growth;
-mod hints;
-mod intern_table;
-pub mod judge;
-mod labels;
-pub mod limits;
-mod memo;
-pub mod model;
-pub mod network;
-mod next_state;
-pub mod node;
-mod nondeterminism;
-pub mod object;
-mod observe;
-mod opaque;
-mod panics;
-mod path;
-pub mod prefix;
-mod profiles;
-mod react;
-mod read_tracking;
-mod recovery;
-pub mod register;
 pub mod registry;
-pub mod report;
-pub mod script;
-pub mod search;
-pub mod shared;
+mod results;
 pub mod simulate;
-pub mod system;
-mod typed;
-pub mod votes;
+mod state;
+mod steps;
+
+// The folders only arrange the source. Users find each module at the top.
+pub use checking::{check, judge, limits, search};
+pub use definition::{bounds, object, prefix, register, system, votes};
+pub use results::{coverage, report, script};
+pub use state::{clients, cluster, network, node, shared};
+pub use steps::model;
 
 pub use bounds::{Bounds, Granularity, Limit, Reductions};
 pub use check::{CheckError, CheckOptions, check};
 pub use cluster::Cluster;
-pub use nondeterminism::{contrast as differently, report_flaw as flawed};
-pub use profiles::NEVER_REACHED;
 pub use registry::System;
 pub use report::Report;
+pub use results::nondeterminism::{contrast as differently, report_flaw as flawed};
+pub use results::profiles::NEVER_REACHED;
 pub use simulate::{Seeds, SimulateOptions};
 pub use system::ModelSystem;
 

@@ -6,15 +6,15 @@ use std::net::{SocketAddr, TcpListener};
 use tribunal_machine::NodeId;
 use tribunal_machine::bugs::Bug;
 
-use crate::bounds::{Bounds, Limit, Profile, Setting, WHOLE};
-use crate::check::{CheckError, CheckOptions, CheckResult, ClusterCheck, known_bug};
-use crate::dyn_system::SystemSpec;
+use crate::checking::check::{CheckError, CheckOptions, CheckResult, ClusterCheck, known_bug};
+use crate::checking::judge::BUILT_IN;
+use crate::checking::search::{OnProgress, SearchModel};
+use crate::definition::bounds::{Bounds, Limit, Profile, Setting, WHOLE};
+use crate::definition::system::{ModelSystem, WorkloadOp};
+use crate::erased::dyn_system::SystemSpec;
 use crate::explorer::{Exploration, explore_cluster};
-use crate::judge::BUILT_IN;
-use crate::report::{PropertyKind, Report};
-use crate::search::{OnProgress, SearchModel};
+use crate::results::report::{PropertyKind, Report};
 use crate::simulate::{self, Fault, OnSimProgress, SimSetup, SimWorkload, SimulateOptions};
-use crate::system::{ModelSystem, WorkloadOp};
 
 /// A system that can be checked.
 pub trait System: Send + Sync {

@@ -5,7 +5,7 @@ use tribunal::library;
 use tribunal::protocol::objects::{Register, RegisterCall};
 use tribunal::protocol::{Command, Library, NodeId, Output, Setup};
 
-#[path = "../../../impls/own/templates/library.rs"]
+#[path = "../../../impls/support/own/templates/library.rs"]
 mod stand_in;
 
 #[test]

@@ -9,7 +9,7 @@ mod forwards;
 #[path = "../../../docs/examples/lease/src/lease.rs"]
 mod lease;
 mod libraries;
-#[path = "../../../impls/own/templates/protocol.rs"]
+#[path = "../../../impls/support/own/templates/protocol.rs"]
 mod mine;
 mod mistakes;
 #[path = "../../../docs/examples/primary-backup/src/primary_backup.rs"]
@@ -129,8 +129,8 @@ fn the_page_shows_what_the_crates_have() {
     let sources = [
         "docs/examples/abd/src/abd.rs",
         "docs/examples/chain/src/chain.rs",
-        "impls/own/templates/main.rs",
-        "impls/own/templates/protocol.rs",
+        "impls/support/own/templates/main.rs",
+        "impls/support/own/templates/protocol.rs",
     ];
     let sources = sources.map(|path| without_margin(&read(path)));
     let page = read("docs/own-protocol.md");

@@ -7,13 +7,13 @@
 
 mod bugs;
 mod exactly_once;
-pub mod failure_detector;
 mod policy;
 mod properties;
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use tribunal_own::failure_detector::FailureDetector;
 use tribunal_own::objects::{Counter, CounterCall, Keyed, KeyedCall};
 use tribunal_own::replicated::{self, COMPACT, LOG, ReplicaDisk};
 use tribunal_own::{
@@ -24,7 +24,7 @@ use tribunal_own::{
 
 use self::exactly_once::{ExactlyOnce, Ticket, Ticketed};
 pub use self::policy::{Policy, Turns, by_key};
-use crate::failure_detector::FailureDetector;
+pub use tribunal_own::failure_detector;
 
 /// Clients increment numbers under keys, which shows lost and repeated requests.
 type KeyedCounters = Keyed<Counter>;

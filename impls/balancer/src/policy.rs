@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use tribunal_own::ring::{self, mix_bits};
 use tribunal_own::{Host, NodeId};
 
 use super::{Balancer, POLICY, WEIGHT};
@@ -111,30 +112,14 @@ impl Turns {
     }
 }
 
-/// The number of places of a node on the ring.
-const VIRTUAL_NODES: u64 = 32;
-
-/// The node of a key: the next free one on a ring on which every node has many places. So only the
-/// keys of a missing node move (Karger et al., "Consistent Hashing and Random Trees", 1997).
+/// The back end of a key, by consistent hashing.
 pub fn by_key(key: u64, nodes: &[NodeId], free: &[NodeId], bug: Option<&str>) -> NodeId {
-    let place = mix_bits(key);
     if bug == Some("keys-by-remainder") {
-        return free[(place % free.len() as u64) as usize];
+        return free[(mix_bits(key) % free.len() as u64) as usize];
     }
-    let available = nodes.iter().filter(|node| free.contains(node));
-    let places = available.flat_map(|node| {
-        let number = |copy| mix_bits(u64::from(node.0) << 32 | copy);
-        (0..VIRTUAL_NODES).map(move |copy| (number(copy).wrapping_sub(place), *node))
-    });
-    places.min().map_or(free[0], |(_, node)| node)
-}
 
-/// A number that depends on every bit of another one (the final step of SplitMix64).
-fn mix_bits(number: u64) -> u64 {
-    let mut mixed = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
-    mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    mixed ^ (mixed >> 31)
+    let available = nodes.iter().copied().filter(|node| free.contains(node));
+    ring::node_of_key(key, available).unwrap_or(free[0])
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! The failure detectors, exhaustively: the shipped bounds, every wrong
 //! version, and the bounds of time one unit beyond what timeouts stand.
 
-use crate::catalogue::{self, checked, with};
+use crate::models::catalogue::{self, checked, with};
 use tribunal_detectors::model::{AccrualSystem, HeartbeatSystem, ObserverSystem};
 use tribunal_search::report::{PropertyResult, Verdict};
 use tribunal_search::{Bounds, CheckOptions, Granularity, Limit, ModelSystem};

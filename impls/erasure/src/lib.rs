@@ -30,8 +30,8 @@ use self::members::{Change, Members};
 use self::operation::{Answer, Operation, Question};
 use self::pieces::{PieceStore, StoredPiece, Tag};
 use self::texts::{Text, TextCall};
-use tribunal_balancer::by_key;
-use tribunal_balancer::failure_detector::FailureDetector;
+use tribunal_own::failure_detector::FailureDetector;
+use tribunal_own::ring;
 
 settings! {
     /// The number of pieces that may be missing.
@@ -435,10 +435,12 @@ fn piece_holders(setup: &Setup) -> Vec<NodeId> {
 /// only parity pieces.
 fn piece_index(key: u64, node: NodeId, setup: &Setup) -> usize {
     let places = piece_holders(setup);
-    let first = by_key(key, &places, &places, None);
-    let at = |node| places.iter().position(|other| *other == node);
-    let (first, node) = (at(first).unwrap_or(0), at(node).unwrap_or(0));
-    (node + places.len() - first) % places.len()
+    let index_of = |node| places.iter().position(|other| *other == node);
+
+    let first_node = ring::node_of_key(key, places.iter().copied());
+    let first = first_node.and_then(index_of).unwrap_or(0);
+    let own = index_of(node).unwrap_or(0);
+    (own + places.len() - first) % places.len()
 }
 
 fn finish_version(key: u64, shelf: &mut PieceStore, tag: Tag, host: &mut Host<'_, Erasure>) {

@@ -2,7 +2,7 @@
 //!
 //! The paths, and the chunks of each file, are in a log that Raft replicates. The chunks are texts
 //! in an erasure-coded store ([`tribunal_erasure`]), which watches its nodes, and spreads the
-//! pieces over them by the ring of [`tribunal_balancer`]. A chunk never changes, and is written
+//! pieces over them by consistent hashing ([`tribunal_own::ring`]). A chunk never changes, and is written
 //! before its name.
 
 mod bugs;

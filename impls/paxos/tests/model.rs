@@ -1,6 +1,6 @@
 //! Multi-Paxos, exhaustively: the shipped bounds and every wrong version.
 
-use crate::catalogue::{self, checked, counts, with};
+use crate::models::catalogue::{self, checked, counts, with};
 use tribunal_paxos::model::PaxosSystem;
 use tribunal_search::report::Verdict;
 use tribunal_search::{Bounds, CheckOptions, Granularity, Limit, ModelSystem};

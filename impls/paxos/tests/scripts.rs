@@ -15,7 +15,7 @@ use tribunal_machine::object::{Call, Operation, Ticket};
 use tribunal_machine::quorum::{Quorums, Rule};
 use tribunal_paxos::{Command, Config, Durable, Log, Paxos, Request, Wrong};
 
-use crate::cluster::{Scripted, Words, number, operation, set_common, values};
+use crate::scripts::cluster::{Scripted, Words, number, operation, set_common, values};
 
 impl Scripted for Paxos {
     const TIMERS: &'static [&'static str] = &["election", "heartbeat", "quorum"];

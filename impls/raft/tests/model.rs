@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
-use crate::catalogue::{self, HOSTS, counts, with};
+use crate::models::catalogue::{self, HOSTS, counts, with};
 use stateright::Model as _;
 use tribunal_raft::model::RaftSystem;
 use tribunal_search::model::{Model, Settings};

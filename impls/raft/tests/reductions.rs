@@ -6,8 +6,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::catalogue::named;
-use crate::explore::{self, fewer, verdicts_stay};
+use crate::models::catalogue::named;
+use crate::models::explore::{self, fewer, verdicts_stay};
 use tribunal_machine::NodeId;
 use tribunal_machine::object::Answer;
 use tribunal_raft::Entry;

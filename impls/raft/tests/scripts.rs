@@ -10,7 +10,7 @@ use tribunal_machine::NodeId;
 use tribunal_machine::object::{Call, Ticket};
 use tribunal_raft::{Change, Config, Durable, Raft, Request, Wrong};
 
-use crate::cluster::{Scripted, Words, node, number, operation, set_common};
+use crate::scripts::cluster::{Scripted, Words, node, number, operation, set_common};
 
 impl Scripted for Raft {
     const TIMERS: &'static [&'static str] = &["election", "heartbeat", "quorum", "transfer"];

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use tribunal_search::report::{PropertyResult, Report, Verdict};
 use tribunal_search::{Bounds, CheckError, CheckOptions, Granularity, Limit};
 
-use crate::catalogue::named;
+use crate::models::catalogue::named;
 
 fn check(name: &str, options: &CheckOptions) -> Result<Report, CheckError> {
     named(name).check(options, &mut |_| ControlFlow::Continue(()))

@@ -1,7 +1,7 @@
 //! Two-phase commit, exhaustively: the shipped bounds, where it blocks, and
 //! every wrong version.
 
-use crate::catalogue::{self, checked, counts, with};
+use crate::models::catalogue::{self, checked, counts, with};
 use tribunal_search::report::{PropertyResult, Report, Verdict};
 use tribunal_search::{Bounds, CheckOptions, Granularity, Limit, ModelSystem};
 use tribunal_two_phase::model::TwoPhaseSystem;

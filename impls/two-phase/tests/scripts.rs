@@ -20,7 +20,7 @@ use tribunal_two_phase::{
     Value, Wrong,
 };
 
-use crate::cluster::{Scripted, Words, number};
+use crate::scripts::cluster::{Scripted, Words, number};
 
 impl Scripted for TwoPhase {
     const TIMERS: &'static [&'static str] = &["votes", "acks", "held", "doubt", "remembered"];

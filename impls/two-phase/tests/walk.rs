@@ -13,7 +13,7 @@ use tribunal_machine::{NodeId, Outcome};
 use tribunal_two_phase::{BUGS, Committed, Mode, OpResult as Read, Record, TwoPhase, TxnId, Value};
 
 use super::Draw;
-use crate::cluster::{Cluster, Event};
+use crate::scripts::cluster::{Cluster, Event};
 
 const SEEDS: u64 = 150;
 const COMMANDS: usize = 500;

@@ -1,7 +1,7 @@
 //! Zab, exhaustively: the shipped bounds, two nodes that lose and find each
 //! other, and every wrong version.
 
-use crate::catalogue::{self, HOSTS, checked, counts, with};
+use crate::models::catalogue::{self, HOSTS, checked, counts, with};
 use tribunal_search::report::Verdict;
 use tribunal_search::{Bounds, CheckOptions, Limit};
 use tribunal_zab::model::ZabSystem;

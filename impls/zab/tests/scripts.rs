@@ -14,7 +14,7 @@ use tribunal_machine::NodeId;
 use tribunal_machine::object::{Call, Ticket};
 use tribunal_zab::{Config, Durable, Request, Wrong, Zab, Zxid};
 
-use crate::cluster::{Scripted, Words, number, operation, set_common, values};
+use crate::scripts::cluster::{Scripted, Words, number, operation, set_common, values};
 
 impl Scripted for Zab {
     const TIMERS: &'static [&'static str] = &["election", "settle", "heartbeat", "quorum"];

@@ -6,7 +6,7 @@ use tribunal_machine::NodeId;
 use tribunal_zab::{Zab, Zxid};
 
 use super::Draw;
-use crate::cluster::Cluster;
+use crate::scripts::cluster::Cluster;
 
 const SEEDS: u64 = 60;
 const COMMANDS: usize = 900;

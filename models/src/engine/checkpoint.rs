@@ -20,9 +20,9 @@ use serde::{Deserialize, Serialize};
 
 use super::frontier::SavedStack;
 use super::visited::VisitedSet;
-use crate::check::{CheckError, CheckResult};
-use crate::coverage::LocalCounts;
-use crate::shared::content_hash;
+use crate::checking::check::{CheckError, CheckResult};
+use crate::results::coverage::LocalCounts;
+use crate::state::shared::content_hash;
 
 const FORMAT: &str = "tribunal search 1\n";
 

@@ -11,17 +11,17 @@ use serde::{Deserialize, Serialize};
 use super::StateHash;
 use super::fingerprint::HashDelta;
 use super::thread_cache::DirectCache;
-use crate::action::{Action, ModelStep, ReplayStep};
-use crate::cluster::AnyCluster;
-use crate::coverage::{LocalCounts, SearchStats};
-use crate::delta::{CoreDelta, NetworkDelta};
-use crate::enabled::LocalActions;
-use crate::model::AnyModel;
-use crate::panics::catch_panic;
-use crate::read_tracking;
-use crate::recovery::{PathVerdict, SavedRecovery};
-use crate::search::{SearchModel, StateVerdict};
-use crate::shared::{content_hash, mix_position};
+use crate::checking::panics::catch_panic;
+use crate::checking::recovery::{PathVerdict, SavedRecovery};
+use crate::checking::search::{SearchModel, StateVerdict};
+use crate::results::coverage::{LocalCounts, SearchStats};
+use crate::state::cluster::AnyCluster;
+use crate::state::delta::{CoreDelta, NetworkDelta};
+use crate::state::read_tracking;
+use crate::state::shared::{content_hash, mix_position};
+use crate::steps::action::{Action, ModelStep, ReplayStep};
+use crate::steps::enabled::LocalActions;
+use crate::steps::model::AnyModel;
 
 pub(crate) struct ThreadCache {
     effects: DirectCache<HashedDelta>,

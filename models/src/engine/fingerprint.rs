@@ -6,12 +6,12 @@
 
 use std::hash::Hash;
 
-use crate::action::{Action, NodeOutcome};
-use crate::bounds::Limit;
-use crate::cluster::AnyCluster;
-use crate::delta::{CoreDelta, NetworkDelta};
-use crate::network::{Lane, Network, set_bits};
-use crate::shared::{Shared, content_hash, mix_position};
+use crate::definition::bounds::Limit;
+use crate::state::cluster::AnyCluster;
+use crate::state::delta::{CoreDelta, NetworkDelta};
+use crate::state::network::{Lane, Network, set_bits};
+use crate::state::shared::{Shared, content_hash, mix_position};
+use crate::steps::action::{Action, NodeOutcome};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct StateHash {

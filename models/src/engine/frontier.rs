@@ -9,7 +9,7 @@ use std::sync::{Condvar, Mutex, PoisonError};
 use serde::{Deserialize, Serialize};
 
 use super::StateHash;
-use crate::intern_table::lock;
+use crate::state::intern_table::lock;
 
 /// The fingerprints on the path to a state, including its own.
 pub(super) type HashPath = Vec<u64>;

@@ -45,9 +45,9 @@ use self::frontier::{Frontier, HashPath, WorkStack};
 pub(crate) use self::spill::SpillConfig;
 pub(crate) use self::thread_cache::DirectCache;
 use self::visited::VisitedSet;
-use crate::check::CheckResult;
-use crate::intern_table::lock;
-use crate::search::{RunningSearch, SearchConfig, SearchModel, StateCounts};
+use crate::checking::check::CheckResult;
+use crate::checking::search::{RunningSearch, SearchConfig, SearchModel, StateCounts};
+use crate::state::intern_table::lock;
 use tribunal_histories::named_enum;
 
 const SAVE_INTERVAL: Duration = match cfg!(test) {

@@ -10,7 +10,7 @@ use std::io::{self, BufReader, BufWriter, Seek, Write};
 use std::path::PathBuf;
 
 use super::checkpoint::read_u64;
-use crate::limits::resident;
+use crate::checking::limits::resident;
 
 /// The least number of fingerprints that one look-up reads.
 const BUCKET: u64 = 64;

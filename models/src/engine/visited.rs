@@ -316,7 +316,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::shared::content_hash;
+    use crate::state::shared::content_hash;
 
     fn fill(seen: &VisitedSet, hashes: std::ops::Range<u64>) -> usize {
         let is_new = |hash: &u64| {

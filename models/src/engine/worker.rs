@@ -6,7 +6,7 @@ use std::time::Instant;
 use super::frontier::{Frontier, WorkStack};
 use super::visited::VisitedGuard;
 use super::{SearchShared, StateHash};
-use crate::search::SearchModel;
+use crate::checking::search::SearchModel;
 
 /// The states that a thread expands before it releases the table and shares work.
 const BATCH: usize = 256;

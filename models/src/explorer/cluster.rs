@@ -11,20 +11,20 @@ use std::time::{Duration, Instant};
 use super::{
     Exploration, ExploredState, ExploredStep, PathSearch, SearchControl, StateView, shortest_path,
 };
-use crate::action::{Action, ModelStep};
-use crate::bounds::{Bounds, Limit, Reductions};
-use crate::check::{CheckOptions, CheckResult, ClusterCheck};
-use crate::cluster::{ALL_TOUCHED, AnyCluster};
-use crate::coverage::ActionKind;
-use crate::dyn_system::SystemSpec;
-use crate::judge::{ABOUT_DEAD_MESSAGES, BUILT_IN, NO_PANIC, NO_STUCK_STATE};
-use crate::model::{AnyModel, Settings};
-use crate::path::StatePath;
-use crate::prefix::unlimited;
-use crate::recovery::PathVerdict;
+use crate::checking::check::{CheckOptions, CheckResult, ClusterCheck};
+use crate::checking::judge::{ABOUT_DEAD_MESSAGES, BUILT_IN, NO_PANIC, NO_STUCK_STATE};
+use crate::checking::recovery::PathVerdict;
+use crate::definition::bounds::{Bounds, Limit, Reductions};
+use crate::definition::prefix::unlimited;
+use crate::definition::system::WorkloadOp;
+use crate::erased::dyn_system::SystemSpec;
 use crate::registry::AboutProperty;
-use crate::script::Transition;
-use crate::system::WorkloadOp;
+use crate::results::coverage::ActionKind;
+use crate::results::path::StatePath;
+use crate::results::script::Transition;
+use crate::state::cluster::{ALL_TOUCHED, AnyCluster};
+use crate::steps::action::{Action, ModelStep};
+use crate::steps::model::{AnyModel, Settings};
 
 /// The time for judging the properties about paths in one state.
 const RECOVERY_TIME_MAX: Duration = Duration::from_secs(2);

@@ -1,10 +1,10 @@
 //! Internals of simulations, for tests in crates that depend on this one. Each function panics if
 //! the simulator breaks a promise.
 
-use crate::action::{Action, ReplayStep};
-use crate::dyn_system::SystemSpec;
-use crate::judge::HistoryMode;
-use crate::system::ModelSystem;
+use crate::checking::judge::HistoryMode;
+use crate::definition::system::ModelSystem;
+use crate::erased::dyn_system::SystemSpec;
+use crate::steps::action::{Action, ReplayStep};
 
 use super::features::{self, SwarmFeature};
 use super::rng::{RngStream, SimRng};

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use tribunal_machine::NodeId;
 
-use crate::action::ModelStep;
-use crate::bounds::Limit;
-use crate::clients::Stage;
+use crate::definition::bounds::Limit;
+use crate::state::clients::Stage;
+use crate::steps::action::ModelStep;
 
 use super::event_queue::SimEvent;
 use super::phase::{ClientLoad, SimPhase};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::action::Action;
-use crate::coverage::ActionKind;
+use crate::results::coverage::ActionKind;
+use crate::steps::action::Action;
 
 use super::swarm::Fault;
 use super::world::SimCluster;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use tribunal_machine::NodeId;
 
-use crate::labels::TimerName;
+use crate::state::labels::TimerName;
 
 use super::swarm::Micros;
 use super::world::SharedEnvelope;

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use tribunal_machine::NodeId;
 use tribunal_machine::quorum::majority;
 
-use crate::action::{ModelStep, ReplayStep};
+use crate::steps::action::{ModelStep, ReplayStep};
 
 use super::event_queue::SimEvent;
 use super::phase::SimPhase;

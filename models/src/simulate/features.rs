@@ -5,8 +5,8 @@
 //! gets one pair by its number and the other features by chance, and a few dozen consecutive seeds
 //! cover all pairs.
 
-use crate::bounds::Limit;
-use crate::dyn_system::SystemSpec;
+use crate::definition::bounds::Limit;
+use crate::erased::dyn_system::SystemSpec;
 
 use super::swarm::Fault;
 use super::world::ON_OFF_LIMITS;

@@ -42,11 +42,11 @@ pub use self::seed::PROGRESS;
 pub(crate) use self::seed::{SimSetup, does_without};
 use self::shorten::SeedFinding;
 pub use self::swarm::Fault;
-use crate::check::{CheckError, CheckResult};
-use crate::dyn_system::SystemSpec;
-use crate::nondeterminism;
-use crate::panics::catch_panic;
-use crate::system::{ModelSystem, WorkloadOp};
+use crate::checking::check::{CheckError, CheckResult};
+use crate::checking::panics::catch_panic;
+use crate::definition::system::{ModelSystem, WorkloadOp};
+use crate::erased::dyn_system::SystemSpec;
+use crate::results::nondeterminism;
 
 /// Options of a simulation.
 #[derive(Clone, Debug)]
@@ -126,7 +126,7 @@ pub struct Progress {
     pub shortening: bool,
 }
 
-pub(crate) type OnSimProgress<'a> = crate::search::OnProgress<'a, Progress>;
+pub(crate) type OnSimProgress<'a> = crate::checking::search::OnProgress<'a, Progress>;
 
 const SHORTENING: Progress = Progress {
     seeds: 0,

@@ -13,9 +13,9 @@ use std::time::Duration;
 
 use tribunal_machine::{ClockUse, NodeId, Span};
 
-use crate::action::{ModelStep, ReplayStep};
-use crate::labels::TimerName;
-use crate::shared::content_hash;
+use crate::state::labels::TimerName;
+use crate::state::shared::content_hash;
+use crate::steps::action::{ModelStep, ReplayStep};
 
 use super::counts::Counts;
 use super::event_queue::{EventQueue, SimEvent};

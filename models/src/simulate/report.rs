@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::dyn_system::CheckKind;
-use crate::judge;
-use crate::limits::Stop;
-use crate::report::{PropertyReport, Verdict};
-use crate::system::LEFT_BEHIND;
+use crate::checking::judge;
+use crate::checking::limits::Stop;
+use crate::definition::system::LEFT_BEHIND;
+use crate::erased::dyn_system::CheckKind;
+use crate::results::report::{PropertyReport, Verdict};
 
 use super::counts::Counts;
 use super::seed::{PROGRESS, SETTLES, SimSetup};

@@ -12,11 +12,11 @@ use std::time::Duration;
 use tribunal_machine::quorum::majority;
 use tribunal_machine::{Channel, NodeId};
 
-use crate::check::{CheckResult, NODES_MAX, known_bug};
-use crate::coverage::ActionKind;
-use crate::dyn_system::SystemSpec;
-use crate::shared::content_hash;
-use crate::system::{LEFT_BEHIND, Violation};
+use crate::checking::check::{CheckResult, NODES_MAX, known_bug};
+use crate::definition::system::{LEFT_BEHIND, Violation};
+use crate::erased::dyn_system::SystemSpec;
+use crate::results::coverage::ActionKind;
+use crate::state::shared::content_hash;
 
 use super::counts::{Counts, GoalCount};
 use super::phase::{ClientLoad, SimPhase};

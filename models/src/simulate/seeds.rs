@@ -8,9 +8,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
 
-use crate::limits::Stop;
-use crate::panics::catch_panic;
-use crate::shared::content_hash;
+use crate::checking::limits::Stop;
+use crate::checking::panics::catch_panic;
+use crate::state::shared::content_hash;
 
 use super::counts::Counts;
 use super::seed::{SimSetup, run};

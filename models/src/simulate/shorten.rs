@@ -8,13 +8,13 @@ use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::mem::discriminant;
 
-use crate::action::ReplayStep;
-use crate::judge::NO_PANIC;
-use crate::path::{StatePath, minimize};
-use crate::report::PathStep;
-use crate::script::Script;
-use crate::shared::content_hash;
-use crate::system::{LEFT_BEHIND, Violation};
+use crate::checking::judge::NO_PANIC;
+use crate::definition::system::{LEFT_BEHIND, Violation};
+use crate::results::path::{StatePath, minimize};
+use crate::results::report::PathStep;
+use crate::results::script::Script;
+use crate::state::shared::content_hash;
+use crate::steps::action::ReplayStep;
 
 use super::report::FailingSeed;
 use super::seed::{LivenessPhase, PROGRESS, SeedRun, SimSetup};

@@ -7,9 +7,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::bounds::{Bounds, Limit, Setting};
-use crate::dyn_system::SystemSpec;
-use crate::system::WorkloadOp;
+use crate::definition::bounds::{Bounds, Limit, Setting};
+use crate::definition::system::WorkloadOp;
+use crate::erased::dyn_system::SystemSpec;
 use tribunal_histories::named_enum;
 
 use super::features::{self, SwarmFeature};

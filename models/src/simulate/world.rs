@@ -8,18 +8,18 @@ use std::collections::BTreeMap;
 
 use tribunal_machine::{NodeId, Span};
 
-use crate::action::{Action, ModelStep, ReplayStep};
-use crate::bounds::{Bounds, Granularity, Limit, Reductions};
-use crate::clients::Stage;
-use crate::cluster::{ALL_TOUCHED, AnyCluster};
-use crate::dyn_system::{SystemSpec, TimerChange};
-use crate::judge::NO_PANIC;
-use crate::labels::{AnyEnvelope, TimerName};
-use crate::model::{AnyModel, Settings};
-use crate::path::StatePath;
-use crate::prefix::unlimited;
-use crate::shared::Shared;
-use crate::system::{Judgement, Violation, WorkloadOp};
+use crate::checking::judge::NO_PANIC;
+use crate::definition::bounds::{Bounds, Granularity, Limit, Reductions};
+use crate::definition::prefix::unlimited;
+use crate::definition::system::{Judgement, Violation, WorkloadOp};
+use crate::erased::dyn_system::{SystemSpec, TimerChange};
+use crate::results::path::StatePath;
+use crate::state::clients::Stage;
+use crate::state::cluster::{ALL_TOUCHED, AnyCluster};
+use crate::state::labels::{AnyEnvelope, TimerName};
+use crate::state::shared::Shared;
+use crate::steps::action::{Action, ModelStep, ReplayStep};
+use crate::steps::model::{AnyModel, Settings};
 
 pub(super) struct SimCluster {
     pub(super) model: AnyModel,

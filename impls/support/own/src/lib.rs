@@ -1,0 +1,61 @@
+//! Write your own protocol once, then check, simulate and run it.
+//!
+//! | module | holds |
+//! |---|---|
+//! | [`Protocol`] | the trait that you implement |
+//! | [`Host`] | the actions of a node: send, answer, save, set a timer |
+//! | [`Object`], [`objects`] | the service that clients use, such as a register |
+//! | [`Disk`], [`LastValue`], [`Log`], [`Bulk`] | the data that survives a crash, and data that can be damaged |
+//! | [`Subprotocol`], [`Embeds`], [`Replicated`] | a protocol inside another one; an object with a copy on every node |
+//! | [`failure_detector`], [`ring`] | building blocks: a failure detector, and consistent hashing |
+//! | [`Library`] | a consensus library that others wrote, as a protocol |
+//! | [`Registration`], [`skeleton`] | the command line; the files that `tribunal protocol new` writes |
+
+mod codec;
+mod disk;
+pub mod failure_detector;
+mod host;
+mod library;
+mod machine;
+mod model;
+mod object;
+mod object_spec;
+pub mod objects;
+mod protocol;
+mod registration;
+pub mod replicated;
+pub mod ring;
+mod server;
+pub mod skeleton;
+mod subprotocol;
+
+pub use disk::{LastValue, Log};
+pub use host::Host;
+pub use library::{Command, HEARTBEATS, HostedNode, Library, Output, from_bytes, to_bytes};
+pub use machine::Node;
+pub use model::{
+    AnswerCheck, Cluster, ClusterPredicate, Goal, Model, Property, StateCheck, StepCheck,
+    beginning_with,
+};
+pub use object::{EncodedCall, Object};
+pub use object_spec::ObjectSpec;
+pub use protocol::{CallOf, Disk, Protocol, ReturnOf, Setup};
+pub use registration::{ClientCalls, Registration};
+pub use replicated::Replicated;
+pub use subprotocol::{Embeds, Outcomes, Subprotocol};
+pub use tribunal_checker::specification::Effect;
+pub use tribunal_machine::bugs::Bug;
+pub use tribunal_machine::machine::{
+    Channel, Clock, ClockUse, NodeId, Outcome, Plain, RequestId, Span, Wire,
+};
+pub use tribunal_runtime::Bulk;
+pub use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, settings};
+pub use tribunal_search::system::{Check, IS_ANSWERED, Judgement, LEFT_BEHIND, Recovery};
+
+#[doc(hidden)] // former names
+pub use self::{
+    AnswerCheck as Judged, ClientCalls as Asks, ClusterPredicate as Says, Embeds as Has,
+    EncodedCall as Said, HostedNode as Hosted, LastValue as Last, ObjectSpec as Judge,
+    Outcomes as Answered, Registration as Added, StateCheck as Judges, StepCheck as Steps,
+    Subprotocol as Part,
+};

@@ -1,0 +1,4 @@
+//! Nodes with machines that only tests have.
+
+mod panics;
+mod sessions;

@@ -1,0 +1,13 @@
+//! Tests that need whole systems. They are here because the crates that they test must not depend
+//! on the systems, which depend on them.
+//!
+//! | module | tests |
+//! |---|---|
+//! | `models` | the model checker and the simulator, and the model of each system |
+//! | `scripts` | the machine of each system, step by step |
+//! | `old_journals`, `trace_lines` | the journals and traces that nodes leave |
+
+mod models;
+mod old_journals;
+mod scripts;
+mod trace_lines;

@@ -1,0 +1,38 @@
+//! The models as their users see them.
+//!
+//! | module | holds |
+//! |---|---|
+//! | `catalogue` | what every shipped system is held to: its wrong versions, its counts |
+//! | `example_systems` | the example machines as systems of the model |
+//! | `explore` | what is reachable, found without the driver |
+//! | `sweeps` | what takes too long for every day: `cargo test -- --ignored sweeps::` |
+//! | `raft`, `paxos`, `zab`, `two_phase`, `detectors`, `tla` | the shipped systems, each in its own folder |
+//! | `elections` | those of Raft and of Zab |
+//! | `driver`, `examples`, `interning`, `checkpoints`, `recovery`, `reductions`, `simulate` | the model itself |
+
+mod catalogue;
+mod checkpoints;
+#[path = "../../../../detectors/tests/model.rs"]
+mod detectors;
+mod driver;
+mod elections;
+mod example_systems;
+mod examples;
+mod explore;
+mod interning;
+#[path = "../../../../paxos/tests/model.rs"]
+mod paxos;
+#[path = "../../../../raft/tests/model.rs"]
+mod raft;
+#[path = "../../../../raft/tests/reductions.rs"]
+mod raft_reductions;
+mod recovery;
+mod reductions;
+mod simulate;
+mod sweeps;
+#[path = "../../../../tla/tests/model.rs"]
+mod tla;
+#[path = "../../../../two-phase/tests/model.rs"]
+mod two_phase;
+#[path = "../../../../zab/tests/model.rs"]
+mod zab;

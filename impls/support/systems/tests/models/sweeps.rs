@@ -1,0 +1,126 @@
+//! What takes too long for every day, and blocks a release all the same.
+
+use tribunal_detectors::model::{AccrualSystem, HeartbeatSystem, ObserverSystem};
+use tribunal_paxos::model::PaxosSystem;
+use tribunal_raft::model::{RaftElectionSystem, RaftSystem};
+use tribunal_search::registry::erased;
+use tribunal_search::report::Verdict;
+use tribunal_search::{Bounds, CheckOptions, Granularity, Limit, ModelSystem};
+use tribunal_two_phase::model::TwoPhaseSystem;
+use tribunal_zab::model::{ZabElectionSystem, ZabSystem};
+
+use crate::models::catalogue::{self, checked, named, with};
+use crate::models::example_systems::Commitment;
+use crate::models::interning;
+
+#[test]
+#[ignore = "a sweep: run by .ci/run"]
+fn the_correct_raft_is_valid_with_the_arguments_of_wrong_versions() {
+    catalogue::the_correct_machine_is_valid_with_the_same_arguments::<RaftSystem>();
+}
+
+#[test]
+#[ignore = "a sweep: run by .ci/run"]
+fn the_correct_paxos_is_valid_with_the_arguments_of_wrong_versions() {
+    catalogue::the_correct_machine_is_valid_with_the_same_arguments::<PaxosSystem>();
+}
+
+#[test]
+#[ignore = "a sweep: run by .ci/run"]
+fn the_correct_zab_is_valid_with_the_arguments_of_wrong_versions() {
+    catalogue::the_correct_machine_is_valid_with_the_same_arguments::<ZabSystem>();
+}
+
+#[test]
+#[ignore = "a sweep: run by .ci/run"]
+fn the_correct_two_phase_commit_is_valid_with_the_arguments_of_wrong_versions() {
+    catalogue::the_correct_machine_is_valid_with_the_same_arguments::<TwoPhaseSystem>();
+}
+
+#[test]
+#[ignore = "a sweep: run by .ci/run"]
+fn the_correct_elections_are_valid_with_the_arguments_of_wrong_versions() {
+    catalogue::the_correct_machine_is_valid_with_the_same_arguments::<RaftElectionSystem>();
+    catalogue::the_correct_machine_is_valid_with_the_same_arguments::<ZabElectionSystem>();
+}
+
+#[test]
+#[ignore = "a sweep: run by .ci/run"]
+fn the_correct_detectors_are_valid_with_the_arguments_of_wrong_versions() {
+    catalogue::the_correct_machine_is_valid_with_the_same_arguments::<HeartbeatSystem>();
+    catalogue::the_correct_machine_is_valid_with_the_same_arguments::<ObserverSystem>();
+    catalogue::the_correct_machine_is_valid_with_the_same_arguments::<AccrualSystem>();
+}
+
+/// What the shipped bounds leave out: pipelined slots, reads, sessions, copies
+/// that arrive late, snapshots, quorums that are no majorities.
+#[test]
+#[ignore = "a sweep: run by .ci/run"]
+fn windows_reads_snapshots_and_flexible_quorums_have_this_many_states() {
+    let elections = |nodes, amount| Bounds::of(nodes).with(Limit::Elections, amount);
+    let two_operations = elections(3, 2).with(Limit::Operations, 2);
+    let compacts = elections(3, 1)
+        .with(Limit::Timers, 1)
+        .with(Limit::Operations, 2);
+    let compacts = with::<PaxosSystem>(compacts, "compact-after", 2);
+    let configurations = [
+        with::<PaxosSystem>(two_operations, "window", 2),
+        elections(3, 1)
+            .with(Limit::Timers, 1)
+            .with(Limit::Operations, 1)
+            .with(Limit::Duplicates, 1),
+        elections(2, 2)
+            .with(Limit::Operations, 2)
+            .with(Limit::Reads, 1)
+            .with(Limit::Retries, 1)
+            .with(Limit::Compactions, 1),
+        with::<PaxosSystem>(two_operations.with(Limit::Crashes, 1), "phase1", 1),
+        with::<PaxosSystem>(two_operations.with(Limit::Crashes, 1), "phase1", 3),
+        with::<PaxosSystem>(compacts, "keep", 1),
+    ];
+    let counts = configurations.map(|bounds| {
+        let report = checked::<PaxosSystem>(&CheckOptions {
+            granularity: Granularity::Atomic,
+            ..CheckOptions::new(bounds)
+        });
+        assert_eq!(report.verdict, Verdict::Valid, "{report:#?}");
+        report.states_unique
+    });
+    assert_eq!(
+        counts,
+        [593_673, 22_006, 362_528, 1_062_942, 51_387, 121_027]
+    );
+}
+
+#[test]
+#[ignore = "a sweep: run by .ci/run"]
+fn wrong_versions_break_their_properties_on_other_hosts_too() {
+    catalogue::every_wrong_version_breaks_its_property_elsewhere::<RaftSystem>();
+    catalogue::every_wrong_version_breaks_its_property_elsewhere::<PaxosSystem>();
+    catalogue::every_wrong_version_breaks_its_property_elsewhere::<ZabSystem>();
+    catalogue::every_wrong_version_breaks_its_property_elsewhere::<TwoPhaseSystem>();
+    catalogue::every_wrong_version_breaks_its_property_elsewhere::<RaftElectionSystem>();
+    catalogue::every_wrong_version_breaks_its_property_elsewhere::<ZabElectionSystem>();
+    catalogue::every_wrong_version_breaks_its_property_elsewhere::<HeartbeatSystem>();
+    catalogue::every_wrong_version_breaks_its_property_elsewhere::<ObserverSystem>();
+    catalogue::every_wrong_version_breaks_its_property_elsewhere::<AccrualSystem>();
+}
+
+/// With crashes, retries and copies, as far as the plain form goes in a minute.
+#[test]
+#[ignore = "a sweep: run by .ci/run"]
+fn what_crashes_is_the_same_in_both_forms() {
+    let commitment = Commitment::default_bounds().with(Limit::Crashes, 1);
+    interning::both(&*erased::<Commitment>(), commitment.with(Limit::Breaks, 1));
+    let elections = |nodes, amount| Bounds::of(nodes).with(Limit::Elections, amount);
+    interning::both(&*named("raft"), elections(3, 2).with(Limit::Crashes, 1));
+    let sessions = |amount| {
+        elections(2, amount)
+            .with(Limit::Operations, 1)
+            .with(Limit::Reads, 1)
+            .with(Limit::Retries, 1)
+            .with(Limit::InFlight, 4)
+    };
+    interning::both(&*named("raft"), sessions(1).with(Limit::Duplicates, 1));
+    interning::both(&*named("raft"), sessions(2));
+}

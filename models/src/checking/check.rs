@@ -1,0 +1,513 @@
+//! Checks a system by exploring its model, and reports the result.
+//!
+//! The search is depth-first, which needs little memory but finds long paths. A violation's path is
+//! therefore shortened, first by leaving out steps and then by a bounded breadth-first search.
+//! Every path is replayed without any cache before it is reported.
+
+use std::ops::ControlFlow;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
+use std::time::Duration;
+
+use tribunal_machine::bugs::Bug;
+
+pub use crate::checking::error::CheckError;
+pub(crate) use crate::checking::error::CheckResult;
+
+use crate::checking::check_run::{CheckRun, SHORTENING_TIME_MAX};
+use crate::checking::judge::{ABOUT_DEAD_MESSAGES, BUILT_IN};
+use crate::checking::limits::Stop;
+use crate::checking::recovery::RecoveryCheck;
+use crate::checking::search::{OnProgress, Order, SearchEnd, search};
+use crate::definition::bounds::{Bounds, Granularity, Limit, Reductions};
+use crate::definition::prefix;
+use crate::definition::system::{ModelSystem, Violation, WorkloadOp};
+use crate::engine::Engine;
+use crate::erased::dyn_system::{CheckKind, HistoryCheck, SystemSpec};
+use crate::results::coverage::{ActionKind, SearchStats};
+use crate::results::growth;
+use crate::results::hints::find_hint;
+use crate::results::nondeterminism;
+use crate::results::path::{ReplayPath, StatePath};
+use crate::results::report::{PathStep, PropertyReport, PropertyResult, Report, Verdict};
+use crate::results::script::Script;
+use crate::steps::action::Action;
+use crate::steps::model::{AnyModel, Settings};
+
+/// Options of a check.
+#[derive(Clone, Debug)]
+pub struct CheckOptions {
+    /// The name of a seeded bug.
+    pub bug: Option<String>,
+    /// When persists complete.
+    pub granularity: Granularity,
+    /// The bounds of the model.
+    pub bounds: Bounds,
+    /// The name of the prefix to start from.
+    pub from: Option<String>,
+    /// The name of the only property to judge; `None` means all.
+    pub property: Option<String>,
+    /// The time limit.
+    pub timeout: Option<Duration>,
+    /// The memory limit for the process, in bytes.
+    pub memory: Option<u64>,
+    /// The number of threads.
+    pub threads: usize,
+    /// The reductions to use.
+    pub reductions: Reductions,
+    /// The engine that explores the model.
+    pub engine: Engine,
+    /// The file in which [`Engine::Compact`] saves the search every few minutes and when a limit
+    /// ends it. An existing file is resumed.
+    pub checkpoint: Option<PathBuf>,
+    /// The folder for fingerprints that [`Engine::Compact`] moves out of memory, once the process
+    /// uses `memory` bytes or half of the machine's memory.
+    pub spill: Option<PathBuf>,
+    /// The order in which states are expanded.
+    pub order: Order,
+    /// A salt for fingerprints. Two states whose fingerprints collide, so that one is never
+    /// visited, do not collide with another salt.
+    pub salt: u64,
+    /// Whether to intern the components of states and remember steps. The plain form gives the same
+    /// result more slowly, and serves as a reference.
+    pub interned: bool,
+}
+
+impl CheckOptions {
+    /// The default options.
+    pub fn new(bounds: Bounds) -> Self {
+        CheckOptions {
+            bug: None,
+            granularity: Granularity::Staged,
+            bounds,
+            from: None,
+            property: None,
+            timeout: None,
+            memory: None,
+            threads: std::thread::available_parallelism().map_or(1, usize::from),
+            reductions: Reductions::ALL,
+            engine: Engine::Stateright,
+            checkpoint: None,
+            spill: None,
+            order: Order::DepthFirst,
+            salt: 0,
+            interned: true,
+        }
+    }
+}
+
+/// The largest cluster of a model.
+pub const NODES_MAX: u8 = 9;
+
+/// Checks a system until `progress` stops it.
+pub fn check<S: ModelSystem>(
+    options: &CheckOptions,
+    progress: OnProgress<'_>,
+) -> CheckResult<Report> {
+    ClusterCheck::new(&SystemSpec::of::<S>(), options, None)?.check(progress)
+}
+
+pub(crate) struct ClusterCheck<'a> {
+    spec: &'a SystemSpec,
+    options: &'a CheckOptions,
+    pub(crate) run: CheckRun<'a>,
+    pub(crate) model: AnyModel,
+    prefix: Option<PrefixRun>,
+}
+
+struct PrefixRun {
+    name: &'static str,
+    walk: StatePath,
+    model: AnyModel,
+}
+
+struct PathViolation {
+    broken: Violation,
+    walk: StatePath,
+    is_shortest: bool,
+}
+
+impl<'a> ClusterCheck<'a> {
+    pub(crate) fn new(
+        spec: &'a SystemSpec,
+        options: &'a CheckOptions,
+        operations: Option<&[WorkloadOp]>,
+    ) -> CheckResult<Self> {
+        let bounds = options.bounds;
+        check_nodes(bounds.nodes)?;
+        if let (1.., Some(why)) = (bounds.get(Limit::Damages), spec.lacks(Limit::Damages)) {
+            return Err(CheckError::Bounds(format!("{why}; leave out --damages")));
+        }
+        if let Some(why) = (spec.refuses)(&bounds) {
+            return Err(CheckError::Bounds(why));
+        }
+        let (settings, bugs) = ((spec.settings)(), (spec.bugs)());
+        let run = CheckRun::begin(options, spec.name, settings, bugs)?;
+        let (mut model, prefix) = build_model(spec, options, run.bug, operations)?;
+        if options.interned {
+            model = model.interning(options.threads.max(1));
+        }
+        model = model.with_recoveries(spec, run.bug);
+        Ok(ClusterCheck {
+            spec,
+            options,
+            run,
+            model,
+            prefix,
+        })
+    }
+
+    pub(crate) fn check(self, progress: OnProgress<'_>) -> CheckResult<Report> {
+        let (system, config) = (self.spec.name, self.run.search_config()?);
+        let mut until_flaw = |now| match nondeterminism::flaw_of(system) {
+            Some(_) => ControlFlow::Break(()),
+            None => progress(now),
+        };
+        let explore = || search(self.model.fresh_copy(), config, &mut until_flaw);
+        let (end, path) = nondeterminism::fail_on_flaw(system, explore)??;
+        if end.stop == Some(Stop::Depth)
+            && let Some(what) = growth::find_growth(&self.model.uncached())
+        {
+            return Err(CheckError::Endless { system, what });
+        }
+        let violations = match path {
+            Some(path) => self.violations(path, progress)?,
+            None => Vec::new(),
+        };
+        Ok(self.report(&end, &violations))
+    }
+
+    /// The violation at the end of a path, with the path shortened. If another property breaks
+    /// nearer to the start, that violation comes first.
+    fn violations(
+        &self,
+        path: ReplayPath,
+        progress: OnProgress<'_>,
+    ) -> CheckResult<Vec<PathViolation>> {
+        let broken = self.verify_path(&path)?.broken;
+        let shortening = self.model.fresh_copy();
+        let short = with_timeout(SHORTENING_TIME_MAX, &shortening.stats, || {
+            shortening.shorten(path, broken.property)
+        });
+        let known = self.verify_path(&short)?;
+        if short.is_empty() {
+            return Ok(vec![known]);
+        }
+        // Allow paths as long as the known one: if several properties can break in that many steps,
+        // the report then always names the same one, whichever the first search found.
+        let model = self.model.fresh_copy();
+        let (_, Some(path)) = self.run.search_shortest(model, short.len(), progress)? else {
+            return Ok(vec![known]);
+        };
+        let mut nearest = self.verify_path(&path)?;
+        nearest.is_shortest = true;
+        Ok(match nearest.broken.property == known.broken.property {
+            true => vec![nearest],
+            false => vec![nearest, known],
+        })
+    }
+
+    fn verify_path(&self, path: &ReplayPath) -> CheckResult<PathViolation> {
+        let (walk, broken) = self.model.verify_path(path).ok_or_else(replay_error)?;
+        Ok(PathViolation {
+            broken,
+            is_shortest: walk.steps.is_empty(),
+            walk,
+        })
+    }
+
+    /// Replays the walk of a seeded bug on the correct version, as far as that can follow.
+    fn replay_without_bug(&self, walk: &StatePath) -> Option<(AnyModel, StatePath)> {
+        self.run.bug?;
+        let (model, _) = build_model(self.spec, self.options, None, None).ok()?;
+        let walk = model.replay(&walk.replay_path(), false);
+        Some((model, walk))
+    }
+
+    fn report(&self, end: &SearchEnd, violations: &[PathViolation]) -> Report {
+        let mut report = self.run.report(end, self.properties(end, violations));
+        report.from = self.prefix.as_ref().map(|prefix| prefix.name);
+        report.states_on_ways = self.recoveries().map(RecoveryCheck::state_count).sum();
+        report.never = self.unused_limits(end);
+        if let Some(cache) = &self.model.cache {
+            report.messages = cache.handled_kinds().into_values().collect();
+        }
+        let undecided = self.recoveries().find(|recovery| recovery.open_count() > 0);
+        if let (Verdict::Valid, Some(recovery)) = (&report.verdict, undecided) {
+            let (name, open) = (recovery.property, recovery.open_count());
+            let why = format!("{name} could not be decided in {open} states");
+            report.verdict = Verdict::Unknown(why);
+        }
+        report
+    }
+
+    fn properties(&self, end: &SearchEnd, violations: &[PathViolation]) -> Vec<PropertyReport> {
+        let exhausted = end.stop.is_none() && violations.is_empty();
+        let mut reports = Vec::new();
+        for (name, about) in self.judged_properties() {
+            let violation = violations.iter().find(|it| it.broken.property == name);
+            let recovery = self.recoveries().find(|it| it.property == name);
+            let is_open = recovery.is_some_and(|it| it.open_count() > 0);
+            let mut report = PropertyReport {
+                count: recovery.map(RecoveryCheck::query_count),
+                ..PropertyReport::always(name, about, exhausted && !is_open)
+            };
+            let is_queried = recovery.is_none_or(|it| it.query_count() > 0);
+            if report.result == PropertyResult::Holds && !(is_queried && self.is_tested(name, end))
+            {
+                report.result = PropertyResult::NotTested;
+            }
+            if let Some(violation) = violation {
+                let path = self.describe_path(&violation.walk);
+                let first = path.len() + 1 - violation.walk.steps.len();
+                let correct = self.replay_without_bug(&violation.walk);
+                report.hint = find_hint(&self.model, &violation.walk, first, correct.as_ref());
+                report.set_violation(violation.broken.why.clone(), path, violation.is_shortest);
+                report.script = Some(self.script(&violation.walk));
+            }
+            reports.push(report);
+        }
+        let from = self.options.from.as_deref();
+        let is_required = self.spec.requires_goals(&self.options.bounds, from);
+        for (goal, count) in self.model.goals.iter().zip(&end.coverage.goals) {
+            // A goal that needs several nodes is not required of one.
+            if !self.options.bounds.allows(goal.needs) || *count == 0 && !is_required {
+                continue;
+            }
+            reports.push(PropertyReport {
+                everywhere: !goal.needs.is_empty(),
+                ..PropertyReport::goal(goal.name, goal.about, *count, exhausted)
+            });
+        }
+        reports.extend(self.action_goals(end, exhausted));
+        reports
+    }
+
+    /// Whether anything happened that could have contradicted the property.
+    fn is_tested(&self, name: &str, end: &SearchEnd) -> bool {
+        let mut properties = self.model.properties.iter();
+        let check = properties.find(|property| property.name == name);
+        match check.map(|property| property.check) {
+            Some(CheckKind::History(check)) => {
+                let [has_result, refused] = self.model.system.answer_flags();
+                has_result && (refused || check == HistoryCheck::Order)
+            }
+            _ => {
+                let has = |(limit, amount): &(Limit, u8)| {
+                    self.options.bounds.get(*limit) >= *amount || self.is_limit_used(end, *limit)
+                };
+                (self.spec.needs)(name).iter().all(has)
+            }
+        }
+    }
+
+    /// Whether the limit was used, in the search or in its prefix.
+    fn is_limit_used(&self, end: &SearchEnd, limit: Limit) -> bool {
+        if let Limit::Operations | Limit::Reads = limit {
+            return self.options.bounds.get(limit) > 0;
+        }
+        let mut spent = self.prefix_actions().map(|it| it.step.spent_limit());
+        end.coverage.spent.contains(&limit) || spent.any(|it| it == Some(limit))
+    }
+
+    fn prefix_actions(&self) -> impl Iterator<Item = &Action> {
+        let steps = self.prefix.iter().flat_map(|prefix| &prefix.walk.steps);
+        steps.map(|(_, action)| action)
+    }
+
+    fn unused_limits(&self, end: &SearchEnd) -> Vec<Limit> {
+        let can_happen = |limit: Limit| match limit {
+            Limit::InFlight => false,
+            Limit::Elections | Limit::Timers => self.spec.ever_allows(limit),
+            _ => self.spec.lacks(limit).is_none(),
+        };
+        let is_unused = |limit: &Limit| !self.is_limit_used(end, *limit) && can_happen(*limit);
+        Limit::ALL.into_iter().filter(is_unused).collect()
+    }
+
+    /// Goals that every kind of event happened: a fault that never struck proves nothing.
+    fn action_goals(&self, end: &SearchEnd, exhausted: bool) -> Vec<PropertyReport> {
+        let count = |kind: ActionKind| {
+            let actions = end.coverage.actions.iter();
+            let searched = actions.filter(|(other, _)| *other == kind);
+            let searched: u64 = searched.map(|(_, count)| *count).sum();
+            let before = self.prefix_actions().filter(|action| action.kind() == kind);
+            searched + before.count() as u64
+        };
+        let bounds = self.options.bounds;
+        let goals = ACTION_GOALS.into_iter().filter(|(_, _, nodes, limits)| {
+            let mut needs = limits.iter().chain(&[Limit::Elections]);
+            *nodes <= bounds.nodes && needs.all(|limit| bounds.get(*limit) > 0)
+        });
+        let report =
+            |(kind, name, _, _)| PropertyReport::goal(name, ABOUT_ACTIONS, count(kind), exhausted);
+        goals.map(report).collect()
+    }
+
+    fn recoveries(&self) -> impl Iterator<Item = &RecoveryCheck> {
+        self.model.recoveries.iter().flatten().map(Arc::as_ref)
+    }
+
+    fn judged_properties(&self) -> Vec<(&'static str, &'static str)> {
+        let own = self.model.properties.iter().map(|it| (it.name, it.about));
+        let dead = (!self.options.reductions.dead).then_some(ABOUT_DEAD_MESSAGES);
+        let mut all: Vec<_> = own.chain(BUILT_IN).chain(dead).collect();
+        all.retain(|(name, _)| self.model.may_break(name));
+        all
+    }
+
+    fn script(&self, walk: &StatePath) -> Script {
+        let mut script = self.model.script(walk);
+        if let Some(prefix) = &self.prefix {
+            let before = prefix.model.script(&prefix.walk);
+            script.steps.splice(..0, before.steps);
+        }
+        script
+    }
+
+    pub(crate) fn prefix_steps(&self) -> Vec<PathStep> {
+        let describe = |it: &PrefixRun| it.model.path_steps(&it.walk, 1, true);
+        self.prefix.as_ref().map_or(Vec::new(), describe)
+    }
+
+    fn describe_path(&self, walk: &StatePath) -> Vec<PathStep> {
+        let mut steps = self.prefix_steps();
+        let first = steps.len() + 1;
+        steps.extend(self.model.path_steps(walk, first, false));
+        steps
+    }
+}
+
+/// Does some work and stops the search when the time is up.
+fn with_timeout<T>(time: Duration, stats: &SearchStats, work: impl FnOnce() -> T) -> T {
+    let (done, is_done) = mpsc::channel::<()>();
+    thread::scope(|scope| {
+        scope.spawn(move || {
+            if let Err(RecvTimeoutError::Timeout) = is_done.recv_timeout(time) {
+                stats.set_stopped(true);
+            }
+        });
+        let worked = work();
+        drop(done);
+        worked
+    })
+}
+
+/// The description of the goals that each kind of event happens.
+pub const ABOUT_ACTIONS: &str = "the search used what its bounds allow";
+
+/// A kind of action, its goal, and the nodes and the limits that it needs besides an election.
+const ACTION_GOALS: [(ActionKind, &str, u8, &[Limit]); 6] = {
+    use {ActionKind::*, Limit::*};
+    [
+        (Deliver, "a message is delivered", 2, &[]),
+        (Expire, "a timer expires", 1, &[]),
+        (Invoke, "a client asks", 1, &[Operations]),
+        (Retry, "a client asks again", 1, &[Operations, Retries]),
+        (Duplicate, "a message is delivered twice", 2, &[Duplicates]),
+        (Crash, "a node crashes", 1, &[Crashes]),
+    ]
+};
+
+pub(crate) fn check_nodes(nodes: u8) -> CheckResult<()> {
+    if nodes == 0 || nodes > NODES_MAX {
+        let why = format!("a model has 1 to {NODES_MAX} nodes, not {nodes}");
+        return Err(CheckError::Bounds(why));
+    }
+    Ok(())
+}
+
+pub(crate) fn known_bug(
+    name: Option<&str>,
+    system: &'static str,
+    bugs: &[Bug],
+) -> CheckResult<Option<&'static str>> {
+    let Some(name) = name else {
+        return Ok(None);
+    };
+    match bugs.iter().find(|bug| bug.name == name) {
+        Some(bug) => Ok(Some(bug.name)),
+        None => Err(CheckError::UnknownBug {
+            name: name.to_owned(),
+            system,
+            known: join_names(&bugs.iter().map(|bug| bug.name).collect::<Vec<_>>()),
+        }),
+    }
+}
+
+pub(crate) fn known_property(
+    name: Option<&str>,
+    system: &'static str,
+    names: &[&'static str],
+) -> CheckResult<Option<&'static str>> {
+    let Some(name) = name else {
+        return Ok(None);
+    };
+    match names.iter().find(|known| known.eq_ignore_ascii_case(name)) {
+        Some(known) => Ok(Some(known)),
+        None => Err(CheckError::UnknownProperty {
+            name: name.to_owned(),
+            system,
+            known: join_names(names),
+        }),
+    }
+}
+
+pub(crate) fn replay_error() -> CheckError {
+    CheckError::Search("the path to a violation could not be repeated".into())
+}
+
+pub(crate) fn unknown_prefix(name: &str, system: &'static str, known: &[&str]) -> CheckError {
+    CheckError::UnknownPrefix {
+        name: name.to_owned(),
+        system,
+        known: join_names(known),
+    }
+}
+
+fn build_model(
+    spec: &SystemSpec,
+    options: &CheckOptions,
+    bug: Option<&'static str>,
+    operations: Option<&[WorkloadOp]>,
+) -> CheckResult<(AnyModel, Option<PrefixRun>)> {
+    let settings = Settings {
+        bounds: options.bounds,
+        granularity: options.granularity,
+        reductions: options.reductions,
+    };
+    let system = spec.system(&options.bounds, bug, operations);
+    let own = system.properties().into_iter().map(|it| it.name);
+    let names: Vec<_> = own.chain(BUILT_IN.map(|(name, _)| name)).collect();
+    let only = known_property(options.property.as_deref(), spec.name, &names)?;
+    let mut model = AnyModel::new(system, spec, settings, options.salt).judging_only(only);
+    let from = options.from.as_ref();
+    let prefix = from.map(|it| run_prefix(&model, spec, it)).transpose()?;
+    if let Some(prefix) = &prefix {
+        model.start = prefix.walk.end.clone();
+    }
+    Ok((model, prefix))
+}
+
+fn run_prefix(model: &AnyModel, spec: &SystemSpec, name: &str) -> CheckResult<PrefixRun> {
+    let Some(prefix) = model.system.prefix(name) else {
+        let known = (spec.prefixes)();
+        let names: Vec<&str> = known.iter().map(|(name, _)| *name).collect();
+        return Err(unknown_prefix(name, spec.name, &names));
+    };
+    let (model, walk) = prefix::play_prefix(model, spec, &prefix)?;
+    Ok(PrefixRun {
+        name: prefix.name,
+        walk,
+        model,
+    })
+}
+
+fn join_names(names: &[&str]) -> String {
+    if names.is_empty() {
+        return "none".to_owned();
+    }
+    names.join(", ")
+}

@@ -1,0 +1,199 @@
+//! The part of a check that all kinds of models share: limits, and the report that follows from
+//! the end of the search.
+
+use std::ops::ControlFlow;
+use std::time::{Duration, Instant};
+
+use tribunal_machine::bugs::Bug;
+
+use crate::checking::check::{CheckError, CheckOptions, CheckResult, known_bug};
+use crate::checking::limits::{Limits, Stop, installed_memory, resident};
+use crate::checking::search::{
+    OnProgress, Order, SearchConfig, SearchEnd, SearchModel, SearchOutput, search,
+};
+use crate::definition::bounds::Setting;
+use crate::engine::{Checkpoint, Engine, SpillConfig};
+use crate::results::growth::depth_max;
+use crate::results::report::{PropertyReport, Report, Verdict};
+
+pub(crate) const SHORTENING_TIME_MAX: Duration = Duration::from_secs(2);
+/// A search for a shortest path gets this many states even after its time is over, up to
+/// `SHORTENING_DEADLINE`. So the path of a small model does not depend on how busy the machine is.
+const SHORTENING_STATES_MIN: u64 = 50_000;
+const SHORTENING_DEADLINE: Duration = Duration::from_secs(15);
+const SHORTENING_MEMORY_MAX: u64 = 2 << 30;
+
+pub(crate) struct CheckRun<'a> {
+    options: &'a CheckOptions,
+    system: &'static str,
+    settings: &'static [Setting],
+    pub(crate) bug: Option<&'static str>,
+    begin: Instant,
+}
+
+impl<'a> CheckRun<'a> {
+    pub(crate) fn begin(
+        options: &'a CheckOptions,
+        system: &'static str,
+        settings: &'static [Setting],
+        bugs: &[Bug],
+    ) -> CheckResult<Self> {
+        let is_compact = options.engine == Engine::Compact && options.order == Order::DepthFirst;
+        if (options.checkpoint.is_some() || options.spill.is_some()) && !is_compact {
+            return Err(CheckError::NeedsCompact);
+        }
+        let is_bounded = options.memory.is_some() || options.spill.is_some();
+        if is_bounded && resident().is_none() {
+            return Err(CheckError::NoMemoryFigures);
+        }
+        Ok(CheckRun {
+            options,
+            system,
+            settings,
+            bug: known_bug(options.bug.as_deref(), system, bugs)?,
+            begin: Instant::now(),
+        })
+    }
+
+    pub(crate) fn search_config(&self) -> CheckResult<SearchConfig> {
+        let file = self.options.checkpoint.clone();
+        let checkpoint = file.map(|file| Checkpoint::new(file, self.named_options()));
+        Ok(SearchConfig {
+            engine: self.options.engine,
+            order: self.options.order,
+            threads: self.options.threads.max(1),
+            actions_max: None,
+            limits: self.limits(),
+            depth_max: depth_max(&self.options.bounds),
+            checkpoint: checkpoint.transpose()?,
+            spill: self.spill()?,
+        })
+    }
+
+    /// The memory limit for fingerprints defaults to half of the machine's memory.
+    fn spill(&self) -> CheckResult<Option<SpillConfig>> {
+        let Some(folder) = self.options.spill.clone() else {
+            return Ok(None);
+        };
+        let half = || Some(installed_memory()? / 2);
+        let memory = self.options.memory.or_else(half).ok_or_else(|| {
+            let why = "set a limit with --memory: this operating system does not report how much \
+                       memory there is";
+            CheckError::Bounds(why.into())
+        })?;
+        let spill = SpillConfig { folder, memory };
+        spill.probe().map_err(|error| {
+            let folder = spill.folder.display();
+            CheckError::Bounds(format!("cannot write to the folder {folder}: {error}"))
+        })?;
+        Ok(Some(spill))
+    }
+
+    fn named_options(&self) -> Vec<(String, String)> {
+        let options = self.options;
+        let named = |name: &Option<String>| name.clone().unwrap_or_else(|| "none".into());
+        let mut all = vec![
+            ("system", self.system.to_owned()),
+            ("bug", named(&options.bug)),
+            ("host", options.granularity.name().to_owned()),
+            ("from", named(&options.from)),
+            ("property", named(&options.property).to_lowercase()),
+            ("salt", options.salt.to_string()),
+            ("reductions", format!("{:?}", options.reductions)),
+        ];
+        let bounds = options.bounds.named(self.settings).into_iter();
+        all.extend(bounds.map(|(name, value)| (name, value.to_string())));
+        let all = all.into_iter();
+        all.map(|(name, value)| (name.to_owned(), value)).collect()
+    }
+
+    /// Searches breadth first for a violation within `actions_max` steps.
+    pub(crate) fn search_shortest<M: SearchModel>(
+        &self,
+        model: M,
+        actions_max: usize,
+        progress: OnProgress<'_>,
+    ) -> SearchOutput<M> {
+        let begin = Instant::now();
+        search(model, self.shortening_config(actions_max), &mut |now| {
+            let is_enough = now.states_unique >= SHORTENING_STATES_MIN;
+            match is_enough && begin.elapsed() >= SHORTENING_TIME_MAX {
+                true => ControlFlow::Break(()),
+                false => progress(now),
+            }
+        })
+    }
+
+    fn shortening_config(&self, actions_max: usize) -> SearchConfig {
+        let mine = self.limits();
+        let deadline = Instant::now() + SHORTENING_DEADLINE;
+        let memory = resident().map(|held| held + SHORTENING_MEMORY_MAX);
+        SearchConfig {
+            engine: Engine::Stateright,
+            order: Order::BreadthFirst,
+            threads: 1,
+            actions_max: Some(actions_max),
+            limits: Limits {
+                deadline: Some(mine.deadline.map_or(deadline, |mine| mine.min(deadline))),
+                memory: mine.memory.or(memory).min(memory.or(mine.memory)),
+            },
+            depth_max: u64::MAX,
+            checkpoint: None,
+            spill: None,
+        }
+    }
+
+    fn limits(&self) -> Limits {
+        let timeout = self.options.timeout;
+        Limits {
+            deadline: timeout.and_then(|timeout| self.begin.checked_add(timeout)),
+            memory: self.options.memory,
+        }
+    }
+
+    /// The report of a search, without what only a cluster has.
+    pub(crate) fn report(&self, end: &SearchEnd, properties: Vec<PropertyReport>) -> Report {
+        Report {
+            system: self.system,
+            bug: self.bug,
+            host: self.options.granularity,
+            bounds: self.options.bounds.named(self.settings),
+            settings: self.settings,
+            from: None,
+            engine: self.options.engine,
+            salt: self.options.salt,
+            verdict: self.verdict(end, &properties),
+            states_generated: end.counts.generated,
+            states_unique: end.counts.unique,
+            states_on_ways: 0,
+            depth: end.counts.depth,
+            time: end.time_before + self.begin.elapsed(),
+            is_cut_short: end.stop.is_some(),
+            memory_peak: end.memory_peak,
+            limits_hit: end.coverage.limits.clone(),
+            never: Vec::new(),
+            actions: end.coverage.actions.clone(),
+            properties,
+            messages: Vec::new(),
+            profiles: Vec::new(),
+        }
+    }
+
+    fn verdict(&self, end: &SearchEnd, properties: &[PropertyReport]) -> Verdict {
+        if properties.iter().any(PropertyReport::is_refuted) {
+            return Verdict::Invalid;
+        }
+        let mebibytes = self.options.memory.unwrap_or_default() >> 20;
+        let why = match end.stop {
+            None if end.counts.unique < 2 => "nothing can happen within these bounds",
+            None => return Verdict::Valid,
+            Some(Stop::Time) => "the time limit ended the search",
+            Some(Stop::Depth) => {
+                "the paths get longer and longer, as if there were infinitely many states"
+            }
+            Some(Stop::Asked) => "the search was interrupted",
+            Some(Stop::Memory) => &format!("the memory limit of {mebibytes} MiB ended the search"),
+        };
+        Verdict::Unknown(why.to_owned())
+    }
+}

@@ -1,0 +1,135 @@
+//! Judges states.
+//!
+//! A state is judged once, when it is expanded. Its predecessor was judged before, and states with
+//! a violation are never expanded. So only what the last action touched needs a judgement.
+
+use tribunal_machine::NodeId;
+
+use crate::checking::panics::catch_panic;
+use crate::definition::system::Violation;
+use crate::engine::StateHash;
+use crate::erased::dyn_system::{AnyProperty, CheckKind};
+use crate::state::cluster::AnyCluster;
+use crate::steps::model::AnyModel;
+
+/// Machines never panic.
+pub const NO_PANIC: &str = "No Panic";
+/// Something can happen whenever something should.
+pub const NO_STUCK_STATE: &str = "No Stuck State";
+/// Messages that the system declares dead have no effect. Only judged if they stay in the network.
+pub const DEAD_MESSAGES: &str = "Dead Messages Have No Effect";
+
+/// The names and descriptions of the properties that every check judges.
+pub(crate) const BUILT_IN: [(&str, &str); 2] = [
+    (NO_PANIC, "the code never panics, whatever input it gets"),
+    (NO_STUCK_STATE, "while a client waits, a step is possible"),
+];
+pub(crate) const ABOUT_DEAD_MESSAGES: (&str, &str) = (
+    DEAD_MESSAGES,
+    "a message that the system declares dead has no effect",
+);
+
+impl AnyModel {
+    /// Judges a state and updates the counters. Returns whether the state is valid.
+    pub(crate) fn visit(&self, state: &AnyCluster) -> bool {
+        if self.is_stopped() {
+            return true;
+        }
+        let verdict = match self.thread_cache() {
+            Some(mut cache) => self.cached_verdict(&mut cache, state, StateHash::core(state)),
+            None => self.evaluate(state).0,
+        };
+        self.stats.count_state(verdict.goals);
+        self.count_queries(verdict);
+        verdict.is_valid
+    }
+
+    pub(crate) fn judge(&self, state: &AnyCluster) -> Option<Violation> {
+        self.judge_all(state, |_| true)
+    }
+
+    /// Like [`AnyModel::judge`], but without properties that search for recovery paths.
+    pub(crate) fn judge_invariants(&self, state: &AnyCluster) -> Option<Violation> {
+        self.judge_all(state, |check| !matches!(check, CheckKind::Recoverable(_)))
+    }
+
+    /// Like [`AnyModel::judge_invariants`], but returns all violations.
+    pub(crate) fn violations(&self, state: &AnyCluster) -> Vec<Violation> {
+        let judge = |(index, property): (usize, &AnyProperty)| match property.check {
+            CheckKind::Recoverable(_) => None,
+            _ => catch_panic(|| self.judge_one(index, state))
+                .unwrap_or_else(|panic| Some(Violation::new(NO_PANIC, panic))),
+        };
+        let judged = self.properties.iter().enumerate().filter_map(judge);
+        state.broken().cloned().into_iter().chain(judged).collect()
+    }
+
+    fn judge_all(&self, state: &AnyCluster, which: fn(&CheckKind) -> bool) -> Option<Violation> {
+        if let Some(broken) = state.broken() {
+            return Some(broken.clone());
+        }
+        let broken = catch_panic(|| {
+            let properties = self.properties.iter().enumerate();
+            let mut judged = properties.filter(|(_, property)| which(&property.check));
+            judged.find_map(|(index, _)| self.judge_one(index, state))
+        });
+        broken.unwrap_or_else(|panic| Some(Violation::new(NO_PANIC, panic)))
+    }
+
+    fn judge_one(&self, index: usize, state: &AnyCluster) -> Option<Violation> {
+        let property = &self.properties[index];
+        if !self.may_break(property.name) {
+            return None;
+        }
+        let system = &self.system;
+        let why = match property.check {
+            CheckKind::Observed | CheckKind::History(_) => None,
+            CheckKind::Recoverable(_) => {
+                let recovery = self.recoveries.get(index)?.as_ref()?;
+                return recovery.judge(state, || self.is_stopped());
+            }
+            CheckKind::Cluster => system.judge(property.index, state, &[]).err(),
+            CheckKind::Node => state
+                .nodes()
+                .filter(|node| state.needs_check(*node))
+                .find_map(|node| system.judge(property.index, state, &[node]).err()),
+            CheckKind::Pair => {
+                let touched =
+                    |(a, b): &(NodeId, NodeId)| state.is_touched(*a) || state.is_touched(*b);
+                let mut wrong = node_pairs(state.size())
+                    .filter(touched)
+                    .filter(|(a, b)| !self.is_pair_valid(property.index, state, *a, *b));
+                wrong.find_map(|(a, b)| system.judge(property.index, state, &[a, b]).err())
+            }
+        };
+        why.map(|why| Violation::new(property.name, why))
+    }
+
+    fn is_pair_valid(&self, index: usize, state: &AnyCluster, a: NodeId, b: NodeId) -> bool {
+        let judge = || self.system.judge(index, state, &[a, b]).is_ok();
+        let Some(cache) = &self.cache else {
+            return judge();
+        };
+        let nodes = [a, b].map(|node| state.node(node).number());
+        let key = (index as u8, a, b, nodes[0], nodes[1]);
+        cache.pairs.get(key, judge)
+    }
+
+    pub(crate) fn may_break(&self, property: &'static str) -> bool {
+        self.only.is_none_or(|only| only == property)
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum HistoryMode {
+    /// Leave out failed operations. This verifies [`crate::clients::History::is_linearizable`].
+    Strict,
+    FailedAreOpen,
+    /// Leave out failed operations and ignore real-time order.
+    Timeless,
+}
+
+fn node_pairs(nodes: usize) -> impl Iterator<Item = (NodeId, NodeId)> {
+    let nodes = nodes as u8;
+    (1..=nodes).flat_map(move |a| (a + 1..=nodes).map(move |b| (NodeId(a), NodeId(b))))
+}

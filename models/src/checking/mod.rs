@@ -1,0 +1,21 @@
+//! A check: searches within limits, and the judgement of each state.
+//!
+//! | module | holds |
+//! |---|---|
+//! | [`check`] | the check of one system within one set of bounds |
+//! | [`check_run`] | the part of a check that all kinds of models share |
+//! | [`error`] | the reasons why a system cannot be checked |
+//! | [`judge`] | the judgement of states |
+//! | [`limits`] | limits on time and memory |
+//! | [`panics`] | panics as values |
+//! | [`recovery`] | whether a cluster can recover from a state |
+//! | [`search`] | one search, and how it ended |
+
+pub mod check;
+pub(crate) mod check_run;
+pub(crate) mod error;
+pub mod judge;
+pub mod limits;
+pub(crate) mod panics;
+pub(crate) mod recovery;
+pub mod search;

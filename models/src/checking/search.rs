@@ -1,0 +1,291 @@
+//! Runs searches and reports honestly how they ended.
+//!
+//! stateright calls a search done even after a time-out, and ignores panics of threads that nobody
+//! joins. Here a search is exhaustive only if every thread ended normally and no limit was reached.
+
+use std::fmt::Debug;
+use std::hash::Hash;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use stateright::Checker;
+
+use crate::checking::check::{CheckError, CheckResult};
+use crate::checking::limits::{LimitMonitor, Limits, Stop};
+use crate::checking::panics::catch_panic;
+use crate::engine::{Checkpoint, CompactSearch, Engine, SpillConfig, StateHash};
+use crate::results::coverage::{Coverage, SearchStats};
+
+/// The order in which states are expanded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Order {
+    /// Depth-first: little memory, long paths.
+    DepthFirst,
+    /// Breadth-first: much memory. With one thread, the first violation has a shortest path.
+    BreadthFirst,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct SearchConfig {
+    pub(crate) engine: Engine,
+    pub(crate) order: Order,
+    pub(crate) threads: usize,
+    /// The longest path. Only sound for [`Order::BreadthFirst`] with one thread.
+    pub(crate) actions_max: Option<usize>,
+    pub(crate) limits: Limits,
+    /// A longer path means that the state space is infinite.
+    pub(crate) depth_max: u64,
+    pub(crate) checkpoint: Option<Checkpoint>,
+    pub(crate) spill: Option<SpillConfig>,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct StateVerdict {
+    pub(crate) is_valid: bool,
+    /// A bit set of the goals that it reaches.
+    pub(crate) goals: u16,
+    /// A bit set of the recovery properties that need a path from it.
+    pub(crate) queries: u32,
+}
+
+pub(crate) trait SearchModel:
+    stateright::Model<
+        State: Clone + Debug + Hash + PartialEq + Send + Sync,
+        Action: Clone + Debug + PartialEq + Send + Sync,
+    > + Send
+    + Sync
+    + 'static
+{
+    /// An action in terms that also identify it in other states.
+    type Step;
+
+    /// The cache of a thread.
+    type Cache: Default;
+
+    /// The effect of an action, if possible without building the successor.
+    type Change;
+
+    /// Observations to save with the search, besides the counters.
+    type Facts: Serialize + DeserializeOwned;
+
+    fn stats(&self) -> &Arc<SearchStats>;
+
+    fn replay_step(state: &Self::State, action: &Self::Action) -> Self::Step;
+
+    fn fingerprint(&self, state: &Self::State) -> StateHash;
+
+    fn judge(&self, cache: &mut Self::Cache, state: &Self::State, hash: StateHash) -> StateVerdict;
+
+    fn count(&self, cache: &mut Self::Cache, verdict: StateVerdict);
+
+    fn list_actions(
+        &self,
+        _: &mut Self::Cache,
+        state: &Self::State,
+        _: StateHash,
+        actions: &mut Vec<Self::Action>,
+    ) {
+        self.actions(state, actions);
+    }
+
+    /// Reports the effect of each action, with the fingerprint of the successor.
+    fn changes(
+        &self,
+        cache: &mut Self::Cache,
+        state: &Self::State,
+        hash: StateHash,
+        actions: &[Self::Action],
+        each: impl FnMut(StateHash, Self::Change),
+    );
+
+    fn build(
+        &self,
+        cache: &mut Self::Cache,
+        state: &Self::State,
+        hash: StateHash,
+        action: &Self::Action,
+        change: Self::Change,
+    ) -> Self::State;
+
+    fn flush_counts(&self, _: &mut Self::Cache) {}
+
+    fn saved_facts(&self) -> Self::Facts;
+
+    fn resume(&self, facts: Self::Facts);
+}
+
+pub(crate) trait RunningSearch<M: SearchModel> {
+    /// The threads that were not returned yet.
+    fn threads(&mut self) -> Vec<JoinHandle<()>>;
+
+    fn counts(&self) -> StateCounts;
+
+    fn path(&self) -> Option<Vec<M::Step>>;
+
+    fn check_memory(&self) {}
+
+    fn time_before(&self) -> Duration {
+        Duration::ZERO
+    }
+
+    fn save_error(&self) -> Option<String> {
+        None
+    }
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct StateCounts {
+    pub(crate) generated: u64,
+    pub(crate) unique: u64,
+    pub(crate) depth: u64,
+}
+
+struct Stateright<C>(C);
+
+impl<M: SearchModel, C: Checker<M>> RunningSearch<M> for Stateright<C> {
+    fn threads(&mut self) -> Vec<JoinHandle<()>> {
+        self.0.handles()
+    }
+
+    fn counts(&self) -> StateCounts {
+        StateCounts {
+            generated: self.0.state_count() as u64,
+            unique: self.0.unique_state_count() as u64,
+            depth: self.0.max_depth() as u64,
+        }
+    }
+
+    fn path(&self) -> Option<Vec<M::Step>> {
+        let path = self.0.discoveries().into_values().next()?;
+        let steps = path.into_vec().into_iter();
+        let steps = steps.filter_map(|(state, action)| Some(M::replay_step(&state, &action?)));
+        Some(steps.collect())
+    }
+}
+
+/// How a search ended.
+pub(crate) struct SearchEnd {
+    pub(crate) counts: StateCounts,
+    pub(crate) memory_peak: Option<u64>,
+    pub(crate) stop: Option<Stop>,
+    pub(crate) coverage: Coverage,
+    pub(crate) time_before: Duration,
+}
+
+/// The end of a search, and the path to a violation if there is one.
+pub(crate) type SearchOutput<M> = CheckResult<(SearchEnd, Option<Vec<<M as SearchModel>::Step>>)>;
+
+/// The progress of a search.
+#[derive(Clone, Copy, Debug)]
+pub struct Progress {
+    /// The current phase.
+    pub phase: Phase,
+    /// Generated states so far.
+    pub states_generated: u64,
+    /// Unique states so far.
+    pub states_unique: u64,
+    /// Unique states that wait to be expanded.
+    pub queue: u64,
+    /// Unique states per second in this phase.
+    pub rate: f64,
+    /// The memory use of the process, in bytes.
+    pub memory: Option<u64>,
+    /// Whether the last attempt to save the search failed.
+    pub is_unkept: bool,
+}
+
+/// Receives the progress of a search, and may stop it.
+pub(crate) type OnProgress<'a, P = Progress> = &'a mut dyn FnMut(P) -> ControlFlow<()>;
+
+/// The phase of a search.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Phase {
+    /// Visiting every state.
+    Exploring,
+    /// Looking for a shorter path to a violation.
+    Shortening,
+}
+
+pub(crate) fn search<M: SearchModel>(
+    model: M,
+    config: SearchConfig,
+    progress: OnProgress<'_>,
+) -> SearchOutput<M> {
+    let stats = Arc::clone(model.stats());
+    let is_compact = config.engine == Engine::Compact;
+    if is_compact && config.order == Order::DepthFirst && config.actions_max.is_none() {
+        let search = CompactSearch::spawn(model, &config)?;
+        return supervise(search, &config, &stats, progress);
+    }
+    let mut builder = model.checker().threads(config.threads);
+    if let Some(actions) = config.actions_max {
+        // stateright drops states at this depth before it judges them, and the first state has
+        // depth 1.
+        builder = builder.target_max_depth(actions + 2);
+    }
+    match config.order {
+        Order::DepthFirst => supervise(Stateright(builder.spawn_dfs()), &config, &stats, progress),
+        Order::BreadthFirst => {
+            supervise(Stateright(builder.spawn_bfs()), &config, &stats, progress)
+        }
+    }
+}
+
+/// Reports the progress of a search until its threads end, and stops it at a limit.
+fn supervise<M: SearchModel>(
+    mut search: impl RunningSearch<M>,
+    config: &SearchConfig,
+    stats: &SearchStats,
+    progress: OnProgress<'_>,
+) -> SearchOutput<M> {
+    let (begin, before) = (Instant::now(), search.counts().unique);
+    let mut monitor = LimitMonitor::new(config.limits);
+    let mut stop = None;
+    let threads = search.threads();
+    while threads.iter().any(|thread| !thread.is_finished()) {
+        search.check_memory();
+        let limit = monitor.poll();
+        let (counts, seconds) = (search.counts(), begin.elapsed().as_secs_f64());
+        let flow = progress(Progress {
+            phase: match config.order {
+                Order::DepthFirst => Phase::Exploring,
+                Order::BreadthFirst => Phase::Shortening,
+            },
+            states_generated: counts.generated,
+            states_unique: counts.unique,
+            queue: counts.unique.saturating_sub(stats.judged_count()),
+            rate: counts.unique.saturating_sub(before) as f64 / seconds.max(1e-6),
+            memory: monitor.memory_peak,
+            is_unkept: search.save_error().is_some(),
+        });
+        let asked = flow.is_break().then_some(Stop::Asked);
+        let deep = (counts.depth > config.depth_max).then_some(Stop::Depth);
+        stop = stop.or(limit).or(asked).or(deep);
+        if stop.is_some() {
+            stats.set_stopped(true);
+        }
+    }
+    for thread in threads {
+        let joined = thread.join();
+        joined.map_err(|_| CheckError::Search("a search thread panicked".into()))?;
+    }
+    monitor.check();
+    if let Some(why) = search.save_error() {
+        return Err(CheckError::Search(why));
+    }
+    let end = SearchEnd {
+        counts: search.counts(),
+        memory_peak: monitor.memory_peak,
+        stop,
+        coverage: stats.coverage(),
+        time_before: search.time_before(),
+    };
+    // Paths are found by running the model again, which needs its actions.
+    stats.set_stopped(false);
+    let path = catch_panic(|| search.path()).map_err(CheckError::Search)?;
+    Ok((end, path))
+}

@@ -1,0 +1,17 @@
+//! The definition of a model: everything that a system tells the model checker.
+//!
+//! | module | holds |
+//! |---|---|
+//! | [`bounds`] | bounds, granularities, reductions |
+//! | [`object`] | the object that clients use, which judges their history |
+//! | [`prefix`] | scripted paths to interesting starting states |
+//! | [`register`] | shared parts of systems that replicate the store |
+//! | [`system`] | the part of a model that differs from system to system |
+//! | [`votes`] | shared parts of systems based on Paxos |
+
+pub mod bounds;
+pub mod object;
+pub mod prefix;
+pub mod register;
+pub mod system;
+pub mod votes;

@@ -1,0 +1,154 @@
+//! Scripted paths to interesting starting states.
+//!
+//! The model itself takes the steps of a prefix, with unlimited budgets and with message loss as an
+//! action. Everything found after a prefix can therefore really happen, and the prefix is part of
+//! its path.
+
+use std::sync::Arc;
+
+use crate::checking::check::{CheckError, CheckResult};
+use crate::definition::bounds::{Bounds, Granularity, Limit, Reductions};
+use crate::definition::system::{ModelSystem, Prefix, PrefixStep};
+use crate::erased::dyn_system::{AnyPrefix, StepPattern, SystemSpec};
+use crate::results::path::StatePath;
+use crate::state::cluster::{ALL_TOUCHED, AnyCluster, Cluster};
+use crate::steps::action::{Action, ModelStep};
+use crate::steps::model::{AnyModel, Settings};
+
+const SETTLE_MAX: usize = 10_000;
+
+/// Takes the steps of a prefix until one breaks a judged property.
+pub(crate) fn play_prefix(
+    base: &AnyModel,
+    spec: &SystemSpec,
+    prefix: &AnyPrefix,
+) -> CheckResult<(AnyModel, StatePath)> {
+    let settings = base.settings;
+    check_bounds(settings.bounds, prefix)?;
+    let mut relaxed = settings;
+    relaxed.bounds = unlimited(settings.bounds);
+    relaxed.reductions.loss = false;
+    // Scripts only name persists that need a separate action.
+    relaxed.reductions.at_once = true;
+    let system = Arc::clone(&base.system);
+    let mut model = AnyModel::new(system, spec, relaxed, base.start.salt);
+    model.only = base.only;
+    let mut walk = StatePath::new(&model);
+    for (index, step) in prefix.steps.iter().enumerate() {
+        if walk.broken.is_none() && !take_matching(&model, &mut walk, &step.kind) {
+            return Err(CheckError::PrefixDoesNotFit {
+                prefix: prefix.name,
+                number: index + 1,
+                cue: step.text.clone(),
+            });
+        }
+    }
+    walk.end.reset_budget(&settings.bounds);
+    walk.end.touched = ALL_TOUCHED;
+    Ok((model, walk))
+}
+
+fn check_bounds(bounds: Bounds, prefix: &AnyPrefix) -> CheckResult<()> {
+    let too_few = |what: String| CheckError::PrefixNeeds {
+        prefix: prefix.name,
+        what,
+    };
+    if bounds.nodes < prefix.nodes {
+        return Err(too_few(format!("{} nodes", prefix.nodes)));
+    }
+    let mut needs = prefix.needs.iter();
+    match needs.find(|(limit, amount)| bounds.get(*limit) < *amount) {
+        Some((limit, amount)) => Err(too_few(format!("{amount} {limit}"))),
+        None => Ok(()),
+    }
+}
+
+/// The state at the end of a prefix, without a seeded bug.
+///
+/// # Panics
+///
+/// If there is no such prefix, or if it does not fit the bounds.
+pub fn end_of<S: ModelSystem>(name: &str, bounds: Bounds) -> Cluster<S> {
+    let settings = Settings {
+        bounds,
+        granularity: Granularity::Staged,
+        reductions: Reductions::ALL,
+    };
+    let spec = SystemSpec::of::<S>();
+    let system = (spec.build)(&bounds, None);
+    let prefix = system.prefix(name).expect("a prefix");
+    let model = AnyModel::new(system, &spec, settings, 0);
+    let (_, walk) = play_prefix(&model, &spec, &prefix).expect("a prefix that fits");
+    assert!(walk.broken.is_none());
+    Cluster::from_state(walk.end)
+}
+
+/// A prefix for three nodes.
+pub fn of_three<S: ModelSystem, const N: usize>(
+    name: &'static str,
+    about: &'static str,
+    needs: &'static [(Limit, u8)],
+    acts: [Vec<PrefixStep<S::Machine>>; N],
+) -> Prefix<S> {
+    Prefix::new(name, about)
+        .with_needs(needs)
+        .then(acts.concat())
+}
+
+/// The same bounds with the highest limit on every counted event.
+pub(crate) fn unlimited(bounds: Bounds) -> Bounds {
+    use Limit::{InFlight, Operations, Reads};
+    let is_counted = |limit: &Limit| !matches!(limit, Operations | Reads | InFlight);
+    let counted = Limit::ALL.into_iter().filter(is_counted);
+    let all = counted.fold(bounds, |bounds, limit| bounds.with(limit, u8::MAX));
+    all.with(InFlight, 0)
+}
+
+/// Takes the steps that match a pattern. Returns whether that is possible.
+fn take_matching(model: &AnyModel, walk: &mut StatePath, pattern: &StepPattern) -> bool {
+    let fits = |state: &AnyCluster, it: &Action| !it.answer_lost && pattern.matches(state, it.step);
+    match pattern {
+        StepPattern::Persist(node) if walk.end.node(*node).outstanding == 0 => true,
+        StepPattern::Lose(_) | StepPattern::Settle(..) => {
+            (0..SETTLE_MAX).any(|_| walk.broken.is_some() || !walk.take(model, &fits))
+        }
+        _ => walk.take(model, &fits),
+    }
+}
+
+impl StepPattern {
+    fn matches(&self, state: &AnyCluster, step: ModelStep) -> bool {
+        match (self, step) {
+            (StepPattern::Exact(wanted), _) => *wanted == Some(step),
+            (_, ModelStep::Deliver { copy: true, .. }) => false,
+            (StepPattern::Deliver(fits), ModelStep::Deliver { slot, .. })
+            | (StepPattern::Lose(fits), ModelStep::Lose { slot }) => fits(state.network.at(slot)),
+            (StepPattern::Expire(id, name), ModelStep::Expire { node, timer, .. }) => {
+                (*id, *name) == (node, timer)
+            }
+            (StepPattern::Persist(id), ModelStep::Persist { node, count }) => {
+                *id == node && count == state.node(node).outstanding
+            }
+            (StepPattern::Tell(id, other), ModelStep::Tell { node, peer, .. }) => {
+                (*id, *other) == (node, peer)
+            }
+            (
+                StepPattern::Request(index, id),
+                ModelStep::Request {
+                    operation, node, ..
+                },
+            ) => (*index, *id) == (operation.into(), node),
+            (StepPattern::Settle(nodes, stays), ModelStep::Deliver { slot, to, .. }) => {
+                let envelope = state.network.at(slot);
+                nodes.contains(&envelope.from) && nodes.contains(&to) && !stays(envelope)
+            }
+            (StepPattern::Settle(nodes, _), ModelStep::Persist { node, .. }) => {
+                nodes.contains(&node)
+            }
+            (StepPattern::Settle(nodes, _), ModelStep::Tell { node, peer, .. }) => {
+                nodes.contains(&node) && nodes.contains(&peer)
+            }
+            _ => false,
+        }
+    }
+}

@@ -1,0 +1,295 @@
+//! Shared parts of systems that replicate the store. Their clients use one key as a register.
+//!
+//! All clients use the same key, so that their operations conflict. Each operation has its own
+//! client. If commands may be retried, each also has its own session, which is open from the start.
+
+use tribunal_checker::specification::{Register, RegisterCall, RegisterReturn};
+use tribunal_histories::Value;
+use tribunal_machine::object::{Answer, Call, Operation, SessionId, Ticket};
+use tribunal_machine::{Machine, NodeId, Outcome};
+
+use crate::definition::bounds::{Bounds, Limit};
+use crate::definition::object::Object;
+use crate::definition::system::{
+    Check, ClientOp, Goal, Judgement, ModelSystem, Property, Response, WorkloadOp,
+};
+use crate::state::cluster::Cluster;
+
+/// The key that all clients use.
+pub const KEY: u64 = 1;
+
+/// The reason to refuse automatic compaction after so many decisions (0 for never): it would never
+/// end if the node kept at least as many.
+pub fn refuses_compaction(after: u8, keep: u8) -> Option<String> {
+    (after > 0 && keep >= after)
+        .then(|| format!("expected keep to be less than compact-after, found {keep} and {after}"))
+}
+
+/// The number of client sessions: one per operation if retries are allowed.
+pub fn sessions_used(bounds: &Bounds) -> u64 {
+    match bounds.get(Limit::Retries) {
+        0 => 0,
+        _ => u64::from(bounds.get(Limit::Operations)),
+    }
+}
+
+/// A write of 1, a cas from 1 to 2, a write of 3, a cas from 3 to 4, …, then the reads. Each value
+/// shows which operations took effect before it.
+pub fn plan(bounds: &Bounds) -> Vec<ClientOp<Operation>> {
+    let changes = (1..=i64::from(bounds.get(Limit::Operations))).map(|value| {
+        let operation = match value % 2 {
+            1 => Operation::Write { key: KEY, value },
+            _ => Operation::Cas {
+                key: KEY,
+                from: Some(value - 1),
+                to: value,
+            },
+        };
+        (operation, false)
+    });
+    plan_with_reads(bounds, changes)
+}
+
+/// A write of 1, a write of 2, …, then the reads. Each write follows the one before: values are
+/// only compared with those that reads return, so other orders are symmetric.
+pub fn plan_of_writes(bounds: &Bounds) -> Vec<ClientOp<Operation>> {
+    let values = 1..=i64::from(bounds.get(Limit::Operations));
+    let writes = values.map(|value| (Operation::Write { key: KEY, value }, value > 1));
+    plan_with_reads(bounds, writes)
+}
+
+/// Plans operations and reads, each with its own client. The flag makes one follow the previous.
+fn plan_with_reads(
+    bounds: &Bounds,
+    changes: impl Iterator<Item = (Operation, bool)>,
+) -> Vec<ClientOp<Operation>> {
+    let change = |(operation, follows)| (operation, false, follows);
+    let read = |index| (Operation::Read { key: KEY }, true, index > 0);
+    let reads = (0..bounds.get(Limit::Reads)).map(read);
+    let plan = changes.map(change).chain(reads).enumerate();
+    plan.map(|(client, (operation, read, follows))| ClientOp {
+        client,
+        operation,
+        read,
+        follows: follows.then(|| client - 1),
+    })
+    .collect()
+}
+
+/// An operation of the workload `register`, on the one key.
+pub fn adopt(drawn: &WorkloadOp) -> Option<Operation> {
+    let number = |value: &Value| match value {
+        Value::Int(number) => Some(*number),
+        _ => None,
+    };
+    let key = KEY;
+    match (&*drawn.f, &drawn.value) {
+        ("read", _) => Some(Operation::Read { key }),
+        ("write", Value::Int(value)) => Some(Operation::Write { key, value: *value }),
+        ("cas", Value::List(pair)) => {
+            let (from, to) = (number(pair.first()?), number(pair.last()?)?);
+            Some(Operation::Cas { key, from, to })
+        }
+        _ => None,
+    }
+}
+
+/// The members in `core` have applied all that their leader has. With `gives_up`, no node that is
+/// cut off still leads.
+pub fn left_behind<S: ModelSystem>(
+    system: &S,
+    cluster: &Cluster<S>,
+    core: &[NodeId],
+    gives_up: bool,
+) -> Judgement {
+    if !system.must_progress(cluster, core) {
+        return Ok(());
+    }
+    let view = |node: NodeId| (node, cluster.believed(node).view(&system.config(node)));
+    let (inside, outside): (Vec<_>, Vec<_>) = cluster
+        .nodes()
+        .map(view)
+        .partition(|it| core.contains(&it.0));
+    let leaders = inside.iter().filter(|(_, view)| view.leads);
+    let (leader, led) = leaders
+        .max_by_key(|it| it.1.epoch)
+        .ok_or("none of them leads")?;
+    let is_member = |node| {
+        let members = led.members.as_ref();
+        members.is_none_or(|it| it.voters.contains(node) || it.learners.contains(node))
+    };
+    let behind = inside
+        .iter()
+        .find(|(node, view)| is_member(node) && view.applied != led.applied);
+    match (
+        behind,
+        outside.iter().find(|(_, view)| gives_up && view.leads),
+    ) {
+        (Some((node, _)), _) => Err(format!("{node} has not caught up with its leader {leader}")),
+        (_, Some((node, _))) => Err(format!("{node}, which is cut off, still acts as a leader")),
+        _ => Ok(()),
+    }
+}
+
+/// The call of the planned operation `index`, with its ticket.
+pub fn call(bounds: &Bounds, index: usize, operation: &Operation) -> Call {
+    let ticket = (sessions_used(bounds) > 0).then(|| Ticket {
+        session: SessionId(index as u64 + 1),
+        serial: 1,
+    });
+    Call::Execute {
+        ticket,
+        operation: operation.clone(),
+    }
+}
+
+/// The call of an operation that is never retried.
+pub fn unticketed(operation: &Operation) -> Call {
+    Call::Execute {
+        ticket: None,
+        operation: operation.clone(),
+    }
+}
+
+/// The call of a planned operation in a system whose reads can be in the log. They need no ticket.
+pub fn logged_call(bounds: &Bounds, index: usize, operation: &Operation) -> Call {
+    match operation {
+        Operation::Read { .. } => unticketed(operation),
+        _ => call(bounds, index, operation),
+    }
+}
+
+/// A response that contains an answer of the object.
+pub trait HasAnswer {
+    /// The answer.
+    fn answer(&self) -> &Answer;
+}
+
+impl HasAnswer for Answer {
+    fn answer(&self) -> &Answer {
+        self
+    }
+}
+
+/// The meaning of an answer. Without its session, the client does not know the outcome.
+pub fn outcome<R: HasAnswer>(outcome: Outcome<R>) -> Outcome<R> {
+    let is_gone = matches!(
+        &outcome,
+        Outcome::Ok(response)
+            if matches!(response.answer(), Answer::NoSession | Answer::Superseded)
+    );
+    match is_gone {
+        true => Outcome::Unknown("the session has ended".into()),
+        false => outcome,
+    }
+}
+
+/// A register: the one key of the store.
+#[derive(Clone, Copy, Debug)]
+pub enum OneKey {}
+
+impl<S> Object<S> for OneKey
+where
+    S: ModelSystem<Operation = Operation>,
+    S::Machine: Machine<Response: HasAnswer>,
+{
+    type Specification = Register<Option<i64>>;
+
+    fn specification() -> Self::Specification {
+        Register { initial: None }
+    }
+
+    fn call(_: &S, operation: &Operation) -> Option<RegisterCall<Option<i64>>> {
+        Some(match *operation {
+            Operation::Read { .. } => RegisterCall::Read,
+            Operation::Write { value, .. } => RegisterCall::Write(Some(value)),
+            Operation::Cas { from, to, .. } => RegisterCall::Cas { from, to: Some(to) },
+        })
+    }
+
+    fn returned(response: &Response<S>) -> RegisterReturn<Option<i64>> {
+        match *response.answer() {
+            Answer::Value(value) => RegisterReturn::Value(value),
+            Answer::Mismatch | Answer::Missing => RegisterReturn::Mismatch,
+            _ => RegisterReturn::Done,
+        }
+    }
+}
+
+/// Clients see a consistent register, and replicas agree.
+pub fn properties<S: ModelSystem>() -> [Property<S>; 3] {
+    [
+        Property {
+            name: "Replica Agreement",
+            about: "nodes that have applied the same part of the log hold the same data",
+            check: Check::Pair(replica_agreement),
+        },
+        Property {
+            name: "Fail Means Never",
+            about: "an operation that was reported as failed never takes effect",
+            check: Check::FailMeansNever,
+        },
+        Property {
+            name: "Linearizability",
+            about: "the clients' operations are linearizable, as on a single register",
+            check: Check::Linearizable,
+        },
+    ]
+}
+
+fn replica_agreement<S: ModelSystem>(
+    system: &S,
+    cluster: &Cluster<S>,
+    one: NodeId,
+    other: NodeId,
+) -> Judgement {
+    let (Some(left), Some(right)) = (cluster.shown(one), cluster.shown(other)) else {
+        return Ok(());
+    };
+    let left = left.view(&system.config(one));
+    let right = right.view(&system.config(other));
+    if left.applied == right.applied && left.digest != right.digest {
+        return Err(format!(
+            "{one} and {other} have both applied everything up to {}, but their objects differ",
+            left.applied
+        ));
+    }
+    Ok(())
+}
+
+/// Operations and reads complete.
+pub fn goals<S>() -> [Goal<S>; 2]
+where
+    S: ModelSystem,
+    S::Machine: Machine<Response: HasAnswer>,
+{
+    [
+        Goal {
+            name: "an operation commits",
+            about: "a client learns that its command took effect",
+            needs: &[(Limit::Elections, 1), (Limit::Operations, 1)],
+            reached: |_, cluster| any_result(cluster, |answer| *answer == Answer::Done),
+        },
+        Goal {
+            name: "a read is answered",
+            about: "a client receives the value of a key",
+            needs: &[(Limit::Elections, 1), (Limit::Reads, 1)],
+            reached: |_, cluster| any_result(cluster, |answer| matches!(answer, Answer::Value(_))),
+        },
+    ]
+}
+
+fn any_result<S>(cluster: &Cluster<S>, fits: impl Fn(&Answer) -> bool) -> bool
+where
+    S: ModelSystem,
+    S::Machine: Machine<Response: HasAnswer>,
+{
+    (0..cluster.operations().len()).any(|index| {
+        cluster
+            .result(index)
+            .is_some_and(|response| fits(response.answer()))
+    })
+}
+
+#[doc(hidden)] // former names
+pub use self::HasAnswer as Answered;

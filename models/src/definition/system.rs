@@ -1,0 +1,716 @@
+//! The part of a model that differs from system to system.
+//!
+//! To check a new system, implement [`ModelSystem`]. Everything else exists once: the machine's
+//! host, the bounded cluster and its faults.
+//!
+//! 1. `new` takes the bounds and the name of a seeded bug; `config` derives a node's configuration.
+//! 2. `plan` lists the client operations; `request` encodes one. [`ModelSystem::Object`] is the
+//!    object that clients believe they are using.
+//! 3. `timer_limit` says which budget a timer's expiry spends.
+//! 4. `observe` maintains the [`ModelSystem::Ghost`], which holds facts that no single state shows,
+//!    such as who led which term. It also judges transitions.
+//! 5. `properties` lists the invariants by their published names, each with its [`Check`]. `goals`
+//!    lists what must be reachable, which shows that the model is alive.
+//! 6. `prefixes` scripts paths to interesting starting states.
+//!
+//! # What a judgement may read
+//!
+//! Judge a node by [`Cluster::shown`], never by a machine whose outputs still wait for its disk:
+//! nobody has seen those conclusions yet (see [`crate::node`]). Durable state
+//! ([`Cluster::durable`]), sent messages and what clients know may be read at any time.
+//!
+//! # Cost
+//!
+//! `observe` runs for every generated state; checks and goals run once per unique state. Prefer
+//! [`Check::Node`] and [`Check::Pair`] to [`Check::Cluster`]: they run only for the nodes that the
+//! last action touched.
+
+use std::fmt::Debug;
+use std::hash::Hash;
+use std::ops::{Deref, DerefMut};
+
+use tribunal_histories::Value;
+use tribunal_machine::bugs::Bug;
+use tribunal_machine::quorum::majority;
+use tribunal_machine::{Clock, Machine, NodeId, Outcome};
+
+use crate::definition::bounds::{Bounds, Limit, Profile, Setting};
+use crate::definition::object::Object;
+use crate::state::clients::Stage;
+use crate::state::cluster::Cluster;
+
+/// A machine with everything that its model needs.
+pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
+    /// The machine that runs on every node.
+    type Machine: Machine;
+    /// A client operation, in the terms of the specification.
+    type Operation: Clone + Debug + Send + Sync + 'static;
+    /// The object that clients use. [`crate::object::NoObject`] if no property judges their
+    /// history.
+    type Object: Object<Self>;
+    /// Facts about the past that the nodes themselves do not remember.
+    type Ghost: Clone + Eq + Hash + Debug + Default + Send + Sync + 'static;
+
+    /// The name on the command line.
+    const NAME: &'static str;
+    /// A description in one sentence.
+    const ABOUT: &'static str;
+    /// The system whose server runs this machine, if its name differs.
+    const PART_OF: Option<&'static str> = None;
+
+    /// The bounds of a check that is given none.
+    fn default_bounds() -> Bounds;
+
+    /// Wider bounds, for a check that may take minutes.
+    fn wide_bounds() -> Bounds {
+        Self::default_bounds()
+    }
+
+    /// The searches of a check without given bounds, cheap ones first. Empty means one search
+    /// within [`ModelSystem::default_bounds`].
+    fn profiles() -> Vec<Profile> {
+        Vec::new()
+    }
+
+    /// Whether bounds from the command line apply to each of [`ModelSystem::profiles`]. Otherwise
+    /// they modify the default bounds, for a single search.
+    const BOUNDS_ARE_FOR_ALL: bool = false;
+
+    /// Settings beyond the common bounds, at most [`crate::bounds::SETTINGS_MAX`].
+    fn settings() -> &'static [Setting] {
+        &[]
+    }
+
+    /// Seeded bugs.
+    fn bugs() -> &'static [Bug];
+
+    /// The reason why the system cannot run within these bounds, if there is one.
+    fn refuses(bounds: &Bounds) -> Option<String> {
+        let _ = bounds;
+        None
+    }
+
+    /// Creates the system within bounds that it does not refuse. `bug` is a name from
+    /// [`ModelSystem::bugs`].
+    fn new(bounds: &Bounds, bug: Option<&'static str>) -> Self;
+
+    /// The configuration of a node.
+    fn config(&self, node: NodeId) -> <Self::Machine as Machine>::Config;
+
+    /// A node's clock at its first start. Differences between these clocks do not count as drift.
+    fn clock_at_start(&self, node: NodeId) -> Clock {
+        let _ = node;
+        Clock(0)
+    }
+
+    /// The client operations: [`Limit::Operations`] writes and [`Limit::Reads`] reads. A client
+    /// invokes its next operation after the previous one was answered, so one client per operation
+    /// allows the most orders.
+    fn plan(&self) -> Vec<ClientOp<Self::Operation>>;
+
+    /// Accepts an operation of a workload as number `index` of a simulation, in place of the one
+    /// that [`ModelSystem::plan`] has there. `None` if the model has no such operation.
+    fn adopt(&mut self, index: usize, drawn: &WorkloadOp) -> Option<Self::Operation> {
+        let _ = (index, drawn);
+        None
+    }
+
+    /// The request for the planned operation `index`, the same for every attempt.
+    fn request(
+        &self,
+        index: usize,
+        operation: &Self::Operation,
+    ) -> <Self::Machine as Machine>::Request;
+
+    /// Requests that an operator may send to any node at any time, within budgets. The answers are
+    /// not judged.
+    fn administration(&self) -> Vec<Administration<Self::Machine>> {
+        Vec::new()
+    }
+
+    /// Whether a client may retry while the first attempt may still take effect.
+    fn may_retry(&self, operation: &Self::Operation) -> bool {
+        let _ = operation;
+        true
+    }
+
+    /// Whether a client may retry once it knows that the earlier attempts never take effect, even
+    /// if [`ModelSystem::may_retry`] forbids other retries. Only simulations use it.
+    fn may_renew(&self, operation: &Self::Operation) -> bool {
+        let _ = operation;
+        false
+    }
+
+    /// What an answer means to the client. Map a response that leaves the outcome open to
+    /// [`Outcome::Unknown`].
+    fn outcome(
+        &self,
+        operation: &Self::Operation,
+        outcome: Outcome<Response<Self>>,
+    ) -> Outcome<Response<Self>> {
+        let _ = operation;
+        outcome
+    }
+
+    /// The budget that the timer's expiry spends: [`Limit::Elections`] or [`Limit::Timers`].
+    fn timer_limit(&self, timer: <Self::Machine as Machine>::Timer) -> Limit;
+
+    /// The timing assumptions of the system, if it has any.
+    fn synchrony(&self) -> Option<Synchrony> {
+        None
+    }
+
+    /// Whether a set timer is due. Only asked if the system has a [`ModelSystem::synchrony`].
+    fn is_due(
+        &self,
+        cluster: &Cluster<Self>,
+        node: NodeId,
+        timer: <Self::Machine as Machine>::Timer,
+    ) -> bool {
+        let _ = (cluster, node, timer);
+        true
+    }
+
+    /// Updates the ghost and reports every property that the event breaks: a check may be limited
+    /// to any one of them.
+    fn observe(
+        &self,
+        ghost: &mut Draft<'_, Self::Ghost>,
+        seen: NodeEvent<'_, Self::Machine>,
+        broken: &mut Vec<Violation>,
+    ) {
+        let _ = (ghost, seen, broken);
+    }
+
+    /// The invariants.
+    fn properties(&self) -> Vec<Property<Self>>;
+
+    /// The limits that a property needs before it can fail; a report marks it as not tested below
+    /// them. Properties of the clients' history need no entry.
+    fn needs(property: &str) -> &'static [(Limit, u8)] {
+        let _ = property;
+        &[]
+    }
+
+    /// Properties that are judged only on request, for example by a [`Profile`]: those known not to
+    /// hold, and those too expensive for every search.
+    fn weaknesses(&self) -> Vec<Property<Self>> {
+        Vec::new()
+    }
+
+    /// States that must be reachable; a model that never gets there proves nothing.
+    fn goals(&self) -> Vec<Goal<Self>>;
+
+    /// Whether the message can never again have an effect at `node`, so that it can be dropped from
+    /// the network ([`crate::Reductions::dead`]). Only rely on what a crash cannot undo.
+    fn is_dead(
+        &self,
+        message: &<Self::Machine as Machine>::Message,
+        durable: &<Self::Machine as Machine>::Durable,
+    ) -> bool {
+        let _ = (message, durable);
+        false
+    }
+
+    /// Whether nodes differ only in name, so that swapping two names in a behaviour yields another
+    /// behaviour. False if the machine compares names or gives one node a special role.
+    fn is_symmetric(&self) -> bool {
+        false
+    }
+
+    /// Whether the cluster may stay in this state forever. Asked where only faults can still happen
+    /// and no budget is the cause. While a client waits, it is also asked where this holds once
+    /// every message in the bag is lost.
+    fn may_end(&self, cluster: &Cluster<Self>) -> bool {
+        !cluster.is_awaited() && (cluster.had_faults() || cluster.is_everything_answered())
+    }
+
+    /// Whether the search from `start` should stop here although no budget is spent. For activity
+    /// without timers that can go on forever, such as rounds of an election. Reports show it as the
+    /// limit on elections.
+    fn is_beyond(&self, start: &Cluster<Self>, cluster: &Cluster<Self>) -> bool {
+        let _ = (start, cluster);
+        false
+    }
+
+    /// The choices that a simulation draws from.
+    fn draws() -> SeedParams {
+        SeedParams::USUAL
+    }
+
+    /// Whether the nodes in `core` must serve clients when they are alive and connected and all
+    /// others are cut off for good. Asked when the liveness phase of a simulation begins.
+    fn must_progress(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
+        core.len() >= majority(cluster.size())
+    }
+
+    /// What must become true once all faults have ended and clients send nothing new: the nodes in
+    /// `core` are up and connected, and all others are cut off. An error says what is still left
+    /// behind. Every seed of a simulation ends with this ([`LEFT_BEHIND`]).
+    fn left_behind(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> Judgement {
+        let _ = (cluster, core);
+        Ok(())
+    }
+
+    /// Scripted paths to interesting starting states.
+    fn prefixes() -> Vec<Prefix<Self>> {
+        Vec::new()
+    }
+
+    /// The prefix that a check starts from by default. Useful if reaching the interesting states
+    /// would use up most of the search.
+    fn usual_start(bounds: &Bounds) -> Option<&'static str> {
+        let _ = bounds;
+        None
+    }
+
+    /// Describes a node in one line, for paths.
+    fn describe(
+        &self,
+        node: NodeId,
+        machine: &Self::Machine,
+        durable: &<Self::Machine as Machine>::Durable,
+    ) -> String {
+        let _ = (node, durable);
+        format!("{machine:?}")
+    }
+
+    /// Describes a message in one line, for paths.
+    fn describe_message(&self, message: &<Self::Machine as Machine>::Message) -> String {
+        format!("{message:?}")
+    }
+
+    /// Describes an operation in a few words, for paths.
+    fn describe_operation(&self, operation: &Self::Operation) -> String {
+        format!("{operation:?}")
+    }
+}
+
+/// Partial synchrony: from some time on, unknown to the nodes, messages arrive within a bound and
+/// nodes act when they are due (Dwork, Lynch and Stockmeyer 1988; Chandra and Toueg 1996, §4.1).
+/// Links lose nothing.
+///
+/// From `from` on, a node's clock does not advance while a message to it is late or one of its
+/// timers is due. Timers never expire early. Before `from` anything goes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Synchrony {
+    /// How far the receiver's clock may be ahead of the sender's clock at sending when the message
+    /// arrives. A clock that is already further ahead waits.
+    pub delay: u64,
+    /// The time on every clock from which the bounds hold.
+    pub from: u64,
+}
+
+impl Synchrony {
+    /// The latest time on the receiver's clock at which a message arrives.
+    pub fn arrives_by(self, sent: Clock) -> Clock {
+        Clock(sent.0.max(self.from) + self.delay)
+    }
+}
+
+/// The choices that a simulation draws from, for each seed again. A value that is listed more often
+/// is more likely.
+#[derive(Clone, Copy, Debug)]
+pub struct SeedParams {
+    /// Cluster sizes.
+    pub nodes: &'static [u8],
+    /// Values for the system's own settings, by name; none means its default. Half of the seeds give
+    /// the unlisted ones any value that one of the system's profiles has, and then expect progress
+    /// only of all nodes.
+    pub settings: &'static [(&'static str, &'static [u8])],
+    /// The most writes: at least 5, and at most 32 together with the reads.
+    pub operations_max: u8,
+    /// The most reads.
+    pub reads_max: u8,
+    /// Whether nodes may stop for good before the other faults are healed.
+    pub halts: bool,
+}
+
+impl SeedParams {
+    /// The default.
+    pub const USUAL: SeedParams = SeedParams {
+        nodes: &[3, 3, 3, 5, 5, 4, 2],
+        settings: &[],
+        operations_max: 20,
+        reads_max: 12,
+        halts: false,
+    };
+}
+
+/// The response type of a system's machine.
+pub type Response<S> = <<S as ModelSystem>::Machine as Machine>::Response;
+
+/// A client operation.
+#[derive(Clone, Debug)]
+pub struct ClientOp<O> {
+    /// The client's number, from 0.
+    pub client: usize,
+    /// The operation.
+    pub operation: O,
+    /// Whether it only reads. It then counts towards [`Limit::Reads`], and an unknown outcome
+    /// counts as refused rather than doubtful.
+    pub read: bool,
+    /// An operation that must be invoked first. Use it for two operations that differ only in names
+    /// that nothing compares: the other order is then symmetric.
+    pub follows: Option<usize>,
+}
+
+/// An operation of a workload, in the format of histories.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WorkloadOp {
+    /// The name, such as `write`.
+    pub f: String,
+    /// The key; null if there is none.
+    pub key: Value,
+    /// The value.
+    pub value: Value,
+    /// Whether it only reads.
+    pub is_read: bool,
+}
+
+/// A request that an operator may send to a node.
+#[derive(Clone, Debug)]
+pub struct Administration<M: Machine> {
+    /// The budget that each request spends.
+    pub limit: Limit,
+    /// The request.
+    pub request: M::Request,
+    /// Its description for paths.
+    pub about: String,
+}
+
+/// An event that is visible outside a node.
+#[derive(Debug)]
+pub enum NodeEvent<'a, M: Machine> {
+    /// A persist completed, whether or not the machine knows yet. Comes before all other events of
+    /// its action; each of several persists is reported.
+    Persisted {
+        /// The node.
+        node: NodeId,
+        /// Its durable state.
+        durable: &'a M::Durable,
+    },
+    /// A node acted, and all its outputs have left. Comes before the messages and answers of that
+    /// action.
+    Shown {
+        /// The node.
+        node: NodeId,
+        /// The machine before the action, if it was visible then. `None` also at a start and after
+        /// a crash.
+        before: Option<&'a M>,
+        /// The machine after the action.
+        after: &'a M,
+        /// The node's clock.
+        clock: Clock,
+    },
+    /// A message left its sender.
+    Sent {
+        /// The sender.
+        from: NodeId,
+        /// The receiver.
+        to: NodeId,
+        /// The message.
+        message: &'a M::Message,
+    },
+    /// An answer left a node. It may still be lost.
+    Answered {
+        /// The index of the planned operation.
+        operation: usize,
+        /// The answer.
+        outcome: &'a Outcome<M::Response>,
+    },
+    /// A node crashed; its recovery is the next event.
+    Crashed {
+        /// The node.
+        node: NodeId,
+        /// The state that survived.
+        durable: &'a M::Durable,
+    },
+}
+
+/// A violation.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize)]
+pub struct Violation {
+    /// The published name of the property.
+    pub property: &'static str,
+    /// The contradiction, in one sentence.
+    pub why: String,
+}
+
+impl Violation {
+    /// Creates a violation.
+    pub fn new(property: &'static str, why: impl Into<String>) -> Self {
+        Violation {
+            property,
+            why: why.into(),
+        }
+    }
+}
+
+/// An invariant.
+#[derive(Debug)]
+pub struct Property<S: ModelSystem> {
+    /// The published name.
+    pub name: &'static str,
+    /// A description.
+    pub about: &'static str,
+    /// How to judge it.
+    pub check: Check<S>,
+}
+
+impl<S: ModelSystem> Property<S> {
+    /// A property that [`ModelSystem::observe`] judges.
+    pub const fn observed(name: &'static str, about: &'static str) -> Self {
+        let check = Check::Observed;
+        Property { name, about, check }
+    }
+
+    /// [`LEFT_BEHIND`] for a search: from every state in which `from` holds, the healed cluster can
+    /// reach one that [`ModelSystem::left_behind`] accepts. See [`Recovery`] for both arguments.
+    pub fn left_behind(from: fn(&S, &Cluster<S>) -> bool, grant: fn(Bounds) -> Bounds) -> Self {
+        Property {
+            name: LEFT_BEHIND,
+            about: "once all faults have ended, the nodes can finish all that is still open",
+            check: Check::Recoverable(Recovery {
+                from,
+                to: |system, cluster| {
+                    let all: Vec<NodeId> = cluster.nodes().collect();
+                    system.left_behind(cluster, &all).is_ok()
+                },
+                goal: "a cluster in which nothing is left behind",
+                grant,
+                repairs: true,
+                exists: true,
+            }),
+        }
+    }
+}
+
+/// Every healed node eventually catches up.
+pub const CATCHES_UP: &str = "Whoever Is Healed Catches Up";
+
+/// The property that [`ModelSystem::left_behind`] states.
+pub const LEFT_BEHIND: &str = "Nothing Is Left Behind";
+
+/// Every client eventually gets an answer.
+pub const IS_ANSWERED: &str = "Whoever Asks Is Answered";
+
+/// The result of a check: if the property is broken, the reason.
+pub type Judgement = Result<(), String>;
+
+/// Judges two nodes, the lower number first.
+pub type PairCheck<S> = fn(&S, &Cluster<S>, NodeId, NodeId) -> Judgement;
+
+/// How to judge a property.
+#[derive(Debug)]
+pub enum Check<S: ModelSystem> {
+    /// [`ModelSystem::observe`] reports it as [`Violation`].
+    Observed,
+    /// Reads one node and the ghost.
+    Node(fn(&S, &Cluster<S>, NodeId) -> Judgement),
+    /// Reads two nodes and nothing else.
+    Pair(PairCheck<S>),
+    /// Reads the whole cluster.
+    Cluster(fn(&S, &Cluster<S>) -> Judgement),
+    /// The clients' history is linearizable with respect to their object. Open operations may take
+    /// effect or not; failed ones are left out.
+    Linearizable,
+    /// Like [`Check::Linearizable`], but without real-time order. It is implied by linearizability
+    /// and judged first.
+    Serializable,
+    /// From some states the cluster can always recover once faults stop. Only a check judges this:
+    /// a simulation sees a single path.
+    Recoverable(Recovery<S>),
+    /// An operation reported as failed never takes effect. Broken if the history fits the
+    /// specification only when that operation is left open. Implied by linearizability and judged
+    /// first.
+    FailMeansNever,
+}
+
+/// From every reachable state in which `from` holds, even after faults, some path without faults
+/// leads to a state in which `to` holds. In CTL: `AG (from → EF to)`, where [`Recovery::grant`]
+/// bounds the paths of `EF`.
+///
+/// This says that termination stays possible. That it happens also takes fairness, or luck with
+/// timers, and is not covered.
+#[derive(Debug)]
+pub struct Recovery<S: ModelSystem> {
+    /// The states that must be able to recover. They are tested with full budgets and possibly an
+    /// empty bag. A completing persist must not make this false.
+    pub from: fn(&S, &Cluster<S>) -> bool,
+    /// The states that the path must reach.
+    pub to: fn(&S, &Cluster<S>) -> bool,
+    /// The target in words, to complete "no path leads from here to …".
+    pub goal: &'static str,
+    /// Derives the budgets of the path from those of the check. Limits on faults and administration
+    /// are ignored. The result must not change the configuration of any node.
+    pub grant: fn(Bounds) -> Bounds,
+    /// Whether nodes that stopped for good first restart from their disks.
+    pub repairs: bool,
+    /// Whether a path must exist; if false, none may.
+    pub exists: bool,
+}
+
+impl<S: ModelSystem> Clone for Recovery<S> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
+impl<S: ModelSystem> Copy for Recovery<S> {}
+
+/// A state that must be reachable.
+#[derive(Debug)]
+pub struct Goal<S: ModelSystem> {
+    /// The name.
+    pub name: &'static str,
+    /// A description.
+    pub about: &'static str,
+    /// The least bounds for which the goal is checked.
+    pub needs: &'static [(Limit, u8)],
+    /// Whether a state reaches it.
+    pub reached: fn(&S, &Cluster<S>) -> bool,
+}
+
+impl<S: ModelSystem> Goal<S> {
+    /// A goal without `needs`.
+    pub const fn new(
+        name: &'static str,
+        about: &'static str,
+        reached: fn(&S, &Cluster<S>) -> bool,
+    ) -> Self {
+        Goal {
+            name,
+            about,
+            needs: &[],
+            reached,
+        }
+    }
+}
+
+/// A scripted path to an interesting starting state.
+#[derive(Debug)]
+pub struct Prefix<S: ModelSystem> {
+    /// The name for `--from`.
+    pub name: &'static str,
+    /// A description of the state.
+    pub about: &'static str,
+    /// The number of nodes that it needs.
+    pub nodes: u8,
+    /// The operations and reads of the plan that it needs.
+    pub needs: &'static [(Limit, u8)],
+    /// The steps. They are real actions with unlimited budgets; if one is impossible, the prefix is
+    /// refused.
+    pub cues: Vec<PrefixStep<S::Machine>>,
+}
+
+impl<S: ModelSystem> Prefix<S> {
+    /// A prefix for three nodes, without steps.
+    pub fn new(name: &'static str, about: &'static str) -> Self {
+        Prefix {
+            name,
+            about,
+            nodes: 3,
+            needs: &[],
+            cues: Vec::new(),
+        }
+    }
+
+    /// Replaces the number of nodes that it needs.
+    pub fn with_nodes(self, nodes: u8) -> Self {
+        Prefix { nodes, ..self }
+    }
+
+    /// Replaces the operations and reads that it needs.
+    pub fn with_needs(self, needs: &'static [(Limit, u8)]) -> Self {
+        Prefix { needs, ..self }
+    }
+
+    /// Appends steps.
+    // Lists of prefixes call it dozens of times, and inlining it slows down the build.
+    #[inline(never)]
+    pub fn then(mut self, cues: impl IntoIterator<Item = PrefixStep<S::Machine>>) -> Self {
+        self.cues.extend(cues);
+        self
+    }
+}
+
+/// One step of a prefix.
+#[derive(Clone, Debug)]
+pub enum PrefixStep<M: Machine> {
+    /// A node's timer expires.
+    Expire(NodeId, M::Timer),
+    /// The first matching message from one node to another arrives.
+    Deliver(NodeId, NodeId, fn(&M::Message) -> bool),
+    /// All matching messages from one node to another are lost.
+    Lose(NodeId, NodeId, fn(&M::Message) -> bool),
+    /// Every message in the bag is lost. Not available with sessions.
+    LoseAll,
+    /// All outstanding persists of a node complete.
+    Persist(NodeId),
+    /// A node crashes and keeps this many of its outstanding persists.
+    Crash(NodeId, usize),
+    /// The session between two nodes breaks; neither knows yet.
+    Break(NodeId, NodeId),
+    /// A node learns the state of its session with a peer.
+    Tell(NodeId, NodeId),
+    /// A node receives the request of a planned operation, possibly again.
+    Request(usize, NodeId),
+    /// A node receives a request from an operator.
+    Administer(NodeId, M::Request),
+    /// A node's clock ticks.
+    Tick(NodeId),
+    /// Delivers messages between these nodes, completes their persists and reports their sessions
+    /// until nothing changes. Other messages stay.
+    Settle(Vec<NodeId>),
+    /// Like `Settle`, but matching messages stay too, and with sessions everything queued behind
+    /// them.
+    SettleBefore(Vec<NodeId>, fn(&M::Message) -> bool),
+}
+
+/// A copy-on-write ghost.
+pub struct Draft<'a, G: Clone> {
+    base: &'a G,
+    own: Option<G>,
+}
+
+impl<'a, G: Clone> Draft<'a, G> {
+    /// Starts from `base`, without a copy.
+    pub fn new(base: &'a G) -> Self {
+        Draft { base, own: None }
+    }
+
+    /// The changed copy, if anything was written.
+    pub fn written(self) -> Option<G> {
+        self.own
+    }
+}
+
+impl<G: Clone> Deref for Draft<'_, G> {
+    type Target = G;
+    fn deref(&self) -> &G {
+        self.own.as_ref().unwrap_or(self.base)
+    }
+}
+
+impl<G: Clone> DerefMut for Draft<'_, G> {
+    fn deref_mut(&mut self) -> &mut G {
+        self.own.get_or_insert_with(|| self.base.clone())
+    }
+}
+
+impl<R> Stage<R> {
+    /// The result of a completed operation.
+    pub fn result(&self) -> Option<&R> {
+        match self {
+            Stage::Ok(result) => Some(result),
+            _ => None,
+        }
+    }
+}
+
+#[doc(hidden)] // former names
+pub use self::{
+    ClientOp as Planned, NodeEvent as Seen, PrefixStep as Cue, SeedParams as Draws,
+    Violation as Broken,
+};

@@ -1,0 +1,380 @@
+//! Proposals and votes, for systems based on Paxos, and the invariants about them.
+//!
+//! After Lamport's specifications `Voting` and `Paxos` (tlaplus/Examples): an acceptor that accepts
+//! a value in a ballot votes for it, and a value is chosen once a quorum has voted for it in one
+//! ballot, even if nobody knows. [`Votes`] is the memory; [`Ledger`] updates and judges it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Debug;
+use std::hash::Hash;
+
+use tribunal_machine::NodeId;
+use tribunal_machine::quorum::{Phase, Quorums};
+
+use crate::definition::system::{Draft, Violation};
+use tribunal_machine::sorted::Map;
+
+/// All proposals, votes and learned decisions. A system that decides only once uses one slot.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Votes<B, V> {
+    ballots: Map<(u64, B), Votable<V>>,
+    /// The lowest ballot that each acceptor still accepts.
+    promised: Map<NodeId, B>,
+    learned: BTreeMap<u64, V>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Votable<V> {
+    value: V,
+    voters: BTreeSet<NodeId>,
+}
+
+impl<B, V> Default for Votes<B, V> {
+    fn default() -> Self {
+        Votes {
+            ballots: Map::default(),
+            promised: Map::default(),
+            learned: BTreeMap::new(),
+        }
+    }
+}
+
+impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
+    /// The decisions that nodes learned, by slot.
+    pub fn learned(&self) -> &BTreeMap<u64, V> {
+        &self.learned
+    }
+
+    /// The decision of a slot: the value that a node learned there, or the chosen one.
+    pub fn decision<'a>(&'a self, slot: u64, quorums: &'a Quorums) -> Option<&'a V> {
+        let chosen = || self.chosen(slot, quorums).next().map(|(_, value)| value);
+        self.learned.get(&slot).or_else(chosen)
+    }
+
+    fn is_news(&self, slot: u64, ballot: B, value: &V) -> bool {
+        let known = self.ballots.get(&(slot, ballot));
+        known.is_none_or(|known| known.value != *value)
+    }
+
+    /// Records a proposal. OneValuePerBallot: a slot has only one value per ballot.
+    fn propose(&mut self, slot: u64, ballot: B, value: &V) -> Result<(), Violation> {
+        let fresh = || Votable {
+            value: value.clone(),
+            voters: BTreeSet::new(),
+        };
+        let known = self.ballots.get_or_insert_with((slot, ballot), fresh);
+        if known.value == *value {
+            return Ok(());
+        }
+        let why = format!(
+            "ballot {ballot:?} has two proposals in slot {slot}: {:?} and {value:?}",
+            known.value
+        );
+        Err(Violation::new("OneValuePerBallot", why))
+    }
+
+    fn promise(&mut self, node: NodeId, ballot: B) {
+        let promised = self.promised.get_or_insert_with(node, || ballot);
+        *promised = ballot.max(*promised);
+    }
+
+    fn has_voted(&self, slot: u64, ballot: B, voter: NodeId) -> bool {
+        let known = self.ballots.get(&(slot, ballot));
+        known.is_some_and(|known| known.voters.contains(&voter))
+    }
+
+    /// Records a vote. Agreement: no slot has two chosen values.
+    fn vote(
+        &mut self,
+        slot: u64,
+        ballot: B,
+        voter: NodeId,
+        quorums: &Quorums,
+    ) -> Result<(), Violation> {
+        if let Some(known) = self.ballots.get_mut(&(slot, ballot)) {
+            known.voters.insert(voter);
+        }
+        let mut chosen = self.chosen(slot, quorums);
+        let Some((first, value)) = chosen.next() else {
+            return Ok(());
+        };
+        match chosen.find(|(_, other)| *other != value) {
+            None => Ok(()),
+            Some((second, other)) => {
+                let why = format!(
+                    "two values are chosen in slot {slot}: {value:?} in ballot {first:?}, and \
+                     {other:?} in ballot {second:?}"
+                );
+                Err(Violation::new("Agreement", why))
+            }
+        }
+    }
+
+    /// VotesSafe: no lower ballot has chosen another value, or still can.
+    fn judge_safety(&self, slot: u64, ballot: B, quorums: &Quorums) -> Result<(), Violation> {
+        let Some(votable) = self.ballots.get(&(slot, ballot)) else {
+            return Ok(());
+        };
+        let lower = self.of_slot(slot).take_while(|(lower, _)| *lower < ballot);
+        for (lower, other) in lower.filter(|(_, other)| other.value != votable.value) {
+            // A vote in a ballot also counts as a promise to accept nothing lower.
+            let has_voted_above = |node: &NodeId| {
+                let mut above = self.of_slot(slot).filter(|(other, _)| *other > lower);
+                above.any(|(_, votable)| votable.voters.contains(node))
+            };
+            let is_past = |node| self.promised_by(node) > Some(lower) || has_voted_above(&node);
+            let may_vote = |node: &&NodeId| other.voters.contains(*node) || !is_past(**node);
+            let voters = quorums.members().iter().filter(may_vote).copied();
+            if quorums.is_quorum(Phase::Two, &voters.collect()) {
+                let why = format!(
+                    "a node votes for {:?} in slot {slot} and ballot {ballot:?}, although {:?} is \
+                     or can still be chosen in ballot {lower:?}",
+                    votable.value, other.value
+                );
+                return Err(Violation::new("VotesSafe", why));
+            }
+        }
+        Ok(())
+    }
+
+    /// The lowest ballot that an acceptor still accepts.
+    pub fn promised_by(&self, node: NodeId) -> Option<B> {
+        self.promised.get(&node).copied()
+    }
+
+    /// The slots and ballots in which an acceptor has voted.
+    pub fn votes_of(&self, node: NodeId) -> impl Iterator<Item = (u64, B)> {
+        let voted = self.ballots.iter();
+        let voted = voted.filter(move |(_, votable)| votable.voters.contains(&node));
+        voted.map(|(slot_and_ballot, _)| *slot_and_ballot)
+    }
+
+    fn chosen<'a>(&'a self, slot: u64, quorums: &'a Quorums) -> impl Iterator<Item = (B, &'a V)> {
+        let chosen = move |votable: &Votable<V>| quorums.is_quorum(Phase::Two, &votable.voters);
+        self.of_slot(slot)
+            .filter(move |(_, votable)| chosen(votable))
+            .map(|(ballot, votable)| (ballot, &votable.value))
+    }
+
+    /// Integrity: nodes learn only chosen values.
+    fn judge_learned(
+        &self,
+        slot: u64,
+        value: &V,
+        learner: NodeId,
+        quorums: &Quorums,
+    ) -> Result<(), Violation> {
+        let mut chosen = self.chosen(slot, quorums);
+        if chosen.any(|(_, chosen)| chosen == value) {
+            return Ok(());
+        }
+        let why = format!("{learner} learns {value:?} in slot {slot}, but it is not chosen");
+        Err(Violation::new("Integrity", why))
+    }
+
+    /// Whether a matching value was proposed in more than one ballot.
+    pub fn is_any_repeated(&self, counts: impl Fn(&V) -> bool) -> bool {
+        self.ballots
+            .iter()
+            .any(|((slot, _), Votable { value, .. })| {
+                let same = self.of_slot(*slot).filter(|(_, it)| it.value == *value);
+                counts(value) && same.count() > 1
+            })
+    }
+
+    /// Whether a matching value was ever proposed.
+    pub fn is_any_proposed(&self, counts: impl Fn(&V) -> bool) -> bool {
+        self.ballots.values().any(|votable| counts(&votable.value))
+    }
+
+    fn of_slot(&self, slot: u64) -> impl Iterator<Item = (B, &Votable<V>)> {
+        let all = self.ballots.iter();
+        let of_slot = all.filter(move |((other, _), _)| *other == slot);
+        of_slot.map(|((_, ballot), votable)| (*ballot, votable))
+    }
+}
+
+/// A ghost that contains votes.
+pub trait Voting: Clone {
+    /// The ballot.
+    type Ballot: Copy + Ord + Debug;
+    /// The decided value.
+    type Value: Clone + Eq + Debug;
+
+    /// The votes.
+    fn votes(&self) -> &Votes<Self::Ballot, Self::Value>;
+
+    /// The votes, for writing.
+    fn votes_mut(&mut self) -> &mut Votes<Self::Ballot, Self::Value>;
+}
+
+impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Voting for Votes<B, V> {
+    type Ballot = B;
+    type Value = V;
+
+    fn votes(&self) -> &Votes<B, V> {
+        self
+    }
+
+    fn votes_mut(&mut self) -> &mut Votes<B, V> {
+        self
+    }
+}
+
+/// Records events and judges them. Copies the ghost only if something changes.
+pub struct Ledger<'a, 'g, G: Voting> {
+    /// The ghost.
+    pub ghost: &'a mut Draft<'g, G>,
+    /// The quorums.
+    pub quorums: &'a Quorums,
+    /// The violations found.
+    pub broken: &'a mut Vec<Violation>,
+}
+
+impl<G: Voting> Ledger<'_, '_, G> {
+    /// Records that an acceptor accepts nothing below a ballot.
+    pub fn promise(&mut self, node: NodeId, ballot: G::Ballot) {
+        if self.ghost.votes().promised_by(node) < Some(ballot) {
+            self.ghost.votes_mut().promise(node, ballot);
+        }
+    }
+
+    /// Records a proposal. Validity: a client wants this value.
+    pub fn proposal(&mut self, slot: u64, ballot: G::Ballot, value: &G::Value, is_wanted: bool) {
+        if !is_wanted {
+            let why = format!("{value:?} is proposed in slot {slot}, but no client asked for it");
+            self.broken.push(Violation::new("Validity", why));
+        }
+        if self.ghost.votes().is_news(slot, ballot, value) {
+            let proposed = self.ghost.votes_mut().propose(slot, ballot, value);
+            self.broken.extend(proposed.err());
+        }
+    }
+
+    /// Records that an acceptor accepts the proposal of a ballot.
+    pub fn vote(&mut self, slot: u64, ballot: G::Ballot, voter: NodeId) {
+        if self.ghost.votes().has_voted(slot, ballot, voter) {
+            return;
+        }
+        let voted = self
+            .ghost
+            .votes_mut()
+            .vote(slot, ballot, voter, self.quorums);
+        self.broken.extend(voted.err());
+        // A late vote can make votes in higher ballots unsafe.
+        let votes = self.ghost.votes();
+        let later = votes.of_slot(slot).filter(|(other, _)| *other >= ballot);
+        for (ballot, _) in later.filter(|(_, votable)| !votable.voters.is_empty()) {
+            let safe = votes.judge_safety(slot, ballot, self.quorums);
+            self.broken.extend(safe.err());
+        }
+    }
+
+    /// Records that a node learned a decision. `property`: all nodes learn the same value.
+    pub fn learn(&mut self, slot: u64, value: &G::Value, learner: NodeId, property: &'static str) {
+        match self.ghost.votes().learned.get(&slot) {
+            Some(known) if known == value => {}
+            Some(known) => {
+                let why = format!(
+                    "{learner} learns {value:?} in slot {slot}, where a node learned {known:?} \
+                     before"
+                );
+                self.broken.push(Violation::new(property, why));
+            }
+            None => {
+                let votes = self.ghost.votes_mut();
+                let judged = votes.judge_learned(slot, value, learner, self.quorums);
+                votes.learned.insert(slot, value.clone());
+                self.broken.extend(judged.err());
+            }
+        }
+    }
+
+    /// Records that a node learned a decision that it no longer shows. Integrity: the slot has a
+    /// chosen value.
+    pub fn learn_unseen(&mut self, slot: u64, learner: NodeId) {
+        let votes = self.ghost.votes();
+        if votes.learned.contains_key(&slot) {
+            return;
+        }
+        match votes.decision(slot, self.quorums).cloned() {
+            Some(value) => {
+                self.ghost.votes_mut().learned.insert(slot, value);
+            }
+            None => {
+                let why = format!("{learner} considers slot {slot} decided, but nothing is chosen");
+                self.broken.push(Violation::new("Integrity", why));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn three() -> Quorums {
+        Quorums::majorities([1, 2, 3].map(NodeId))
+    }
+
+    /// Proposes and lets nodes vote.
+    fn votes(of: &[(u8, char, &[u8])]) -> (Votes<u8, char>, Option<Violation>) {
+        let mut votes = Votes::default();
+        for (ballot, value, voters) in of {
+            let proposed = votes.propose(1, *ballot, value);
+            let voted = voters
+                .iter()
+                .map(|voter| votes.vote(1, *ballot, NodeId(*voter), &three()))
+                .collect::<Vec<_>>();
+            for done in [proposed].into_iter().chain(voted) {
+                if let Err(broken) = done {
+                    return (votes, Some(broken));
+                }
+            }
+        }
+        (votes, None)
+    }
+
+    fn broken(of: &[(u8, char, &[u8])]) -> Option<&'static str> {
+        votes(of).1.map(|broken| broken.property)
+    }
+
+    #[test]
+    fn one_value_a_ballot_and_one_chosen_a_slot() {
+        assert_eq!(broken(&[(1, 'x', &[1]), (2, 'y', &[2, 3])]), None);
+        assert_eq!(
+            broken(&[(1, 'x', &[]), (1, 'y', &[])]),
+            Some("OneValuePerBallot")
+        );
+        assert_eq!(
+            broken(&[(1, 'x', &[1, 2]), (2, 'y', &[2, 3])]),
+            Some("Agreement")
+        );
+        assert_eq!(broken(&[(1, 'x', &[1, 2]), (2, 'x', &[2, 3])]), None);
+    }
+
+    #[test]
+    fn what_is_learned_must_be_chosen() {
+        let (votes, _) = votes(&[(1, 'x', &[1]), (2, 'y', &[2, 3])]);
+        let learned = |value| votes.judge_learned(1, &value, NodeId(1), &three());
+        assert!(learned('y').is_ok());
+        assert_eq!(learned('x').unwrap_err().property, "Integrity");
+    }
+
+    #[test]
+    fn a_vote_is_unsafe_while_another_value_can_be_chosen_below_it() {
+        let is_safe = |promised: &[(u8, u8)]| {
+            let (mut votes, _) = votes(&[(1, 'x', &[1]), (3, 'y', &[2])]);
+            for (node, ballot) in promised {
+                votes.promise(NodeId(*node), *ballot);
+            }
+            votes.judge_safety(1, 3, &three()).is_ok()
+        };
+        assert!(
+            is_safe(&[(2, 3), (3, 3)]),
+            "2 and 3 vote in ballot 1 no more"
+        );
+        assert!(!is_safe(&[(2, 3), (3, 1)]), "3 still may, and 1 has");
+        assert!(!is_safe(&[(1, 3), (2, 3)]), "so it is if 1 promises later");
+    }
+}

@@ -1,0 +1,421 @@
+//! Type-erased systems.
+//!
+//! The model, its searches and its simulations are compiled once and remember results by number.
+//! They call these traits only to compute a new step or to judge a new state. `typed` implements
+//! the traits for every [`ModelSystem`].
+
+use std::any::Any;
+use std::sync::Arc;
+
+use tribunal_machine::bugs::Bug;
+use tribunal_machine::{Channel, Clock, ClockUse, Machine, NodeId, Span};
+
+use crate::checking::judge::HistoryMode;
+use crate::definition::bounds::{Bounds, Limit, Profile, START, Setting, WHOLE};
+use crate::definition::system::{
+    Judgement, ModelSystem, SeedParams, Synchrony, Violation, WorkloadOp,
+};
+use crate::erased::opaque::AnyValue;
+use crate::erased::typed::TypedSystem;
+use crate::results::script::Transition;
+use crate::simulate::SimWorkload;
+use crate::state::cluster::AnyCluster;
+use crate::state::labels::{AnyAnswer, AnyEnvelope, AnyHistory, AnyNode, TimerName};
+use crate::state::shared::Shared;
+use crate::steps::action::{ModelStep, NodeOutcome};
+use crate::steps::model::Settings;
+
+/// A system without bounds.
+#[derive(Clone, Copy)]
+pub(crate) struct SystemSpec {
+    pub(crate) name: &'static str,
+    pub(crate) about: &'static str,
+    pub(crate) part_of: Option<&'static str>,
+    pub(crate) channel: Channel,
+    pub(crate) clock: ClockUse,
+    pub(crate) has_bulk: bool,
+    pub(crate) default_bounds: fn() -> Bounds,
+    pub(crate) wide_bounds: fn() -> Bounds,
+    pub(crate) profiles: fn() -> Vec<Profile>,
+    pub(crate) bounds_are_for_all: bool,
+    pub(crate) settings: fn() -> &'static [Setting],
+    pub(crate) bugs: fn() -> &'static [Bug],
+    pub(crate) draws: fn() -> SeedParams,
+    pub(crate) refuses: fn(&Bounds) -> Option<String>,
+    pub(crate) needs: fn(&str) -> &'static [(Limit, u8)],
+    pub(crate) usual_start: fn(&Bounds) -> Option<&'static str>,
+    pub(crate) prefixes: fn() -> Vec<(&'static str, &'static str)>,
+    pub(crate) build: fn(&Bounds, Option<&'static str>) -> Arc<dyn DynSystem>,
+    pub(crate) build_for: WorkloadBuilder,
+    /// The sources of a simulation's operations, of which each seed draws one. `None` is the plan.
+    pub(crate) workloads: &'static [Option<&'static SimWorkload>],
+    pub(crate) config: fn(&Bounds, Option<&'static str>, NodeId) -> Box<dyn Any + Send>,
+}
+
+type WorkloadBuilder =
+    fn(&Bounds, Option<&'static str>, &[WorkloadOp]) -> Option<Arc<dyn DynSystem>>;
+
+impl SystemSpec {
+    pub(crate) fn of<S: ModelSystem>() -> Self {
+        Self::converted::<S, S>()
+    }
+
+    /// The spec of `S`, whose nodes, prefixes and judgements are those of `W`.
+    pub(crate) fn converted<S: ModelSystem, W: ModelSystem + From<S>>() -> Self {
+        SystemSpec {
+            name: S::NAME,
+            about: S::ABOUT,
+            part_of: S::PART_OF,
+            channel: S::Machine::CHANNEL,
+            clock: S::Machine::CLOCK,
+            has_bulk: S::Machine::HAS_BULK,
+            default_bounds: S::default_bounds,
+            wide_bounds: S::wide_bounds,
+            profiles: S::profiles,
+            bounds_are_for_all: S::BOUNDS_ARE_FOR_ALL,
+            settings: S::settings,
+            bugs: S::bugs,
+            draws: S::draws,
+            refuses: S::refuses,
+            needs: S::needs,
+            usual_start: S::usual_start,
+            prefixes: || {
+                let prefixes = W::prefixes().into_iter();
+                prefixes.map(|prefix| (prefix.name, prefix.about)).collect()
+            },
+            build: |bounds, bug| {
+                Arc::new(TypedSystem::new(W::from(S::new(bounds, bug)), bounds.nodes))
+            },
+            build_for: |bounds, bug, drawn| {
+                let system = W::from(S::new(bounds, bug));
+                Some(Arc::new(TypedSystem::with_workload(
+                    system,
+                    bounds.nodes,
+                    drawn,
+                )?))
+            },
+            workloads: &[None],
+            config: |bounds, bug, node| Box::new(W::from(S::new(bounds, bug)).config(node)),
+        }
+    }
+
+    /// Builds the system. Without `operations`, clients follow its plan.
+    pub(crate) fn system(
+        &self,
+        bounds: &Bounds,
+        bug: Option<&'static str>,
+        operations: Option<&[WorkloadOp]>,
+    ) -> Arc<dyn DynSystem> {
+        let system = operations.and_then(|it| (self.build_for)(bounds, bug, it));
+        system.unwrap_or_else(|| (self.build)(bounds, bug))
+    }
+
+    /// Whether a search within these bounds must reach the goals. It must if one of the system's
+    /// own searches has the same settings and start and no larger budgets for timers and ticks.
+    pub(crate) fn requires_goals(&self, bounds: &Bounds, from: Option<&str>) -> bool {
+        const DRIVES: [Limit; 3] = [Limit::Elections, Limit::Timers, Limit::Ticks];
+        let settings = (self.settings)();
+        let chosen = |bounds: &Bounds| -> Vec<u8> {
+            let names = settings.iter().map(|setting| setting.name);
+            let own = names.map(|name| bounds.setting(settings, name));
+            own.chain([bounds.get(Limit::InFlight)]).collect()
+        };
+        let has = |usual: &Bounds| {
+            let mut drives = DRIVES.into_iter();
+            bounds.nodes >= usual.nodes && drives.all(|limit| bounds.get(limit) >= usual.get(limit))
+        };
+        let wanted = chosen(bounds);
+        let own_start = |usual: &Profile| match usual.from {
+            Some(from) => Some(from).filter(|from| *from != START),
+            None => (self.usual_start)(&usual.bounds),
+        };
+        let whole = Profile::new(WHOLE, (self.default_bounds)());
+        let mut usual = (self.profiles)().into_iter().chain([whole]);
+        usual.any(|it| chosen(&it.bounds) == wanted && own_start(&it) == from && has(&it.bounds))
+    }
+
+    pub(crate) fn lacks(&self, limit: Limit) -> Option<&'static str> {
+        let system = || (self.build)(&(self.default_bounds)().with(Limit::Operations, 1), None);
+        use Limit::*;
+        let is_fifo = self.channel == Channel::Fifo;
+        let (lacks, why) = match limit {
+            Breaks => (!is_fifo, "it has no sessions that could break"),
+            Duplicates => (is_fifo, "its links never duplicate"),
+            Ticks => (self.clock == ClockUse::Untimed, "it does not read clocks"),
+            Damages => (!self.has_bulk, "its nodes have no data outside the journal"),
+            Retries => {
+                let may = system().plan().first().is_some_and(|it| it.may_retry);
+                (!may, "its clients never retry")
+            }
+            Compactions | Changes | Transfers => {
+                let is_there = system().administration().iter().any(|it| it.limit == limit);
+                (!is_there, "its operators cannot request that")
+            }
+            Elections | Timers | Operations | Reads | Crashes | Halts | InFlight => return None,
+        };
+        lacks.then_some(why)
+    }
+
+    /// Whether any of the system's own bounds allow this: a system without elections allows none.
+    pub(crate) fn ever_allows(&self, limit: Limit) -> bool {
+        let all = (self.profiles)().into_iter().map(|profile| profile.bounds);
+        let mut all = all.chain([(self.default_bounds)(), (self.wide_bounds)()]);
+        all.any(|bounds| bounds.get(limit) > 0)
+    }
+}
+
+pub(crate) trait DynSystem: DynHandler + DynObserver + DynJudge + DynFormatter {}
+
+impl<T: DynHandler + DynObserver + DynJudge + DynFormatter> DynSystem for T {}
+
+pub(crate) type NodeRef<'a> = (NodeId, &'a AnyNode);
+
+pub(crate) trait DynHandler: Send + Sync {
+    fn plan(&self) -> Vec<AnyClientOp>;
+
+    fn administration(&self) -> Vec<AnyAdminOp>;
+
+    fn synchrony(&self) -> Option<Synchrony>;
+
+    fn is_symmetric(&self) -> bool;
+
+    fn configs(&self) -> String;
+
+    fn clock_at_start(&self, id: NodeId) -> Clock;
+
+    fn start(&self, id: NodeId, settings: &Settings) -> RawReaction;
+
+    fn react(&self, at: NodeRef<'_>, input: AnyInput<'_>, settings: &Settings) -> RawReaction;
+
+    /// The starts of all nodes for a script, and of their sessions if they have any.
+    fn starts(&self, settings: &Settings, has_sessions: bool) -> Vec<Transition>;
+
+    /// The same as [`DynHandler::react`] for a script.
+    fn transition(&self, at: NodeRef<'_>, input: AnyInput<'_>, settings: &Settings) -> Transition;
+
+    fn repairs(&self, id: NodeId, node: &AnyNode) -> bool;
+
+    fn leads(&self, id: NodeId, node: &AnyNode) -> bool;
+
+    fn is_dead(&self, envelope: &AnyEnvelope, node: &AnyNode) -> bool;
+
+    fn is_due(&self, state: &AnyCluster, node: NodeId, timer: TimerName) -> bool;
+}
+
+/// A [`crate::system::ClientOp`], without its content.
+pub(crate) struct AnyClientOp {
+    pub(crate) client: usize,
+    pub(crate) read: bool,
+    pub(crate) follows: Option<usize>,
+    /// Whether a client may retry while the first attempt may still take effect.
+    pub(crate) may_retry: bool,
+    /// Whether a client may retry once the operation was refused.
+    pub(crate) may_renew: bool,
+}
+
+pub(crate) struct AnyAdminOp {
+    pub(crate) limit: Limit,
+    pub(crate) about: String,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) enum AnyInput<'a> {
+    Message(&'a Shared<AnyEnvelope>),
+    /// The index of the timer among those that are set.
+    Expire(u8),
+    Persist(u8),
+    Crash(u8),
+    Damage(u8),
+    /// The operation, and the number of earlier requests for it.
+    Request(u8, u8),
+    Administer(u8),
+    Link(NodeId, bool),
+    Tick,
+}
+
+pub(crate) struct RawReaction {
+    pub(crate) node: Option<AnyNode>,
+    /// Whether durable state changed, even temporarily.
+    pub(crate) wrote: bool,
+    /// Intermediate durable states, oldest first, then the outputs.
+    pub(crate) outputs: Vec<AnyOutput>,
+    pub(crate) timers: Vec<TimerChange>,
+}
+
+/// A timer that a machine set, or cancelled if there is no span.
+pub(crate) type TimerChange = (TimerName, Option<Span>);
+
+#[derive(Debug)]
+pub(crate) enum AnyOutput {
+    Durable(AnyValue),
+    Send(Shared<AnyEnvelope>),
+    Answer(AnyAnswer),
+}
+
+impl AnyOutput {
+    pub(crate) fn envelope(&self) -> Option<&Shared<AnyEnvelope>> {
+        match self {
+            AnyOutput::Send(envelope) => Some(envelope),
+            AnyOutput::Durable(_) | AnyOutput::Answer(_) => None,
+        }
+    }
+}
+
+/// Observes events: maintains the ghost and the clients' history.
+pub(crate) trait DynObserver: Send + Sync {
+    fn is_initial(&self, ghost: &AnyValue) -> bool;
+
+    fn first_history(&self) -> AnyHistory;
+
+    /// Observes the outputs of the start, then every node.
+    fn observe_start(&self, nodes: &[AnyNode], outputs: &[AnyOutput])
+    -> (AnyValue, FirstViolation);
+
+    /// Observes a reaction. After a crash, there is no node `before` it.
+    fn observe(
+        &self,
+        ghost: &AnyValue,
+        before: Option<&AnyNode>,
+        outcome: &NodeOutcome<'_>,
+        only: OnlyProperty,
+    ) -> GhostUpdate;
+
+    fn update_history(
+        &self,
+        history: &AnyHistory,
+        events: &ClientEvents<'_>,
+        only: OnlyProperty,
+    ) -> (AnyHistory, FirstViolation);
+
+    /// Whether a client ever received a result that could be wrong, and whether one was refused.
+    fn answer_flags(&self) -> [bool; 2];
+
+    fn restore_flags(&self, flags: [bool; 2]);
+
+    /// Judges the complete history, to verify the incremental judgement.
+    fn is_consistent(&self, history: &AnyHistory, mode: HistoryMode, only: OnlyProperty) -> bool;
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum HistoryCheck {
+    Order,
+    Failures,
+}
+
+/// The only property to judge, if not all.
+pub(crate) type OnlyProperty = Option<&'static str>;
+
+pub(crate) type GhostUpdate = (Option<AnyValue>, FirstViolation);
+
+/// The index of the first event that broke a property, with the violation.
+pub(crate) type FirstViolation = Option<(usize, Violation)>;
+
+pub(crate) struct ClientEvents<'a> {
+    pub(crate) node: NodeId,
+    /// Whether the node crashed first, and forgot its requests.
+    pub(crate) forgot: bool,
+    pub(crate) request: Option<usize>,
+    pub(crate) outputs: &'a [AnyOutput],
+    pub(crate) answer_lost: bool,
+}
+
+pub(crate) trait DynJudge: Send + Sync {
+    /// The invariants, then the weaknesses.
+    fn properties(&self) -> Vec<AnyProperty>;
+
+    fn goals(&self) -> Vec<AnyGoal>;
+
+    fn is_reached(&self, index: usize, state: &AnyCluster) -> bool;
+
+    /// Judges one node, a pair, or without `nodes` the whole cluster.
+    fn judge(&self, index: usize, state: &AnyCluster, nodes: &[NodeId]) -> Judgement;
+
+    fn is_from(&self, index: usize, state: &AnyCluster) -> bool;
+
+    fn is_to(&self, index: usize, state: &AnyCluster) -> bool;
+
+    fn may_end(&self, state: &AnyCluster) -> bool;
+
+    fn is_beyond(&self, start: &AnyCluster, state: &AnyCluster) -> bool;
+
+    fn must_progress(&self, state: &AnyCluster, core: &[NodeId]) -> bool;
+
+    fn left_behind(&self, state: &AnyCluster, core: &[NodeId]) -> Judgement;
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct AnyProperty {
+    pub(crate) index: usize,
+    pub(crate) name: &'static str,
+    pub(crate) about: &'static str,
+    pub(crate) check: CheckKind,
+    /// Whether it is judged only on request ([`crate::ModelSystem::weaknesses`]).
+    pub(crate) is_optional: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum CheckKind {
+    Observed,
+    History(HistoryCheck),
+    Cluster,
+    Node,
+    Pair,
+    Recoverable(RecoveryRules),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct RecoveryRules {
+    pub(crate) goal: &'static str,
+    pub(crate) grant: fn(Bounds) -> Bounds,
+    pub(crate) repairs: bool,
+    pub(crate) exists: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct AnyGoal {
+    pub(crate) name: &'static str,
+    pub(crate) about: &'static str,
+    pub(crate) needs: &'static [(Limit, u8)],
+}
+
+pub(crate) trait DynFormatter: Send + Sync {
+    fn describe(&self, id: NodeId, node: &AnyNode) -> String;
+
+    fn describe_message(&self, envelope: &AnyEnvelope) -> String;
+
+    fn describe_operation(&self, operation: usize) -> String;
+
+    fn describe_timer(&self, node: &AnyNode, timer: TimerName) -> String;
+
+    /// The message of a panic while the state is formatted, if there is one.
+    fn format_panic(&self, state: &AnyCluster) -> Option<String>;
+
+    fn prefix(&self, name: &str) -> Option<AnyPrefix>;
+}
+
+pub(crate) struct AnyPrefix {
+    pub(crate) name: &'static str,
+    pub(crate) nodes: u8,
+    pub(crate) needs: &'static [(Limit, u8)],
+    pub(crate) steps: Vec<AnyPrefixStep>,
+}
+
+pub(crate) struct AnyPrefixStep {
+    pub(crate) text: String,
+    pub(crate) kind: StepPattern,
+}
+
+pub(crate) type MessageFilter = Box<dyn Fn(&AnyEnvelope) -> bool>;
+
+pub(crate) enum StepPattern {
+    Expire(NodeId, TimerName),
+    Deliver(MessageFilter),
+    Lose(MessageFilter),
+    Persist(NodeId),
+    Tell(NodeId, NodeId),
+    Request(usize, NodeId),
+    /// `None` if no such step exists.
+    Exact(Option<ModelStep>),
+    /// Matching messages stay, and with sessions everything queued behind them.
+    Settle(Vec<NodeId>, MessageFilter),
+}

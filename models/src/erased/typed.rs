@@ -1,0 +1,88 @@
+//! Implements the model's traits with a system's own types. This code is compiled for every system,
+//! so it is kept small.
+
+mod describe;
+mod judge;
+mod observe;
+mod react;
+
+use std::sync::atomic::AtomicBool;
+
+use tribunal_machine::{Machine, NodeId};
+
+use crate::definition::object::{CallOf, Object};
+use crate::definition::system::{
+    Administration, Check, ClientOp, Goal, ModelSystem, Property, WorkloadOp,
+};
+use crate::erased::dyn_system::OnlyProperty;
+
+pub(crate) struct TypedSystem<S: ModelSystem> {
+    system: S,
+    configs: Vec<<S::Machine as Machine>::Config>,
+    plan: Vec<ClientOp<S::Operation>>,
+    administration: Vec<Administration<S::Machine>>,
+    properties: Vec<Property<S>>,
+    /// The number of properties before the weaknesses, which come last.
+    required_count: usize,
+    goals: Vec<Goal<S>>,
+    /// Whether a client ever received a result that could be wrong.
+    has_result: AtomicBool,
+    /// Whether a client ever learned that an operation failed.
+    refused: AtomicBool,
+}
+
+impl<S: ModelSystem> TypedSystem<S> {
+    pub(crate) fn new(system: S, nodes: u8) -> Self {
+        let mut properties = system.properties();
+        let required_count = properties.len();
+        properties.extend(system.weaknesses());
+        TypedSystem {
+            configs: (1..=nodes).map(|id| system.config(NodeId(id))).collect(),
+            plan: system.plan(),
+            administration: system.administration(),
+            properties,
+            required_count,
+            goals: system.goals(),
+            has_result: AtomicBool::new(false),
+            refused: AtomicBool::new(false),
+            system,
+        }
+    }
+
+    /// The system with these operations in place of its plan, each by a client of its own.
+    pub(crate) fn with_workload(mut system: S, nodes: u8, drawn: &[WorkloadOp]) -> Option<Self> {
+        let adopt = |(client, drawn): (usize, &WorkloadOp)| {
+            Some(ClientOp {
+                client,
+                operation: system.adopt(client, drawn)?,
+                read: drawn.is_read,
+                follows: None,
+            })
+        };
+        let plan = drawn.iter().enumerate().map(adopt).collect::<Option<_>>()?;
+        Some(TypedSystem {
+            plan,
+            ..TypedSystem::new(system, nodes)
+        })
+    }
+
+    fn config(&self, id: NodeId) -> &<S::Machine as Machine>::Config {
+        &self.configs[usize::from(id.0) - 1]
+    }
+
+    fn judged_properties(&self, only: OnlyProperty) -> impl Iterator<Item = &Property<S>> {
+        let (properties, weaknesses) = self.properties.split_at(self.required_count);
+        let asked = weaknesses.iter();
+        let asked = asked.filter(move |property| only == Some(property.name));
+        properties.iter().chain(asked)
+    }
+
+    fn call(&self, index: usize, only: OnlyProperty) -> Option<CallOf<S>> {
+        let judges = |property: &Property<S>| {
+            matches!(property.check, Check::Linearizable | Check::Serializable)
+        };
+        let is_judged = self.judged_properties(only).any(judges);
+        let call = || S::Object::call(&self.system, &self.plan[index].operation);
+        is_judged.then(call).flatten()
+    }
+}

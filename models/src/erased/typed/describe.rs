@@ -1,0 +1,111 @@
+//! Descriptions and prefixes of a system.
+
+use tribunal_machine::{Machine, NodeId};
+
+use super::TypedSystem;
+use crate::checking::panics::{catch_panic, try_format};
+use crate::definition::system::{ModelSystem, PrefixStep};
+use crate::erased::dyn_system::{
+    AnyPrefix, AnyPrefixStep, DynFormatter, MessageFilter, StepPattern,
+};
+use crate::state::cluster::AnyCluster;
+use crate::state::labels::{AnyEnvelope, AnyNode, TimerName};
+use crate::steps::action::ModelStep;
+
+impl<S: ModelSystem> DynFormatter for TypedSystem<S> {
+    fn describe(&self, id: NodeId, node: &AnyNode) -> String {
+        try_format(|| self.format_node(id, node))
+    }
+
+    fn describe_message(&self, envelope: &AnyEnvelope) -> String {
+        try_format(|| self.format_message(envelope))
+    }
+
+    fn describe_operation(&self, operation: usize) -> String {
+        let planned = &self.plan[operation].operation;
+        try_format(|| self.system.describe_operation(planned))
+    }
+
+    fn describe_timer(&self, node: &AnyNode, name: TimerName) -> String {
+        let timers = node.typed::<S::Machine>().timers();
+        let timer = timers.iter().find(|timer| TimerName::of(*timer) == name);
+        try_format(|| timer.map(|timer| format!("{timer:?}")).unwrap_or_default())
+    }
+
+    fn format_panic(&self, state: &AnyCluster) -> Option<String> {
+        let format = || {
+            for id in state.nodes() {
+                self.format_node(id, state.node(id));
+            }
+            for envelope in state.network.messages() {
+                self.format_message(envelope);
+            }
+        };
+        catch_panic(format).err()
+    }
+
+    fn prefix(&self, name: &str) -> Option<AnyPrefix> {
+        let prefix = S::prefixes().into_iter().find(|it| it.name == name)?;
+        let steps = prefix.cues.into_iter().map(|step| AnyPrefixStep {
+            text: format!("{step:?}"),
+            kind: self.erase_step(step),
+        });
+        Some(AnyPrefix {
+            name: prefix.name,
+            nodes: prefix.nodes,
+            needs: prefix.needs,
+            steps: steps.collect(),
+        })
+    }
+}
+
+impl<S: ModelSystem> TypedSystem<S> {
+    fn format_node(&self, id: NodeId, node: &AnyNode) -> String {
+        let node = node.typed();
+        self.system.describe(id, node.machine(), node.durable())
+    }
+
+    fn format_message(&self, envelope: &AnyEnvelope) -> String {
+        let envelope = envelope.typed::<S::Machine>();
+        self.system.describe_message(&envelope.message)
+    }
+
+    fn erase_step(&self, step: PrefixStep<S::Machine>) -> StepPattern {
+        let between = |from, to, fits| -> MessageFilter {
+            let fits = erase_filter::<S::Machine>(fits);
+            Box::new(move |envelope| (envelope.from, envelope.to) == (from, to) && fits(envelope))
+        };
+        match step {
+            PrefixStep::Expire(node, timer) => StepPattern::Expire(node, TimerName::of(&timer)),
+            PrefixStep::Deliver(from, to, fits) => StepPattern::Deliver(between(from, to, fits)),
+            PrefixStep::Lose(from, to, fits) => StepPattern::Lose(between(from, to, fits)),
+            PrefixStep::LoseAll => StepPattern::Lose(Box::new(|_| true)),
+            PrefixStep::Persist(node) => StepPattern::Persist(node),
+            PrefixStep::Crash(node, kept) => {
+                let kept = u8::try_from(kept).ok();
+                StepPattern::Exact(kept.map(|kept| ModelStep::crash(node, kept, false)))
+            }
+            PrefixStep::Break(a, b) => StepPattern::Exact(Some(ModelStep::break_between(a, b))),
+            PrefixStep::Tell(node, peer) => StepPattern::Tell(node, peer),
+            PrefixStep::Request(operation, node) => StepPattern::Request(operation, node),
+            PrefixStep::Administer(node, request) => {
+                let mut list = self.administration.iter().zip(0..=u8::MAX);
+                let found = list.find(|(each, _)| each.request == request);
+                StepPattern::Exact(found.map(|(each, place)| ModelStep::Administer {
+                    node,
+                    place,
+                    limit: each.limit,
+                }))
+            }
+            PrefixStep::Tick(node) => StepPattern::Exact(Some(ModelStep::Tick { node })),
+            PrefixStep::Settle(nodes) => StepPattern::Settle(nodes, Box::new(|_| false)),
+            PrefixStep::SettleBefore(nodes, stays) => {
+                StepPattern::Settle(nodes, erase_filter::<S::Machine>(stays))
+            }
+        }
+    }
+}
+
+fn erase_filter<M: Machine>(fits: fn(&M::Message) -> bool) -> MessageFilter {
+    Box::new(move |envelope| fits(&envelope.typed::<M>().message))
+}

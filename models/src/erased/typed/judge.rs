@@ -1,0 +1,95 @@
+//! The properties and goals of a system.
+
+use tribunal_machine::NodeId;
+
+use super::TypedSystem;
+use crate::definition::system::{Check, Judgement, ModelSystem};
+use crate::erased::dyn_system::{
+    AnyGoal, AnyProperty, CheckKind, DynJudge, HistoryCheck, RecoveryRules,
+};
+use crate::state::cluster::{AnyCluster, Cluster};
+
+impl<S: ModelSystem> DynJudge for TypedSystem<S> {
+    fn properties(&self) -> Vec<AnyProperty> {
+        let properties = self.properties.iter().enumerate();
+        let properties = properties.map(|(index, property)| AnyProperty {
+            index,
+            name: property.name,
+            about: property.about,
+            check: check_kind(&property.check),
+            is_optional: index >= self.required_count,
+        });
+        properties.collect()
+    }
+
+    fn goals(&self) -> Vec<AnyGoal> {
+        let goals = self.goals.iter().map(|goal| AnyGoal {
+            name: goal.name,
+            about: goal.about,
+            needs: goal.needs,
+        });
+        goals.collect()
+    }
+
+    fn is_reached(&self, index: usize, state: &AnyCluster) -> bool {
+        (self.goals[index].reached)(&self.system, Cluster::from_ref(state))
+    }
+
+    fn judge(&self, index: usize, state: &AnyCluster, nodes: &[NodeId]) -> Judgement {
+        let (system, cluster) = (&self.system, Cluster::from_ref(state));
+        match (&self.properties[index].check, nodes) {
+            (Check::Cluster(check), []) => check(system, cluster),
+            (Check::Node(check), [node]) => check(system, cluster, *node),
+            (Check::Pair(check), [a, b]) => check(system, cluster, *a, *b),
+            _ => Ok(()),
+        }
+    }
+
+    fn is_from(&self, index: usize, state: &AnyCluster) -> bool {
+        match &self.properties[index].check {
+            Check::Recoverable(recovery) => (recovery.from)(&self.system, Cluster::from_ref(state)),
+            _ => false,
+        }
+    }
+
+    fn is_to(&self, index: usize, state: &AnyCluster) -> bool {
+        match &self.properties[index].check {
+            Check::Recoverable(recovery) => (recovery.to)(&self.system, Cluster::from_ref(state)),
+            _ => false,
+        }
+    }
+
+    fn may_end(&self, state: &AnyCluster) -> bool {
+        self.system.may_end(Cluster::from_ref(state))
+    }
+
+    fn is_beyond(&self, start: &AnyCluster, state: &AnyCluster) -> bool {
+        self.system
+            .is_beyond(Cluster::from_ref(start), Cluster::from_ref(state))
+    }
+
+    fn must_progress(&self, state: &AnyCluster, core: &[NodeId]) -> bool {
+        self.system.must_progress(Cluster::from_ref(state), core)
+    }
+
+    fn left_behind(&self, state: &AnyCluster, core: &[NodeId]) -> Judgement {
+        self.system.left_behind(Cluster::from_ref(state), core)
+    }
+}
+
+fn check_kind<S: ModelSystem>(check: &Check<S>) -> CheckKind {
+    match check {
+        Check::Observed => CheckKind::Observed,
+        Check::Linearizable | Check::Serializable => CheckKind::History(HistoryCheck::Order),
+        Check::FailMeansNever => CheckKind::History(HistoryCheck::Failures),
+        Check::Cluster(_) => CheckKind::Cluster,
+        Check::Node(_) => CheckKind::Node,
+        Check::Pair(_) => CheckKind::Pair,
+        Check::Recoverable(recovery) => CheckKind::Recoverable(RecoveryRules {
+            goal: recovery.goal,
+            grant: recovery.grant,
+            repairs: recovery.repairs,
+            exists: recovery.exists,
+        }),
+    }
+}

@@ -1,0 +1,204 @@
+//! Counters that show what a search has done.
+
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+
+use serde::{Deserialize, Serialize};
+use thread_local::ThreadLocal;
+
+use crate::definition::bounds::Limit;
+use crate::state::network::set_bits;
+use tribunal_histories::named_enum;
+
+named_enum! {
+    /// The kinds of action.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+    pub enum ActionKind {
+        /// A message arrives.
+        Deliver = "deliver",
+        /// A message arrives, and a copy of it stays in flight.
+        Duplicate = "duplicate",
+        /// A message is lost.
+        Lose = "lose",
+        /// A timer expires.
+        Expire = "expire",
+        /// Persists complete.
+        Persist = "persist",
+        /// A node crashes and recovers.
+        Crash = "crash",
+        /// A client sends a request.
+        Invoke = "invoke",
+        /// A client retries.
+        Retry = "retry",
+        /// An answer is lost.
+        LoseAnswer = "lose-answer",
+        /// An operator sends a request.
+        Administer = "administer",
+        /// A node learns that a session is up or over.
+        Tell = "tell",
+        /// A session breaks.
+        Break = "break",
+        /// A clock advances.
+        Tick = "tick",
+        /// A node stops for good.
+        Halt = "halt",
+        /// A process of a plain model acts.
+        Step = "step",
+        /// Nothing can happen any more, although something should.
+        Stuck = "stuck",
+        /// A node crashes and recovers with a damaged disk.
+        Damage = "damage",
+    }
+}
+
+/// The stop flag and the counters of a search. Each thread has its own counters, on separate
+/// cache lines.
+#[derive(Debug, Default)]
+pub(crate) struct SearchStats {
+    slots: ThreadLocal<ThreadCounters>,
+    is_stopped: AtomicBool,
+    limits: AtomicU32,
+    spent: AtomicU32,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct LocalCounts {
+    pub(crate) judged: u64,
+    pub(crate) actions: [u64; ActionKind::ALL.len()],
+    pub(crate) goals: [u64; GOALS_MAX],
+}
+
+impl LocalCounts {
+    /// Counts a judged state, with a bit set of the goals that it reaches.
+    pub(crate) fn count_state(&mut self, goals: u16) {
+        self.judged += 1;
+        for (goal, count) in self.goals.iter_mut().enumerate() {
+            *count += u64::from(goals >> goal & 1);
+        }
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Coverage {
+    pub(crate) actions: Vec<(ActionKind, u64)>,
+    pub(crate) goals: Vec<u64>,
+    pub(crate) limits: Vec<Limit>,
+    pub(crate) spent: Vec<Limit>,
+}
+
+#[derive(Debug, Default)]
+#[repr(align(128))]
+struct ThreadCounters {
+    judged: AtomicU64,
+    actions: [AtomicU64; ActionKind::ALL.len()],
+    goals: [AtomicU64; GOALS_MAX],
+}
+
+pub(crate) const GOALS_MAX: usize = 16;
+
+impl SearchStats {
+    /// Ends the search: states no longer have actions.
+    pub(crate) fn set_stopped(&self, is_stopped: bool) {
+        self.is_stopped.store(is_stopped, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_stopped(&self) -> bool {
+        self.is_stopped.load(Ordering::Relaxed)
+    }
+
+    /// Like [`LocalCounts::count_state`].
+    pub(crate) fn count_state(&self, goals: u16) {
+        let slot = self.slot();
+        slot.judged.fetch_add(1, Ordering::Relaxed);
+        for goal in set_bits(goals.into()) {
+            slot.goals[usize::from(goal)].fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    pub(crate) fn count_action(&self, kind: ActionKind) {
+        self.slot().actions[kind as usize].fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(crate) fn add(&self, counts: &LocalCounts) {
+        let slot = self.slot();
+        slot.judged.fetch_add(counts.judged, Ordering::Relaxed);
+        let actions = slot.actions.iter().zip(&counts.actions);
+        for (all, more) in actions.chain(slot.goals.iter().zip(&counts.goals)) {
+            all.fetch_add(*more, Ordering::Relaxed);
+        }
+    }
+
+    pub(crate) fn mark_hit(&self, limit: Limit) {
+        set_flag(&self.limits, limit);
+    }
+
+    pub(crate) fn is_hit(&self, limit: Limit) -> bool {
+        is_set(&self.limits, limit)
+    }
+
+    pub(crate) fn mark_spent(&self, limit: Limit) {
+        set_flag(&self.spent, limit);
+    }
+
+    pub(crate) fn save(&self) -> (LocalCounts, [u32; 2]) {
+        let counts = LocalCounts {
+            judged: self.judged_count(),
+            actions: std::array::from_fn(|kind| self.sum(|slot| &slot.actions[kind])),
+            goals: std::array::from_fn(|goal| self.sum(|slot| &slot.goals[goal])),
+        };
+        let limits = [&self.limits, &self.spent].map(|flags| flags.load(Ordering::Relaxed));
+        (counts, limits)
+    }
+
+    pub(crate) fn resume(&self, (counts, [limits, spent]): &(LocalCounts, [u32; 2])) {
+        for slot in self.slots.iter() {
+            let counters = slot.actions.iter().chain(&slot.goals);
+            counters.for_each(|counter| counter.store(0, Ordering::Relaxed));
+            slot.judged.store(0, Ordering::Relaxed);
+        }
+        self.add(counts);
+        self.limits.store(*limits, Ordering::Relaxed);
+        self.spent.store(*spent, Ordering::Relaxed);
+    }
+
+    pub(crate) fn judged_count(&self) -> u64 {
+        self.sum(|slot| &slot.judged)
+    }
+
+    pub(crate) fn coverage(&self) -> Coverage {
+        let (counts, _) = self.save();
+        Coverage {
+            actions: ActionKind::ALL.into_iter().zip(counts.actions).collect(),
+            goals: counts.goals.to_vec(),
+            limits: all_set(&self.limits),
+            spent: all_set(&self.spent),
+        }
+    }
+
+    fn sum(&self, counter: impl Fn(&ThreadCounters) -> &AtomicU64) -> u64 {
+        let counters = self.slots.iter().map(counter);
+        counters.map(|it| it.load(Ordering::Relaxed)).sum()
+    }
+
+    fn slot(&self) -> &ThreadCounters {
+        self.slots.get_or_default()
+    }
+}
+
+/// Writing to a shared cache line makes threads wait, so this only sets a missing flag.
+fn set_flag(flags: &AtomicU32, limit: Limit) {
+    if !is_set(flags, limit) {
+        flags.fetch_or(1 << limit as u32, Ordering::Relaxed);
+    }
+}
+
+fn is_set(flags: &AtomicU32, limit: Limit) -> bool {
+    flags.load(Ordering::Relaxed) & (1 << limit as u32) != 0
+}
+
+fn all_set(flags: &AtomicU32) -> Vec<Limit> {
+    let limits = Limit::ALL.into_iter();
+    limits.filter(|limit| is_set(flags, *limit)).collect()
+}
+
+#[doc(hidden)] // former names
+pub use self::ActionKind as Kind;

@@ -1,0 +1,126 @@
+//! Finds values that grow without bound in a cluster whose state space is infinite.
+//!
+//! All budgets are bounded, so a search that gets ever deeper has found a cycle of messages in
+//! which some value grows. On a long walk, the same field then differs at every look.
+
+use stateright::Model;
+
+use crate::definition::bounds::{Bounds, Limit};
+use crate::results::coverage::ActionKind;
+use crate::state::cluster::AnyCluster;
+use crate::steps::model::AnyModel;
+
+/// A depth that no path should exceed in a cluster with finitely many states: budgets bound the
+/// actions that start something, and messages only follow from those.
+pub(crate) fn depth_max(bounds: &Bounds) -> u64 {
+    let counted = Limit::ALL.into_iter().filter(|it| *it != Limit::InFlight);
+    let counted: u64 = counted.map(|limit| u64::from(bounds.get(limit))).sum();
+    500 * (counted + 5)
+}
+
+const SAMPLES: usize = 4;
+const STEPS: usize = 250;
+
+pub(crate) fn find_growth(model: &AnyModel) -> Option<String> {
+    let mut state = model.start.clone();
+    let mut samples: Vec<AnyCluster> = Vec::new();
+    let mut random = 1_usize;
+    for step in 1..=SAMPLES * STEPS {
+        let mut actions = Vec::new();
+        model.actions(&state, &mut actions);
+        use ActionKind::{Crash, Damage, Halt, Lose};
+        actions.retain(|action| !matches!(action.kind(), Crash | Damage | Halt | Lose));
+        random = random
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1);
+        let count = actions.len();
+        let action = actions.into_iter().nth((random >> 33) % count.max(1))?;
+        state = model.next_state(&state, action)?;
+        if state.broken().is_some() {
+            return None;
+        }
+        if step % STEPS == 0 {
+            samples.push(state.clone());
+        }
+    }
+    let node = state.nodes().find_map(|node| {
+        let describe = |sample| model.describe_node(sample, node);
+        let texts: Vec<String> = samples.iter().map(describe).collect();
+        let (field, values) = growing_field(&texts)?;
+        Some(format!("{field} of {node} was {}", values.join(", then ")))
+    });
+    let messages = || {
+        let count = |sample: &AnyCluster| sample.network.messages().count();
+        let counts: Vec<usize> = samples.iter().map(count).collect();
+        let grows = counts.is_sorted_by(|a, b| a < b);
+        let counts: Vec<String> = counts.iter().map(usize::to_string).collect();
+        grows.then(|| format!("the messages in flight were {}", counts.join(", then ")))
+    };
+    node.or_else(messages)
+}
+
+fn growing_field(texts: &[String]) -> Option<(String, Vec<String>)> {
+    let split = |text| debug_fields(text).unwrap_or(vec![("state", text)]);
+    let all: Vec<_> = texts.iter().map(String::as_str).map(split).collect();
+    let first = all.first()?;
+    first.iter().find_map(|(name, _)| {
+        let value = |fields: &Vec<_>| fields.iter().copied().find(|(other, _)| other == name);
+        let values: Vec<(&str, &str)> = all.iter().map(value).collect::<Option<_>>()?;
+        let grows = values.is_sorted_by(|a, b| magnitude(a.1) < magnitude(b.1));
+        let values = values.into_iter().map(|(_, value)| truncate(value, 60));
+        grows.then(|| (format!("`{name}`"), values.collect()))
+    })
+}
+
+fn magnitude(value: &str) -> (u128, usize) {
+    let numbers = value.split(|c: char| !c.is_ascii_digit());
+    let largest = numbers.filter_map(|number| number.parse().ok()).max();
+    (largest.unwrap_or(0), value.len())
+}
+
+pub(crate) fn truncate(text: &str, most: usize) -> String {
+    match text.chars().nth(most) {
+        None => text.to_owned(),
+        Some(_) => text.chars().take(most).chain(['…']).collect(),
+    }
+}
+
+/// The fields of a struct in its `Debug` format. `None` for other texts.
+pub(crate) fn debug_fields(text: &str) -> Option<Vec<(&str, &str)>> {
+    let (inner, _) = text.split_once('{')?.1.rsplit_once('}')?;
+    let (mut parts, mut depth, mut from) = (Vec::new(), 0_i32, 0);
+    for (at, letter) in inner.char_indices() {
+        match letter {
+            '{' | '(' | '[' => depth += 1,
+            '}' | ')' | ']' => depth -= 1,
+            ',' if depth == 0 => {
+                parts.push(&inner[from..at]);
+                from = at + 1;
+            }
+            _ => {}
+        }
+    }
+    parts.push(&inner[from..]);
+    let named = parts.into_iter().filter_map(|part| part.split_once(": "));
+    let trimmed = named.map(|(name, value)| (name.trim(), value.trim()));
+    Some(trimmed.collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_field_that_grows_is_named() {
+        let text = |round: u32| {
+            format!("Node {{ peers: {{n1, n2}}, seen: [(1, {{a: 2}})], round: {round}, x: 1 }}")
+        };
+        let (field, values) = growing_field(&[text(9), text(10), text(250)]).unwrap();
+        assert_eq!(
+            (field.as_str(), values.join(" ")),
+            ("`round`", "9 10 250".to_owned())
+        );
+        assert_eq!(growing_field(&[text(3), text(3)]), None);
+        assert_eq!(debug_fields("7"), None);
+    }
+}

@@ -1,0 +1,166 @@
+//! Combines several searches into one check.
+
+use crate::results::report::{ProfileReport, PropertyReport, PropertyResult, Report, Verdict};
+
+/// The beginning of [`ProfileReport::why`] for a search that missed a goal.
+pub const NEVER_REACHED: &str = "never reached: ";
+
+impl Report {
+    /// Combines named reports. A property must hold in all searches; a goal must be reached in one.
+    ///
+    /// # Panics
+    ///
+    /// If there are no reports.
+    pub fn of_all(reports: Vec<(&'static str, Report)>) -> Report {
+        let mut profiles: Vec<ProfileReport> = reports
+            .iter()
+            .map(|(name, report)| ProfileReport {
+                name,
+                bounds: report.bounds.clone(),
+                from: report.from,
+                time: report.time,
+                verdict: report.verdict.clone(),
+                why: None,
+                states_generated: report.states_generated,
+                states_unique: report.states_unique,
+            })
+            .collect();
+        let refuted = |report: &Report| -> Vec<(&str, PropertyResult)> {
+            let refuted = report.properties.iter().filter(|one| one.is_refuted());
+            refuted.map(|one| (one.name, one.result)).collect()
+        };
+        let wrong: Vec<_> = reports.iter().map(|(_, report)| refuted(report)).collect();
+        let reports = reports.into_iter().map(|(_, report)| report);
+        let merged = reports.reduce(merge_reports).expect("at least one search");
+        // A goal that another search reached is no failure of this one.
+        let known = refuted(&merged);
+        for (profile, wrong) in profiles.iter_mut().zip(wrong) {
+            let mut wrong = wrong.iter();
+            let wrong = wrong.find(|(name, _)| known.iter().any(|known| known.0 == *name));
+            profile.why = match (&profile.verdict, wrong) {
+                (Verdict::Unknown(why), _) => Some(why.clone()),
+                (_, Some((name, PropertyResult::Violated))) => Some(format!("violates {name}")),
+                (_, Some((goal, _))) => Some(format!("{NEVER_REACHED}{goal}")),
+                (_, None) => None,
+            };
+            if profile.verdict == Verdict::Invalid && profile.why.is_none() {
+                profile.verdict = Verdict::Valid;
+            }
+        }
+        Report {
+            verdict: verdict(&merged.properties, &profiles),
+            profiles,
+            ..merged
+        }
+    }
+
+    /// Forgives unreached goals, and returns them: a search on another machine may reach them.
+    pub fn defer_goals(&mut self) -> Vec<&'static str> {
+        let is_deferred =
+            |it: &&mut PropertyReport| it.result == PropertyResult::NotReached && !it.everywhere;
+        let mut deferred = Vec::new();
+        for goal in self.properties.iter_mut().filter(is_deferred) {
+            goal.result = PropertyResult::Unknown;
+            deferred.push(goal.name);
+        }
+        for profile in &mut self.profiles {
+            let is_forgiven = profile.why.as_ref().is_some_and(|why| {
+                let goal = why.strip_prefix(NEVER_REACHED);
+                goal.is_some_and(|goal| deferred.contains(&goal))
+            });
+            if is_forgiven {
+                (profile.verdict, profile.why) = (Verdict::Valid, None);
+            }
+        }
+        self.verdict = verdict(&self.properties, &self.profiles);
+        deferred
+    }
+
+    /// Reports that one search could not start, because the system does not take the steps of its
+    /// prefix. Only used if nothing else is wrong.
+    pub fn miss(&mut self, prefix: &'static str, why: String) {
+        let about = "a search begins behind these steps";
+        self.properties.push(PropertyReport {
+            why: Some(why),
+            ..PropertyReport::goal(prefix, about, 0, true)
+        });
+        self.verdict = Verdict::Invalid;
+    }
+}
+
+fn merge_reports(one: Report, other: Report) -> Report {
+    let mut all = Report {
+        states_generated: one.states_generated + other.states_generated,
+        states_unique: one.states_unique + other.states_unique,
+        states_on_ways: one.states_on_ways + other.states_on_ways,
+        depth: one.depth.max(other.depth),
+        time: one.time + other.time,
+        is_cut_short: one.is_cut_short || other.is_cut_short,
+        memory_peak: one.memory_peak.max(other.memory_peak),
+        limits_hit: one.limits_hit,
+        never: one.never,
+        actions: one.actions,
+        properties: one.properties,
+        messages: one.messages,
+        // Keep the paths of the last search: a search that finds a violation is the last.
+        ..other
+    };
+    for (kind, count) in other.actions {
+        match all.actions.iter_mut().find(|(known, _)| *known == kind) {
+            Some((_, sum)) => *sum += count,
+            None => all.actions.push((kind, count)),
+        }
+    }
+    let hit = other.limits_hit.into_iter();
+    all.limits_hit.extend(hit);
+    all.limits_hit.sort_unstable();
+    all.limits_hit.dedup();
+    all.never.retain(|limit| other.never.contains(limit));
+    for (name, reacts) in other.messages {
+        match all.messages.iter_mut().find(|(known, _)| *known == name) {
+            Some((_, known)) => *known |= reacts,
+            None => all.messages.push((name, reacts)),
+        }
+    }
+    for property in other.properties {
+        let same = |known: &&mut PropertyReport| {
+            (known.name, known.kind) == (property.name, property.kind)
+        };
+        match all.properties.iter_mut().find(same) {
+            Some(known) => merge_property(known, property),
+            None => all.properties.push(property),
+        }
+    }
+    all
+}
+
+fn merge_property(known: &mut PropertyReport, other: PropertyReport) {
+    use PropertyResult::{Holds, NotReached, NotTested, Reached, Unknown, Violated};
+    let count = known.count.map(|count| count + other.count.unwrap_or(0));
+    match (known.result, other.result) {
+        (NotReached, Reached) if known.everywhere => {}
+        (_, Violated)
+        | (Holds | NotTested, Unknown)
+        | (NotTested, Holds)
+        | (NotReached | Unknown, Reached)
+        | (NotReached, Unknown) => {
+            *known = other;
+        }
+        (Reached, NotReached) if other.everywhere => *known = other,
+        _ => {}
+    }
+    known.count = count.or(known.count);
+}
+
+fn verdict(properties: &[PropertyReport], profiles: &[ProfileReport]) -> Verdict {
+    let unknown = profiles.iter().find_map(|profile| match &profile.verdict {
+        Verdict::Unknown(why) if profile.name.is_empty() => Some(why.clone()),
+        Verdict::Unknown(why) => Some(format!("{}: {why}", profile.name)),
+        Verdict::Valid | Verdict::Invalid => None,
+    });
+    match unknown {
+        _ if properties.iter().any(PropertyReport::is_refuted) => Verdict::Invalid,
+        Some(why) => Verdict::Unknown(why),
+        None => Verdict::Valid,
+    }
+}

@@ -1,0 +1,255 @@
+//! The result of a check.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::definition::bounds::{Granularity, Limit, Setting};
+use crate::engine::Engine;
+use crate::results::coverage::ActionKind;
+use crate::results::script::Script;
+
+/// The result of a check within its bounds.
+#[derive(Clone, Debug)]
+pub struct Report {
+    /// The system.
+    pub system: &'static str,
+    /// The seeded bug, if any.
+    pub bug: Option<&'static str>,
+    /// The granularity.
+    pub host: Granularity,
+    /// All bounds by name.
+    pub bounds: Vec<(&'static str, u64)>,
+    /// The system's own settings, which `bounds` includes.
+    pub settings: &'static [Setting],
+    /// The prefix that it started from, if any.
+    pub from: Option<&'static str>,
+    /// The engine.
+    pub engine: Engine,
+    /// The salt of the fingerprints.
+    pub salt: u64,
+    /// The conclusion.
+    pub verdict: Verdict,
+    /// Generated states, including repeated ones.
+    pub states_generated: u64,
+    /// Unique states.
+    pub states_unique: u64,
+    /// Unique states on recovery paths.
+    pub states_on_ways: u64,
+    /// The number of states on the longest explored path.
+    pub depth: u64,
+    /// The duration.
+    pub time: Duration,
+    /// Whether a limit ended the search before it visited every state.
+    pub is_cut_short: bool,
+    /// The highest observed memory use of the process, if it can be measured.
+    pub memory_peak: Option<u64>,
+    /// Limits that disabled an action.
+    pub limits_hit: Vec<Limit>,
+    /// Limits that the system could use but did not.
+    pub never: Vec<Limit>,
+    /// The number of actions of each kind.
+    pub actions: Vec<(ActionKind, u64)>,
+    /// All properties and goals.
+    pub properties: Vec<PropertyReport>,
+    /// The kinds of messages that were sent, and whether any node ever reacted.
+    pub messages: Vec<(String, bool)>,
+    /// The results of the separate searches, if there were several.
+    pub profiles: Vec<ProfileReport>,
+}
+
+/// The result of one of several searches.
+#[derive(Clone, Debug)]
+pub struct ProfileReport {
+    /// The name.
+    pub name: &'static str,
+    /// All bounds by name.
+    pub bounds: Vec<(&'static str, u64)>,
+    /// The prefix that it started from, if any.
+    pub from: Option<&'static str>,
+    /// The conclusion.
+    pub verdict: Verdict,
+    /// The violated property, the missed goal or the limit, unless it is valid.
+    pub why: Option<String>,
+    /// Generated states, including repeated ones.
+    pub states_generated: u64,
+    /// Unique states.
+    pub states_unique: u64,
+    /// The duration.
+    pub time: Duration,
+}
+
+/// The conclusion of a check.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// Every state within the bounds is right, and every goal was reached.
+    Valid,
+    /// A property is violated, or a goal is unreachable.
+    Invalid,
+    /// A limit ended the search first; describes the limit.
+    Unknown(String),
+}
+
+/// The result for one property or goal.
+#[derive(Clone, Debug)]
+pub struct PropertyReport {
+    /// The name.
+    pub name: &'static str,
+    /// A description.
+    pub about: &'static str,
+    /// Whether it must always hold or be reached.
+    pub kind: PropertyKind,
+    /// The result.
+    pub result: PropertyResult,
+    /// Whether every search with sufficient bounds must reach it, rather than any one.
+    pub everywhere: bool,
+    /// For a goal, the number of unique states that reach it. For a recovery property, the number
+    /// of states that were judged.
+    pub count: Option<u64>,
+    /// The reason for a violation.
+    pub why: Option<String>,
+    /// A common cause of the violation, if the path shows it.
+    pub hint: Option<String>,
+    /// The path to the violation.
+    pub path: Vec<PathStep>,
+    /// Whether no shorter path exists within the bounds.
+    pub is_shortest: bool,
+    /// The same path for real processes.
+    pub script: Option<Script>,
+}
+
+/// The kind of a property.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PropertyKind {
+    /// It must hold in every state.
+    Always,
+    /// A goal: some state must reach it.
+    Sometimes,
+}
+
+/// The result for a property.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PropertyResult {
+    /// It holds in every state.
+    Holds,
+    /// It is violated in the last state of the path.
+    Violated,
+    /// The goal was reached.
+    Reached,
+    /// No state reaches the goal.
+    NotReached,
+    /// Nothing happened that could have violated it.
+    NotTested,
+    /// The search ended too early to know.
+    Unknown,
+}
+
+/// One step of a path.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PathStep {
+    /// The number, from 1.
+    #[serde(rename = "step")]
+    pub number: usize,
+    /// Whether it belongs to the prefix.
+    pub prefix: bool,
+    /// A description of the action.
+    pub action: String,
+    /// The changes, one per line.
+    pub changes: Vec<String>,
+}
+
+impl PropertyKind {
+    /// The word in reports.
+    pub fn word(self) -> &'static str {
+        match self {
+            PropertyKind::Always => "always",
+            PropertyKind::Sometimes => "sometimes",
+        }
+    }
+}
+
+impl PropertyResult {
+    /// The word in reports.
+    pub fn word(self) -> &'static str {
+        match self {
+            PropertyResult::Holds => "holds",
+            PropertyResult::Violated => "violated",
+            PropertyResult::Reached => "reached",
+            PropertyResult::NotReached => "not reached",
+            PropertyResult::NotTested => "not tested",
+            PropertyResult::Unknown => "unknown",
+        }
+    }
+}
+
+impl PropertyReport {
+    /// A property without a violation so far.
+    pub(crate) fn always(name: &'static str, about: &'static str, exhausted: bool) -> Self {
+        PropertyReport {
+            name,
+            about,
+            kind: PropertyKind::Always,
+            result: match exhausted {
+                true => PropertyResult::Holds,
+                false => PropertyResult::Unknown,
+            },
+            everywhere: false,
+            count: None,
+            why: None,
+            hint: None,
+            path: Vec::new(),
+            is_shortest: false,
+            script: None,
+        }
+    }
+
+    /// A goal that was reached `count` times.
+    pub(crate) fn goal(
+        name: &'static str,
+        about: &'static str,
+        count: u64,
+        exhausted: bool,
+    ) -> Self {
+        PropertyReport {
+            kind: PropertyKind::Sometimes,
+            result: match count {
+                1.. => PropertyResult::Reached,
+                0 if exhausted => PropertyResult::NotReached,
+                0 => PropertyResult::Unknown,
+            },
+            count: Some(count),
+            ..Self::always(name, about, exhausted)
+        }
+    }
+
+    pub(crate) fn is_refuted(&self) -> bool {
+        matches!(
+            self.result,
+            PropertyResult::Violated | PropertyResult::NotReached
+        )
+    }
+
+    pub(crate) fn set_violation(&mut self, why: String, path: Vec<PathStep>, is_shortest: bool) {
+        self.result = PropertyResult::Violated;
+        self.why = Some(why);
+        self.path = path;
+        self.is_shortest = is_shortest;
+    }
+}
+
+impl Report {
+    /// The chance that a hash collision hid a state: n² / 2⁶⁵ for ideal 64-bit fingerprints. A
+    /// collision can hide a violation but never invent one.
+    pub fn collision_probability(&self) -> f64 {
+        let states = (self.states_unique + self.states_on_ways) as f64;
+        (states * states / 2_f64.powi(65)).min(1.0)
+    }
+
+    /// The violated properties.
+    pub fn violated(&self) -> impl Iterator<Item = &PropertyReport> {
+        self.properties
+            .iter()
+            .filter(|property| property.result == PropertyResult::Violated)
+    }
+}

@@ -1,0 +1,268 @@
+//! The state of a bounded cluster.
+//!
+//! The state ([`AnyCluster`]) has the same type for every system and consists of a few handles
+//! ([`Shared`]) to components that millions of states share. A system reads it through the methods
+//! of [`Cluster`], with its own types.
+
+use std::fmt;
+use std::hash::{Hash, Hasher};
+use std::marker::PhantomData;
+use std::ops::Deref;
+
+use smallvec::SmallVec;
+use tribunal_machine::{Clock, Machine, NodeId};
+
+use crate::definition::bounds::{Bounds, Budget, Limit};
+use crate::definition::system::{ModelSystem, Response, Violation};
+use crate::erased::opaque::AnyValue;
+use crate::state::clients::{OpProgress, Stage};
+use crate::state::labels::{AnyEnvelope, AnyHistory, AnyNode};
+use crate::state::network::{Envelope, Network};
+use crate::state::read_tracking;
+use crate::state::shared::Shared;
+
+/// The nodes, the network, the clients' history and the remaining budgets.
+#[derive(Clone)]
+pub struct AnyCluster {
+    pub(crate) nodes: SmallVec<[Shared<AnyNode>; 5]>,
+    pub(crate) network: Network,
+    pub(crate) history: Shared<AnyHistory>,
+    pub(crate) ghost: Shared<AnyValue>,
+    pub(crate) budget: Budget,
+    /// Prefixes aside, this follows from the budgets.
+    pub(crate) had_faults: bool,
+    /// A bit set of the nodes that stopped for good.
+    pub(crate) halted: u32,
+    pub(crate) broken: Option<Shared<Violation>>,
+    pub(crate) salt: u64,
+    /// A bit set of the nodes that the last action touched, with [`GHOST`], or [`ALL_TOUCHED`] if
+    /// everything must be judged. Not part of the state: it only says what was judged before.
+    pub(crate) touched: u32,
+}
+
+pub(crate) const ALL_TOUCHED: u32 = u32::MAX;
+pub(crate) const GHOST: u32 = 1 << 31;
+
+impl AnyCluster {
+    /// All nodes.
+    pub fn nodes(&self) -> impl Iterator<Item = NodeId> + use<> {
+        (1..=self.nodes.len() as u8).map(NodeId)
+    }
+
+    /// The number of nodes.
+    pub fn size(&self) -> usize {
+        self.nodes.len()
+    }
+
+    /// A node's clock.
+    pub fn clock(&self, node: NodeId) -> Clock {
+        self.node(node).clock
+    }
+
+    /// The remaining amount of a budget.
+    pub fn left(&self, limit: Limit) -> u8 {
+        read_tracking::record_read();
+        self.budget.left(limit)
+    }
+
+    /// Whether a node crashed or stopped, or a session broke.
+    pub fn had_faults(&self) -> bool {
+        self.had_faults
+    }
+
+    /// Whether every operation was invoked and every request answered, even if with `Unknown`.
+    pub fn is_everything_answered(&self) -> bool {
+        let waits = |each: &OpProgress<()>| {
+            matches!(
+                each.stage,
+                Stage::Planned | Stage::Open { pending: 1.., .. }
+            )
+        };
+        !self.ops().iter().any(waits)
+    }
+
+    /// Whether a client waits for an answer that a node still owes it. A crashed node owes none,
+    /// and `Unknown` counts as an answer.
+    pub fn is_awaited(&self) -> bool {
+        self.ops().iter().any(|each| each.owing != 0)
+    }
+
+    /// Whether the node stopped for good. Its clock has stopped too.
+    pub fn is_halted(&self, node: NodeId) -> bool {
+        self.halted & (1 << node.0) != 0
+    }
+
+    /// The nodes that have not stopped for good.
+    pub fn running(&self) -> impl Iterator<Item = NodeId> + use<> {
+        let halted = self.halted;
+        self.nodes().filter(move |node| halted & (1 << node.0) == 0)
+    }
+
+    /// The violation that the last step caused, if any.
+    pub fn broken(&self) -> Option<&Violation> {
+        self.broken.as_deref()
+    }
+
+    pub(crate) fn ops(&self) -> &[OpProgress<()>] {
+        &self.history.operations
+    }
+
+    pub(crate) fn node(&self, node: NodeId) -> &Shared<AnyNode> {
+        &self.nodes[usize::from(node.0) - 1]
+    }
+
+    /// Whether a node may learn the state of a session. Sessions with a stopped peer never come up.
+    pub(crate) fn may_notify(&self, node: NodeId, peer: NodeId, up: bool) -> bool {
+        let is_peer_gone = up && self.is_halted(peer);
+        !self.is_halted(node) && !is_peer_gone
+    }
+
+    pub(crate) fn is_touched(&self, node: NodeId) -> bool {
+        self.touched & (1 << node.0) != 0
+    }
+
+    pub(crate) fn needs_check(&self, node: NodeId) -> bool {
+        self.touched & GHOST != 0 || self.is_touched(node)
+    }
+
+    pub(crate) fn reset_budget(&mut self, bounds: &Bounds) {
+        self.budget = Budget::full(bounds);
+    }
+}
+
+impl PartialEq for AnyCluster {
+    fn eq(&self, other: &Self) -> bool {
+        self.nodes == other.nodes
+            && self.network == other.network
+            && self.history == other.history
+            && self.ghost == other.ghost
+            && self.budget == other.budget
+            && self.had_faults == other.had_faults
+            && self.halted == other.halted
+            && self.broken == other.broken
+    }
+}
+
+impl Eq for AnyCluster {}
+
+/// Hashes every component except `touched`.
+impl Hash for AnyCluster {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.salt.hash(state);
+        for node in &self.nodes {
+            node.hash(state);
+        }
+        self.network.hash(state);
+        self.history.hash(state);
+        self.ghost.hash(state);
+        self.budget.hash(state);
+        self.had_faults.hash(state);
+        self.halted.hash(state);
+        self.broken.hash(state);
+    }
+}
+
+impl fmt::Debug for AnyCluster {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut shown = f.debug_struct("Cluster");
+        for (node, id) in self.nodes.iter().zip(self.nodes()) {
+            shown.field(&id.to_string(), node);
+        }
+        shown.field("network", &self.network);
+        shown.field("operations", &self.history);
+        shown.field("ghost", &*self.ghost);
+        shown.field("budget", &self.budget);
+        if self.halted > 0 {
+            let halted: Vec<_> = self.nodes().filter(|node| self.is_halted(*node)).collect();
+            shown.field("halted", &halted);
+        }
+        if let Some(broken) = &self.broken {
+            shown.field("broken", broken);
+        }
+        shown.finish()
+    }
+}
+
+/// The state of a system's cluster, with the system's types.
+#[derive(Clone)]
+#[repr(transparent)]
+pub struct Cluster<S: ModelSystem> {
+    state: AnyCluster,
+    system: PhantomData<fn() -> S>,
+}
+
+impl<S: ModelSystem> Cluster<S> {
+    pub(crate) fn from_ref(state: &AnyCluster) -> &Self {
+        // SAFETY: `Cluster` is a transparent wrapper of the state, whatever the system.
+        unsafe { &*std::ptr::from_ref(state).cast() }
+    }
+
+    pub(crate) fn from_state(state: AnyCluster) -> Self {
+        let system = PhantomData;
+        Cluster { state, system }
+    }
+
+    /// A node's machine, unless some of its outputs are still waiting.
+    pub fn shown(&self, node: NodeId) -> Option<&S::Machine> {
+        self.node(node).typed().shown()
+    }
+
+    /// A node's machine, even if its conclusions have not left it. Use it to ask what may still
+    /// happen, never to judge.
+    pub fn believed(&self, node: NodeId) -> &S::Machine {
+        self.node(node).typed().machine()
+    }
+
+    /// The durable state of a node, without outstanding persists.
+    pub fn durable(&self, node: NodeId) -> &<S::Machine as Machine>::Durable {
+        self.node(node).typed::<S::Machine>().durable()
+    }
+
+    /// The system's memory of the past.
+    pub fn ghost(&self) -> &S::Ghost {
+        self.ghost.get()
+    }
+
+    /// The progress of each planned operation.
+    pub fn operations(&self) -> &[OpProgress<Response<S>>] {
+        self.history.typed::<S>().operations()
+    }
+
+    /// The result of a planned operation, if it is known.
+    pub fn result(&self, operation: usize) -> Option<&Response<S>> {
+        self.operations()[operation].stage.result()
+    }
+
+    /// Every message in flight.
+    pub fn messages(&self) -> impl Iterator<Item = &Envelope<S::Machine>> + '_ {
+        read_tracking::record_read();
+        self.network.messages().map(AnyEnvelope::typed)
+    }
+}
+
+impl<S: ModelSystem> Deref for Cluster<S> {
+    type Target = AnyCluster;
+    fn deref(&self) -> &AnyCluster {
+        &self.state
+    }
+}
+
+impl<S: ModelSystem> PartialEq for Cluster<S> {
+    fn eq(&self, other: &Self) -> bool {
+        self.state == other.state
+    }
+}
+
+impl<S: ModelSystem> Eq for Cluster<S> {}
+
+impl<S: ModelSystem> Hash for Cluster<S> {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.state.hash(state);
+    }
+}
+
+impl<S: ModelSystem> fmt::Debug for Cluster<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.state.fmt(f)
+    }
+}

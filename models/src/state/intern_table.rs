@@ -1,0 +1,213 @@
+//! Interned values, and caches of computed results.
+//!
+//! Tables and caches are read millions of times a second but written only thousands of times in
+//! total. So each thread has its own front cache, backed by shared shards with a lock each.
+
+use std::cell::RefCell;
+use std::hash::{BuildHasher, Hash};
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use hashbrown::HashTable;
+use rustc_hash::{FxBuildHasher, FxHashMap};
+use thread_local::ThreadLocal;
+
+use crate::state::shared::{Shared, SharedEntry, content_hash};
+
+/// Enough that two threads rarely need the same one.
+const SHARDS: usize = 64;
+
+/// A larger front is emptied: its entries are in the shards or quickly computed again.
+const FRONT_MAX: usize = 1 << 20;
+
+pub(crate) struct InternTable<T: 'static> {
+    salt: u64,
+    shards: Vec<Mutex<InternShard<T>>>,
+    next: AtomicU32,
+}
+
+type InternShard<T> = HashTable<&'static SharedEntry<T>>;
+
+impl<T: Hash + Eq + Clone> InternTable<T> {
+    pub(crate) fn new(salt: u64) -> Self {
+        InternTable {
+            salt,
+            shards: new_shards(),
+            next: AtomicU32::new(0),
+        }
+    }
+
+    pub(crate) fn intern(&self, value: T) -> Shared<T> {
+        let hash = content_hash(self.salt, &value);
+        let mut shard = lock(&self.shards[shard_of(hash)]);
+        let equals = |entry: &&SharedEntry<T>| entry.hash == hash && entry.value == value;
+        if let Some(known) = shard.find(hash, equals) {
+            return Shared::interned(known);
+        }
+        let number = self.next.fetch_add(1, Ordering::Relaxed);
+        let entry = SharedEntry::leaked(hash, number, value);
+        shard.insert_unique(hash, entry, |entry| entry.hash);
+        Shared::interned(entry)
+    }
+
+    #[cfg(test)]
+    pub(crate) fn len(&self) -> usize {
+        let shards = self.shards.iter();
+        shards.map(|shard| lock(shard).len()).sum()
+    }
+}
+
+pub(crate) struct MemoTable<K: Send, V: Send> {
+    fronts: ThreadLocal<FrontCache<K, V>>,
+    front_max: usize,
+    /// Results shared by all threads. Empty if each thread keeps its own.
+    shards: Vec<Mutex<FxHashMap<K, V>>>,
+}
+
+/// One thread's results, on its own cache lines, because even a read marks the `RefCell`.
+#[repr(align(128))]
+struct FrontCache<K, V>(RefCell<FxHashMap<K, V>>);
+
+impl<K: Hash + Eq + Clone + Send, V: Clone + Send> MemoTable<K, V> {
+    /// A single thread needs no shards and keeps everything in its front.
+    pub(crate) fn new(threads: usize) -> Self {
+        let alone = threads == 1;
+        MemoTable {
+            fronts: ThreadLocal::new(),
+            front_max: if alone { usize::MAX } else { FRONT_MAX },
+            shards: if alone { Vec::new() } else { new_shards() },
+        }
+    }
+
+    /// A cache without shards, for results that are computed as fast as they are fetched.
+    pub(crate) fn unshared() -> Self {
+        MemoTable {
+            front_max: FRONT_MAX,
+            ..MemoTable::new(1)
+        }
+    }
+
+    /// Computes a missing result. If two threads do so at once, both get the first one's.
+    pub(crate) fn get(&self, key: K, compute: impl FnOnce() -> V) -> V {
+        let FrontCache(front) = self.fronts.get_or(|| FrontCache(RefCell::default()));
+        if let Some(known) = front.borrow().get(&key) {
+            return known.clone();
+        }
+        let value = match self.shards.is_empty() {
+            true => compute(),
+            false => self.get_shared(&key, compute),
+        };
+        let mut front = front.borrow_mut();
+        if front.len() >= self.front_max {
+            front.clear();
+        }
+        front.insert(key, value.clone());
+        value
+    }
+
+    fn get_shared(&self, key: &K, compute: impl FnOnce() -> V) -> V {
+        let shard = &self.shards[shard_of(FxBuildHasher.hash_one(key))];
+        if let Some(known) = lock(shard).get(key) {
+            return known.clone();
+        }
+        let value = compute();
+        lock(shard).entry(key.clone()).or_insert(value).clone()
+    }
+}
+
+/// Shared results by hash, assuming that hashes do not collide.
+pub(crate) struct ShardedMap<V> {
+    shards: Vec<Mutex<FxHashMap<u64, V>>>,
+}
+
+impl<V: Copy> ShardedMap<V> {
+    pub(crate) fn new() -> Self {
+        let shards = new_shards();
+        ShardedMap { shards }
+    }
+
+    pub(crate) fn get(&self, hash: u64) -> Option<V> {
+        lock(&self.shards[shard_of(hash)]).get(&hash).copied()
+    }
+
+    pub(crate) fn insert(&self, hash: u64, value: V) {
+        lock(&self.shards[shard_of(hash)]).insert(hash, value);
+    }
+
+    pub(crate) fn to_vec(&self) -> Vec<(u64, V)> {
+        let shards = self.shards.iter();
+        shards.flat_map(|shard| lock(shard).clone()).collect()
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        let shards = self.shards.iter();
+        shards.map(|shard| lock(shard).len()).sum()
+    }
+}
+
+fn new_shards<T: Default>() -> Vec<Mutex<T>> {
+    (0..SHARDS).map(|_| Mutex::default()).collect()
+}
+
+/// Uses bits that a table needs neither for the place nor for the tag of an entry.
+fn shard_of(hash: u64) -> usize {
+    (hash >> 20) as usize % SHARDS
+}
+
+/// A panic cannot leave the data half written, so poisoning is ignored.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+    use std::sync::atomic::AtomicUsize;
+
+    use super::*;
+
+    #[test]
+    fn equal_values_stand_once_whoever_puts_them() {
+        let table = InternTable::new(0);
+        let put = || (0..1000_u64).map(|n| table.intern(vec![n / 2])).collect();
+        let [one, other]: [Vec<Shared<Vec<u64>>>; 2] = std::thread::scope(|scope| {
+            let threads = [scope.spawn(put), scope.spawn(put)];
+            threads.map(|thread| thread.join().expect("no panic"))
+        });
+        assert_eq!(table.len(), 500);
+        for (one, other) in one.iter().zip(&other) {
+            assert!(one.same(other) && one == other && one.number() == other.number());
+        }
+        let numbers: BTreeSet<u32> = one.iter().map(Shared::number).collect();
+        assert!(numbers.into_iter().eq(0..500));
+        assert_ne!(one[0], one[2]);
+        let hash = content_hash(0, &one[0]);
+        assert_ne!(hash, content_hash(0, &InternTable::new(1).intern(vec![0])));
+    }
+
+    #[test]
+    fn what_is_known_is_not_computed_again() {
+        assert_eq!(computed_by_two_threads(&MemoTable::new(2)), 2);
+        // 3 and 4, and 3 once more by the other thread.
+        assert_eq!(computed_by_two_threads(&MemoTable::unshared()), 3);
+    }
+
+    /// How often squares are computed, of which one thread asks for two and
+    /// another for one of them.
+    fn computed_by_two_threads(memo: &MemoTable<u64, u64>) -> usize {
+        let computed = AtomicUsize::new(0);
+        let square = |n: u64| {
+            memo.get(n, || {
+                computed.fetch_add(1, Ordering::Relaxed);
+                n * n
+            })
+        };
+        for _ in 0..3 {
+            assert_eq!((square(3), square(4)), (9, 16));
+        }
+        std::thread::scope(|scope| {
+            scope.spawn(|| assert_eq!(square(3), 9));
+        });
+        computed.into_inner()
+    }
+}

@@ -1,0 +1,173 @@
+//! Untyped facts about the parts of a cluster.
+
+use std::cmp::Ordering;
+use std::hash::{Hash, Hasher};
+use std::mem::discriminant;
+
+use tribunal_machine::{Clock, Machine, NodeId, Outcome};
+
+use crate::definition::bounds::Limit;
+use crate::definition::object::HistoryOf;
+use crate::definition::system::{ModelSystem, Response};
+use crate::erased::opaque::{AnyValue, Labelled};
+use crate::state::clients::OpProgress;
+use crate::state::network::Envelope;
+use crate::state::node::Node;
+use crate::state::shared::content_hash;
+
+pub type AnyNode = Labelled<NodeLabel>;
+
+#[derive(Clone, Debug)]
+pub struct NodeLabel {
+    pub(crate) timers: Box<[SetTimer]>,
+    pub(crate) clock: Clock,
+    pub(crate) outstanding: u8,
+    pub(crate) held: usize,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SetTimer {
+    pub(crate) name: TimerName,
+    pub(crate) limit: Limit,
+}
+
+/// A hash of the machine's own name for a timer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct TimerName(u64);
+
+impl TimerName {
+    pub(crate) fn of<T: Hash>(timer: &T) -> Self {
+        TimerName(content_hash(0, timer))
+    }
+}
+
+impl AnyNode {
+    pub(crate) fn of<S: ModelSystem>(system: &S, node: Node<S::Machine>) -> Self {
+        let timers = node.timers().iter().map(|timer| SetTimer {
+            name: TimerName::of(timer),
+            limit: system.timer_limit(*timer),
+        });
+        let label = NodeLabel {
+            timers: timers.collect(),
+            clock: node.clock(),
+            outstanding: node.outstanding() as u8,
+            held: node.held(),
+        };
+        Labelled::new(label, node)
+    }
+
+    pub(crate) fn typed<M: Machine>(&self) -> &Node<M> {
+        self.value().get()
+    }
+
+    pub(crate) fn timer_index(&self, name: TimerName) -> Option<usize> {
+        self.timers.iter().position(|timer| timer.name == name)
+    }
+}
+
+pub type AnyEnvelope = Labelled<EnvelopeLabel>;
+
+#[derive(Clone, Debug)]
+pub struct EnvelopeLabel {
+    pub(crate) from: NodeId,
+    pub(crate) to: NodeId,
+    /// The sender's clock, or zero if no timing assumption needs it.
+    pub(crate) sent: Clock,
+    pub(crate) kind: u64,
+    compare: fn(&AnyValue, &AnyValue) -> Ordering,
+}
+
+impl AnyEnvelope {
+    pub(crate) fn of<M: Machine>(envelope: Envelope<M>) -> Self {
+        let kind = M::kind(&envelope.message).map(|name| content_hash(0, &name));
+        let kind = kind.unwrap_or_else(|| {
+            let mut variant = VariantHasher(0);
+            discriminant(&envelope.message).hash(&mut variant);
+            variant.finish()
+        });
+        let label = EnvelopeLabel {
+            from: envelope.from,
+            to: envelope.to,
+            sent: envelope.sent,
+            kind,
+            compare: compare_messages::<M>,
+        };
+        Labelled::new(label, envelope)
+    }
+
+    pub(crate) fn typed<M: Machine>(&self) -> &Envelope<M> {
+        self.value().get()
+    }
+
+    pub(crate) fn order(&self, other: &Self) -> Ordering {
+        let way = |envelope: &Self| (envelope.to, envelope.from, envelope.sent);
+        let by_way = way(self).cmp(&way(other));
+        by_way.then_with(|| (self.compare)(self.value(), other.value()))
+    }
+}
+
+fn compare_messages<M: Machine>(one: &AnyValue, other: &AnyValue) -> Ordering {
+    let [one, other] = [one, other].map(|value| &value.get::<Envelope<M>>().message);
+    one.cmp(other)
+}
+
+/// Extracts a variant's number: it is all that a discriminant hashes.
+struct VariantHasher(u64);
+
+impl Hasher for VariantHasher {
+    fn write(&mut self, bytes: &[u8]) {
+        for byte in bytes {
+            self.0 = self.0 << 8 | u64::from(*byte);
+        }
+    }
+
+    fn write_u8(&mut self, number: u8) {
+        self.0 = number.into();
+    }
+
+    fn write_isize(&mut self, number: isize) {
+        self.0 = number as u64;
+    }
+
+    fn finish(&self) -> u64 {
+        self.0
+    }
+}
+
+pub type AnyHistory = Labelled<HistoryLabel>;
+
+#[derive(Clone, Debug)]
+pub struct HistoryLabel {
+    pub(crate) operations: Box<[OpProgress<()>]>,
+}
+
+impl AnyHistory {
+    pub(crate) fn of<S: ModelSystem>(history: HistoryOf<S>) -> Self {
+        let operations = history.operations().iter().map(OpProgress::without_result);
+        let operations = operations.collect();
+        Labelled::new(HistoryLabel { operations }, history)
+    }
+
+    pub(crate) fn typed<S: ModelSystem>(&self) -> &HistoryOf<S> {
+        self.value().get()
+    }
+}
+
+pub(crate) type AnyAnswer = Labelled<AnswerLabel>;
+
+#[derive(Clone, Debug)]
+pub(crate) struct AnswerLabel {
+    pub(crate) operation: usize,
+    pub(crate) refuses: bool,
+}
+
+impl AnyAnswer {
+    pub(crate) fn of<S: ModelSystem>(operation: usize, outcome: Outcome<Response<S>>) -> Self {
+        let refuses = matches!(outcome, Outcome::Never(_) | Outcome::Redirect(_));
+        Labelled::new(AnswerLabel { operation, refuses }, outcome)
+    }
+
+    pub(crate) fn typed<S: ModelSystem>(&self) -> &Outcome<Response<S>> {
+        self.value().get()
+    }
+}

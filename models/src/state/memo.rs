@@ -1,0 +1,159 @@
+//! Remembers the components of states and the results of steps.
+//!
+//! Millions of steps consist of a few thousand different ones: the same node receives the same
+//! message in many clusters. A reaction depends only on the node, its effect on the ghost only on
+//! the ghost and the reaction, and its effect on the clients' history only on the history and the
+//! answers. Each is computed once. Keys are the numbers of interned components and thus exact. They
+//! are kept small: there are tens of thousands, stored twice, while a state takes a dozen bytes.
+//!
+//! A reported path is replayed without this cache.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::hash::Hash;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use thread_local::ThreadLocal;
+use tribunal_machine::NodeId;
+
+use crate::definition::system::Violation;
+use crate::engine::DirectCache;
+use crate::erased::dyn_system::{AnyInput, AnyOutput};
+use crate::erased::opaque::AnyValue;
+use crate::state::intern_table::{InternTable, MemoTable, lock};
+use crate::state::labels::{AnyEnvelope, AnyHistory, AnyNode};
+use crate::state::shared::{Shared, SharedEntry};
+
+#[derive(Debug)]
+pub(crate) enum AnyReaction {
+    NoOp,
+    Effect {
+        node: Shared<AnyNode>,
+        changed: bool,
+        /// Whether durable state changed, even temporarily.
+        wrote: bool,
+        /// Intermediate durable states, then the outputs, in order.
+        left: Box<[AnyOutput]>,
+        /// Whether the outputs include an answer to a client.
+        answers: bool,
+    },
+    Panic(String),
+}
+
+/// A node and an event, packed into one number because every step compares and hashes keys.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) struct ReactionKey(u64);
+
+impl ReactionKey {
+    /// The parts must be interned.
+    pub(crate) fn of(id: NodeId, node: &Shared<AnyNode>, input: AnyInput<'_>) -> Self {
+        const MESSAGE: u32 = 1 << 31;
+        let pack = |kind: u32, one: u8, other: u8| {
+            kind << 24 | u32::from(id.0) << 16 | u32::from(one) << 8 | u32::from(other)
+        };
+        let event = match input {
+            AnyInput::Message(envelope) => {
+                let number = envelope.number();
+                assert!(number < MESSAGE, "fewer different messages");
+                MESSAGE | number
+            }
+            AnyInput::Expire(index) => pack(0, index, 0),
+            AnyInput::Persist(count) => pack(1, count, 0),
+            AnyInput::Crash(kept) => pack(2, kept, 0),
+            AnyInput::Request(operation, attempt) => pack(3, operation, attempt),
+            AnyInput::Administer(index) => pack(4, index, 0),
+            AnyInput::Link(peer, up) => pack(5, peer.0, up.into()),
+            AnyInput::Tick => pack(6, 0, 0),
+            AnyInput::Damage(kept) => pack(7, kept, 0),
+        };
+        ReactionKey(u64::from(node.number()) << 32 | u64::from(event))
+    }
+
+    /// The same key with its bits in another order. In [`DirectCache`], it places the reactions of
+    /// a node next to each other, because a state needs several of them.
+    fn by_node(self) -> u64 {
+        let (node, event) = (self.0 >> 32, self.0 & u64::from(u32::MAX));
+        event >> 6 << 38 | node << 6 | event & 0x3f
+    }
+}
+
+#[derive(Clone)]
+pub(crate) struct NextValue<T: 'static> {
+    pub(crate) now: Shared<T>,
+    pub(crate) broken: BoxedViolation,
+}
+
+/// The index of the first event that broke a property. Boxed, because it is rare.
+pub(crate) type BoxedViolation = Option<Box<(usize, Shared<Violation>)>>;
+
+pub(crate) struct StepCache {
+    pub(crate) nodes: InternTable<AnyNode>,
+    pub(crate) envelopes: InternTable<AnyEnvelope>,
+    pub(crate) histories: InternTable<AnyHistory>,
+    pub(crate) ghosts: InternTable<AnyValue>,
+    no_op: &'static SharedEntry<AnyReaction>,
+    next_reaction: AtomicU32,
+    reactions: MemoTable<ReactionKey, &'static SharedEntry<AnyReaction>>,
+    recent: ThreadLocal<RefCell<DirectCache<&'static SharedEntry<AnyReaction>>>>,
+    pub(crate) ghost_steps: MemoTable<GhostKey, NextValue<AnyValue>>,
+    pub(crate) history_steps: MemoTable<HistoryKey, NextValue<AnyHistory>>,
+    pub(crate) pairs: MemoTable<PairKey, bool>,
+    handled: Mutex<BTreeMap<u64, (String, bool)>>,
+}
+
+/// A ghost, a reaction, and whether only one property is judged. Recovery searches share this cache
+/// and ignore what is observed.
+type GhostKey = (u32, u32, bool);
+/// A history, the requested operation, a reaction, whether its answers are lost, and whether only
+/// one property is judged.
+type HistoryKey = (u32, Option<u8>, u32, bool, bool);
+/// The index of a property, and two nodes with their numbers in the table.
+type PairKey = (u8, NodeId, NodeId, u32, u32);
+
+impl StepCache {
+    pub(crate) fn new(salt: u64, threads: usize) -> Self {
+        StepCache {
+            nodes: InternTable::new(salt),
+            envelopes: InternTable::new(salt),
+            histories: InternTable::new(salt),
+            ghosts: InternTable::new(salt),
+            no_op: SharedEntry::leaked(0, 0, AnyReaction::NoOp),
+            next_reaction: AtomicU32::new(1),
+            reactions: MemoTable::new(threads),
+            recent: ThreadLocal::new(),
+            ghost_steps: MemoTable::new(threads),
+            history_steps: MemoTable::new(threads),
+            pairs: MemoTable::unshared(),
+            handled: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn record_kind(&self, kind: u64, reacts: bool, name: impl FnOnce() -> String) {
+        let mut handled = lock(&self.handled);
+        let known = handled.entry(kind).or_insert_with(|| (name(), false));
+        known.1 |= reacts;
+    }
+
+    pub(crate) fn handled_kinds(&self) -> BTreeMap<u64, (String, bool)> {
+        lock(&self.handled).clone()
+    }
+
+    pub(crate) fn reaction(
+        &self,
+        key: ReactionKey,
+        compute: impl FnOnce() -> AnyReaction,
+    ) -> Shared<AnyReaction> {
+        let compute = || match compute() {
+            AnyReaction::NoOp => self.no_op,
+            reaction => {
+                let number = self.next_reaction.fetch_add(1, Ordering::Relaxed);
+                SharedEntry::leaked(0, number, reaction)
+            }
+        };
+        let new = || RefCell::new(DirectCache::new(1 << 16));
+        let mut recent = self.recent.get_or(new).borrow_mut();
+        let reaction = recent.get(key.by_node(), || self.reactions.get(key, compute));
+        Shared::interned(reaction)
+    }
+}

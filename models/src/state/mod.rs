@@ -1,0 +1,25 @@
+//! The state of a bounded cluster, and how it is stored.
+//!
+//! | module | holds |
+//! |---|---|
+//! | [`clients`] | client operations and their results |
+//! | [`cluster`] | the whole state |
+//! | [`delta`] | differences between states |
+//! | [`intern_table`] | interned values, and caches |
+//! | [`labels`] | untyped facts about the parts of a cluster |
+//! | [`memo`] | the remembered components of states and results of steps |
+//! | [`network`] | messages in flight |
+//! | [`node`] | a machine and its host |
+//! | [`read_tracking`] | the parts of a state that a property reads |
+//! | [`shared`] | cheap handles to the components of a state |
+
+pub mod clients;
+pub mod cluster;
+pub(crate) mod delta;
+pub(crate) mod intern_table;
+pub(crate) mod labels;
+pub(crate) mod memo;
+pub mod network;
+pub mod node;
+pub(crate) mod read_tracking;
+pub mod shared;

@@ -1,0 +1,447 @@
+//! Messages in flight between nodes.
+//!
+//! A machine with [`Channel::Unordered`] has a bag: messages overtake each other, and one that is
+//! never delivered counts as lost.
+//!
+//! A machine with [`Channel::Fifo`] has a session for each pair of nodes, with one lane in each
+//! direction:
+//!
+//! ```text
+//!   Rising --receiver told up--> Up --break, peer crashes--> Broken
+//!      ^                          |                             |
+//!      |                     own crash                 receiver told down
+//!      |                          v                             |
+//!      +---both lanes are down--- Down <------------------------+
+//! ```
+//!
+//! A broken lane still delivers its messages until the receiver learns of the break, so any suffix
+//! of the sent messages may be lost. A node sends from the time it learns that a session is up
+//! until it learns that it is over, and messages sent after the break are lost. A crash breaks all
+//! sessions of a node, and the restarted node knows nothing of them. A new session rises once both
+//! ends know that the old one is over.
+
+use std::cmp::Ordering;
+use std::fmt;
+
+use smallvec::SmallVec;
+use tribunal_machine::{Channel, Clock, Machine, NodeId};
+
+use crate::state::labels::AnyEnvelope;
+use crate::state::shared::Shared;
+
+/// A message in flight.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub struct Envelope<M: Machine> {
+    /// The sender.
+    pub from: NodeId,
+    /// The receiver.
+    pub to: NodeId,
+    /// The content.
+    pub message: M::Message,
+    /// The sender's clock at sending. Zero unless a timing assumption needs it
+    /// ([`crate::ModelSystem::synchrony`]), so that equal messages stay equal.
+    pub sent: Clock,
+}
+
+/// All messages in flight, without types.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Network {
+    /// Messages in a canonical order, including duplicates.
+    Bag(EnvelopeBag),
+    /// Sessions. The lane from `a` to `b` has the index `(a - 1) * nodes + b - 1`.
+    Lanes {
+        /// The number of nodes.
+        nodes: u8,
+        /// All lanes. Those from a node to itself are unused.
+        lanes: Vec<Lane>,
+    },
+}
+
+type EnvelopeBag = SmallVec<[Shared<AnyEnvelope>; 8]>;
+
+/// One direction of a session.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Lane {
+    /// The receiver's view of the session.
+    pub state: LaneState,
+    /// The messages, the next to arrive first.
+    pub queue: SmallVec<[Shared<AnyEnvelope>; 2]>,
+}
+
+/// A receiver's view of a session.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum LaneState {
+    /// The session is up; the receiver does not know yet.
+    Rising,
+    /// The session is up, and the receiver knows.
+    Up,
+    /// The session is over; the receiver does not know yet.
+    Broken,
+    /// The receiver knows that there is no session.
+    Down,
+}
+
+impl Network {
+    pub(crate) fn new(nodes: u8, channel: Channel) -> Self {
+        match channel {
+            Channel::Unordered => Network::Bag(EnvelopeBag::new()),
+            Channel::Fifo => {
+                let lane = Lane {
+                    state: LaneState::Up,
+                    queue: SmallVec::new(),
+                };
+                let lanes = vec![lane; usize::from(nodes) * usize::from(nodes)];
+                Network::Lanes { nodes, lanes }
+            }
+        }
+    }
+
+    /// The number of messages in flight.
+    pub fn len(&self) -> usize {
+        let queued = self.lanes().iter().map(|lane| lane.queue.len());
+        self.bag().len() + queued.sum::<usize>()
+    }
+
+    /// Whether no message is in flight.
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// Whether the network is a bag, without sessions.
+    pub fn is_bag(&self) -> bool {
+        matches!(self, Network::Bag(_))
+    }
+
+    /// Every message in flight, without duplicates in a bag.
+    pub fn messages(&self) -> impl Iterator<Item = &AnyEnvelope> + '_ {
+        self.handles().map(|envelope| &**envelope)
+    }
+
+    /// The same messages, with their handles.
+    pub(crate) fn handles(&self) -> impl Iterator<Item = &Shared<AnyEnvelope>> {
+        let bag = self.distinct().map(|(_, envelope)| envelope);
+        let queued = self.lanes().iter().flat_map(|lane| &lane.queue);
+        bag.chain(queued.filter(|envelope| envelope.from != envelope.to))
+    }
+
+    fn lanes(&self) -> &[Lane] {
+        match self {
+            Network::Bag(_) => &[],
+            Network::Lanes { lanes, .. } => lanes,
+        }
+    }
+
+    pub(crate) fn deliverable(&self) -> impl Iterator<Item = (u16, &Shared<AnyEnvelope>)> + '_ {
+        let heads = self.lanes().iter().enumerate().filter_map(|(slot, lane)| {
+            let arrives = matches!(lane.state, LaneState::Up | LaneState::Broken);
+            let head = lane
+                .queue
+                .first()
+                .filter(|it| arrives && it.from != it.to)?;
+            Some((slot as u16, head))
+        });
+        self.distinct().chain(heads)
+    }
+
+    pub(crate) fn bag(&self) -> &[Shared<AnyEnvelope>] {
+        match self {
+            Network::Bag(bag) => bag,
+            Network::Lanes { .. } => &[],
+        }
+    }
+
+    pub(crate) fn distinct(&self) -> impl Iterator<Item = (u16, &Shared<AnyEnvelope>)> + '_ {
+        let bag = self.bag();
+        let first = |(slot, _): &(usize, _)| *slot == 0 || bag[*slot] != bag[*slot - 1];
+        let slots = bag.iter().enumerate().filter(first);
+        slots.map(|(slot, envelope)| (slot as u16, envelope))
+    }
+
+    pub(crate) fn map_handles(&self, map: impl Fn(&AnyEnvelope) -> Shared<AnyEnvelope>) -> Self {
+        let mut copy = self.clone();
+        if let Network::Lanes { lanes, .. } = &mut copy {
+            let queues = lanes.iter_mut().flat_map(|lane| &mut lane.queue);
+            queues.for_each(|envelope| *envelope = map(envelope));
+        }
+        // The order of a bag depends on the kind of its handles.
+        copy.lose_all();
+        self.bag().iter().for_each(|it| copy.send(map(it)));
+        copy
+    }
+
+    /// The next possible session reports: the node, its peer, and whether the session is up.
+    pub(crate) fn link_events(&self) -> impl Iterator<Item = (NodeId, NodeId, bool)> + '_ {
+        self.pairs()
+            .filter_map(|(from, to)| match self.lane(from, to).state {
+                LaneState::Rising => Some((to, from, true)),
+                LaneState::Broken => Some((to, from, false)),
+                LaneState::Up | LaneState::Down => None,
+            })
+    }
+
+    pub(crate) fn breakable(&self) -> impl Iterator<Item = (NodeId, NodeId)> + '_ {
+        let alive = |state| matches!(state, LaneState::Rising | LaneState::Up);
+        self.pairs().filter(move |(a, b)| {
+            a < b && alive(self.lane(*a, *b).state) && alive(self.lane(*b, *a).state)
+        })
+    }
+
+    pub(crate) fn at(&self, slot: u16) -> &Shared<AnyEnvelope> {
+        match self {
+            Network::Bag(bag) => &bag[usize::from(slot)],
+            Network::Lanes { lanes, .. } => &lanes[usize::from(slot)].queue[0],
+        }
+    }
+
+    /// Whether a message sent now would not be lost.
+    pub(crate) fn accepts(&self, from: NodeId, to: NodeId) -> bool {
+        match self {
+            Network::Bag(_) => true,
+            Network::Lanes { .. } => {
+                let alive = matches!(self.lane(from, to).state, LaneState::Rising | LaneState::Up);
+                alive && self.lane(to, from).state == LaneState::Up
+            }
+        }
+    }
+
+    pub(crate) fn send(&mut self, envelope: Shared<AnyEnvelope>) {
+        if !self.accepts(envelope.from, envelope.to) {
+            return;
+        }
+        match self {
+            Network::Bag(bag) => {
+                let before = |other: &Shared<AnyEnvelope>| bag_order(other, &envelope).is_lt();
+                bag.insert(bag.partition_point(before), envelope);
+            }
+            Network::Lanes { .. } => {
+                let lane = self.lane_mut(envelope.from, envelope.to);
+                lane.queue.push(envelope);
+            }
+        }
+    }
+
+    pub(crate) fn send_all<'a>(&mut self, sent: impl Iterator<Item = &'a Shared<AnyEnvelope>>) {
+        for envelope in sent {
+            self.send(envelope.clone());
+        }
+    }
+
+    /// The same network without the slots in the bit set `gone`.
+    pub(crate) fn without(&self, gone: u64) -> Self {
+        let mut network = self.clone();
+        set_bits(gone).for_each(|slot| network.take(slot));
+        network
+    }
+
+    pub(crate) fn take(&mut self, slot: u16) {
+        let slot = usize::from(slot);
+        match self {
+            Network::Bag(bag) => bag.remove(slot),
+            Network::Lanes { lanes, .. } => lanes[slot].queue.remove(0),
+        };
+    }
+
+    pub(crate) fn remove_if(&mut self, mut dead: impl FnMut(&AnyEnvelope) -> bool) {
+        if let Network::Bag(bag) = self
+            && bag.iter().any(|envelope| dead(envelope))
+        {
+            bag.retain(|envelope| !dead(envelope));
+        }
+    }
+
+    /// Empties a bag. Sessions only lose messages by breaking.
+    pub(crate) fn lose_all(&mut self) {
+        if let Network::Bag(bag) = self {
+            bag.clear();
+        }
+    }
+
+    pub(crate) fn notify(&mut self, node: NodeId, peer: NodeId, up: bool) {
+        let lane = self.lane_mut(peer, node);
+        if up {
+            lane.state = LaneState::Up;
+        } else {
+            lane.state = LaneState::Down;
+            lane.queue.clear();
+        }
+        self.reconnect(node, peer);
+    }
+
+    pub(crate) fn cut(&mut self, a: NodeId, b: NodeId) {
+        self.end_lane(a, b);
+        self.end_lane(b, a);
+        self.reconnect(a, b);
+    }
+
+    pub(crate) fn crash(&mut self, node: NodeId) {
+        let Network::Lanes { nodes, .. } = self else {
+            return; // Messages in a bag do not know.
+        };
+        for peer in (1..=*nodes).map(NodeId).filter(|peer| *peer != node) {
+            let inward = self.lane_mut(peer, node);
+            inward.state = LaneState::Down;
+            inward.queue.clear();
+            self.end_lane(node, peer);
+            self.reconnect(node, peer);
+        }
+    }
+
+    /// Ends the session. The receiver does not know yet, unless it never knew of the session.
+    fn end_lane(&mut self, from: NodeId, to: NodeId) {
+        let lane = self.lane_mut(from, to);
+        match lane.state {
+            LaneState::Up => lane.state = LaneState::Broken,
+            LaneState::Rising => {
+                lane.state = LaneState::Down;
+                lane.queue.clear();
+            }
+            LaneState::Broken | LaneState::Down => {}
+        }
+    }
+
+    fn reconnect(&mut self, a: NodeId, b: NodeId) {
+        let down = |lane: &Lane| lane.state == LaneState::Down;
+        if down(self.lane(a, b)) && down(self.lane(b, a)) {
+            self.lane_mut(a, b).state = LaneState::Rising;
+            self.lane_mut(b, a).state = LaneState::Rising;
+        }
+    }
+
+    /// The senders and receivers of all lanes.
+    pub(crate) fn pairs(&self) -> impl Iterator<Item = (NodeId, NodeId)> + use<> {
+        let nodes = match self {
+            Network::Bag(_) => 0,
+            Network::Lanes { nodes, .. } => *nodes,
+        };
+        let all = move || (1..=nodes).map(NodeId);
+        all()
+            .flat_map(move |from| all().map(move |to| (from, to)))
+            .filter(|(from, to)| from != to)
+    }
+
+    fn lane(&self, from: NodeId, to: NodeId) -> &Lane {
+        match self {
+            Network::Bag(_) => unreachable!("a bag has no lanes"),
+            Network::Lanes { nodes, lanes } => &lanes[lane_slot(*nodes, from, to)],
+        }
+    }
+
+    fn lane_mut(&mut self, from: NodeId, to: NodeId) -> &mut Lane {
+        match self {
+            Network::Bag(_) => unreachable!("a bag has no lanes"),
+            Network::Lanes { nodes, lanes } => &mut lanes[lane_slot(*nodes, from, to)],
+        }
+    }
+}
+
+fn lane_slot(nodes: u8, from: NodeId, to: NodeId) -> usize {
+    usize::from(from.0 - 1) * usize::from(nodes) + usize::from(to.0 - 1)
+}
+
+/// The slots in a bit set, the last first: if it is taken, the others keep their numbers.
+pub(crate) fn set_bits(mut set: u64) -> impl Iterator<Item = u16> {
+    std::iter::from_fn(move || {
+        let slot = set.checked_ilog2()?;
+        set ^= 1 << slot;
+        Some(slot as u16)
+    })
+}
+
+/// The order of a bag. Comparing the hashes of interned messages is cheaper than comparing them.
+fn bag_order(one: &Shared<AnyEnvelope>, other: &Shared<AnyEnvelope>) -> Ordering {
+    let by_hash = one.content_hash().cmp(&other.content_hash());
+    by_hash.then_with(|| one.order(other))
+}
+
+impl<M: Machine> fmt::Debug for Envelope<M> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} -> {} {:?}", self.from, self.to, self.message)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tribunal_machine::examples::coordinator::{Message, TwoPhase};
+    use tribunal_machine::examples::lock::{self, Lock};
+
+    use super::*;
+
+    const A: NodeId = NodeId(1);
+    const B: NodeId = NodeId(2);
+
+    fn send(network: &mut Network, from: NodeId, to: NodeId) {
+        let message = Message::Prepare;
+        network.send(envelope::<TwoPhase>(from, to, message));
+    }
+
+    fn envelope<M: Machine>(from: NodeId, to: NodeId, message: M::Message) -> Shared<AnyEnvelope> {
+        let sent = Clock(0);
+        Shared::from(AnyEnvelope::of(Envelope::<M> {
+            from,
+            to,
+            message,
+            sent,
+        }))
+    }
+
+    fn tellable(network: &Network) -> Vec<(NodeId, NodeId, bool)> {
+        network.link_events().collect()
+    }
+
+    #[test]
+    fn a_broken_session_delivers_a_prefix_and_then_tells_both_ends() {
+        let mut network = Network::new(2, TwoPhase::CHANNEL);
+        send(&mut network, A, B);
+        send(&mut network, A, B);
+        network.cut(A, B);
+        send(&mut network, A, B);
+        assert_eq!(network.len(), 2, "what is sent after the break is lost");
+        let (slot, ..) = network.deliverable().next().expect("a message");
+        network.take(slot);
+        assert_eq!(tellable(&network), [(B, A, false), (A, B, false)]);
+        network.notify(B, A, false);
+        assert!(network.is_empty(), "what did not arrive is lost");
+        network.notify(A, B, false);
+        assert_eq!(tellable(&network), [(B, A, true), (A, B, true)]);
+    }
+
+    #[test]
+    fn nothing_is_sent_on_a_session_before_the_sender_is_told_of_it() {
+        let mut network = Network::new(2, TwoPhase::CHANNEL);
+        network.crash(A);
+        assert_eq!(
+            tellable(&network),
+            [(B, A, false)],
+            "a new incarnation hears of no old end"
+        );
+        network.notify(B, A, false);
+        send(&mut network, A, B);
+        assert!(network.is_empty());
+        network.notify(A, B, true);
+        send(&mut network, A, B);
+        assert_eq!(network.len(), 1);
+        assert_eq!(
+            network.deliverable().count(),
+            0,
+            "the receiver is told first"
+        );
+        network.notify(B, A, true);
+        assert_eq!(network.deliverable().count(), 1);
+    }
+
+    #[test]
+    fn a_bag_counts_copies_and_does_not_know_who_came_first() {
+        let filled = |times: &[u64]| {
+            let mut network = Network::new(2, Lock::CHANNEL);
+            for time in times {
+                network.send(envelope::<Lock>(A, B, lock::Message::Ask(*time)));
+            }
+            network
+        };
+        assert_eq!(filled(&[1, 2, 1]), filled(&[2, 1, 1]));
+        assert_ne!(filled(&[1, 2, 1]), filled(&[2, 1]));
+        let mut network = filled(&[1, 1]);
+        network.take(0);
+        assert_eq!(network, filled(&[1]));
+    }
+}

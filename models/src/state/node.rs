@@ -1,0 +1,625 @@
+//! A node of the model: a machine and the state that its host keeps for it.
+//!
+//! This module implements the host's contract (`tribunal_machine::machine`). A reaction to a
+//! [`Stimulus`] depends only on the node, so it can be computed once and remembered.
+//!
+//! # Outputs behind a persist
+//!
+//! Outputs wait in one queue. [`Gate::Durable`] waits for all persists requested before it,
+//! [`Gate::Now`] for none, and no output overtakes another. Timers are set and cancelled
+//! immediately.
+//!
+//! # When a persist completes immediately
+//!
+//! Always with [`Granularity::Atomic`]. With [`Granularity::Staged`] it completes by a separate
+//! action, which may complete several of the oldest together, as a host writes several in one
+//! frame. The exception is a persist that meets all of these conditions:
+//!
+//! 1. nothing else is outstanding and no output is waiting;
+//! 2. the persist is the first output of its step, timers aside;
+//! 3. at least one output of the step is gated behind it, none is `Now`, and none is an answer;
+//! 4. handling `Persisted` for it does no more than [`Machine::forget_outstanding`]: the same
+//!    machine, no output.
+//!
+//! While such a persist is outstanding, nothing can leave the node, because later outputs queue
+//! behind the gated one. So a node that waits for its disk looks like one that received its next
+//! input later, and a crash before the persist looks like a crash before the input. A crash after
+//! the persist but before the messages leave looks like their loss. Answers to clients are not lost
+//! on their way, hence the last part of condition 3.
+//!
+//! # What invariants may see
+//!
+//! A machine's memory runs ahead of its disk: it may hold a decision that nobody has heard of and
+//! that a crash will undo. Invariants and hooks therefore see the machine ([`Node::shown`]) only
+//! while no output is waiting. By then its conclusions have left, or there was nobody to tell. A
+//! state that a crash erases before it is shown never happened for anybody else.
+//!
+//! # Crashes
+//!
+//! A crash and the following recovery are one stimulus: a node that is down looks like one that
+//! receives nothing.
+
+use std::fmt;
+
+use tribunal_machine::{
+    Clock, Context, Gate, Input, Machine, NodeId, Outcome, Output, Outputs, RequestId, Span,
+};
+
+use crate::definition::bounds::{Granularity, Reductions};
+use crate::state::shared::Shared;
+use tribunal_machine::sorted::Set;
+
+/// A machine and the state that its host keeps for it.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub struct Node<M: Machine> {
+    machine: M,
+    durable: Shared<M::Durable>,
+    /// Persists that were requested but are not durable yet, oldest first.
+    outstanding: Vec<Vec<M::Record>>,
+    held: Vec<GatedOutput<M>>,
+    timers: Set<M::Timer>,
+    clock: Clock,
+}
+
+#[derive(Clone, PartialEq, Eq, Hash)]
+struct GatedOutput<M: Machine> {
+    /// The number of oldest outstanding persists that it waits for.
+    behind: usize,
+    departure: Departure<M>,
+}
+
+/// An output that leaves the node.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Departure<M: Machine> {
+    /// A message to a peer.
+    Send {
+        /// The receiver.
+        to: NodeId,
+        /// The message.
+        message: M::Message,
+    },
+    /// An answer to a client.
+    Answer {
+        /// The request.
+        id: RequestId,
+        /// The outcome.
+        outcome: Outcome<M::Response>,
+    },
+}
+
+/// An event at a node.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Stimulus<M: Machine> {
+    /// The machine receives an input, or a timer expires.
+    Input(Input<M>),
+    /// This many of the oldest outstanding persists become durable.
+    Complete(usize),
+    /// A crash that keeps this many outstanding persists, and a recovery.
+    Crash(usize),
+    /// Like `Crash`, but data outside the journal is damaged before the recovery. Has no effect if
+    /// there is no such data.
+    Damage(usize),
+    /// The clock advances by one.
+    Tick,
+}
+
+/// A timer that a machine set, or cancelled if there is no span.
+pub type TimerRequest<M> = (<M as Machine>::Timer, Option<Span>);
+
+/// A node's reaction to a stimulus.
+#[derive(Clone, Debug)]
+pub struct Reaction<M: Machine> {
+    /// The new node.
+    pub node: Node<M>,
+    /// Intermediate durable states, oldest first, if several persists completed.
+    pub passed: Vec<Shared<M::Durable>>,
+    /// The outputs that left, in order.
+    pub left: Vec<Departure<M>>,
+    /// Timer requests, in order. Setting a timer again changes no state, but simulations that keep
+    /// time need to know.
+    pub timers: Vec<TimerRequest<M>>,
+}
+
+/// Everything besides the node that its reactions depend on.
+#[derive(Debug)]
+pub struct Host<'a, M: Machine> {
+    /// The machine's configuration.
+    pub config: &'a M::Config,
+    /// When persists complete.
+    pub granularity: Granularity,
+    /// The reductions; only [`Reductions::at_once`] matters here.
+    pub reductions: Reductions,
+}
+
+impl<M: Machine> Clone for Host<'_, M> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
+impl<M: Machine> Copy for Host<'_, M> {}
+
+impl<M: Machine> Node<M> {
+    /// Starts a node for the first time.
+    pub fn start(clock: Clock, host: Host<'_, M>) -> Reaction<M> {
+        Self::recovered(M::Durable::default().into(), clock, false, host)
+    }
+
+    /// The machine, unless outputs are still waiting.
+    pub fn shown(&self) -> Option<&M> {
+        self.held.is_empty().then_some(&self.machine)
+    }
+
+    /// The machine, even if outputs are still waiting. Use it to print or to try something, never
+    /// to judge.
+    pub fn machine(&self) -> &M {
+        &self.machine
+    }
+
+    /// The state that a recovery would find if no outstanding persist survived.
+    pub fn durable(&self) -> &M::Durable {
+        &self.durable
+    }
+
+    fn forget_held(&mut self, peer: NodeId) {
+        let is_to = |held: &GatedOutput<M>| matches!(held.departure, Departure::Send { to, .. } if to == peer);
+        self.held.retain(|held| !is_to(held));
+    }
+
+    /// The number of outstanding persists.
+    pub fn outstanding(&self) -> usize {
+        self.outstanding.len()
+    }
+
+    /// The number of waiting outputs.
+    pub fn held(&self) -> usize {
+        self.held.len()
+    }
+
+    /// The timers that are set.
+    pub fn timers(&self) -> &[M::Timer] {
+        self.timers.as_slice()
+    }
+
+    /// The node's clock.
+    pub fn clock(&self) -> Clock {
+        self.clock
+    }
+
+    /// Reacts to an event.
+    pub fn react(&self, stimulus: &Stimulus<M>, host: Host<'_, M>) -> Reaction<M> {
+        match stimulus {
+            Stimulus::Input(input) => {
+                let mut stepper = NodeStepper::new(self.clone(), host);
+                match input {
+                    Input::Timer(timer) => {
+                        stepper.node.timers.remove(timer);
+                    }
+                    // Messages of that session do not leave in a later one.
+                    Input::Link { peer, up: false } => stepper.node.forget_held(*peer),
+                    _ => {}
+                }
+                stepper.step(input.clone());
+                stepper.finish()
+            }
+            Stimulus::Complete(count) => {
+                let mut stepper = NodeStepper::new(self.clone(), host);
+                stepper.complete(*count);
+                stepper.finish()
+            }
+            Stimulus::Crash(kept) => self.crash(*kept, false, host),
+            Stimulus::Damage(kept) => self.crash(*kept, true, host),
+            Stimulus::Tick => {
+                let mut stepper = NodeStepper::new(self.clone(), host);
+                stepper.node.clock.0 += 1;
+                stepper.finish()
+            }
+        }
+    }
+
+    fn crash(&self, kept: usize, damages: bool, host: Host<'_, M>) -> Reaction<M> {
+        let mut durable = self.durable.clone();
+        let mut passed = apply_persists::<M>(&mut durable, &self.outstanding[..kept]);
+        if damages {
+            let mut damaged = (*durable).clone();
+            if !M::damage(&mut damaged) {
+                return NodeStepper::new(self.clone(), host).finish();
+            }
+            let before = std::mem::replace(&mut durable, damaged.into());
+            passed.extend((kept > 0).then_some(before));
+        }
+        let mut recovered = Self::recovered(durable, self.clock, kept > 0 || damages, host);
+        recovered.passed.splice(..0, passed);
+        recovered
+    }
+
+    /// Recovers a node from `durable`; `wrote` says whether this state is new to others.
+    fn recovered(
+        durable: Shared<M::Durable>,
+        clock: Clock,
+        wrote: bool,
+        host: Host<'_, M>,
+    ) -> Reaction<M> {
+        let mut outputs = Outputs::new();
+        let config = host.config;
+        let machine = M::recover(Context { config, clock }, &durable, &mut outputs);
+        let node = Node {
+            machine,
+            durable,
+            outstanding: Vec::new(),
+            held: Vec::new(),
+            timers: Set::default(),
+            clock,
+        };
+        let mut stepper = NodeStepper::new(node, host);
+        stepper.wrote = wrote;
+        stepper.handle_outputs(outputs.take());
+        stepper.finish()
+    }
+}
+
+fn apply_persists<M: Machine>(
+    durable: &mut Shared<M::Durable>,
+    persists: &[Vec<M::Record>],
+) -> Vec<Shared<M::Durable>> {
+    let mut passed = Vec::new();
+    for (place, records) in persists.iter().enumerate() {
+        let mut next = (**durable).clone();
+        for record in records {
+            M::apply(&mut next, record);
+        }
+        let before = std::mem::replace(durable, next.into());
+        if place > 0 {
+            passed.push(before);
+        }
+    }
+    passed
+}
+
+struct NodeStepper<'a, M: Machine> {
+    node: Node<M>,
+    wrote: bool,
+    passed: Vec<Shared<M::Durable>>,
+    left: Vec<Departure<M>>,
+    timers: Vec<TimerRequest<M>>,
+    host: Host<'a, M>,
+}
+
+impl<'a, M: Machine> NodeStepper<'a, M> {
+    fn new(node: Node<M>, host: Host<'a, M>) -> Self {
+        NodeStepper {
+            node,
+            wrote: false,
+            passed: Vec::new(),
+            left: Vec::new(),
+            timers: Vec::new(),
+            host,
+        }
+    }
+
+    fn finish(self) -> Reaction<M> {
+        Reaction {
+            node: self.node,
+            passed: self.passed,
+            left: self.left,
+            timers: self.timers,
+        }
+    }
+
+    fn context(&self) -> Context<'a, M> {
+        let (config, clock) = (self.host.config, self.node.clock);
+        Context { config, clock }
+    }
+
+    fn step(&mut self, input: Input<M>) {
+        let mut outputs = Outputs::new();
+        self.node.machine.step(self.context(), input, &mut outputs);
+        self.handle_outputs(outputs.take());
+    }
+
+    fn handle_outputs(&mut self, outputs: Vec<Output<M>>) {
+        let is_atomic = self.host.granularity == Granularity::Atomic;
+        let at_once = !is_atomic && self.may_complete_at_once(&outputs);
+        for output in outputs {
+            self.handle_output(output);
+        }
+        if at_once {
+            self.complete(1);
+        }
+        while is_atomic && !self.node.outstanding.is_empty() {
+            self.complete(1);
+        }
+    }
+
+    fn handle_output(&mut self, output: Output<M>) {
+        match output {
+            Output::Persist(records) => self.node.outstanding.push(records),
+            Output::Send { to, message, gate } => {
+                self.send_or_hold(gate, Departure::Send { to, message });
+            }
+            Output::Answer { id, outcome, gate } => {
+                self.send_or_hold(gate, Departure::Answer { id, outcome });
+            }
+            Output::SetTimer { timer, span } => {
+                self.timers.push((timer, Some(span)));
+                self.node.timers.insert(timer);
+            }
+            Output::CancelTimer(timer) => {
+                self.timers.push((timer, None));
+                self.node.timers.remove(&timer);
+            }
+        }
+    }
+
+    fn send_or_hold(&mut self, gate: Gate, departure: Departure<M>) {
+        let behind = match gate {
+            Gate::Durable => self.node.outstanding.len(),
+            Gate::Now => 0,
+        };
+        if behind == 0 && self.node.held.is_empty() {
+            self.left.push(departure);
+        } else {
+            self.node.held.push(GatedOutput { behind, departure });
+        }
+    }
+
+    /// Completes the oldest `count` persists. Outputs behind them leave before the machine is told.
+    fn complete(&mut self, count: usize) {
+        let done: Vec<_> = self.node.outstanding.drain(..count).collect();
+        if std::mem::replace(&mut self.wrote, true) {
+            self.passed.push(self.node.durable.clone());
+        }
+        let passed = apply_persists::<M>(&mut self.node.durable, &done);
+        self.passed.extend(passed);
+        for held in &mut self.node.held {
+            held.behind = held.behind.saturating_sub(count);
+        }
+        let free = self.node.held.iter().take_while(|held| held.behind == 0);
+        let free = free.count();
+        let leaving = self.node.held.drain(..free);
+        self.left.extend(leaving.map(|held| held.departure));
+        self.step(Input::Persisted(count));
+    }
+
+    /// Conditions 1 to 4 of the module's documentation.
+    fn may_complete_at_once(&self, outputs: &[Output<M>]) -> bool {
+        let idle = self.node.outstanding.is_empty() && self.node.held.is_empty();
+        if !self.host.reductions.at_once || !idle {
+            return false;
+        }
+        let mut visible = outputs
+            .iter()
+            .filter(|output| !matches!(output, Output::SetTimer { .. } | Output::CancelTimer(_)));
+        if !matches!(visible.next(), Some(Output::Persist(_))) {
+            return false;
+        }
+        let gated = |output: &Output<M>| match output {
+            Output::Send { gate, .. } => *gate == Gate::Durable,
+            other => matches!(other, Output::Persist(_)),
+        };
+        let sends = outputs
+            .iter()
+            .any(|output| matches!(output, Output::Send { .. }));
+        sends && visible.all(gated) && self.only_forgets()
+    }
+
+    fn only_forgets(&self) -> bool {
+        let mut stepped = self.node.machine.clone();
+        let mut forgot = self.node.machine.clone();
+        let mut outputs = Outputs::new();
+        stepped.step(self.context(), Input::Persisted(1), &mut outputs);
+        forgot.forget_outstanding(1);
+        outputs.is_empty() && stepped == forgot
+    }
+}
+
+impl<M: Machine> fmt::Debug for Node<M> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut shown = f.debug_struct("Node");
+        shown.field("machine", &self.machine);
+        shown.field("durable", &self.durable);
+        if !self.outstanding.is_empty() {
+            shown.field("outstanding", &self.outstanding);
+        }
+        for held in &self.held {
+            shown.field("held", &held.departure);
+        }
+        shown.field("timers", &self.timers);
+        if self.clock.0 > 0 {
+            shown.field("clock", &self.clock.0);
+        }
+        shown.finish()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tribunal_machine::machine::{Channel, ClockUse, Span, View};
+
+    use super::*;
+
+    const ID: RequestId = RequestId(0);
+    const PEER: NodeId = NodeId(2);
+
+    /// Asks for whatever it is told to ask for, and remembers how many
+    /// persists it was told of.
+    #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+    struct Script {
+        told: usize,
+        counts: bool,
+    }
+
+    /// What a request makes it ask for.
+    type Asked = Vec<(u8, bool)>;
+    const PERSIST: u8 = 0;
+    const SEND: u8 = 1;
+    const ANSWER: u8 = 2;
+    const TIMER: u8 = 3;
+
+    impl Machine for Script {
+        const NAME: &'static str = "script";
+        const FORMAT: u32 = 1;
+        const CHANNEL: Channel = Channel::Unordered;
+        const CLOCK: ClockUse = ClockUse::Untimed;
+        type Config = bool;
+        type Message = usize;
+        type Timer = ();
+        type Request = Asked;
+        type Response = ();
+        type Record = usize;
+        type Durable = Vec<usize>;
+
+        fn apply(durable: &mut Vec<usize>, record: &usize) {
+            durable.push(*record);
+        }
+
+        fn recover(context: Context<'_, Self>, _: &Vec<usize>, _: &mut Outputs<Self>) -> Self {
+            let counts = *context.config;
+            Script { told: 0, counts }
+        }
+
+        fn step(&mut self, _: Context<'_, Self>, input: Input<Self>, out: &mut Outputs<Self>) {
+            match input {
+                Input::Request { request, .. } => {
+                    for (place, (kind, now)) in request.into_iter().enumerate() {
+                        let gate = if now { Gate::Now } else { Gate::Durable };
+                        match kind {
+                            PERSIST => out.persist(vec![place]),
+                            SEND => out.send_gated(PEER, place, gate),
+                            ANSWER => out.answer(ID, Outcome::Ok(()), gate),
+                            _ => out.set_timer((), Span::Retry),
+                        }
+                    }
+                }
+                Input::Persisted(count) if self.counts => self.told += count,
+                _ => {}
+            }
+        }
+
+        fn view(&self, _: &bool) -> View {
+            View::default()
+        }
+    }
+
+    fn host(granularity: Granularity, counts: &bool) -> Host<'_, Script> {
+        Host {
+            config: counts,
+            granularity,
+            reductions: Reductions::ALL,
+        }
+    }
+
+    /// Has a fresh node ask for something.
+    fn asked(request: &[(u8, bool)], host: Host<'_, Script>) -> Reaction<Script> {
+        let input = Input::Request {
+            id: ID,
+            request: request.to_vec(),
+        };
+        Node::start(Clock(0), host)
+            .node
+            .react(&Stimulus::Input(input), host)
+    }
+
+    /// The places in their step of the messages that left.
+    fn sent(reaction: &Reaction<Script>) -> Vec<usize> {
+        let place = |departure: &Departure<Script>| match departure {
+            Departure::Send { message, .. } => Some(*message),
+            Departure::Answer { .. } => None,
+        };
+        reaction.left.iter().filter_map(place).collect()
+    }
+
+    #[test]
+    fn nothing_overtakes_and_only_what_is_gated_waits() {
+        let host = host(Granularity::Staged, &true);
+        let steps = [
+            (SEND, false),
+            (PERSIST, false),
+            (SEND, true),
+            (SEND, false),
+            (SEND, true),
+        ];
+        let first = asked(&steps, host);
+        assert_eq!(sent(&first), [0, 2]);
+        assert_eq!(first.node.shown(), None);
+        let second = first.node.react(&Stimulus::Complete(1), host);
+        assert_eq!(sent(&second), [3, 4]);
+        assert_eq!(second.node.durable(), &[1]);
+        assert_eq!(second.node.shown().map(|machine| machine.told), Some(1));
+    }
+
+    #[test]
+    fn a_crash_keeps_a_prefix_of_the_persists_and_loses_what_waits() {
+        let host = host(Granularity::Staged, &true);
+        let steps = [
+            (PERSIST, false),
+            (PERSIST, false),
+            (SEND, false),
+            (TIMER, false),
+        ];
+        let node = asked(&steps, host).node;
+        assert_eq!(
+            (node.outstanding(), node.held(), node.timers().len()),
+            (2, 1, 1)
+        );
+        for kept in 0..=2 {
+            let crashed = node.react(&Stimulus::Crash(kept), host);
+            assert_eq!(crashed.node.durable(), &[0, 1][..kept]);
+            let passed: Vec<_> = crashed.passed.iter().map(|durable| durable.len()).collect();
+            assert_eq!(passed, [[].as_slice(), &[], &[1]][kept]);
+            assert!(crashed.left.is_empty() && crashed.node.timers().is_empty());
+        }
+    }
+
+    #[test]
+    fn a_persist_completes_at_once_only_where_that_hides_nothing() {
+        let completes = |steps: &[(u8, bool)], counts: bool| {
+            let node = asked(steps, host(Granularity::Staged, &counts)).node;
+            node.outstanding() == 0
+        };
+        assert!(completes(&[(PERSIST, false), (SEND, false)], false));
+        assert!(completes(
+            &[(TIMER, false), (PERSIST, false), (SEND, false)],
+            false
+        ));
+        assert!(!completes(&[(PERSIST, false)], false), "nothing is gated");
+        assert!(!completes(
+            &[(SEND, false), (PERSIST, false), (SEND, false)],
+            false
+        ));
+        assert!(!completes(
+            &[(PERSIST, false), (SEND, false), (SEND, true)],
+            false
+        ));
+        assert!(
+            !completes(&[(PERSIST, false), (ANSWER, false)], false),
+            "an answer"
+        );
+        assert!(
+            !completes(&[(PERSIST, false), (SEND, false)], true),
+            "it is noticed"
+        );
+        let second_waits = [(PERSIST, false), (SEND, false), (PERSIST, false)];
+        let node = asked(&second_waits, host(Granularity::Staged, &false)).node;
+        assert_eq!(
+            (node.durable().as_slice(), node.outstanding()),
+            (&[0][..], 1)
+        );
+    }
+
+    #[test]
+    fn the_atomic_host_completes_everything() {
+        let host = host(Granularity::Atomic, &true);
+        let steps = [
+            (PERSIST, false),
+            (SEND, false),
+            (PERSIST, false),
+            (ANSWER, false),
+        ];
+        let reaction = asked(&steps, host);
+        assert_eq!(reaction.node.durable(), &[0, 2]);
+        assert_eq!(reaction.passed, [Shared::from(vec![0])]);
+        assert_eq!((reaction.left.len(), reaction.node.outstanding()), (2, 0));
+        assert_eq!(reaction.node.machine().told, 2);
+    }
+}

@@ -1,0 +1,289 @@
+//! Possible actions, with their effects.
+
+use std::fmt;
+use std::sync::Arc;
+
+use tribunal_machine::NodeId;
+
+use crate::definition::bounds::Limit;
+use crate::erased::dyn_system::{AnyInput, AnyOutput};
+use crate::results::coverage::ActionKind;
+use crate::state::cluster::AnyCluster;
+use crate::state::labels::{AnyEnvelope, AnyNode, TimerName};
+use crate::state::memo::AnyReaction;
+use crate::state::shared::Shared;
+
+#[derive(Clone)]
+pub struct Action {
+    pub(crate) step: ModelStep,
+    pub(crate) reaction: Option<Shared<AnyReaction>>,
+    pub(crate) answer_lost: bool,
+    /// A description, if the explorer shows it.
+    pub(crate) label: Option<Arc<str>>,
+}
+
+/// An action in terms of one state, such as slots of its network.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ModelStep {
+    /// A message arrives. With `copy`, another copy stays in flight.
+    Deliver { slot: u16, to: NodeId, copy: bool },
+    /// A message is lost, or one of its copies.
+    Lose { slot: u16 },
+    Expire {
+        node: NodeId,
+        timer: TimerName,
+        limit: Limit,
+    },
+    /// The oldest `count` persists complete.
+    Persist { node: NodeId, count: u8 },
+    Crash {
+        node: NodeId,
+        kept: u8,
+        damaged: bool,
+    },
+    Request {
+        operation: u8,
+        node: NodeId,
+        again: bool,
+    },
+    Administer {
+        node: NodeId,
+        place: u8,
+        limit: Limit,
+    },
+    Tell {
+        node: NodeId,
+        peer: NodeId,
+        up: bool,
+    },
+    /// The session between two nodes breaks.
+    Break { a: NodeId, b: NodeId },
+
+    /// A clock ticks.
+    Tick { node: NodeId },
+    /// A node stops for good.
+    Halt { node: NodeId },
+    /// Nothing can happen any more, although something should.
+    Stuck,
+}
+
+/// An action in terms that also identify it in other states.
+#[derive(Clone, PartialEq)]
+pub(crate) enum ReplayStep {
+    Deliver(Shared<AnyEnvelope>, bool),
+    Lose(Shared<AnyEnvelope>),
+    Step(ModelStep),
+}
+
+impl ModelStep {
+    pub(crate) fn crash(node: NodeId, kept: u8, damaged: bool) -> Self {
+        Self::Crash {
+            node,
+            kept,
+            damaged,
+        }
+    }
+
+    pub(crate) fn break_between(one: NodeId, other: NodeId) -> Self {
+        let (a, b) = (one.min(other), one.max(other));
+        Self::Break { a, b }
+    }
+
+    pub(crate) fn request(operation: usize, node: NodeId, again: bool) -> Self {
+        Self::Request {
+            operation: operation as u8,
+            node,
+            again,
+        }
+    }
+
+    pub(crate) fn node(&self) -> Option<NodeId> {
+        match self {
+            Self::Deliver { to, .. } => Some(*to),
+            Self::Expire { node, .. }
+            | Self::Persist { node, .. }
+            | Self::Crash { node, .. }
+            | Self::Request { node, .. }
+            | Self::Administer { node, .. }
+            | Self::Tell { node, .. }
+            | Self::Tick { node }
+            | Self::Halt { node } => Some(*node),
+            Self::Lose { .. } | Self::Break { .. } | Self::Stuck => None,
+        }
+    }
+
+    /// The node that reacts to the step, if any, and the event that it sees.
+    #[inline]
+    pub(crate) fn node_input<'a>(&self, state: &'a AnyCluster) -> Option<(NodeId, AnyInput<'a>)> {
+        let id = self.node()?;
+        let input = match *self {
+            Self::Deliver { slot, .. } => AnyInput::Message(state.network.at(slot)),
+            Self::Expire { timer, .. } => {
+                AnyInput::Expire(state.node(id).timer_index(timer)? as u8)
+            }
+            Self::Persist { count, .. } => AnyInput::Persist(count),
+            Self::Crash { kept, damaged, .. } if damaged => AnyInput::Damage(kept),
+            Self::Crash { kept, .. } => AnyInput::Crash(kept),
+            Self::Request { operation, .. } => {
+                AnyInput::Request(operation, state.ops()[usize::from(operation)].attempts)
+            }
+            Self::Administer { place, .. } => AnyInput::Administer(place),
+            Self::Tell { peer, up, .. } => AnyInput::Link(peer, up),
+            Self::Tick { .. } => AnyInput::Tick,
+            Self::Lose { .. } | Self::Break { .. } | Self::Halt { .. } | Self::Stuck => {
+                return None;
+            }
+        };
+        Some((id, input))
+    }
+
+    pub(crate) fn spent_limit(&self) -> Option<Limit> {
+        match *self {
+            Self::Deliver { copy: true, .. } => Some(Limit::Duplicates),
+            Self::Expire { limit, .. } | Self::Administer { limit, .. } => Some(limit),
+            Self::Crash { damaged: false, .. } => Some(Limit::Crashes),
+            Self::Crash { damaged: true, .. } => Some(Limit::Damages),
+            Self::Request { again: true, .. } => Some(Limit::Retries),
+            Self::Break { .. } => Some(Limit::Breaks),
+            Self::Tick { .. } => Some(Limit::Ticks),
+            Self::Halt { .. } => Some(Limit::Halts),
+            Self::Deliver { copy: false, .. }
+            | Self::Request { again: false, .. }
+            | Self::Lose { .. }
+            | Self::Persist { .. }
+            | Self::Tell { .. }
+            | Self::Stuck => None,
+        }
+    }
+}
+
+pub(crate) struct NodeOutcome<'a> {
+    pub(crate) id: NodeId,
+    pub(crate) node: &'a Shared<AnyNode>,
+    pub(crate) wrote: bool,
+    pub(crate) left: &'a [AnyOutput],
+}
+
+impl Action {
+    pub(crate) fn new(step: ModelStep) -> Self {
+        Action::with(step, None)
+    }
+
+    pub(crate) fn with(step: ModelStep, reaction: Option<Shared<AnyReaction>>) -> Self {
+        Action {
+            step,
+            reaction,
+            answer_lost: false,
+            label: None,
+        }
+    }
+
+    pub fn kind(&self) -> ActionKind {
+        match self.step {
+            _ if self.answer_lost => ActionKind::LoseAnswer,
+            ModelStep::Deliver { copy: false, .. } => ActionKind::Deliver,
+            ModelStep::Deliver { copy: true, .. } => ActionKind::Duplicate,
+            ModelStep::Lose { .. } => ActionKind::Lose,
+            ModelStep::Expire { .. } => ActionKind::Expire,
+            ModelStep::Persist { .. } => ActionKind::Persist,
+            ModelStep::Crash { damaged: false, .. } => ActionKind::Crash,
+            ModelStep::Crash { damaged: true, .. } => ActionKind::Damage,
+            ModelStep::Request { again: false, .. } => ActionKind::Invoke,
+            ModelStep::Request { again: true, .. } => ActionKind::Retry,
+            ModelStep::Administer { .. } => ActionKind::Administer,
+            ModelStep::Tell { .. } => ActionKind::Tell,
+            ModelStep::Break { .. } => ActionKind::Break,
+            ModelStep::Tick { .. } => ActionKind::Tick,
+            ModelStep::Halt { .. } => ActionKind::Halt,
+            ModelStep::Stuck => ActionKind::Stuck,
+        }
+    }
+
+    pub(crate) fn node(&self) -> Option<NodeId> {
+        self.step.node()
+    }
+
+    pub(crate) fn outcome(&self) -> Option<NodeOutcome<'_>> {
+        let AnyReaction::Effect {
+            node, left, wrote, ..
+        } = self.reaction.as_deref()?
+        else {
+            return None;
+        };
+        Some(NodeOutcome {
+            id: self.node()?,
+            node,
+            wrote: *wrote,
+            left,
+        })
+    }
+
+    /// Intermediate durable states, then the outputs, in order.
+    pub(crate) fn outputs(&self) -> &[AnyOutput] {
+        self.outcome().map_or(&[], |outcome| outcome.left)
+    }
+
+    pub(crate) fn sent(&self) -> impl Iterator<Item = &Shared<AnyEnvelope>> {
+        self.outputs().iter().filter_map(AnyOutput::envelope)
+    }
+
+    /// Whether an answer to a client is among the outputs.
+    pub(crate) fn has_answers(&self) -> bool {
+        matches!(
+            self.reaction.as_deref(),
+            Some(AnyReaction::Effect { answers: true, .. })
+        )
+    }
+
+    /// Whether no node notices the action.
+    pub(crate) fn is_no_op(&self) -> bool {
+        matches!(self.reaction.as_deref(), Some(AnyReaction::NoOp) | None)
+    }
+
+    /// Whether the action is a request that changes nothing: the node refuses it immediately, or
+    /// repeats an answer that the client no longer needs.
+    pub(crate) fn is_futile_request(&self, state: &AnyCluster) -> bool {
+        let ModelStep::Request { operation, .. } = self.step else {
+            return false;
+        };
+        let is_late = state.ops()[usize::from(operation)].stage.result().is_some();
+        let is_futile =
+            |output: &_| matches!(output, AnyOutput::Answer(it) if is_late || it.refuses);
+        match self.reaction.as_deref() {
+            Some(AnyReaction::Effect { changed, left, .. }) => {
+                !changed && left.iter().all(is_futile)
+            }
+            _ => self.is_no_op(),
+        }
+    }
+
+    pub(crate) fn replay_step(&self, state: &AnyCluster) -> (ReplayStep, bool) {
+        let message = |slot| state.network.at(slot).clone();
+        let step = match self.step {
+            ModelStep::Deliver { slot, copy, .. } => ReplayStep::Deliver(message(slot), copy),
+            ModelStep::Lose { slot } => ReplayStep::Lose(message(slot)),
+            step => ReplayStep::Step(step),
+        };
+        (step, self.answer_lost)
+    }
+}
+
+/// The reaction follows from the state and the step.
+impl PartialEq for Action {
+    fn eq(&self, other: &Self) -> bool {
+        self.step == other.step && self.answer_lost == other.answer_lost
+    }
+}
+
+impl fmt::Debug for Action {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(label) = &self.label {
+            return f.write_str(label);
+        }
+        self.step.fmt(f)?;
+        if self.answer_lost {
+            f.write_str(", answer lost")?;
+        }
+        Ok(())
+    }
+}

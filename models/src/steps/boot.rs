@@ -1,0 +1,52 @@
+//! The first state of a model.
+
+use tribunal_machine::{Channel, NodeId};
+
+use crate::definition::bounds::Budget;
+use crate::erased::dyn_system::{AnyInput, AnyOutput, DynSystem};
+use crate::state::cluster::{ALL_TOUCHED, AnyCluster};
+use crate::state::network::Network;
+use crate::steps::model::Settings;
+
+impl AnyCluster {
+    /// Starts every node, with all sessions up: how they rise is explored after breaks and crashes.
+    pub(crate) fn boot(
+        system: &dyn DynSystem,
+        settings: &Settings,
+        channel: Channel,
+        salt: u64,
+    ) -> Self {
+        let mut network = Network::new(settings.bounds.nodes, channel);
+        let (mut nodes, mut outputs) = (Vec::new(), Vec::new());
+        for id in (1..=settings.bounds.nodes).map(NodeId) {
+            let raw = system.start(id, settings);
+            nodes.push(raw.node.expect("a node that starts is new"));
+            outputs.extend(raw.outputs);
+        }
+        let index = |id: NodeId| usize::from(id.0) - 1;
+        for (id, peer) in network.pairs() {
+            let link_up = AnyInput::Link(peer, true);
+            let raw = system.react((id, &nodes[index(id)]), link_up, settings);
+            if let Some(node) = raw.node {
+                nodes[index(id)] = node;
+            }
+            outputs.extend(raw.outputs);
+        }
+        let sent = outputs.iter().filter_map(AnyOutput::envelope);
+        let dead = settings.reductions.dead;
+        network.send_all(sent.filter(|it| !dead || !system.is_dead(it, &nodes[index(it.to)])));
+        let (ghost, broken) = system.observe_start(&nodes, &outputs);
+        AnyCluster {
+            nodes: nodes.into_iter().map(Into::into).collect(),
+            network,
+            history: system.first_history().into(),
+            ghost: ghost.into(),
+            budget: Budget::full(&settings.bounds),
+            had_faults: false,
+            halted: 0,
+            broken: broken.map(|(_, broken)| broken.into()),
+            salt,
+            touched: ALL_TOUCHED,
+        }
+    }
+}

@@ -1,0 +1,427 @@
+//! The actions that a state enables.
+
+use tribunal_machine::{ClockUse, NodeId};
+
+use crate::definition::bounds::Limit;
+use crate::erased::dyn_system::{AnyClientOp, AnyOutput};
+use crate::state::clients::{OpProgress, Stage};
+use crate::state::cluster::AnyCluster;
+use crate::state::labels::{AnyEnvelope, SetTimer, TimerName};
+use crate::state::shared::Shared;
+use crate::steps::action::{Action, ModelStep};
+use crate::steps::model::AnyModel;
+use crate::steps::react::ATTEMPTS_MAX;
+
+struct ActionSink<'a> {
+    actions: &'a mut Vec<Action>,
+    /// Whether anything but a fault can happen, or could with a larger budget.
+    can_step: bool,
+    /// The same, even if every message in the bag is lost. Also true if no client waits.
+    can_serve: bool,
+    /// Whether the network is too full for some action.
+    full: bool,
+    is_stuck: bool,
+}
+
+/// The actions that do not depend on the messages in flight.
+pub(crate) struct LocalActions {
+    actions: Box<[Action]>,
+    is_stuck: bool,
+}
+
+impl<'a> ActionSink<'a> {
+    fn new(actions: &'a mut Vec<Action>) -> Self {
+        ActionSink {
+            actions,
+            can_step: false,
+            can_serve: false,
+            full: false,
+            is_stuck: false,
+        }
+    }
+}
+
+impl AnyModel {
+    pub(crate) fn list_enabled(&self, state: &AnyCluster, actions: &mut Vec<Action>) {
+        let mut offers = self.deliveries(state, actions);
+        self.offer_local(state, &mut offers);
+        self.offer_losses(state, &mut offers);
+        self.offer_stuck(state, offers);
+    }
+
+    /// The same, reusing the [`LocalActions`] of a state with the same core and budgets. Requires
+    /// [`AnyModel::can_cache_actions`]. `known` looks it up by two more facts: whether a message
+    /// can be delivered, and whether the network is empty.
+    pub(crate) fn enabled_cached<'a>(
+        &self,
+        state: &AnyCluster,
+        actions: &mut Vec<Action>,
+        known: impl FnOnce([bool; 2], &dyn Fn() -> LocalActions) -> &'a LocalActions,
+    ) {
+        let mut offers = self.deliveries(state, actions);
+        let key = [offers.can_step, state.network.is_empty()];
+        let (can_step, can_serve) = (offers.can_step, offers.can_serve);
+        let local = known(key, &|| {
+            let mut actions = Vec::with_capacity(16);
+            let mut offers = ActionSink {
+                can_step,
+                can_serve,
+                ..ActionSink::new(&mut actions)
+            };
+            self.offer_local(state, &mut offers);
+            LocalActions {
+                is_stuck: offers.is_stuck,
+                actions: actions.into(),
+            }
+        });
+        offers.actions.extend_from_slice(&local.actions);
+        offers.is_stuck = local.is_stuck;
+        self.offer_stuck(state, offers);
+    }
+
+    /// Whether all actions except deliveries follow from what [`AnyModel::enabled_cached`] knows.
+    pub(crate) fn can_cache_actions(&self, state: &AnyCluster) -> bool {
+        let is_bounded = self.settings.bounds.get(Limit::InFlight) > 0;
+        let is_loss_step = !self.settings.reductions.loss;
+        state.network.is_bag() && self.synchrony.is_none() && !is_bounded && !is_loss_step
+    }
+
+    fn deliveries<'a>(&self, state: &AnyCluster, actions: &'a mut Vec<Action>) -> ActionSink<'a> {
+        let mut offers = ActionSink {
+            can_serve: !state.is_awaited(),
+            ..ActionSink::new(actions)
+        };
+        self.offer_deliveries(state, &mut offers);
+        offers
+    }
+
+    fn offer_local(&self, state: &AnyCluster, offers: &mut ActionSink<'_>) {
+        self.offer_requests(state, offers);
+        self.offer_administration(state, offers);
+        for node in state.running() {
+            self.offer_persists(state, node, offers);
+            self.offer_expiries(state, node, offers);
+        }
+        self.offer_sessions(state, offers);
+        self.offer_ticks(state, offers);
+        // Everything below is a fault, which resolves nothing.
+        offers.is_stuck = !offers.can_step || !offers.can_serve;
+        self.offer_crashes(state, offers);
+        self.offer_damages(state, offers);
+        self.offer_halts(state, offers);
+    }
+
+    fn offer_stuck(&self, state: &AnyCluster, offers: ActionSink<'_>) {
+        // If nobody asks for anything, nothing has to start.
+        let is_idle = || self.plan.is_empty() && *state == self.start;
+        if offers.is_stuck && !self.system.may_end(state) && !is_idle() {
+            offers.actions.push(Action::new(ModelStep::Stuck));
+        }
+    }
+
+    fn offer_deliveries(&self, state: &AnyCluster, offers: &mut ActionSink<'_>) {
+        let bag = state.network.is_bag();
+        // If time waits for a message, it does not equal a lost one.
+        let may_stay = bag && self.synchrony.is_none();
+        let can_serve = offers.can_serve;
+        for (slot, envelope) in state.network.deliverable() {
+            let to = envelope.to;
+            let deliver = |copy| self.action(state, ModelStep::Deliver { slot, to, copy });
+            let action = deliver(false);
+            let idle = action.is_no_op();
+            if idle && may_stay && self.settings.reductions.no_ops {
+                continue;
+            }
+            self.offer(state, action, offers);
+            if bag && !idle && self.may_spend(state, Limit::Duplicates) {
+                self.offer(state, deliver(true), offers);
+            }
+        }
+        // An undelivered message also represents a lost one, so nothing may rely on its arrival.
+        if may_stay {
+            offers.can_serve = can_serve;
+        }
+    }
+
+    fn offer_persists(&self, state: &AnyCluster, node: NodeId, offers: &mut ActionSink<'_>) {
+        for count in 1..=state.node(node).outstanding {
+            let action = self.action(state, ModelStep::Persist { node, count });
+            self.offer(state, action, offers);
+        }
+    }
+
+    fn offer_expiries(&self, state: &AnyCluster, node: NodeId, offers: &mut ActionSink<'_>) {
+        if node > NodeId(1) && self.are_nodes_alike(state) {
+            return;
+        }
+        for &SetTimer { name: timer, limit } in &state.node(node).timers {
+            if !self.may_expire(state, node, timer) {
+                continue;
+            }
+            let spent = state.budget.left(limit) == 0;
+            if spent && self.stats.is_hit(limit) && offers.can_step && offers.can_serve {
+                continue;
+            }
+            let action = self.action(state, ModelStep::Expire { node, timer, limit });
+            if self.settings.reductions.timers && action.is_no_op() {
+                continue;
+            }
+            let can_serve = offers.can_serve || !action.is_no_op();
+            offers.can_step = true;
+            if self.may_spend(state, limit) {
+                self.offer(state, action, offers);
+            }
+            offers.can_serve = can_serve;
+        }
+    }
+
+    pub(crate) fn may_expire(&self, state: &AnyCluster, node: NodeId, timer: TimerName) -> bool {
+        self.synchrony.is_none() || self.system.is_due(state, node, timer)
+    }
+
+    /// Whether all nodes are interchangeable, so that n1 represents every one.
+    fn are_nodes_alike(&self, state: &AnyCluster) -> bool {
+        self.settings.reductions.symmetry
+            && state.network.is_empty()
+            && state.halted == 0
+            && state.nodes.iter().all(|node| *node == state.nodes[0])
+            && self.system.is_initial(&state.ghost)
+            && self.system.is_symmetric()
+    }
+
+    fn offer_requests(&self, state: &AnyCluster, offers: &mut ActionSink<'_>) {
+        self.record_plan_limits(state);
+        for (index, progress) in state.ops().iter().enumerate() {
+            let again = progress.stage != Stage::Planned;
+            if !self.may_request(state, index) || again && !self.may_spend(state, Limit::Retries) {
+                continue;
+            }
+            for node in state.running() {
+                let action = self.action(state, ModelStep::request(index, node, again));
+                if !self.settings.reductions.no_ops || !action.is_futile_request(state) {
+                    self.offer(state, action, offers);
+                }
+            }
+        }
+    }
+
+    /// Notes that a limit on operations was reached, once all planned ones were invoked.
+    fn record_plan_limits(&self, state: &AnyCluster) {
+        for (limit, reads) in [(Limit::Operations, false), (Limit::Reads, true)] {
+            let mut mine = state.ops().iter().zip(&*self.plan);
+            let waits =
+                |(op, plan): (&OpProgress<_>, &AnyClientOp)| plan.read == reads && op.attempts == 0;
+            if !self.stats.is_hit(limit) && !mine.any(waits) {
+                self.stats.mark_hit(limit);
+            }
+        }
+    }
+
+    /// Whether a client may send a request, budgets aside. A retry is possible even after an answer.
+    pub(crate) fn may_request(&self, state: &AnyCluster, index: usize) -> bool {
+        let (planned, progress) = (&self.plan[index], &state.ops()[index]);
+        if progress.stage != Stage::Planned {
+            return planned.may_retry && progress.attempts < ATTEMPTS_MAX;
+        }
+        let is_done = |it: usize| matches!(state.ops()[it].stage, Stage::Ok(_) | Stage::Failed);
+        let mut earlier = (0..index).filter(|other| self.plan[*other].client == planned.client);
+        let invoked = |other: usize| state.ops()[other].attempts > 0;
+        earlier.all(is_done) && planned.follows.is_none_or(invoked)
+    }
+
+    /// Whether the client may retry a refused operation, even if it may not retry an open one.
+    pub(crate) fn may_renew(&self, state: &AnyCluster, index: usize) -> bool {
+        let progress = &state.ops()[index];
+        progress.stage == Stage::Failed
+            && self.plan[index].may_renew
+            && progress.attempts < ATTEMPTS_MAX
+    }
+
+    fn offer_administration(&self, state: &AnyCluster, offers: &mut ActionSink<'_>) {
+        for (place, each) in self.administration.iter().enumerate() {
+            let limit = each.limit;
+            if self.settings.bounds.get(limit) == 0 {
+                continue;
+            }
+            for node in state.running() {
+                let spent = state.budget.left(limit) == 0;
+                if spent && self.stats.is_hit(limit) {
+                    break;
+                }
+                let place = place as u8;
+                let action = self.action(state, ModelStep::Administer { node, place, limit });
+                if action.is_no_op() || !self.may_spend(state, limit) {
+                    continue;
+                }
+                let before = (offers.can_step, offers.can_serve);
+                self.offer(state, action, offers);
+                // No operator has to act, so this cannot resolve anything.
+                (offers.can_step, offers.can_serve) = before;
+            }
+        }
+    }
+
+    fn offer_sessions(&self, state: &AnyCluster, offers: &mut ActionSink<'_>) {
+        if state.network.is_bag() {
+            return;
+        }
+        for (node, peer, up) in state.network.link_events() {
+            if state.may_notify(node, peer, up) {
+                let action = self.action(state, ModelStep::Tell { node, peer, up });
+                self.offer(state, action, offers);
+            }
+        }
+        let both_run = |(a, b): &(NodeId, NodeId)| !state.is_halted(*a) && !state.is_halted(*b);
+        for (a, b) in state.network.breakable().filter(both_run) {
+            if self.may_spend(state, Limit::Breaks) {
+                offers.actions.push(Action::new(ModelStep::Break { a, b }));
+            }
+        }
+    }
+
+    fn offer_ticks(&self, state: &AnyCluster, offers: &mut ActionSink<'_>) {
+        // A node notices time only when a timer wakes it. Its clock may wait for a slower one.
+        let is_noticed = state.running().any(|id| !state.node(id).timers.is_empty());
+        for node in state.running() {
+            if !self.may_tick(state, node) {
+                continue;
+            }
+            offers.can_step = true;
+            offers.can_serve |= is_noticed;
+            if self.may_spend(state, Limit::Ticks) {
+                let tick = self.action(state, ModelStep::Tick { node });
+                offers.actions.push(tick);
+            }
+        }
+    }
+
+    /// Whether a clock may advance: it must not get too far ahead, and nothing may be late.
+    pub(crate) fn may_tick(&self, state: &AnyCluster, node: NodeId) -> bool {
+        let ClockUse::BoundedDrift { drift } = self.clock else {
+            return false;
+        };
+        let drift = self.settings.bounds.drift.unwrap_or(drift);
+        // Different clocks at the start do not count as drift.
+        let run = |node| state.clock(node).0 - self.system.clock_at_start(node).0;
+        let slowest = state.running().map(run).min();
+        let ahead = run(node) + 1 - slowest.unwrap_or_default();
+        ahead <= drift && !self.is_overdue(state, node)
+    }
+
+    fn is_overdue(&self, state: &AnyCluster, node: NodeId) -> bool {
+        let Some(synchrony) = self.synchrony else {
+            return false;
+        };
+        let clock = state.clock(node);
+        let late = |message: &AnyEnvelope| {
+            message.to == node && clock >= synchrony.arrives_by(message.sent)
+        };
+        let due = |timer: &SetTimer| self.system.is_due(state, node, timer.name);
+        clock.0 >= synchrony.from
+            && (state.network.messages().any(late) || state.node(node).timers.iter().any(due))
+    }
+
+    fn offer_halts(&self, state: &AnyCluster, offers: &mut ActionSink<'_>) {
+        for node in state.running() {
+            if self.may_spend(state, Limit::Halts) {
+                offers.actions.push(Action::new(ModelStep::Halt { node }));
+            }
+        }
+    }
+
+    fn offer_crashes(&self, state: &AnyCluster, offers: &mut ActionSink<'_>) {
+        let spent = state.budget.left(Limit::Crashes) == 0;
+        if spent && self.stats.is_hit(Limit::Crashes) {
+            return;
+        }
+        let may_skip = self.settings.reductions.no_ops && state.network.is_bag();
+        for action in self.crashes(state, false) {
+            if !(may_skip && action.is_no_op()) && self.may_spend(state, Limit::Crashes) {
+                self.offer(state, action, offers);
+            }
+        }
+    }
+
+    /// The crashes of all running nodes, each with any number of its outstanding persists.
+    fn crashes(&self, state: &AnyCluster, damaged: bool) -> impl Iterator<Item = Action> {
+        state.running().flat_map(move |node| {
+            let kept = 0..=state.node(node).outstanding;
+            kept.map(move |kept| self.action(state, ModelStep::crash(node, kept, damaged)))
+        })
+    }
+
+    fn offer_damages(&self, state: &AnyCluster, offers: &mut ActionSink<'_>) {
+        let is_asked_for = self.settings.bounds.get(Limit::Damages) > 0;
+        if !is_asked_for || !self.may_damage(state) || !self.may_spend(state, Limit::Damages) {
+            return;
+        }
+        for action in self.crashes(state, true).filter(|it| !it.is_no_op()) {
+            self.offer(state, action, offers);
+        }
+    }
+
+    /// Whether a disk may be damaged: other nodes must have the data, and earlier damage be
+    /// repaired.
+    pub(crate) fn may_damage(&self, state: &AnyCluster) -> bool {
+        let repairs = |node| self.system.repairs(node, state.node(node));
+        state.nodes().count() > 1 && !state.nodes().any(repairs)
+    }
+
+    fn offer_losses(&self, state: &AnyCluster, offers: &mut ActionSink<'_>) {
+        let lossless = self.synchrony.is_some();
+        if lossless || self.settings.reductions.loss && !offers.full {
+            return;
+        }
+        let losses = state.network.distinct();
+        let losses = losses.map(|(slot, _)| Action::new(ModelStep::Lose { slot }));
+        offers.actions.extend(losses);
+    }
+
+    /// Adds an action if the network has room for its messages. If a client could react to a lost
+    /// answer, also adds that variant.
+    fn offer(&self, state: &AnyCluster, action: Action, offers: &mut ActionSink<'_>) {
+        offers.can_step = true;
+        offers.can_serve = true;
+        if !self.has_room(state, &action) {
+            self.stats.mark_hit(Limit::InFlight);
+            offers.full = true;
+            return;
+        }
+        if state.budget.left(Limit::Retries) > 0 && self.is_worth_losing(state, &action) {
+            let lost = Action {
+                answer_lost: true,
+                ..action.clone()
+            };
+            offers.actions.push(lost);
+        }
+        offers.actions.push(action);
+    }
+
+    fn has_room(&self, state: &AnyCluster, action: &Action) -> bool {
+        let room = usize::from(self.settings.bounds.get(Limit::InFlight));
+        if room == 0 {
+            return true;
+        }
+        let is_accepted = |it: &&Shared<AnyEnvelope>| state.network.accepts(it.from, it.to);
+        let sent = action.sent().filter(is_accepted).count();
+        let is_taken = matches!(action.step, ModelStep::Deliver { copy: false, .. });
+        sent == 0 || state.network.len() - usize::from(is_taken) + sent <= room
+    }
+
+    /// Whether a client would retry without the answers of this action.
+    pub(crate) fn is_worth_losing(&self, state: &AnyCluster, action: &Action) -> bool {
+        let would_retry = |index: usize| {
+            self.plan[index].may_retry && state.ops()[index].stage.result().is_none()
+        };
+        let is_missed = |out: &_| matches!(out, AnyOutput::Answer(it) if would_retry(it.operation));
+        action.has_answers() && action.outputs().iter().any(is_missed)
+    }
+
+    fn may_spend(&self, state: &AnyCluster, limit: Limit) -> bool {
+        let may = state.budget.left(limit) > 0;
+        if !may {
+            self.stats.mark_hit(limit);
+        }
+        may
+    }
+}

@@ -1,0 +1,327 @@
+//! The bounded cluster of any system as a `stateright::Model`.
+//!
+//! [`AnyModel`] is compiled once and calls the system through [`DynSystem`]. [`Model`] is a typed
+//! wrapper.
+//!
+//! | file | content |
+//! |---|---|
+//! | `dyn_system.rs`, `typed.rs` | the system behind traits, and their implementation |
+//! | `boot.rs` | the first state |
+//! | `enabled.rs` | the actions that a state enables |
+//! | `react.rs` | the reactions of nodes |
+//! | `next_state.rs`, `delta.rs` | the successor state |
+//! | `observe.rs` | updates of the ghost and of the clients' history |
+//! | `judge.rs` | the judgement of a state |
+//! | `recovery.rs` | the search for a recovery path |
+//! | `memo.rs` | the cache |
+//!
+//! stateright sees a single property. With several, it would replace the path to one violation by a
+//! longer path to another. The last state of the path shows which property is broken.
+//!
+//! A new model is plain: every state owns its components, and nothing is remembered.
+//! [`Model::interning`] makes it fast without changing its states.
+
+use std::cell::{RefCell, RefMut};
+use std::hash::Hash;
+use std::marker::PhantomData;
+use std::sync::Arc;
+
+use stateright::Property as Always;
+use thread_local::ThreadLocal;
+use tribunal_machine::ClockUse;
+
+use crate::checking::recovery::RecoveryCheck;
+use crate::definition::bounds::{Bounds, Granularity, Limit, Reductions};
+use crate::definition::system::{ModelSystem, Synchrony};
+use crate::engine::{StateHash, ThreadCache};
+use crate::erased::dyn_system::{
+    AnyAdminOp, AnyClientOp, AnyGoal, AnyProperty, DynSystem, OnlyProperty, SystemSpec,
+};
+use crate::erased::typed::TypedSystem;
+use crate::results::coverage::{GOALS_MAX, SearchStats};
+use crate::state::cluster::{AnyCluster, Cluster};
+use crate::state::intern_table::InternTable;
+use crate::state::labels::AnyEnvelope;
+use crate::state::memo::StepCache;
+use crate::state::shared::Shared;
+use crate::steps::action::Action;
+
+/// Settings of a model.
+#[derive(Clone, Copy, Debug)]
+pub struct Settings {
+    /// The bounds.
+    pub bounds: Bounds,
+    /// When persists complete.
+    pub granularity: Granularity,
+    /// The reductions.
+    pub reductions: Reductions,
+}
+
+#[derive(Clone)]
+pub(crate) struct AnyModel {
+    pub(crate) system: Arc<dyn DynSystem>,
+    pub(crate) settings: Settings,
+    pub(crate) clock: ClockUse,
+    pub(crate) plan: Arc<[AnyClientOp]>,
+    pub(crate) administration: Arc<[AnyAdminOp]>,
+    pub(crate) synchrony: Option<Synchrony>,
+    pub(crate) properties: Vec<AnyProperty>,
+    pub(crate) goals: Vec<AnyGoal>,
+    pub(crate) start: AnyCluster,
+    pub(crate) only: OnlyProperty,
+    /// Whether actions carry a description, for the explorer.
+    pub(crate) labels: bool,
+    pub(crate) stats: Arc<SearchStats>,
+    /// `None` if every state owns its components.
+    pub(crate) cache: Option<Arc<StepCache>>,
+    /// What each thread of a search remembers, if its loop is not ours.
+    thread_caches: Arc<ThreadLocal<RefCell<ThreadCache>>>,
+    /// The recovery search of each property that needs one. Empty if none is to be judged.
+    pub(crate) recoveries: Vec<Option<Arc<RecoveryCheck>>>,
+}
+
+impl AnyModel {
+    pub(crate) fn new(
+        system: Arc<dyn DynSystem>,
+        spec: &SystemSpec,
+        settings: Settings,
+        salt: u64,
+    ) -> Self {
+        let goals = system.goals();
+        let is_few = goals.len() <= GOALS_MAX;
+        assert!(is_few, "a system has at most {GOALS_MAX} goals");
+        let start = AnyCluster::boot(&*system, &settings, spec.channel, salt);
+        AnyModel {
+            clock: spec.clock,
+            plan: system.plan().into(),
+            administration: system.administration().into(),
+            synchrony: system.synchrony(),
+            properties: judged_properties(&*system, None),
+            goals,
+            start,
+            system,
+            settings,
+            only: None,
+            labels: false,
+            stats: Arc::default(),
+            cache: None,
+            thread_caches: Arc::default(),
+            recoveries: Vec::new(),
+        }
+    }
+
+    /// Caches states and steps for a search with `threads` threads, until the process ends.
+    pub(crate) fn interning(mut self, threads: usize) -> Self {
+        let cache = StepCache::new(self.start.salt, threads);
+        self.cache = Some(Arc::new(cache));
+        self.start = self.intern_state(&self.start);
+        self
+    }
+
+    /// The same model with its own counters and without a cache.
+    pub(crate) fn uncached(&self) -> Self {
+        let uncached = |it: &Option<Arc<RecoveryCheck>>| Some(Arc::new(it.as_ref()?.uncached()));
+        let mut model = AnyModel {
+            cache: None,
+            recoveries: self.recoveries.iter().map(uncached).collect(),
+            ..self.fresh_copy()
+        };
+        model.start = model.intern_state(&model.start);
+        model
+    }
+
+    /// The same cluster within other bounds, which must not change the configuration of a node.
+    pub(crate) fn with_bounds(&self, bounds: Bounds, system: Arc<dyn DynSystem>) -> Self {
+        assert_eq!(
+            system.configs(),
+            self.system.configs(),
+            "other bounds may not change what nodes are told"
+        );
+        AnyModel {
+            settings: Settings {
+                bounds,
+                ..self.settings
+            },
+            system,
+            recoveries: Vec::new(),
+            ..self.fresh_copy()
+        }
+    }
+
+    /// Judges only this property, even if it is known not to hold.
+    pub(crate) fn judging_only(mut self, property: OnlyProperty) -> Self {
+        self.only = property;
+        self.properties = judged_properties(&*self.system, property);
+        self
+    }
+
+    pub(crate) fn fresh_copy(&self) -> Self {
+        AnyModel {
+            labels: false,
+            stats: Arc::default(),
+            thread_caches: Arc::default(),
+            ..self.clone()
+        }
+    }
+
+    pub(crate) fn is_stopped(&self) -> bool {
+        self.stats.is_stopped()
+    }
+
+    pub(crate) fn may_expand(&self, state: &AnyCluster) -> bool {
+        if self.is_stopped() || state.broken.is_some() {
+            return false;
+        }
+        let is_beyond = self.system.is_beyond(&self.start, state);
+        if is_beyond {
+            self.stats.mark_hit(Limit::Elections);
+        }
+        !is_beyond
+    }
+
+    /// A handle to a value, interned in one of the tables if there is a cache.
+    pub(crate) fn intern<T: Hash + Eq + Clone>(
+        &self,
+        table: fn(&StepCache) -> &InternTable<T>,
+        value: T,
+    ) -> Shared<T> {
+        match &self.cache {
+            Some(cache) => table(cache).intern(value),
+            None => value.into(),
+        }
+    }
+
+    pub(crate) fn thread_cache(&self) -> Option<RefMut<'_, ThreadCache>> {
+        self.cache.as_ref()?;
+        Some(self.thread_caches.get_or_default().borrow_mut())
+    }
+
+    pub(crate) fn count(&self, action: &Action) {
+        self.stats.count_action(action.kind());
+        if let Some(limit) = action.step.spent_limit() {
+            self.stats.mark_spent(limit);
+        }
+    }
+
+    /// Converts a state's components to this model's kind of handles.
+    pub(crate) fn intern_state(&self, state: &AnyCluster) -> AnyCluster {
+        let mut copy = state.clone();
+        for node in &mut copy.nodes {
+            *node = self.intern(|it| &it.nodes, (**node).clone());
+        }
+        let intern = |envelope: &AnyEnvelope| self.intern(|it| &it.envelopes, envelope.clone());
+        copy.network = state.network.map_handles(intern);
+        copy.history = self.intern(|it| &it.histories, (*state.history).clone());
+        copy.ghost = self.intern(|it| &it.ghosts, (*state.ghost).clone());
+        copy
+    }
+}
+
+fn judged_properties(system: &dyn DynSystem, only: OnlyProperty) -> Vec<AnyProperty> {
+    let mut properties = system.properties();
+    properties.retain(|property| !property.is_optional || only == Some(property.name));
+    properties
+}
+
+impl stateright::Model for AnyModel {
+    type State = AnyCluster;
+    type Action = Action;
+
+    fn init_states(&self) -> Vec<AnyCluster> {
+        vec![self.start.clone()]
+    }
+
+    fn actions(&self, state: &AnyCluster, actions: &mut Vec<Action>) {
+        if !self.may_expand(state) {
+            return;
+        }
+        match self.thread_cache() {
+            Some(mut cache) => {
+                let core = StateHash::core(state);
+                self.cached_actions(&mut cache, state, core, actions);
+                self.prefetch_deltas(&cache, core, actions);
+            }
+            None => self.list_enabled(state, actions),
+        }
+        if self.labels {
+            for action in actions {
+                action.label = Some(self.describe_action(state, action).into());
+            }
+        }
+    }
+
+    fn next_state(&self, state: &AnyCluster, action: Action) -> Option<AnyCluster> {
+        self.count(&action);
+        Some(match self.thread_cache() {
+            Some(mut cache) => self.cached_successor(&mut cache, state, &action),
+            None => self.successor(state, &action),
+        })
+    }
+
+    fn format_step(&self, state: &AnyCluster, action: Action) -> Option<String> {
+        let next = self.successor(state, &action);
+        Some(self.describe_changes(state, &action, &next).join("\n"))
+    }
+
+    fn properties(&self) -> Vec<Always<Self>> {
+        vec![Always::always("every property holds", Self::visit)]
+    }
+}
+
+/// The bounded cluster of a system, with typed states.
+pub struct Model<S: ModelSystem> {
+    model: AnyModel,
+    system: PhantomData<fn() -> S>,
+}
+
+impl<S: ModelSystem> Model<S> {
+    /// Creates a model.
+    pub fn new(system: S, settings: Settings) -> Self {
+        Self::salted(system, settings, 0)
+    }
+
+    /// Creates a model whose fingerprints depend on `salt`.
+    pub fn salted(system: S, settings: Settings, salt: u64) -> Self {
+        let system = Arc::new(TypedSystem::new(system, settings.bounds.nodes));
+        Model {
+            model: AnyModel::new(system, &SystemSpec::of::<S>(), settings, salt),
+            system: PhantomData,
+        }
+    }
+
+    /// Interns components and remembers steps, for a search with `threads` threads. Interned values
+    /// stay until the process ends.
+    pub fn interning(self, threads: usize) -> Self {
+        Model {
+            model: self.model.interning(threads),
+            ..self
+        }
+    }
+}
+
+impl<S: ModelSystem> stateright::Model for Model<S> {
+    type State = Cluster<S>;
+    type Action = Action;
+
+    fn init_states(&self) -> Vec<Cluster<S>> {
+        let states = self.model.init_states().into_iter();
+        states.map(Cluster::from_state).collect()
+    }
+
+    fn actions(&self, state: &Cluster<S>, actions: &mut Vec<Action>) {
+        self.model.actions(state, actions);
+    }
+
+    fn next_state(&self, state: &Cluster<S>, action: Action) -> Option<Cluster<S>> {
+        Some(Cluster::from_state(self.model.next_state(state, action)?))
+    }
+
+    fn format_step(&self, state: &Cluster<S>, action: Action) -> Option<String> {
+        self.model.format_step(state, action)
+    }
+
+    fn properties(&self) -> Vec<Always<Self>> {
+        let visit = |typed: &Self, state: &Cluster<S>| typed.model.visit(state);
+        vec![Always::always("every property holds", visit)]
+    }
+}

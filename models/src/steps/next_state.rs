@@ -1,0 +1,132 @@
+//! The successor of a state.
+
+use crate::checking::judge::{DEAD_MESSAGES, NO_PANIC, NO_STUCK_STATE};
+use crate::checking::panics::catch_panic;
+use crate::definition::system::Violation;
+use crate::erased::dyn_system::AnyOutput;
+use crate::state::cluster::AnyCluster;
+use crate::state::delta::{CoreDelta, NetworkDelta};
+use crate::state::labels::AnyEnvelope;
+use crate::state::memo::AnyReaction;
+use crate::state::shared::Shared;
+use crate::steps::action::{Action, ModelStep, NodeOutcome};
+use crate::steps::model::AnyModel;
+
+impl AnyModel {
+    pub(crate) fn successor(&self, state: &AnyCluster, action: &Action) -> AnyCluster {
+        let effect = self.core_delta(state, action);
+        let traffic = self.network_delta(state, action, &effect);
+        state.apply(action, &effect, traffic)
+    }
+
+    /// The effect on the core of a state. It depends only on the core and the node's reaction.
+    pub(crate) fn core_delta(&self, state: &AnyCluster, action: &Action) -> CoreDelta {
+        let mut effect = CoreDelta::unchanged(state);
+        if let Err(panic) = catch_panic(|| self.fill_delta(state, &mut effect, action)) {
+            effect = CoreDelta::unchanged(state);
+            self.break_property(&mut effect, Violation::new(NO_PANIC, panic));
+        }
+        effect
+    }
+
+    fn fill_delta(&self, state: &AnyCluster, effect: &mut CoreDelta, action: &Action) {
+        self.check_dead_message(state, effect, action);
+        match action.step {
+            ModelStep::Crash { .. } | ModelStep::Break { .. } => effect.had_faults = true,
+            ModelStep::Halt { node } => {
+                effect.had_faults = true;
+                effect.halted |= 1 << node.0;
+            }
+            ModelStep::Stuck => {
+                let why = match state.network.is_bag() && !state.network.is_empty() {
+                    true => "once all messages in flight are lost, nothing more can happen",
+                    false => "nothing more can happen, although the bounds would allow it",
+                };
+                self.break_property(effect, Violation::new(NO_STUCK_STATE, why));
+            }
+            _ => {}
+        }
+        if let Some(AnyReaction::Panic(panic)) = action.reaction.as_deref() {
+            self.break_property(effect, Violation::new(NO_PANIC, panic.clone()));
+        }
+        if let Some(outcome) = action.outcome() {
+            effect.sent = self.live_messages(state, effect.halted, &outcome);
+        }
+        self.observe(state, effect, action);
+    }
+
+    /// Reports a message that has an effect although the system declared it dead.
+    fn check_dead_message(&self, state: &AnyCluster, effect: &mut CoreDelta, action: &Action) {
+        let ModelStep::Deliver { slot, to, .. } = action.step else {
+            return;
+        };
+        let message = state.network.at(slot);
+        let is_checked = !self.settings.reductions.dead && !action.is_no_op();
+        if is_checked && self.system.is_dead(message, state.node(to)) {
+            let why = format!("{} has an effect", self.system.describe_message(message));
+            self.break_property(effect, Violation::new(DEAD_MESSAGES, why));
+        }
+    }
+
+    /// The sent messages that may still have an effect, unless all may. Nodes that stopped for good
+    /// receive none.
+    fn live_messages(
+        &self,
+        state: &AnyCluster,
+        halted: u32,
+        outcome: &NodeOutcome<'_>,
+    ) -> Option<Box<[Shared<AnyEnvelope>]>> {
+        let lives = |envelope: &&Shared<AnyEnvelope>| {
+            let node = match envelope.to {
+                id if halted & 1 << id.0 != 0 => return false,
+                id if id == outcome.id => outcome.node,
+                id => state.node(id),
+            };
+            !self.settings.reductions.dead || !self.system.is_dead(envelope, node)
+        };
+        let all = || outcome.left.iter().filter_map(AnyOutput::envelope);
+        let are_all_alive = all().all(|envelope| lives(&envelope));
+        (!are_all_alive).then(|| all().filter(lives).cloned().collect())
+    }
+
+    pub(crate) fn network_delta(
+        &self,
+        state: &AnyCluster,
+        action: &Action,
+        effect: &CoreDelta,
+    ) -> NetworkDelta {
+        let mut traffic = NetworkDelta::unchanged(&state.network);
+        match (action.step, traffic.sessions()) {
+            (ModelStep::Deliver { copy: true, .. }, _) => {}
+            (ModelStep::Deliver { slot, .. } | ModelStep::Lose { slot }, _) => traffic.take(slot),
+            (ModelStep::Crash { node, .. }, Some(sessions)) => sessions.crash(node),
+            (ModelStep::Tell { node, peer, up }, Some(sessions)) => sessions.notify(node, peer, up),
+            (ModelStep::Break { a, b }, Some(sessions)) => sessions.cut(a, b),
+            (ModelStep::Halt { node }, Some(sessions)) => sessions.crash(node),
+            (ModelStep::Halt { node }, None) => {
+                traffic.remove_if(&state.network, |envelope| envelope.to == node);
+            }
+            _ => {}
+        }
+        if let Some(outcome) = action.outcome()
+            && outcome.wrote
+            && self.settings.reductions.dead
+        {
+            // These messages will never have an effect there any more.
+            traffic.remove_if(&state.network, |envelope| {
+                envelope.to == outcome.id && self.system.is_dead(envelope, outcome.node)
+            });
+        }
+        if let NetworkDelta::Replaced(network) = &mut traffic {
+            network.send_all(effect.sent(action));
+        }
+        traffic
+    }
+
+    /// Only the first violation is reported.
+    pub(crate) fn break_property(&self, effect: &mut CoreDelta, broken: Violation) {
+        if effect.broken.is_none() && self.may_break(broken.property) {
+            effect.broken = Some(broken.into());
+        }
+    }
+}

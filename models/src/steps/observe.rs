@@ -1,0 +1,99 @@
+//! Updates the ghost and the clients' history after an action.
+
+use crate::erased::dyn_system::{ClientEvents, FirstViolation};
+use crate::erased::opaque::AnyValue;
+use crate::state::cluster::AnyCluster;
+use crate::state::delta::CoreDelta;
+use crate::state::labels::AnyHistory;
+use crate::state::memo::{BoxedViolation, NextValue};
+use crate::steps::action::{Action, ModelStep};
+use crate::steps::model::AnyModel;
+
+impl AnyModel {
+    pub(crate) fn observe(&self, state: &AnyCluster, effect: &mut CoreDelta, action: &Action) {
+        let of_ghost = self.next_ghost(state, action).and_then(|next| {
+            effect.ghost = Some(next.now).filter(|now| *now != state.ghost);
+            next.broken
+        });
+        let of_history = self.next_history(state, action).and_then(|next| {
+            effect.history = Some(next.now);
+            next.broken
+        });
+        // Report the earliest violation; for the same event, the ghost's.
+        let first = match (of_ghost, of_history) {
+            (Some(ghost), Some(history)) if history.0 < ghost.0 => Some(history),
+            (ghost, history) => ghost.or(history),
+        };
+        if let (Some(first), None) = (first, &effect.broken) {
+            effect.broken = Some(first.1);
+        }
+    }
+
+    fn next_ghost(&self, state: &AnyCluster, action: &Action) -> Option<NextValue<AnyValue>> {
+        let (reaction, outcome) = (action.reaction.as_ref()?, action.outcome()?);
+        let compute = || {
+            let is_crash = matches!(action.step, ModelStep::Crash { .. });
+            let before = (!is_crash).then_some(&**state.node(outcome.id));
+            let (system, ghost) = (&self.system, &state.ghost);
+            let (new, broken) = system.observe(ghost, before, &outcome, self.only);
+            let new = new.map(|new| self.intern(|it| &it.ghosts, new));
+            NextValue {
+                now: new.unwrap_or_else(|| ghost.clone()),
+                broken: box_violation(broken),
+            }
+        };
+        Some(match &self.cache {
+            Some(cache) => {
+                let key = (state.ghost.number(), reaction.number(), self.only.is_some());
+                cache.ghost_steps.get(key, compute)
+            }
+            None => compute(),
+        })
+    }
+
+    fn next_history(&self, state: &AnyCluster, action: &Action) -> Option<NextValue<AnyHistory>> {
+        let request = match action.step {
+            ModelStep::Request { operation, .. } => Some(operation),
+            _ => None,
+        };
+        let node = action.node()?;
+        let is_down = matches!(
+            action.step,
+            ModelStep::Crash { .. } | ModelStep::Halt { .. }
+        );
+        let forgot = is_down && state.ops().iter().any(|each| each.is_owed_by(node));
+        if request.is_none() && !action.has_answers() && !forgot {
+            return None;
+        }
+        let compute = || {
+            let events = ClientEvents {
+                node,
+                forgot,
+                request: request.map(usize::from),
+                outputs: action.outputs(),
+                answer_lost: action.answer_lost,
+            };
+            let (system, before) = (&self.system, &state.history);
+            let (history, broken) = system.update_history(before, &events, self.only);
+            NextValue {
+                now: self.intern(|it| &it.histories, history),
+                broken: box_violation(broken),
+            }
+        };
+        // The key identifies node and event by their reaction, but all of them share `NoOp`.
+        let reaction = action.reaction.as_ref().filter(|_| !action.is_no_op());
+        Some(match (&self.cache, reaction) {
+            (Some(cache), Some(reaction)) => {
+                let (history, reaction) = (state.history.number(), reaction.number());
+                let alone = self.only.is_some();
+                let key = (history, request, reaction, action.answer_lost, alone);
+                cache.history_steps.get(key, compute)
+            }
+            _ => compute(),
+        })
+    }
+}
+
+fn box_violation(broken: FirstViolation) -> BoxedViolation {
+    broken.map(|(index, broken)| Box::new((index, broken.into())))
+}

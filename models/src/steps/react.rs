@@ -1,0 +1,75 @@
+//! The reactions of nodes.
+
+use tribunal_machine::NodeId;
+
+use crate::checking::panics::catch_panic;
+use crate::erased::dyn_system::{AnyInput, AnyOutput, TimerChange};
+use crate::state::cluster::AnyCluster;
+use crate::state::labels::AnyNode;
+use crate::state::memo::{AnyReaction, ReactionKey};
+use crate::state::shared::Shared;
+use crate::steps::action::{Action, ModelStep};
+use crate::steps::model::AnyModel;
+
+/// The most requests of one operation that can be told apart.
+pub(crate) const ATTEMPTS_MAX: u8 = 64;
+
+impl AnyModel {
+    /// The action of a step, with the reaction of its node.
+    #[inline]
+    pub(crate) fn action(&self, state: &AnyCluster, step: ModelStep) -> Action {
+        let input = step.node_input(state);
+        Action::with(step, input.map(|(id, input)| self.react(state, id, input)))
+    }
+
+    fn react(&self, state: &AnyCluster, id: NodeId, input: AnyInput<'_>) -> Shared<AnyReaction> {
+        let node = state.node(id);
+        let compute = || self.react_uncached(id, node, input).0;
+        let Some(cache) = &self.cache else {
+            return compute().into();
+        };
+        cache.reaction(ReactionKey::of(id, node, input), || {
+            let reaction = compute();
+            if let AnyInput::Message(message) = input {
+                let reacts = !matches!(reaction, AnyReaction::NoOp);
+                cache.record_kind(message.kind, reacts, || {
+                    let text = self.system.describe_message(message);
+                    let end = text.find(|c: char| !c.is_alphanumeric() && !"-_".contains(c));
+                    text[..end.unwrap_or(text.len())].to_owned()
+                });
+            }
+            reaction
+        })
+    }
+
+    pub(crate) fn react_uncached(
+        &self,
+        id: NodeId,
+        node: &Shared<AnyNode>,
+        input: AnyInput<'_>,
+    ) -> (AnyReaction, Vec<TimerChange>) {
+        let raw = match catch_panic(|| self.system.react((id, node), input, &self.settings)) {
+            Ok(raw) => raw,
+            Err(panic) => return (AnyReaction::Panic(panic), Vec::new()),
+        };
+        if raw.node.is_none() && raw.outputs.is_empty() {
+            return (AnyReaction::NoOp, raw.timers);
+        }
+        let intern = |output| match (output, &self.cache) {
+            (AnyOutput::Send(sent), Some(cache)) => {
+                AnyOutput::Send(cache.envelopes.intern((*sent).clone()))
+            }
+            (output, _) => output,
+        };
+        let left: Box<[_]> = raw.outputs.into_iter().map(intern).collect();
+        let new = raw.node.map(|new| self.intern(|it| &it.nodes, new));
+        let reaction = AnyReaction::Effect {
+            wrote: raw.wrote,
+            changed: new.is_some(),
+            node: new.unwrap_or_else(|| node.clone()),
+            answers: left.iter().any(|left| matches!(left, AnyOutput::Answer(_))),
+            left,
+        };
+        (reaction, raw.timers)
+    }
+}
