@@ -1,23 +1,18 @@
 //! The `tribunal` program as a library, for programs with their own protocols: [`protocol`] has
 //! what a protocol needs, and [`main_with`] is the whole command line. See `docs/own-protocol.md`.
 //!
-//! Most commands have a module of the same name. The other modules:
+//! The source has floors. Each one imports only those below it, which `tests/floors.rs` checks.
 //!
-//! | module | holds |
+//! | floor | holds |
 //! |---|---|
-//! | `cli`, `shell` | the command line; completions and manual pages |
-//! | `campaign` | `run`, `soak`, `replay` and `shrink`: real processes under faults |
-//! | `workload` | the operations of clients in a campaign |
-//! | `systems`, `program` | the systems by name, and those that this program adds |
-//! | `input` | history files in all formats |
-//! | `html`, `run_report`, `path_page` | HTML pages: a refuted history, a run, the path to a violation |
-//! | `maelstrom` | the flags and workloads of Maelstrom |
-//! | `merge`, `summary` | the results of several machines; failures, grouped by kind |
-//! | `diagnosis` | a refuted history in one sentence |
-//! | `child` | this program as its own child process |
-//! | `exit`, `output`, `junit`, `lookup`, `units` | exit codes, stdout, results for CI services, spelling, quantities |
-//! | `progress`, `interrupt` | progress lines, and Ctrl-C |
-//! | `log`, `oom` | log messages, and running out of memory |
+//! | `commands` | the command line: flags in, a report out |
+//! | `pages` | all HTML, and its server |
+//! | `campaign` | real processes under faults, for any system |
+//! | `systems` | the systems by name, and all that is known about a certain one |
+//! | `workload` | the operations of clients |
+//! | `report` | the types of reports, and their text |
+//! | `terminal` | output, exit codes, progress, Ctrl-C, quantities |
+//! | `program` | the running program: its name, and the protocols that it adds |
 //!
 //! Logic that another crate could own does not belong here.
 
@@ -32,55 +27,24 @@
 #[cfg(not(test))]
 macro_rules! eprintln {
     ($($words:tt)*) => {
-        crate::output::print_stderr(format_args!($($words)*))
+        crate::terminal::output::print_stderr(format_args!($($words)*))
     };
 }
 
 /// Returns a usage error with this text, as `anyhow::bail!` returns other errors.
 macro_rules! refuse {
     ($($words:tt)*) => {
-        return Err(crate::exit::usage(format!($($words)*)))
+        return Err(crate::terminal::exit::usage(format!($($words)*)))
     };
 }
 
-mod adapter;
 mod campaign;
-mod check;
-mod child;
-mod cli;
-mod convert;
-mod diagnosis;
-mod doctor;
-mod exit;
-mod explore;
-mod files;
-mod findings;
-mod html;
-mod input;
-mod interrupt;
-mod junit;
-mod list;
-mod log;
-mod lookup;
-mod maelstrom;
-mod merge;
-mod messages;
-mod node;
-mod oom;
-mod output;
-mod path_page;
+mod commands;
+mod pages;
 mod program;
-mod progress;
-mod protocols;
-mod run_report;
-mod serve;
-mod shell;
-mod simulate;
-mod suite;
-mod summary;
+mod report;
 mod systems;
-mod units;
-mod verify;
+mod terminal;
 mod workload;
 
 use std::ffi::OsString;
@@ -91,7 +55,7 @@ use std::process::ExitCode;
 /// Everything that a protocol needs.
 pub use tribunal_own as protocol;
 
-pub use self::oom::OomAllocator;
+pub use self::terminal::oom::OomAllocator;
 pub use tribunal_own::Registration;
 use tribunal_own::{HostedNode, Library, Protocol};
 
@@ -155,16 +119,16 @@ fn run_main(systems: impl IntoIterator<Item = Registration>, is_alone: bool) -> 
 /// begin with [`main_with`].
 pub fn typed(systems: impl IntoIterator<Item = Registration>, words: &str) -> u8 {
     program::init(None, systems.into_iter().collect(), false);
-    output::capture_in_tests();
+    terminal::output::capture_in_tests();
     let words = std::iter::once("tribunal").chain(words.split_whitespace());
     exit_code(words.map(OsString::from).collect())
 }
 
 fn exit_code(words: Vec<OsString>) -> u8 {
     // A panic of the harness must not look like a verdict on the system.
-    panic::catch_unwind(|| cli::main(&words)).unwrap_or_else(|_| {
+    panic::catch_unwind(|| commands::main(&words)).unwrap_or_else(|_| {
         eprintln!("harness failure: the harness panicked; see the message above");
-        exit::HARNESS
+        terminal::exit::HARNESS
     })
 }
 

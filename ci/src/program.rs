@@ -4,11 +4,10 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::{PoisonError, RwLock};
 
+use tribunal_histories::escape::shell_word;
 use tribunal_own::Registration;
 use tribunal_runtime::systems::BuiltIn;
 use tribunal_systems::System;
-
-use crate::output::shell_word;
 
 static PROGRAM: RwLock<ProgramInfo> = RwLock::new(ProgramInfo {
     name: String::new(),

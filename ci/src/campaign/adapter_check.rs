@@ -1,8 +1,7 @@
-//! `tribunal adapter check`: a short run that tests the description of a system and its driver, but
+//! A short run that tests the description of a system and its driver, but
 //! not the system. The first failing step is a usage error that says where to correct it.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,16 +19,13 @@ use super::cluster::run_state::RunState;
 use super::cluster::{LiveCluster, net};
 use super::conduct::{ActiveRun, STOP_GRACE};
 use super::folder::RunFolder;
-use super::options::UserOptions;
 use super::options::resolve::random_u64;
 use super::progress::RunProgress;
-use super::tested_program::TestedProgram;
-use super::{Campaign, block_on};
-use crate::exit::{Conclusion, usage};
-use crate::interrupt::Interrupt;
-use crate::output::{self, OutputFormat, joined};
-use crate::program;
-use crate::units::HumanTime;
+use super::{Campaign, block_on, tested_program};
+use crate::terminal::exit::{Conclusion, usage};
+use crate::terminal::interrupt::Interrupt;
+use crate::terminal::output::joined;
+use crate::terminal::units::HumanTime;
 use crate::workload::{Judge, ObjectKind};
 
 /// The minimum number of operations, and the maximum to try until one of each kind took effect.
@@ -47,48 +43,31 @@ pub struct AdapterStep {
     pub note: Option<String>,
 }
 
-#[derive(Serialize)]
-struct AdapterReport {
-    system: String,
-    steps: Vec<AdapterStep>,
-}
-
 /// The result of a step, and a note.
 type StepResult = (String, Option<String>);
 
 /// Receives the name of a step, and what it found.
 type OnStep<'a> = dyn FnMut(&'static str, StepResult) -> anyhow::Result<()> + Send + 'a;
 
-pub fn run(options: UserOptions, format: OutputFormat) -> anyhow::Result<Conclusion> {
-    let began = std::time::Instant::now();
-    let mut campaign = Campaign::resolve(&options)?;
+/// Runs all steps, and passes each one to `on_step` when it has succeeded.
+pub fn run(
+    mut campaign: Campaign,
+    mut on_step: impl FnMut(AdapterStep) -> anyhow::Result<()> + Send,
+) -> anyhow::Result<()> {
     net::enter_namespace(&mut campaign, false)?;
     let out = std::env::temp_dir().join(format!("tribunal-adapter-{:016x}", random_u64()));
     let folder = RunFolder::create(&out, &campaign)?;
-    let mut steps = Vec::new();
-    let mut report = |name, (about, note): StepResult| {
-        if format == OutputFormat::Human {
-            output::print_line(&format!("ok  {name:11} {about}"))?;
-            if let Some(note) = &note {
-                output::print_line(&format!("    note: {note}"))?;
-            }
-        }
-        steps.push(AdapterStep { name, about, note });
-        Ok(())
-    };
+
+    let mut report = |name, (about, note): StepResult| on_step(AdapterStep { name, about, note });
     let tried = block_on(run_steps(&campaign, &folder, &mut report)).flatten();
+
     // Keep the folder only if an error refers to it.
-    let index = out.to_string_lossy();
-    let refers = |error: &anyhow::Error| format!("{error:#}").contains(&*index);
+    let path = out.to_string_lossy();
+    let refers = |error: &anyhow::Error| format!("{error:#}").contains(&*path);
     if !tried.as_ref().is_err_and(refers) {
         let _ = std::fs::remove_dir_all(&out);
     }
-    tried?;
-    let system = campaign.info.name.clone();
-    let file = output::shell_path(Path::new(&campaign.system));
-    let next = format!("\nnext: {} run {file}", program::name());
-    let report = AdapterReport { system, steps };
-    output::print_done("adapter", began, report, format, || next)
+    tried
 }
 
 async fn run_steps(
@@ -111,7 +90,7 @@ async fn run_steps(
     }
     let cluster = &running.cluster;
     let (nodes, served) = (campaign.nodes, HumanTime(began.elapsed()));
-    let tested = TestedProgram::find(&*cluster.run.system, &cluster.run.plans[0]).await;
+    let tested = tested_program::find(&*cluster.run.system, &cluster.run.plans[0]).await;
     let about = format!(
         "{nodes} nodes ready, and a first operation done, after {served}; program: {tested}"
     );
@@ -256,7 +235,7 @@ async fn check_answers(campaign: &Campaign, folder: &RunFolder) -> anyhow::Resul
     let Judge::History(checker) = campaign.judge() else {
         return Ok(("not judged".to_owned(), None));
     };
-    let check = history::check(checker, campaign, folder, |_, _| None).await?;
+    let (check, _) = history::check(checker, campaign, folder, |_, _| None).await?;
     let note = (check.verdict == Conclusion::Invalid).then(|| {
         let shown = check.shown.unwrap_or_default();
         format!(

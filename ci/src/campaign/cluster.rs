@@ -32,6 +32,7 @@ use tribunal_runtime::adapter::{
 
 use self::run_state::RunState;
 use super::lock;
+use crate::report::phase::Phase;
 
 /// How long to wait for other nodes once a leader is known.
 const LEADER_GRACE: Duration = Duration::from_millis(500);
@@ -286,7 +287,7 @@ impl Cluster for LiveCluster {
     }
 
     fn served(&self) -> u64 {
-        self.run.meter().phase("load").counts.ok
+        self.run.meter().phase(Phase::Load).counts.ok
     }
 
     fn processes(&self) -> &dyn Processes {

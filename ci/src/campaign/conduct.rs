@@ -44,11 +44,12 @@ use super::cluster::run_state::RunState;
 use super::cluster::{LiveCluster, NodePoller, cpu, leaders, load};
 use super::folder::RunFolder;
 use super::overtime::RunningLoad;
-use super::progress::{self, RunProgress};
-use super::report::{CpuUsage, Leadership};
-use crate::exit::usage;
-use crate::interrupt::Interrupt;
-use crate::units::{HumanTime, Time};
+use super::progress::RunProgress;
+use crate::report::phase::Phase;
+use crate::report::run::{CpuUsage, Leadership};
+use crate::terminal::exit::usage;
+use crate::terminal::interrupt::Interrupt;
+use crate::terminal::units::{HumanTime, Time};
 use crate::workload::ObjectKind;
 
 /// The user learns what the run waits for after this time.
@@ -134,7 +135,7 @@ pub async fn conduct(
     progress: &Arc<RunProgress>,
     mut interrupt: Interrupt,
 ) -> anyhow::Result<ActiveRun> {
-    progress.set_phase("start");
+    progress.set_phase(Phase::Start);
     let began = Instant::now();
     let mut running = ActiveRun::start(system, campaign, schedule, folder, progress).await?;
     let _ticker = spawn_ticker(&running.cluster.run);
@@ -307,7 +308,7 @@ impl ActiveRun {
     ) -> anyhow::Result<()> {
         let run = Arc::clone(&self.cluster.run);
         self.leaders = leaders::spawn_poller(&self.cluster).await;
-        run.enter_phase("load");
+        run.enter_phase(Phase::Load);
         self.in_doubt = in_doubt::spawn_poller(&self.cluster);
         // Whoever gets a lock late must still be there to release it.
         let patience = match run.entry.object {
@@ -342,7 +343,7 @@ impl ActiveRun {
             Some(error) = errors.recv() => return Err(error),
         }
 
-        run.enter_phase("heal");
+        run.enter_phase(Phase::Heal);
         stop.send_replace(true);
         self.record.healing = nemesis.heal_all().await;
         while let Some(ended) = workers.join_next().await {
@@ -352,7 +353,7 @@ impl ActiveRun {
         let goes_on = !self.record.has_ended_early();
         let last = schedule.last.as_ref();
         if let Some(last) = last.filter(|_| goes_on && self.record.is_healed()) {
-            run.enter_phase(progress::MINORITY_DOWN);
+            run.enter_phase(Phase::MinorityDown);
             let last = (last, schedule.faults.len() as u64);
             let outlived = minority_loss::run(campaign, &run, &nemesis, last, interrupt);
             (self.record.survivors, self.record.healing) = outlived.await?;
@@ -370,7 +371,7 @@ impl ActiveRun {
         let (cluster, run, record) = (&*self.cluster, &self.cluster.run, &mut self.record);
         let crashed = !record.exits.is_empty();
         let limit = |usual: Duration| if crashed { CRASHED_LIMIT } else { usual };
-        run.enter_phase("quiet");
+        run.enter_phase(Phase::Recovery);
         let began = Instant::now();
         let deadline = began + limit(RECOVERY_LIMIT.max(run.system.patience().restart));
         match measure_stall(await_all_ready(cluster, deadline)).await {
@@ -385,13 +386,13 @@ impl ActiveRun {
             record.termination = in_doubt::await_decisions(cluster, patience).await;
         }
         let agreed = load::await_convergence(run).await;
-        run.enter_phase("final reads");
+        run.enter_phase(Phase::FinalReads);
         let detects = run.system.detects(campaign.nodes);
         let settles = detects.map_or(Duration::ZERO, |it| detection::settle_time(it.within));
         let unanswered = final_reads::read_everything(run, limit(READS_LIMIT), settles);
         let (unanswered, stalled) = measure_stall(unanswered).await;
         record.unanswered = Some((unanswered?, stalled));
-        run.enter_phase("digests");
+        run.enter_phase(Phase::Digests);
         let patience = match record.recovered {
             Some(_) => limit(CATCH_UP_LIMIT.max(5 * campaign.blocked_after())),
             // Nodes of a cluster that did not recover are not blamed for being behind.
@@ -405,7 +406,7 @@ impl ActiveRun {
     }
 
     pub async fn stop(&mut self) {
-        self.cluster.run.enter_phase("stop");
+        self.cluster.run.enter_phase(Phase::Stop);
         for (node, end) in self.cluster.host.stop_all(STOP_GRACE).await {
             if let Err(error) = end {
                 tracing::warn!(%error, node, "a node could not be stopped");

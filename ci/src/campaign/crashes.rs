@@ -1,4 +1,4 @@
-//! `tribunal crashes`: records a short run, and restarts the nodes on each disk that a crash during
+//! Records a short run, and restarts the nodes on each disk that a crash during
 //! it could have left.
 
 mod case;
@@ -12,11 +12,11 @@ mod status;
 mod trial;
 
 use std::fs::{self, File};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-use serde_json::json;
 use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -28,7 +28,7 @@ use tribunal_nemesis::{FaultScope, node_name};
 
 use self::case::CrashCase;
 use self::jobs::JobCount;
-use self::report::CrashReport;
+pub use self::report::CrashReport;
 use self::scenario::Scenario;
 use self::search::{RecordedRun, Search};
 use self::status::StatusLine;
@@ -39,43 +39,55 @@ use self::trial::{
 use super::cluster::fd_limit;
 use super::cluster::run_state::RunState;
 use super::folder::RunFolder;
+use super::options::fault_flags::FaultsArg;
 use super::progress::RunProgress;
-use super::tested_program::TestedProgram;
-use super::{Campaign, CrashArgs, OUT, ReplayArgs, THREADS, UserOptions};
-use crate::exit::{Conclusion, usage};
-use crate::interrupt::{Interrupt, new_runtime};
-use crate::output::{OutputFormat, shell_path};
-use crate::progress::ProgressLine;
-use crate::units::plural;
+use super::{Campaign, THREADS, UserOptions, tested_program};
+use crate::report::files::OUT;
+use crate::terminal::exit::{Conclusion, usage};
+use crate::terminal::interrupt::{Interrupt, new_runtime};
+use crate::terminal::output::shell_path;
+use crate::terminal::progress::ProgressLine;
+use crate::terminal::units::{Time, plural};
 use crate::workload::{Judge, ObjectKind, REST_AFTER_FAILURE, WorkloadInfo, is_write};
 
-pub fn run(args: &CrashArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
+/// The size of the recording, and of the search through its crashes.
+pub struct SearchOptions {
+    pub model: DiskModel,
+    pub writes: u32,
+    /// The time after which the search may end.
+    pub limit: Time,
+    /// Whether recoveries and the first start are left alone.
+    pub is_workload_only: bool,
+    /// The number of disks that are tried at once, unless the machine decides.
+    pub jobs: Option<u8>,
+    /// Whether the disk of each violation is kept.
+    pub keeps_disks: bool,
+}
+
+/// Records a run in a new folder below `out`, and tries its crashes.
+pub fn run(
+    options: UserOptions,
+    search: &SearchOptions,
+    out: &Path,
+) -> anyhow::Result<CrashReport> {
     let began = Instant::now();
     let rights = PrivateMachine::obtain_rights();
-    let campaign = resolve(UserOptions::from(json!(args)))?;
-    let model = match (args.kill, &*args.disk) {
-        (true, _) => DiskModel::Kill,
-        (_, "posix") => DiskModel::Posix,
-        _ => DiskModel::Zeros,
-    };
+    let campaign = resolve(options)?;
 
-    let folder = RunFolder::create_named(&args.out, &campaign.info.name, "crashes")?;
+    let folder = RunFolder::create_named(out, &campaign.info.name, "crashes")?;
     let setup = CrashSetup {
         campaign,
         folder,
-        model,
+        model: search.model,
         rights,
     };
-    let report = setup.with_cluster(
-        "reporting the disks so far",
-        |runtime, cluster, mut report| {
-            let Some(run) = runtime.block_on(cluster.record(args, &mut report))? else {
-                return Ok(report);
-            };
-            cluster.search(runtime, &run, report, args, began)
-        },
-    );
-    report?.print(began, format)
+    let on_interrupt = "reporting the disks so far";
+    setup.with_cluster(on_interrupt, |runtime, cluster, mut report| {
+        let Some(run) = runtime.block_on(cluster.record(search.writes, &mut report))? else {
+            return Ok(report);
+        };
+        cluster.search(runtime, &run, report, search, began)
+    })
 }
 
 /// All that the first cluster needs for its start.
@@ -121,7 +133,7 @@ impl CrashSetup {
         let mut cluster = runtime.block_on(start)?;
         runtime.block_on(cluster.await_service())?;
         let run = &cluster.running.cluster.run;
-        let program = TestedProgram::find(&*run.system, &run.plans[0]);
+        let program = tested_program::find(&*run.system, &run.plans[0]);
         report.program = Some(runtime.block_on(program));
 
         let report = work(&runtime, &mut cluster, report);
@@ -130,23 +142,23 @@ impl CrashSetup {
     }
 }
 
-/// Restarts the nodes on a disk that was kept.
-pub fn replay(args: &ReplayArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
-    let (began, file) = (Instant::now(), args.run.join(KEPT));
+/// Restarts the nodes on a disk that was kept in this folder, at most so many times.
+pub fn replay(kept_in: &Path, out: Option<&Path>, times: u32) -> anyhow::Result<CrashReport> {
+    let file = kept_in.join(KEPT);
     let rights = PrivateMachine::obtain_rights();
     let unreadable = |why: &dyn ToString| usage(format!("{}: {}", file.display(), why.to_string()));
     let text = fs::read_to_string(&file).map_err(|why| unreadable(&why))?;
     let mut kept: KeptDisk = serde_json::from_str(&text).map_err(|why| unreadable(&why))?;
-    let campaign = resolve(UserOptions::read(&args.run.join(OPTIONS))?)?;
-    let before = History::open(&args.run.join(WORKLOAD)).map_err(|why| unreadable(&why))?;
-    let image = DiskImage::read(&trial::data_folders(&args.run, campaign.nodes));
+    let campaign = resolve(UserOptions::read(&kept_in.join(OPTIONS))?)?;
+    let before = History::open(&kept_in.join(WORKLOAD)).map_err(|why| unreadable(&why))?;
+    let image = DiskImage::read(&trial::data_folders(kept_in, campaign.nodes));
     let image = image.map_err(|why| unreadable(&format!("cannot read its disk: {why}")))?;
     // Some stores save the path of their folder, so the disk goes back to where it came from.
-    let is_in_place = args.run.canonicalize()?.parent() == Some(&kept.run) && args.out.is_none();
-    let out = args.out.clone().unwrap_or_else(|| OUT.into());
+    let is_in_place = kept_in.canonicalize()?.parent() == Some(&kept.run) && out.is_none();
+    let out = out.unwrap_or(Path::new(OUT));
     let folder = match is_in_place {
         true => RunFolder::open(&kept.run)?,
-        false => RunFolder::create_named(&out, &campaign.info.name, "crashes")?,
+        false => RunFolder::create_named(out, &campaign.info.name, "crashes")?,
     };
     let _ = fs::remove_dir_all(folder.absolute().join("nodes"));
 
@@ -162,13 +174,13 @@ pub fn replay(args: &ReplayArgs, format: OutputFormat) -> anyhow::Result<Conclus
         starts_twice: true,
         wait_factor: WAIT_FACTOR,
     };
-    let report = setup.with_cluster("stopping the nodes", |runtime, cluster, mut report| {
+    setup.with_cluster("stopping the nodes", |runtime, cluster, mut report| {
         report
             .notes
             .extend(cluster.recorder.refusal().map(str::to_owned));
         cluster.recorder.finish();
         (cluster.requests, kept.case.count) = (kept.requests, 1);
-        for _ in 0..args.times {
+        for _ in 0..times {
             let Some(restart) = runtime.block_on(cluster.restart_on(&disk))? else {
                 report.unknown = Some("interrupted".to_owned());
                 break;
@@ -181,8 +193,7 @@ pub fn replay(args: &ReplayArgs, format: OutputFormat) -> anyhow::Result<Conclus
             }
         }
         Ok(report)
-    });
-    report?.print(began, format)
+    })
 }
 
 /// The campaign without faults, and with as few nodes as the system allows.
@@ -191,8 +202,11 @@ fn resolve(options: UserOptions) -> anyhow::Result<Campaign> {
         refuse!("the calls of a node cannot be recorded here: {why}");
     }
     let with_nodes = |nodes: Option<u8>| {
-        let defaults = UserOptions::from(json!({ "faults": "none", "nodes": nodes }));
-        Campaign::resolve(&options.clone().or(defaults))
+        Campaign::resolve(&UserOptions {
+            faults: Some(FaultsArg::NONE),
+            nodes: options.nodes.or(nodes),
+            ..options.clone()
+        })
     };
     let smallest = (1..=5).find_map(|nodes| with_nodes(Some(nodes)).ok());
     let mut campaign = smallest.map_or_else(|| with_nodes(None), Ok)?;
@@ -228,10 +242,10 @@ fn can_show_loss(workload: &WorkloadInfo) -> bool {
 
 /// Performs operations until enough writes have taken effect, or none does for a long time. Returns
 /// their number.
-async fn perform_writes(run: &Arc<RunState>, args: &CrashArgs) -> anyhow::Result<u32> {
+async fn perform_writes(run: &Arc<RunState>, clients: u16, wanted: u32) -> anyhow::Result<u32> {
     let (writes, mut workers) = (Arc::new(AtomicU32::new(0)), JoinSet::new());
-    for worker in 0..usize::from(args.concurrency) {
-        let (run, writes, wanted) = (Arc::clone(run), Arc::clone(&writes), args.writes);
+    for worker in 0..usize::from(clients) {
+        let (run, writes) = (Arc::clone(run), Arc::clone(&writes));
         workers.spawn(async move {
             let (mut node, (mut process, mut client)) = (worker, run.client(worker));
             while writes.load(Relaxed) < wanted {
@@ -253,7 +267,7 @@ async fn perform_writes(run: &Arc<RunState>, args: &CrashArgs) -> anyhow::Result
     }
     let (mut line, mut done, mut since) = (ProgressLine::new(), 0, Instant::now());
     while !workers.is_empty() && since.elapsed() < run.system.patience().start {
-        line.show(|| format!("recording: {done} of {} writes", args.writes));
+        line.show(|| format!("recording: {done} of {wanted} writes"));
         let joined = timeout(Duration::from_millis(100), workers.join_next()).await;
         joined.ok().flatten().transpose()?.transpose()?;
         if done < writes.load(Relaxed) {
@@ -268,13 +282,13 @@ impl TrialCluster {
     /// Records the workload, and the shutdown after it. `None` if the verdict is unknown.
     async fn record(
         &mut self,
-        args: &CrashArgs,
+        wanted: u32,
         report: &mut CrashReport,
     ) -> anyhow::Result<Option<RecordedRun>> {
         let live = &self.running.cluster;
         self.recorder.end_start();
         report.writes = tokio::select! {
-            writes = perform_writes(&live.run, args) => writes?,
+            writes = perform_writes(&live.run, self.campaign.concurrency, wanted) => writes?,
             Some(event) = self.running.exits.recv() => {
                 let why = format!("{} {} before any crash", node_name(event.node), event.exit);
                 let why = usage(live.with_log_tail(event.node, &why));
@@ -312,7 +326,7 @@ impl TrialCluster {
                     "{path} changed in a way that was not recorded{call}, so no disk can be built"
                 )
             }
-            Ok(_) if report.writes < args.writes => {
+            Ok(_) if report.writes < wanted => {
                 let writes = plural(report.writes, "write");
                 let file = shell_path(&self.folder.shown().join(WORKLOAD));
                 format!("only {writes} took effect; {file} has the reasons")
@@ -345,18 +359,18 @@ impl TrialCluster {
         runtime: &Runtime,
         run: &RecordedRun,
         mut report: CrashReport,
-        args: &CrashArgs,
+        options: &SearchOptions,
         began: Instant,
     ) -> anyhow::Result<CrashReport> {
         self.draw_requests();
-        let end = format!("; ends after {} and all points", args.limit);
+        let end = format!("; ends after {} and all points", options.limit);
         let status = StatusLine::start(began, "restarting with nothing lost".to_owned(), end);
 
         // If the nodes cannot recover from this disk, the losses on all others prove nothing.
         runtime.block_on(self.try_intact_disk(run, &mut report))?;
         if report.verdict() == Conclusion::Valid {
-            let mut search = Search::new(run, report, began + args.limit.0);
-            if !args.workload_only {
+            let mut search = Search::new(run, report, began + options.limit.0);
+            if !options.is_workload_only {
                 search.include_recoveries();
                 // The history lacks the operation that sets up such a workload.
                 if self.running.cluster.run.workload().set_up().is_none() {
@@ -364,7 +378,7 @@ impl TrialCluster {
                 }
             }
             status.set(search.progress());
-            let count = self.job_count(args);
+            let count = self.job_count(options);
             report = jobs::work_through(search, runtime, self, count, &status)?.into_report();
         }
         drop(status);
@@ -374,7 +388,7 @@ impl TrialCluster {
         for case in std::mem::take(&mut report.cases) {
             runtime.block_on(self.confirm(case, run, &mut report))?;
         }
-        if args.keep {
+        if options.keeps_disks {
             self.keep_cases(run, &mut report)?;
         }
         Ok(report)
@@ -404,8 +418,8 @@ impl TrialCluster {
         Ok(())
     }
 
-    fn job_count(&self, args: &CrashArgs) -> JobCount {
-        let clusters = match args.jobs {
+    fn job_count(&self, options: &SearchOptions) -> JobCount {
+        let clusters = match options.jobs {
             _ if self.machine.is_none() => 1,
             Some(jobs) => jobs.into(),
             None => {

@@ -10,28 +10,17 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context;
+use serde::Deserialize;
 use tribunal_adapter::toml_fields;
 use tribunal_nemesis::schedule::Schedule;
 
-use super::{Campaign, OUT};
-use crate::exit::usage;
-use crate::output::{shell_path, write_atomic};
+use super::Campaign;
 use crate::program;
-
-pub const CAMPAIGN: &str = "campaign.toml";
-
-pub const SCHEDULE: &str = "schedule.json";
-
-pub const HISTORY: &str = "history.jsonl";
-
-pub const VERDICT: &str = "verdict.json";
-
-pub const PAGE: &str = "linearizability.html";
-
-pub const LATEST: &str = "latest";
-
-/// The path that a run has followed, if it had no campaign.
-pub const PATH: &str = "path.json";
+use crate::report::files::{CAMPAIGN, HISTORY, LATEST, OUT, PATH, SCHEDULE, VERDICT};
+use crate::report::run::{RunNote, RunReport};
+use crate::report::saved::or_default;
+use crate::terminal::exit::usage;
+use crate::terminal::output::{pretty, shell_path, write_atomic};
 
 /// The ends of the names of runs.
 pub const BY_PATH: &str = "path";
@@ -107,6 +96,21 @@ impl RunFolder {
     pub fn save_plan(&self, campaign: &Campaign, schedule: &Schedule) -> anyhow::Result<()> {
         write(&self.absolute.join(CAMPAIGN), &campaign.to_toml()?)?;
         write(&self.absolute.join(SCHEDULE), &schedule.to_json())
+    }
+
+    /// Writes `verdict.json`. Even with a full disk, the verdict still counts, so an error only
+    /// becomes a note.
+    pub fn save_verdict(&self, report: &mut RunReport) {
+        let text = serde_json::to_string(report).map_err(anyhow::Error::from);
+        let path = self.absolute.join(VERDICT);
+        if let Err(error) = text.and_then(|text| write(&path, &(pretty(&text) + "\n"))) {
+            let why = format!("the verdict could not be saved: {error:#}");
+            let note = RunNote::Telling(why.clone());
+            if !report.notes.contains(&note) {
+                tracing::warn!("{why}");
+                report.notes.push(note);
+            }
+        }
     }
 
     /// Fails if the disk is full. Nodes crash then, which says nothing about the system.
@@ -206,17 +210,33 @@ pub fn trace_of(run: &Path, node: u8) -> PathBuf {
     node_folder(run, node).join(tribunal_runtime::trace::FILE)
 }
 
+/// The main options in the campaign file of a run. Unlike a [`Campaign`], they can be read without
+/// the system, which may be gone.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub struct CampaignOutline {
+    pub system: String,
+    pub bug: Option<String>,
+    pub seed: Option<u64>,
+    pub nodes: Option<u64>,
+    #[serde(deserialize_with = "or_default")]
+    pub faults: Vec<String>,
+    level: Option<String>,
+}
+
+impl CampaignOutline {
+    pub fn of_run(run: &Path) -> CampaignOutline {
+        // Errors in the file are reported where all of it is needed.
+        toml_fields::read_file(&run.join(CAMPAIGN)).unwrap_or_default()
+    }
+}
+
 /// The isolation level that was requested for the run with this history.
 pub fn level_of(history: &Path) -> Option<String> {
-    #[derive(serde::Deserialize)]
-    struct LevelField {
-        level: Option<String>,
+    if !history.ends_with(HISTORY) {
+        return None;
     }
-    let is_ours = history.ends_with(HISTORY);
-    // Errors in the file are reported where it is needed.
-    let field =
-        is_ours.then(|| toml_fields::read_file::<LevelField>(&history.with_file_name(CAMPAIGN)));
-    field?.ok()?.level
+    CampaignOutline::of_run(history.parent()?).level
 }
 
 fn last_number(out: &Path, system: &str) -> io::Result<u64> {

@@ -4,40 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
-use serde::{Deserialize, Serialize};
 use tribunal_histories::Value;
 use tribunal_nemesis::FaultReport;
 use tribunal_runtime::adapter::{Completion, NodeNumber};
 
+use crate::report::counts::{Availability, ByOperation, Latencies, OUTAGE, OpCounts};
+use crate::report::phase::Phase;
+
 /// Slower operations count as this slow.
 const SLOWEST_US: u64 = 600_000_000;
 
-/// The name of a fault's fact with its longest outage, in milliseconds.
-pub const OUTAGE: &str = "longest_without_ok_ms";
-
 /// Shorter gaps between successful operations are no outages.
 const OUTAGE_MIN: Duration = Duration::from_millis(100);
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OpCounts {
-    pub ok: u64,
-    pub fail: u64,
-    pub info: u64,
-}
-
-impl OpCounts {
-    pub fn total(self) -> u64 {
-        self.ok + self.fail + self.info
-    }
-
-    pub fn add(&mut self, completion: &Completion) {
-        match completion {
-            Completion::Ok(_) => self.ok += 1,
-            Completion::Fail(_) | Completion::Refused(_) => self.fail += 1,
-            Completion::Info(_) => self.info += 1,
-        }
-    }
-}
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PhaseCounts {
@@ -78,7 +56,7 @@ pub struct NodeOutcomes {
 pub struct LoadMeter {
     by_node: BTreeMap<NodeNumber, NodeOutcomes>,
     by_f: BTreeMap<String, OpStats>,
-    by_phase: BTreeMap<&'static str, PhaseCounts>,
+    by_phase: BTreeMap<Phase, PhaseCounts>,
     /// By worker, the operations that took effect since the last reset. Empty if all were refused.
     answered: BTreeMap<usize, BTreeSet<String>>,
     ever_answered: BTreeSet<usize>,
@@ -99,41 +77,13 @@ pub struct OpSample<'a> {
     pub f: &'a str,
     /// Whether a healthy system may refuse it.
     pub refusable: bool,
-    pub phase: &'static str,
+    pub phase: Phase,
     /// The faults that were active at its invocation.
     pub conditions: &'a [String],
     /// When it completed, since the run began.
     pub at: Duration,
     pub latency: Duration,
     pub completion: &'a Completion,
-}
-
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct ByOperation {
-    pub f: String,
-    #[serde(flatten)]
-    pub counts: OpCounts,
-    /// Of the operations that took effect.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub latency_ms: Option<Latencies>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
-pub struct Latencies {
-    pub p50: f64,
-    pub p95: f64,
-    pub p99: f64,
-    pub max: f64,
-}
-
-/// Counts by the fault that was active.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Availability {
-    pub during: String,
-    #[serde(flatten)]
-    pub counts: OpCounts,
-    /// The successful share of the operations that a healthy system would not refuse.
-    pub availability: Option<f64>,
 }
 
 impl LoadMeter {
@@ -257,8 +207,8 @@ impl LoadMeter {
         self.by_f.iter().map(one).collect()
     }
 
-    pub fn phase(&self, phase: &str) -> PhaseCounts {
-        self.by_phase.get(phase).copied().unwrap_or_default()
+    pub fn phase(&self, phase: Phase) -> PhaseCounts {
+        self.by_phase.get(&phase).copied().unwrap_or_default()
     }
 
     pub fn most_frequent(&self, most: usize) -> Vec<String> {
@@ -320,7 +270,7 @@ mod tests {
         meter.record(&OpSample {
             f: "read",
             refusable: false,
-            phase: "load",
+            phase: Phase::Load,
             conditions: &["kill".to_owned()],
             at: Duration::from_millis(at_ms),
             latency: Duration::from_millis(4),
@@ -340,9 +290,9 @@ mod tests {
             info: 1,
         };
         assert_eq!(meter.all, expected);
-        assert_eq!(meter.phase("load").counts, expected);
+        assert_eq!(meter.phase(Phase::Load).counts, expected);
         assert_eq!(meter.by_fault()[0].counts, expected);
-        assert_eq!(meter.phase("load").availability(), Some(2.0 / 3.0));
+        assert_eq!(meter.phase(Phase::Load).availability(), Some(2.0 / 3.0));
         // From when the next one was asked.
         assert_eq!(meter.longest_without_ok(), Duration::from_millis(79));
         count(&mut meter, 5000, Completion::Ok(Value::Null));

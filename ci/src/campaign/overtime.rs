@@ -15,8 +15,8 @@ use super::checks::minority_loss::POLL_INTERVAL;
 use super::checks::thin::{self, LoadUptime};
 use super::cluster::run_state::RunState;
 use super::folder::RunFolder;
-use super::options::resolve::OVERTIME;
-use crate::units::Time;
+use super::options::plan::OVERTIME;
+use crate::terminal::units::Time;
 
 /// How much longer the load may last if the cluster was down for most of it: ten seconds to
 /// recover, and ten to serve.

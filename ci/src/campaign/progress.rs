@@ -7,12 +7,10 @@ use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use super::lock;
-use super::meter::OpCounts;
-use crate::output::joined;
-use crate::progress::{period, redraw};
-
-/// The phase in which a few nodes stay broken.
-pub const MINORITY_DOWN: &str = "without some";
+use crate::report::counts::OpCounts;
+use crate::report::phase::Phase;
+use crate::terminal::output::joined;
+use crate::terminal::progress::{period, redraw};
 
 const SPINNER: &[char] = &['⠋', '⠙', '⠹', '⠸', '⠼', '⠴', '⠦', '⠧', '⠇', '⠏'];
 
@@ -53,8 +51,8 @@ impl RunProgress {
         period(self.is_terminal)
     }
 
-    pub fn set_phase(&self, name: &str) {
-        let name = phase_label(name);
+    pub fn set_phase(&self, phase: Phase) {
+        let name = &phase.to_string();
         let mut state = self.state();
         (state.phase, state.done) = (name.to_owned(), None);
         if self.is_terminal {
@@ -134,15 +132,6 @@ impl RunProgress {
     }
 }
 
-/// The name of a phase for users. Reports keep the old name for programs that look for it.
-pub fn phase_label(name: &str) -> &str {
-    match name {
-        MINORITY_DOWN => "minority down",
-        "quiet" => "recovery",
-        name => name,
-    }
-}
-
 impl ProgressState {
     fn line(&mut self, counts: OpCounts, elapsed: Duration) -> String {
         let since = elapsed.saturating_sub(self.shown).as_secs_f64().max(1e-3);
@@ -173,12 +162,12 @@ mod tests {
     fn a_phase_of_many_parts_says_how_many_are_done() {
         let progress = RunProgress::new(Instant::now(), None);
         let line = || progress.state().line(OpCounts::default(), Duration::ZERO);
-        progress.set_phase("final reads");
+        progress.set_phase(Phase::FinalReads);
         assert!(line().contains("final reads  0 operations"));
         progress.set_total(1000);
         (0..250).for_each(|_| progress.advance());
         assert!(line().contains("final reads 250 of 1000  "));
-        progress.set_phase("digests");
+        progress.set_phase(Phase::Digests);
         assert!(line().contains("  digests  "));
     }
 }

@@ -43,7 +43,7 @@ use tribunal_search::system::WorkloadOp;
 
 pub use self::unread::UnreadWrites;
 use crate::program;
-use crate::units::Share;
+use crate::terminal::units::Share;
 
 /// The parameters of a workload.
 #[derive(Clone, Debug, PartialEq, Eq)]

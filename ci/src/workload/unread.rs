@@ -12,7 +12,7 @@ use tribunal_histories::Value;
 use tribunal_runtime::adapter::Invocation;
 
 use super::SCAN;
-use crate::units::plural;
+use crate::terminal::units::plural;
 
 #[derive(Default)]
 pub struct UnreadWrites {

@@ -341,8 +341,10 @@ impl<'a> ClusterCheck<'a> {
             let mut needs = limits.iter().chain(&[Limit::Elections]);
             *nodes <= bounds.nodes && needs.all(|limit| bounds.get(*limit) > 0)
         });
-        let report =
-            |(kind, name, _, _)| PropertyReport::goal(name, ABOUT_ACTIONS, count(kind), exhausted);
+        let report = |(kind, name, _, _)| PropertyReport {
+            action: Some(kind),
+            ..PropertyReport::goal(name, ABOUT_ACTIONS, count(kind), exhausted)
+        };
         goals.map(report).collect()
     }
 

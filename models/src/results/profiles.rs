@@ -21,11 +21,12 @@ impl Report {
                 time: report.time,
                 verdict: report.verdict.clone(),
                 why: None,
+                missed_goal: None,
                 states_generated: report.states_generated,
                 states_unique: report.states_unique,
             })
             .collect();
-        let refuted = |report: &Report| -> Vec<(&str, PropertyResult)> {
+        let refuted = |report: &Report| -> Vec<(&'static str, PropertyResult)> {
             let refuted = report.properties.iter().filter(|one| one.is_refuted());
             refuted.map(|one| (one.name, one.result)).collect()
         };
@@ -37,14 +38,16 @@ impl Report {
         for (profile, wrong) in profiles.iter_mut().zip(wrong) {
             let mut wrong = wrong.iter();
             let wrong = wrong.find(|(name, _)| known.iter().any(|known| known.0 == *name));
-            profile.why = match (&profile.verdict, wrong) {
-                (Verdict::Unknown(why), _) => Some(why.clone()),
-                (_, Some((name, PropertyResult::Violated))) => Some(format!("violates {name}")),
-                (_, Some((goal, _))) => Some(format!("{NEVER_REACHED}{goal}")),
-                (_, None) => None,
-            };
-            if profile.verdict == Verdict::Invalid && profile.why.is_none() {
-                profile.verdict = Verdict::Valid;
+            match (&profile.verdict, wrong) {
+                (Verdict::Unknown(why), _) => profile.why = Some(why.clone()),
+                (_, Some((name, PropertyResult::Violated))) => {
+                    profile.why = Some(format!("violates {name}"));
+                }
+                (_, Some((goal, _))) => {
+                    profile.missed_goal = Some(goal);
+                    profile.why = Some(format!("{NEVER_REACHED}{goal}"));
+                }
+                (_, None) => profile.verdict = Verdict::Valid,
             }
         }
         Report {
@@ -64,12 +67,13 @@ impl Report {
             deferred.push(goal.name);
         }
         for profile in &mut self.profiles {
-            let is_forgiven = profile.why.as_ref().is_some_and(|why| {
-                let goal = why.strip_prefix(NEVER_REACHED);
-                goal.is_some_and(|goal| deferred.contains(&goal))
-            });
-            if is_forgiven {
-                (profile.verdict, profile.why) = (Verdict::Valid, None);
+            if profile
+                .missed_goal
+                .is_some_and(|goal| deferred.contains(&goal))
+            {
+                profile.verdict = Verdict::Valid;
+                profile.missed_goal = None;
+                profile.why = None;
             }
         }
         self.verdict = verdict(&self.properties, &self.profiles);

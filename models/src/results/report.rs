@@ -71,6 +71,8 @@ pub struct ProfileReport {
     pub verdict: Verdict,
     /// The violated property, the missed goal or the limit, unless it is valid.
     pub why: Option<String>,
+    /// The goal that it did not reach, if that is why it is invalid.
+    pub missed_goal: Option<&'static str>,
     /// Generated states, including repeated ones.
     pub states_generated: u64,
     /// Unique states.
@@ -106,6 +108,8 @@ pub struct PropertyReport {
     /// For a goal, the number of unique states that reach it. For a recovery property, the number
     /// of states that were judged.
     pub count: Option<u64>,
+    /// For a goal that only asks that some kind of action happens, that kind.
+    pub action: Option<ActionKind>,
     /// The reason for a violation.
     pub why: Option<String>,
     /// A common cause of the violation, if the path shows it.
@@ -196,6 +200,7 @@ impl PropertyReport {
             },
             everywhere: false,
             count: None,
+            action: None,
             why: None,
             hint: None,
             path: Vec::new(),

@@ -3,21 +3,13 @@
 
 use std::collections::BTreeSet;
 
-use serde::Serialize;
 use tribunal_histories::Value;
 use tribunal_nemesis::report::AFTER_ACKNOWLEDGED;
 use tribunal_nemesis::{FaultKind, FaultReport, Shape, node_name};
 
 use crate::campaign::Campaign;
-use crate::output::joined;
-
-/// A kind of fault, the nodes that it left out, and a sentence about them.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct CoverageGap {
-    pub fault: FaultKind,
-    pub nodes: Vec<String>,
-    pub about: String,
-}
+use crate::report::run::CoverageGap;
+use crate::terminal::output::joined;
 
 /// Lists what was not reached. If the user chose the targets or the schedule, other nodes are left
 /// out on purpose.

@@ -18,8 +18,9 @@ use tribunal_nemesis::{FaultReport, Outcome, Shape, node_name, parse_node};
 use tribunal_runtime::adapter::DetectionBound;
 
 use crate::campaign::folder::RunFolder;
-use crate::campaign::report::{Check, CheckTable};
-use crate::units::HumanTime;
+use crate::report::failure::FailureKind;
+use crate::report::run::{Check, CheckTable};
+use crate::terminal::units::HumanTime;
 
 pub const NAME: &str = "detection";
 
@@ -206,7 +207,7 @@ fn judge(facts: &DetectionRun<'_>, answers: &Replies) -> Check {
     let mut check = match broken {
         Some((witness, shown)) => Check::invalid(NAME, about, witness, shown),
         None => match facts.why_unknown(&stats, answers) {
-            Some(why) => Check::unknown(NAME, about, why),
+            Some(why) => Check::unknown(NAME, about, FailureKind::NothingToCheck.because(why)),
             None => Check::valid(NAME, about),
         },
     };

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use tokio::time::sleep;
-use tribunal_adapter::shipped::maelstrom::FLOOD_FILE;
+use tribunal_adapter::FLOOD_FILE;
 use tribunal_nemesis::node_name;
 
 use crate::campaign::Campaign;
 use crate::campaign::folder::RunFolder;
-use crate::messages::JOURNAL;
+use crate::report::files::JOURNAL;
 
 /// A flood adds about a megabyte to the run's folder in this time.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

@@ -18,9 +18,10 @@ use tribunal_nemesis::{Cluster, FaultReport, Shape, node_name};
 use tribunal_runtime::adapter::{Capability, Transactions};
 
 use crate::campaign::cluster::{LiveCluster, NodePoller};
-use crate::campaign::report::{Check, CheckTable};
-use crate::output::joined;
-use crate::units::HumanTime;
+use crate::report::failure::FailureKind;
+use crate::report::run::{Check, CheckTable};
+use crate::terminal::output::joined;
+use crate::terminal::units::HumanTime;
 
 pub const NAME: &str = "termination";
 
@@ -131,7 +132,11 @@ pub fn check(termination: &Termination, blocked: &BlockedTxns) -> Check {
     let mut check = match termination {
         Termination::Skipped => {
             let why = "the run ended early, or a node or a link was still broken at its end";
-            Check::unknown(NAME, about, format!("not checked: {why}"))
+            Check::unknown(
+                NAME,
+                about,
+                FailureKind::NothingToCheck.because(format!("not checked: {why}")),
+            )
         }
         Termination::Reached(_) => Check::valid(NAME, about),
         Termination::Missed(waited, open) => check_open(*waited, open, about),
@@ -159,7 +164,7 @@ fn check_open(waited: Duration, open: &OpenTxns, about: String) -> Check {
     if lines.is_empty() {
         let silent = joined(&open.silent, ", ");
         let reason = format!("{silent} did not report what is undecided");
-        return Check::unknown(NAME, about, reason);
+        return Check::unknown(NAME, about, FailureKind::NoAnswer.because(reason));
     }
     let when = format!("{} after everything was healed", HumanTime(waited));
     let shown = format!("{when}, these transactions were still open:\n") + &lines.join("\n");

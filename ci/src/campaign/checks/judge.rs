@@ -11,6 +11,7 @@
 //! | `digest` | replicas differ at the same position, or one does not catch up | positions never met |
 //! | `trace` | a node did not do what its state machine requested | a node took no step |
 //! | `liveness` | after the heal, the cluster or one of its nodes did not serve; or the other nodes did not serve while a few stayed broken | a fault was not healed, or the harness was stalled |
+//! | `availability` | fewer operations succeeded than the user asked for | – |
 //! | `crash` | a node exited or panicked by itself | another process killed a node |
 //! | `activity` | – | too little happened |
 
@@ -26,11 +27,10 @@ use tribunal_nemesis::process::ExitEvent;
 use tribunal_nemesis::schedule::Schedule;
 use tribunal_nemesis::{ExitEffect, FaultKind, FaultReport, Outcome, node_name};
 
-use super::detection;
 use super::digests::Digests;
 use super::in_doubt::{self, Termination};
 use super::minority_loss::MinorityLoss;
-use super::thin;
+use super::{detection, thin};
 use crate::campaign::Campaign;
 use crate::campaign::cluster::final_reads::MissedReads;
 use crate::campaign::cluster::run_state::RunState;
@@ -38,10 +38,12 @@ use crate::campaign::conduct::{NoRecovery, RunRecord};
 use crate::campaign::folder::RunFolder;
 use crate::campaign::options::contract::beyond_contract_reason;
 use crate::campaign::options::types::List;
-use crate::campaign::report::Check;
-use crate::exit::Conclusion;
-use crate::output::joined;
-use crate::units::{HumanTime, plural};
+use crate::report::counts::OpCounts;
+use crate::report::failure::{Failure, FailureKind};
+use crate::report::run::{Check, LINEARIZABILITY, LIVENESS};
+use crate::terminal::exit::Conclusion;
+use crate::terminal::output::joined;
+use crate::terminal::units::{HumanTime, plural};
 
 /// Rust's panic message. A crash in other languages shows in the exit code.
 const PANIC: &str = "panicked at";
@@ -96,7 +98,7 @@ pub fn check_crashes(run: &RunState, record: &RunRecord, folder: &RunFolder) -> 
             let witness =
                 json!({ "node": format!("n{node}"), "exit": null, "log": log, "lines": lines });
             let (about, shown) = (format!("n{node} panicked"), log_tail(&log, &lines));
-            let says = format!("{about}.");
+            let says = FailureKind::NodePanicked.because(format!("{about}."));
             return Check::invalid("crash", about, witness, shown).saying(says);
         }
     }
@@ -104,7 +106,8 @@ pub fn check_crashes(run: &RunState, record: &RunRecord, folder: &RunFolder) -> 
         Some(ExitEvent { node, exit, .. }) => {
             let node = node_name(*node);
             let why = "another process sent the signal, or the kernel ran out of memory";
-            Check::unknown("crash", about, format!("{node} {exit}: {why}"))
+            let reason = FailureKind::KilledFromOutside.because(format!("{node} {exit}: {why}"));
+            Check::unknown("crash", about, reason)
         }
         None => Check::valid("crash", about),
     }
@@ -121,7 +124,9 @@ fn crash_result(event: &ExitEvent, count: usize) -> Check {
     let shown = log_tail(&event.log, &lines);
     let (exit, log) = (exit.to_string(), &event.log);
     let witness = json!({ "node": node, "exit": exit, "log": log, "lines": lines });
-    Check::invalid("crash", about, witness, shown).saying(format!("{node} {exit}."))
+    let says = format!("{node} {exit}.");
+    Check::invalid("crash", about, witness, shown)
+        .saying(FailureKind::NodeEnded(exit).because(says))
 }
 
 fn log_tail(log: &Path, lines: &[String]) -> String {
@@ -146,12 +151,13 @@ pub fn cross_check(record: &RunRecord, checks: &mut [Check]) {
         return;
     };
     for check in checks.iter_mut() {
-        if check.checker == "linearizability" && check.verdict == Conclusion::Valid {
+        if check.checker == LINEARIZABILITY && check.verdict == Conclusion::Valid {
             let why = format!(
                 "the checker contradicts itself: during the run it found a violation on key {key} at \
                  event {event}"
             );
-            *check = Check::unknown("linearizability", check.about.clone(), why);
+            let reason = FailureKind::CheckerContradiction.because(why);
+            *check = Check::unknown(LINEARIZABILITY, check.about.clone(), reason);
         }
     }
 }
@@ -185,6 +191,7 @@ pub fn excuse_violations(checks: &mut [Check], system: &str, unpromised: &[Fault
     for check in checks.iter_mut().filter(is_excused) {
         let what = check.says.as_ref().unwrap_or(&check.about);
         check.reason = Some(beyond_contract_reason(what, system, &faults));
+        check.kind = Some(FailureKind::BeyondContract);
         check.verdict = Conclusion::Unknown;
     }
 }
@@ -217,7 +224,11 @@ pub fn check_digests(record: &RunRecord) -> Option<Check> {
             // A node may be waiting for one that is gone, or for a leader.
             match record.is_healed() && record.recovered.is_some() {
                 true => Check::invalid("digest", shown.clone(), json!(lag), shown),
-                false => Check::unknown("digest", "replicas compared", shown),
+                false => Check::unknown(
+                    "digest",
+                    "replicas compared",
+                    FailureKind::ReplicasApart.because(shown),
+                ),
             }
         }
         Digests::Apart(replicas, silent) => {
@@ -226,7 +237,8 @@ pub fn check_digests(record: &RunRecord) -> Option<Check> {
             let silent = (*silent > 0).then(|| format!("{silent} silent"));
             let places = joined(places.chain(silent), ", ");
             let why = "the replicas did not reach the same position after the load";
-            Check::unknown("digest", "replicas compared", format!("{why}: {places}"))
+            let reason = FailureKind::ReplicasApart.because(format!("{why}: {places}"));
+            Check::unknown("digest", "replicas compared", reason)
         }
     })
 }
@@ -240,8 +252,6 @@ pub fn check_termination(record: &RunRecord) -> Option<Check> {
     };
     Some(in_doubt::check(found, record.blocked.as_ref()?))
 }
-
-pub const LIVENESS: &str = "liveness";
 
 /// Checks that the healed cluster serves again, with every node. `None` if the run ended before.
 pub fn check_liveness(record: &RunRecord, nodes: u8) -> Option<Check> {
@@ -272,7 +282,7 @@ fn check_recovery(record: &RunRecord) -> Option<Check> {
     }
     let NoRecovery { time, stalled, why } = record.stuck.as_ref()?;
     let about = format!("served nothing for {} {since}", HumanTime(*time));
-    let says = format!("The cluster {about}{healed}.");
+    let says = FailureKind::NoRecovery.because(format!("The cluster {about}{healed}."));
     let stalled = Some(*stalled).filter(|stalled| *stalled > *time / STALL_DIVISOR);
     let outage = Check::invalid(LIVENESS, about, json!({ "why": why }), why.clone()).saying(says);
     Some(excuse_outage(outage, record.is_healed(), stalled))
@@ -286,7 +296,7 @@ fn check_minority(survivors: &MinorityLoss, is_healed: bool) -> Option<Check> {
     let about = survivors.describe("");
     let missing = survivors.missing.join(", ");
     let shown = format!("{about}: {missing} for {}", HumanTime(survivors.time));
-    let says = "The remaining nodes do not serve while a few others are gone.".to_owned();
+    let says = FailureKind::MinorityOutage.because(format!("{}.", FailureKind::MinorityOutage));
     let witness = json!({ "away": survivors.last, "why": survivors.missing });
     let outage = Check::invalid(LIVENESS, about, witness, shown).saying(says);
     Some(excuse_outage(outage, is_healed, survivors.stalled))
@@ -311,7 +321,7 @@ fn check_final_reads(unanswered: &[MissedReads], nodes: usize, stalled: Duration
             "{node} stopped answering after the heal: it answered {answered}, and then not {open} for {time}"
         )
     };
-    let says = format!("{about}.");
+    let says = FailureKind::SilentNode.because(format!("{about}."));
     let stalled = Some(stalled).filter(|stalled| *stalled > silent.time / STALL_DIVISOR);
     let why = silent.why.clone().unwrap_or_default();
     let outage = Check::invalid(LIVENESS, about, json!({ "node": node, "why": why }), why);
@@ -326,14 +336,29 @@ fn does_any_serve(unanswered: &[MissedReads], nodes: usize) -> bool {
 /// Excuses an outage if something is still broken, or the harness was stalled for too long.
 fn excuse_outage(outage: Check, is_healed: bool, stalled: Option<Duration>) -> Check {
     let excuse = match stalled {
-        _ if !is_healed => "a node crashed, or a fault was not healed".to_owned(),
+        _ if !is_healed => {
+            FailureKind::NotHealed.because("a node crashed, or a fault was not healed")
+        }
         Some(stalled) => {
             let stalled = HumanTime(stalled);
-            format!("the harness itself was stalled for {stalled} of that time")
+            let why = format!("the harness itself was stalled for {stalled} of that time");
+            FailureKind::HarnessStalled.because(why)
         }
         None => return outage,
     };
     Check::unknown(LIVENESS, outage.about, excuse)
+}
+
+/// Checks that at least this share of the operations succeeded.
+pub fn check_availability(wanted: f64, counts: OpCounts) -> Check {
+    let (ok, all, percent) = (counts.ok, counts.total(), wanted * 100.0);
+    let about = format!("{ok} of {all} operations succeeded, and {percent} % must");
+    if ok as f64 >= wanted * all as f64 {
+        return Check::valid("availability", about);
+    }
+
+    let says = FailureKind::LowAvailability.because(format!("Only {about}."));
+    Check::invalid("availability", about, json!(counts), String::new()).saying(says)
 }
 
 pub fn operations_without_effect(run: &RunState, campaign: &Campaign) -> Vec<&'static str> {
@@ -349,8 +374,12 @@ pub fn check_activity(
     campaign: &Campaign,
     needed: &[FaultKind],
 ) -> Check {
-    let failing = operations_without_effect(run, campaign).into_iter();
-    let mut missing: Vec<String> = failing.map(|f| format!("no {f} took effect")).collect();
+    let mut missing = Vec::new();
+    for operation in operations_without_effect(run, campaign) {
+        let kind = FailureKind::OperationWithoutEffect(operation);
+        missing.push(kind.clone().because(kind.to_string()));
+    }
+
     let faults = &record.faults;
     let effective = faults.iter().filter(|fault| fault.effective).count();
     let (ok, all) = (run.meter().all.ok, faults.len());
@@ -365,47 +394,61 @@ pub fn check_activity(
     } else {
         missing.extend(needed.iter().filter_map(|it| why_no_effect(*it, faults)));
     }
+
     if let Some(flood) = &record.flood {
         // It explains everything else that is missing.
-        return Check::unknown("activity", about, flood.clone());
+        return Check::unknown("activity", about, FailureKind::Flood.because(flood));
     }
-    if !record.interrupted {
-        let unhealed = record.healing.unhealed.iter();
-        missing.extend(unhealed.map(|what| format!("not healed: {what}")));
-        missing.extend(why_unsettled(record, campaign.nodes));
-        if record.unanswered.is_some() {
-            missing.extend(run.unread_writes().describe());
-        }
-        if !record.stopped {
-            missing.extend(thin::find_reasons(campaign, run, record));
-        }
-    } else {
-        missing.push("interrupted: the checks cover only what was recorded until then".to_owned());
+    missing.extend(why_incomplete(run, record, campaign));
+
+    let Some(first) = missing.first() else {
+        return Check::valid("activity", about);
+    };
+    let all_reasons = joined(missing.iter().map(|reason| &reason.text), "; ");
+    Check::unknown("activity", about, first.kind.clone().because(all_reasons))
+}
+
+/// Returns the reasons why the run did not come to a proper end, or tested too little.
+fn why_incomplete(run: &RunState, record: &RunRecord, campaign: &Campaign) -> Vec<Failure> {
+    if record.interrupted {
+        let why = "interrupted: the checks cover only what was recorded until then";
+        return vec![FailureKind::Interrupted.because(why)];
     }
-    match missing.is_empty() {
-        true => Check::valid("activity", about),
-        false => Check::unknown("activity", about, missing.join("; ")),
+
+    let mut reasons = Vec::new();
+    for fault in &record.healing.unhealed {
+        reasons.push(FailureKind::NotHealed.because(format!("not healed: {fault}")));
     }
+    reasons.extend(why_unsettled(record, campaign.nodes));
+    if record.unanswered.is_some() {
+        let unread = run.unread_writes().describe();
+        reasons.extend(unread.map(|why| FailureKind::UnreadWrites.because(why)));
+    }
+    if !record.stopped {
+        reasons.extend(thin::find_reasons(campaign, run, record));
+    }
+    reasons
 }
 
 /// Reports a kind of fault that never took effect. One effective fault is enough: the cluster may
 /// often have no leader for the others to hit.
-fn why_no_effect(kind: FaultKind, faults: &[FaultReport]) -> Option<String> {
+fn why_no_effect(kind: FaultKind, faults: &[FaultReport]) -> Option<Failure> {
     let mut mine = faults.iter().filter(|fault| fault.fault == kind);
     if mine.clone().any(|fault| fault.effective) {
         return None;
     }
     let why = mine.find_map(|fault| fault.reason.clone());
     let why = why.map_or_else(String::new, |why| format!(" ({why})"));
-    Some(format!("no {kind} took effect{why}"))
+    Some(FailureKind::FaultWithoutEffect(kind).because(format!("no {kind} took effect{why}")))
 }
 
-fn why_unsettled(record: &RunRecord, nodes: u8) -> Option<String> {
-    if record.never_served.is_some() {
-        return record.never_served.clone();
+fn why_unsettled(record: &RunRecord, nodes: u8) -> Option<Failure> {
+    if let Some(why) = &record.never_served {
+        return Some(FailureKind::NeverServed.because(why));
     }
     if record.recovered.is_none() && !record.stopped {
-        return Some("the cluster did not serve again in time after the heal".to_owned());
+        let why = "the cluster did not serve again in time after the heal";
+        return Some(FailureKind::NoRecovery.because(why));
     }
     let (unanswered, _) = record.unanswered.as_ref()?;
     let others_did = does_any_serve(unanswered, nodes.into());
@@ -421,7 +464,10 @@ fn why_unsettled(record: &RunRecord, nodes: u8) -> Option<String> {
         format!("{reads} final reads of {name} had no answer in time")
     });
     let silent: Vec<String> = silent.collect();
-    (!silent.is_empty()).then(|| silent.join(", "))
+    if silent.is_empty() {
+        return None;
+    }
+    Some(FailureKind::UnfinishedFinalReads.because(silent.join(", ")))
 }
 
 #[cfg(test)]
@@ -575,12 +621,15 @@ mod tests {
         };
         let mut faults = vec![report(false); 99];
         let said = "no membership took effect (no node says that it leads)";
-        assert_eq!(why_no_effect(FaultKind::Membership, &faults).unwrap(), said);
         assert_eq!(
-            why_no_effect(FaultKind::Kill, &faults).unwrap(),
+            why_no_effect(FaultKind::Membership, &faults).unwrap().text,
+            said
+        );
+        assert_eq!(
+            why_no_effect(FaultKind::Kill, &faults).unwrap().text,
             "no kill took effect"
         );
         faults.push(report(true));
-        assert_eq!(why_no_effect(FaultKind::Membership, &faults), None);
+        assert!(why_no_effect(FaultKind::Membership, &faults).is_none());
     }
 }

@@ -12,8 +12,8 @@ use tribunal_nemesis::{Healing, Nemesis, node_name};
 use crate::campaign::Campaign;
 use crate::campaign::cluster::load;
 use crate::campaign::cluster::run_state::RunState;
-use crate::interrupt::Interrupt;
-use crate::output::joined;
+use crate::terminal::interrupt::Interrupt;
+use crate::terminal::output::joined;
 
 pub const POLL_INTERVAL: Duration = Duration::from_millis(20);
 

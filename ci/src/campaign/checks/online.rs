@@ -11,8 +11,8 @@ use tribunal_checker::Online;
 use tribunal_histories::{Header, Recorder};
 
 use crate::campaign::lock;
-use crate::campaign::report::RunNote;
-use crate::units::HumanTime;
+use crate::report::run::RunNote;
+use crate::terminal::units::HumanTime;
 use crate::workload::Judge;
 use tribunal_checker::checkers::Checker;
 

@@ -12,8 +12,9 @@ use crate::campaign::Campaign;
 use crate::campaign::cluster::fault_exposure::FaultExposure;
 use crate::campaign::cluster::run_state::RunState;
 use crate::campaign::conduct::RunRecord;
-use crate::maelstrom;
-use crate::units::{HumanTime, plural};
+use crate::report::failure::{Failure, FailureKind};
+use crate::report::run::{ThinKind, ThinNote};
+use crate::terminal::units::{HumanTime, plural};
 
 /// A load in which the cluster serves this long is never too thin. It is half of a default load.
 const SERVED_ENOUGH: Duration = Duration::from_secs(10);
@@ -53,11 +54,11 @@ impl LoadUptime {
     }
 
     /// Describes a load in which the cluster was down for longer than it served.
-    pub fn note(self) -> Option<String> {
+    pub fn note(self) -> Option<ThinNote> {
         if self.down <= self.load / 2 {
             return None;
         }
-        Some(self.describe())
+        Some(ThinKind::LongDowntime.note(self.describe()))
     }
 
     fn describe(self) -> String {
@@ -70,7 +71,7 @@ impl LoadUptime {
 }
 
 /// The reasons why a run that is over has tested too little.
-pub fn find_reasons(campaign: &Campaign, run: &RunState, record: &RunRecord) -> Vec<String> {
+pub fn find_reasons(campaign: &Campaign, run: &RunState, record: &RunRecord) -> Vec<Failure> {
     let mut reasons = Vec::new();
 
     if !untested_faults(campaign, &run.exposure(), &record.faults).is_empty() {
@@ -78,14 +79,17 @@ pub fn find_reasons(campaign: &Campaign, run: &RunState, record: &RunRecord) -> 
             Some(_) => "let the faults of the schedule last longer, or raise --rate",
             None => "try other --faults or --targets, or a higher --rate",
         };
-        reasons.push(format!("no operation took effect under any fault: {hint}"));
+        let why = format!("no operation took effect under any fault: {hint}");
+        reasons.push(FailureKind::NoSuccessUnderFaults.because(why));
     }
 
-    let too_short = record.uptime.filter(|uptime| !uptime.is_enough());
-    reasons.extend(too_short.map(LoadUptime::describe));
+    if let Some(uptime) = record.uptime.filter(|uptime| !uptime.is_enough()) {
+        reasons.push(FailureKind::LongDowntime.because(uptime.describe()));
+    }
 
     if record.unanswered.is_some() && !has_only_one_primary(campaign, record) {
-        reasons.extend(failing_nodes(campaign, run));
+        let failing = failing_nodes(campaign, run).into_iter();
+        reasons.extend(failing.map(|why| FailureKind::NodeOnlyFails.because(why)));
     }
     reasons
 }
@@ -129,7 +133,8 @@ pub fn failing_nodes(campaign: &Campaign, run: &RunState) -> Vec<String> {
     let Some(manifest) = campaign.info.manifest() else {
         return Vec::new();
     };
-    if manifest.says.node.standbys || maelstrom::allows_standbys(campaign) {
+    let with_standbys = campaign.info.conventions.workloads_with_standbys;
+    if manifest.says.node.standbys || with_standbys.contains(&campaign.workload.as_str()) {
         return Vec::new();
     }
     let hint = match campaign.info.file() {
@@ -207,7 +212,7 @@ mod tests {
         assert!(!uptime(20, 12).is_enough());
         assert!(uptime(22, 12).is_enough());
 
-        let note = uptime(22, 12).note().unwrap();
+        let note = uptime(22, 12).note().unwrap().text;
         assert!(note.contains("for 12.0 s of a load of 22.0 s"), "{note}");
         assert_eq!(uptime(20, 10).note(), None);
     }

@@ -12,9 +12,10 @@ use tribunal_runtime::trace::{TraceError, TraceVerdict};
 
 use crate::campaign::Campaign;
 use crate::campaign::folder::{RunFolder, trace_of};
-use crate::campaign::report::Check;
-use crate::exit::Conclusion;
+use crate::report::failure::FailureKind;
+use crate::report::run::Check;
 use crate::systems::SystemSource;
+use crate::terminal::exit::Conclusion;
 
 pub fn judge(system: &BuiltIn, nodes: u8, run: &Path) -> Result<TraceVerdict, TraceError> {
     let traces = (1..=nodes).map(|node| (NodeId(node), trace_of(run, node)));
@@ -48,7 +49,10 @@ pub async fn check(
     let about = |steps: usize| format!("{steps} steps of {nodes} nodes, replayed by their machine");
     let judged = match judged {
         Ok(judged) => judged,
-        Err(error) => return Ok(Some(Check::unknown("trace", about(0), error.to_string()))),
+        Err(error) => {
+            let reason = FailureKind::CheckerGaveUp.because(error.to_string());
+            return Ok(Some(Check::unknown("trace", about(0), reason)));
+        }
     };
     let about = about(judged.steps());
     let may = faults.iter().any(|fault| fault.damage.is_some());
@@ -64,7 +68,7 @@ pub async fn check(
         let witness = json!({ "explanation": shown, "violation": violation });
         Check::invalid("trace", about, witness, shown)
     } else if let (_, Some(reason)) = verdict(&judged) {
-        Check::unknown("trace", about, reason)
+        Check::unknown("trace", about, FailureKind::NothingToCheck.because(reason))
     } else {
         Check::valid("trace", about)
     }))

@@ -3,7 +3,7 @@
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeValLike;
 
-use crate::campaign::report::CpuUsage;
+use crate::report::run::CpuUsage;
 
 /// The seconds of the harness, and of its children that have exited.
 pub fn seconds_used() -> [f64; 2] {

@@ -9,6 +9,8 @@ use tribunal_histories::Value;
 use tribunal_nemesis::{Edge, FaultKind, FaultReport, FaultScope, Notice};
 use tribunal_runtime::adapter::Completion;
 
+use crate::report::run::{ThinKind, ThinNote};
+
 /// Faults by their position in the schedule.
 #[derive(Default)]
 pub struct FaultExposure {
@@ -143,7 +145,7 @@ impl FaultExposure {
     }
 
     /// Names the effective kinds of fault that no operation met, or under which none took effect.
-    pub fn notes(&self, reports: &[FaultReport]) -> Vec<String> {
+    pub fn notes(&self, reports: &[FaultReport]) -> Vec<ThinNote> {
         let mut met: BTreeMap<FaultKind, (u64, u64)> = BTreeMap::new();
         for report in reports.iter().filter(|report| report.effective) {
             let (asked, served) = self.counts_of(report);
@@ -156,14 +158,17 @@ impl FaultExposure {
             kind.info().strikes == FaultScope::Processes && !kind.ends_processes()
         };
         let is_unmet = |kind, all, ok| all == 0 || ok == 0 && !stands(kind);
-        let note = |(kind, (all, ok))| {
+        let note = |(kind, (all, ok)): (FaultKind, (u64, u64))| {
             let when = describe_exposure(kind).filter(|_| is_unmet(kind, all, ok))?;
+            let fault = kind.name().to_owned();
             Some(match all {
-                0 => format!("no client asked a node {when}: this run does not test that"),
-                all => format!(
+                0 => ThinKind::NoRequestUnder(fault).note(format!(
+                    "no client asked a node {when}: this run does not test that"
+                )),
+                all => ThinKind::NoSuccessUnder(fault).note(format!(
                     "none of {all} operations at a node {when} took effect: this run says little \
                      about that"
-                ),
+                )),
             })
         };
         met.into_iter().filter_map(note).collect()
@@ -234,14 +239,14 @@ mod tests {
         met.record_operation(&[1], &ok, Duration::from_nanos(20));
         assert!(met.faults_at("n2").is_empty());
         let said = "no client asked a node while it was cut off";
-        assert!(met.notes(&reports)[0].starts_with(said));
+        assert!(met.notes(&reports)[0].text.starts_with(said));
         assert_eq!(met.notes(&reports).len(), 1);
         let refused = Completion::Fail("no majority".to_owned());
         met.record_operation(&[0], &refused, Duration::from_nanos(5));
         // It waited for the heal.
         met.record_operation(&[0], &ok, Duration::from_nanos(11));
         let said = "none of 2 operations at a node while it was cut off took effect";
-        assert!(met.notes(&reports)[0].starts_with(said));
+        assert!(met.notes(&reports)[0].text.starts_with(said));
         met.record_operation(&[0], &ok, Duration::from_nanos(9));
         assert!(met.notes(&reports).is_empty());
         met.add_to(&mut reports);

@@ -9,7 +9,7 @@ use tribunal_nemesis::{Node, node_name};
 use tribunal_runtime::adapter::Capability;
 
 use super::{LiveCluster, NodePoller};
-use crate::campaign::report::Leadership;
+use crate::report::run::Leadership;
 
 /// Ten polls a second reduced the throughput of a busy cluster by a tenth.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

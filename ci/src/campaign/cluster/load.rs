@@ -16,7 +16,8 @@ use tribunal_runtime::adapter::{BoxFuture, Client, Completion, Invocation};
 use super::fd_limit::BACKGROUND_MAX;
 use super::run_state::RunState;
 use crate::campaign::checks::digests::Digests;
-use crate::units::HumanTime;
+use crate::report::phase::Phase;
+use crate::terminal::units::HumanTime;
 use crate::workload::REST_AFTER_FAILURE;
 
 /// How far a worker may fall behind its pace. More would cause a burst after a long fault.
@@ -188,7 +189,7 @@ pub async fn await_convergence(run: &RunState) -> Option<Digests> {
     if settles.is_zero() {
         return None;
     }
-    run.enter_phase("agreement");
+    run.enter_phase(Phase::Agreement);
     let (began, probe) = (Instant::now(), run.workload().probe());
     // The last round may end before every node has answered.
     let mut seen = Digests::NothingToCompare;

@@ -20,8 +20,8 @@ use tribunal_nemesis::{Network, Node};
 use crate::campaign::Campaign;
 use crate::campaign::folder::{RunFolder, trace_of};
 use crate::campaign::options::types::NetKind;
-use crate::exit::usage;
-use crate::messages::JOURNAL;
+use crate::report::files::JOURNAL;
+use crate::terminal::exit::usage;
 
 /// Decides how to link the nodes. If that needs a network namespace, runs this program again inside
 /// one, and exits with its result.

@@ -11,7 +11,7 @@ use tribunal_nemesis::{Cluster, node_name};
 
 use super::LiveCluster;
 use crate::campaign::lock;
-use crate::units::times;
+use crate::terminal::units::times;
 
 /// systemd's `RestartSec`.
 const RESTART_DELAY: Duration = Duration::from_millis(100);

@@ -19,8 +19,9 @@ use crate::campaign::checks::online::LiveChecker;
 use crate::campaign::folder::RunFolder;
 use crate::campaign::meter::{LoadMeter, OpSample};
 use crate::campaign::progress::RunProgress;
-use crate::campaign::report::PhaseReport;
 use crate::campaign::{Campaign, lock};
+use crate::report::phase::Phase;
+use crate::report::run::PhaseReport;
 use crate::workload::{Judge, SCAN, UnreadWrites, Workload, WorkloadInfo};
 
 /// How long to wait for a client after its own timeout before it counts as stuck.
@@ -43,7 +44,7 @@ pub struct RunState {
     unread_writes: Mutex<UnreadWrites>,
     meter: Mutex<LoadMeter>,
     /// With the begin of each.
-    phases: Mutex<Vec<(&'static str, Instant)>>,
+    phases: Mutex<Vec<(Phase, Instant)>>,
     exposure: Mutex<FaultExposure>,
     next_process: AtomicU64,
 }
@@ -78,7 +79,7 @@ impl RunState {
             workload: Mutex::new(workload),
             unread_writes: Mutex::default(),
             meter: Mutex::default(),
-            phases: Mutex::new(vec![("start", began)]),
+            phases: Mutex::new(vec![(Phase::Start, began)]),
             exposure: Mutex::default(),
             next_process: AtomicU64::new(0),
         })
@@ -186,7 +187,7 @@ impl RunState {
         Ok(())
     }
 
-    pub fn enter_phase(&self, phase: &'static str) {
+    pub fn enter_phase(&self, phase: Phase) {
         lock(&self.phases).push((phase, Instant::now()));
         self.progress.set_phase(phase);
     }
@@ -196,7 +197,7 @@ impl RunState {
         let (phases, meter) = (lock(&self.phases), self.meter());
         let ends = phases.iter().skip(1).map(|(_, began)| *began);
         let times = phases.iter().zip(ends.chain([Instant::now()]));
-        let phase = |(&(phase, began), end): (&(&'static str, Instant), Instant)| {
+        let phase = |(&(phase, began), end): (&(Phase, Instant), Instant)| {
             let tally = meter.phase(phase);
             PhaseReport {
                 phase,

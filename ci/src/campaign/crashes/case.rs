@@ -5,17 +5,18 @@ use std::fmt::{self, Write};
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 use tribunal_adapter::Invocation;
 use tribunal_histories::{History, Kind};
 use tribunal_nemesis::disk::crash::{CrashState, DiskModel, RecordedCall, Recording, UnsyncedFile};
 
-use super::scenario::{Scenario, fate_of, without_digits};
+use super::scenario::{Fate, Scenario, fate_of, without_digits};
 use super::search::RecordedRun;
-use crate::output::shell_path;
-use crate::units::{plural, times};
+use crate::program;
+use crate::report::failure::FailureKind;
+use crate::report::witness::WitnessFields;
+use crate::terminal::output::shell_path;
+use crate::terminal::units::{plural, times};
 use crate::workload::is_write;
-use crate::{diagnosis, program};
 
 /// How many calls and files the text shows for a crash, so that a case fits on a screen.
 const CALLS_MAX: usize = 8;
@@ -27,6 +28,8 @@ const CALLS_OF_KILL: usize = 4;
 /// What went wrong after a restart. Without a witness, the nodes did not serve.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Violation {
+    #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
+    pub kind: Option<FailureKind>,
     pub says: String,
     pub witness: Option<serde_json::Value>,
     #[serde(skip)]
@@ -49,8 +52,10 @@ pub enum CrashPhase {
 /// What was not safe at a crash.
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct UnsafeChanges {
-    /// The calls, each with `kept`, `lost` or `partly`.
-    calls: Vec<(String, String)>,
+    calls: Vec<(Fate, String)>,
+    /// The positions of the calls that lost a name, a size or an attribute, and no data.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    lost_metadata: Vec<usize>,
     #[serde(default)]
     files: Vec<UnsyncedFile>,
 }
@@ -92,28 +97,34 @@ impl Violation {
 impl UnsafeChanges {
     fn at(recording: &Recording, crash: &CrashState, asked: DiskModel) -> UnsafeChanges {
         let mut calls = Vec::new();
+        let mut lost_metadata = Vec::new();
         for (place, call) in recording.calls[..crash.call].iter().enumerate() {
             let is_recent = asked == DiskModel::Kill && place + CALLS_OF_KILL >= crash.call;
             let is_unsynced = crash.unsynced.range(call.steps.clone()).next().is_some();
             if is_unsynced || is_recent && !call.steps.is_empty() {
-                calls.push((fate_of(call, crash).to_owned(), call.text.clone()));
+                let fate = fate_of(call, crash);
+                if fate != Fate::Kept && !recording.writes_data(call) {
+                    lost_metadata.push(calls.len());
+                }
+                calls.push((fate, call.text.clone()));
             }
         }
 
         UnsafeChanges {
             calls,
+            lost_metadata,
             files: recording.unsynced_files(crash),
         }
     }
 
     /// The end of the sentence about a power failure.
     fn describe_loss(&self) -> &'static str {
-        let count = |fate: &str| self.calls.iter().filter(|call| call.0 == fate).count();
-        let is_last_kept = self.calls.last().is_some_and(|call| call.0 == "kept");
+        let count = |fate: Fate| self.calls.iter().filter(|call| call.0 == fate).count();
+        let is_last_kept = self.calls.last().is_some_and(|call| call.0 == Fate::Kept);
         match self.calls.len() {
-            all if count("kept") == all => ", and nothing was lost",
-            all if count("lost") == all => ", and all unsynced data was lost",
-            all if count("lost") + 1 == all && is_last_kept => {
+            all if count(Fate::Kept) == all => ", and nothing was lost",
+            all if count(Fate::Lost) == all => ", and all unsynced data was lost",
+            all if count(Fate::Lost) + 1 == all && is_last_kept => {
                 " with only the last write on the disk"
             }
             _ => ", and a part of the unsynced data was lost",
@@ -142,10 +153,8 @@ impl UnsafeChanges {
         let (earlier, last) = self
             .calls
             .split_at(self.calls.len().saturating_sub(CALLS_MAX));
-        let is_data = |call: &str| call.starts_with("write ") || call.starts_with("change ");
-        let notable = earlier
-            .iter()
-            .filter(|(fate, call)| fate != "kept" && !is_data(call));
+        let notable = self.lost_metadata.iter();
+        let notable = notable.filter_map(|position| earlier.get(*position));
         let notable = Vec::from_iter(notable.take(CALLS_MAX / 2));
         for (fate, call) in &notable {
             writeln!(text, "  {fate:7} {call}")?;
@@ -268,7 +277,9 @@ impl CrashCase {
                 violation.shown.trim_end()
             )?;
         } else {
-            writeln!(text, "{}\n", diagnosis::with_evidence(&json!(violation)))?;
+            let witness = violation.witness.as_ref().map(WitnessFields::of);
+            let evidence = witness.unwrap_or_default().with_evidence(&violation.says);
+            writeln!(text, "{evidence}\n")?;
         }
 
         self.changes.show(text)?;

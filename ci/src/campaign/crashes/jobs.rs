@@ -21,8 +21,8 @@ use super::status::StatusLine;
 use super::trial::{Request, TrialCluster};
 use crate::campaign::folder::RunFolder;
 use crate::campaign::{block_on, lock};
-use crate::exit::first_lines;
-use crate::interrupt::Interrupt;
+use crate::terminal::exit::first_lines;
+use crate::terminal::interrupt::Interrupt;
 
 /// The most jobs without `--jobs`. Each needs the memory of a whole cluster.
 const DEFAULT_MAX: usize = 8;

@@ -11,7 +11,8 @@ use super::report::CrashReport;
 use super::trial::Restart;
 use crate::campaign::Campaign;
 use crate::campaign::checks::history;
-use crate::diagnosis;
+use crate::report::diagnosis;
+use crate::report::failure::FailureKind;
 use crate::workload::Judge;
 
 /// The history up to a crash before this call. Operations without an answer by then stay open.
@@ -106,6 +107,7 @@ impl CrashReport {
             says.insert_str(0, "One restart later: ");
         }
         Ok(Some(Violation {
+            kind: Some(FailureKind::NoRecovery),
             says,
             is_after_second_kill,
             ..Violation::default()
@@ -124,11 +126,15 @@ impl CrashReport {
         let all = history_across(before, after);
         let judged = checker.judge(&all, None, None, history::limits(campaign))?;
 
-        let says = diagnosis::sentence(&all, &judged).unwrap_or_else(|| judged.about.clone());
+        let (kind, says) = match diagnosis::diagnose(&all, &judged) {
+            Some(mistake) => (Some(mistake.kind), mistake.text),
+            None => (None, judged.about.clone()),
+        };
         if judged.witness.is_none() && self.unknown.is_none() {
             self.unknown = judged.reason;
         }
         Ok(judged.witness.map(|(witness, shown)| Violation {
+            kind,
             says,
             witness: Some(witness),
             shown,

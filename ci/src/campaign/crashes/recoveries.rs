@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tribunal_nemesis::disk::crash::{CrashPlan, CrashState, DiskModel, Recording};
 
-use super::scenario::{Scenario, fate_of, without_digits};
+use super::scenario::{Fate, Scenario, fate_of, without_digits};
 
 /// The disks of one start beyond the first of each crash point. They suffice to single out each of
 /// seven unsynced changes in every way, and leave time for other recoveries.
@@ -34,7 +34,7 @@ enum Turn {
 struct CrashKind {
     next_call: String,
     /// The kinds of unsynced calls, each with its fate.
-    unsynced: BTreeSet<(String, &'static str)>,
+    unsynced: BTreeSet<(String, Fate)>,
     has_torn_start: bool,
     /// The same calls meet other data in each part of the workload.
     part: usize,

@@ -12,10 +12,10 @@ use super::case::CrashCase;
 use crate::campaign::Campaign;
 use crate::campaign::folder::{RunFolder, write};
 use crate::campaign::options::contract::beyond_contract_reason;
-use crate::campaign::tested_program::TestedProgram;
-use crate::exit::Conclusion;
-use crate::output::{CliOutput, OutputFormat};
-use crate::units::{HumanTime, plural, times};
+use crate::report::tested_program::TestedProgram;
+use crate::terminal::exit::Conclusion;
+use crate::terminal::output::{CliOutput, OutputFormat};
+use crate::terminal::units::{HumanTime, plural, times};
 
 /// How many cases are reported.
 const CASES_MAX: usize = 5;

@@ -1,7 +1,9 @@
 //! The crashes that lead to one disk.
 
+use std::fmt;
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
 use tribunal_nemesis::disk::crash::{CrashState, DiskImage, DiskModel, RecordedCall, Recording};
 
 /// A crash of the recorded run, and perhaps another one during the recovery from it.
@@ -53,14 +55,32 @@ impl Scenario {
     }
 }
 
-/// `kept`, `lost` or `partly`.
-pub fn fate_of(call: &RecordedCall, crash: &CrashState) -> &'static str {
+/// How much of a call is on the disk after a crash.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Fate {
+    Kept,
+    Lost,
+    Partly,
+}
+
+impl fmt::Display for Fate {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            Fate::Kept => "kept",
+            Fate::Lost => "lost",
+            Fate::Partly => "partly",
+        })
+    }
+}
+
+pub fn fate_of(call: &RecordedCall, crash: &CrashState) -> Fate {
     let is_torn = crash.torn.is_some_and(|step| call.steps.contains(&step));
     match crash.lost.range(call.steps.clone()).count() {
-        _ if is_torn => "partly",
-        0 => "kept",
-        lost if lost == call.steps.len() => "lost",
-        _ => "partly",
+        _ if is_torn => Fate::Partly,
+        0 => Fate::Kept,
+        lost if lost == call.steps.len() => Fate::Lost,
+        _ => Fate::Partly,
     }
 }
 

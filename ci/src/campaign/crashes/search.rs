@@ -14,8 +14,8 @@ use super::report::CrashReport;
 use super::scenario::Scenario;
 use super::trial::{FIRST_START_WAIT_FACTOR, Restart, TrialDisk, WAIT_FACTOR};
 use crate::campaign::Campaign;
-use crate::exit::Conclusion;
-use crate::units::with_commas;
+use crate::terminal::exit::Conclusion;
+use crate::terminal::units::with_commas;
 
 const UNRECORDED_RECOVERY: &str =
     "a recovery was not crashed, because it could not be recorded completely";

@@ -4,7 +4,7 @@ use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use crate::progress::ProgressLine;
+use crate::terminal::progress::ProgressLine;
 
 /// Shorter than the period of any progress line.
 const TICK: Duration = Duration::from_millis(100);

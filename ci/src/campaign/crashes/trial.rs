@@ -24,10 +24,10 @@ use crate::campaign::Campaign;
 use crate::campaign::conduct::{ActiveRun, STOP_GRACE};
 use crate::campaign::folder::{RunFolder, node_folder, write};
 use crate::campaign::progress::RunProgress;
-use crate::exit::{first_lines, usage};
-use crate::interrupt::Interrupt;
-use crate::output::{joined, shell_path, shell_word};
-use crate::units::HumanTime;
+use crate::terminal::exit::{first_lines, usage};
+use crate::terminal::interrupt::Interrupt;
+use crate::terminal::output::{joined, shell_path, shell_word};
+use crate::terminal::units::HumanTime;
 use crate::workload::{ReadProgress, is_write};
 
 /// The description of a disk that was kept.

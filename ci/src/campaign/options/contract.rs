@@ -10,7 +10,7 @@ use tribunal_nemesis::{ClockChange, FaultKind};
 
 use super::types::List;
 use crate::campaign::Campaign;
-use crate::exit::usage;
+use crate::terminal::exit::usage;
 use crate::workload::Judge;
 
 const OR_BEYOND: &str = "leave it out, or add --beyond-contract to see what happens: violations \
@@ -203,9 +203,9 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::campaign::folder::CAMPAIGN;
     use crate::campaign::options::resolve::tests::drawn;
     use crate::campaign::read_campaign as recorded_in;
+    use crate::report::files::CAMPAIGN;
     use crate::systems;
 
     const MANIFEST: &str = r#"

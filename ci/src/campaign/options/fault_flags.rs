@@ -15,9 +15,9 @@ use tribunal_nemesis::{
 
 use super::types::List;
 use super::{Campaign, NODES_MAX};
-use crate::lookup::faults_named;
-use crate::output::joined;
-use crate::units::{Time, in_range};
+use crate::systems::lookup::faults_named;
+use crate::terminal::output::joined;
+use crate::terminal::units::{Time, in_range};
 
 /// Options for drawing faults from the seed.
 #[derive(Args, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -54,7 +54,7 @@ pub struct FaultOptions {
     /// Mean duration of a fault; for one kind: 1s,partition:3s [default: half the interval]
     #[arg(long, value_name = "LIST", help_heading = "Faults")]
     pub fault_lasts: Option<Intervals>,
-    /// Inject one fault at a time, and leave the cluster this long to recover [default: the time it took to start, if that was 3s or more]
+    /// Inject one fault at a time, and leave the cluster this long to recover [default: the time it took to start, if that was 1.5s or more]
     #[arg(long, value_name = "TIME", help_heading = "Faults", conflicts_with_all = ["fault_interval", "fault_lasts"])]
     pub recovery: Option<Time>,
     /// Maximum number of nodes that are down, paused, cut off or damaged at the same time [default: any number]
@@ -66,6 +66,25 @@ pub struct FaultOptions {
 }
 
 impl FaultOptions {
+    /// Returns these options, with those of `other` for missing ones.
+    pub fn or(self, other: FaultOptions) -> FaultOptions {
+        FaultOptions {
+            targets: self.targets.or(other.targets),
+            shapes: self.shapes.or(other.shapes),
+            cuts: self.cuts.or(other.cuts),
+            clocks: self.clocks.or(other.clocks),
+            strength: self.strength.or(other.strength),
+            crash_after: self.crash_after.or(other.crash_after),
+            crash_within: self.crash_within.or(other.crash_within),
+            crash_lag: self.crash_lag.or(other.crash_lag),
+            fault_interval: self.fault_interval.or(other.fault_interval),
+            fault_lasts: self.fault_lasts.or(other.fault_lasts),
+            recovery: self.recovery.or(other.recovery),
+            max_faulty: self.max_faulty.or(other.max_faulty),
+            quiet: self.quiet.or(other.quiet),
+        }
+    }
+
     pub fn has_intervals(&self) -> bool {
         self.fault_interval.is_some() || self.fault_lasts.is_some()
     }
@@ -215,6 +234,10 @@ fn expand_packages(text: &str) -> String {
         Err(_) => word.to_owned(),
     });
     joined(words, ",")
+}
+
+impl FaultsArg {
+    pub const NONE: FaultsArg = FaultsArg::These(List(Vec::new()));
 }
 
 impl FromStr for FaultsArg {

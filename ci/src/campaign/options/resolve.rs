@@ -1,152 +1,60 @@
-//! Fills in the defaults of a campaign, and derives its schedule and workload.
+//! Turns the options that the user gave into a campaign: fills in the defaults, and refuses what
+//! cannot work.
 
 use std::hash::{BuildHasher, Hasher};
-use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::Context;
-use serde_json::json;
-use tribunal_adapter::toml_fields;
-use tribunal_nemesis::netns::is_inside;
-use tribunal_nemesis::schedule::{
-    self, DrawError, FaultWindow, Schedule, ScheduleError, ScheduleOptions,
-};
-use tribunal_nemesis::{Cut, FaultKind, Role, Target};
-use tribunal_runtime::systems::Tuning;
-
-use super::fault_flags::{FaultsArg, Intervals, PerFault};
-use super::types::{List, NetKind, SettingArg};
-use super::{Campaign, UserOptions, validate};
-use crate::campaign::folder::{CAMPAIGN, SCHEDULE};
-use crate::exit::usage;
-use crate::units::Time;
-use crate::workload::{self, Judge, LoadParams as WorkloadShape, ObjectKind, TxnParams};
-use crate::{lookup, maelstrom, systems};
 use tribunal_checker::checkers::Checker;
 use tribunal_checker::transactions::Level;
+use tribunal_nemesis::netns::is_inside;
+use tribunal_nemesis::{Cut, FaultKind};
 
-const WORKLOAD_STREAM: u64 = 0x776f_726b_6c6f_6164;
+use super::fault_flags::{FaultsArg, Intervals, PerFault};
+use super::types::{List, SettingArg};
+use super::{Campaign, UserOptions};
+use crate::systems::lookup::{self, NameKind};
+use crate::systems::{self, SystemInfo};
+use crate::terminal::units::{Size, Time};
+use crate::workload::{self, Judge, ObjectKind, WorkloadInfo};
 
-/// How much longer the load may last, if a requested kind of fault has not taken effect.
-pub const OVERTIME: Duration = Duration::from_secs(10);
+// The defaults that depend neither on the system nor on the workload. The help of each flag repeats
+// its default, and a test compares them.
+pub const DEFAULT_RATE: f64 = 500.0;
+const DEFAULT_PATIENCE: Time = Time(Duration::from_millis(250));
+const DEFAULT_OPS_PER_KEY: u32 = 300;
+const DEFAULT_TIMEOUT: Time = Time(Duration::from_secs(5));
+const DEFAULT_CHECK_TIMEOUT: Time = Time(Duration::from_secs(120));
+const DEFAULT_CHECK_MEMORY: Size = Size(2 << 30);
+
+/// A random seed is below this, so that it is short enough to type.
+const RANDOM_SEED_LIMIT: u64 = 1_000_000;
 
 /// The minimum for small clusters. With fewer clients, operations hardly ever overlap.
 const CLIENTS_MIN: u16 = 6;
 
-/// How often the load's time is extended to make room for its faults.
-const EXTENSIONS_MAX: u32 = 4;
-
-/// A start that takes longer than the usual gap between faults. By default, each of three kinds of
-/// fault comes every 4 s.
-const SLOW_START: Duration = Duration::from_millis(1500);
-
 impl Campaign {
     pub fn resolve(options: &UserOptions) -> anyhow::Result<Campaign> {
-        if !options.has("system") {
+        // All defaults depend on these three.
+        let Some(system) = &options.system else {
             refuse!("expected a system, such as `tribunal run raft`");
-        }
-        let given = options.with_defaults()?;
-        let info = systems::find_with(&given.system, &SettingArg::settings(&given.set))?;
-        let bug = given.bug.as_ref().map(|bug| info.bug(bug)).transpose()?;
-        let workload = match options.has("workload") {
-            true => &given.workload,
-            false => info.workload,
         };
-        let workloads = workload::all();
-        let chosen = *lookup::find("workload", workload, &workloads, |entry| entry.name)?;
-        if let ObjectKind::Custom(name) = chosen.object {
-            workload::custom::check(name)?;
-        }
-        if !info.supports(chosen) {
-            // The objects of built-in protocols are not meant for third-party systems.
-            let is_meant = |entry: &&&workload::WorkloadInfo| {
-                let is_object = matches!(entry.object, ObjectKind::Custom(_));
-                info.supports(entry) && !(is_object && info.file().is_some())
-            };
-            let answers = workloads.iter().filter(is_meant);
-            let answers = List(answers.map(|entry| entry.name).collect());
-            let (name, lacks) = (&info.name, info.why_unsupported(chosen));
-            refuse!(
-                "{name} does not support the workload `{workload}`{lacks}; it supports {answers}"
-            );
-        }
-        let nodes = match options.has("nodes") {
-            true => given.nodes,
-            false => info.nodes,
-        };
-        if info.is_remote() && nodes != info.nodes {
-            let (name, has) = (&info.name, info.nodes);
-            refuse!("{name} has addresses for {has} nodes; leave out --nodes {nodes}");
-        }
-        // A system whose own workload has a weaker level promises no more for the others.
-        let weaker = match workload::named(info.workload).map(|entry| entry.judge) {
-            Some(Judge::History(Checker::Level(level))) if level != Level::StrictSerializable => {
-                Some(level.name())
-            }
-            _ => None,
-        };
-        let described = info.manifest().and_then(|it| it.says.level.as_deref());
-        let defaults = json!({
-            "workload": workload,
-            "nodes": nodes,
-            "time": Time(chosen.defaults.time),
-            // Short enough to type.
-            "seed": random_u64() % 1_000_000,
-            "concurrency": (2 * u16::from(nodes)).max(CLIENTS_MIN),
-            "keys": chosen.defaults.keys,
-            "txn-keys": chosen.defaults.txns.map(|txns| txns.keys),
-            "reads": chosen.defaults.txns.map(|txns| txns.reads),
-            "level": described.or(weaker).and_then(|level| level_to_check(level, chosen.judge)),
-        });
-        let mut campaign = options.clone().or(defaults.into()).with_defaults()?;
-        if let Some(file) = info.file() {
-            // The full path lets the run be repeated from any folder.
-            campaign.system = file.to_string_lossy().into_owned();
-        }
-        let is_default = given.asked_faults.is_none() && given.schedule.is_none();
-        let is_all = given.asked_faults == Some(FaultsArg::All);
-        campaign.faults = match campaign.asked_faults.take() {
-            Some(FaultsArg::These(faults)) => faults,
-            Some(FaultsArg::All) => List([FaultKind::ALL, &info.own_faults()].concat()),
-            None => List(info.faults.clone()),
-        };
-        campaign.all_faults |= is_all;
-        campaign.may_take_longer = !options.has("time");
-        campaign.info = info;
-        let is_drawn = is_default || given.schedule.is_none() && !campaign.faults.0.is_empty();
-        let is_long = campaign.time.0 >= chosen.defaults.time;
-        let has_usual_pace = is_drawn && is_long && !campaign.draw.has_intervals();
-        if let Some((interval, lasts)) = chosen.defaults.faults.filter(|_| has_usual_pace) {
-            let for_all = |value| Some(Intervals(vec![PerFault { fault: None, value }]));
-            campaign.draw.fault_interval = for_all(Time(interval));
-            campaign.draw.fault_lasts = for_all(Time(lasts));
-        }
+        let info = systems::find_with(system, &SettingArg::settings(&options.set))?;
+        let bug = options.bug.as_ref().map(|bug| info.bug(bug)).transpose()?;
+        let workload = choose_workload(options, &info)?;
+        let nodes = choose_nodes(options, &info)?;
+
+        let mut campaign = with_defaults(options, info, workload, nodes);
+        campaign.apply_pace_of(workload, options);
         campaign.check_times()?;
-        maelstrom::availability(&campaign)?;
-        if is_all {
-            campaign.drop_unsupported()?;
-        } else if is_default {
-            campaign.drop_too_large();
-            campaign.drop_unpromised();
-            campaign.note_missing_partitions();
-        }
-        let is_cut = campaign.faults.0.contains(&FaultKind::Partition);
-        if campaign.info.sends_lines() && is_cut && campaign.draw.cuts.is_none() {
-            // A message that is only held would arrive in the end, whoever forgot to send it again.
-            campaign.draw.cuts = Some(List(vec![Cut::Reset]));
-        }
+
+        // The faults that are left decide which flags make sense.
+        campaign.drop_unfit_faults(options)?;
+        campaign.reset_cut_lines();
+
         campaign.check_level()?;
         campaign.check_transactions(options)?;
-        let judge = campaign.judge();
-        let is_order = matches!(judge, Judge::History(Checker::Order(_)));
-        if campaign.stop_on_invalid && !is_order {
-            let name = judge.name();
-            refuse!(
-                "--stop-on-invalid needs a workload that is checked during the run, and {name} is checked \
-                 when the run is over; leave it out"
-            );
-        }
-        campaign.check_built_in_flags(options)?;
+        campaign.check_live_checking()?;
+        campaign.check_built_in_flags()?;
         campaign.info.check_settings(nodes, &campaign.tuning())?;
         if campaign.schedule.is_none() {
             campaign.check_fault_flags()?;
@@ -154,261 +62,180 @@ impl Campaign {
             campaign.check_roles(&campaign.roles())?;
             campaign.extend_time();
         }
+
         // In a network namespace, the outer process has already printed this.
-        if let Some(bug) = bug.filter(|_| !is_inside()) {
+        if let Some(bug) = bug
+            && !is_inside()
+        {
             lookup::warn_if_hidden(bug, "run");
         }
         Ok(campaign)
     }
 
-    /// After a slow start, or with a single node, gives the cluster as much time to recover from
-    /// faults as its start took, unless the user set a pace. Whole seconds keep runs with the same
-    /// seed similar. Returns whether it did.
-    pub fn adapt_to_start(&mut self, start: Duration) -> bool {
-        let is_set =
-            self.schedule.is_some() || self.draw.recovery.is_some() || self.draw.has_intervals();
-        // A single node cannot be hit by two faults at once.
-        let is_slow = start >= SLOW_START || self.nodes == 1;
-        let paces = is_slow && !self.info.is_built_in() && !is_set && !self.faults.0.is_empty();
-        if paces {
-            let seconds = start.as_secs_f64().round().max(1.0);
-            self.draw.recovery = Some(Time(Duration::from_secs_f64(seconds)));
-            self.extend_time();
-        }
-        paces
-    }
-
-    /// Extends the load, unless the user set its time, until there is room for every kind of fault.
-    fn extend_time(&mut self) {
-        if !self.may_take_longer || self.faults.0.is_empty() {
+    /// Some workloads need faults at a pace of their own. It applies unless the user set a pace, or
+    /// a load that is too short for it.
+    fn apply_pace_of(&mut self, workload: &WorkloadInfo, options: &UserOptions) {
+        let Some((interval, lasts)) = workload.defaults.faults else {
+            return;
+        };
+        let has_faults = options.faults.is_none() || !self.faults.0.is_empty();
+        let is_drawn = has_faults && self.schedule.is_none();
+        if !is_drawn || self.time.0 < workload.defaults.time || self.draw.has_intervals() {
             return;
         }
-        if self.draw.recovery.is_some() {
-            self.time = Time(self.time.0.max(self.schedule_options().time_for_turns()));
-        }
-        for _ in 0..EXTENSIONS_MAX {
-            let drawn = schedule::draw(self.seed, &self.schedule_options());
-            if !matches!(drawn, Err(DrawError::NoRoom { .. })) {
-                return;
+
+        let for_all = |value| Some(Intervals(vec![PerFault { fault: None, value }]));
+        self.draw.fault_interval = for_all(Time(interval));
+        self.draw.fault_lasts = for_all(Time(lasts));
+    }
+
+    /// Leaves out the faults that do not fit this cluster, unless the user named them.
+    fn drop_unfit_faults(&mut self, options: &UserOptions) -> anyhow::Result<()> {
+        match options.faults {
+            Some(FaultsArg::All) => self.drop_unsupported()?,
+            None if self.schedule.is_none() => {
+                self.drop_too_large();
+                self.drop_unpromised();
+                self.note_missing_partitions();
             }
-            self.time = Time(self.time.0 * 3 / 2);
-        }
-    }
-
-    pub fn judge(&self) -> Judge {
-        let (usual, level) = (self.workload().judge_of_run(), self.level.as_deref());
-        level.map_or(usual, |level| usual.at_level(level))
-    }
-
-    /// Prints how to reveal the wrong version that went unnoticed, if there is one.
-    pub fn print_bug_hint(&self) -> anyhow::Result<()> {
-        if let Some(name) = &self.bug {
-            let bug = self.info.bug(name)?;
-            lookup::print_bug_hint("run", &self.system, bug, "run", bug.run_args);
+            _ => {}
         }
         Ok(())
     }
 
-    /// The faults of the run, from a file or drawn from the seed.
-    pub fn load_schedule(&self) -> anyhow::Result<Schedule> {
-        if let Some(path) = &self.schedule {
-            return self.read_schedule(path);
+    /// Lets partitions lose single messages. One that is only held would arrive in the end, even if
+    /// its sender forgot to send it again.
+    fn reset_cut_lines(&mut self) {
+        let has_partitions = self.faults.0.contains(&FaultKind::Partition);
+        if self.info.sends_lines() && has_partitions && self.draw.cuts.is_none() {
+            self.draw.cuts = Some(List(vec![Cut::Reset]));
         }
-        if self.faults.0.is_empty() {
-            return Ok(Schedule {
-                seed: self.seed,
-                ..Schedule::default()
-            });
-        }
-        let mut options = self.schedule_options();
-        let drawn = loop {
-            match schedule::draw(self.seed, &options) {
-                // Of all faults, use those that fit into the time.
-                Err(DrawError::NoRoom { fault }) if self.all_faults && options.faults.len() > 1 => {
-                    options.faults.retain(|kind| *kind != fault);
-                }
-                drawn => break drawn,
-            }
-        };
-        let drawn = drawn.map_err(|error| {
-            let hint = self.draw_hint(&error);
-            usage(format!("{error}{hint}")).context("draw a schedule")
-        })?;
-        Ok(Schedule {
-            last: self.draw_last_fault(),
-            ..drawn
-        })
     }
 
-    fn read_schedule(&self, path: &Path) -> anyhow::Result<Schedule> {
-        let loaded = Schedule::load(path, self.nodes.into());
-        let mut schedule = loaded.map_err(|error| match &error {
-            ScheduleError::Io { source, .. } => usage(format!("{error}: {source}")),
-            _ => usage(error.to_string()),
-        })?;
-        if schedule.end() > self.time.0 {
-            let (path, end, time) = (path.display(), Time(schedule.end()), self.time);
+    fn check_live_checking(&self) -> anyhow::Result<()> {
+        let judge = self.judge();
+        if self.stop_on_invalid && !matches!(judge, Judge::History(Checker::Order(_))) {
+            let name = judge.name();
             refuse!(
-                "{path}: the last fault is healed after {end}, but the load ends after {time}; try --time {end}"
+                "--stop-on-invalid needs a workload that is checked during the run, and {name} is checked \
+                 when the run is over; leave it out"
             );
         }
-        // A recorded run can always be repeated, even if `shrink` has moved its faults onto one node.
-        let is_recorded = path.ends_with(SCHEDULE) && path.with_file_name(CAMPAIGN).exists();
-        if let Some(overlap) = schedule.find_overlap(self.nodes)
-            && !is_recorded
-        {
-            refuse!("{}: {overlap}", path.display());
+        Ok(())
+    }
+}
+
+fn choose_workload(
+    options: &UserOptions,
+    info: &SystemInfo,
+) -> anyhow::Result<&'static WorkloadInfo> {
+    let name = options.workload.as_deref().unwrap_or(info.workload);
+    let workloads = workload::all();
+    let chosen = *lookup::find(NameKind::Other("workload"), name, &workloads, |it| it.name)?;
+    if let ObjectKind::Custom(object) = chosen.object {
+        workload::custom::check(object)?;
+    }
+    if info.supports(chosen) {
+        return Ok(chosen);
+    }
+
+    // The objects of built-in protocols are not meant for third-party systems.
+    let is_offered = |workload: &&&WorkloadInfo| {
+        let is_custom = matches!(workload.object, ObjectKind::Custom(_));
+        info.supports(workload) && !(is_custom && info.file().is_some())
+    };
+    let offered = workloads.iter().filter(is_offered);
+    let offered = List(offered.map(|workload| workload.name).collect());
+    let (system, lacks) = (&info.name, info.why_unsupported(chosen));
+    refuse!("{system} does not support the workload `{name}`{lacks}; it supports {offered}")
+}
+
+fn choose_nodes(options: &UserOptions, info: &SystemInfo) -> anyhow::Result<u8> {
+    let nodes = options.nodes.unwrap_or(info.nodes);
+    if info.is_remote() && nodes != info.nodes {
+        let (name, addresses) = (&info.name, info.nodes);
+        refuse!("{name} has addresses for {addresses} nodes; leave out --nodes {nodes}");
+    }
+    Ok(nodes)
+}
+
+fn with_defaults(
+    options: &UserOptions,
+    info: SystemInfo,
+    workload: &WorkloadInfo,
+    nodes: u8,
+) -> Campaign {
+    let options = options.clone();
+    let defaults = workload.defaults;
+
+    // The full path lets the run be repeated from any folder.
+    let system = match info.file() {
+        Some(file) => file.to_string_lossy().into_owned(),
+        None => options.system.unwrap_or_default(),
+    };
+    let asks_for_all = options.faults == Some(FaultsArg::All);
+    let faults = match options.faults {
+        Some(FaultsArg::These(faults)) => faults,
+        Some(FaultsArg::All) => List([FaultKind::ALL, &info.own_faults()].concat()),
+        None => List(info.faults.clone()),
+    };
+    let default_clients = (2 * u16::from(nodes)).max(CLIENTS_MIN);
+
+    Campaign {
+        system,
+        bug: options.bug,
+        nodes,
+        workload: workload.name.to_owned(),
+        faults,
+        schedule: options.schedule,
+        draw: options.draw,
+        all_faults: asks_for_all || options.all_faults.unwrap_or(false),
+        beyond_contract: options.beyond_contract.unwrap_or(false),
+        net: options.net.unwrap_or_default(),
+        time: options.time.unwrap_or(Time(defaults.time)),
+        seed: options
+            .seed
+            .unwrap_or_else(|| random_u64() % RANDOM_SEED_LIMIT),
+        txn_keys: options.txn_keys.or(defaults.txns.map(|txns| txns.keys)),
+        reads: options.reads.or(defaults.txns.map(|txns| txns.reads)),
+        zipf: options.zipf,
+        concurrency: options.concurrency.unwrap_or(default_clients),
+        patience: options.patience.unwrap_or(DEFAULT_PATIENCE),
+        rate: options.rate.unwrap_or(DEFAULT_RATE),
+        keys: options.keys.unwrap_or(defaults.keys),
+        ops_per_key: options.ops_per_key.unwrap_or(DEFAULT_OPS_PER_KEY),
+        timeout: options.timeout.unwrap_or(DEFAULT_TIMEOUT),
+        retry: options.retry.unwrap_or(false),
+        election_timeout: options.election_timeout,
+        heartbeat: options.heartbeat,
+        disk_delay: options.disk_delay,
+        disk_jitter: options.disk_jitter,
+        trace: options.trace.unwrap_or(false),
+        compact_after: options.compact_after,
+        set: options.set,
+        level: options.level.or_else(|| default_level(&info, workload)),
+        stop_on_invalid: options.stop_on_invalid.unwrap_or(false),
+        check_timeout: options.check_timeout.unwrap_or(DEFAULT_CHECK_TIMEOUT),
+        check_memory: options.check_memory.unwrap_or(DEFAULT_CHECK_MEMORY),
+        info,
+        in_series: false,
+        may_take_longer: options.time.is_none(),
+        records_calls: false,
+    }
+}
+
+/// Returns the isolation level for a workload, if the system promises less than the workload's own.
+fn default_level(info: &SystemInfo, workload: &WorkloadInfo) -> Option<String> {
+    if let Some(level) = info.manifest().and_then(|it| it.says.level.as_deref()) {
+        return level_to_check(level, workload.judge);
+    }
+
+    // A system whose own workload has a weaker level promises no more for the others.
+    match workload::named(info.workload)?.judge {
+        Judge::History(Checker::Level(level)) if level != Level::StrictSerializable => {
+            level_to_check(level.name(), workload.judge)
         }
-        self.check_roles_scheduled(path, &schedule, &self.roles())?;
-        self.check_contract_scheduled(path, &schedule)?;
-        // Schedules written by hand have no seed.
-        if schedule.seed == 0 {
-            schedule.seed = self.seed;
-        }
-        Ok(schedule)
-    }
-
-    pub fn schedule_options(&self) -> ScheduleOptions {
-        let (faults, nodes) = (&self.faults.0, self.nodes.into());
-        let mut options = ScheduleOptions::new(faults, &self.roles(), nodes, self.time.0);
-        self.draw.apply_to(&mut options);
-        let promised = self.fault_budget();
-        options.budget.once = promised.once;
-        if !self.beyond_contract {
-            options.budget.with = promised.with;
-            options.budget.clocks = promised.clocks;
-        }
-        for fault in &options.budget.once {
-            options.targets.insert(*fault, vec![Target::All]);
-        }
-        if options.crash_after.is_empty() {
-            options.crash_after = self.info.crash_points();
-        }
-        options
-    }
-
-    /// The deadlines for faults that wait for a leader. Requested kinds may outlast the load's
-    /// time.
-    pub fn deadlines(&self) -> FaultWindow {
-        let quiet = match self.schedule {
-            Some(_) => self.time.0,
-            None => self.schedule_options().end(),
-        };
-        FaultWindow {
-            quiet,
-            end: self.time.0 + OVERTIME,
-        }
-    }
-
-    pub fn requested_faults(&self, schedule: &Schedule) -> Vec<FaultKind> {
-        match self.schedule {
-            Some(_) => schedule.kinds(),
-            None => self.faults.0.clone(),
-        }
-    }
-
-    /// The kinds of fault that must take effect. Some exercises for Maelstrom nodes need no messages, so
-    /// that a partition cannot hurt.
-    pub fn needed_faults(&self, schedule: &Schedule) -> Vec<FaultKind> {
-        let is_needed = |kind| kind != FaultKind::Partition || self.info.name != maelstrom::NAME;
-        let requested = self.requested_faults(schedule).into_iter();
-        requested.filter(|kind| is_needed(*kind)).collect()
-    }
-
-    /// Whether the harness carries single messages between the nodes, unless a fault needs a switch.
-    pub fn uses_router(&self) -> bool {
-        self.info.sends_lines() && matches!(self.net, NetKind::Auto | NetKind::Router)
-    }
-
-    /// A requested fault that only a virtual switch can produce.
-    pub fn needs_switch(&self, schedule: &Schedule) -> Option<String> {
-        let knows_messages = self.uses_router();
-        let faults = schedule.faults.iter();
-        let mut faults = faults.filter(|it| !knows_messages || it.fault == FaultKind::Corrupt);
-        faults.find_map(|fault| {
-            let cut = fault.cut.filter(|cut| !Cut::DEFAULT.contains(cut));
-            let cut = cut.map(|cut| format!("partitions cut by {cut}"));
-            let is_on_packets = fault.fault.is_on_packets();
-            cut.or_else(|| is_on_packets.then(|| format!("a {}", fault.fault)))
-        })
-    }
-
-    fn roles(&self) -> Vec<Role> {
-        validate::roles(self.info.capabilities)
-    }
-
-    pub fn workload(&self) -> &'static workload::WorkloadInfo {
-        workload::named(&self.workload)
-            .expect("the workload was found when the campaign was resolved")
-    }
-
-    pub fn load_params(&self) -> WorkloadShape {
-        WorkloadShape {
-            seed: self.seed ^ WORKLOAD_STREAM,
-            nodes: self.nodes,
-            workers: self.concurrency.into(),
-            keys: self.keys.into(),
-            operations_per_key: self.ops_per_key.into(),
-            txns: TxnParams {
-                keys: self.txn_keys.unwrap_or_default(),
-                reads: self.reads.unwrap_or_default(),
-                zipf: self.zipf.unwrap_or_default(),
-            },
-            unsupported: self.unsupported_ops(),
-            keys_from: match self.info.is_remote() {
-                true => unused_keys(),
-                false => 0,
-            },
-        }
-    }
-
-    /// Optional operations of the workload that the system does not have.
-    fn unsupported_ops(&self) -> Vec<&'static str> {
-        let has = |f: &&str| match self.info.manifest() {
-            Some(manifest) => manifest.says.operations.iter().any(|own| own == f),
-            None => true,
-        };
-        let optional = self.workload().optional.iter().copied();
-        let nil = (self.info.name == maelstrom::NAME).then_some(workload::CAS_FROM_NIL);
-        optional.filter(|f| !has(f)).chain(nil).collect()
-    }
-
-    pub fn operations(&self) -> impl Iterator<Item = &'static str> + use<> {
-        let lacks = self.unsupported_ops();
-        let all = self.workload().operations.iter().copied();
-        all.filter(move |f| !lacks.contains(f))
-    }
-
-    pub fn tuning(&self) -> Tuning {
-        let ms = |time: Option<Time>| Some(u64::try_from(time?.0.as_millis()).unwrap_or(u64::MAX));
-        Tuning {
-            seed: Some(self.seed),
-            heartbeat_ms: ms(self.heartbeat),
-            election_ms: ms(self.election_timeout),
-            disk_delay_ms: ms(self.disk_delay),
-            disk_jitter_ms: ms(self.disk_jitter),
-            compact_after: self.compact_after.map(u64::from),
-            settings: SettingArg::settings(&self.set),
-            ..Tuning::default()
-        }
-    }
-
-    /// The time for a node in doubt to ask all others, and to ask again: two election timeouts.
-    pub fn blocked_after(&self) -> Duration {
-        2 * self.tuning().spans().election
-    }
-
-    /// A campaign file for exactly this run, with its schedule next to it.
-    pub fn to_toml(&self) -> anyhow::Result<String> {
-        let kept = Campaign {
-            asked_faults: Some(FaultsArg::These(self.faults.clone())),
-            schedule: Some(PathBuf::from(SCHEDULE)),
-            ..self.clone()
-        };
-        let fields = toml_fields::write(&kept).context("write the campaign as TOML")?;
-        Ok(format!(
-            "# One run, with nothing left open; `tribunal replay` runs it again.\n{fields}"
-        ))
+        _ => None,
     }
 }
 
@@ -423,12 +250,6 @@ fn level_to_check(level: &str, usual: Judge) -> Option<String> {
     Some(level.to_owned())
 }
 
-/// A random first key, so that runs against a cluster that keeps its data use different keys. The
-/// clock could be set back and repeat numbers. JSON numbers are exact below 2^53.
-fn unused_keys() -> i64 {
-    ((random_u64() >> 31) << 20) as i64
-}
-
 pub fn random_u64() -> u64 {
     std::hash::RandomState::new().build_hasher().finish()
 }
@@ -437,11 +258,16 @@ pub fn random_u64() -> u64 {
 pub mod tests {
     use super::*;
 
-    use serde_json::Value;
+    use serde_json::{Value, json};
+    use tribunal_nemesis::Role;
+    use tribunal_nemesis::schedule::Schedule;
+
+    use crate::report::files::{CAMPAIGN, SCHEDULE};
 
     /// The campaign with these fields of a file, or why it is refused.
     pub fn resolved(fields: Value) -> Result<Campaign, String> {
-        Campaign::resolve(&fields.into()).map_err(|error| error.to_string())
+        let options = serde_json::from_value(fields).map_err(|error| error.to_string())?;
+        Campaign::resolve(&options).map_err(|error| error.to_string())
     }
 
     /// Like [`resolved`], with the faults of the run.

@@ -7,7 +7,7 @@ use serde::de::{self, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use tribunal_nemesis::as_typed;
 
-use crate::output::joined;
+use crate::terminal::output::joined;
 
 /// A list: `kill,pause` as a flag, `["kill", "pause"]` in a file. `none` and `[]` are empty.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -10,9 +10,9 @@ use tribunal_runtime::adapter::{Capability, System};
 
 use super::types::{List, NetKind};
 use super::{Campaign, UserOptions};
-use crate::exit::usage;
-use crate::lookup;
-use crate::units::Time;
+use crate::systems::lookup;
+use crate::terminal::exit::usage;
+use crate::terminal::units::Time;
 use crate::workload::{Judge, ObjectKind, WORKLOADS, WorkloadInfo};
 use tribunal_checker::checkers::Checker;
 use tribunal_checker::transactions::Level;
@@ -97,8 +97,11 @@ impl Campaign {
 
     pub fn check_transactions(&self, options: &UserOptions) -> anyhow::Result<()> {
         let has_measures = |entry: &&WorkloadInfo| entry.defaults.txns.is_some();
-        let mut flags = ["txn-keys", "reads", "zipf"].into_iter();
-        let given = flags.find(|flag| options.has(flag));
+        let given = first_given([
+            ("txn-keys", options.txn_keys.is_some()),
+            ("reads", options.reads.is_some()),
+            ("zipf", options.zipf.is_some()),
+        ]);
         let Some(flag) = given.filter(|_| !has_measures(&self.workload())) else {
             return Ok(());
         };
@@ -108,11 +111,15 @@ impl Campaign {
     }
 
     /// Refuses options for nodes that only built-in systems have.
-    pub fn check_built_in_flags(&self, options: &UserOptions) -> anyhow::Result<()> {
-        let timing = ["election-timeout", "heartbeat", "disk-delay", "disk-jitter"];
-        let mut flags = timing.into_iter().chain(["compact-after"]);
-        let given = flags.find(|flag| options.has(flag));
-        let given = given.or(self.trace.then_some("trace"));
+    pub fn check_built_in_flags(&self) -> anyhow::Result<()> {
+        let given = first_given([
+            ("election-timeout", self.election_timeout.is_some()),
+            ("heartbeat", self.heartbeat.is_some()),
+            ("disk-delay", self.disk_delay.is_some()),
+            ("disk-jitter", self.disk_jitter.is_some()),
+            ("compact-after", self.compact_after.is_some()),
+            ("trace", self.trace),
+        ]);
         if let Some((file, flag)) = self.info.file().zip(given) {
             let (name, file) = (&self.info.name, file.display());
             refuse!("--{flag} works with built-in systems only; set it for {name} in {file}");
@@ -399,6 +406,12 @@ fn list_shapes(known: &[Role]) -> String {
     let has = |shape: &Shape| Role::is_had(shape.role(), known);
     let all = Shape::ALL.iter().copied().filter(has).collect();
     format!("shapes {}", List::<Shape>(all))
+}
+
+/// Returns the first of these flags that the user gave.
+fn first_given(flags: impl IntoIterator<Item = (&'static str, bool)>) -> Option<&'static str> {
+    let given = flags.into_iter().find(|(_, is_given)| *is_given);
+    given.map(|(flag, _)| flag)
 }
 
 #[cfg(test)]

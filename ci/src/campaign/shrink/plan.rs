@@ -8,11 +8,11 @@ use serde::{Serialize, Serializer};
 use tribunal_nemesis::schedule::{LastFault, Schedule, ScheduledFault, Targets};
 
 use crate::campaign::Campaign;
-use crate::campaign::folder::SCHEDULE;
 use crate::campaign::options::fault_flags::FaultOptions;
 use crate::campaign::options::types::List;
-use crate::exit::usage;
-use crate::units::{Time, plural};
+use crate::report::files::SCHEDULE;
+use crate::terminal::exit::usage;
+use crate::terminal::units::{Time, plural};
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct ShrinkPlan {

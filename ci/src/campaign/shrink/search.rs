@@ -14,7 +14,7 @@ use serde::Serialize;
 use tribunal_nemesis::schedule::Targets;
 
 use super::plan::{DIMENSIONS, Dimension, ShrinkPlan};
-use crate::units::plural;
+use crate::terminal::units::plural;
 
 /// The shortest load: clients need time to interact.
 const TIME_MIN: Duration = Duration::from_secs(1);

@@ -12,6 +12,10 @@ use tribunal_histories::Value;
 
 use crate::program_info::ProgramInfo;
 
+/// The file that a node leaves in its folder when it notices that the nodes flood each other. It
+/// has the sign of that in words.
+pub const FLOOD_FILE: &str = "flood.txt";
+
 /// A future that a trait object can return.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::*;
-use crate::exit::Conclusion;
+use crate::terminal::exit::Conclusion;
 
 const MS: u64 = 1_000_000;
 /// What is promised, and so allowed 800 ms, with 1,600 ms to settle.

@@ -3,11 +3,13 @@
 use std::io;
 use std::net::SocketAddr;
 
+use serde::Deserialize;
 use serde_json::{Value as Json, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
 use tribunal_adapter::fd_exhaustion::track_fds;
+use tribunal_machine::NodeId;
 
 use crate::adapter::{ClientError, NodeNumber};
 use crate::service::Body;
@@ -70,6 +72,24 @@ impl Connection {
                 return Ok(body);
             }
         }
+    }
+
+    /// Returns the number of the node at the other end. A request without `dest` suits every node.
+    pub async fn ask_node_number(&mut self) -> io::Result<NodeNumber> {
+        #[derive(Deserialize)]
+        struct Reply {
+            src: String,
+        }
+
+        let request = json!({ "src": "c1", "body": { "type": "status" } });
+        let line = format!("{request}\n");
+        self.stream.get_mut().write_all(line.as_bytes()).await?;
+
+        self.line.clear();
+        self.stream.read_until(b'\n', &mut self.line).await?;
+        let reply: Reply = serde_json::from_slice(&self.line)?;
+        let node = NodeId::named(&reply.src).ok_or(io::ErrorKind::InvalidData)?;
+        Ok(node.0)
     }
 
     async fn read_reply(&mut self) -> Result<Body, ClientError> {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::image::{Change, InodeId};
 use super::plan::CrashState;
-use super::recorder::Recording;
+use super::recorder::{RecordedCall, Recording};
 
 /// The writes to one file that were not safe at a crash.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,6 +23,12 @@ pub struct UnsyncedFile {
 }
 
 impl Recording {
+    /// Returns whether a call writes to the pages of a file.
+    pub fn writes_data(&self, call: &RecordedCall) -> bool {
+        let mut steps = self.steps[call.steps.clone()].iter();
+        steps.any(|step| matches!(step.change, Change::Page(..)))
+    }
+
     /// The files with unsynced writes, those with the most lost ones first. Deleted files are left out.
     pub fn unsynced_files(&self, crash: &CrashState) -> Vec<UnsyncedFile> {
         let mut files = BTreeMap::<InodeId, UnsyncedFile>::new();

@@ -6,9 +6,6 @@
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-/// The file that a node leaves in its folder when it notices a flood. It has the sign in words.
-pub const FLOOD_FILE: &str = "flood.txt";
-
 pub(super) const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A queue must grow in so many samples. The burst after a heal is over sooner.

@@ -16,7 +16,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 
 pub(super) use client::client;
-pub use flood::FLOOD_FILE;
 pub(super) use hub::serve;
 pub use node::run;
 

@@ -20,9 +20,10 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value as Json, json};
 use socket2::SockRef;
 
-use super::flood::{self, FLOOD_FILE, QueueGauge, QueueWatch};
+use super::flood::{self, QueueGauge, QueueWatch};
 use super::services::NAMES;
 use super::{DRIVER, Message, PORT};
+use crate::FLOOD_FILE;
 use crate::driver::lock;
 
 /// How long a program may take to answer `init`, as in Maelstrom.

@@ -1,0 +1,153 @@
+//! The notes next to the verdict of a run: things that a reader must know to trust it.
+
+use std::path::Path;
+
+use tribunal_histories::Value;
+use tribunal_nemesis::report::LATE;
+use tribunal_nemesis::{FaultReport, node_name};
+
+use super::checks::digests::Digests;
+use super::checks::online::LiveResult;
+use super::checks::thin::LoadUptime;
+use super::cluster::run_state::RunState;
+use super::conduct::RunRecord;
+use super::options::CONCURRENCY_MAX;
+use super::options::resolve::DEFAULT_RATE;
+use super::{Campaign, messages};
+use crate::report::counts::ByOperation;
+use crate::report::run::{PhaseReport, RunNote, ThinKind, ThinNote};
+use crate::terminal::units::HumanTime;
+
+pub fn collect(
+    campaign: &Campaign,
+    folder: &Path,
+    (run, record): (&RunState, &RunRecord),
+    load: Option<&PhaseReport>,
+) -> Vec<RunNote> {
+    let mut notes = campaign.unknown_operations();
+    let mut note = |text: &str| notes.push(text.to_owned());
+    if record.interrupted {
+        note(
+            "interrupted: the checks cover only what was recorded, without final reads or a comparison \
+             of replicas",
+        );
+    } else if record.digests == Digests::NothingToCompare {
+        note("replicas were not compared: the nodes report no digests, or there is only one node");
+    }
+    if record.stopped {
+        note(
+            "the run stopped at the first violation, without final reads or a comparison of replicas",
+        );
+    }
+    if campaign.schedule.is_some() {
+        notes.extend(record.faults.iter().filter_map(late_fault_note));
+    }
+    notes.extend(record.restarts.notes());
+    notes.extend(run.system.troubles());
+    let operations = run.meter().all.total();
+    notes.extend(messages::summarize(folder, operations));
+    notes.extend(campaign.info.conventions.notes(campaign.nodes));
+
+    let telling = notes.into_iter().map(RunNote::Telling);
+    let thin = thin_notes(campaign, (run, record), load).into_iter();
+    let mut notes: Vec<RunNote> = thin.map(RunNote::Thin).chain(telling).collect();
+    notes.extend(record.online.as_ref().map(LiveResult::note));
+    let without_effect = ineffective_faults(&record.faults).into_iter();
+    notes.extend(without_effect.map(RunNote::Telling));
+    notes
+}
+
+/// Names what the run tested little or not at all.
+fn thin_notes(
+    campaign: &Campaign,
+    (run, record): (&RunState, &RunRecord),
+    load: Option<&PhaseReport>,
+) -> Vec<ThinNote> {
+    // Everything else follows from a flood, and more clients would make it worse.
+    if record.flood.is_some() {
+        return Vec::new();
+    }
+    let mut notes = Vec::new();
+
+    let low_rate = load.and_then(|load| rate_note(campaign, load, &run.meter().by_operation()));
+    notes.extend(low_rate.map(|text| ThinKind::LowRate.note(text)));
+    notes.extend(record.uptime.and_then(LoadUptime::note));
+    notes.extend(run.exposure().notes(&record.faults));
+
+    let had_faults = record.faults.iter().any(|fault| fault.effective);
+    if had_faults && !run.exposure().has_success_under(&record.faults) {
+        let note = "no operation took effect while a fault was in place: this run says little about \
+                    the system under faults";
+        notes.push(ThinKind::NoSuccessUnderAnyFault.note(note));
+    }
+
+    let missed = record.unanswered.iter().flat_map(|(nodes, _)| nodes);
+    for node in missed.filter(|node| node.refused) {
+        let (name, why) = (
+            node_name(node.node),
+            node.why.as_deref().unwrap_or_default(),
+        );
+        let note = format!("{name} refused its final reads: {why}");
+        notes.push(ThinKind::RefusedFinalReads.note(note));
+    }
+
+    let has_final_reads = !run.workload().final_reads().is_empty();
+    if !has_final_reads && run.meter().all.ok > 0 {
+        let name = &campaign.workload;
+        let note = format!("the workload {name} has no read, so nothing was read back in the end");
+        notes.push(ThinKind::NoFinalReads.note(note));
+    }
+    notes
+}
+
+/// Reports a fault that did not begin when its schedule says.
+fn late_fault_note(fault: &FaultReport) -> Option<String> {
+    let Value::Int(late_ms) = fault.evidence.facts.get(LATE)? else {
+        return None;
+    };
+    let (id, kind) = (fault.id, fault.fault);
+    let late = HumanTime::secs(*late_ms as f64 / 1e3);
+    Some(format!(
+        "fault {id} ({kind}) was {late} late: it had to wait until another fault released its nodes, \
+         or until a node had its role"
+    ))
+}
+
+/// Reports that clients were much slower than the requested `--rate` because they waited for
+/// answers. The median ignores the few answers that are late because of faults.
+fn rate_note(campaign: &Campaign, load: &PhaseReport, by_f: &[ByOperation]) -> Option<String> {
+    let reached = load.counts.total() as f64 / load.seconds;
+    let most = by_f.iter().max_by_key(|it| it.counts.ok)?;
+    let wait = most.latency_ms?.p50 / 1e3;
+    let (clients, rate) = (f64::from(campaign.concurrency), campaign.rate);
+    // Whoever did not choose the rate only needs to know if few operations meet the faults.
+    let is_chosen = rate != DEFAULT_RATE;
+    let least = rate / if is_chosen { 2.0 } else { 10.0 };
+    (reached.max(clients / wait) < least).then(|| {
+        let enough = (rate * wait).ceil().min(CONCURRENCY_MAX.into());
+        format!(
+            "asked for {rate} operations/s, clients reached {reached:.0}/s: each of the {clients} clients \
+             waits {} for an answer. Try --concurrency {enough}; if that changes little, the nodes or this \
+             machine can do no more",
+            HumanTime::secs(wait)
+        )
+    })
+}
+
+/// Faults that did not take effect, and why.
+fn ineffective_faults(faults: &[FaultReport]) -> Vec<String> {
+    let without: Vec<&FaultReport> = faults.iter().filter(|fault| !fault.effective).collect();
+    let why = |fault: &FaultReport| fault.reason.clone().unwrap_or("no evidence".to_owned());
+    let note = |alike: &[&FaultReport]| {
+        let who = match alike.len() - 1 {
+            0 => String::new(),
+            1 => " and a later one".to_owned(),
+            more => format!(" and {more} later ones"),
+        };
+        let (id, kind, why) = (alike[0].id, alike[0].fault, why(alike[0]));
+        format!("fault {id} ({kind}){who} did not take effect: {why}")
+    };
+    // A load that ended early leaves many with the same reason.
+    let alike = without.chunk_by(|one, next| why(one) == why(next));
+    alike.map(note).collect()
+}

@@ -1,0 +1,17 @@
+//! The features of a platform that can start nodes.
+
+/// The command that adds missing addresses for third-party nodes.
+pub use tribunal_nemesis::loopback::lacking as lacking_addresses;
+use tribunal_nemesis::process::try_user;
+
+pub use super::scripted_cluster::follow_scripts;
+
+/// Whether this platform can run nodes.
+pub fn check_platform() -> anyhow::Result<()> {
+    Ok(())
+}
+
+/// Why a node cannot run as another user than root.
+pub fn lacking_user() -> Option<String> {
+    try_user().err().map(|error| error.to_string())
+}

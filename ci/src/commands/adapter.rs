@@ -1,0 +1,108 @@
+//! `tribunal adapter`: the user's own systems.
+
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+
+use clap::{Args, Subcommand};
+use serde::Serialize;
+use tribunal_adapter::manifest_schema::Name;
+use tribunal_adapter::skeleton::{self, Language};
+
+use super::campaigns;
+use crate::campaign::options::fault_flags::FaultsArg;
+use crate::campaign::{NetKind, UserOptions};
+use crate::program;
+use crate::terminal::exit::{Conclusion, usage};
+use crate::terminal::output::{self, OutputFormat, shell_path};
+use crate::terminal::units::one_of;
+
+/// `tribunal adapter`.
+#[derive(Args, Debug)]
+pub struct AdapterArgs {
+    #[command(subcommand)]
+    command: AdapterCommand,
+}
+
+#[derive(Subcommand, Debug)]
+enum AdapterCommand {
+    /// Create a folder with a small example that works, to replace by your system
+    New {
+        /// The name of the system and its folder, or the path of the folder
+        #[arg(value_name = "NAME")]
+        folder: PathBuf,
+        /// The language of its driver
+        #[arg(long, default_value = "python", value_name = "LANGUAGE", value_parser = one_of([
+            ("python", Language::Python, "Python, with only its standard library"),
+            ("rust", Language::Rust, "Rust, built with cargo"),
+        ]))]
+        driver: Language,
+    },
+    /// Check a system step by step: start it, try every operation, pause, kill and stop nodes
+    Check {
+        /// Its system.toml, or the folder that contains it
+        file: PathBuf,
+        /// Number of nodes [default: as in the file]
+        #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=64))]
+        nodes: Option<u8>,
+        /// Links between nodes: switch, proxy or auto [default: auto]
+        #[arg(long, value_name = "KIND")]
+        net: Option<NetKind>,
+    },
+}
+
+#[derive(Serialize)]
+struct NewAdapter {
+    folder: PathBuf,
+    files: Vec<&'static str>,
+}
+
+pub fn run(args: AdapterArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
+    match args.command {
+        AdapterCommand::New { folder, driver } => create(&folder, driver, format),
+        AdapterCommand::Check { file, nodes, net } => {
+            let file = match file.is_dir() {
+                true => file.join(tribunal_adapter::manifest::FILE),
+                false => file,
+            };
+            // Without a folder, the path could be mistaken for a name.
+            let file = match file.parent() {
+                Some(folder) if folder.as_os_str().is_empty() => Path::new(".").join(&file),
+                _ => file,
+            };
+            let options = UserOptions {
+                system: Some(file.to_string_lossy().into_owned()),
+                faults: Some(FaultsArg::NONE),
+                nodes,
+                net,
+                ..UserOptions::default()
+            };
+            campaigns::check_adapter(&options, format)
+        }
+    }
+}
+
+fn create(folder: &Path, driver: Language, format: OutputFormat) -> anyhow::Result<Conclusion> {
+    let began = Instant::now();
+    let name = folder.file_name().unwrap_or(folder.as_os_str());
+    let name = Name::new(name.to_string_lossy().into_owned()).map_err(usage)?;
+    let shown = shell_path(folder);
+    let build = match driver {
+        Language::Python => String::new(),
+        Language::Rust => {
+            format!("  cargo build --release --manifest-path {shown}/driver/Cargo.toml\n")
+        }
+    };
+    let files = skeleton::write(folder, &name.0, driver)
+        .map_err(|error| usage(format!("cannot write the folder {shown}: {error}")))?;
+    let program = program::name();
+    let shown = format!(
+        "created {shown}/ with a small key-value store that works: {}\ntry it:\n{build}  \
+         {program} adapter check {shown}\n  {program} run {shown}",
+        files.join(", ")
+    );
+    let written = NewAdapter {
+        folder: folder.to_owned(),
+        files,
+    };
+    output::print_done("adapter", began, written, format, || shown)
+}

@@ -1,0 +1,46 @@
+//! `tribunal adapter check`: tests the description of a system and its driver, step by step.
+
+use std::path::Path;
+use std::time::Instant;
+
+use serde::Serialize;
+
+use crate::campaign::adapter_check::{self, AdapterStep};
+use crate::campaign::{Campaign, UserOptions};
+use crate::program;
+use crate::terminal::exit::Conclusion;
+use crate::terminal::output::{self, OutputFormat, shell_path};
+
+#[derive(Serialize)]
+struct AdapterReport {
+    system: String,
+    steps: Vec<AdapterStep>,
+}
+
+pub fn run(options: &UserOptions, format: OutputFormat) -> anyhow::Result<Conclusion> {
+    let began = Instant::now();
+    let campaign = Campaign::resolve(options)?;
+    let system = campaign.info.name.clone();
+    let file = shell_path(Path::new(&campaign.system));
+
+    let mut steps = Vec::new();
+    adapter_check::run(campaign, |step| {
+        if format == OutputFormat::Human {
+            print_step(&step)?;
+        }
+        steps.push(step);
+        Ok(())
+    })?;
+
+    let next = format!("\nnext: {} run {file}", program::name());
+    let report = AdapterReport { system, steps };
+    output::print_done("adapter", began, report, format, || next)
+}
+
+fn print_step(step: &AdapterStep) -> anyhow::Result<()> {
+    output::print_line(&format!("ok  {:11} {}", step.name, step.about))?;
+    if let Some(note) = &step.note {
+        output::print_line(&format!("    note: {note}"))?;
+    }
+    Ok(())
+}

@@ -1,0 +1,164 @@
+//! The flags of the commands that start nodes. Every platform shows them in its help.
+
+use std::path::PathBuf;
+
+use clap::{Args, ValueEnum};
+
+use crate::campaign::options::SEED_MAX;
+use crate::campaign::{Campaign, SettingArg, UserOptions};
+use crate::report::files::OUT;
+use crate::terminal::units::{Time, in_range, parse_shard};
+
+/// A campaign as it is asked for, and where its runs are kept.
+#[derive(Args, Debug)]
+pub struct CampaignArgs {
+    /// The system to run (see `tribunal list systems`)
+    pub system: Option<String>,
+    #[command(flatten)]
+    pub options: UserOptions,
+    /// Read the campaign from a file; flags override it
+    #[arg(long, value_name = "FILE")]
+    pub campaign: Option<PathBuf>,
+    /// Folder for the results of runs
+    #[arg(long, short, value_name = "DIR", default_value = OUT)]
+    pub out: PathBuf,
+}
+
+/// `tribunal run`.
+#[derive(Args, Debug)]
+#[command(
+    after_help = "`run maelstrom` also takes --program, --topology, --latency and Maelstrom's own flags; see docs/maelstrom.md"
+)]
+pub struct RunArgs {
+    #[command(flatten)]
+    pub common: CampaignArgs,
+    /// Run the campaign N times, each time with the next seed
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = in_range(1..=u32::MAX))]
+    pub test_count: u32,
+    /// Keep the cluster running after the verdict, until Ctrl-C
+    #[arg(long)]
+    pub leave_running: bool,
+}
+
+/// `tribunal soak`.
+#[derive(Args, Debug)]
+pub struct SoakArgs {
+    #[command(flatten)]
+    pub common: CampaignArgs,
+    /// Time after which no new run starts
+    #[arg(long = "for", value_name = "TIME", default_value = "8h")]
+    pub limit: Time,
+    /// Run only the K-th of N parts of the seeds, to share them between N machines
+    #[arg(long, value_name = "K/N", value_parser = parse_shard)]
+    pub shard: Option<(usize, usize)>,
+    /// Keep all files of every run, including valid runs and repeated failures
+    #[arg(long)]
+    pub keep_all: bool,
+}
+
+/// `tribunal crashes`.
+#[derive(Args, Debug)]
+pub struct CrashArgs {
+    /// The system (see `tribunal list systems`), or the folder of a system.toml
+    pub system: String,
+    /// Try the disks after a SIGKILL between any two calls, instead of a power failure
+    #[arg(long, conflicts_with = "disk")]
+    pub kill: bool,
+    /// What a power failure can lose: what ext4 and XFS allow, or what POSIX allows
+    #[arg(long, value_name = "MODEL", value_enum, default_value_t)]
+    pub disk: DiskArg,
+    /// Keep the disk of each violation, with a script that starts the node on it
+    #[arg(long)]
+    pub keep: bool,
+    /// Number of writes that clients perform
+    #[arg(long, value_name = "N", default_value_t = 50, value_parser = in_range(1..=5000_u32))]
+    pub writes: u32,
+    /// Time after which the search ends, if it has found a violation or tried each crash point
+    #[arg(long = "for", value_name = "TIME", default_value = "90s")]
+    pub limit: Time,
+    /// Crash only the workload and the shutdown, and neither recoveries nor the first start
+    #[arg(long)]
+    pub workload_only: bool,
+    /// Number of disks that are tried at once [default: enough to keep the cores busy, at most 8]
+    #[arg(long, short, value_name = "N", value_parser = in_range(1..=64_u8))]
+    pub jobs: Option<u8>,
+    /// Operations that clients perform (see `tribunal list workloads`) [default: the system's]
+    #[arg(long, short, value_name = "NAME")]
+    pub workload: Option<String>,
+    /// Number of clients that work at the same time
+    #[arg(long, short, value_name = "N", default_value_t = 1, value_parser = in_range(1..=64_u16))]
+    pub concurrency: u16,
+    /// Number of nodes; one loses power, and the others are killed [default: as few as possible]
+    #[arg(long, short = 'n', value_name = "N", value_parser = in_range(1..=9_u8))]
+    pub nodes: Option<u8>,
+    /// Change a setting of the system (see `tribunal list settings`)
+    #[arg(long, value_name = "NAME=VALUE")]
+    pub set: Vec<SettingArg>,
+    /// Number of log entries after which a built-in node compacts its log
+    #[arg(long, value_name = "N", value_parser = in_range(1..=u32::MAX))]
+    pub compact_after: Option<u32>,
+    /// Run a wrong version of the system (see `tribunal list bugs`)
+    #[arg(long, value_name = "NAME")]
+    pub bug: Option<String>,
+    /// Seed of the operations and of the disks [default: random, and printed]
+    #[arg(long, short, value_name = "S", value_parser = in_range(0..=SEED_MAX))]
+    pub seed: Option<u64>,
+    /// Folder for the results of runs
+    #[arg(long, short, value_name = "DIR", default_value = OUT)]
+    pub out: PathBuf,
+}
+
+/// The values of `crashes --disk`.
+#[derive(Clone, Copy, Debug, Default, ValueEnum)]
+pub enum DiskArg {
+    #[default]
+    Ext4,
+    Posix,
+}
+
+/// `tribunal replay`.
+#[derive(Args, Debug)]
+pub struct ReplayArgs {
+    /// The folder of a run, a disk that `crashes` kept, or a path that `check` or `simulate` found: their --html page or JSON
+    pub run: PathBuf,
+    /// Folder for the results of runs [default: the folder that holds RUN]
+    #[arg(long, short, value_name = "DIR")]
+    pub out: Option<PathBuf>,
+    /// Run it N times: a failure may depend on timing that no seed controls
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = in_range(1..=u32::MAX))]
+    pub times: u32,
+}
+
+/// `tribunal shrink`.
+#[derive(Args, Debug)]
+pub struct ShrinkArgs {
+    /// The folder of a run that failed
+    pub run: PathBuf,
+    /// Folder for the smallest run [default: the folder that holds RUN]
+    #[arg(long, short, value_name = "DIR")]
+    pub out: Option<PathBuf>,
+    /// Run each campaign at most N times; a failure that occurs only sometimes needs more
+    #[arg(long, value_name = "N", default_value_t = 5, value_parser = in_range(1..=1000_u32))]
+    pub tries: u32,
+    /// Time after which the search stops with the smallest campaign so far
+    #[arg(long, value_name = "TIME", default_value = "15m")]
+    pub time_limit: Time,
+}
+
+impl CampaignArgs {
+    /// Returns the flags, over the campaign file if there is one.
+    pub fn options(&self) -> anyhow::Result<UserOptions> {
+        let flags = UserOptions {
+            system: self.system.clone(),
+            ..self.options.clone()
+        };
+        match &self.campaign {
+            Some(file) => Ok(flags.override_file(UserOptions::read(file)?)),
+            None => Ok(flags),
+        }
+    }
+
+    pub fn campaign(&self) -> anyhow::Result<Campaign> {
+        Campaign::resolve(&self.options()?)
+    }
+}

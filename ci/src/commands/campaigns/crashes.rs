@@ -1,0 +1,45 @@
+//! `tribunal crashes`, and `tribunal replay` of a disk that it kept.
+
+use std::time::Instant;
+
+use tribunal_nemesis::disk::crash::DiskModel;
+
+use super::args::{CrashArgs, DiskArg, ReplayArgs};
+use crate::campaign::UserOptions;
+use crate::campaign::crashes::{self, SearchOptions};
+use crate::terminal::exit::Conclusion;
+use crate::terminal::output::OutputFormat;
+
+pub fn run(args: &CrashArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
+    let began = Instant::now();
+    let options = UserOptions {
+        system: Some(args.system.clone()),
+        bug: args.bug.clone(),
+        nodes: args.nodes,
+        workload: args.workload.clone(),
+        seed: args.seed,
+        concurrency: Some(args.concurrency),
+        compact_after: args.compact_after,
+        set: args.set.clone(),
+        ..UserOptions::default()
+    };
+    let search = SearchOptions {
+        model: match args.disk {
+            _ if args.kill => DiskModel::Kill,
+            DiskArg::Ext4 => DiskModel::Zeros,
+            DiskArg::Posix => DiskModel::Posix,
+        },
+        writes: args.writes,
+        limit: args.limit,
+        is_workload_only: args.workload_only,
+        jobs: args.jobs,
+        keeps_disks: args.keep,
+    };
+
+    crashes::run(options, &search, &args.out)?.print(began, format)
+}
+
+pub fn replay(args: &ReplayArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
+    let began = Instant::now();
+    crashes::replay(&args.run, args.out.as_deref(), args.times)?.print(began, format)
+}

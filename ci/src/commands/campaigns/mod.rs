@@ -1,0 +1,39 @@
+//! The commands that start nodes.
+//!
+//! | module | holds |
+//! |---|---|
+//! | [`args`] | the flags of all of them |
+//! | [`run`] | `run`, `soak` and `replay` |
+//! | [`single`], [`series`] | one run with its pages; seed after seed |
+//! | [`shrink`], [`crashes`], [`adapter_check`] | the commands of these names |
+//! | [`path_replay`] | `replay` of a path of the model checker |
+
+mod args;
+
+#[cfg(unix)]
+mod adapter_check;
+#[cfg(unix)]
+mod crashes;
+#[cfg(unix)]
+mod path_replay;
+#[cfg(unix)]
+mod run;
+#[cfg(unix)]
+mod series;
+#[cfg(unix)]
+mod shrink;
+#[cfg(unix)]
+mod single;
+#[cfg(windows)]
+mod unsupported;
+
+pub use self::args::{CrashArgs, ReplayArgs, RunArgs, ShrinkArgs, SoakArgs};
+#[cfg(windows)]
+pub use self::unsupported::{check_adapter, crashes, replay, run, shrink, soak};
+#[cfg(unix)]
+pub use self::{
+    adapter_check::run as check_adapter,
+    crashes::run as crashes,
+    run::{replay, run, soak},
+    shrink::run as shrink,
+};

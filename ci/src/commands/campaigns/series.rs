@@ -1,0 +1,284 @@
+//! Several runs of one campaign with different seeds: a fixed number, or until the time is up. The
+//! summary on disk is always current, even after an interruption.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use anyhow::Context;
+use nix::sys::statvfs::statvfs;
+use serde::Serialize;
+
+use super::{SoakArgs, single};
+use crate::campaign::options::SEED_MAX;
+use crate::campaign::progress::RunProgress;
+use crate::campaign::{Campaign, folder};
+use crate::pages::summary_page::{self, PageTop};
+use crate::report::files::{CAMPAIGN, LATEST, SCHEDULE, VERDICT};
+use crate::report::run::RunReport;
+use crate::report::shard::ShardResult;
+use crate::report::summary::{self, Summary};
+use crate::terminal::exit::Conclusion;
+use crate::terminal::interrupt::Interrupt;
+use crate::terminal::output::{self, CliOutput};
+use crate::terminal::units::{HumanTime, unix_ms};
+
+/// How many runs with the same failure are kept completely. Later ones only allow a `replay`.
+const FULL_RUNS_MAX: usize = 5;
+
+/// How often `soak` prints a sign of life without a terminal.
+const STATUS_INTERVAL: Duration = Duration::from_secs(600);
+
+/// How many consecutive harness failures end the series.
+const FAILURES_MAX: u32 = 3;
+
+#[derive(Default, Serialize)]
+pub struct RunSeries {
+    /// Empty for `soak`, which has too many runs.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    runs: Vec<RunReport>,
+    #[serde(flatten)]
+    what: Summary,
+    /// The files with the summary, as text and as a page.
+    summary: PathBuf,
+    page: PathBuf,
+}
+
+/// Runs the campaign `count` times with increasing seeds. The worst verdict counts.
+pub async fn run(
+    campaign: &Campaign,
+    out: &Path,
+    (count, step): (u32, u32),
+    interrupt: Interrupt,
+) -> anyhow::Result<CliOutput<RunSeries>> {
+    let least = HumanTime(campaign.time.0.saturating_mul(count));
+    eprintln!("{count} runs, with at least {least} of load in total");
+    let began = Instant::now();
+    let mut series = RunSeries::default();
+    series.what.planned = Some(count);
+    series.what.missed = needed_faults(campaign)?;
+    for number in 0..count {
+        let campaign = with_seed(campaign, u64::from(step) * u64::from(number));
+        eprintln!("run {} of {count}, seed {}", number + 1, campaign.seed);
+        let progress = RunProgress::new(Instant::now(), None);
+        let run = single::run(&campaign, None, out, false, interrupt.clone(), progress);
+        let (report, _) = run.await?;
+        let verdict = report.verdict;
+        series.what.add_run(&report, began.elapsed());
+        if number == 0 {
+            // The summary is named after the first run.
+            let first = report.run.file_name().unwrap_or_default().to_string_lossy();
+            let name = first.split("-seed").next().unwrap_or_default();
+            series.summary = out.join(format!("{name}-series.txt"));
+            series.page = out.join(format!("{name}-series.html"));
+        }
+        series.save()?;
+        let left = series.forecast(out, &report, count - number - 1);
+        series.runs.push(report);
+        eprintln!("run {} of {count}: {verdict}{left}", number + 1);
+        if interrupt.is_set() {
+            break;
+        }
+    }
+    Ok(series.into_output("run"))
+}
+
+/// Runs the campaign with increasing seeds until the time is up, whatever the verdicts.
+pub async fn soak(
+    campaign: &Campaign,
+    args: &SoakArgs,
+    interrupt: Interrupt,
+) -> anyhow::Result<CliOutput<RunSeries>> {
+    let out = &args.common.out;
+    let (part, parts) = args.shard.unwrap_or((1, 1));
+    let mut series = RunSeries {
+        summary: out.join("summary.txt"),
+        page: out.join("summary.html"),
+        ..RunSeries::default()
+    };
+    series.what.missed = needed_faults(campaign)?;
+    let keeps = match args.keep_all {
+        false => "; folders of valid runs are removed (--keep-all keeps them)",
+        true => "",
+    };
+    let nth = |number: usize| with_seed(campaign, (part - 1 + number * parts) as u64);
+    let (first, second, limit) = (nth(0).seed, nth(1).seed, args.limit);
+    eprintln!("seeds {first}, {second}, … for {limit}{keeps}");
+    let (began, began_unix_ms) = (Instant::now(), unix_ms());
+    let bug = campaign.bug.iter().map(|bug| format!(" --bug {bug}"));
+    let (system, seed) = (&campaign.info.name, campaign.seed);
+    let of = format!("soak {system}{} --seed {seed}", bug.collect::<String>());
+    // The options as typed, since a machine may lack a network that another has.
+    let plan = format!("{:?} {limit}", args.common.options()?);
+    let save = |series: &RunSeries, is_complete| {
+        let part = ShardResult {
+            began_unix_ms,
+            is_complete,
+            seconds: series.what.time.as_secs_f64(),
+            missed: series.what.missed.clone(),
+            ..ShardResult::new(of.clone(), &plan, args.shard, &series.what)
+        };
+        part.save(out)
+    };
+    save(&series, false)?;
+    let (mut number, mut failures, mut printed) = (0, 0, began);
+    loop {
+        let campaign = nth(number);
+        number += 1;
+        let place = format!("run {number}, seed {}", campaign.seed);
+        let progress = RunProgress::new(Instant::now(), Some(place));
+        match single::run(&campaign, None, out, false, interrupt.clone(), progress).await {
+            Ok((report, _)) => {
+                failures = 0;
+                let is_cut = interrupt.is_set() && report.verdict != Conclusion::Invalid;
+                match is_cut {
+                    // An interrupted run proves nothing, and would make the result unknown.
+                    true => folder::remove(out, &report.run),
+                    false => series.add_run(&report, began.elapsed(), args),
+                }
+                series.save()?;
+                save(&series, false)?;
+            }
+            Err(error) if number == 1 => return Err(error),
+            Err(error) => {
+                failures += 1;
+                eprintln!("seed {}: not counted: {error:#}", campaign.seed);
+                if failures == FAILURES_MAX {
+                    return Err(error.context(format!(
+                        "{FAILURES_MAX} runs in a row could not be finished; {} lists the others",
+                        series.summary.display()
+                    )));
+                }
+            }
+        }
+        if printed.elapsed() > STATUS_INTERVAL {
+            eprintln!("{}", series.what.heading());
+            printed = Instant::now();
+        }
+        // Do not start a run that would probably end too late.
+        let passed = began.elapsed();
+        if interrupt.is_set() || passed + passed / number as u32 > limit.0 {
+            break;
+        }
+    }
+    save(&series, !interrupt.is_set())?;
+    if args.shard.is_some() {
+        // Another part may have them: `merge` knows.
+        series.what.missed.clear();
+    }
+    let worst = series.what.kinds.first();
+    if let Some(kind) = worst.filter(|_| !out.join(LATEST).exists()) {
+        folder::point_latest(out, &kind.runs[0].run);
+    }
+    Ok(series.into_output("soak"))
+}
+
+/// The kinds of fault of which all runs together need an effect.
+fn needed_faults(campaign: &Campaign) -> anyhow::Result<BTreeSet<String>> {
+    let needed = campaign.needed_faults(&campaign.load_schedule()?);
+    let needed = needed.into_iter().filter(|_| !campaign.all_faults);
+    Ok(needed.map(|kind| kind.to_string()).collect())
+}
+
+fn with_seed(campaign: &Campaign, offset: u64) -> Campaign {
+    Campaign {
+        in_series: true,
+        seed: campaign.seed.wrapping_add(offset) & SEED_MAX,
+        ..campaign.clone()
+    }
+}
+
+impl RunSeries {
+    fn into_output(self, command: &'static str) -> CliOutput<RunSeries> {
+        let (verdict, reason) = self.what.verdict();
+        CliOutput::new(command, verdict, reason, self.what.time, self)
+    }
+
+    /// Counts a run of `soak`, reports a failure, and removes files that are not needed.
+    fn add_run(&mut self, report: &RunReport, passed: Duration, args: &SoakArgs) {
+        let alike = self.what.add_run(report, passed);
+        if alike.is_some() {
+            let (verdict, seed, replay) = (report.verdict, report.seed, &report.replay);
+            let kind = summary::failure_kind(report);
+            let passed = HumanTime(passed).to_string();
+            eprintln!("{passed:>9}  {verdict:7}  seed {seed}  {kind}  {replay}");
+        }
+        match alike {
+            _ if args.keep_all => {}
+            Some(alike) if alike > FULL_RUNS_MAX => keep_plan_only(&report.run),
+            Some(_) => {}
+            None => {
+                self.what.valid.clear();
+                folder::remove(&args.common.out, &report.run);
+            }
+        }
+    }
+
+    /// Estimates the time for more runs, and whether the disk has room for them.
+    fn forecast(&self, out: &Path, last: &RunReport, runs: u32) -> String {
+        if runs == 0 {
+            return String::new();
+        }
+        let each = self.what.time / (self.runs.len() + 1) as u32;
+        let time = HumanTime(each.saturating_mul(runs));
+        let bytes = folder_size(&last.run).max(1);
+        let needed = bytes.saturating_mul(runs.into());
+        // The types are narrower on macOS.
+        let free = statvfs(out).map_or(u128::MAX, |disk| {
+            u128::from(disk.blocks_available()) * u128::from(disk.fragment_size())
+        });
+        let fitting = free / u128::from(bytes);
+        let room = match free < u128::from(needed) {
+            true => format!(", but the disk has room for only {fitting} more runs"),
+            false => String::new(),
+        };
+        let size = needed.div_ceil(1_000_000);
+        format!("; the others need about {time} and {size} MB{room}")
+    }
+
+    fn save(&self) -> anyhow::Result<()> {
+        let folder = self.page.parent().unwrap_or(Path::new(""));
+        let top = PageTop {
+            heading: self.what.heading(),
+            ..PageTop::default()
+        };
+        let files = [
+            (&self.summary, self.what.full_text()),
+            (&self.page, summary_page::render(&self.what, &top, folder)),
+        ];
+        for (file, text) in files {
+            let writing = || format!("write {}", file.display());
+            output::write_atomic(file, &text).with_context(writing)?;
+        }
+        Ok(())
+    }
+
+    pub fn show(&self) -> String {
+        let (summary, page) = (self.summary.display(), self.page.display());
+        let (shown, next) = (self.what.show(), self.what.shrink_hint());
+        format!("{shown}\n\nsummary: {summary}\npage:    {page}{next}")
+    }
+}
+
+/// Removes all files of a run that `replay` does not need.
+fn keep_plan_only(run: &Path) {
+    for entry in fs::read_dir(run).into_iter().flatten().flatten() {
+        let path = entry.path();
+        let is_needed = |name: &&str| path.ends_with(name);
+        if ![CAMPAIGN, SCHEDULE, VERDICT].iter().any(is_needed) {
+            // Files that cannot be removed are harmless.
+            let _ = fs::remove_dir_all(&path).or_else(|_| fs::remove_file(&path));
+        }
+    }
+}
+
+fn folder_size(folder: &Path) -> u64 {
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    let each = entries.map(|entry| match entry.metadata() {
+        Ok(found) if found.is_dir() => folder_size(&entry.path()),
+        Ok(found) => found.len(),
+        Err(_) => 0,
+    });
+    each.sum()
+}

@@ -1,0 +1,85 @@
+//! One run, with its verdict and its pages in its folder.
+
+use std::path::Path;
+
+use tribunal_nemesis::schedule::Schedule;
+
+use crate::campaign::Campaign;
+use crate::campaign::checks::history::Refutation;
+use crate::campaign::conduct::ActiveRun;
+use crate::campaign::execute::{self, FinishedRun};
+use crate::campaign::folder::RunFolder;
+use crate::campaign::progress::RunProgress;
+use crate::pages::history_page::{self, HistoryPage};
+use crate::pages::run_page::RunPage;
+use crate::report::files::{PAGE, REPORT};
+use crate::report::run::RunReport;
+use crate::terminal::interrupt::Interrupt;
+
+/// Conducts a run with these faults, or else with those of its campaign. Returns the cluster too if
+/// it keeps running.
+pub async fn run(
+    campaign: &Campaign,
+    schedule: Option<Schedule>,
+    out: &Path,
+    leave_running: bool,
+    interrupt: Interrupt,
+    progress: RunProgress,
+) -> anyhow::Result<(RunReport, Option<ActiveRun>)> {
+    let FinishedRun {
+        mut report,
+        folder,
+        refutation,
+        running,
+    } = execute::run(campaign, schedule, out, leave_running, interrupt, progress).await?;
+
+    // The verdict does not depend on the pages.
+    if let Some(refutation) = refutation {
+        add_history_page(&mut report, refutation, campaign, &folder);
+    }
+
+    // The page of the run is drawn from the saved verdict.
+    report.page = Some(folder.shown().join(REPORT));
+    folder.save_verdict(&mut report);
+    match write_run_page(folder.absolute()) {
+        Ok(chart) => report.lines = Some(chart),
+        Err(error) => {
+            tracing::warn!("no page of the run was written: {error:#}");
+            report.page = None;
+            folder.save_verdict(&mut report);
+        }
+    }
+    Ok((report, running))
+}
+
+fn add_history_page(
+    report: &mut RunReport,
+    refutation: Refutation,
+    campaign: &Campaign,
+    folder: &RunFolder,
+) {
+    let mut checks = report.checks.iter_mut();
+    let check = checks.find(|check| check.checker == refutation.checker);
+    let (Some(check), Some(proof)) = (check, refutation.judged.proof()) else {
+        return;
+    };
+
+    let sentence = check.says.clone().unwrap_or_default();
+    let about = history_page::page_info(campaign, folder.shown());
+    let Ok(page) = HistoryPage::new(&refutation.history, proof, sentence, about) else {
+        return;
+    };
+
+    let target = folder.shown().join(PAGE);
+    match history_page::write(&target, &page) {
+        Ok(()) => check.page = Some(target),
+        Err(error) => tracing::warn!(%error, "cannot write {}", target.display()),
+    }
+}
+
+/// Writes the page, and returns its chart for the terminal.
+fn write_run_page(folder: &Path) -> anyhow::Result<String> {
+    let page = RunPage::read(folder)?;
+    page.write(folder, &folder.join(REPORT))?;
+    Ok(page.chart())
+}

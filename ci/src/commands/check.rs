@@ -1,0 +1,768 @@
+//! `tribunal check`: every state of a bounded cluster.
+
+mod eta;
+mod generated;
+mod searches;
+mod shard;
+pub(crate) mod show;
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
+use tribunal_machine::bugs::Bug;
+use tribunal_search::bounds::{Profile, START};
+use tribunal_search::engine::Engine;
+use tribunal_search::registry::{AboutProperty, System};
+use tribunal_search::report::{PropertyKind, Verdict};
+use tribunal_search::{Bounds, CheckError, CheckOptions, Granularity, Limit};
+
+use self::eta::EtaCache;
+use self::searches::{SearchPlan, SearchResults, checkpoint_path};
+use super::simulate::{self, SeedRun};
+use crate::pages::path_page;
+use crate::report::shard::select_shard;
+use crate::systems::lookup;
+use crate::systems::lookup::NameKind;
+use crate::terminal::exit::{Conclusion, usage};
+use crate::terminal::output::{self, OutputFormat, shell_flag, shell_path};
+use crate::terminal::units::{Size, Time, in_range, one_of, parse_shard};
+use crate::{program, systems};
+
+/// `tribunal check`.
+#[derive(Args, Clone, Debug)]
+pub struct CheckArgs {
+    /// The system to check (see `tribunal list systems`)
+    pub system: String,
+    /// Check a wrong version (see `tribunal list bugs`)
+    #[arg(long, value_name = "NAME")]
+    pub bug: Option<String>,
+    /// When persists complete
+    #[arg(long, default_value = "staged", value_name = "HOST", value_parser = host_parser())]
+    pub host: Granularity,
+    /// Draw the path to a violation as an HTML page
+    #[arg(long, value_name = "PAGE")]
+    pub html: Option<PathBuf>,
+    #[command(flatten)]
+    pub bounds: BoundArgs,
+    /// Run only this search of the check (see `tribunal list profiles`)
+    #[arg(long, alias = "search", value_name = "NAME")]
+    pub profile: Option<String>,
+    /// Start after a scripted prefix, or at the `start` [default: start, for most systems]
+    #[arg(long, value_name = "PREFIX")]
+    pub from: Option<String>,
+    /// Check only this property (see `tribunal list properties`)
+    #[arg(long, value_name = "NAME")]
+    pub property: Option<String>,
+    /// After the usual searches, combine any two features in generated ones until this time is up
+    #[arg(long = "for", value_name = "TIME", conflicts_with_all = ["timeout", "explore", "profile", "from", "property"])]
+    pub goes_on: Option<Time>,
+    /// Run only the K-th of N parts of the searches; `merge` joins the results
+    #[arg(long, value_name = "K/N", value_parser = parse_shard, conflicts_with_all = ["explore", "profile", "from"])]
+    pub shard: Option<(usize, usize)>,
+    /// Where to write the results of a part
+    #[arg(
+        long,
+        short,
+        value_name = "DIR",
+        default_value = "tribunal-runs",
+        requires = "shard"
+    )]
+    pub out: PathBuf,
+    /// Stop after this time, as in 90s or 10m
+    #[arg(long, value_name = "TIME")]
+    pub timeout: Option<Time>,
+    /// Stop when the process uses more memory than this, as in 512MiB
+    #[arg(long, value_name = "SIZE")]
+    pub memory: Option<Size>,
+    /// Number of threads [default: one for each core]
+    #[arg(long, value_name = "N", value_parser = in_range(1..=u16::MAX))]
+    pub threads: Option<u16>,
+    /// Save the search in this folder every few minutes, and when a limit or Ctrl-C ends it
+    #[arg(long, value_name = "DIR", conflicts_with = "explore")]
+    pub checkpoint: Option<PathBuf>,
+    /// Continue the search that was saved in this folder, and save it there again
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["explore", "checkpoint"])]
+    pub resume: Option<PathBuf>,
+    /// Move fingerprints of states to files in this folder when the process would exceed
+    /// `--memory`, or half of the machine's memory
+    #[arg(long, value_name = "DIR", conflicts_with = "explore")]
+    pub spill: Option<PathBuf>,
+    /// The search engine [default: stateright; compact for --checkpoint, --resume and --spill]
+    #[arg(long, value_name = "ENGINE", value_parser = one_of([
+        ("stateright", Engine::Stateright, "The model checker stateright"),
+        ("compact", Engine::Compact, "Tribunal's own search, faster for millions of states"),
+    ]))]
+    pub engine: Option<Engine>,
+    /// Use other fingerprints: states that collide with one salt differ with another
+    #[arg(long, value_name = "S", default_value_t)]
+    pub salt: u64,
+    /// Instead of checking, serve the page of `explore` on this address
+    #[arg(long, value_name = "ADDR")]
+    pub explore: Option<String>,
+}
+
+pub(crate) fn host_parser() -> impl clap::builder::TypedValueParser<Value = Granularity> {
+    let atomic = "In the step that requests them";
+    let staged = "In separate steps, so that a crash can come first";
+    one_of([
+        ("atomic", Granularity::Atomic, atomic),
+        ("staged", Granularity::Staged, staged),
+    ])
+}
+
+/// The bounds of the model; the system proposes the others.
+#[derive(Args, Clone, Debug)]
+#[command(next_help_heading = "Bounds (each system proposes its own)")]
+pub struct BoundArgs {
+    /// The bounds to start from; the flags below change them
+    #[arg(long = "bounds", action = ArgAction::Set, default_value = "usual", value_name = "SET",
+        value_parser = one_of([
+        ("usual", false, "Small searches"),
+        ("wide", true, "The same, and a wider one that takes minutes"),
+    ]))]
+    pub wide: bool,
+    /// Members of the cluster
+    #[arg(long, value_name = "N", value_parser = in_range(0..=u8::MAX))]
+    pub nodes: Option<u8>,
+    #[command(flatten)]
+    pub limits: LimitArgs,
+    /// How far one clock may get ahead of another [default: as far as the protocol tolerates]
+    #[arg(long, value_name = "N", value_parser = in_range(0..=u64::MAX))]
+    pub drift: Option<u64>,
+    /// A setting of the system, as in pre-vote=1 (see `tribunal list settings`)
+    #[arg(long, value_name = "NAME=VALUE", value_parser = parse_setting)]
+    pub set: Vec<(String, u8)>,
+}
+
+/// The bounds given as flags, by name.
+#[derive(Clone, Debug)]
+pub struct LimitArgs(BTreeMap<Limit, u8>);
+
+impl Args for LimitArgs {
+    fn augment_args(command: Command) -> Command {
+        let flag = |limit: Limit| {
+            let (flag, any) = match limit {
+                Limit::InFlight => ("in-flight", "; 0 means no limit"),
+                _ => (limit.name(), ""),
+            };
+            let flag = Arg::new(limit.name()).long(flag).value_name("N");
+            let help = format!("At most N {}{any}", show::limit_nouns(limit).1);
+            flag.value_parser(in_range(0..=u8::MAX)).help(help)
+        };
+        command.args(Limit::ALL.map(flag))
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        LimitArgs::augment_args(command)
+    }
+}
+
+impl FromArgMatches for LimitArgs {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let given = |limit: Limit| Some((limit, *matches.get_one(limit.name())?));
+        let given = Limit::ALL.into_iter().filter_map(given);
+        Ok(LimitArgs(given.collect()))
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        *self = LimitArgs::from_arg_matches(matches)?;
+        Ok(())
+    }
+}
+
+pub fn run(args: CheckArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
+    if args.explore.is_some() {
+        return crate::commands::explore::serve_check(args, format);
+    }
+    let began = Instant::now();
+    let model = systems::model(&args.system)?;
+    let system = model.as_ref();
+    let options = args.options(system)?;
+    path_page::check_target(args.html.as_deref())?;
+    args.spill.as_deref().map(create_folder).transpose()?;
+    if args.goes_on.is_some() && !args.is_unrestricted() {
+        refuse!("--for goes on after the usual searches, with bounds of its own; leave out yours");
+    }
+
+    let mut profiles = args.profiles(system, options.bounds)?;
+    let command = |profile: &Profile| args.command_line(profile.name);
+    let of_all: Vec<String> = profiles.iter().map(command).collect();
+    let mut part = None;
+    if let Some(shard) = args.shard {
+        profiles = args.shard_of(profiles, shard)?;
+        let begun = shard::begin(&args, shard, &of_all);
+        begun.save(&args.out)?;
+        part = Some(begun);
+    }
+
+    let folder = args.checkpoint_folder(&profiles)?;
+    let commands: Vec<String> = profiles.iter().map(command).collect();
+    let SearchResults {
+        mut report,
+        refuting,
+        has_overgrown,
+    } = searches::run(SearchPlan {
+        system,
+        profiles: &profiles,
+        commands: &commands,
+        options: &options,
+        folder,
+        may_give_up: args.is_unrestricted() && folder.is_none(),
+        began,
+    })?;
+    let missed = args.shard.map(|_| report.defer_goals());
+
+    // Seeds may still find what a search that was given up could not.
+    let is_whole = match report.verdict {
+        Verdict::Valid => args.is_unrestricted(),
+        Verdict::Unknown(_) => has_overgrown,
+        Verdict::Invalid => false,
+    };
+    let left = options.timeout.map(|all| time_left(all, began));
+    let seeds = (is_whole && system.simulates()).then(|| simulate::after_check(&args, left));
+    let seeds = seeds.transpose()?;
+    let repeat = args.command_line(refuting);
+    if let (Some(part), Some(missed)) = (part, missed) {
+        let part = shard::finish(part, &args, (&report, seeds.as_ref()), missed);
+        part.save(&args.out)?;
+        let ((number, count), program) = (part.shard, program::name());
+        let out = shell_path(&args.out);
+        eprintln!("part {number} of {count}: join them with {program} merge {out} …");
+    }
+
+    let is_refuted = seeds.as_ref().and_then(SeedRun::objection).is_some();
+    let time = args.generation_time(system, began);
+    let time = time.filter(|_| is_whole && !is_refuted);
+    let searched = time.map(|time| generated::search(system, &args, time));
+    let (generated, refuted) = searched.transpose()?.unzip();
+    let (report, seeds, repeat) = match refuted.flatten() {
+        Some((report, repeat)) => (report, None, repeat),
+        None => (report, seeds, repeat),
+    };
+
+    let results = (&report, seeds.as_ref(), generated.as_ref());
+    let go_on = folder.filter(|_| report.is_cut_short && report.verdict != Verdict::Invalid);
+    let go_on =
+        go_on.map(|folder| format!("{} --resume {}", args.command_line(""), shell_path(folder)));
+    let picture = args.html.is_none();
+    let answer = show::to_json(results, &repeat, go_on.as_deref());
+    let known = args.is_default().then(|| known_mistakes(system));
+    output::emit(format, &answer, || {
+        let known = known.filter(|_| answer.verdict == Conclusion::Valid);
+        let go_on = go_on.map(|command| format!("\ngo on:   {command}"));
+        let rest = [known.flatten(), go_on].into_iter().flatten();
+        show::to_text(results, &repeat, picture) + &rest.collect::<String>()
+    })?;
+    path_page::write_if_asked(args.html.as_deref(), &answer)?;
+    if let (Conclusion::Valid, Some(name)) = (answer.verdict, &args.bug) {
+        let bug = lookup::bug(system.name(), system.bugs(), name)?;
+        let host = args.host.name();
+        lookup::print_bug_hint("check", system.name(), bug, host, bug.check_args);
+    }
+    Ok(answer.verdict)
+}
+
+fn profile_options(profile: &Profile, options: &CheckOptions) -> CheckOptions {
+    let property = options.property.as_deref().or(profile.property);
+    CheckOptions {
+        bounds: profile.bounds,
+        from: match profile.from {
+            Some(from) => (from != START).then(|| from.to_owned()),
+            None => options.from.clone(),
+        },
+        property: property.map(str::to_owned),
+        ..options.clone()
+    }
+}
+
+fn create_folder(folder: &Path) -> anyhow::Result<()> {
+    let (name, created) = (shell_path(folder), fs::create_dir_all(folder));
+    created.map_err(|error| usage(format!("cannot create the folder {name}: {error}")))
+}
+
+/// The time for generated searches of a user's own protocol, if the user gives none.
+const OWN_TIME: Duration = Duration::from_secs(10);
+
+/// The known mistakes of a built-in system that its default searches find.
+fn known_mistakes(system: &dyn System) -> Option<String> {
+    let is_checked = |bug: &&Bug| bug.hosts.iter().any(|host| *host != "run");
+    let is_usual = |bug: &&Bug| bug.check_args.is_empty() || bug.check_args.contains(&"--profile");
+    let (name, program) = (system.name(), program::name());
+    let all = || system.bugs().iter().filter(is_checked);
+    let (found, all) = (all().filter(is_usual).count(), all().count());
+    (found > 0 && !program::is_own(name)).then(|| {
+        format!(
+            "\nknown mistakes: these searches find {found} of {all} ({program} list bugs {name})"
+        )
+    })
+}
+
+/// The rest of a shared time limit, in tenths of a second.
+fn time_left(all: Duration, began: Instant) -> Duration {
+    let left = all.saturating_sub(began.elapsed()).as_millis();
+    Duration::from_millis(u64::try_from(left.next_multiple_of(100)).unwrap_or(u64::MAX))
+}
+
+pub(crate) fn check_error(error: CheckError) -> anyhow::Error {
+    match error.is_usage() {
+        true => usage(error.to_string()),
+        false => error.into(),
+    }
+}
+
+impl CheckArgs {
+    /// The arguments of a check without flags.
+    pub(crate) fn plain(system: &str) -> CheckArgs {
+        let matches = CheckArgs::augment_args(Command::new("check"))
+            .get_matches_from(["check", "--", system]);
+        CheckArgs::from_arg_matches(&matches).expect("every flag is optional")
+    }
+
+    /// The options of the chosen profile, or of a search within the chosen bounds.
+    pub(crate) fn single_search(&self, system: &dyn System) -> anyhow::Result<CheckOptions> {
+        let options = self.options(system)?;
+        Ok(match self.profile {
+            Some(_) => profile_options(&self.profiles(system, options.bounds)?[0], &options),
+            None => options,
+        })
+    }
+
+    /// The searches to run: those of the system, or a single one with the given start or bounds.
+    fn profiles(&self, system: &dyn System, bounds: Bounds) -> anyhow::Result<Vec<Profile>> {
+        let is_one = self.from.is_some() || self.bounds.are_given() && !system.bounds_are_for_all();
+        if is_one && self.profile.is_none() {
+            return Ok(vec![Profile::new("", bounds)]);
+        }
+        let wide = || Profile::new("wide", system.wide_bounds());
+        let wide = self.bounds.wide.then(wide);
+        let mut profiles: Vec<Profile> = Vec::new();
+        for mut proposed in system.profiles().into_iter().chain(wide) {
+            proposed.bounds = self.bounds.apply_to(proposed.bounds, system)?;
+            let asked = |profile: &Profile| (profile.bounds, profile.from, profile.property);
+            let is_same = |known: &Profile| asked(known) == asked(&proposed);
+            if !profiles.iter().any(is_same) {
+                profiles.push(proposed);
+            }
+        }
+        if let Some(name) = &self.profile {
+            let what = NameKind::Profile(system.name());
+            let only = *lookup::find(what, name, &profiles, |profile| profile.name)?;
+            return Ok(vec![only]);
+        }
+        Ok(profiles)
+    }
+
+    /// The folder for checkpoints: empty for `--checkpoint`, with saved searches for `--resume`.
+    fn checkpoint_folder(&self, profiles: &[Profile]) -> anyhow::Result<Option<&Path>> {
+        let is_there = |folder: &Path| {
+            let mut files = profiles.iter().map(|it| checkpoint_path(folder, it));
+            files.any(|file| file.exists())
+        };
+        match (&self.resume, &self.checkpoint) {
+            (Some(folder), _) if !is_there(folder) => refuse!(
+                "{0} contains none of these searches; repeat the flags that you passed with \
+                 --checkpoint {0}",
+                shell_path(folder)
+            ),
+            (None, Some(folder)) if is_there(folder) => refuse!(
+                "{0} already contains a search; continue it with --resume {0}, or choose another \
+                 folder",
+                shell_path(folder)
+            ),
+            (None, Some(folder)) => create_folder(folder)?,
+            _ => {}
+        }
+        Ok(self.resume.as_deref().or(self.checkpoint.as_deref()))
+    }
+
+    /// The requested engine, or one that supports the other flags.
+    fn engine(&self) -> Engine {
+        let only_compact = [&self.checkpoint, &self.resume, &self.spill];
+        match self.engine {
+            Some(engine) => engine,
+            None if only_compact.iter().any(|flag| flag.is_some()) => Engine::Compact,
+            None => Engine::default(),
+        }
+    }
+
+    pub fn options(&self, system: &dyn System) -> anyhow::Result<CheckOptions> {
+        if let Some(bug) = &self.bug {
+            let bug = lookup::bug(system.name(), system.bugs(), bug)?;
+            lookup::warn_if_hidden(bug, self.host.name());
+        }
+        let named = self.from.as_deref().filter(|from| *from != START);
+        if let Some(prefix) = named {
+            let what = format!("prefix of {}", system.name());
+            let prefixes = system.prefixes();
+            let own = prefixes.iter().map(|(name, _)| *name);
+            let known: Vec<&str> = own.chain([START]).collect();
+            lookup::find(NameKind::Other(&what), prefix, &known, |name| name)?;
+        }
+        if let Some(property) = &self.property {
+            check_property(system, property)?;
+        }
+        let usual = CheckOptions::new(self.bounds.bounds(system)?);
+        let from = match &self.from {
+            Some(_) => named,
+            None => system.usual_start(&usual.bounds),
+        };
+        Ok(CheckOptions {
+            bug: self.bug.clone(),
+            granularity: self.host,
+            from: from.map(str::to_owned),
+            property: self.property.clone(),
+            timeout: self.timeout.map(|Time(timeout)| timeout),
+            memory: self.memory.map(|Size(bytes)| bytes),
+            threads: self.threads.map_or(usual.threads, usize::from),
+            engine: self.engine(),
+            spill: self.spill.clone(),
+            salt: self.salt,
+            ..usual
+        })
+    }
+
+    /// One part of the searches, which is the same on every machine.
+    fn shard_of(&self, all: Vec<Profile>, shard: (usize, usize)) -> anyhow::Result<Vec<Profile>> {
+        let (searches, parts) = (all.len(), shard.1);
+        if parts > searches {
+            let system = &self.system;
+            refuse!("this check of {system} has {searches} searches, too few for {parts} parts");
+        }
+        create_folder(&self.out)?;
+        let shipped = EtaCache::read(false);
+        let known = |profile: &Profile| {
+            let seconds = shipped.shipped_seconds(&self.command_line(profile.name));
+            (seconds, profile.name.to_owned())
+        };
+        Ok(select_shard(all, known, shard))
+    }
+
+    /// The time for generated searches. Protocols without a written list get a little in any case.
+    fn generation_time(&self, system: &dyn System, began: Instant) -> Option<Duration> {
+        match self.goes_on {
+            Some(time) => Some(time.0.saturating_sub(began.elapsed())),
+            None => {
+                let is_short = self.timeout.is_some() || self.shard.is_some();
+                (!is_short && program::is_own(system.name())).then_some(OWN_TIME)
+            }
+        }
+    }
+
+    /// Whether this is the default check of the correct system.
+    fn is_default(&self) -> bool {
+        self.bug.is_none() && self.shard.is_none() && self.is_unrestricted()
+    }
+
+    fn is_unrestricted(&self) -> bool {
+        let chosen = [&self.profile, &self.from, &self.property];
+        chosen.iter().all(|choice| choice.is_none()) && !self.bounds.are_given()
+    }
+
+    /// The flags that describe the model, which `explore` has too.
+    pub(crate) fn model_flags(&self, search: &str) -> Vec<String> {
+        let mut words = Vec::new();
+        words.extend(self.bug.iter().map(|bug| shell_flag("--bug", bug)));
+        if self.host == Granularity::Atomic {
+            words.push("--host atomic".to_owned());
+        }
+        words.extend(self.bounds.to_flags());
+        let search = Some(search).filter(|search| !search.is_empty());
+        let search = search.or(self.profile.as_deref());
+        words.extend(search.map(|search| shell_flag("--profile", search)));
+        words.extend(self.from.iter().map(|from| shell_flag("--from", from)));
+        let property = self.property.iter();
+        words.extend(property.map(|name| shell_flag("--property", name)));
+        words
+    }
+
+    pub(crate) fn command_line(&self, search: &str) -> String {
+        let mut words = vec![program::name(), "check".to_owned(), self.system.clone()];
+        words.extend(self.model_flags(search));
+        if self.engine() != Engine::default() {
+            words.push(format!("--engine {}", self.engine().name()));
+        }
+        if let Some(folder) = &self.spill {
+            words.push(format!("--spill {}", shell_path(folder)));
+            words.extend(self.memory.map(|size| format!("--memory {size}")));
+        }
+        if self.salt > 0 {
+            words.push(format!("--salt {}", self.salt));
+        }
+        words.join(" ")
+    }
+}
+
+/// Refuses a goal for `--property`, because every search checks its goals anyway.
+fn check_property(system: &dyn System, name: &str) -> anyhow::Result<()> {
+    let properties = system.properties();
+    let is_it = |property: &AboutProperty| property.name.eq_ignore_ascii_case(name);
+    let is_judged = |property: &&AboutProperty| property.kind != PropertyKind::Sometimes;
+    let judged = || properties.iter().filter(is_judged);
+    let names: Vec<&str> = judged().map(|property| property.name).collect();
+    if judged().any(is_it) {
+        return Ok(());
+    }
+    if properties.iter().any(is_it) {
+        refuse!(
+            "`{name}` is a goal, which every check includes; leave out --property, or choose \
+             one of: {}",
+            names.join(", ")
+        );
+    }
+    let what = NameKind::Property(system.name());
+    Err(usage(lookup::unknown_name(what, name, &names)))
+}
+
+impl BoundArgs {
+    /// The flags that turn the system's default bounds into these.
+    pub(crate) fn of(system: &dyn System, bounds: &Bounds) -> BoundArgs {
+        let (usual, settings) = (system.default_bounds(), system.settings());
+        let differs = |it: &Limit| bounds.get(*it) != usual.get(*it) && system.lacks(*it).is_none();
+        let limits = Limit::ALL.into_iter().filter(differs);
+        let value = |name| bounds.setting(settings, name);
+        let names = settings.iter().map(|it| it.name);
+        let set = names.filter(|name| value(name) != usual.setting(settings, name));
+        BoundArgs {
+            wide: false,
+            nodes: Some(bounds.nodes).filter(|nodes| *nodes != usual.nodes),
+            limits: LimitArgs(limits.map(|limit| (limit, bounds.get(limit))).collect()),
+            drift: bounds.drift,
+            set: set.map(|name| (name.to_owned(), value(name))).collect(),
+        }
+    }
+
+    pub(crate) fn given_limits(&self) -> Vec<Limit> {
+        self.limits.0.keys().copied().collect()
+    }
+
+    fn are_given(&self) -> bool {
+        !self.limits.0.is_empty()
+            || self.nodes.is_some()
+            || self.drift.is_some()
+            || !self.set.is_empty()
+    }
+
+    fn bounds(&self, system: &dyn System) -> anyhow::Result<Bounds> {
+        let proposed = match self.wide {
+            true => system.wide_bounds(),
+            false => system.default_bounds(),
+        };
+        self.apply_to(proposed, system)
+    }
+
+    fn apply_to(&self, mut bounds: Bounds, system: &dyn System) -> anyhow::Result<Bounds> {
+        bounds.nodes = self.nodes.unwrap_or(bounds.nodes);
+        bounds.drift = self.drift.or(bounds.drift);
+        for (&limit, &given) in &self.limits.0 {
+            if let (1.., Some(why)) = (given, system.lacks(limit)) {
+                let flag = limit.name().replace('_', "-");
+                refuse!("{}: {why}; leave out --{flag}", system.name());
+            }
+            bounds = bounds.with(limit, given);
+        }
+        for (name, value) in check_settings(system, &self.set)? {
+            bounds = bounds.with_setting(system.settings(), name, value);
+        }
+        Ok(bounds)
+    }
+
+    /// The flags as the user typed them: a default of one search may be a change for another.
+    fn to_flags(&self) -> Vec<String> {
+        let flag = |name: &str, value: String| format!("--{} {value}", name.replace('_', "-"));
+        let mut words = Vec::new();
+        if self.wide {
+            words.push(flag("bounds", "wide".to_owned()));
+        }
+        words.extend(self.nodes.map(|nodes| flag("nodes", nodes.to_string())));
+        let limits = self.limits.0.iter();
+        words.extend(limits.map(|(limit, given)| flag(limit.name(), given.to_string())));
+        words.extend(self.drift.map(|drift| flag("drift", drift.to_string())));
+        words.extend(setting_flags(&self.set));
+        words
+    }
+}
+
+/// The chosen settings; an error if the system has no such setting.
+pub(crate) fn check_settings(
+    system: &dyn System,
+    set: &[(String, u8)],
+) -> anyhow::Result<Vec<(&'static str, u8)>> {
+    let what = NameKind::Setting(system.name());
+    let chosen = set.iter().map(|(name, value)| {
+        let found = lookup::find(what, name, system.settings(), |setting| setting.name)?;
+        if !(found.least..=found.most).contains(value) {
+            refuse!(
+                "expected --set {name} to be from {} to {}, not {value} ({name}: {})",
+                found.least,
+                found.most,
+                found.about
+            );
+        }
+        Ok((found.name, *value))
+    });
+    chosen.collect()
+}
+
+/// Flags that repeat these settings. The last value of each name wins.
+pub(crate) fn setting_flags(set: &[(String, u8)]) -> impl Iterator<Item = String> {
+    let last: BTreeMap<String, u8> = set.iter().cloned().collect();
+    let words = last.into_iter();
+    words.map(|(name, value)| format!("--set {name}={value}"))
+}
+
+pub(crate) fn time_and_left(time: Duration, left: Option<Duration>) -> String {
+    let whole = |time: Duration| match time.as_secs() {
+        seconds if seconds < 120 => format!("{seconds} s"),
+        seconds => format!("{} min", (seconds + 30) / 60),
+    };
+    let left = left.map(|left| format!(", about {} left", whole(left)));
+    format!(" in {}{}", whole(time), left.unwrap_or_default())
+}
+
+pub(crate) fn parse_setting(text: &str) -> Result<(String, u8), String> {
+    let wrong = || format!("expected NAME=VALUE with a value from 0 to 255, not `{text}`");
+    let (name, value) = text.split_once('=').ok_or_else(wrong)?;
+    let value = value.trim().parse().map_err(|_| wrong())?;
+    Ok((name.trim().to_owned(), value))
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    #[command(args_override_self = true)]
+    struct Command {
+        #[command(flatten)]
+        args: CheckArgs,
+    }
+
+    fn parsed(words: &str) -> CheckArgs {
+        let words = std::iter::once("check").chain(words.split(' '));
+        Command::try_parse_from(words)
+            .expect("a valid command line")
+            .args
+    }
+
+    fn raft() -> Box<dyn System> {
+        crate::systems::all()
+            .into_iter()
+            .map(|entry| entry.model)
+            .find(|system| system.name() == "raft")
+            .expect("raft has a model")
+    }
+
+    mod sweeps {
+        use super::*;
+
+        #[test]
+        #[ignore = "visits half a million states"]
+        fn a_search_that_outgrows_its_usual_size_is_given_up_and_the_next_one_runs() {
+            let (raft, commands) = (raft(), ["first", "second"].map(str::to_owned));
+            let (wide, small) = (raft.wide_bounds(), Bounds::of(1).with(Limit::Elections, 1));
+            let profiles = [Profile::new("alone", wide), Profile::new("again", small)];
+            let results = searches::run(SearchPlan {
+                system: &*raft,
+                profiles: &profiles,
+                commands: &commands,
+                options: &CheckOptions::new(wide),
+                folder: None,
+                may_give_up: true,
+                began: Instant::now(),
+            });
+
+            let SearchResults {
+                report,
+                has_overgrown,
+                ..
+            } = results.unwrap();
+            let Verdict::Unknown(why) = &report.verdict else {
+                panic!("{:?}", report.verdict);
+            };
+            assert!(
+                has_overgrown && why.contains("grew far beyond") && why.contains("`first`"),
+                "{why}"
+            );
+            assert_eq!(report.profiles[1].verdict, Verdict::Valid);
+        }
+    }
+
+    #[test]
+    fn a_bound_is_the_systems_unless_given() {
+        let args = parsed("raft --crashes 3 --in-flight 4");
+        let options = args.options(raft().as_ref()).expect("valid options");
+        let usual = raft().default_bounds();
+        assert_eq!(options.bounds.get(Limit::Crashes), 3);
+        assert_eq!(options.bounds.get(Limit::InFlight), 4);
+        assert_eq!(
+            options.bounds.get(Limit::Elections),
+            usual.get(Limit::Elections)
+        );
+        assert_eq!(options.granularity, Granularity::Staged);
+    }
+
+    #[test]
+    fn wide_bounds_are_wider_and_still_give_way_to_what_is_given() {
+        let raft = raft();
+        let args = parsed("raft --bounds wide --elections 1");
+        let bounds = args.bounds.bounds(raft.as_ref()).expect("valid bounds");
+        assert_eq!(bounds, raft.wide_bounds().with(Limit::Elections, 1));
+        assert_ne!(raft.wide_bounds(), raft.default_bounds());
+        assert_eq!(
+            args.command_line(""),
+            "tribunal check raft --bounds wide --elections 1"
+        );
+    }
+
+    #[test]
+    fn the_command_that_repeats_asks_the_same() {
+        let raft = raft();
+        let first = parsed(
+            "raft --host atomic --nodes 4 --crashes 3 --set batch=1 --set batch=2 --timeout 3s --salt 7",
+        );
+        let bounds = |args: &CheckArgs| args.options(raft.as_ref()).expect("valid options").bounds;
+        let words = first.command_line("");
+        let again = parsed(words.strip_prefix("tribunal check ").expect("the command"));
+        assert_eq!(
+            words,
+            "tribunal check raft --host atomic --nodes 4 --crashes 3 --set batch=2 --salt 7"
+        );
+        assert_eq!(bounds(&first), bounds(&again));
+    }
+
+    #[test]
+    fn a_bound_that_one_search_has_anyway_is_repeated_for_another() {
+        let args = parsed("erasure --nodes 3 --reads 1");
+        assert_eq!(
+            args.command_line("pieces"),
+            "tribunal check erasure --nodes 3 --reads 1 --profile pieces"
+        );
+    }
+
+    #[test]
+    fn what_there_is_not_is_refused_with_what_there_is() {
+        for words in [
+            "raft --bug no-such-bug",
+            "raft --from nowhere",
+            "raft --set no=1",
+            "raft --set pre-vote=9",
+            "raft --set batch=0",
+            "raft --property nothing",
+        ] {
+            let error = parsed(words).options(raft().as_ref()).expect_err(words);
+            assert!(
+                error
+                    .downcast_ref::<crate::terminal::exit::UsageError>()
+                    .is_some(),
+                "{words}: {error}"
+            );
+        }
+        assert!(parse_setting("batch").is_err());
+        assert!(parse_setting("batch=many").is_err());
+    }
+}

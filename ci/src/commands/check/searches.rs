@@ -1,0 +1,316 @@
+//! Runs the searches of a check, one after the other, until one refutes the system.
+
+use std::ops::ControlFlow;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use tribunal_search::bounds::Profile;
+use tribunal_search::registry::System;
+use tribunal_search::report::{PropertyReport, PropertyResult, Verdict};
+use tribunal_search::search::{Phase, Progress};
+use tribunal_search::{CheckError, CheckOptions, Report};
+
+use super::eta::EtaCache;
+use super::{check_error, profile_options, time_and_left, time_left};
+use crate::terminal::interrupt::Interrupt;
+use crate::terminal::progress::ProgressLine;
+use crate::terminal::units::with_commas;
+
+/// A search of a whole check is given up at this many times its usual states. A mistake that makes
+/// the states infinite would otherwise keep the check from ever reaching its seeds.
+const GROWTH_MAX: u64 = 10;
+
+/// The same after one search was given up. The others will grow as well, and the check can no
+/// longer be valid.
+const GROWTH_MAX_AFTER_GIVING_UP: u64 = 2;
+
+/// No search is given up below this many states, which take a few seconds.
+const STATES_ALLOWED_MIN: u64 = 500_000;
+
+/// The time limit for finding the listed harm of a wrong version.
+const HARM_TIME_MAX: Duration = Duration::from_secs(15);
+
+/// The searches of a check.
+pub struct SearchPlan<'a> {
+    pub system: &'a dyn System,
+    pub profiles: &'a [Profile],
+    /// The command that runs each of the profiles alone.
+    pub commands: &'a [String],
+    pub options: &'a CheckOptions,
+    /// The folder for checkpoints.
+    pub folder: Option<&'a Path>,
+    /// Whether a search that grows far beyond its usual size is given up.
+    pub may_give_up: bool,
+    pub began: Instant,
+}
+
+pub struct SearchResults {
+    /// The reports of all searches as one.
+    pub report: Report,
+    /// The name of the search that refuted the system; empty if none did.
+    pub refuting: &'static str,
+    /// Whether the first search that left the verdict unknown was given up for its size.
+    pub has_overgrown: bool,
+}
+
+/// The state of a check between its searches.
+struct Searches<'a> {
+    plan: SearchPlan<'a>,
+    interrupt: Interrupt,
+    line: ProgressLine,
+    eta: EtaCache,
+    reports: Vec<(&'static str, Report)>,
+    /// The states and the time of the searches so far.
+    states: u64,
+    time: Duration,
+    growth_max: u64,
+    has_overgrown: bool,
+}
+
+pub fn run(plan: SearchPlan<'_>) -> anyhow::Result<SearchResults> {
+    let on_interrupt = "the search stops, and reports the states that it visited";
+    let (interrupt, _runtime) = Interrupt::listen_blocking(on_interrupt)?;
+    let line = ProgressLine::new();
+    let mut searches = Searches {
+        plan,
+        interrupt,
+        eta: EtaCache::read(line.is_terminal()),
+        line,
+        reports: Vec::new(),
+        states: 0,
+        time: Duration::ZERO,
+        growth_max: GROWTH_MAX,
+        has_overgrown: false,
+    };
+
+    let unfit_prefix = searches.run_until_refuted()?;
+    searches.finish(unfit_prefix)
+}
+
+/// A prefix whose steps the system does not take, and the error that says so.
+type UnfitPrefix = (&'static str, String);
+
+impl Searches<'_> {
+    /// Returns the first prefix that kept a search from beginning.
+    fn run_until_refuted(&mut self) -> anyhow::Result<Option<UnfitPrefix>> {
+        let SearchPlan {
+            system,
+            profiles,
+            options,
+            folder,
+            ..
+        } = self.plan;
+        let mut unfit_prefix = None;
+
+        for (index, profile) in profiles.iter().enumerate() {
+            let time = self.time_left();
+            let search_options = CheckOptions {
+                checkpoint: folder.map(|folder| checkpoint_path(folder, profile)),
+                timeout: time,
+                ..profile_options(profile, options)
+            };
+            let report = match self.search(index, &search_options) {
+                // Another search may accept the prefix.
+                Err(error @ CheckError::PrefixDoesNotFit { prefix, .. }) if profiles.len() > 1 => {
+                    unfit_prefix.get_or_insert((prefix, error.to_string()));
+                    continue;
+                }
+                report => report.map_err(check_error)?,
+            };
+
+            // Ctrl-C after the last state of a search interrupts the next one.
+            let is_interrupted = report.is_cut_short && self.interrupt.is_set();
+            let is_last = is_interrupted || self.is_refuted(&report);
+            let harm = listed_property(system, &report)
+                .filter(|_| has_violation(&report) && options.property.is_none());
+            self.reports.push((profile.name, report));
+
+            if let Some(property) = harm {
+                self.search_harm(index, property, time);
+            }
+            if is_last {
+                break;
+            }
+        }
+        Ok(unfit_prefix)
+    }
+
+    /// A wrong version goes on after a missed goal, because a later search may show what it breaks.
+    fn is_refuted(&self, report: &Report) -> bool {
+        let is_missed =
+            |goal: &PropertyReport| goal.result == PropertyResult::NotReached && goal.everywhere;
+        let is_correct_version = self.plan.options.bug.is_none();
+        has_violation(report) || is_correct_version && report.properties.iter().any(is_missed)
+    }
+
+    /// Looks for a violation of one property, in the searches from `first` on.
+    fn search_harm(&mut self, first: usize, property: &str, time_left: Option<Duration>) {
+        let began = Instant::now();
+        let limit = time_left.map_or(HARM_TIME_MAX, |time| time.min(HARM_TIME_MAX));
+
+        for (index, profile) in self.plan.profiles.iter().enumerate().skip(first) {
+            let Some(time) = limit.checked_sub(began.elapsed()) else {
+                return;
+            };
+            let options = CheckOptions {
+                checkpoint: None,
+                property: Some(property.to_owned()),
+                timeout: Some(time),
+                ..profile_options(profile, self.plan.options)
+            };
+            if let Ok(report) = self.search(index, &options)
+                && has_violation(&report)
+            {
+                self.reports.push((profile.name, report));
+                return;
+            }
+        }
+    }
+
+    /// Runs the search with this index, and shows its progress.
+    fn search(&mut self, index: usize, options: &CheckOptions) -> Result<Report, CheckError> {
+        let states_max = self.states_allowed(index);
+        let system = self.plan.system;
+        let mut report = system.check(options, &mut |progress| {
+            self.show_progress(index, &progress);
+            if progress.states_unique > states_max && progress.phase == Phase::Exploring {
+                return ControlFlow::Break(());
+            }
+            self.interrupt.flow()
+        })?;
+
+        self.states += report.states_unique;
+        self.time += report.time;
+        if has_violation(&report) {
+            return Ok(report);
+        }
+        if !report.is_cut_short {
+            let command = self.plan.commands[index].clone();
+            self.eta.record(command, report.states_unique, report.time);
+        } else if report.states_unique > states_max {
+            self.give_up(index, &mut report);
+        }
+        Ok(report)
+    }
+
+    fn states_allowed(&self, index: usize) -> u64 {
+        let (system, profile) = (self.plan.system.name(), self.plan.profiles[index].name);
+        match self.eta.shipped_states(system, profile) {
+            Some(usual) if self.plan.may_give_up => STATES_ALLOWED_MIN.max(usual * self.growth_max),
+            _ => u64::MAX,
+        }
+    }
+
+    fn give_up(&mut self, index: usize, report: &mut Report) {
+        let command = &self.plan.commands[index];
+        report.verdict = Verdict::Unknown(format!(
+            "it grew far beyond its usual size; `{command}` runs it without a limit"
+        ));
+
+        let is_unknown =
+            |(_, earlier): &(_, Report)| matches!(earlier.verdict, Verdict::Unknown(_));
+        self.has_overgrown |= !self.reports.iter().any(is_unknown);
+        self.growth_max = GROWTH_MAX_AFTER_GIVING_UP;
+    }
+
+    fn time_left(&self) -> Option<Duration> {
+        let limit = self.plan.options.timeout?;
+        Some(time_left(limit, self.plan.began))
+    }
+
+    fn show_progress(&mut self, index: usize, progress: &Progress) {
+        let limit = self.time_left().unwrap_or(Duration::MAX);
+        let plan = &self.plan;
+        self.line.show(|| {
+            let states = progress.states_unique;
+            let seconds = self.time.as_secs_f64() + states as f64 / progress.rate.max(1.0);
+            let left = self.eta.time_left(plan.commands, index, states, seconds);
+            let left = left.map(|left| left.min(limit));
+
+            let mut text = match plan.profiles.len() {
+                1 => String::new(),
+                all => format!(
+                    "search {} of {all} ({}), ",
+                    index + 1,
+                    plan.profiles[index].name
+                ),
+            };
+            text += &progress_text(progress, self.states + states, plan.began.elapsed(), left);
+            if plan.may_give_up && plan.system.simulates() {
+                text += "; seeds follow";
+            }
+            text
+        });
+    }
+
+    fn finish(mut self, unfit_prefix: Option<UnfitPrefix>) -> anyhow::Result<SearchResults> {
+        self.line.finish();
+        if let Some((_, why)) = &unfit_prefix
+            && self.reports.is_empty()
+        {
+            anyhow::bail!("no search of {} can begin: {why}", self.plan.system.name());
+        }
+
+        let mut report = Report::of_all(self.reports);
+        let mut searches = report.profiles.iter();
+        let refuting = searches.rfind(|search| search.verdict == Verdict::Invalid);
+        let refuting = refuting.map_or("", |search| search.name);
+        if let Some((prefix, why)) = unfit_prefix
+            && report.verdict != Verdict::Invalid
+        {
+            report.miss(prefix, why);
+        }
+
+        Ok(SearchResults {
+            report,
+            refuting,
+            has_overgrown: self.has_overgrown,
+        })
+    }
+}
+
+fn has_violation(report: &Report) -> bool {
+    report.violated().next().is_some()
+}
+
+pub fn checkpoint_path(folder: &Path, profile: &Profile) -> PathBuf {
+    let name = match profile.name {
+        "" => "search",
+        name => name,
+    };
+    folder.join(format!("{name}.checkpoint"))
+}
+
+/// The listed property of a wrong version, if the search refuted a different one. A search ends at
+/// the first broken rule, which usually comes long before the harm.
+fn listed_property(system: &dyn System, report: &Report) -> Option<&'static str> {
+    let mut bugs = system.bugs().iter();
+    let listed = bugs.find(|bug| Some(bug.name) == report.bug)?.property;
+    let is_known = report.violated().any(|violated| violated.name == listed);
+    let mut judged = report.properties.iter();
+    (!is_known && judged.any(|property| property.name == listed)).then_some(listed)
+}
+
+fn progress_text(
+    progress: &Progress,
+    states: u64,
+    time: Duration,
+    left: Option<Duration>,
+) -> String {
+    let mib = progress.memory.map(|bytes| bytes >> 20);
+    let memory = mib.map(|mib| format!(", {mib} MiB"));
+    let kept = match progress.is_unkept {
+        true => "; cannot be saved: is the disk full?",
+        false => "",
+    };
+    // A narrow terminal cuts off the end, so the most important part comes first.
+    match progress.phase {
+        Phase::Shortening => "found a violation, looking for the shortest path".to_owned(),
+        Phase::Exploring => format!(
+            "{} states{}{}{kept}",
+            with_commas(states),
+            time_and_left(time, left),
+            memory.unwrap_or_default()
+        ),
+    }
+}

@@ -1,0 +1,87 @@
+//! The results of a part of a check, for `merge`.
+
+use std::time::Duration;
+
+use tribunal_search::Report;
+use tribunal_search::report::PropertyResult;
+
+use super::CheckArgs;
+use super::show::to_conclusion;
+use crate::commands::simulate::SeedRun;
+use crate::program;
+use crate::report::shard::ShardResult;
+use crate::report::summary::{FailureGroup, ResultRow, Summary, system_label};
+use crate::terminal::exit::Conclusion;
+
+/// A part that has just begun. `searches` are those of all parts.
+pub fn begin(args: &CheckArgs, shard: (usize, usize), searches: &[String]) -> ShardResult {
+    let command = args.command_line("");
+    let of = command.strip_prefix(&program::name()).unwrap_or(&command);
+    let plan = searches.join("\n");
+    ShardResult {
+        is_complete: false,
+        pieces: searches.len(),
+        ..ShardResult::new(of.trim().to_owned(), plan, Some(shard), Summary::default())
+    }
+}
+
+/// The same part when it has ended. `missed` are the goals that none of its searches reached.
+pub fn finish(
+    part: ShardResult,
+    args: &CheckArgs,
+    (report, seeds): (&Report, Option<&SeedRun>),
+    missed: Vec<&'static str>,
+) -> ShardResult {
+    let time = report.time + seeds.map_or(Duration::ZERO, |seeds| seeds.report.time);
+    let began_unix_ms = part.began_unix_ms;
+    let mut summary = Summary::default();
+    let mut enter = |verdict, why: &str, row| {
+        summary.add_group(FailureGroup {
+            system: system_label(report.system, report.bug),
+            kind: why.to_owned(),
+            verdict,
+            runs: vec![ResultRow {
+                why: why.to_owned(),
+                began_unix_ms,
+                ..row
+            }],
+        })
+    };
+    for search in &report.profiles {
+        let row = ResultRow {
+            name: search.name.to_owned(),
+            seconds: search.time.as_secs_f64(),
+            replay: args.command_line(search.name),
+            ..ResultRow::default()
+        };
+        let why = search.why.as_deref().unwrap_or_default();
+        enter(to_conclusion(&search.verdict), why, row);
+    }
+    if let Some(seeds) = seeds.filter(|seeds| seeds.objection().is_some()) {
+        let mut properties = seeds.report.properties.iter();
+        let broken = properties.find(|it| it.result == PropertyResult::Violated);
+        let row = ResultRow {
+            seed: seeds.report.failing.as_ref().map(|failing| failing.seed),
+            name: "simulated seeds".to_owned(),
+            seconds: seeds.report.time.as_secs_f64(),
+            replay: seeds.repeat.clone(),
+            ..ResultRow::default()
+        };
+        let why = broken.map_or("interrupted".to_owned(), |it| {
+            format!("violates {}", it.name)
+        });
+        enter(to_conclusion(&seeds.report.verdict), &why, row);
+    }
+    let is_whole = summary.verdict().0 == Conclusion::Valid;
+    ShardResult {
+        is_complete: true,
+        seconds: time.as_secs_f64(),
+        // A search that refutes the system is the last one.
+        pieces: if is_whole { part.pieces } else { 0 },
+        states: report.states_unique,
+        missed: missed.into_iter().map(str::to_owned).collect(),
+        valid: summary.valid.clone(),
+        summary,
+        ..part
+    }
+}

@@ -1,0 +1,518 @@
+//! The output of `tribunal check`.
+
+use std::time::Duration;
+
+use serde::Serialize;
+use serde_json::{Value, json};
+use tabled::builder::Builder;
+use tribunal_search::bounds::Setting;
+use tribunal_search::report::{
+    ProfileReport, PropertyKind, PropertyReport, PropertyResult, Verdict,
+};
+use tribunal_search::{Granularity, Limit, Report};
+
+use super::generated::GeneratedRun;
+use crate::commands::simulate::show::SimulateJson;
+use crate::commands::simulate::{SeedRun, show as simulate};
+use crate::program;
+use crate::terminal::exit::Conclusion;
+use crate::terminal::output::{self, CliOutput, joined, object};
+use crate::terminal::units::{HumanTime, times, with_commas};
+
+/// The fields that only `check` has in its JSON.
+#[derive(Serialize)]
+pub struct CheckJson {
+    system: &'static str,
+    bug: Option<&'static str>,
+    host: &'static str,
+    from: Option<&'static str>,
+    engine: &'static str,
+    salt: u64,
+    bounds: Value,
+    states: Value,
+    depth: u64,
+    memory_bytes: Option<u64>,
+    collision_probability: f64,
+    limits_hit: Vec<&'static str>,
+    coverage: Value,
+    properties: Vec<Value>,
+    never_happened: Vec<&'static str>,
+    profiles: Vec<Value>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    notes: Vec<String>,
+    repeat: String,
+    /// The seeds with which a whole check ends.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    simulated: Option<CliOutput<SimulateJson>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    generated: Option<GeneratedRun>,
+    /// The command that continues after a limit ended the search.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    go_on: Option<String>,
+}
+
+/// What a check found: its searches, and the seeds and the generated searches with which it may
+/// have ended.
+type Results<'a> = (&'a Report, Option<&'a SeedRun>, Option<&'a GeneratedRun>);
+
+/// What a simulation refutes counts like the rest.
+pub fn to_json(
+    (report, seen, generated): Results<'_>,
+    repeat: &str,
+    go_on: Option<&str>,
+) -> CliOutput<CheckJson> {
+    let objects = seen.and_then(SeedRun::objection);
+    let refutes = seen.filter(|_| objects == Some(&Verdict::Invalid));
+    let broken = refutes.iter().flat_map(|seen| &seen.report.properties);
+    let broken = broken.filter(|property| property.result == PropertyResult::Violated);
+    let broken: Vec<&PropertyReport> = broken.collect();
+    let is_other = |one: &&PropertyReport| broken.iter().all(|other| other.name != one.name);
+    let properties = report.properties.iter().filter(is_other);
+    let properties = properties.chain(broken.iter().copied());
+    let own = CheckJson {
+        system: report.system,
+        bug: report.bug,
+        host: report.host.name(),
+        from: report.from,
+        engine: report.engine.name(),
+        salt: report.salt,
+        bounds: object(report.bounds.clone()),
+        states: json!({
+            "generated": report.states_generated,
+            "unique": report.states_unique,
+            "on_ways": report.states_on_ways,
+        }),
+        depth: report.depth,
+        memory_bytes: report.memory_peak,
+        collision_probability: report.collision_probability(),
+        limits_hit: report.limits_hit.iter().map(|limit| limit.name()).collect(),
+        coverage: coverage(actions(report), &report.properties),
+        properties: properties.map(property_json).collect(),
+        never_happened: report.never.iter().map(|limit| limit.name()).collect(),
+        profiles: report.profiles.iter().map(profile_json).collect(),
+        notes: notes(report),
+        repeat: refutes.map_or(repeat, |seen| &seen.repeat).to_owned(),
+        simulated: seen.map(|seen| simulate::to_json(&seen.report, &seen.repeat)),
+        generated: generated.cloned(),
+        go_on: go_on.map(str::to_owned),
+    };
+    let time = report.time + seen.map_or(Duration::ZERO, |seen| seen.report.time);
+    with_verdict("check", objects.unwrap_or(&report.verdict), time, own)
+}
+
+fn profile_json(profile: &ProfileReport) -> Value {
+    json!({
+        "name": profile.name,
+        "from": profile.from,
+        "verdict": to_conclusion(&profile.verdict),
+        "why": profile.why,
+        "seconds": profile.time.as_secs_f64(),
+        "states": { "generated": profile.states_generated, "unique": profile.states_unique },
+        "bounds": object(profile.bounds.clone()),
+    })
+}
+
+/// Notes on a user's own protocol that are no violations.
+fn notes(report: &Report) -> Vec<String> {
+    if !program::is_own(report.system) || report.verdict != Verdict::Valid {
+        return Vec::new();
+    }
+    let unheeded = report.messages.iter().filter(|(_, reacts)| !reacts);
+    let note = |(kind, _): &(String, bool)| {
+        format!("no node ever reacts to the message {kind}: is it handled?")
+    };
+    unheeded.map(note).collect()
+}
+
+pub(crate) fn with_verdict<T>(
+    command: &'static str,
+    verdict: &Verdict,
+    time: Duration,
+    own: T,
+) -> CliOutput<T> {
+    let reason = match verdict {
+        Verdict::Unknown(reason) => Some(reason.clone()),
+        Verdict::Valid | Verdict::Invalid => None,
+    };
+    CliOutput::new(command, to_conclusion(verdict), reason, time, own)
+}
+
+pub(crate) fn to_conclusion(verdict: &Verdict) -> Conclusion {
+    match verdict {
+        Verdict::Valid => Conclusion::Valid,
+        Verdict::Invalid => Conclusion::Invalid,
+        Verdict::Unknown(_) => Conclusion::Unknown,
+    }
+}
+
+fn actions(report: &Report) -> impl Iterator<Item = (&'static str, u64)> {
+    let actions = report.actions.iter();
+    actions.map(|(kind, count)| (kind.name(), *count))
+}
+
+/// The numbers of actions by kind, and of states that reach each goal.
+pub(crate) fn coverage(
+    actions: impl Iterator<Item = (&'static str, u64)>,
+    properties: &[PropertyReport],
+) -> Value {
+    let goals = properties.iter();
+    let goals = goals.filter(|goal| goal.kind == PropertyKind::Sometimes);
+    let goals = goals.filter_map(|goal| Some((goal.name, goal.count?)));
+    json!({ "actions": object(actions), "goals": object(goals) })
+}
+
+pub(crate) fn property_json(property: &PropertyReport) -> Value {
+    let mut object = json!({
+        "name": property.name,
+        "kind": property.kind.word(),
+        "result": property.result.word(),
+    });
+    if property.result == PropertyResult::Violated {
+        object["why"] = json!(property.why);
+        object["shortest"] = json!(property.is_shortest);
+        if let Some(hint) = &property.hint {
+            object["hint"] = json!(hint);
+        }
+        object["path"] = json!(property.path);
+        object["script"] = json!(property.script);
+    }
+    object
+}
+
+/// The text for the terminal. With `picture`, it also says how to draw a violation.
+pub fn to_text((report, seen, generated): Results<'_>, repeat: &str, picture: bool) -> String {
+    let mut text = format!("{}\n\n", title(report));
+    if report.profiles.len() > 1 {
+        text += &table(profile_rows(report));
+    }
+    let objects = seen.and_then(SeedRun::objection);
+    if let (Some(Verdict::Invalid), Some(SeedRun { report, repeat, .. })) = (objects, seen) {
+        text += "No search refuted it, but a simulation of larger clusters did.\n\n";
+        return text + &simulate::to_text(report, repeat, picture);
+    }
+    // The table of actions below counts these.
+    let is_repeated =
+        |it: &PropertyReport| it.action.is_some() && it.result == PropertyResult::Reached;
+    let shown = report.properties.iter().filter(|it| !is_repeated(it));
+    text += &table(property_rows(
+        &Vec::from_iter(shown.cloned()),
+        CountedIn::States,
+    ));
+    text += &table(figure_rows(report));
+    let mut rows = Builder::new();
+    add_actions(&mut rows, actions(report));
+    text += &table(rows);
+    for property in report.violated() {
+        text += &path_text(property);
+    }
+    for note in notes(report) {
+        text += &format!("note: {note}\n");
+    }
+    let (verdict, properties) = (objects.unwrap_or(&report.verdict), &report.properties);
+    let seeds = seen.map(|seen| simulate::coverage_text(&seen.report));
+    let seeds = seeds.map(|seeds| format!(", and {seeds} of larger clusters"));
+    let covered = coverage_text(report) + &seeds.unwrap_or_default();
+    text += &footer(verdict, properties, &covered, repeat, picture);
+    if let Some(generated) = generated {
+        text += &format!("\ngenerated: {generated}");
+    }
+    if *verdict == Verdict::Valid {
+        text += &not_covered(report);
+    }
+    text
+}
+
+fn coverage_text(report: &Report) -> String {
+    let states = with_commas(report.states_unique);
+    match report.profiles.len() {
+        0 | 1 => describe_bounds(&report.bounds, report.from, report.settings),
+        count => format!("all {states} states of {count} searches"),
+    }
+}
+
+fn describe_bounds(bounds: &[(&str, u64)], from: Option<&str>, settings: &[Setting]) -> String {
+    let of = |name: &str| bounds.iter().find(|(known, _)| *known == name);
+    let counted = |count: u64, one: &str, many: &str| match count {
+        1 => format!("1 {one}"),
+        count => format!("{count} {many}"),
+    };
+    let nodes = counted(of("nodes").map_or(0, |(_, count)| *count), "node", "nodes");
+    let some = Limit::ALL.into_iter().filter_map(|limit| {
+        let (_, count) = of(limit.name()).filter(|(_, count)| *count > 0)?;
+        let (one, many) = limit_nouns(limit);
+        Some(counted(*count, one, many))
+    });
+    let some: Vec<String> = some.collect();
+    let mut text = format!("every state of {nodes}");
+    if !some.is_empty() {
+        text += &format!(" with at most {}", some.join(", "));
+    }
+    let chosen = settings.iter().filter_map(|setting| {
+        let (name, value) = of(setting.name)?;
+        (*value != u64::from(setting.default)).then(|| format!("{name} {value}"))
+    });
+    text.extend(chosen.map(|chosen| format!(", {chosen}")));
+    text.extend(from.map(|from| format!(", from {from}")));
+    text
+}
+
+/// The singular and the plural of an event that a limit counts.
+pub(super) fn limit_nouns(limit: Limit) -> (&'static str, &'static str) {
+    match limit {
+        Limit::Elections => ("election timeout", "election timeouts"),
+        Limit::Timers => ("other timeout", "other timeouts"),
+        Limit::Operations => ("write", "writes"),
+        Limit::Reads => ("read", "reads"),
+        Limit::Retries => ("retry", "retries"),
+        Limit::Crashes => ("crash", "crashes"),
+        Limit::Duplicates => ("duplicated message", "duplicated messages"),
+        Limit::InFlight => ("message in flight", "messages in flight"),
+        Limit::Ticks => ("clock tick", "clock ticks"),
+        Limit::Breaks => ("broken session", "broken sessions"),
+        Limit::Compactions => ("log compaction", "log compactions"),
+        Limit::Changes => ("membership change", "membership changes"),
+        Limit::Transfers => ("leadership transfer", "leadership transfers"),
+        Limit::Halts => ("node that stops for good", "nodes that stop for good"),
+        Limit::Damages => ("damaged disk", "damaged disks"),
+    }
+}
+
+/// The events and properties that a valid verdict does not cover.
+fn not_covered(report: &Report) -> String {
+    let never = report.never.iter().map(|limit| limit_nouns(*limit).1);
+    let untested = report.properties.iter().filter_map(|property| {
+        (property.result == PropertyResult::NotTested).then_some(property.name)
+    });
+    let line = |title: &str, names: Vec<&str>| match names.is_empty() {
+        true => String::new(),
+        false => format!("\n{title}: {}", names.join(", ")),
+    };
+    line("never happened", never.collect()) + &line("not tested", untested.collect())
+}
+
+fn title(report: &Report) -> String {
+    let mut title = report.system.to_owned();
+    if let Some(bug) = report.bug {
+        title += &format!(", wrong version {bug}");
+    }
+    if report.host == Granularity::Atomic {
+        title += ", atomic persists";
+    }
+    match (report.profiles.len(), report.from) {
+        (0 | 1, Some(from)) => title += &format!(", from {from}"),
+        (0 | 1, None) => {}
+        (count, _) => return format!("{title}: {count} searches"),
+    }
+    format!("{title}: {}", bounds_text(&report.bounds, report.settings))
+}
+
+/// The bounds of a search, without limits of 0 and settings with their default.
+pub(crate) fn bounds_text(bounds: &[(&str, u64)], settings: &[Setting]) -> String {
+    let is_chosen = |(name, value): &&(&str, u64)| {
+        let setting = settings.iter().find(|setting| setting.name == *name);
+        *value != setting.map_or(0, |setting| setting.default.into())
+    };
+    let chosen = bounds.iter().filter(is_chosen);
+    let chosen = chosen.map(|(name, value)| format!("{name} {value}"));
+    joined(chosen, ", ").replace('_', "-")
+}
+
+fn profile_rows(report: &Report) -> Builder {
+    let mut rows = Builder::new();
+    for profile in &report.profiles {
+        let states = format!("{} states", with_commas(profile.states_unique));
+        let from = profile.from.map(|from| format!(", from {from}"));
+        let bounds = bounds_text(&profile.bounds, report.settings) + &from.unwrap_or_default();
+        let verdict = to_conclusion(&profile.verdict).to_string();
+        let (verdict, about) = match &profile.why {
+            // Next to a violation, a missed goal is a side effect, not the finding.
+            Some(why) if profile.missed_goal.is_some() && report.violated().next().is_some() => {
+                ("no violation".to_owned(), format!("{bounds} ({why})"))
+            }
+            Some(why) => (verdict, format!("{why}; {bounds}")),
+            None => (verdict, bounds),
+        };
+        rows.push_record([profile.name, &verdict, &states, &about]);
+    }
+    rows
+}
+
+/// The things in which a goal is counted.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum CountedIn {
+    States,
+    Seeds,
+}
+
+/// The result of each property.
+pub(crate) fn property_rows(properties: &[PropertyReport], counted_in: CountedIn) -> Builder {
+    let reached_in = match counted_in {
+        CountedIn::States => "states",
+        CountedIn::Seeds => "seeds",
+    };
+    let mut rows = Builder::new();
+    for property in properties {
+        let detail = match (property.kind, property.count) {
+            // Goals about steps can be reached several times in one state.
+            (PropertyKind::Sometimes, Some(count)) if counted_in == CountedIn::States => {
+                let missed = property.result == PropertyResult::NotReached && count > 0;
+                let note = missed.then_some(", but not in every search");
+                times(count) + note.unwrap_or_default()
+            }
+            (PropertyKind::Sometimes, Some(1)) => "in 1 seed".to_owned(),
+            (PropertyKind::Sometimes, Some(count)) => {
+                format!("in {} {reached_in}", with_commas(count))
+            }
+            (PropertyKind::Always, Some(count)) if property.why.is_none() => {
+                format!("from {} {reached_in}", with_commas(count))
+            }
+            _ => property.why.clone().unwrap_or_default(),
+        };
+        let (kind, result) = (property.kind.word(), property.result.word());
+        rows.push_record([kind, result, property.name, &detail]);
+    }
+    rows
+}
+
+fn figure_rows(report: &Report) -> Builder {
+    let mut rows = Builder::new();
+    let mut row = |name: &str, value: String| rows.push_record([name.to_owned(), value]);
+    let rate = report.states_unique as f64 / report.time.as_secs_f64().max(1e-9);
+    let [rate, unique, all] =
+        [rate as u64, report.states_unique, report.states_generated].map(with_commas);
+    row("states", format!("{unique} different, {all} generated"));
+    if report.states_on_ways > 0 {
+        row("states on paths", with_commas(report.states_on_ways));
+    }
+    row("longest path", format!("{} states", report.depth));
+    row(
+        "time",
+        format!("{}, {rate} states/s", HumanTime(report.time)),
+    );
+    if let Some(bytes) = report.memory_peak {
+        row("memory", format!("{} MiB at most", bytes.div_ceil(1 << 20)));
+    }
+    let chance = report.collision_probability();
+    let chance = format!("probability below {chance:.1e} that a state was skipped");
+    row("collisions", chance);
+    // A bound of 0 is always reached, which says nothing.
+    let hit = report.limits_hit.iter().filter(|limit| {
+        !report.never.contains(limit)
+            && (report.profiles.len() > 1 || !report.bounds.contains(&(limit.name(), 0)))
+    });
+    let hit = joined(hit.map(|limit| limit.name()), ", ").replace('_', "-");
+    if !hit.is_empty() {
+        row("bounds reached", hit);
+    }
+    rows
+}
+
+pub(crate) fn add_actions(rows: &mut Builder, actions: impl Iterator<Item = (&'static str, u64)>) {
+    for (name, count) in actions.filter(|(_, count)| *count > 0) {
+        rows.push_record([name.to_owned(), times(count)]);
+    }
+}
+
+pub(crate) fn table(rows: Builder) -> String {
+    format!("{}\n\n", output::table(rows))
+}
+
+pub(crate) fn path_text(property: &PropertyReport) -> String {
+    let path = match property.is_shortest {
+        true => "the shortest path",
+        false => "a path",
+    };
+    let (why, steps) = (property.why.as_deref(), property.path.len());
+    let why = why.unwrap_or_default();
+    let mut text = format!("{} is violated: {why}\n", property.name);
+    text += &format!("{path} to it, {steps} steps:\n");
+    for step in &property.path {
+        let prefix = if step.prefix { " (prefix)" } else { "" };
+        text += &format!("{:>4}.{prefix} {}\n", step.number, step.action);
+        text.extend(step.changes.iter().map(|it| format!("        {it}\n")));
+    }
+    let hint = property.hint.iter();
+    text.extend(hint.map(|hint| format!("look at: {hint}\n")));
+    text + "\n"
+}
+
+/// The verdict, with the violated properties or missed goals, and the commands that show a
+/// violation again. With `picture`, also as a drawing.
+pub(crate) fn footer(
+    verdict: &Verdict,
+    properties: &[PropertyReport],
+    valid: &str,
+    repeat: &str,
+    picture: bool,
+) -> String {
+    let named = |result| {
+        let fitting = properties.iter().filter(|it| it.result == result);
+        joined(fitting.map(|property| property.name), ", ")
+    };
+    let violated = named(PropertyResult::Violated);
+    match verdict {
+        Verdict::Valid => format!("verdict: valid in {valid}"),
+        Verdict::Unknown(reason) => format!("verdict: unknown: {reason}"),
+        Verdict::Invalid if violated.is_empty() => {
+            let missed = named(PropertyResult::NotReached);
+            format!("verdict: invalid: never reached: {missed}\nagain:   {repeat}")
+        }
+        Verdict::Invalid => {
+            let explore = format!("explore: {} explore violation.html", program::name());
+            let picture =
+                picture.then(|| format!("\npicture: {repeat} --html violation.html\n{explore}"));
+            let picture = picture.unwrap_or_default();
+            format!("verdict: invalid: violates {violated}{picture}\nagain:   {repeat}")
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::ops::ControlFlow::Continue;
+
+    use tribunal_search::{CheckOptions, Seeds, SimulateOptions};
+
+    use super::*;
+
+    #[test]
+    fn what_a_simulation_refutes_is_refuted_and_shown_by_its_seed() {
+        let system = crate::systems::model("raft").unwrap();
+        let bounds = system.default_bounds().with(Limit::Elections, 0);
+        let bounds = bounds.with(Limit::Operations, 0).with(Limit::Crashes, 0);
+        let report = system.check(&CheckOptions::new(bounds), &mut |_| Continue(()));
+        let mut report = report.unwrap();
+        report.verdict = Verdict::Valid;
+        let options = SimulateOptions {
+            bug: Some("vote-not-persisted".to_owned()),
+            seeds: Seeds { first: 1, last: 50 },
+            timeout: None,
+            threads: 1,
+        };
+        let seen = SeedRun {
+            report: system.simulate(&options, &mut |_| Continue(())).unwrap(),
+            repeat: "tribunal simulate raft --seeds 7".to_owned(),
+            limit: Duration::from_secs(5),
+        };
+        let answer = to_json((&report, Some(&seen), None), "tribunal check raft", None);
+        let answer = serde_json::to_value(answer).unwrap();
+        assert_eq!(
+            (&answer["verdict"], &answer["repeat"]),
+            (&json!("invalid"), &json!(seen.repeat))
+        );
+        let all = answer["properties"].as_array().unwrap();
+        let broken: Vec<_> = all.iter().filter(|it| it["result"] == "violated").collect();
+        assert_eq!(broken.len(), 1);
+        assert!(
+            all.iter()
+                .filter(|it| it["name"] == broken[0]["name"])
+                .count()
+                == 1
+        );
+        let text = to_text((&report, Some(&seen), None), "tribunal check raft", false);
+        assert!(
+            text.ends_with("again:   tribunal simulate raft --seeds 7"),
+            "{text}"
+        );
+    }
+}

@@ -1,0 +1,131 @@
+//! Runs this program as a child process, and reads its JSON.
+
+#[cfg_attr(unix, path = "child/unix.rs")]
+#[cfg_attr(windows, path = "child/windows.rs")]
+mod system;
+
+use std::io;
+use std::process::{Output, Stdio};
+use std::time::Duration;
+
+use anyhow::Context;
+use tokio::io::AsyncReadExt;
+use tokio::process::Child;
+use tokio::time::timeout;
+use tribunal_adapter::process_group::new_process_group;
+
+use self::system::{ask_to_end, end_with_parent, named_alike};
+use crate::report::saved::SavedReport;
+use crate::terminal::exit::first_lines;
+
+/// The answer of a child.
+#[derive(Clone, Debug)]
+pub struct ChildOutput {
+    /// Empty if it gave no answer.
+    pub report: SavedReport,
+    /// The reason why it gave none.
+    pub failure: Option<String>,
+}
+
+impl ChildOutput {
+    /// Returns the violation with its evidence, or the reason why there is no valid verdict.
+    pub fn explain(&self) -> Option<String> {
+        self.failure.clone().or_else(|| self.report.explain())
+    }
+}
+
+/// How long a child may clean up after it was asked to end.
+const EXIT_GRACE: Duration = Duration::from_secs(60);
+
+/// The lines at the end of its errors that explain a missing answer: a panic has three.
+const ERROR_LINES: usize = 3;
+
+/// Runs a command line, without the program's name. Asks it to end after `limit`, when `stop`
+/// returns, or with this process. An inherited `stderr` shows the child's progress; a piped one
+/// explains a missing answer.
+pub async fn run(
+    words: &[String],
+    limit: Duration,
+    stop: impl Future<Output = ()>,
+    stderr: Stdio,
+) -> anyhow::Result<ChildOutput> {
+    let program = std::env::current_exe().context("find this program")?;
+    let mut command = tokio::process::Command::new(program);
+    command
+        .args(words)
+        .args(["--format", "json"])
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(stderr)
+        .kill_on_drop(true);
+    // This process passes on Ctrl-C, so the terminal must not send it too.
+    new_process_group(command.as_std_mut());
+    end_with_parent(command.as_std_mut());
+    named_alike(command.as_std_mut());
+    let child = command.spawn().context("start this program")?;
+    let mut is_late = false;
+    let stop = async {
+        is_late = timeout(limit, stop).await.is_err();
+    };
+    let ended = timeout(limit.saturating_add(EXIT_GRACE), read_output(child, stop)).await;
+    let done = ended.map(|done| done.context("wait for this program"));
+    let done = done.ok().transpose()?;
+    let stdout = done.as_ref().map_or(&[][..], |done| &done.stdout);
+    let report: Option<SavedReport> = serde_json::from_slice(stdout).ok();
+
+    // A late answer does not count, but its folder must be cleaned up.
+    let Some(done) = done.filter(|_| !is_late) else {
+        let mut only_folder = SavedReport::default();
+        only_folder.run = report.and_then(|report| report.run);
+        return Ok(ChildOutput {
+            report: only_folder,
+            failure: Some(format!("it did not finish within {limit:?}")),
+        });
+    };
+
+    Ok(match report {
+        Some(report) => ChildOutput {
+            report,
+            failure: None,
+        },
+        None => ChildOutput {
+            report: SavedReport::default(),
+            failure: Some(last_lines(&done.stderr)),
+        },
+    })
+}
+
+fn last_lines(stderr: &[u8]) -> String {
+    let text = String::from_utf8_lossy(stderr);
+    let lines: Vec<&str> = text.lines().collect();
+    let last = &lines[lines.len().saturating_sub(ERROR_LINES)..];
+    first_lines(&last.join("\n"), ERROR_LINES)
+}
+
+/// Reads the output until the child exits. Asks it to end when `stop` returns.
+async fn read_output(mut child: Child, stop: impl Future<Output = ()>) -> io::Result<Output> {
+    let (mut stdout, mut stderr) = (Vec::new(), Vec::new());
+    let answer = child.stdout.take();
+    let mut answer = answer.ok_or_else(|| io::Error::other("it has no stdout"))?;
+    let errors = child.stderr.take();
+    let errors = async {
+        match errors {
+            Some(mut errors) => errors.read_to_end(&mut stderr).await,
+            None => Ok(0),
+        }
+    };
+    let ended = async {
+        tokio::select! {
+            status = child.wait() => return status,
+            () = stop => {}
+        }
+        ask_to_end(&mut child);
+        child.wait().await
+    };
+    let (status, _, _) = tokio::try_join!(ended, answer.read_to_end(&mut stdout), errors)?;
+    Ok(Output {
+        status,
+        stdout,
+        stderr,
+    })
+}

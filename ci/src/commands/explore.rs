@@ -1,0 +1,116 @@
+//! `tribunal explore`: stepping through a protocol in the browser.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `explore.rs` | the flags, and the model that they describe |
+//! | `explore/explored_path.rs` | a path, its states, and what the page shows of them |
+//! | `explore/saved.rs` | the model and the path in a file |
+//! | `explore/site.rs` | the answers to the page's requests |
+
+mod explored_path;
+mod saved;
+mod site;
+
+use std::fs::canonicalize;
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+
+use clap::Args;
+use tribunal_search::Granularity;
+
+use self::explored_path::ExploredPath;
+use super::check::{BoundArgs, CheckArgs, host_parser};
+use crate::pages::path_page;
+use crate::systems;
+use crate::terminal::exit::Conclusion;
+use crate::terminal::output::{self, OutputFormat};
+
+/// `tribunal explore`.
+#[derive(Args, Debug)]
+pub struct ExploreArgs {
+    /// The system (see `tribunal list systems`), or a page that `check` or `simulate` wrote
+    #[arg(value_name = "SYSTEM|PAGE")]
+    system: String,
+    /// Explore a wrong version (see `tribunal list bugs`)
+    #[arg(long, value_name = "NAME")]
+    bug: Option<String>,
+    /// When persists complete
+    #[arg(long, default_value = "staged", value_name = "HOST", value_parser = host_parser())]
+    host: Granularity,
+    /// Use the bounds and the prefix of this search (see `tribunal list profiles`)
+    #[arg(long, value_name = "NAME")]
+    profile: Option<String>,
+    /// Begin after a scripted prefix, or at the `start` [default: start, for most systems]
+    #[arg(long, value_name = "PREFIX")]
+    from: Option<String>,
+    /// Judge only this property (see `tribunal list properties`)
+    #[arg(long, value_name = "NAME")]
+    property: Option<String>,
+    /// Begin after these steps, as the page writes them, such as 0.7.3
+    #[arg(long, value_name = "STEPS")]
+    path: Option<String>,
+    /// Also carry out every step on real processes
+    #[arg(long)]
+    processes: bool,
+    /// Write the path as a page for `replay`, instead of serving it
+    #[arg(long, value_name = "PAGE", conflicts_with_all = ["processes", "address"])]
+    html: Option<PathBuf>,
+    /// The address to listen on [default: 127.0.0.1:8080, or any free port]
+    #[arg(long, value_name = "ADDRESS")]
+    address: Option<String>,
+    #[command(flatten)]
+    bounds: BoundArgs,
+}
+
+pub fn run(args: &ExploreArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
+    let began = Instant::now();
+    let mut walk = args.walk()?;
+    if let Some(path) = &args.path {
+        walk.go_to(path)?;
+    }
+    let Some(page) = &args.html else {
+        return site::serve(walk, args.address.as_deref(), args.processes, format);
+    };
+    let (input, output) = (canonicalize(&args.system).ok(), canonicalize(page).ok());
+    if input.is_some() && input == output {
+        refuse!("--html would replace the path that it reads; choose another name");
+    }
+    path_page::check_target(Some(page))?;
+    let document = walk.document();
+    path_page::write(page, &document)?;
+    let text = || format!("page:    {}", page.display());
+    output::print_done("explore", began, document, format, text)
+}
+
+/// `check --explore`.
+pub fn serve_check(args: CheckArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
+    let address = args.explore.clone();
+    site::serve(
+        ExploredPath::new(args, None)?,
+        address.as_deref(),
+        false,
+        format,
+    )
+}
+
+impl ExploreArgs {
+    fn walk(&self) -> anyhow::Result<ExploredPath> {
+        let mut args = CheckArgs::plain(&self.system);
+        (args.bug, args.profile) = (self.bug.clone(), self.profile.clone());
+        (args.host, args.bounds) = (self.host, self.bounds.clone());
+        args.from = self.from.clone();
+        let file = Path::new(&self.system);
+        if file.extension().is_none() && !file.exists() || systems::names().contains(&&*self.system)
+        {
+            args.property = self.property.clone();
+            return ExploredPath::new(args, None);
+        }
+        if !args.model_flags("").is_empty() {
+            let file = &self.system;
+            refuse!(
+                "{file} determines the version, the bounds and the start; leave out those flags"
+            );
+        }
+        saved::open(file, self.property.as_deref())
+    }
+}

@@ -1,0 +1,301 @@
+//! A path that a person has chosen, and what the page shows of its last state.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use anyhow::Context;
+use serde_json::{Value as Json, json};
+use tribunal_search::bounds::START;
+use tribunal_search::explorer::{Exploration, ExploredState, ExploredStep, StateView};
+use tribunal_search::registry::System;
+use tribunal_search::report::PathStep;
+use tribunal_search::script::Script;
+use tribunal_search::system::Violation;
+use tribunal_search::{Bounds, CheckOptions, Limit};
+
+use super::saved::SimulatedSeed;
+use crate::commands::check::show::bounds_text;
+use crate::commands::check::{BoundArgs, CheckArgs, check_error};
+use crate::terminal::output::{joined, object};
+use crate::{program, systems};
+
+/// Every system must tolerate any number of these, so only a flag limits them. Other events may need
+/// another configuration, or be more than the system promises to survive.
+const UNLIMITED: [Limit; 6] = {
+    use Limit::*;
+    [Elections, Timers, Crashes, Duplicates, Ticks, Breaks]
+};
+
+pub struct ExploredPath {
+    pub system: Box<dyn System>,
+    pub exploration: Exploration,
+    pub args: CheckArgs,
+    options: CheckOptions,
+    /// The limits that a flag has set.
+    pub given: Vec<Limit>,
+    pub seed: Option<SimulatedSeed>,
+    /// Whether a state took too long to judge. From then on, only the last one is judged in full.
+    was_undecided: bool,
+    prefix: Vec<usize>,
+    steps: Vec<TakenStep>,
+}
+
+struct TakenStep {
+    /// Its position among the steps that were possible.
+    index: usize,
+    step: ExploredStep,
+    after: Arc<dyn ExploredState>,
+    /// The state after it, if that was judged when the step was taken. Judging can take seconds.
+    view: Option<Arc<StateView>>,
+}
+
+impl ExploredPath {
+    /// Begins at the end of the prefix, if there is one.
+    pub fn new(args: CheckArgs, seed: Option<SimulatedSeed>) -> anyhow::Result<ExploredPath> {
+        let system = systems::model(&args.system)?;
+        let options = args.single_search(&*system)?;
+        let operations = seed.as_ref().and_then(|seed| seed.operations.as_deref());
+        let exploration = system.exploration(&options, operations);
+        let exploration = exploration.map_err(check_error)?;
+        let mut walk = ExploredPath {
+            given: args.bounds.given_limits(),
+            system,
+            exploration,
+            args,
+            options,
+            seed,
+            was_undecided: false,
+            prefix: Vec::new(),
+            steps: Vec::new(),
+        };
+        walk.follow(&walk.exploration.prefix.clone())?;
+        walk.prefix = walk.indices();
+        Ok(walk)
+    }
+
+    fn indices(&self) -> Vec<usize> {
+        self.steps.iter().map(|it| it.index).collect()
+    }
+
+    /// The path as text, for addresses and `--path`.
+    pub fn path(&self) -> String {
+        joined(self.indices(), ".")
+    }
+
+    pub fn end(&self) -> Arc<dyn ExploredState> {
+        let last = self.steps.last();
+        Arc::clone(last.map_or(&self.exploration.start, |it| &it.after))
+    }
+
+    fn end_view(&self) -> Arc<StateView> {
+        let known = self.steps.last().and_then(|it| it.view.clone());
+        known.unwrap_or_else(|| Arc::new(self.end().describe()))
+    }
+
+    /// Replaces the path. The steps that it shares with the old one are not taken again.
+    pub fn go_to(&mut self, path: &str) -> anyhow::Result<()> {
+        let words: Vec<&str> = path.split_terminator('.').collect();
+        let same = self.indices().into_iter().zip(&words);
+        let same = same.take_while(|(index, word)| word.parse() == Ok(*index));
+        self.steps.truncate(same.count());
+        for word in &words[self.steps.len()..] {
+            let take = |index| Some((index, self.end().take(index)?));
+            let Some((index, (step, state))) = word.parse().ok().and_then(take) else {
+                refuse!(
+                    "step {} of the path, `{word}`, is not possible; a path is a list such as 0.7.3, \
+                     and needs the flags and the version of the program that it was made with",
+                    self.steps.len() + 1
+                );
+            };
+            self.push(index, step, state);
+        }
+        Ok(())
+    }
+
+    /// Appends a step. A property about paths stays violated, even if later states satisfy it.
+    fn push(&mut self, index: usize, mut step: ExploredStep, after: Arc<dyn ExploredState>) {
+        let view = (!self.was_undecided).then(|| Arc::new(after.describe()));
+        if let Some(view) = &view {
+            self.was_undecided = !view.undecided.is_empty();
+            step.broken = view.broken.clone();
+        }
+        self.steps.push(TakenStep {
+            index,
+            step,
+            after,
+            view,
+        });
+    }
+
+    /// Appends the steps with these descriptions. If several fit, their changes decide.
+    pub fn follow(&mut self, steps: &[PathStep]) -> anyhow::Result<()> {
+        for wanted in steps {
+            let end = self.end();
+            let fitting = end.actions().into_iter().enumerate();
+            let fitting = fitting.filter(|(_, action)| *action == wanted.action);
+            let taken = fitting.filter_map(|(index, _)| Some((index, end.take(index)?)));
+            let best = taken.min_by_key(|(_, (step, _))| step.changes != wanted.changes);
+            let (index, (step, state)) =
+                best.with_context(|| format!("repeat the step `{}`", wanted.action))?;
+            self.push(index, step, state);
+        }
+        Ok(())
+    }
+
+    /// The steps that the bounds count: all, or those after the prefix if the path still has it.
+    fn counted_steps(&self) -> impl Iterator<Item = &ExploredStep> {
+        let skipped = self.has_prefix().then_some(self.prefix.len());
+        self.all_steps().into_iter().skip(skipped.unwrap_or(0))
+    }
+
+    fn has_prefix(&self) -> bool {
+        self.indices().starts_with(&self.prefix)
+    }
+
+    fn events_spent(&self, limit: Limit) -> u8 {
+        let spending = self
+            .counted_steps()
+            .filter(|step| step.spends == Some(limit));
+        spending.count().try_into().unwrap_or(u8::MAX)
+    }
+
+    /// The number of further events that a limit allows, if it applies to steps by hand.
+    fn events_left(&self, limit: Limit) -> Option<u8> {
+        let most = self.options.bounds.get(limit);
+        let is_simulated = self.seed.is_some() && most > 0;
+        let applies = self.given.contains(&limit) || !UNLIMITED.contains(&limit) && !is_simulated;
+        applies.then(|| most.saturating_sub(self.events_spent(limit)))
+    }
+
+    /// The bounds for a search from the end of the path.
+    pub fn budget(&self) -> Bounds {
+        let budget = |limit| {
+            self.events_left(limit)
+                .unwrap_or(self.options.bounds.get(limit))
+        };
+        (Limit::ALL.into_iter()).fold(self.options.bounds, |all, it| all.with(it, budget(it)))
+    }
+
+    pub fn describe_bounds(&self, bounds: &Bounds) -> String {
+        let settings = self.system.settings();
+        bounds_text(&bounds.named(settings), settings)
+    }
+
+    /// The command that begins this exploration.
+    pub fn command(&self) -> String {
+        if let Some(seed) = &self.seed {
+            return seed.explore.clone();
+        }
+        let command = format!("{} explore {}", program::name(), self.args.system);
+        joined([command].into_iter().chain(self.args.model_flags("")), " ")
+    }
+
+    fn start_name(&self) -> &str {
+        let from = self.options.from.as_deref();
+        from.filter(|_| self.has_prefix()).unwrap_or(START)
+    }
+
+    /// The check whose bounds include the path, or the simulation that found its beginning.
+    fn check_command(&self) -> String {
+        if let Some(seed) = &self.seed {
+            return seed.simulate.clone();
+        }
+        let needed = |limit| match (limit, self.options.bounds.get(limit)) {
+            (Limit::InFlight, 1..) => self
+                .counted_steps()
+                .map(|it| it.in_flight)
+                .max()
+                .unwrap_or(0),
+            _ => self.events_spent(limit),
+        };
+        let widen =
+            |bounds: Bounds, limit| bounds.with(limit, bounds.get(limit).max(needed(limit)));
+        let bounds = Limit::ALL.into_iter().fold(self.options.bounds, widen);
+        let args = CheckArgs {
+            bounds: BoundArgs::of(&*self.system, &bounds),
+            profile: None,
+            from: Some(self.start_name().to_owned()),
+            property: self.options.property.clone(),
+            ..self.args.clone()
+        };
+        args.command_line("")
+    }
+
+    pub fn script(&self) -> Option<Script> {
+        let mut script = self.exploration.script.clone()?;
+        let mut state = &self.exploration.start;
+        for taken in &self.steps {
+            script.steps.push(state.transition(taken.index));
+            state = &taken.after;
+        }
+        Some(script)
+    }
+
+    fn all_steps(&self) -> Vec<&ExploredStep> {
+        self.steps.iter().map(|it| &it.step).collect()
+    }
+
+    /// The violations on the path, earliest first.
+    pub fn violations(&self) -> impl Iterator<Item = Violation> {
+        let of_steps = self
+            .all_steps()
+            .into_iter()
+            .flat_map(|it| it.broken.clone());
+        of_steps.chain(self.end_view().broken.clone())
+    }
+
+    /// The path as a result that `replay` and `explore` can read.
+    pub fn document(&self) -> Json {
+        let first = self.violations().next();
+        let (name, why) = first.map(|it| (it.property, it.why)).unzip();
+        let result = name.map_or("without a violation".to_owned(), |name| {
+            format!("on which {name} is violated")
+        });
+        json!({
+            "heading": format!("A path of {} steps {result}", self.steps.len()),
+            "system": self.args.system,
+            "bug": self.args.bug,
+            "host": self.args.host.name(),
+            "from": self.start_name(),
+            "bounds": object(self.options.bounds.named(self.system.settings())),
+            "failing": self.seed.as_ref().map(|seed| &seed.failing),
+            "repeat": self.check_command(),
+            "properties": [{ "name": name.unwrap_or(""), "why": why, "path": self.all_steps(), "script": self.script() }],
+        })
+    }
+
+    /// The data of the page.
+    pub fn view(&self) -> Json {
+        let end = self.end();
+        let is_used_up = |limit: &Limit| self.events_left(*limit) == Some(0);
+        let used_up = Vec::from_iter(Limit::ALL.into_iter().filter(is_used_up));
+        let (mut next, mut exhausted) = (Vec::new(), BTreeSet::new());
+        for (index, (step, _)) in (0..).map_while(|index| end.take(index)).enumerate() {
+            let needs = [step.spends, step.loses_answer.then_some(Limit::Retries)];
+            match needs.iter().flatten().find(|it| used_up.contains(it)) {
+                Some(limit) => drop(exhausted.insert(limit.name())),
+                None => next.push((index, step)),
+            }
+        }
+        let is_cluster = self.exploration.script.is_some();
+        let is_known = |it: &Limit| is_cluster && self.system.lacks(*it).is_none();
+        let planned = [Limit::Operations, Limit::Reads].into_iter();
+        exhausted.extend(planned.filter(is_known).map(Limit::name));
+        let before = self.steps.iter().rev().nth(1);
+        let explore = format!("{} --path={}", self.command(), self.path());
+        let has_server = crate::campaign::server_of(&*self.system).is_ok();
+        let program = program::name();
+        let replay = format!("{explore} --html explored.html && {program} replay explored.html");
+        json!({
+            "path": self.path(),
+            "steps": self.all_steps(),
+            "prefix": self.steps.len() - self.counted_steps().count(),
+            "before": before.map_or(&self.exploration.start, |it| &it.after).nodes(),
+            "nodes": end.nodes(),
+            "state": *self.end_view(),
+            "next": next,
+            "exhausted": exhausted,
+            "commands": { "explore": explore, "replay": has_server.then_some(replay), "check": self.check_command() },
+        })
+    }
+}

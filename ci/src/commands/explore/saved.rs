@@ -1,0 +1,119 @@
+//! Continues a path that `check`, `simulate` or `explore` has saved.
+
+use std::path::Path;
+
+use serde_json::Value as Json;
+use tribunal_search::system::WorkloadOp;
+use tribunal_search::{Bounds, Granularity, Limit, System, bounds::START};
+
+use super::explored_path::ExploredPath;
+use crate::commands::check::{BoundArgs, CheckArgs};
+use crate::pages::path_page;
+use crate::report::saved_path::{FailingSeed, SavedPaths};
+use crate::systems::lookup;
+use crate::systems::lookup::NameKind;
+use crate::terminal::output::{shell_flag, shell_path};
+use crate::{program, systems, workload};
+
+/// The seed in which a simulation found a path.
+#[derive(Clone)]
+pub struct SimulatedSeed {
+    /// The field of this name in the simulation's result.
+    pub failing: Json,
+    /// The commands that simulate the seed, and that explore its path.
+    pub simulate: String,
+    pub explore: String,
+    /// What the simulation found after the end of the path.
+    pub note: Option<String>,
+    pub operations: Option<Vec<WorkloadOp>>,
+}
+
+/// The model in which the path was found, at the end of that path.
+pub fn open(file: &Path, property: Option<&str>) -> anyhow::Result<ExploredPath> {
+    let (saved, _) = path_page::read(file)?;
+    let (system, paths) = (systems::model(&saved.system)?, saved.paths(file)?);
+    let mut explore = format!("{} explore {}", program::name(), shell_path(file));
+    explore.extend(property.map(|it| format!(" {}", shell_flag("--property", it))));
+    let wanted = property.unwrap_or(&paths[0].name);
+    let property = *lookup::find(
+        NameKind::Other("violation in the file"),
+        wanted,
+        &paths,
+        |it| &it.name,
+    )?;
+    let script = property.script();
+    if script.is_none() && property.has_script() {
+        return Err(saved.other_version());
+    }
+    let mut bounds = match &script {
+        Some(script) => script.bounds,
+        None => bounds_without_cluster(&saved, &*system),
+    };
+    let path = &property.path;
+    let scripted = script.map_or(path.len(), |script| script.steps.len());
+    let (steps, phase) = path.split_at(scripted.min(path.len()));
+    let note = phase.first().map(|phase| {
+        let (count, name, why) = (steps.len(), &property.name, &phase.action);
+        format!("After step {count} of its path, the simulation healed the cluster and waited. That violated {name}: {why}.")
+    });
+    let seed = saved
+        .failing_seed()
+        .map(|FailingSeed { seed, conditions }| {
+            let name = conditions.workload.as_deref();
+            let workload = name.and_then(workload::named).map(|it| it.for_simulator());
+            SimulatedSeed {
+                failing: saved.failing_json().clone(),
+                simulate: saved.repeat.clone(),
+                explore,
+                note,
+                operations: workload.map(|it| it.operations(seed, &bounds)),
+            }
+        });
+    // A simulation has no limits, and without them no search would end.
+    for limit in Limit::ALL {
+        if seed.is_some() && bounds.get(limit) == u8::MAX {
+            let is_fault = matches!(limit, Limit::Halts | Limit::Damages);
+            let usual = system.default_bounds().get(limit);
+            bounds = bounds.with(limit, usual.max((!is_fault).into()));
+        }
+    }
+    let mut args = CheckArgs::plain(&saved.system);
+    (args.bug, args.bounds) = (saved.bug.clone(), BoundArgs::of(&*system, &bounds));
+    // These fields describe the last search of a check.
+    let is_searched = seed.is_none();
+    let from = saved.from.as_deref();
+    let from = from.filter(|_| is_searched && paths.len() == 1);
+    args.from = Some(from.unwrap_or(START).to_owned());
+    let host = saved.host.as_deref().filter(|_| is_searched);
+    let host = host.and_then(Granularity::named);
+    args.host = host.unwrap_or(args.host);
+    let follow = |args: &CheckArgs| {
+        let mut walk = ExploredPath::new(args.clone(), seed.clone())?;
+        walk.given.clear();
+        walk.go_to("")?;
+        walk.follow(steps).map_err(|_| saved.other_version())?;
+        Ok(walk)
+    };
+    let walk = follow(&args)?;
+    let is_shown = walk.violations().any(|it| it.property == property.name);
+    if is_shown || property.why.is_none() || !phase.is_empty() {
+        return Ok(walk);
+    }
+    // The property is judged only on request, or another violation of the same step hides it.
+    args.property = Some(property.name.clone());
+    follow(&args)
+}
+
+/// A model without a cluster has no script, so the bounds come from the report.
+fn bounds_without_cluster(saved: &SavedPaths, system: &dyn System) -> Bounds {
+    let value_of = |name: &str| {
+        let value = saved.bounds.get(name).copied().unwrap_or(0);
+        u8::try_from(value).unwrap_or(0)
+    };
+
+    let mut bounds = Bounds::of(value_of("nodes"));
+    for setting in system.settings() {
+        bounds = bounds.with_setting(system.settings(), setting.name, value_of(setting.name));
+    }
+    bounds
+}

@@ -1,0 +1,130 @@
+//! The answers to the requests of the explorer's page.
+//!
+//! Every request names the whole path, so any number of tabs can be open. Requests that start work
+//! use PUT, which a browser never sends on behalf of another site without asking this one.
+
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex};
+use std::time::Instant;
+
+use anyhow::Context;
+use serde_json::{Value as Json, json};
+use tribunal_search::explorer::{PathSearch, STATES_MAX, SearchControl};
+
+use super::explored_path::ExploredPath;
+use crate::campaign::{ScriptFollower, follow_scripts, lock};
+use crate::commands::serve;
+use crate::pages::explorer_page;
+use crate::pages::server::{self, HttpRequest, Response};
+use crate::terminal::exit::Conclusion;
+use crate::terminal::output::{OutputFormat, joined};
+
+struct ExplorerSite {
+    page: String,
+    walk: Mutex<ExploredPath>,
+    /// The latest search. A new one stops it.
+    search: Mutex<Arc<SearchControl>>,
+    processes: Mutex<Option<ScriptFollower>>,
+}
+
+pub fn serve(
+    walk: ExploredPath,
+    address: Option<&str>,
+    has_processes: bool,
+    format: OutputFormat,
+) -> anyhow::Result<Conclusion> {
+    let began = Instant::now();
+    let processes = has_processes.then(|| follow_scripts(&*walk.system, walk.args.bug.clone()));
+    let bug = walk.args.bug.as_ref().map(|bug| format!(" with {bug}"));
+    let title = walk.args.system.clone() + &bug.unwrap_or_default();
+    let site = Arc::new(ExplorerSite {
+        page: render(&walk, &title),
+        walk: Mutex::new(walk),
+        search: Mutex::default(),
+        processes: Mutex::new(processes.transpose()?),
+    });
+    let served = Arc::clone(&site);
+    let what = format!("exploring {title}");
+    let address = server::until_interrupted(address, &what, move |request| served.respond(request));
+    drop(lock(&site.processes).take());
+    serve::finish("explore", began, json!({ "address": address? }), format)
+}
+
+fn render(walk: &ExploredPath, title: &str) -> String {
+    let properties = walk.exploration.properties.iter();
+    let properties =
+        properties.map(|it| json!({ "name": it.name, "about": it.about, "kind": it.kind.word() }));
+    let data = json!({
+        "title": title,
+        "command": walk.command(),
+        "bounds": walk.describe_bounds(&walk.budget()),
+        "path": walk.path(),
+        "note": walk.seed.as_ref().map(|seed| &seed.note),
+        "is_simulated": walk.seed.is_some(),
+        "first": walk.exploration.start.nodes(),
+        "properties": Vec::from_iter(properties),
+    });
+    explorer_page::render(title, &data)
+}
+
+impl ExplorerSite {
+    fn respond(&self, request: &HttpRequest) -> Response {
+        let words: Vec<&str> = request.path.split('/').skip(1).collect();
+        let answer = match (&*request.method, &words[..]) {
+            ("GET" | "HEAD", [""]) => return Response::text(self.page.clone(), "text/html"),
+            ("GET", ["progress"]) => Ok(json!(lock(&self.search).states.load(Relaxed))),
+            ("PUT", ["state", path]) => self.state(path),
+            ("PUT", ["search", target, path]) => self.search(target, path),
+            ("PUT", ["stop"]) => Ok(json!(lock(&self.search).is_stopped.swap(true, Relaxed))),
+            _ => return Response::error(404, "no such page"),
+        };
+        match answer {
+            Ok(answer) => Response::text(answer.to_string(), "application/json"),
+            Err(error) => Response::error(400, &format!("{error:#}")),
+        }
+    }
+
+    fn state(&self, path: &str) -> anyhow::Result<Json> {
+        let mut walk = lock(&self.walk);
+        walk.go_to(path)?;
+        let mut view = walk.view();
+        if let Some(follow) = &mut *lock(&self.processes) {
+            view["processes"] = follow(&walk.script().context("make a script of the path")?);
+        }
+        Ok(view)
+    }
+
+    /// Searches from the end of the path for the property or goal with this index.
+    fn search(&self, target: &str, path: &str) -> anyhow::Result<Json> {
+        let control = Arc::<SearchControl>::default();
+        let earlier = std::mem::replace(&mut *lock(&self.search), Arc::clone(&control));
+        earlier.is_stopped.store(true, Relaxed);
+        let mut walk = lock(&self.walk);
+        walk.go_to(path)?;
+        let target = walk.exploration.properties.get(target.parse::<usize>()?);
+        let target = target.context("no such goal")?.name;
+        let (end, budget) = (walk.end(), walk.budget());
+        // Clicks are answered in the meantime.
+        drop(walk);
+        let found = end.search(target, &budget, &control);
+        let (mut walk, states) = (lock(&self.walk), control.states.load(Relaxed));
+        let result = match found {
+            PathSearch::Path(steps) => {
+                walk.go_to(path)?;
+                walk.follow(&steps)?;
+                "found"
+            }
+            PathSearch::OutOfBounds(needs) => {
+                let lacking = needs.iter().filter(|need| budget.get(need.0) < need.1);
+                let flags = lacking.map(|(limit, least)| format!("--{limit} {least}"));
+                let needs = joined(flags, " ");
+                return Ok(json!({ "result": "out of bounds", "needs": needs, "states": 0 }));
+            }
+            PathSearch::Exhausted => "exhausted",
+            PathSearch::Unfinished if states < STATES_MAX => "stopped",
+            PathSearch::Unfinished => "too large",
+        };
+        let bounds = walk.describe_bounds(&budget);
+        Ok(json!({ "result": result, "path": walk.path(), "states": states, "bounds": bounds }))
+    }
+}

@@ -1,0 +1,280 @@
+//! `tribunal files`: a client for a running cluster of the file system `files`.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::{Write, stdout};
+use std::net::{SocketAddr, ToSocketAddrs};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use anyhow::Context;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use clap::{Args, Subcommand};
+use serde::Serialize;
+use tokio::time::timeout;
+use tribunal_own::Object;
+use tribunal_own::objects::{Keyed, KeyedCall};
+use tribunal_runtime::adapter::{Client, ClientOptions, Completion, Invocation};
+use tribunal_runtime::client::{Connection, ObjectClient};
+use tribunal_systems::files::tree::{Tree, TreeCall, TreeReturn};
+
+use crate::campaign::block_on;
+use crate::terminal::exit::{Conclusion, usage};
+use crate::terminal::output::{self, OutputFormat};
+
+const CHUNK_BYTES: usize = 64 << 10;
+/// A read returns the whole file at once.
+const FILE_BYTES_MAX: u64 = 16 << 20;
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// The tree for users; campaigns use others.
+const KEY: u64 = 0;
+
+/// `tribunal files`.
+#[derive(Args, Debug)]
+pub struct FilesArgs {
+    /// The address of a node, as printed by `run files --leave-running`
+    #[arg(long, value_name = "ADDRESS", global = true)]
+    at: Option<String>,
+    #[command(subcommand)]
+    command: FilesCommand,
+}
+
+#[derive(Subcommand, Debug)]
+enum FilesCommand {
+    /// Copy a local file to the file system
+    Put {
+        /// The local file
+        local: PathBuf,
+        /// Its path in the file system; a folder ends with `/` and keeps the file's name
+        remote: String,
+    },
+    /// Copy a file from the file system
+    Get {
+        /// Its path in the file system
+        remote: String,
+        /// The local file to write; `-` for standard output
+        local: PathBuf,
+    },
+    /// List a folder
+    List {
+        /// Its path [default: the root]
+        #[arg(default_value = "")]
+        folder: String,
+    },
+    /// Create a folder
+    MakeFolder { folder: String },
+    /// Rename or move a file or a folder
+    Rename { from: String, to: String },
+    /// Delete a file or an empty folder
+    Delete { path: String },
+}
+
+#[derive(Default, Serialize)]
+struct FilesJson {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    names: Option<Vec<String>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    bytes: Option<usize>,
+}
+
+pub fn run(args: FilesArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
+    let began = Instant::now();
+    let address = |at: &String| at.to_socket_addrs().ok()?.next();
+    let at = args.at.as_ref().and_then(address).ok_or_else(|| {
+        usage(
+            "expected --at with the address of a node, such as 127.0.0.1:31101; `tribunal run files \
+             --time 1s --faults none --leave-running` starts a cluster and prints the addresses",
+        )
+    })?;
+    if let (OutputFormat::Json, FilesCommand::Get { local, .. }) = (format, &args.command)
+        && local == Path::new("-")
+    {
+        refuse!("with --format json, standard output is one object; write the file somewhere else");
+    }
+    let performing = async { FilesClient::connect(at).await?.perform(args.command).await };
+    let (done, shown) = block_on(performing)??;
+    if format == OutputFormat::Human && shown.is_empty() {
+        return Ok(Conclusion::Valid);
+    }
+    output::print_done("files", began, done, format, || shown)
+}
+
+struct FilesClient {
+    at: SocketAddr,
+    client: ObjectClient,
+}
+
+impl FilesClient {
+    async fn connect(at: SocketAddr) -> anyhow::Result<Self> {
+        // Nodes only answer requests with their own number.
+        let asking = async { Connection::open(at).await?.ask_node_number().await };
+        let Ok(Ok(number)) = timeout(TIMEOUT, asking).await else {
+            refuse!("no answer from {at}; try another node");
+        };
+
+        let options = ClientOptions {
+            timeout: TIMEOUT,
+            retry: false,
+        };
+        let client = ObjectClient::new(number, BTreeMap::from([(number, at)]), options, None);
+        Ok(FilesClient { at, client })
+    }
+
+    async fn call(&mut self, call: TreeCall) -> anyhow::Result<TreeReturn> {
+        let again = call.clone();
+        let said = Keyed::<Tree>::say(&KeyedCall { key: KEY, call });
+        let (f, key, value) = (said.f, said.key, said.value);
+        match self.client.invoke(&Invocation { f, key, value }).await {
+            Completion::Ok(value) => serde_json::to_value(value)
+                .and_then(serde_json::from_value)
+                .context("understand the node's answer"),
+            Completion::Fail(why) | Completion::Refused(why) => {
+                refuse!("{} refused: {why}", self.at)
+            }
+            Completion::Info(why) => match again {
+                TreeCall::Read(_) | TreeCall::List(_) => refuse!("{}: {why}", self.at),
+                _ => refuse!("{}: {why}; it may or may not have been done", self.at),
+            },
+        }
+    }
+
+    async fn change(&mut self, call: TreeCall, path: &str) -> anyhow::Result<()> {
+        let taken = match &call {
+            TreeCall::Delete(_) => "the folder is not empty; delete its contents first",
+            _ => "it already exists; delete it first, or choose another name",
+        };
+        match self.call(call).await? {
+            TreeReturn::Taken => refuse!("{path}: {taken}"),
+            other => check_return(&other, path),
+        }
+    }
+
+    async fn perform(&mut self, command: FilesCommand) -> anyhow::Result<(FilesJson, String)> {
+        let mut done = FilesJson::default();
+        let mut shown = String::new();
+        match command {
+            FilesCommand::Put { local, mut remote } => {
+                if remote.ends_with('/') || remote.is_empty() {
+                    let name = local.file_name().unwrap_or_default();
+                    remote += &name.to_string_lossy();
+                }
+                let bytes = self.put(&local, &clean_path(&remote)?).await?;
+                done.bytes = Some(bytes);
+                shown = format!("{remote}: {bytes} bytes");
+            }
+            FilesCommand::Get { remote, local } => {
+                let bytes = self.get(&clean_path(&remote)?).await?;
+                done.bytes = Some(bytes.len());
+                if local == Path::new("-") {
+                    stdout().write_all(&bytes).context("write to stdout")?;
+                } else {
+                    let (file, written) = (local.display(), fs::write(&local, &bytes));
+                    written.map_err(|error| usage(format!("cannot write {file}: {error}")))?;
+                    shown = format!("{file}: {} bytes", bytes.len());
+                }
+            }
+            FilesCommand::List { folder } => {
+                match self.call(TreeCall::List(clean_path(&folder)?)).await? {
+                    TreeReturn::Names(names) => {
+                        shown = names.join("\n");
+                        done.names = Some(names);
+                    }
+                    other => check_return(&other, &folder)?,
+                }
+            }
+            FilesCommand::MakeFolder { folder } => {
+                let call = TreeCall::MakeFolder(clean_path(&folder)?);
+                self.change(call, &folder).await?;
+            }
+            FilesCommand::Rename { from, to } => {
+                let both = format!("{from} to {to}");
+                let (from, to) = (clean_path(&from)?, clean_path(&to)?);
+                self.change(TreeCall::Rename { from, to }, &both).await?;
+            }
+            FilesCommand::Delete { path: deleted } => {
+                let call = TreeCall::Delete(clean_path(&deleted)?);
+                self.change(call, &deleted).await?;
+            }
+        }
+        Ok((done, shown))
+    }
+
+    /// Writes a file under a temporary name first, so that it appears at once and complete.
+    async fn put(&mut self, local: &Path, remote: &str) -> anyhow::Result<usize> {
+        let cannot = |error| usage(format!("cannot read {}: {error}", local.display()));
+        let length = fs::metadata(local).map_err(cannot)?.len();
+        if length > FILE_BYTES_MAX {
+            let file = local.display();
+            refuse!("{file} has {length} bytes, but a file can have at most {FILE_BYTES_MAX}");
+        }
+        let bytes = fs::read(local).map_err(cannot)?;
+        let part = format!("{remote}.part-{}", std::process::id());
+        self.change(TreeCall::Create(part.clone()), remote).await?;
+        let written = self.write(&bytes, &part, remote).await;
+        if written.is_err() {
+            // The rename may have succeeded; then there is nothing to delete.
+            let _ = self.call(TreeCall::Delete(part)).await;
+        }
+        written.map(|()| bytes.len())
+    }
+
+    async fn write(&mut self, bytes: &[u8], part: &str, remote: &str) -> anyhow::Result<()> {
+        for bytes in bytes.chunks(CHUNK_BYTES) {
+            let call = TreeCall::Append {
+                path: part.to_owned(),
+                // File contents are strings, so bytes need an encoding.
+                text: STANDARD.encode(bytes) + "\n",
+            };
+            self.change(call, part).await?;
+        }
+        let (from, to) = (part.to_owned(), remote.to_owned());
+        self.change(TreeCall::Rename { from, to }, remote).await
+    }
+
+    async fn get(&mut self, remote: &str) -> anyhow::Result<Vec<u8>> {
+        let text = match self.call(TreeCall::Read(remote.to_owned())).await? {
+            TreeReturn::Text(text) => text,
+            other => return check_return(&other, remote).map(|()| Vec::new()),
+        };
+        let parts = text.lines().map(|line| STANDARD.decode(line));
+        let parts: Result<Vec<Vec<u8>>, _> = parts.collect();
+        // Other clients may have appended plain text.
+        Ok(parts.map_or_else(|_| text.into_bytes(), |parts| parts.concat()))
+    }
+}
+
+/// Removes slashes at both ends.
+fn clean_path(typed: &str) -> anyhow::Result<String> {
+    let path = typed.trim_matches('/');
+    match path.split('/').any(str::is_empty) && !path.is_empty() {
+        true => refuse!("{typed} contains an empty name"),
+        false => Ok(path.to_owned()),
+    }
+}
+
+fn check_return(returned: &TreeReturn, path: &str) -> anyhow::Result<()> {
+    Err(usage(match returned {
+        TreeReturn::Done | TreeReturn::Behind(_) => return Ok(()),
+        TreeReturn::Missing => format!("{path}: not found; `list` shows the files and folders"),
+        TreeReturn::Taken => format!("{path}: it already exists"),
+        TreeReturn::OtherKind => {
+            format!("{path}: expected a file, but found a folder, or the other way round")
+        }
+        TreeReturn::Text(_) | TreeReturn::Names(_) => {
+            format!("{path}: unexpected answer from the node")
+        }
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn paths_have_no_empty_names() {
+        assert_eq!(clean_path("/a/b/").unwrap(), "a/b");
+        assert_eq!(clean_path("/").unwrap(), "");
+        assert!(clean_path("a//b").is_err());
+    }
+}

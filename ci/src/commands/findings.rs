@@ -1,0 +1,295 @@
+//! `tribunal findings`: published findings about third-party systems, each with a control that
+//! must be valid.
+
+use std::fmt;
+use std::path::PathBuf;
+use std::process::Stdio;
+use std::time::{Duration, Instant};
+
+use clap::Args;
+use serde::{Serialize, Serializer};
+use tabled::builder::Builder;
+use tribunal_runtime::systems::Tuning;
+
+use super::child;
+use crate::campaign::{block_on, check_platform};
+use crate::systems;
+use crate::systems::lookup;
+use crate::systems::lookup::NameKind;
+use crate::terminal::exit::{Conclusion, UsageError};
+use crate::terminal::output::{self, CliOutput, ItemList, OutputFormat};
+use crate::terminal::units::HumanTime;
+
+/// `tribunal findings`.
+#[derive(Args, Debug)]
+pub struct FindingsArgs {
+    /// The findings to reproduce [default: all]
+    pub names: Vec<String>,
+    /// List the findings, and run none
+    #[arg(long)]
+    pub list: bool,
+    /// The folder for the runs
+    #[arg(long, short, value_name = "DIR", default_value = "tribunal-runs")]
+    pub out: PathBuf,
+}
+
+struct Finding {
+    name: &'static str,
+    /// The flags of `run`, beginning with the system.
+    run: &'static str,
+    expected: Conclusion,
+    source: &'static str,
+}
+
+const SENTINEL: &str = "aphyr.com/posts/283-jepsen-redis: replication is asynchronous, so writes that an isolated \
+                        leader acknowledged are lost when another node takes over";
+const ETCD: &str = "etcd.io/docs/v3.4/learning/api_guarantees and jepsen.io/analyses/etcd-3.4.3: serializable reads \
+                    come from a single node and may be stale; linearizable reads never are";
+const POSTGRES: &str = "jepsen.io/analyses/postgresql-12.3 and postgresql.org/docs/11/transaction-iso.html: read \
+                        committed transactions see changes that others commit in the meantime; repeatable read \
+                        transactions see one snapshot, which allows write skew; serializable transactions behave \
+                        as if one ran after the other";
+
+const LOCKS: &str = "redis.io/docs/latest/develop/clients/patterns/distributed-locks: a lock is lost if its leader fails \
+                     before a replica knows of it";
+
+const FINDINGS: [Finding; 11] = [
+    Finding {
+        name: "redis-sentinel-loses-writes",
+        run: "redis --time 20s --faults partition --shapes isolate-leader --cuts hold --fault-interval 10s --fault-lasts 6s",
+        expected: Conclusion::Invalid,
+        source: SENTINEL,
+    },
+    Finding {
+        name: "redis-sentinel-undisturbed",
+        run: "redis --time 10s --faults none",
+        expected: Conclusion::Valid,
+        source: SENTINEL,
+    },
+    Finding {
+        name: "redis-locks-are-held-twice",
+        run: "redis --workload lock --time 20s --faults partition --shapes isolate-leader --cuts hold --fault-interval 10s --fault-lasts 6s",
+        expected: Conclusion::Invalid,
+        source: LOCKS,
+    },
+    Finding {
+        name: "etcd-locks-are-not",
+        run: "etcd --workload lock --time 20s --faults partition --fault-interval 4s",
+        expected: Conclusion::Valid,
+        source: LOCKS,
+    },
+    Finding {
+        name: "etcd-serializable-reads-are-stale",
+        run: "etcd-serializable --time 20s --faults partition --fault-interval 4s",
+        expected: Conclusion::Invalid,
+        source: ETCD,
+    },
+    Finding {
+        name: "etcd-linearizable-reads-are-not",
+        run: "etcd --time 20s --faults partition --fault-interval 4s",
+        expected: Conclusion::Valid,
+        source: ETCD,
+    },
+    Finding {
+        name: "postgres-read-committed-sees-two-moments",
+        run: "postgres-read-committed --level snapshot-isolation --time 5s --faults none --concurrency 10",
+        expected: Conclusion::Invalid,
+        source: POSTGRES,
+    },
+    Finding {
+        name: "postgres-read-committed-is-as-promised",
+        run: "postgres-read-committed --time 5s --faults none --concurrency 10",
+        expected: Conclusion::Valid,
+        source: POSTGRES,
+    },
+    Finding {
+        name: "postgres-repeatable-read-allows-write-skew",
+        run: "postgres-repeatable-read --level serializable --workload write-skew --time 5s --faults none --concurrency 10",
+        expected: Conclusion::Invalid,
+        source: POSTGRES,
+    },
+    Finding {
+        name: "postgres-repeatable-read-is-a-snapshot",
+        run: "postgres-repeatable-read --workload write-skew --time 5s --faults none --concurrency 10",
+        expected: Conclusion::Valid,
+        source: POSTGRES,
+    },
+    Finding {
+        name: "postgres-serializable-has-no-write-skew",
+        run: "postgres --workload write-skew --time 5s --faults none --concurrency 10",
+        expected: Conclusion::Valid,
+        source: POSTGRES,
+    },
+];
+
+const RUN_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// A bug that appears under faults may not appear with every seed.
+const SEEDS: [&str; 3] = ["1", "2", "3"];
+
+/// The result of an attempt to reproduce a finding.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Observed {
+    Verdict(Conclusion),
+    NotInstalled,
+    #[default]
+    NotRun,
+}
+
+impl fmt::Display for Observed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Observed::Verdict(verdict) => verdict.word(),
+            Observed::NotInstalled => "not installed",
+            Observed::NotRun => "not run",
+        })
+    }
+}
+
+impl Serialize for Observed {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+#[derive(Default, Serialize)]
+struct FindingResult {
+    name: &'static str,
+    expected: Conclusion,
+    observed: Observed,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<String>,
+    source: &'static str,
+    seconds: f64,
+    run: Option<PathBuf>,
+    command: String,
+}
+
+pub fn run(args: &FindingsArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
+    if !args.list {
+        check_platform()?;
+    }
+    let began = Instant::now();
+    let mut wanted = Vec::new();
+    for name in &args.names {
+        wanted.push(lookup::find(
+            NameKind::Other("finding"),
+            name,
+            &FINDINGS,
+            |it| it.name,
+        )?);
+    }
+    if wanted.is_empty() {
+        wanted.extend(&FINDINGS);
+    }
+    let mut items = Vec::new();
+    for finding in wanted {
+        items.push(match args.list {
+            true => finding.result(Observed::NotRun),
+            false => finding.reproduce(args)?,
+        });
+    }
+    let verdict = match args.list {
+        true => Conclusion::Valid,
+        false => overall_verdict(&items),
+    };
+    // It is told only where the verdict is unknown.
+    let reason = Some("some findings have no verdict".to_owned());
+    let (time, items) = (began.elapsed(), ItemList { items });
+    let answer = CliOutput::new("findings", verdict, reason, time, items);
+    answer.print(format, |all| show(&all.items))
+}
+
+/// Invalid if a result differs from the expected one. Systems that are not installed do not count.
+fn overall_verdict(items: &[FindingResult]) -> Conclusion {
+    let one = |item: &FindingResult| match item.observed {
+        Observed::Verdict(verdict) if verdict == item.expected => Conclusion::Valid,
+        Observed::NotInstalled => Conclusion::Valid,
+        Observed::Verdict(Conclusion::Unknown) | Observed::NotRun => Conclusion::Unknown,
+        Observed::Verdict(_) => Conclusion::Invalid,
+    };
+    items.iter().map(one).max().unwrap_or(Conclusion::Valid)
+}
+
+impl Finding {
+    fn result(&self, observed: Observed) -> FindingResult {
+        FindingResult {
+            name: self.name,
+            expected: self.expected,
+            observed,
+            source: self.source,
+            command: format!("tribunal run {}", self.run),
+            ..FindingResult::default()
+        }
+    }
+
+    fn reproduce(&self, args: &FindingsArgs) -> anyhow::Result<FindingResult> {
+        let system = systems::find(self.run.split(' ').next().unwrap_or_default())?;
+        if let Err(error) = system.start(None, Tuning::default()) {
+            return Ok(FindingResult {
+                reason: Some(error.downcast::<UsageError>()?.0),
+                ..self.result(Observed::NotInstalled)
+            });
+        }
+        eprintln!("running {}, expected verdict: {}", self.name, self.expected);
+        let began = Instant::now();
+        let mut item = self.result(Observed::NotRun);
+        for seed in SEEDS {
+            let line = format!("run {} --seed {seed}", self.run);
+            let mut words: Vec<String> = line.split(' ').map(str::to_owned).collect();
+            item.command = format!("tribunal {line}");
+            words.extend(["--out".to_owned(), args.out.to_string_lossy().into_owned()]);
+            let asked = child::run(&words, RUN_TIMEOUT, std::future::pending(), Stdio::piped());
+            let answered = block_on(asked)??;
+            item.seconds = began.elapsed().as_secs_f64();
+            let verdict = answered.report.verdict.unwrap_or(Conclusion::Unknown);
+            item.reason = answered.explain();
+            item.run = answered.report.run;
+            item.observed = Observed::Verdict(verdict);
+
+            // A finding may need several seeds. A control must be valid with the first one.
+            let is_settled = self.expected == Conclusion::Valid && verdict != Conclusion::Unknown;
+            if verdict == self.expected || is_settled {
+                break;
+            }
+        }
+        Ok(item)
+    }
+}
+
+fn show(items: &[FindingResult]) -> String {
+    let mut rows = Builder::default();
+    // `--list` runs nothing.
+    let is_run = items.iter().any(|item| item.observed != Observed::NotRun);
+    let columns = if is_run { 4 } else { 2 };
+    let titles = ["finding", "expected", "observed", "time"];
+    rows.push_record(titles.into_iter().take(columns));
+    for item in items {
+        let time = HumanTime::secs(item.seconds).to_string();
+        let (expected, observed) = (item.expected.to_string(), item.observed.to_string());
+        let row = [item.name.to_owned(), expected, observed, time];
+        rows.push_record(row.into_iter().take(columns));
+    }
+    let mut text = output::table(rows);
+    for item in items {
+        text += &format!("\n\n{}\n  {}\n  {}", item.name, item.command, item.source);
+        text.extend(item.reason.iter().map(|reason| format!("\n  {reason}")));
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_was_judged_otherwise_is_news() {
+        let of = |all: [Observed; 2]| overall_verdict(&all.map(|it| FINDINGS[0].result(it)));
+        let [valid, unknown, invalid] =
+            [Conclusion::Valid, Conclusion::Unknown, Conclusion::Invalid].map(Observed::Verdict);
+
+        assert_eq!(of([invalid, Observed::NotInstalled]), Conclusion::Valid);
+        assert_eq!(of([invalid, unknown]), Conclusion::Unknown);
+        assert_eq!(of([unknown, valid]), Conclusion::Invalid);
+    }
+}

@@ -1,0 +1,221 @@
+//! History files in all formats.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use tribunal_histories::formats::etcd_robustness;
+use tribunal_histories::{Format, History, HistoryError, Input, Kind, Meanings, ReadOptions};
+
+use crate::campaign::folder::no_run_error;
+use crate::program;
+use crate::report::files::HISTORY;
+use crate::terminal::exit::{FileQuestion, read_error, usage};
+use crate::terminal::output::{shell_flag, shell_path};
+
+pub fn format_parser() -> impl TypedValueParser<Value = Format> {
+    PossibleValuesParser::new(Format::ALL.map(Format::name))
+        .try_map(|name| Format::named(&name).ok_or("no such format"))
+}
+
+/// The meaning of a word in a file: `aborted=fail`.
+#[derive(Clone, Debug)]
+pub struct WordMeaning {
+    word: String,
+    meaning: String,
+}
+
+impl WordMeaning {
+    fn parse(text: &str, fits: impl Fn(&str, &str) -> bool, wanted: &str) -> Result<Self, String> {
+        let parts = text.rsplit_once('=');
+        let parts = parts.filter(|(word, meaning)| fits(word, meaning));
+        let (word, meaning) = parts.ok_or_else(|| format!("expected {wanted}"))?;
+        Ok(WordMeaning {
+            word: word.to_owned(),
+            meaning: meaning.to_owned(),
+        })
+    }
+}
+
+impl fmt::Display for WordMeaning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}={}", self.word, self.meaning)
+    }
+}
+
+fn parse_kind(name: &str) -> Option<Kind> {
+    let all = [("ok", Kind::Ok), ("fail", Kind::Fail), ("info", Kind::Info)];
+    Some(all.into_iter().find(|(it, _)| *it == name)?.1)
+}
+
+fn parse_outcome(text: &str) -> Result<WordMeaning, String> {
+    let fits = |word: &str, meaning: &str| !word.is_empty() && parse_kind(meaning).is_some();
+    let wanted = "a word and its meaning (ok, fail or info), such as aborted=fail";
+    WordMeaning::parse(text, fits, wanted)
+}
+
+fn parse_operation(text: &str) -> Result<WordMeaning, String> {
+    let fits = |word: &str, meaning: &str| !word.is_empty() && !meaning.is_empty();
+    let wanted = "the file's name for an operation and its meaning, such as 0=read";
+    WordMeaning::parse(text, fits, wanted)
+}
+
+fn parse_field(text: &str) -> Result<WordMeaning, String> {
+    let fits = |name: &str, known: &str| Meanings::default().say_field(name, known);
+    let wanted = "a field and its meaning (client, op, key, value, result, start, end, duration_ms, \
+                  status or none), such as paid_in=value; `*` for all unknown fields only takes none";
+    WordMeaning::parse(text, fits, wanted)
+}
+
+/// What somebody says of a file that it does not say itself.
+#[derive(clap::Args, Clone, Debug, Default)]
+pub struct MeaningArgs {
+    /// What a word for an outcome means: ok, fail (it never happened) or info (unknown); repeat
+    /// the flag for several words; FIELD:VALUE in place of a word selects operations by an unknown field
+    #[arg(long, value_parser = parse_outcome, allow_hyphen_values = true, value_name = "WORD=MEANING")]
+    pub outcome: Vec<WordMeaning>,
+    /// What an unclear name of an operation means, such as 0=read; repeat the flag for several
+    /// names
+    #[arg(long, value_parser = parse_operation, allow_hyphen_values = true, value_name = "WORD=OPERATION")]
+    pub op: Vec<WordMeaning>,
+    /// What a field or column with an unclear name means: client, op, key, value, result, start,
+    /// end, duration_ms, status, …, or none; repeat the flag for several fields; '*=none' ignores all unknown fields
+    #[arg(long, value_parser = parse_field, allow_hyphen_values = true, value_name = "NAME=WHAT")]
+    pub field: Vec<WordMeaning>,
+    /// Compare answers with written values as they are [default: if no answer is a written value, try
+    /// notations such as base64]
+    #[arg(long)]
+    pub as_written: bool,
+    /// Whether a line that repeats another, times included, is another operation [default: ask, if the
+    /// verdict depends on it]
+    #[arg(long, value_parser = ["keep", "drop"], value_name = "WHAT")]
+    pub duplicates: Option<String>,
+}
+
+impl MeaningArgs {
+    pub fn read_options(&self) -> ReadOptions {
+        let mut reading = ReadOptions::default();
+        let meanings = &mut reading.meanings;
+        for WordMeaning { word, meaning } in &self.outcome {
+            meanings.say(word, parse_kind(meaning).unwrap_or(Kind::Info));
+        }
+        for WordMeaning { word, meaning } in &self.op {
+            meanings.say_operation(word, meaning);
+        }
+        for WordMeaning { word, meaning } in &self.field {
+            meanings.say_field(word, meaning);
+        }
+        meanings.is_literal = self.as_written;
+        meanings.drops_duplicates = self.duplicates.as_ref().map(|it| it == "drop");
+        reading
+    }
+
+    pub fn merge(mut self, more: MeaningArgs) -> MeaningArgs {
+        self.outcome.extend(more.outcome);
+        self.op.extend(more.op);
+        self.field.extend(more.field);
+        self.as_written |= more.as_written;
+        self.duplicates = more.duplicates.or(self.duplicates);
+        self
+    }
+
+    /// The flags as the user typed them.
+    pub fn to_flags(&self) -> String {
+        let mut typed = String::new();
+        for (flag, all) in [
+            ("--outcome", &self.outcome),
+            ("--op", &self.op),
+            ("--field", &self.field),
+        ] {
+            let all = all.iter().map(|it| shell_flag(flag, it.to_string()));
+            typed.extend(all.map(|flag| format!(" {flag}")));
+        }
+        typed.extend(self.as_written.then_some(" --as-written"));
+        let duplicates = self.duplicates.iter();
+        typed.extend(duplicates.map(|it| format!(" --duplicates {it}")));
+        typed
+    }
+}
+
+/// The history file of a path, which can be the folder of a run. `command` is for errors.
+pub fn history_path(file: &Path, command: &str) -> anyhow::Result<PathBuf> {
+    if let Some(run) = etcd_robustness::run_of(file) {
+        refuse!(
+            "{} contains the operations of a single client; `{} {command} {}` reads those of all \
+             clients",
+            file.display(),
+            program::name(),
+            shell_path(&run)
+        );
+    }
+    if !file.is_dir() || !etcd_robustness::clients(file).is_empty() {
+        return Ok(file.to_owned());
+    }
+    history_in(file).ok_or_else(|| no_run_error(file, HISTORY, command))
+}
+
+/// The history in the folder of a run of Tribunal or Jepsen.
+pub fn history_in(folder: &Path) -> Option<PathBuf> {
+    let names = [HISTORY, "history.jsonl.gz"].into_iter();
+    let names = names.chain(JEPSEN_HISTORIES).chain([JEPSEN_LOG]);
+    names
+        .map(|name| folder.join(name))
+        .find(|path| path.is_file())
+}
+
+/// An error this early may come from a wrong format.
+const FIRST_LINES: usize = 3;
+
+/// The names of the history in the folder of a Jepsen run. Its log repeats the operations.
+pub const JEPSEN_HISTORIES: [&str; 4] = [
+    "history.edn",
+    "history.edn.gz",
+    "history.txt",
+    "history.txt.gz",
+];
+pub const JEPSEN_LOG: &str = "jepsen.log";
+
+/// Reads a history in the given format, or detects it. If the reader has a question, the error
+/// repeats the command `again` with each possible answer.
+pub fn read(
+    path: &Path,
+    from: Option<Format>,
+    reading: ReadOptions,
+    again: &str,
+) -> anyhow::Result<(History, Format)> {
+    let input = Input::open_within(path, reading).map_err(read_error)?;
+    let format = from.unwrap_or_else(|| input.guess());
+    let history = input.read(format).map_err(|error| match &error {
+        // A valid header shows that the format is Tribunal's own.
+        HistoryError::Malformed { line, .. } if from.is_none() && *line <= FIRST_LINES => {
+            usage(format!(
+                "{error}\nthe format {format} was a guess; choose another one with --from: {}",
+                Format::ALL.map(Format::name).join(", ")
+            ))
+        }
+        HistoryError::Unclear {
+            path,
+            line,
+            column,
+            question,
+            answers,
+        } => anyhow::Error::new(FileQuestion {
+            text: format!("{}:{line}:{column}: {question}", path.display()),
+            again: again.to_owned(),
+            flags: answers.clone(),
+            is_open_ended: false,
+        }),
+        _ => read_error(error),
+    })?;
+    Ok((history, format))
+}
+
+/// Prints notes on how a file was read, and on a last line that was cut off.
+pub fn print_notes(history: &History, path: &Path) {
+    if let Some(truncated) = &history.truncated {
+        eprintln!("warning: {}: {truncated}", path.display());
+    }
+    if !history.notes.is_empty() {
+        eprintln!("note: {}: {}", path.display(), history.notes.join("; "));
+    }
+}

@@ -1,0 +1,284 @@
+//! `tribunal merge`: joins what several machines found into one table, one page and one JUnit file.
+//!
+//! Each part of a suite, a soak or a check leaves a [`shard::ShardResult`] in its folder.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::env;
+use std::fmt::Write as _;
+use std::fs::{self, OpenOptions};
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use anyhow::Context;
+use clap::Args;
+use serde::Serialize;
+use tabled::builder::Builder;
+
+use crate::pages::summary_page::{self, PageTop};
+use crate::program;
+use crate::report::junit::{self, TestCase};
+use crate::report::shard::{self, ShardFile};
+use crate::report::summary::{FailureGroup, ResultRow, Summary, VerdictCounts};
+use crate::terminal::exit::{Conclusion, write_error};
+use crate::terminal::output::{self, CliOutput, OutputFormat, joined};
+use crate::terminal::units::{HumanTime, format_utc, plural, with_commas};
+
+/// Where GitHub reads the summary of a job.
+const GITHUB_SUMMARY: &str = "GITHUB_STEP_SUMMARY";
+
+/// `tribunal merge`.
+#[derive(Args, Debug)]
+pub struct MergeArgs {
+    /// Folders with results of `suite`, `soak` or `check --shard`, such as tribunal-runs
+    #[arg(required = true, value_name = "FOLDER")]
+    pub folders: Vec<PathBuf>,
+    /// Where to write merged.html and merged.xml
+    #[arg(long, short, value_name = "DIR", default_value = ".")]
+    pub out: PathBuf,
+}
+
+#[derive(Serialize)]
+struct MergeReport {
+    /// What was split, with its parts.
+    splits: Vec<SplitCommand>,
+    /// Missing and doubled parts.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    problems: Vec<String>,
+    #[serde(flatten)]
+    summary: Summary,
+    page: PathBuf,
+    junit: PathBuf,
+}
+
+#[derive(Default, Serialize)]
+struct SplitCommand {
+    of: String,
+    parts: Vec<String>,
+    began_unix_ms: u64,
+    /// The time of all machines.
+    seconds: f64,
+    verdicts: VerdictCounts,
+    /// Of a check.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    states: Option<u64>,
+}
+
+pub fn run(args: &MergeArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
+    let began = Instant::now();
+    let (parts, problems) = shard::read_all(&args.folders)?;
+    // Parts with another plan do not belong together, even if the command is the same.
+    let mut splits: BTreeMap<(String, String), Vec<ShardFile>> = BTreeMap::new();
+    for (file, part) in parts {
+        let key = (part.of.clone(), part.plan.clone());
+        splits.entry(key).or_default().push((file, part));
+    }
+    let out = args.out.strip_prefix(".").unwrap_or(&args.out);
+    let mut merged = MergeReport {
+        splits: Vec::new(),
+        problems,
+        summary: Summary::default(),
+        page: out.join("merged.html"),
+        junit: out.join("merged.xml"),
+    };
+    for ((of, _), mut parts) in splits {
+        parts.sort_by_key(|(_, part)| (part.shard.1, part.shard.0));
+        let problems = problems_of(&of, &parts);
+        merged.add_split(of, parts, problems.is_empty());
+        merged.problems.extend(problems);
+    }
+    let (mut verdict, mut reason) = merged.summary.verdict();
+    if !merged.problems.is_empty() {
+        verdict = verdict.max(Conclusion::Unknown);
+        reason = Some(merged.problems.join("; "));
+    }
+    fs::create_dir_all(&args.out).map_err(|error| write_error(&args.out, &error))?;
+    merged.write(verdict, out)?;
+    let written = merged.write_job_summary(verdict);
+    let answer = CliOutput::new("merge", verdict, reason, began.elapsed(), merged);
+    answer.print(format, |merged| merged.show(verdict))?;
+    written.map(|()| verdict)
+}
+
+/// Parts that are missing, doubled or not complete.
+fn problems_of(of: &str, parts: &[ShardFile]) -> Vec<String> {
+    let mut problems = Vec::new();
+    let counts: BTreeSet<usize> = parts.iter().map(|(_, part)| part.shard.1).collect();
+    if counts.len() > 1 {
+        let counts = joined(&counts, " and into ");
+        problems.push(format!(
+            "{of} was split into {counts} parts; merge one split only"
+        ));
+    }
+    for count in &counts {
+        for number in 1..=*count {
+            let shard = (number, *count);
+            let same = parts.iter().filter(|(_, part)| part.shard == shard);
+            let same: Vec<&ShardFile> = same.collect();
+            let name = format!("part {number}/{count} of {of}");
+            match &same[..] {
+                [] => problems.push(format!(
+                    "{name} is missing: {} {of} --shard {number}/{count}",
+                    program::name()
+                )),
+                [(_, part)] if !part.is_complete => {
+                    problems.push(format!("{name} did not come to its end"));
+                }
+                [_] => {}
+                _ => {
+                    let files = joined(same.iter().map(|(file, _)| output::shell_path(file)), ", ");
+                    problems.push(format!("{name} is there more than once: {files}"));
+                }
+            }
+        }
+    }
+    let named = parts.iter().flat_map(|(_, part)| part.summary.rows());
+    let named = named.count();
+    let all = parts.iter().map(|(_, part)| part.pieces).min();
+    if let Some(all) = all.filter(|all| problems.is_empty() && *all != 0 && *all != named) {
+        problems.push(format!(
+            "the parts of {of} have {named} of its {all} entries"
+        ));
+    }
+    problems
+}
+
+impl MergeReport {
+    fn add_split(&mut self, of: String, parts: Vec<ShardFile>, is_whole: bool) {
+        let mut split = SplitCommand {
+            of,
+            began_unix_ms: u64::MAX,
+            ..SplitCommand::default()
+        };
+        let missed = parts.iter().map(|(_, part)| &part.missed).cloned();
+        let missed = missed.reduce(|one, other| &one & &other);
+        let is_check = parts.iter().any(|(_, part)| part.states > 0);
+        split.states = is_check.then(|| parts.iter().map(|(_, part)| part.states).sum());
+        for (_, part) in parts {
+            let (number, count) = part.shard;
+            split.parts.push(format!("{number}/{count}"));
+            split.began_unix_ms = split.began_unix_ms.min(part.began_unix_ms);
+            split.seconds += part.seconds;
+            split.verdicts.add(part.summary.verdicts);
+            self.summary.merge(part.summary);
+        }
+        // A search or run that is missing might have reached it.
+        let is_valid = is_whole && split.verdicts.total() == split.verdicts.valid;
+        let (kind, verdict) = match is_check {
+            true => ("a goal was never reached", Conclusion::Invalid),
+            false => ("a kind of fault never took effect", Conclusion::Unknown),
+        };
+        for missed in missed.into_iter().flatten().filter(|_| is_valid) {
+            *split.verdicts.count_mut(verdict) += 1;
+            self.summary.add_group(FailureGroup {
+                system: split.of.clone(),
+                kind: kind.to_owned(),
+                verdict,
+                runs: vec![ResultRow {
+                    why: format!("{kind}: {missed}"),
+                    name: missed,
+                    replay: format!("{} {}", program::name(), split.of),
+                    began_unix_ms: split.began_unix_ms,
+                    ..ResultRow::default()
+                }],
+            });
+        }
+        self.splits.push(split);
+    }
+
+    fn heading(&self, verdict: Conclusion) -> String {
+        let (verdicts, problems) = (self.summary.verdicts, self.problems.len());
+        let problems = match problems {
+            0 => String::new(),
+            count => format!("{} with the parts; ", plural(count as u64, "problem")),
+        };
+        let results = match verdicts.total() {
+            1 => "1 result".to_owned(),
+            count => format!("{} results", with_commas(count.into())),
+        };
+        format!("{verdict}: {problems}{results}: {verdicts}")
+    }
+
+    fn rows(&self) -> Vec<[String; 6]> {
+        let heads = ["what", "parts", "results", "states", "time", "began"];
+        let rows = self.splits.iter().map(|split| {
+            [
+                split.of.clone(),
+                split.parts.join(" "),
+                split.verdicts.to_string(),
+                split.states.map(with_commas).unwrap_or_default(),
+                HumanTime::secs(split.seconds).to_string(),
+                format_utc(split.began_unix_ms),
+            ]
+        });
+        [heads.map(str::to_owned)].into_iter().chain(rows).collect()
+    }
+
+    fn show(&self, verdict: Conclusion) -> String {
+        let table = output::table(Builder::from_iter(self.rows()));
+        let mut text = format!("{}\n\n{table}\n", self.heading(verdict));
+        for problem in &self.problems {
+            let _ = writeln!(text, "\nunknown: {problem}");
+        }
+        text.push('\n');
+        text += &self.summary.failures();
+        text = format!(
+            "{}\n\n{}",
+            text.trim_end(),
+            self.summary.remarks().join("\n")
+        );
+        let (page, junit) = (self.page.display(), self.junit.display());
+        let (text, next) = (text.trim_end(), self.summary.shrink_hint());
+        format!("{text}\n\npage:    {page}\njunit:   {junit}{next}")
+    }
+
+    fn write(&self, verdict: Conclusion, folder: &Path) -> anyhow::Result<()> {
+        let top = PageTop {
+            heading: self.heading(verdict),
+            splits: self.rows().into_iter().map(Vec::from).collect(),
+            problems: &self.problems,
+        };
+        let page = summary_page::render(&self.summary, &top, folder);
+
+        let seconds = self.splits.iter().map(|split| split.seconds).sum();
+        let junit = junit::to_xml(&self.test_cases(), Duration::from_secs_f64(seconds));
+        for (file, text) in [(&self.page, page), (&self.junit, junit)] {
+            output::write_atomic(file, &text).map_err(|error| write_error(file, &error))?;
+        }
+        Ok(())
+    }
+
+    fn write_job_summary(&self, verdict: Conclusion) -> anyhow::Result<()> {
+        if let Some(file) = env::var_os(GITHUB_SUMMARY).filter(|file| !file.is_empty()) {
+            let writing = || format!("write the summary of the job to {}", file.display());
+            let opened = OpenOptions::new().append(true).create(true).open(&file);
+            let mut file = opened.with_context(writing)?;
+            // Indented text is shown as it is, whatever it contains.
+            let text = self.show(verdict).replace('\n', "\n    ");
+            writeln!(file, "\n    {text}\n").with_context(writing)?;
+        }
+        Ok(())
+    }
+
+    fn test_cases(&self) -> Vec<TestCase> {
+        let problems = self.problems.iter().map(|problem| TestCase {
+            verdict: Some(Conclusion::Unknown),
+            message: problem.clone(),
+            ..TestCase::valid(problem.clone(), 0.0)
+        });
+        let failed = self.summary.kinds.iter().flat_map(|kind| {
+            let case = |row: &ResultRow| TestCase {
+                verdict: Some(kind.verdict),
+                message: kind.kind.clone(),
+                details: [&*row.why, &row.replay].join("\n"),
+                ..TestCase::valid(row.title(), row.seconds)
+            };
+            kind.runs.iter().map(case)
+        });
+        let valid = self.summary.valid.iter();
+        let valid = valid.map(|row| TestCase::valid(row.title(), row.seconds));
+        let others = self.summary.verdicts.valid as usize - self.summary.valid.len();
+        let others = (others > 0).then(|| TestCase::valid(format!("{others} other runs"), 0.0));
+        problems.chain(failed).chain(valid).chain(others).collect()
+    }
+}

@@ -1,0 +1,483 @@
+//! The command line.
+//!
+//! Each command is a module with a `clap::Args` struct and a function
+//! `run(args, format) -> anyhow::Result<Conclusion>`. It prints its result with
+//! [`output::emit`](crate::terminal::output::emit), and returns an [`exit::usage`] error for a mistake of the
+//! user. Any other error is a harness failure.
+//!
+//! A few modules are no commands:
+//!
+//! | module | holds |
+//! |---|---|
+//! | [`campaigns`] | all commands that start nodes |
+//! | [`child`] | this program as its own child process |
+//! | [`input`] | history files in all formats |
+//! | [`maelstrom`] | the flags of Maelstrom, in terms of `run` |
+//! | [`shell`] | completions and manual pages |
+
+mod adapter;
+mod campaigns;
+mod check;
+mod child;
+mod convert;
+mod doctor;
+mod explore;
+mod files;
+mod findings;
+mod input;
+mod list;
+mod maelstrom;
+mod merge;
+mod node;
+mod protocol;
+mod report;
+mod serve;
+mod shell;
+mod simulate;
+mod suite;
+mod verify;
+
+use std::ffi::{OsStr, OsString};
+
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use tracing_subscriber::filter::LevelFilter;
+use tribunal_adapter::did_you_mean::did_you_mean;
+
+use crate::terminal::exit::{self, Conclusion};
+use crate::terminal::log;
+use crate::terminal::output::{self, OutputFormat};
+
+/// Tests distributed systems: checks every reachable state of a small cluster, runs the same code
+/// as real processes under faults, and judges what the clients saw.
+///
+/// Exit codes: 0 valid, 1 invalid, 2 unknown, 254 wrong usage or unreadable input, 255 a failure
+/// of Tribunal itself.
+#[derive(Parser, Debug)]
+#[command(
+    name = "tribunal",
+    version,
+    args_override_self = true,
+    max_term_width = 100,
+    help_template = HELP
+)]
+#[command(infer_long_args = false)]
+pub struct Cli {
+    /// Print tables, or one JSON object on stdout
+    #[arg(
+        long,
+        global = true,
+        value_enum,
+        default_value_t,
+        value_name = "FORMAT"
+    )]
+    pub format: OutputFormat,
+    #[command(subcommand)]
+    command: CliCommand,
+}
+
+const HELP: &str = "\
+{about-with-newline}
+Start with:
+  tribunal run raft         five real nodes, 20 s of faults, and a verdict
+  tribunal check raft       every state of small clusters; takes a minute
+  tribunal list             the systems, and all other names
+
+{usage-heading} {usage}
+
+{all-args}{after-help}";
+
+#[derive(Subcommand, Debug)]
+enum CliCommand {
+    /// Run a system as real processes under faults, and judge what its clients saw
+    Run(Box<campaigns::RunArgs>),
+    /// Check every reachable state of a small cluster
+    Check(Box<check::CheckArgs>),
+    /// Run seeds of a larger cluster in virtual time, under random faults
+    Simulate(simulate::SimulateArgs),
+    /// Step through a protocol in the browser
+    Explore(Box<explore::ExploreArgs>),
+    /// Restart a node on every disk that a power failure or a kill can leave
+    Crashes(Box<campaigns::CrashArgs>),
+    /// List systems, wrong versions, faults, workloads and all other names
+    List(list::ListArgs),
+    /// Judge recorded histories: files, or the folders of runs
+    Verify(Box<verify::VerifyArgs>),
+    /// Repeat a run from its folder: same seed, same faults
+    Replay(campaigns::ReplayArgs),
+    /// Find the smallest run that still fails: fewer faults, less time
+    Shrink(campaigns::ShrinkArgs),
+    /// Run seed after seed until the time is up, and summarize the failures
+    Soak(Box<campaigns::SoakArgs>),
+    /// Write the page of a run again
+    Report(report::ReportArgs),
+    /// Show a folder of runs in the browser
+    Serve(serve::ServeArgs),
+    /// Test a system of your own: create an example that works, or check yours
+    Adapter(adapter::AdapterArgs),
+    /// Write a protocol of your own: create an example that works
+    Protocol(protocol::ProtocolArgs),
+    /// Run a list of commands and compare their verdicts, for CI
+    Suite(suite::SuiteArgs),
+    /// Join the results of several machines into one table, one page and one JUnit file
+    Merge(merge::MergeArgs),
+    /// Convert a recorded history to another format
+    Convert(convert::ConvertArgs),
+    /// Reproduce published findings about third-party systems
+    Findings(findings::FindingsArgs),
+    /// Copy files to and from a cluster of the file system `files`
+    Files(files::FilesArgs),
+    /// Show which faults and networks work on this machine
+    Doctor,
+    /// Print the completions for a shell
+    Completions(shell::CompletionsArgs),
+    /// Print the manual page, or write one for every command
+    Man(shell::ManArgs),
+    /// Be the client of a system of others (started by `run`)
+    #[command(hide = true)]
+    Driver {
+        system: String,
+        arguments: Vec<String>,
+    },
+    /// Be one node of a cluster (started by `run`)
+    #[command(hide = true)]
+    Node(Box<node::NodeOptions>),
+}
+
+/// Runs a command line, and returns the exit code.
+pub fn main(words: &[OsString]) -> u8 {
+    let command = words.get(command_index(words));
+    let command = command.map(|word| word.to_string_lossy().into_owned());
+    let command = command.unwrap_or_default();
+    let cli = match Cli::read(words.iter().cloned()) {
+        Ok(cli) => cli,
+        Err(error) => {
+            if error.use_stderr() && asks_for_json(words) {
+                let error = error.render().to_string();
+                let error = exit::first_lines(&error, 1);
+                output::print_error(&command, error.trim_start_matches("error: "));
+            }
+            return print_clap_error(&error);
+        }
+    };
+    if let CliCommand::Node(options) = &cli.command {
+        return node::run(options);
+    }
+    if let CliCommand::Driver { system, arguments } = &cli.command {
+        return match tribunal_adapter::shipped::drive(system, arguments) {
+            Ok(true) => 0,
+            Ok(false) => 1,
+            // A node or a client says it to the user, in its log.
+            Err(error) => exit::report_error(&exit::usage(error.to_string())),
+        };
+    }
+    log::init(LevelFilter::WARN);
+    let format = cli.format;
+    match cli.run() {
+        Ok(conclusion) => exit::code(conclusion),
+        Err(error) => {
+            if format == OutputFormat::Json {
+                output::print_error(&command, &format!("{error:#}"));
+            }
+            exit::report_error(&error)
+        }
+    }
+}
+
+/// The position of the command, which may come after `--format`.
+fn command_index(words: &[OsString]) -> usize {
+    let mut index = 1;
+    while let Some(word) = words.get(index).and_then(|word| word.to_str())
+        && word.starts_with("--format")
+    {
+        index += if word == "--format" { 2 } else { 1 };
+    }
+    index
+}
+
+/// Whether a command line asks for JSON, even if the rest of it is wrong.
+fn asks_for_json(words: &[OsString]) -> bool {
+    let is_asked = |pair: &[OsString]| pair[0] == "--format" && pair[1] == "json";
+    words.iter().any(|word| word == "--format=json") || words.windows(2).any(is_asked)
+}
+
+/// Why the words behind `tribunal` would be refused, if they would.
+pub fn usage_error(words: &[String]) -> Option<String> {
+    let words = words.iter().map(String::as_str);
+    match Cli::read(std::iter::once("tribunal").chain(words)) {
+        Ok(cli) => cli.campaign_error(),
+        Err(error) => Some(error.to_string()),
+    }
+}
+
+const QUANTITIES: [&str; 6] = ["N", "R", "S", "TIME", "SIZE", "MS"];
+
+impl Cli {
+    /// Parses a command line. Quantities accept `-1`, which clap would take for another flag.
+    pub fn read(words: impl IntoIterator<Item = impl Into<OsString>>) -> Result<Cli, clap::Error> {
+        let mut words: Vec<OsString> = words.into_iter().map(Into::into).collect();
+        let index = command_index(&words);
+        maelstrom::translate(&mut words, index);
+        let runs = |command: &OsString| command == "run" || command == "soak";
+        if words.get(index).is_some_and(runs) {
+            crate::systems::declare_faults(words[index + 1..].iter().map(OsString::as_os_str));
+        }
+        // Without a negative number, a flag that lacks its value must not consume the next flag.
+        let negative = words.iter().any(|word| is_negative(word));
+        let is_quantity = |arg: &clap::Arg| {
+            let name = arg.get_value_names().and_then(|names| names.first());
+            name.is_some_and(|name| QUANTITIES.contains(&name.as_str()))
+        };
+        let command = Cli::command().mut_subcommands(|command| {
+            command.mut_args(|arg| {
+                let takes_any = arg.is_allow_hyphen_values_set() || is_quantity(&arg) && negative;
+                arg.allow_hyphen_values(takes_any)
+            })
+        });
+        let read = command.try_get_matches_from(&words);
+        Cli::from_arg_matches(&read.map_err(|error| with_suggestion(error, words.get(index)))?)
+    }
+
+    /// Why a campaign would be refused before it starts.
+    pub fn campaign_error(&self) -> Option<String> {
+        let CliCommand::Run(args) = &self.command else {
+            return None;
+        };
+        let campaign = args.common.campaign();
+        let drawn = campaign.and_then(|campaign| campaign.load_schedule());
+        drawn.err().map(|error| format!("{error:#}"))
+    }
+
+    fn run(self) -> anyhow::Result<Conclusion> {
+        match self.command {
+            CliCommand::List(args) => list::run(&args, self.format),
+            CliCommand::Check(args) => check::run(*args, self.format),
+            CliCommand::Simulate(args) => simulate::run(&args, self.format),
+            CliCommand::Explore(args) => explore::run(&args, self.format),
+            CliCommand::Run(args) => campaigns::run(*args, self.format),
+            CliCommand::Crashes(args) => campaigns::crashes(&args, self.format),
+            CliCommand::Soak(args) => campaigns::soak(&args, self.format),
+            CliCommand::Verify(args) => verify::run(*args, self.format),
+            CliCommand::Convert(args) => convert::run(args, self.format),
+            CliCommand::Replay(args) => campaigns::replay(args, self.format),
+            CliCommand::Shrink(args) => campaigns::shrink(&args, self.format),
+            CliCommand::Adapter(args) => adapter::run(args, self.format),
+            CliCommand::Protocol(args) => protocol::run(args, self.format),
+            CliCommand::Files(args) => files::run(args, self.format),
+            CliCommand::Findings(args) => findings::run(&args, self.format),
+            CliCommand::Report(args) => report::run(&args, self.format),
+            CliCommand::Serve(args) => serve::run(&args, self.format),
+            CliCommand::Suite(args) => suite::run(args, usage_error, self.format),
+            CliCommand::Merge(args) => merge::run(&args, self.format),
+            CliCommand::Completions(args) => shell::completions(&args, Cli::command(), self.format),
+            CliCommand::Man(args) => shell::man(&args, Cli::command(), self.format),
+            CliCommand::Doctor => doctor::run(self.format),
+            CliCommand::Node(_) | CliCommand::Driver { .. } => unreachable!("`main` ran them"),
+        }
+    }
+}
+
+/// Replaces clap's suggestions with ours: for `version`, clap suggests `verify`.
+fn with_suggestion(mut error: clap::Error, command: Option<&OsString>) -> clap::Error {
+    let (typed, proposed) = match error.kind() {
+        ErrorKind::InvalidSubcommand => (
+            ContextKind::InvalidSubcommand,
+            ContextKind::SuggestedSubcommand,
+        ),
+        ErrorKind::UnknownArgument => (ContextKind::InvalidArg, ContextKind::SuggestedArg),
+        ErrorKind::InvalidValue => (ContextKind::InvalidValue, ContextKind::SuggestedValue),
+        _ => return error,
+    };
+    let mut cli = Cli::command();
+    cli.build();
+    let command = command.and_then(|command| cli.find_subcommand(command));
+    let command = command.unwrap_or(&cli);
+    let shown = command.get_subcommands().filter(|it| !it.is_hide_set());
+    let flags = command.get_arguments().filter_map(clap::Arg::get_long);
+    let flags = flags.map(|flag| format!("--{flag}"));
+    let known = shown.map(|command| command.get_name().to_owned());
+    let known = match error.get(ContextKind::ValidValue) {
+        Some(ContextValue::Strings(values)) => values.clone(),
+        _ => known.chain(flags).collect(),
+    };
+    let near = error.get(typed).and_then(|typed| {
+        let typed = typed.to_string();
+        let is_alike = |it: &&str| it.starts_with("--") == typed.starts_with("--");
+        let known: Vec<&str> = known.iter().map(String::as_str).filter(is_alike).collect();
+        did_you_mean(&typed, &known)
+    });
+    for kind in [proposed, ContextKind::Suggested, ContextKind::Usage] {
+        error.remove(kind);
+    }
+    if let Some(near) = near {
+        error.insert(proposed, ContextValue::String(near.to_owned()));
+    }
+    error
+}
+
+fn is_negative(word: &OsStr) -> bool {
+    let digits = word.to_str().and_then(|word| word.strip_prefix('-'));
+    digits.is_some_and(|digits| digits.starts_with(|c: char| c.is_ascii_digit() || c == '.'))
+}
+
+/// Prints help to stdout, and errors in a few lines to stderr.
+fn print_clap_error(error: &clap::Error) -> u8 {
+    let text = error.render().to_string();
+    match error.kind() {
+        ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => {
+            return output::print_line(text.trim_end()).map_or(exit::HARNESS, |()| 0);
+        }
+        // A new user typed only the program's name.
+        ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => eprintln!("{}", text.trim_end()),
+        _ => eprintln!("{}", exit::first_lines(&text, 7)),
+    }
+    exit::USAGE
+}
+
+#[cfg(test)]
+mod tests {
+    use tribunal_machine::bugs::Bug;
+
+    use super::*;
+    use crate::systems;
+
+    #[test]
+    fn the_command_line_is_consistent() {
+        Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn of_a_flag_given_twice_the_last_counts() {
+        let cli = Cli::read([
+            "tribunal", "run", "raft", "--format", "json", "--nodes", "3", "--nodes", "7",
+            "--format", "human",
+        ]);
+        let cli = cli.unwrap();
+        assert_eq!(cli.format, OutputFormat::Human);
+        let CliCommand::Run(args) = cli.command else {
+            panic!("not `run`")
+        };
+        assert_eq!(args.common.campaign().unwrap().nodes, 7);
+    }
+
+    #[test]
+    fn a_quantity_below_zero_is_refused_for_what_it_is() {
+        for (flag, value) in [("--nodes", "-1"), ("--time", "-5s"), ("--rate", "-0.5")] {
+            let error = Cli::read(["tribunal", "run", "raft", flag, value]).unwrap_err();
+            let text = error.to_string();
+            let why = format!("invalid value '{value}' for '{flag}");
+            assert!(text.contains(&why) && !text.contains("-- -"), "{text}");
+        }
+        let error = Cli::read(["tribunal", "run", "raft", "--nodes", "--seed", "3"]).unwrap_err();
+        assert!(
+            error
+                .to_string()
+                .contains("a value is required for '--nodes")
+        );
+    }
+
+    #[test]
+    fn what_the_catalogue_says_shows_a_wrong_version_can_be_typed() {
+        let words = |command: &'static str, system: &'static str, bug: &Bug| {
+            let args = match command {
+                "check" => bug.check_args,
+                _ => bug.run_args,
+            };
+            let first = ["tribunal", command, system, "--bug", bug.name];
+            Cli::read(first.iter().chain(args)).unwrap_or_else(|error| panic!("{error}"))
+        };
+        let entries = systems::all();
+        let rows = || {
+            entries
+                .iter()
+                .flat_map(|system| system.model.bugs().iter().map(move |bug| (system, bug)))
+        };
+        let (mut checked, mut run) = (0, 0);
+        let is_built = |bug: &Bug| !bug.hosts.is_empty();
+        for (system, bug) in rows().filter(|(_, bug)| is_built(bug)) {
+            let CliCommand::Check(args) = words("check", system.model.name(), bug).command else {
+                panic!("not `check`")
+            };
+            if let Err(error) = args.options(system.model.as_ref()) {
+                panic!("{}: {error}", bug.name);
+            }
+            checked += 1;
+        }
+        let can_run = |bug: &Bug| bug.hosts.contains(&"run") || !bug.run_args.is_empty();
+        for (system, bug) in rows().filter(|(system, bug)| system.server.is_some() && can_run(bug))
+        {
+            let CliCommand::Run(args) = words("run", system.model.name(), bug).command else {
+                panic!("not `run`")
+            };
+            let drawn = args
+                .common
+                .campaign()
+                .and_then(|campaign| campaign.load_schedule());
+            if let Err(error) = drawn {
+                panic!("{}: {error:#}", bug.name);
+            }
+            run += 1;
+        }
+        assert!(
+            checked >= 12 && run >= 5,
+            "{checked} to check, {run} to run"
+        );
+    }
+    /// The words of a line as a shell has them, up to a comment, a pipe or a file.
+    fn typed(line: &str) -> Vec<String> {
+        let (mut words, mut word, mut quote) = (Vec::new(), String::new(), None);
+        for c in line.chars() {
+            match (quote, c) {
+                (Some(open), _) if c == open => quote = None,
+                (None, '\'' | '"') => quote = Some(c),
+                (None, '#' | '|' | '>' | '&' | ';') if word.is_empty() => break,
+                (None, ' ') => {
+                    words.extend((!word.is_empty()).then(|| std::mem::take(&mut word)));
+                }
+                _ => word.push(c),
+            }
+        }
+        words.extend((!word.is_empty()).then_some(word));
+        words
+    }
+
+    #[test]
+    fn every_command_in_the_manual_can_be_typed() {
+        let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+        let folders = ["docs", "docs/systems"].map(|folder| root.join(folder));
+        let files = folders
+            .iter()
+            .flat_map(|folder| std::fs::read_dir(folder).unwrap());
+        let mut pages: Vec<_> = files.map(|page| page.unwrap().path()).collect();
+        pages.extend(["README.md", "checker/README.md"].map(|page| root.join(page)));
+        pages.retain(|page| page.extension().is_some_and(|kind| kind == "md"));
+        let mut count = 0;
+        for page in pages {
+            let text = std::fs::read_to_string(&page).unwrap();
+            let text = text.replace("cargo run --release -- ", "tribunal ");
+            // In blocks of lines, and in lines between backticks.
+            let lines = text.lines().filter(|line| line.starts_with("tribunal "));
+            let inline = text.split('`').filter(|code| code.starts_with("tribunal "));
+            for line in lines.chain(inline.filter(|code| !code.contains("\n\n"))) {
+                let words = typed(&line.replace('\n', " "));
+                // What stands for something else: `…`, `NET`, a system of one's own.
+                let stands = |word: &String| {
+                    word.contains('…') || word == "mykv" || word.chars().all(char::is_uppercase)
+                };
+                // A command alone is spoken of.
+                let named = words[1..]
+                    .iter()
+                    .all(|word| word.chars().all(char::is_lowercase))
+                    || words.iter().any(stands);
+                if let Err(error) = Cli::read(&words)
+                    && !named
+                    && error.kind() != ErrorKind::DisplayHelp
+                {
+                    panic!("{}: {line}: {error}", page.display());
+                }
+                count += 1;
+            }
+        }
+        assert!(count > 200, "{count}");
+    }
+}

@@ -1,0 +1,254 @@
+//! `tribunal node SYSTEM …`: one node of a built-in system, as a process. Campaigns start it for
+//! each node, and users can start it by hand. It is part of the system under test, and judges
+//! nothing; see [`tribunal_runtime::runtime`].
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+#[cfg(unix)]
+use anyhow::Context;
+use clap::{Args, value_parser};
+use tracing_subscriber::filter::LevelFilter;
+use tribunal_machine::NodeId;
+use tribunal_runtime::Compaction;
+use tribunal_runtime::options::{
+    CHECKPOINT_BYTES, ClockOptions, Mutant, Options, SlowDisk, TimerConfig,
+};
+use tribunal_runtime::systems::BuiltIn;
+
+use crate::campaign::SettingArg;
+use crate::campaign::scripted_model::ScriptedModel;
+use crate::systems::lookup::{self, NameKind, find};
+use crate::terminal::exit::{report_error, usage};
+use crate::terminal::log;
+use crate::{program, systems};
+
+/// Plays one node of a built-in system, or of an example machine, until
+/// SIGTERM.
+#[derive(Args, Clone, Debug)]
+pub struct NodeOptions {
+    /// The system
+    pub system: String,
+
+    /// Number of this node, from 1
+    #[arg(long, value_name = "N", value_parser = value_parser!(u8).range(1..))]
+    pub node: u8,
+
+    /// Name of the cluster; the node refuses peers and data of other clusters
+    #[arg(long, value_name = "NAME", default_value = "tribunal")]
+    pub cluster: String,
+
+    /// Address to listen on for peers
+    #[arg(long, value_name = "ADDR")]
+    pub listen: SocketAddr,
+
+    /// Address to listen on for clients, which send lines of JSON as for Maelstrom
+    #[arg(long, value_name = "ADDR")]
+    pub client: SocketAddr,
+
+    /// Address of another node; repeat for each
+    #[arg(long = "peer", value_name = "N=ADDR", value_parser = parse_peer)]
+    pub peers: Vec<(u8, SocketAddr)>,
+
+    /// Data folder; created if it does not exist
+    #[arg(long, value_name = "DIR")]
+    pub data: PathBuf,
+
+    /// Run a wrong version of the system (see `tribunal list bugs`)
+    #[arg(long, value_name = "NAME")]
+    pub bug: Option<String>,
+
+    /// Seed for the jitter of timers
+    #[arg(long, value_name = "SEED", default_value_t = 0)]
+    pub seed: u64,
+
+    /// Time between two heartbeats
+    #[arg(long, value_name = "MS", default_value_t = default_ms(|spans| spans.heartbeat))]
+    pub heartbeat_ms: u64,
+
+    /// Time without a heartbeat after which a node stands for election: from this to twice
+    /// this, at random
+    #[arg(long, value_name = "MS", default_value_t = default_ms(|spans| spans.election))]
+    pub election_ms: u64,
+
+    /// Time before a message without an answer is sent again
+    #[arg(long, value_name = "MS", default_value_t = default_ms(|spans| spans.retry))]
+    pub retry_ms: u64,
+
+    /// Delay before each write to the disk
+    #[arg(long, value_name = "MS", default_value_t = 0)]
+    pub disk_delay_ms: u64,
+
+    /// Further delay before each write: a random time up to this
+    #[arg(long, value_name = "MS", default_value_t = 0)]
+    pub disk_jitter_ms: u64,
+
+    /// Size of the journal at which a checkpoint replaces it
+    #[arg(long, value_name = "BYTES", default_value_t = CHECKPOINT_BYTES)]
+    pub checkpoint_bytes: u64,
+
+    /// Number of committed entries after which the node compacts its log
+    /// [default: the system's]
+    #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..))]
+    pub compact_after: Option<u64>,
+
+    /// Number of committed entries that it keeps then [default: a tenth of --compact-after]
+    #[arg(long, value_name = "N", requires = "compact_after")]
+    pub compact_keep: Option<u64>,
+
+    /// Change a setting of the system (see `tribunal list settings`)
+    #[arg(long, value_name = "NAME=VALUE")]
+    pub set: Vec<SettingArg>,
+
+    /// Offset of this node's clock, for systems that use clocks
+    #[arg(
+        long,
+        value_name = "MS",
+        default_value_t = 0,
+        allow_hyphen_values = true
+    )]
+    pub clock_offset_ms: i64,
+
+    /// Length of one unit of the system's clock
+    #[arg(long, value_name = "MS", default_value_t = 1, value_parser = value_parser!(u64).range(1..))]
+    pub clock_unit_ms: u64,
+
+    /// Record every step of the node, for `tribunal verify RUN --trace`
+    #[arg(long, value_name = "FILE")]
+    pub trace: Option<PathBuf>,
+
+    /// Break a rule of the runtime, to see that it is noticed
+    #[arg(long, value_name = "NAME", hide = true)]
+    pub mutant: Option<Mutant>,
+
+    /// Take every input from standard input, with the configuration of a model
+    #[arg(long, value_name = "JSON", hide = true)]
+    pub led: Option<String>,
+
+    /// Let clients make the node crash between two outputs, for a test harness
+    #[arg(long)]
+    pub crashable: bool,
+
+    /// Stop when the standard input ends
+    #[arg(long)]
+    pub exit_with_parent: bool,
+}
+
+fn default_ms(span: fn(TimerConfig) -> Duration) -> u64 {
+    u64::try_from(span(TimerConfig::default()).as_millis()).unwrap_or(u64::MAX)
+}
+
+/// Runs the node, and returns the exit code of [`tribunal_runtime::runtime::serve`].
+pub fn run(options: &NodeOptions) -> u8 {
+    // The harness keeps the log, but the node's own messages must not depend on it.
+    log::init(LevelFilter::INFO);
+    start(options).unwrap_or_else(|error| report_error(&error))
+}
+
+fn start(options: &NodeOptions) -> anyhow::Result<u8> {
+    let systems = program::all_servers();
+    let system = *find(NameKind::System, &options.system, &systems, |system| {
+        system.name
+    })?;
+    let runtime_options = runtime_options(options)?;
+    #[cfg(unix)]
+    if let Some(led) = &options.led {
+        let ScriptedModel { model, bounds } = serde_json::from_str(led)?;
+        let model = systems::model(&model)?;
+        let config = model.config(&bounds, options.bug.as_deref(), NodeId(options.node));
+        let config = config.context("this model configures no process")?;
+        return Ok(system.follow(runtime_options, config));
+    }
+    if let Some(bug) = options.bug.as_deref() {
+        lookup::bug(system.name, system.bugs, bug)?;
+    }
+    serve(system, runtime_options, options.exit_with_parent)
+}
+
+#[cfg(unix)]
+fn serve(system: &BuiltIn, options: Options, exit_with_parent: bool) -> anyhow::Result<u8> {
+    let served = system.serve(options, exit_with_parent);
+    served.map_err(|error| usage(error.to_string()))
+}
+
+#[cfg(windows)]
+fn serve(_: &BuiltIn, _: Options, _: bool) -> anyhow::Result<u8> {
+    crate::campaign::check_platform().map(|()| tribunal_runtime::options::EXIT_REFUSED)
+}
+
+fn runtime_options(options: &NodeOptions) -> anyhow::Result<Options> {
+    let mut peers = BTreeMap::new();
+    for (peer, address) in &options.peers {
+        if peers.insert(NodeId(*peer), *address).is_some() {
+            refuse!("--peer {peer}=… is given twice");
+        }
+    }
+    Ok(Options {
+        node: NodeId(options.node),
+        cluster: options.cluster.clone(),
+        peer_listen: options.listen,
+        client_listen: options.client,
+        peers,
+        data: options.data.clone(),
+        spans: TimerConfig {
+            heartbeat: Duration::from_millis(options.heartbeat_ms),
+            election: Duration::from_millis(options.election_ms),
+            retry: Duration::from_millis(options.retry_ms),
+        },
+        seed: options.seed,
+        checkpoint_bytes: options.checkpoint_bytes,
+        disk: SlowDisk {
+            delay: Duration::from_millis(options.disk_delay_ms),
+            jitter: Duration::from_millis(options.disk_jitter_ms),
+        },
+        crashable: options.crashable,
+        clock: ClockOptions {
+            unit: Duration::from_millis(options.clock_unit_ms),
+            offset_ms: options.clock_offset_ms,
+            can_be_set: false,
+        },
+        trace: options.trace.clone(),
+        bug: options.bug.clone(),
+        compaction: Compaction {
+            after: options.compact_after,
+            keep: options.compact_keep,
+        },
+        settings: SettingArg::settings(&options.set),
+        mutant: options.mutant,
+    })
+}
+
+fn parse_peer(text: &str) -> Result<(u8, SocketAddr), String> {
+    let expected = || format!("expected NODE=ADDRESS such as 2=127.0.0.1:7002, not `{text}`");
+    let (node, address) = text.split_once('=').ok_or_else(expected)?;
+    let node = node.trim_start_matches('n').parse();
+    let both = node.ok().zip(address.parse().ok());
+    both.ok_or_else(expected)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_peer_is_a_number_and_an_address() {
+        let address: SocketAddr = "127.0.0.1:7002".parse().unwrap();
+        assert_eq!(parse_peer("2=127.0.0.1:7002"), Ok((2, address)));
+        assert_eq!(parse_peer("n2=127.0.0.1:7002"), Ok((2, address)));
+        for wrong in [
+            "2",
+            "2=",
+            "=127.0.0.1:1",
+            "two=127.0.0.1:1",
+            "2=localhost",
+            "300=[::1]:1",
+        ] {
+            assert!(
+                parse_peer(wrong).unwrap_err().contains("NODE=ADDRESS"),
+                "{wrong}"
+            );
+        }
+    }
+}

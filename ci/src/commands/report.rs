@@ -1,0 +1,83 @@
+//! `tribunal report`: writes the page of a run again, or that of a history.
+
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+
+use clap::Args;
+use serde::Serialize;
+use tribunal_histories::ReadOptions;
+
+use super::input;
+use crate::campaign::folder::no_run_error;
+use crate::pages::run_page::RunPage;
+use crate::program;
+use crate::report::files::{CAMPAIGN, HISTORY, REPORT, VERDICT};
+use crate::terminal::exit::Conclusion;
+use crate::terminal::output::{self, CliOutput, OutputFormat, shell_path};
+
+/// `tribunal report`.
+#[derive(Args, Debug)]
+pub struct ReportArgs {
+    /// The folder of a run, or a history that has times, in any format
+    #[arg(value_name = "RUN|FILE")]
+    pub run: PathBuf,
+    /// Print rate, latency, leaders and faults in the terminal instead
+    #[arg(long)]
+    pub term: bool,
+}
+
+#[derive(Serialize)]
+struct ReportJson {
+    run: PathBuf,
+    page: PathBuf,
+}
+
+pub fn run(args: &ReportArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
+    let began = Instant::now();
+    if !args.run.exists() {
+        refuse!("{}: no such file or folder", args.run.display());
+    }
+    let is_history = args.run.is_file();
+    let has = |file: &str| is_history || args.run.join(file).is_file();
+    if !has(HISTORY) {
+        return Err(no_run_error(&args.run, HISTORY, "report"));
+    }
+    if !has(VERDICT) && !has(CAMPAIGN) {
+        return Err(no_run_error(&args.run, VERDICT, "report"));
+    }
+    let picture = match is_history {
+        true => read_history(&args.run)?,
+        false => RunPage::read(&args.run)?,
+    };
+    if args.term && format == OutputFormat::Human {
+        output::print_line(&picture.chart())?;
+        return Ok(Conclusion::Valid);
+    }
+    let page = match is_history {
+        true => args.run.with_added_extension("report.html"),
+        false => args.run.join(REPORT),
+    };
+    picture.write(&args.run, &page)?;
+    let shown = format!("page: {}", page.display());
+    let run = args.run.clone();
+    let written = ReportJson { run, page };
+    // `report` shows the run's own verdict, and does not judge.
+    let verdict = picture.report.verdict.unwrap_or(Conclusion::Unknown);
+    let reason = picture.report.reason;
+    let answer = CliOutput::new("report", verdict, reason, began.elapsed(), written);
+    output::emit(format, &answer, || shown)?;
+    Ok(Conclusion::Valid)
+}
+
+/// Reads a history without a run.
+fn read_history(path: &Path) -> anyhow::Result<RunPage> {
+    let (program, file) = (program::name(), shell_path(path));
+    let again = format!("{program} convert {file} --to jsonl --out history.jsonl");
+    let (history, _) = input::read(path, None, ReadOptions::default(), &again)?;
+    input::print_notes(&history, path);
+
+    if history.events.iter().all(|event| event.time == 0) {
+        refuse!("{}: expected a history with times", path.display());
+    }
+    RunPage::of_history(history, path)
+}

@@ -1,0 +1,315 @@
+//! `tribunal simulate`: seeded runs of a larger cluster in virtual time.
+
+pub(crate) mod show;
+
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use clap::Args;
+use tribunal_search::registry::System;
+use tribunal_search::report::Verdict;
+use tribunal_search::simulate::{Fault, Progress, Report};
+use tribunal_search::{Seeds, SimulateOptions};
+
+use super::check::{
+    CheckArgs, check_error, check_settings, parse_setting, setting_flags, time_and_left,
+};
+use crate::campaign::List;
+use crate::pages::path_page;
+use crate::systems::lookup;
+use crate::systems::lookup::NameKind;
+use crate::terminal::exit::{Conclusion, write_error};
+use crate::terminal::interrupt::Interrupt;
+use crate::terminal::output::{self, OutputFormat, shell_flag};
+use crate::terminal::progress::ProgressLine;
+use crate::terminal::units::{Time, in_range, with_commas};
+use crate::workload::{self, WorkloadInfo};
+use crate::{program, systems};
+
+const SEEDS: Seeds = Seeds {
+    first: 1,
+    last: 1_000,
+};
+
+/// `tribunal simulate`.
+#[derive(Args, Clone, Debug)]
+pub struct SimulateArgs {
+    /// The system (see `tribunal list systems`)
+    pub system: String,
+    /// Simulate a wrong version (see `tribunal list bugs`)
+    #[arg(long, value_name = "NAME")]
+    pub bug: Option<String>,
+    /// Seeds to run, both ends included, or a single one
+    #[arg(long, value_name = "A..B", default_value_t = SEEDS, value_parser = parse_seeds)]
+    pub seeds: Seeds,
+    /// Faults that may strike, as in kill,partition, or none [default: all that the system has]
+    #[arg(long, value_name = "LIST", value_parser = parse_faults)]
+    pub faults: Option<List<Fault>>,
+    /// Operations that clients perform: a workload that `run` accepts for this system [default: each
+    /// of these, and in half of the seeds the operations of `check`]
+    #[arg(long, short, value_name = "NAME")]
+    pub workload: Option<String>,
+    /// Fix a setting of the system for every seed, as in pre-vote=1 (see `tribunal list settings`)
+    #[arg(long, value_name = "NAME=VALUE", value_parser = parse_setting)]
+    pub set: Vec<(String, u8)>,
+    /// Stop after this time, as in 90s or 10m
+    #[arg(long, value_name = "TIME")]
+    pub timeout: Option<Time>,
+    /// Draw the path to a violation as an HTML page
+    #[arg(long, value_name = "PAGE")]
+    pub html: Option<PathBuf>,
+    /// Write every event of a single seed to a file, one per line
+    #[arg(long, value_name = "FILE")]
+    pub trace: Option<PathBuf>,
+    /// Number of threads [default: one for each core]
+    #[arg(long, value_name = "N", value_parser = in_range(1..=u16::MAX))]
+    pub threads: Option<u16>,
+}
+
+pub fn run(args: &SimulateArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
+    let system = args.model()?;
+    let options = args.options(system.as_ref())?;
+    let fixed = check_settings(system.as_ref(), &args.set)?;
+    path_page::check_target(args.html.as_deref())?;
+    let Seeds { first, last } = args.seeds;
+    if args.trace.is_some() && first != last {
+        refuse!("--trace writes a single seed: pass it too, as in --seeds 7");
+    }
+    if let (None, Some(note)) = (&args.trace, single_seed_hint(args.seeds)) {
+        eprintln!("{note}");
+    }
+    let report = run_seeds(system.as_ref(), args.fault_list(), &fixed, &options)?;
+    if let Some(file) = &args.trace {
+        let events = system.trace(args.fault_list(), &fixed, args.bug.as_deref(), first)?;
+        let text = events.iter().map(|event| format!("{event}\n"));
+        let written = output::write_atomic(file, &text.collect::<String>());
+        written.map_err(|error| write_error(file, &error))?;
+    }
+    let repeat = args.command_line(&report);
+    let answer = show::to_json(&report, &repeat);
+    let picture = args.html.is_none();
+    output::emit(format, &answer, || show::to_text(&report, &repeat, picture))?;
+    path_page::write_if_asked(args.html.as_deref(), &answer)?;
+    Ok(answer.verdict)
+}
+
+/// The default seeds with which a whole check ends.
+pub fn after_check(args: &CheckArgs, limit: Option<Duration>) -> anyhow::Result<SeedRun> {
+    let (part, parts) = args.shard.unwrap_or((1, 1));
+    let before = |part: usize| SEEDS.last * part as u64 / parts as u64;
+    let args = SimulateArgs {
+        system: args.system.clone(),
+        bug: args.bug.clone(),
+        seeds: Seeds {
+            first: SEEDS.first + before(part - 1),
+            last: before(part),
+        },
+        faults: None,
+        workload: None,
+        set: Vec::new(),
+        timeout: limit.map(Time),
+        html: None,
+        trace: None,
+        threads: args.threads,
+    };
+    let system = args.model()?;
+    let report = run_seeds(&*system, None, &[], &args.options(&*system)?)?;
+    let repeat = args.command_line(&report);
+    Ok(SeedRun {
+        report,
+        repeat,
+        limit: limit.unwrap_or(Duration::MAX),
+    })
+}
+
+/// A simulation, and the command that repeats it, or its failing seed.
+pub struct SeedRun {
+    pub report: Report,
+    pub repeat: String,
+    pub limit: Duration,
+}
+
+impl SeedRun {
+    /// Its verdict, if a seed failed or Ctrl-C ended it. Without clients nothing is answered.
+    pub fn objection(&self) -> Option<&Verdict> {
+        let Report { verdict, time, .. } = &self.report;
+        let are_all = self.report.seeds_run == self.report.seeds.count();
+        let is_interrupted = !are_all && *time < self.limit;
+        (*verdict == Verdict::Invalid || is_interrupted).then_some(verdict)
+    }
+}
+
+fn run_seeds(
+    system: &dyn System,
+    faults: Option<&[Fault]>,
+    fixed: &[(&'static str, u8)],
+    options: &SimulateOptions,
+) -> anyhow::Result<Report> {
+    let first = "no further seed starts, and the report covers those that ran";
+    let (interrupt, _runtime) = Interrupt::listen_blocking(first)?;
+    let (began, mut line) = (Instant::now(), ProgressLine::new());
+    let report = system.simulate_under(faults, fixed, options, &mut |progress| {
+        line.show(|| progress_text(&progress, options.seeds, began.elapsed()));
+        interrupt.flow()
+    });
+    line.finish();
+    report.map_err(check_error)
+}
+
+fn progress_text(progress: &Progress, seeds: Seeds, time: Duration) -> String {
+    if progress.shortening {
+        return "found a seed that fails, looking for a shorter path".to_owned();
+    }
+    let all = (seeds.last - seeds.first).saturating_add(1);
+    let left = all.saturating_sub(progress.seeds) as f64 / progress.seeds_per_second;
+    format!(
+        "{} of {} seeds{}, {} steps",
+        with_commas(progress.seeds),
+        with_commas(all),
+        time_and_left(time, Duration::try_from_secs_f64(left).ok()),
+        with_commas(progress.steps),
+    )
+}
+
+const NONE: &str = "none";
+
+fn parse_faults(text: &str) -> Result<List<Fault>, String> {
+    if text == NONE {
+        return Ok(List::default());
+    }
+    let known = Fault::ALL.map(Fault::name).join(", ");
+    let wrong = |name| format!("expected {NONE} or some of {known}, not `{name}`");
+    let names = text.split(',').map(str::trim);
+    let faults = names.map(|name| Fault::named(name).ok_or_else(|| wrong(name)));
+    faults.collect::<Result<_, _>>().map(List)
+}
+
+impl SimulateArgs {
+    /// The model, whose clients perform the workloads of `run`.
+    fn model(&self) -> anyhow::Result<Box<dyn System>> {
+        let mut model = systems::model(&self.system)?;
+        if let Some((name, _)) = self.set.iter().find(|(name, _)| self.shapes_plan(name)) {
+            if self.workload.is_some() {
+                refuse!("--set {name} and --workload both choose the operations; leave one out");
+            }
+            return Ok(model);
+        }
+        let (server, all) = (systems::find(&self.system).ok(), workload::all());
+        let fits = |it: &&WorkloadInfo| server.as_ref().is_some_and(|server| server.supports(it));
+        let all: Vec<_> = all.into_iter().filter(fits).collect();
+        let known = model.use_workloads(all.iter().map(|it| it.for_simulator()).collect(), true);
+        if let Some(name) = &self.workload {
+            if known.is_empty() {
+                refuse!(
+                    "the model of {} has no workloads; leave out --workload",
+                    self.system
+                );
+            }
+            let what = format!("workload of the model of {}", self.system);
+            let name = lookup::find(NameKind::Other(&what), name, &known, |name| name)?;
+            let chosen = all.iter().filter(|it| it.name == *name);
+            model.use_workloads(chosen.map(|it| it.for_simulator()).collect(), false);
+        }
+        Ok(model)
+    }
+
+    /// Whether a setting chooses among the operations of `check`, which a workload would replace.
+    fn shapes_plan(&self, setting: &str) -> bool {
+        matches!(
+            (&*self.system, setting),
+            (_, "first-change") | ("paxos" | "zab", "cas") | ("two-phase", "kinds" | "skew")
+        )
+    }
+
+    fn fault_list(&self) -> Option<&[Fault]> {
+        self.faults.as_ref().map(|List(faults)| &**faults)
+    }
+
+    fn options(&self, system: &dyn System) -> anyhow::Result<SimulateOptions> {
+        if let Some(bug) = &self.bug {
+            lookup::bug(system.name(), system.bugs(), bug)?;
+        }
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        Ok(SimulateOptions {
+            bug: self.bug.clone(),
+            seeds: self.seeds,
+            timeout: self.timeout.map(|Time(timeout)| timeout),
+            threads: self.threads.map_or(cores, usize::from),
+        })
+    }
+
+    fn command_line(&self, report: &Report) -> String {
+        let mut words = vec![program::name(), "simulate".to_owned(), self.system.clone()];
+        words.extend(self.bug.iter().map(|bug| shell_flag("--bug", bug)));
+        words.extend(self.faults.iter().map(|list| format!("--faults {list}")));
+        words.extend(self.workload.iter().map(|it| shell_flag("--workload", it)));
+        words.extend(setting_flags(&self.set));
+        let seeds = report.failing.as_ref().map_or(self.seeds, |failing| Seeds {
+            first: failing.seed,
+            last: failing.seed,
+        });
+        words.push(format!("--seeds {seeds}"));
+        words.join(" ")
+    }
+}
+
+/// Suggests a range if the user may have meant a number of seeds.
+fn single_seed_hint(Seeds { first, last }: Seeds) -> Option<String> {
+    let may_be_meant = first == last && last > 1;
+    may_be_meant
+        .then(|| format!("note: this runs only seed {last}; for {last} seeds, pass 1..{last}"))
+}
+
+fn parse_seeds(text: &str) -> Result<Seeds, String> {
+    let wrong = || format!("expected seeds such as 1..200 or 17, not `{text}`");
+    let (first, last) = text.split_once("..").unwrap_or((text, text));
+    let number = |text: &str| text.trim().parse::<u64>().map_err(|_| wrong());
+    let seeds = Seeds {
+        first: number(first)?,
+        last: number(last)?,
+    };
+    match seeds.first <= seeds.last {
+        true => Ok(seeds),
+        false => Err(format!("expected the lower seed first, not `{text}`")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn seeds_are_a_range_or_one() {
+        let read = |text| {
+            parse_seeds(text)
+                .ok()
+                .map(|seeds| (seeds.first, seeds.last))
+        };
+        assert_eq!(read("1..200"), Some((1, 200)));
+        assert_eq!(read("17"), Some((17, 17)));
+        assert_eq!(read("0..18446744073709551615"), Some((0, u64::MAX)));
+        for wrong in ["", "2..1", "..", "1..", "a..b", "-1..3", "1...3"] {
+            assert_eq!(read(wrong), None, "{wrong}");
+        }
+    }
+
+    #[test]
+    fn one_seed_may_be_meant_as_many() {
+        let note = |text| single_seed_hint(parse_seeds(text).unwrap());
+        assert_eq!(
+            note("50").as_deref(),
+            Some("note: this runs only seed 50; for 50 seeds, pass 1..50")
+        );
+        assert_eq!((note("1"), note("1..50")), (None, None));
+    }
+
+    #[test]
+    fn seeds_are_shown_as_they_are_read() {
+        for text in ["1..200", "17"] {
+            assert_eq!(
+                parse_seeds(text).map(|seeds| seeds.to_string()),
+                Ok(text.to_owned())
+            );
+        }
+    }
+}

@@ -1,0 +1,189 @@
+//! The output of `tribunal simulate`.
+
+use std::time::Duration;
+
+use serde::Serialize;
+use serde_json::{Value, json};
+use tabled::builder::Builder;
+use tribunal_search::coverage::ActionKind;
+use tribunal_search::report::{PropertyReport, PropertyResult};
+use tribunal_search::simulate::{FailingSeed, Fault, Report};
+
+use crate::commands::check::show::{
+    CountedIn, add_actions, coverage, footer, path_text, property_json, property_rows, table,
+    with_verdict,
+};
+use crate::terminal::output::{CliOutput, joined, object};
+use crate::terminal::units::{HumanTime, with_commas};
+
+/// The fields that only a simulation has in its JSON. Those that depend on the speed of the machine
+/// have `second` in their names.
+#[derive(Serialize)]
+pub struct SimulateJson {
+    seeds_per_second: f64,
+    steps_per_second: f64,
+    system: &'static str,
+    bug: Option<&'static str>,
+    settings: Value,
+    seeds: Value,
+    steps: u64,
+    virtual_time: f64,
+    digest: String,
+    operations: Value,
+    faults: Vec<Value>,
+    coverage: Value,
+    healed: Value,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    failing: Option<Value>,
+    properties: Vec<Value>,
+    repeat: String,
+}
+
+pub fn to_json(report: &Report, repeat: &str) -> CliOutput<SimulateJson> {
+    let counts = &report.counts;
+    let [ok, open, failed] = counts.operations;
+    let own = SimulateJson {
+        seeds_per_second: report.seeds_per_second(),
+        steps_per_second: report.steps_per_second(),
+        system: report.system,
+        bug: report.bug,
+        settings: object(report.settings.clone()),
+        seeds: json!({
+            "first": report.seeds.first,
+            "last": report.seeds.last,
+            "run": report.seeds_run,
+        }),
+        steps: counts.steps,
+        virtual_time: Duration::from_micros(counts.virtual_micros).as_secs_f64(),
+        digest: format!("{:016x}", report.digest),
+        operations: json!({ "ok": ok, "open": open, "fail": failed }),
+        faults: faults(report).map(fault_json).collect(),
+        coverage: coverage(actions(report), &report.properties),
+        healed: json!({
+            "runs": counts.healed,
+            "slowest": Duration::from_micros(counts.healed_slowest).as_secs_f64(),
+        }),
+        failing: report.failing.as_ref().map(failing_json),
+        properties: report.properties.iter().map(property_json).collect(),
+        repeat: repeat.to_owned(),
+    };
+    with_verdict("simulate", &report.verdict, report.time, own)
+}
+
+/// The kinds of faults that happened, with the number of faults and of those with an effect.
+fn faults(report: &Report) -> impl Iterator<Item = (Fault, u64, u64)> {
+    let counts = report.counts.faults;
+    let all = Fault::ALL.into_iter().zip(counts);
+    all.filter(|(_, (injected, _))| *injected > 0)
+        .map(|(fault, (injected, effective))| (fault, injected, effective))
+}
+
+fn fault_json((fault, injected, effective): (Fault, u64, u64)) -> Value {
+    json!({ "fault": fault.name(), "struck": injected, "effective": effective })
+}
+
+fn actions(report: &Report) -> impl Iterator<Item = (&'static str, u64)> {
+    let all = ActionKind::ALL.into_iter().zip(report.counts.actions);
+    all.filter(|(_, count)| *count > 0)
+        .map(|(kind, count)| (kind.name(), count))
+}
+
+fn failing_json(failing: &FailingSeed) -> Value {
+    let conditions = object(failing.conditions.clone());
+    json!({ "seed": failing.seed, "steps": failing.drawn, "conditions": conditions })
+}
+
+/// The text for the terminal. With `picture`, it also says how to draw a violation.
+pub fn to_text(report: &Report, repeat: &str, picture: bool) -> String {
+    let mut text = format!("{}\n\n", title(report));
+    text += &table(property_rows(&report.properties, CountedIn::Seeds));
+    text += &table(figure_rows(report));
+    text += &table(event_rows(report));
+    let mut properties = report.properties.iter();
+    let violated = properties.find(|property| property.result == PropertyResult::Violated);
+    if let (Some(failing), Some(property)) = (&report.failing, violated) {
+        let FailingSeed { seed, first, .. } = failing;
+        let why = match seed == first {
+            true => String::new(),
+            false => format!(", which is easier to follow than that of seed {first}"),
+        };
+        text += &format!("the run of seed {seed}{why}:\n");
+        text += &table(condition_rows(failing, property));
+        text += &path_text(property);
+    }
+    let (verdict, properties) = (&report.verdict, &report.properties);
+    text + &footer(verdict, properties, &coverage_text(report), repeat, picture)
+}
+
+pub fn coverage_text(report: &Report) -> String {
+    match report.seeds_run {
+        1 => format!("the run of seed {}", report.seeds.first),
+        count if count < report.seeds.count() => format!("the first {} seeds", with_commas(count)),
+        count => format!("all {} seeds", with_commas(count)),
+    }
+}
+
+fn title(report: &Report) -> String {
+    let bug = report.bug.map(|bug| format!(", wrong version {bug}"));
+    let bug = bug.unwrap_or_default();
+    format!("{}{bug}: seeds {}", report.system, report.seeds)
+}
+
+fn figure_rows(report: &Report) -> Builder {
+    let counts = &report.counts;
+    let [ok, open, failed] = counts.operations;
+    let mut rows = Builder::new();
+    let mut row = |name: &str, value: String| rows.push_record([name.to_owned(), value]);
+    let (seeds, steps) = (report.seeds_per_second(), report.steps_per_second());
+    let run = with_commas(report.seeds_run);
+    row("seeds", format!("{run} at {seeds:.0}/s"));
+    if !report.settings.is_empty() {
+        row("settings", settings_text(report));
+    }
+    let (all, steps) = (with_commas(counts.steps), with_commas(steps as u64));
+    row("steps", format!("{all} at {steps}/s"));
+    row("time", HumanTime(report.time).to_string());
+    let virtual_time = HumanTime(Duration::from_micros(counts.virtual_micros));
+    row("virtual time", virtual_time.to_string());
+    let operations = format!("{ok} answered, {open} open, {failed} failed");
+    row("operations", operations);
+    if counts.healed > 0 {
+        let slowest = HumanTime(Duration::from_micros(counts.healed_slowest));
+        row("recovery", format!("served again within {slowest}"));
+    }
+    row("digest", format!("{:016x}", report.digest));
+    rows
+}
+
+/// The values of each setting that seeds choose from.
+fn settings_text(report: &Report) -> String {
+    let setting = |(name, values): &(&str, Vec<u8>)| format!("{name} {}", joined(values, " or "));
+    joined(report.settings.iter().map(setting), ", ")
+}
+
+fn event_rows(report: &Report) -> Builder {
+    let mut rows = Builder::new();
+    for (fault, injected, effective) in faults(report) {
+        let [injected, effective] = [injected, effective].map(with_commas);
+        let detail = format!("{injected} times, {effective} with an effect");
+        rows.push_record([format!("fault {}", fault.name()), detail]);
+    }
+    add_actions(&mut rows, actions(report));
+    rows
+}
+
+fn condition_rows(failing: &FailingSeed, property: &PropertyReport) -> Builder {
+    let mut rows = Builder::new();
+    let conditions = failing.conditions.iter();
+    for (name, value) in conditions.filter(|(_, value)| !value.is_empty()) {
+        // JSON keeps the old name for existing programs.
+        let name = match *name {
+            "of any number" => "without limit",
+            name => name,
+        };
+        rows.push_record([name.to_owned(), value.clone()]);
+    }
+    let shorter = format!("{}, shortened to {}", failing.drawn, property.path.len());
+    rows.push_record(["steps".to_owned(), shorter]);
+    rows
+}

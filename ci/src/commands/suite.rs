@@ -1,0 +1,291 @@
+//! `tribunal suite`: runs commands with expected verdicts, for CI.
+//!
+//! | module | holds |
+//! |---|---|
+//! | [`file`], [`variants`] | reading the file; entries with variants |
+//! | [`filter`] | which entries to run |
+//! | [`runner`] | one entry, with its seeds, retries and time limit |
+//! | [`bug_table`] | in how many seeds a bug was found, and how soon |
+//! | [`shrink`] | the smallest settings that still find a bug |
+//! | [`baseline`] | earlier results, for comparisons and for balanced shards |
+//! | [`show`] | the results on the terminal |
+
+mod baseline;
+mod bug_table;
+mod file;
+mod filter;
+mod runner;
+mod show;
+mod shrink;
+mod variants;
+
+use std::collections::VecDeque;
+use std::fs;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::Context;
+use clap::{Args, ValueEnum};
+use serde::Serialize;
+use tokio::task::JoinSet;
+
+use self::baseline::Baseline;
+use self::file::SuiteEntry;
+use self::runner::EntryResult;
+use crate::campaign::block_on;
+use crate::campaign::folder::create_error;
+use crate::report::junit;
+use crate::report::shard::ShardResult;
+use crate::report::summary::Summary;
+use crate::terminal::exit::{Conclusion, write_error};
+use crate::terminal::interrupt::Interrupt;
+use crate::terminal::output::{self, CliOutput, OutputFormat};
+use crate::terminal::units::{Time, in_range, parse_shard};
+
+const TABLE_HELP: &str = "\
+The table at the end has a row for each entry with `every_seed`. Its columns:
+  found by: how many seeds found the bug. An unknown verdict counts as missed.
+  median time: how long the load ran until the bug was found, with the 95 % confidence interval.
+  smallest failing run: the result of --shrink, and how often it failed again.";
+
+/// `tribunal suite`.
+#[derive(Args, Clone, Debug)]
+#[command(after_long_help = TABLE_HELP)]
+pub struct SuiteArgs {
+    /// Suites: TOML files with command lines and their expected verdicts
+    #[arg(required = true, value_name = "FILE")]
+    pub files: Vec<PathBuf>,
+    /// Run only entries with this tag; repeat the flag for several tags
+    #[arg(long, value_name = "TAG")]
+    pub tag: Vec<String>,
+    /// Run only entries whose name contains this text; repeat the flag for several texts
+    #[arg(long, value_name = "TEXT")]
+    pub only: Vec<String>,
+    /// Run the K-th of N parts of the suite; the parts are the same on every machine
+    #[arg(long, value_name = "K/N", value_parser = parse_shard)]
+    pub shard: Option<(usize, usize)>,
+    /// Run at most N seeds of each entry; the share that must match stays the same
+    #[arg(long, value_name = "N", value_parser = in_range(1..=u32::MAX))]
+    pub max_seeds: Option<u32>,
+    /// Run N entries at the same time; each of them already uses several processors
+    #[arg(long, short, value_name = "N", default_value_t = 1, value_parser = in_range(1..=64_u16))]
+    pub jobs: u16,
+    /// Start no more entries after N have failed
+    #[arg(long, value_name = "N", value_parser = in_range(1..=u32::MAX))]
+    pub max_fail: Option<u32>,
+    /// At the end, shrink the quickest failing run of each entry that expects `invalid`, for at
+    /// most TIME each [default: 5m]
+    #[arg(long, value_name = "TIME", num_args = 0..=1, require_equals = true, default_missing_value = "5m")]
+    pub shrink: Option<Time>,
+    /// Also write the results as JUnit XML
+    #[arg(long, value_name = "FILE")]
+    pub junit: Option<PathBuf>,
+    /// Which run folders to keep
+    #[arg(long, value_enum, default_value_t, value_name = "WHICH")]
+    pub keep: KeepRuns,
+    /// Where to keep run folders
+    #[arg(long, short, value_name = "DIR", default_value = "tribunal-runs")]
+    pub out: PathBuf,
+    /// List the entries without running them
+    #[arg(long)]
+    pub list: bool,
+    /// Save the results next to each suite, as FILE.baseline.json
+    #[arg(long, conflicts_with = "compare")]
+    pub save_baseline: bool,
+    /// Fail entries that differ from the baseline: another number of states, half or twice the
+    /// operations, 10 points less availability, or three times as long to find a bug
+    #[arg(long)]
+    pub compare: bool,
+}
+
+/// Whose runs' folders are kept.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+pub enum KeepRuns {
+    /// Those of entries with an unexpected verdict.
+    #[default]
+    Failed,
+    /// All.
+    All,
+    /// None.
+    None,
+}
+
+#[derive(Serialize)]
+struct SuiteJson {
+    items: Vec<EntryResult>,
+    /// The page with the table of bugs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    page: Option<PathBuf>,
+}
+
+/// Runs the entries of suites. `validate` says why a command line is wrong.
+pub fn run(
+    args: SuiteArgs,
+    validate: file::Validator,
+    format: OutputFormat,
+) -> anyhow::Result<Conclusion> {
+    let began = Instant::now();
+    let mut entries = Vec::new();
+    for file in &args.files {
+        entries.extend(file::read(file, validate)?);
+    }
+    let all = entries.len();
+    entries = filter::select(entries, &args.tag, &args.only)?;
+    if let Some(most) = args.max_seeds {
+        let fewer = entries.into_iter();
+        entries = fewer.map(|entry| entry.with_seeds(most as usize)).collect();
+    }
+    let before = Baseline::read(&args.files, args.compare)?;
+    let pieces = entries.len();
+    let part = empty_result(format!("{entries:?} {before:?}"), pieces, &args);
+    if let Some(shard) = args.shard {
+        entries = before.select_shard(entries, shard);
+    }
+    if args.list {
+        let items = SuiteJson {
+            items: entries.iter().map(EntryResult::not_run).collect(),
+            page: None,
+        };
+        return output::print_done("suite", began, items, format, || show::list(&entries));
+    }
+    fs::create_dir_all(&args.out).map_err(|error| create_error(&args.out, &error))?;
+    let baselines = args.files.iter().map(|suite| baseline::path_for(suite));
+    let baselines = baselines.filter(|_| args.save_baseline);
+    let has_page = entries.iter().any(|entry| entry.every_seed);
+    let page = has_page.then(|| page_path(&args));
+    for path in baselines.chain(args.junit.clone()).chain(page) {
+        output::can_write(&path).map_err(|error| write_error(&path, &error))?;
+    }
+    part.save(&args.out)?;
+    let compared = args.compare.then_some(&before);
+    let left_out = all - entries.len();
+    let items = block_on(run_all(entries, left_out, &args, compared, format))??;
+    let saved = save(&items, part, &args, validate, began.elapsed());
+    // Report a failed write last, after the results.
+    let drawn = write_page(&items, &args);
+    let page = drawn.as_ref().ok().cloned().flatten();
+    let verdict = items.iter().map(EntryResult::conclusion).max();
+    let verdict = verdict.unwrap_or(Conclusion::Valid);
+    let unknown = count(&items, Conclusion::Unknown);
+    let reason = Some(format!("{unknown} of {} entries are unknown", items.len()));
+    let time = began.elapsed();
+    let answer = CliOutput::new("suite", verdict, reason, time, SuiteJson { items, page });
+    answer.print(format, |all| {
+        show::summary(&all.items, all.page.as_deref(), time)
+    })?;
+    saved.and(drawn).map(|_| verdict)
+}
+
+fn count(items: &[EntryResult], conclusion: Conclusion) -> usize {
+    let some = items.iter().filter(|item| item.conclusion() == conclusion);
+    some.count()
+}
+
+fn page_path(args: &SuiteArgs) -> PathBuf {
+    let suite = args.files[0].file_stem().unwrap_or_default();
+    args.out.join(format!("{}.html", suite.to_string_lossy()))
+}
+
+fn write_page(items: &[EntryResult], args: &SuiteArgs) -> anyhow::Result<Option<PathBuf>> {
+    let path = page_path(args);
+    let suite = path.file_stem().unwrap_or_default().to_string_lossy();
+    let Some(text) = bug_table::page(items, &suite) else {
+        return Ok(None);
+    };
+    output::write_atomic(&path, &text).map_err(|error| write_error(&path, &error))?;
+    Ok(Some(path))
+}
+
+/// Writes all requested files, even if one of them fails.
+fn save(
+    items: &[EntryResult],
+    part: ShardResult,
+    args: &SuiteArgs,
+    validate: file::Validator,
+    time: Duration,
+) -> anyhow::Result<()> {
+    let junit = args.junit.as_ref().map_or(Ok(()), |path| {
+        let cases: Vec<_> = items.iter().map(EntryResult::test_case).collect();
+        fs::write(path, junit::to_xml(&cases, time)).map_err(|error| write_error(path, &error))
+    });
+    let baseline = match args.save_baseline {
+        true => Baseline::new(items).write(&args.files, validate),
+        false => Ok(()),
+    };
+    let mut summary = Summary::default();
+    for item in items {
+        summary.add_group(item.to_group());
+    }
+    let part = ShardResult {
+        is_complete: true,
+        seconds: time.as_secs_f64(),
+        valid: summary.valid.clone(),
+        summary,
+        ..part
+    };
+    junit.and(baseline).and(part.save(&args.out))
+}
+
+/// The results for `merge`, before there are any. `plan` is what all parts must have in common.
+fn empty_result(plan: String, pieces: usize, args: &SuiteArgs) -> ShardResult {
+    let mut words = vec!["suite".to_owned()];
+    words.extend(args.files.iter().map(|file| output::shell_path(file)));
+    let tags = args.tag.iter().map(|tag| output::shell_flag("--tag", tag));
+    words.extend(tags.chain(args.only.iter().map(|it| output::shell_flag("--only", it))));
+    words.extend(args.max_seeds.map(|most| format!("--max-seeds {most}")));
+    ShardResult {
+        is_complete: false,
+        pieces,
+        ..ShardResult::new(words.join(" "), plan, args.shard, Summary::default())
+    }
+}
+
+/// Runs the entries, some at the same time, then shrinks failures if requested.
+async fn run_all(
+    entries: Vec<SuiteEntry>,
+    left_out: usize,
+    args: &SuiteArgs,
+    compared: Option<&Baseline>,
+    format: OutputFormat,
+) -> anyhow::Result<Vec<EntryResult>> {
+    let interrupt = Interrupt::listen("stopping the running entries, and starting no more", "")?;
+    match (entries.len(), left_out) {
+        (count, 0) => eprintln!("    Starting {count} entries"),
+        (count, _) => eprintln!("    Starting {count} entries, {left_out} left out"),
+    }
+    let mut waiting: VecDeque<(usize, SuiteEntry)> = entries.into_iter().enumerate().collect();
+    let shared = Arc::new(args.clone());
+    let mut running = JoinSet::new();
+    let (mut items, mut failed) = (Vec::new(), 0);
+    loop {
+        let may_begin = !interrupt.is_set() && args.max_fail.is_none_or(|most| failed < most);
+        if may_begin
+            && running.len() < usize::from(args.jobs)
+            && let Some((index, entry)) = waiting.pop_front()
+        {
+            let (args, interrupt) = (Arc::clone(&shared), interrupt.clone());
+            running.spawn(async move { runner::run(index, &entry, &args, &interrupt).await });
+            continue;
+        }
+        let Some(done) = running.join_next().await else {
+            break;
+        };
+        let mut item = done.context("an entry panicked")??;
+        if let Some(before) = compared.filter(|_| item.conclusion() == Conclusion::Valid) {
+            item.changed = before.changes(&item);
+        }
+        failed += u32::from(item.conclusion() == Conclusion::Invalid);
+        show::print_result(&item, format);
+        items.push(item);
+    }
+    items.extend(waiting.iter().map(|(index, entry)| EntryResult {
+        place: *index,
+        ..EntryResult::not_run(entry)
+    }));
+    items.sort_by_key(|item| item.place);
+    if let Some(limit) = args.shrink {
+        shrink::shrink_all(&mut items, limit, &args.out, &interrupt).await;
+    }
+    Ok(items)
+}

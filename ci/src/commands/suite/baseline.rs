@@ -1,0 +1,208 @@
+//! The earlier results of a suite's entries, in a file next to the suite. States of a check must be
+//! equal, because they are the same on every machine. Other figures only have to stay within
+//! bounds.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use super::file::{SuiteEntry, Validator};
+use super::runner::EntryResult;
+use crate::report::saved::SavedReport;
+use crate::report::shard::select_shard;
+use crate::terminal::exit::{Conclusion, usage, write_error};
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct EntryFigures {
+    seconds: f64,
+    /// The number of different states of a check.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    states: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    operations: Option<u64>,
+    /// The share of successful operations during the load.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    availability: Option<f64>,
+}
+
+/// The results by entry.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Baseline(BTreeMap<String, EntryFigures>);
+
+impl EntryFigures {
+    /// The figures in a command's answer. For a violation, only the time is meaningful: a search
+    /// with several threads ends at a random state.
+    pub fn new(report: &SavedReport, expected: Conclusion) -> EntryFigures {
+        let seconds = report.seconds.unwrap_or_default();
+        if expected == Conclusion::Invalid {
+            return EntryFigures {
+                seconds,
+                ..EntryFigures::default()
+            };
+        }
+
+        EntryFigures {
+            seconds,
+            states: report.states.map(|states| states.unique),
+            operations: report.operations.map(|counts| counts.ok),
+            availability: report.load_phase().and_then(|load| load.availability),
+        }
+    }
+
+    /// The figures that are out of bounds, with both values.
+    fn changes(&self, now: &EntryFigures, is_refuted: bool) -> Vec<String> {
+        let mut changes = Vec::new();
+        if let (Some(before), Some(now)) = (self.states, now.states)
+            && before != now
+        {
+            changes.push(format!("{now} states instead of {before}"));
+        }
+        if let (Some(before), Some(now)) = (self.operations, now.operations)
+            && (now > 2 * before || 2 * now < before)
+        {
+            changes.push(format!("{now} operations instead of {before}"));
+        }
+        if let (Some(before), Some(now)) = (self.availability, now.availability)
+            && now < before - 0.1
+        {
+            let [now, before] = [now, before].map(|share| format!("{:.1}%", 100.0 * share));
+            changes.push(format!("{now} available instead of {before}"));
+        }
+        if is_refuted && self.seconds >= 1.0 && now.seconds > 3.0 * self.seconds {
+            let (now, before) = (now.seconds, self.seconds);
+            changes.push(format!("found after {now:.1} s instead of {before:.1} s"));
+        }
+        changes
+    }
+}
+
+impl Baseline {
+    pub fn new(items: &[EntryResult]) -> Baseline {
+        let is_known = |item: &&EntryResult| item.conclusion() == Conclusion::Valid;
+        let known = items.iter().filter(is_known);
+        let all = known.map(|item| (item.name.clone(), item.figures));
+        Baseline(all.collect())
+    }
+
+    /// Reads the baselines of these suites. A missing file is an error only if `is_required` is set.
+    pub fn read(suites: &[PathBuf], is_required: bool) -> anyhow::Result<Baseline> {
+        let mut all = Baseline::default();
+        for suite in suites {
+            let path = path_for(suite);
+            let text = match fs::read_to_string(&path) {
+                Ok(text) => text,
+                Err(_) if !is_required => continue,
+                Err(error) => {
+                    let path = path.display();
+                    refuse!("{path}: {error}; create it with --save-baseline");
+                }
+            };
+            let read: Baseline = serde_json::from_str(&text).map_err(|error| {
+                let (line, column) = (error.line(), error.column());
+                usage(format!("{}:{line}:{column}: {error}", path.display()))
+            })?;
+            all.0.extend(read.0);
+        }
+        Ok(all)
+    }
+
+    /// Updates the baselines of these suites. Entries that did not run keep their figures.
+    pub fn write(&self, suites: &[PathBuf], validate: Validator) -> anyhow::Result<()> {
+        for suite in suites {
+            let mut all = Baseline::read(std::slice::from_ref(suite), false)?;
+            let entries = super::file::read(suite, validate)?;
+            let is_there = |name: &String| entries.iter().any(|entry| entry.name == *name);
+            all.0.extend(self.0.clone());
+            all.0.retain(|name, _| is_there(name));
+            let path = path_for(suite);
+            let text = serde_json::to_string_pretty(&all)? + "\n";
+            fs::write(&path, text).map_err(|error| write_error(&path, &error))?;
+        }
+        Ok(())
+    }
+
+    pub fn changes(&self, item: &EntryResult) -> Vec<String> {
+        let before = self.0.get(&item.name);
+        let is_refuted = item.expected == Conclusion::Invalid;
+        before.map_or_else(Vec::new, |before| before.changes(&item.figures, is_refuted))
+    }
+
+    /// One of several shards with similar run times.
+    pub fn select_shard(&self, entries: Vec<SuiteEntry>, shard: (usize, usize)) -> Vec<SuiteEntry> {
+        let known = |entry: &SuiteEntry| self.0.get(&entry.name).map_or(0.0, |it| it.seconds);
+        select_shard(entries, |entry| (known(entry), entry.name.clone()), shard)
+    }
+}
+
+pub fn path_for(suite: &Path) -> PathBuf {
+    suite.with_extension("baseline.json")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn figures(seconds: f64, operations: u64) -> EntryFigures {
+        EntryFigures {
+            seconds,
+            operations: Some(operations),
+            availability: Some(0.9),
+            states: Some(100),
+        }
+    }
+
+    #[test]
+    fn what_is_out_of_bounds_is_told_with_both_numbers() {
+        let before = figures(2.0, 1_000);
+        assert_eq!(before.changes(&figures(9.0, 600), false), [""; 0]);
+        let slow = EntryFigures {
+            availability: Some(0.7),
+            states: Some(101),
+            ..figures(2.0, 400)
+        };
+        let changes = before.changes(&slow, false);
+        assert_eq!(changes.len(), 3);
+        assert_eq!(changes[0], "101 states instead of 100");
+    }
+
+    #[test]
+    fn of_what_must_be_refuted_only_the_time_counts() {
+        let of = |seconds: f64, states: u64| {
+            let states = serde_json::json!({ "unique": states });
+            let answer = serde_json::json!({ "seconds": seconds, "states": states });
+            EntryFigures::new(
+                &serde_json::from_value(answer).unwrap(),
+                Conclusion::Invalid,
+            )
+        };
+        let before = of(2.0, 100);
+        assert_eq!(before.states, None);
+        assert_eq!(before.changes(&of(5.0, 200), true), [""; 0]);
+        assert_eq!(before.changes(&of(7.0, 100), true).len(), 1);
+    }
+
+    #[test]
+    fn every_entry_is_in_one_part_and_parts_take_as_long() {
+        let entry = |name: &str| {
+            let text = format!("name = \"{name}\"\ncommand = [\"check\", \"raft\"]");
+            tribunal_adapter::toml_fields::read::<SuiteEntry>(&text).unwrap()
+        };
+        let lengths = [("a", 8.0), ("b", 1.0), ("c", 2.0), ("d", 3.0), ("e", 2.0)];
+        let known = lengths.map(|(name, seconds)| (name.to_owned(), figures(seconds, 1)));
+        let entries: Vec<SuiteEntry> = lengths.iter().map(|(name, _)| entry(name)).collect();
+        let parts = |baseline: &Baseline| {
+            let names = |part| {
+                let mine = baseline
+                    .select_shard(entries.clone(), (part, 2))
+                    .into_iter();
+                mine.map(|entry| entry.name).collect::<String>()
+            };
+            [names(1), names(2)]
+        };
+        assert_eq!(parts(&Baseline(known.into())), ["a", "bcde"]);
+        assert_eq!(parts(&Baseline::default()), ["ace", "bd"]);
+    }
+}

@@ -1,0 +1,301 @@
+//! The file of a suite: entries, each with a command line.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+
+use serde::{Deserialize, Deserializer};
+use tribunal_adapter::toml_fields::TomlError;
+
+use super::variants::{RawEntry, raw_entries};
+use crate::terminal::exit::{Conclusion, first_lines, usage};
+use crate::terminal::units::Time;
+
+/// The commands that print a verdict as JSON.
+const COMMANDS: [&str; 7] = [
+    "run", "check", "simulate", "crashes", "verify", "replay", "findings",
+];
+
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields, expecting = "a table")]
+pub struct SuiteEntry {
+    pub name: String,
+    /// Without the program's name.
+    #[serde(deserialize_with = "parse_words")]
+    pub command: Vec<String>,
+    #[serde(default = "valid")]
+    pub expected: Conclusion,
+    pub seeds: Option<SeedRange>,
+    /// How many seeds must have the expected verdict; all by default.
+    pub at_least: Option<usize>,
+    /// Runs all seeds even after the entry is decided, for the table of bugs.
+    #[serde(default)]
+    pub every_seed: bool,
+    /// For each command.
+    #[serde(default = "ten_minutes")]
+    pub timeout: Time,
+    /// Used to select entries.
+    #[serde(default)]
+    pub tags: Vec<String>,
+    /// How often a command without a verdict is repeated.
+    #[serde(default)]
+    pub retries: u8,
+}
+
+/// Parses the words of a command. The error for a single string shows the correct form.
+pub fn parse_words<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
+    let words = Vec::deserialize(deserializer);
+    words.map_err(|_| serde::de::Error::custom("expected a list: [\"run\", \"raft\"]"))
+}
+
+fn valid() -> Conclusion {
+    Conclusion::Valid
+}
+
+fn ten_minutes() -> Time {
+    Time(std::time::Duration::from_secs(600))
+}
+
+/// Seeds, both ends included: `1..10`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SeedRange(pub Vec<u64>);
+
+/// For more seeds, use `simulate`, which has its own.
+const SEEDS_MAX: u64 = 10_000;
+
+impl<'de> Deserialize<'de> for SeedRange {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let text = String::deserialize(deserializer)?;
+        let (first, last) = text.split_once("..").unwrap_or((&text, &text));
+        let both = first.trim().parse().ok().zip(last.trim().parse().ok());
+        let both = both.filter(|(first, last)| first <= last && last - first < SEEDS_MAX);
+        let seeds = both.map(|(first, last): (u64, u64)| SeedRange((first..=last).collect()));
+        seeds.ok_or_else(|| {
+            serde::de::Error::custom(format!("expected seeds such as \"1..10\", not {text:?}"))
+        })
+    }
+}
+
+/// Why a command line would be refused, if it would.
+pub type Validator = fn(&[String]) -> Option<String>;
+
+/// Reads a suite. Errors are one line with the position in the file.
+pub fn read(path: &Path, validate: Validator) -> anyhow::Result<Vec<SuiteEntry>> {
+    let shown = path.display();
+    let text = fs::read_to_string(path).map_err(|error| usage(format!("{shown}: {error}")))?;
+    let refused = |mistake: TomlError| usage(mistake.in_file(path, &text));
+    let written = raw_entries(&text).map_err(refused)?;
+    if written.is_empty() {
+        refuse!("{shown}: expected at least one [[entry]]");
+    }
+    let mut names = BTreeSet::new();
+    let mut entries = Vec::new();
+    for written in &written {
+        let entry = written.entry().map_err(refused)?;
+        let wrong = check_entry(&entry, validate).or_else(|| {
+            let again = !names.insert(entry.name.clone());
+            again.then(|| ("name", "expected a name that no other entry has".to_owned()))
+        });
+        if let Some(wrong) = wrong {
+            return Err(refused(TomlError {
+                what: format!("entry `{}`: {}", entry.name, wrong.1),
+                at: error_position(written, &wrong, validate),
+            }));
+        }
+        entries.push(entry);
+    }
+    Ok(entries)
+}
+
+/// The position of a mistake, in the variant's part of a command only if the entry is valid alone.
+fn error_position(
+    written: &RawEntry<'_>,
+    wrong: &(&'static str, String),
+    validate: Validator,
+) -> Option<usize> {
+    let plain = written.without_variant();
+    let alone = plain.entry().ok().and_then(|it| check_entry(&it, validate));
+    match wrong.0 == "command" && alone.as_ref() == Some(wrong) {
+        true => plain.position("command"),
+        false => written.position(wrong.0),
+    }
+}
+
+/// Finds a wrong field, and describes the mistake.
+fn check_entry(entry: &SuiteEntry, validate: Validator) -> Option<(&'static str, String)> {
+    let words = entry.command.iter().map(String::as_str);
+    let command = entry.command.first().map_or("", String::as_str);
+    if !COMMANDS.contains(&command) {
+        let known = COMMANDS.join(", ");
+        let why = format!("expected a command, one of {known}, not `{command}`");
+        return Some(("command", why));
+    }
+    if words.clone().any(|word| word.starts_with("--format")) {
+        let why = "expected no --format, because the suite reads the answers itself";
+        return Some(("command", why.to_owned()));
+    }
+    if let Some(error) = validate(&entry.command) {
+        let said = first_lines(&error, 1);
+        return Some(("command", said.trim_start_matches("error: ").to_owned()));
+    }
+    let seeds = entry.seeds.as_ref().map_or(1, |seeds| seeds.0.len());
+    if entry.seeds.is_some()
+        && (!["run", "crashes"].contains(&command) || words.clone().any(|word| word == "--seed"))
+    {
+        let why = "`seeds` is for `run` and `crashes` only, without `--seed`";
+        return Some(("seeds", why.to_owned()));
+    }
+    if entry.every_seed && entry.seeds.is_none() {
+        let why = "expected `seeds` next to `every_seed`";
+        return Some(("every_seed", why.to_owned()));
+    }
+    // 0 is allowed if all seeds run only for the table.
+    let fewest = usize::from(!entry.every_seed);
+    let wrong = |least: &usize| !(fewest..=seeds).contains(least);
+    entry.at_least.filter(wrong).map(|_| {
+        let range = format!("from {fewest} to the number of seeds, {seeds}");
+        ("at_least", format!("expected `at_least` to be {range}"))
+    })
+}
+
+impl SuiteEntry {
+    /// Keeps only the first seeds, and requires the same share of them.
+    pub fn with_seeds(mut self, most: usize) -> SuiteEntry {
+        if let Some(SeedRange(seeds)) = self.seeds.as_mut().filter(|seeds| seeds.0.len() > most) {
+            let all = seeds.len();
+            seeds.truncate(most);
+            self.at_least = self.at_least.map(|least| (least * most).div_ceil(all));
+        }
+        self
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read_text(text: &str) -> Result<Vec<SuiteEntry>, String> {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("s.toml");
+        std::fs::write(&path, text).unwrap();
+        let read = read(&path, crate::commands::usage_error).map_err(|error| error.to_string());
+        read.map_err(|error| error.rsplit('/').next().unwrap_or_default().to_owned())
+    }
+
+    #[test]
+    fn what_is_left_out_is_as_usual() {
+        let text = "[[entry]]\nname = \"a\"\ncommand = [\"check\", \"raft\"]\n";
+        let entries = read_text(text).unwrap();
+        assert_eq!(
+            (entries[0].expected, entries[0].retries),
+            (Conclusion::Valid, 0)
+        );
+    }
+
+    #[test]
+    fn of_fewer_seeds_as_great_a_share_must_come_to_the_verdict() {
+        let text = "[[entry]]\nname = \"a\"\ncommand = [\"run\", \"raft\"]\nseeds = \"1..30\"\n";
+        for (least, most, expected) in [(24, 5, Some(4)), (0, 5, Some(0)), (24, 40, Some(24))] {
+            let more = format!("every_seed = true\nat_least = {least}\n");
+            let entry = read_text(&format!("{text}{more}")).unwrap().remove(0);
+            let fewer = entry.with_seeds(most);
+            assert_eq!(fewer.seeds.unwrap().0.len(), most.min(30));
+            assert_eq!(fewer.at_least, expected);
+        }
+    }
+
+    #[test]
+    fn a_variant_adds_to_its_entry_and_its_other_fields_outrank_those_of_the_entry() {
+        let entry = "[[entry]]\nname = \"a\"\ncommand = [\"run\", \"raft\"]\n\
+                     expected = \"invalid\"\nseeds = \"1..9\"\ntags = [\"raft\", \"all\"]\n";
+        let variants = "[[entry.with]]\nname = \"b\"\nadd = [\"--nodes\", \"3\"]\nseeds = \"1..2\"\n\
+                        tags = [\"few\", \"all\"]\n[[entry.with]]\nname = \"c\"\nexpected = \"valid\"\n";
+        let written_out = "[[entry]]\nname = \"a: b\"\ncommand = [\"run\", \"raft\", \"--nodes\", \"3\"]\n\
+                           expected = \"invalid\"\nseeds = \"1..2\"\ntags = [\"few\", \"all\", \"raft\"]\n\
+                           [[entry]]\nname = \"a: c\"\ncommand = [\"run\", \"raft\"]\n\
+                           seeds = \"1..9\"\ntags = [\"raft\", \"all\"]\n";
+        let expected = read_text(written_out);
+        assert_eq!(read_text(&format!("{entry}{variants}")), expected);
+        let of_all = variants.replace("[[entry.with]]", "[[with]]");
+        assert_eq!(read_text(&format!("{entry}{of_all}")), expected);
+    }
+
+    #[test]
+    fn a_mistake_is_named_with_its_place() {
+        let entry = |rest: &str| format!("[[entry]]\nname = \"a\"\n{rest}\n");
+        let variant = |rest: &str| {
+            let with = "[[entry.with]]\nname = \"b\"\n";
+            entry(&format!("command = [\"run\", \"raft\"]\n{with}{rest}"))
+        };
+        for (text, expected) in [
+            (String::new(), "s.toml: expected at least one [[entry]]"),
+            (
+                entry("command = [\"flood\"]"),
+                "s.toml:3:11: entry `a`: expected a command",
+            ),
+            (
+                entry("command = [\"run\", \"raft\", \"--tme\", \"5s\"]"),
+                "s.toml:3:11: entry `a`: unexpected argument",
+            ),
+            (
+                entry("command = [\"check\", \"raft\"]\nseeds = \"1..3\""),
+                "s.toml:4:9: entry `a`: `seeds` is for `run` and `crashes` only",
+            ),
+            (
+                entry("command = [\"run\", \"raft\"]\nseeds = \"3..1\""),
+                "s.toml:4:9: expected seeds",
+            ),
+            (
+                entry("command = [\"run\", \"raft\"]\nat_least = 2"),
+                "s.toml:4:12: entry `a`: expected `at_least` to be from 1 to",
+            ),
+            (
+                entry("command = [\"run\", \"raft\"]\nevery_seed = true"),
+                "s.toml:4:14: entry `a`: expected `seeds`",
+            ),
+            (
+                entry("command = \"run raft\""),
+                "s.toml:3:11: expected a list: [\"run\", \"raft\"]",
+            ),
+            (
+                entry("command = [\"run\", \"raft\"]").repeat(2),
+                "s.toml:5:8: entry `a`: expected a name that no other",
+            ),
+            (
+                entry("command = [\"run\", \"raft\"]\nexpect = 1"),
+                "s.toml:4:1: unknown field `expect`",
+            ),
+            (
+                "[entry]\nname = \"a\"".to_owned(),
+                "s.toml:1:1: expected tables, each below a line [[entry]]",
+            ),
+            (
+                variant("command = [\"run\"]"),
+                "s.toml:6:1: unknown field `command`; known: name, add,",
+            ),
+            (
+                variant("add = [\"--tme\", \"5s\"]"),
+                "s.toml:6:7: entry `a: b`: unexpected argument",
+            ),
+            (
+                variant("at_least = 4"),
+                "s.toml:6:12: entry `a: b`: expected `at_least` to be from 1 to",
+            ),
+            (
+                variant("[[entry.with]]\nname = \"b\""),
+                "s.toml:7:8: entry `a: b`: expected a name that no other",
+            ),
+            (
+                variant("[[entry.with]]\nadd = []"),
+                "s.toml:6:1: missing field `name`",
+            ),
+            (
+                variant("").replace("raft", "rift"),
+                "s.toml:3:11: entry `a: b`: ",
+            ),
+        ] {
+            let error = read_text(&text).unwrap_err();
+            assert!(error.starts_with(expected), "{error}");
+        }
+    }
+}

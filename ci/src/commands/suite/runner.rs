@@ -1,0 +1,451 @@
+//! Runs one entry of a suite with its seeds until they decide it.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Instant;
+
+use serde::{Serialize, Serializer};
+
+use super::baseline::EntryFigures;
+use super::bug_table::{self, DetectionRate};
+use super::file::SuiteEntry;
+use super::show::{details, outcome};
+use super::shrink::{FailingRun, ShrinkOutcome};
+use super::{KeepRuns, SuiteArgs};
+use crate::campaign::folder;
+use crate::commands::child::{self, ChildOutput};
+use crate::program;
+use crate::report::junit::TestCase;
+use crate::report::saved::SavedReport;
+use crate::report::summary::{FailureGroup, ResultRow};
+use crate::terminal::exit::{Conclusion, first_lines};
+use crate::terminal::interrupt::Interrupt;
+use crate::terminal::output::{joined, shell_word};
+use crate::terminal::units::unix_ms;
+
+/// The end of one command of a suite.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Ending {
+    Verdict(Conclusion),
+    /// It ended with an error that a retry would not change.
+    Error,
+    Interrupted,
+    #[default]
+    NotRun,
+}
+
+impl fmt::Display for Ending {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Ending::Verdict(verdict) => verdict.word(),
+            Ending::Error => "error",
+            Ending::Interrupted => "interrupted",
+            Ending::NotRun => "not run",
+        })
+    }
+}
+
+impl Serialize for Ending {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+impl Ending {
+    /// After an interrupt, only a violation counts, because the rest is unknown.
+    fn of(report: &SavedReport, is_interrupted: bool) -> Ending {
+        match report.verdict {
+            Some(Conclusion::Invalid) => Ending::Verdict(Conclusion::Invalid),
+            None if report.error.is_some() => Ending::Error,
+            _ if is_interrupted => Ending::Interrupted,
+            verdict => Ending::Verdict(verdict.unwrap_or(Conclusion::Unknown)),
+        }
+    }
+}
+
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct EntryResult {
+    pub name: String,
+    pub expected: Conclusion,
+    /// The end of the deciding seed.
+    pub verdict: Ending,
+    pub seconds: f64,
+    /// The folder of the deciding run, if it was kept.
+    pub run: Option<PathBuf>,
+    pub command: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// How many seeds had the expected verdict.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub seeds: Option<SeedsMet>,
+    /// How many seeds found it and how fast, if all seeds run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub found: Option<DetectionRate>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub shrunk: Option<ShrinkOutcome>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub changed: Vec<String>,
+    /// The way in which it failed, in words that other entries may share.
+    #[serde(skip)]
+    pub failure_kind: Option<String>,
+    #[serde(skip)]
+    pub figures: EntryFigures,
+    /// The fastest failing run, if it is to be shrunk.
+    #[serde(skip)]
+    pub failing: Option<FailingRun>,
+    #[serde(skip)]
+    pub place: usize,
+    #[serde(skip)]
+    pub began_unix_ms: u64,
+    #[serde(skip)]
+    pub words: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct SeedsMet {
+    pub met: usize,
+    /// The number of seeds with a verdict. The others were not needed.
+    pub run: usize,
+    pub at_least: usize,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct SeedTally {
+    seeds: usize,
+    /// How many of them must have the expected verdict.
+    least: usize,
+    met: usize,
+    missed: usize,
+    /// Seeds that ended with an error that a retry would not change.
+    errors: usize,
+}
+
+impl SeedTally {
+    fn add(&mut self, ending: Ending, expected: Conclusion) {
+        match ending {
+            Ending::Verdict(verdict) if verdict == expected => self.met += 1,
+            Ending::Verdict(_) => self.missed += 1,
+            Ending::Error => self.errors += 1,
+            Ending::Interrupted | Ending::NotRun => {}
+        }
+    }
+
+    /// Whether enough seeds had the expected verdict. If any will do, all seeds must have one.
+    fn is_met(self) -> bool {
+        match self.least {
+            0 => self.met + self.missed == self.seeds,
+            least => self.met >= least,
+        }
+    }
+
+    /// Whether the remaining seeds cannot change a failure.
+    fn is_lost(self) -> bool {
+        match self.least {
+            0 => self.errors > 0,
+            least => self.missed + self.errors > self.seeds - least,
+        }
+    }
+}
+
+impl EntryResult {
+    pub fn not_run(entry: &SuiteEntry) -> EntryResult {
+        EntryResult {
+            name: entry.name.clone(),
+            expected: entry.expected,
+            verdict: Ending::NotRun,
+            command: command_line(&entry.command),
+            began_unix_ms: unix_ms(),
+            words: entry.command.clone(),
+            ..EntryResult::default()
+        }
+    }
+
+    /// Whether any verdict is fine.
+    pub fn expects_nothing(&self) -> bool {
+        self.seeds.is_some_and(|seeds| seeds.at_least == 0)
+    }
+
+    /// Valid if the verdict was as expected, invalid if not, and unknown if there was none.
+    pub fn conclusion(&self) -> Conclusion {
+        match self.verdict {
+            _ if !self.changed.is_empty() => Conclusion::Invalid,
+            Ending::Interrupted | Ending::NotRun => Conclusion::Unknown,
+            Ending::Error => Conclusion::Invalid,
+            Ending::Verdict(_) if self.expects_nothing() => Conclusion::Valid,
+            Ending::Verdict(verdict) if verdict == self.expected => Conclusion::Valid,
+            Ending::Verdict(Conclusion::Unknown) => Conclusion::Unknown,
+            Ending::Verdict(_) => Conclusion::Invalid,
+        }
+    }
+
+    pub fn test_case(&self) -> TestCase {
+        let shrunk = self.shrunk.as_ref().map(ShrinkOutcome::full_text);
+        TestCase {
+            verdict: (self.verdict != Ending::NotRun).then(|| self.conclusion()),
+            message: outcome(self),
+            details: details(self).join("\n"),
+            output: shrunk.unwrap_or_default(),
+            ..TestCase::valid(self.name.clone(), self.seconds)
+        }
+    }
+
+    /// The result for [`crate::commands::merge`].
+    pub fn to_group(&self) -> FailureGroup {
+        let reason = first_lines(self.reason.as_deref().unwrap_or_default(), 1);
+        let kind = self.failure_kind.clone().unwrap_or_else(|| outcome(self));
+        let faults = bug_table::flag_value(&self.words, "--faults");
+        let row = ResultRow {
+            name: self.name.clone(),
+            why: format!("{}. {reason}", outcome(self)),
+            struck: faults.unwrap_or_default().to_owned(),
+            seconds: self.seconds,
+            began_unix_ms: self.began_unix_ms,
+            run: self.run.clone().unwrap_or_default(),
+            replay: self.command.clone(),
+            ..ResultRow::default()
+        };
+        FailureGroup {
+            system: bug_table::system_name(&self.words),
+            kind,
+            verdict: self.conclusion(),
+            runs: vec![row],
+        }
+    }
+}
+
+fn command_line(words: &[String]) -> String {
+    let words = joined(words.iter().map(shell_word), " ");
+    format!("{} {words}", program::name())
+}
+
+pub async fn run(
+    index: usize,
+    entry: &SuiteEntry,
+    args: &SuiteArgs,
+    interrupt: &Interrupt,
+) -> anyhow::Result<EntryResult> {
+    let began = Instant::now();
+    let seeds: Vec<Option<u64>> = match &entry.seeds {
+        Some(seeds) => seeds.0.iter().copied().map(Some).collect(),
+        None => vec![None],
+    };
+    let mut results = SeedResults::new(index, entry, seeds.len());
+
+    for seed in seeds {
+        if interrupt.is_set() || results.is_decided() {
+            break;
+        }
+        let mut words = entry.command.clone();
+        if let Some(seed) = seed {
+            words.extend(["--seed".to_owned(), seed.to_string()]);
+        }
+        let command = command_line(&words);
+
+        add_out_folder(&mut words, &args.out);
+        let output = run_retrying(&words, entry, interrupt).await?;
+        results.add(command, &output, interrupt.is_set());
+    }
+
+    let mut result = results.deciding_result();
+    result.seconds = began.elapsed().as_secs_f64();
+    results.remove_unneeded_runs(&mut result, args);
+    Ok(result)
+}
+
+/// Sends the runs of a command to the suite's folder, unless it names its own.
+fn add_out_folder(words: &mut Vec<String>, out: &Path) {
+    let makes_runs = matches!(&*words[0], "run" | "crashes" | "replay" | "findings");
+    if makes_runs && !words.iter().any(|word| word == "--out") {
+        words.extend(["--out".to_owned(), out.to_string_lossy().into_owned()]);
+    }
+}
+
+/// The results of the seeds of one entry so far.
+struct SeedResults<'a> {
+    entry: &'a SuiteEntry,
+    tally: SeedTally,
+    /// The last result with the expected verdict, or one that says that nothing ran.
+    expected: EntryResult,
+    /// The unexpected result that says most.
+    unexpected: Option<EntryResult>,
+    /// The folders of all runs.
+    runs: Vec<PathBuf>,
+    /// For each seed with a verdict, the seconds until the expected one.
+    times: Vec<Option<f64>>,
+    /// The run that had the expected verdict soonest, with its seconds.
+    quickest: Option<(f64, PathBuf)>,
+}
+
+impl<'a> SeedResults<'a> {
+    fn new(index: usize, entry: &'a SuiteEntry, seeds: usize) -> Self {
+        SeedResults {
+            entry,
+            tally: SeedTally {
+                seeds,
+                least: entry.at_least.unwrap_or(seeds),
+                ..SeedTally::default()
+            },
+            expected: EntryResult {
+                place: index,
+                ..EntryResult::not_run(entry)
+            },
+            unexpected: None,
+            runs: Vec::new(),
+            times: Vec::new(),
+            quickest: None,
+        }
+    }
+
+    /// Returns whether the remaining seeds are not needed.
+    fn is_decided(&self) -> bool {
+        !self.entry.every_seed && (self.tally.is_met() || self.tally.is_lost())
+    }
+
+    fn add(&mut self, command: String, output: &ChildOutput, is_interrupted: bool) {
+        let report = &output.report;
+        let ending = Ending::of(report, is_interrupted);
+        let result = EntryResult {
+            verdict: ending,
+            run: report.run.clone(),
+            command,
+            reason: output.explain(),
+            failure_kind: report.failure_kind(),
+            figures: EntryFigures::new(report, self.entry.expected),
+            ..self.expected.clone()
+        };
+        self.tally.add(ending, self.entry.expected);
+        self.runs.extend(report.run.clone());
+
+        if ending == Ending::Verdict(self.entry.expected) {
+            self.add_expected(result, bug_table::seconds_to_fail(report));
+        } else {
+            self.add_unexpected(result);
+        }
+    }
+
+    fn add_expected(&mut self, result: EntryResult, seconds: Option<f64>) {
+        self.times.push(seconds);
+        if let (Some(seconds), Some(run)) = (seconds, &result.run)
+            && self
+                .quickest
+                .as_ref()
+                .is_none_or(|(least, _)| seconds < *least)
+        {
+            self.quickest = Some((seconds, run.clone()));
+        }
+        self.expected = result;
+    }
+
+    fn add_unexpected(&mut self, result: EntryResult) {
+        if matches!(result.verdict, Ending::Verdict(_)) {
+            self.times.push(None);
+        }
+
+        let is_outranked = |earlier: &EntryResult| match self.tally.least {
+            // If any verdict is fine, only an error is worth reporting.
+            0 => earlier.verdict != Ending::Error,
+            _ => earlier.verdict == Ending::Verdict(Conclusion::Unknown),
+        };
+        if self.unexpected.as_ref().is_none_or(is_outranked) {
+            self.unexpected = Some(result);
+        }
+    }
+
+    /// Returns the result of the seed that decided the entry, with the counts of all seeds.
+    fn deciding_result(&self) -> EntryResult {
+        let tally = self.tally;
+        let mut result = match &self.unexpected {
+            Some(unexpected) if !tally.is_met() || tally.met == 0 => unexpected.clone(),
+            _ => self.expected.clone(),
+        };
+        if !tally.is_met() && !tally.is_lost() && result.verdict != Ending::NotRun {
+            // The remaining seeds could still have decided it either way.
+            result.verdict = Ending::Interrupted;
+        }
+
+        if tally.seeds > 1 || self.entry.every_seed {
+            result.seeds = Some(SeedsMet {
+                met: tally.met,
+                run: tally.met + tally.missed,
+                at_least: tally.least,
+            });
+        }
+        if self.entry.every_seed {
+            result.found = Some(DetectionRate::new(&self.entry.command, self.times.clone()));
+        }
+        result
+    }
+
+    /// Removes the folders that `--keep` does not ask for, except the one that is to be shrunk.
+    fn remove_unneeded_runs(self, result: &mut EntryResult, args: &SuiteArgs) {
+        let is_kept = match args.keep {
+            KeepRuns::All => true,
+            KeepRuns::None => false,
+            KeepRuns::Failed => !self.tally.is_met(),
+        };
+        if args.shrink.is_some() && self.entry.expected == Conclusion::Invalid {
+            result.failing = self.quickest.map(|(_, run)| FailingRun { run, is_kept });
+        }
+        if is_kept {
+            return;
+        }
+
+        let to_shrink = result.failing.as_ref().map(|failing| &failing.run);
+        for run in self.runs.iter().filter(|run| Some(*run) != to_shrink) {
+            folder::remove(&args.out, run);
+        }
+        result.run = None;
+    }
+}
+
+/// Runs one command, with retries.
+async fn run_retrying(
+    words: &[String],
+    entry: &SuiteEntry,
+    interrupt: &Interrupt,
+) -> anyhow::Result<ChildOutput> {
+    let mut tries = 0;
+    loop {
+        let mut asked = interrupt.clone();
+        let output = child::run(words, entry.timeout.0, asked.wait(), Stdio::piped()).await?;
+        let is_unknown = matches!(output.report.verdict, None | Some(Conclusion::Unknown));
+        let is_error = output.report.error.is_some();
+        if !is_unknown || is_error || tries >= entry.retries || interrupt.is_set() {
+            return Ok(output);
+        }
+        tries += 1;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn where_nothing_is_expected_every_seed_must_come_to_an_answer() {
+        let [valid, unknown, invalid] =
+            [Conclusion::Valid, Conclusion::Unknown, Conclusion::Invalid].map(Ending::Verdict);
+        for (least, verdicts, is_met, is_lost) in [
+            (0, &[valid, unknown, invalid][..], true, false),
+            (0, &[valid, invalid, Ending::Error], false, true),
+            (0, &[valid, invalid, Ending::Interrupted], false, false),
+            (0, &[], false, false),
+            (2, &[invalid, invalid, Ending::Error], true, false),
+            (2, &[invalid, Ending::Interrupted], false, false),
+            (2, &[invalid, Ending::Error, valid], false, true),
+        ] {
+            let mut tally = SeedTally {
+                seeds: 3,
+                least,
+                met: 0,
+                missed: 0,
+                errors: 0,
+            };
+            let expected = Conclusion::Invalid;
+            verdicts.iter().for_each(|it| tally.add(*it, expected));
+            let seen = (tally.is_met(), tally.is_lost());
+            assert_eq!(seen, (is_met, is_lost), "{least} {verdicts:?}");
+        }
+    }
+}

@@ -1,0 +1,841 @@
+//! `tribunal verify`: checks recorded histories.
+//!
+//! A history is a file, or the folder of a run, whose own verdict is shown too. If one cannot be read,
+//! the others are checked all the same, but there is no joint verdict.
+//!
+//! | module | holds |
+//! |---|---|
+//! | [`joint`] | the joint verdict, and files that cannot be read |
+//! | [`clients`] | the names that a file has for its clients |
+//! | [`initial_values`] | what the keys held at first |
+//! | [`infer_spec`] | the specification of a file that does not name one, and questions |
+//! | [`jepsen_store`] | the runs in a `store`, and what their folders say |
+//! | [`outside_accounts`] | transfers that leave a bank |
+//! | [`transactions`] | files of transactions: the fast reader, sessions without times, own writes, certificates |
+//! | [`pages`] | the pages of refuted histories |
+//! | [`interpretations`] | files that can be read in several ways |
+//! | [`recorded`] | the verdict of a run, from its folder |
+//! | [`show`] | the report for the terminal |
+//! | [`trace`] | the actions of nodes, compared with their machine |
+//! | [`progress`] | progress and Ctrl-C |
+
+mod clients;
+mod infer_spec;
+mod initial_values;
+mod interpretations;
+mod jepsen_store;
+mod joint;
+mod outside_accounts;
+mod pages;
+mod progress;
+mod recorded;
+mod show;
+mod trace;
+mod transactions;
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::num::NonZeroUsize;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use clap::Parser;
+use serde::Serialize;
+use serde_json::Value as Json;
+use tribunal_checker::consistency::{Property, Staleness};
+use tribunal_checker::transactions::Levels;
+use tribunal_checker::{Engine, Limits, Resource, Spec, interrupt};
+use tribunal_histories::transactions::Transactions;
+use tribunal_histories::{
+    FailedCas, Format, History, HistoryError, Kind, LimitReached, Nil, ReadOptions, Value,
+};
+
+use self::infer_spec::FilePrompt;
+use self::initial_values::InitialArg;
+use self::interpretations::{FlagVerdict, ReadingBudget};
+use self::jepsen_store::JepsenTest;
+use self::joint::FileErrors;
+use self::recorded::RecordedRun;
+use super::input;
+use crate::campaign::checks::detection;
+use crate::campaign::folder::level_of;
+use crate::report::diagnosis;
+use crate::report::failure::FailureKind;
+use crate::report::files::VERDICT;
+use crate::systems::lookup;
+use crate::systems::lookup::NameKind;
+use crate::terminal::exit::{Conclusion, read_error, usage};
+use crate::terminal::oom;
+use crate::terminal::output::{self, shell_flag, shell_words};
+use crate::terminal::units::{Size, Time};
+use crate::workload::{self, Judge};
+use tribunal_checker::checkers::{Checker, CheckerReport, of_transactions};
+
+/// How long an order is searched for, where nobody says.
+const TIMEOUT: Duration = Duration::from_secs(300);
+
+/// How many bytes the search may hold, where nobody says.
+const MEMORY: usize = 4 << 30;
+
+/// What can be asked of `tribunal verify`.
+#[derive(Parser, Clone, Debug)]
+pub struct VerifyArgs {
+    /// Histories to check: files, run folders, Jepsen's `store` with all its runs, or `-` for standard input
+    #[arg(required = true, value_name = "FILE|RUN")]
+    pub files: Vec<PathBuf>,
+    /// Check this specification of each key, or of all keys together; `tribunal list specs` shows
+    /// all [default: by the workload in the file's header]
+    #[arg(long, value_name = "SPEC")]
+    pub spec: Option<String>,
+    /// Check this isolation level of transactions or of a bank, such as read-committed,
+    /// snapshot-isolation or serializable; `tribunal list levels` shows all [default: for a run, the
+    /// level that it was checked at; else strict-serializable]
+    #[arg(long, value_name = "LEVEL", conflicts_with = "spec")]
+    pub level: Option<String>,
+    /// With --spec k-atomicity: let a read return any of the N newest values [default: 1, which is
+    /// linearizability]
+    #[arg(long, value_name = "N")]
+    pub staleness: Option<NonZeroUsize>,
+    /// Allow overdrawn accounts in a bank
+    #[arg(long)]
+    pub negative_balances: bool,
+    /// Check what the nodes of a run did instead, from the traces that `tribunal run --trace` records
+    #[arg(long, conflicts_with_all = ["spec", "level", "staleness", "negative_balances", "from", "nil", "failed_cas", "initial", "engine", "outcome", "op", "field", "as_written", "duplicates", "timeout", "memory", "order", "as_numbers", "html", "certificate"])]
+    pub trace: bool,
+    /// The format of the files [default: detected for each file]
+    #[arg(long, value_parser = input::format_parser(), value_name = "FORMAT")]
+    pub from: Option<Format>,
+    /// What a read that returned nil found: the initial value, or a value that is unknown [default: by the
+    /// file's header, else initial]
+    #[arg(long, value_parser = ["initial", "unknown"], value_name = "MEANING")]
+    pub nil: Option<String>,
+    /// What a failed cas means: it never happened (fail), or it found another value than its old one
+    /// (observed)
+    /// [default: by the file's header, else fail]
+    #[arg(long, value_parser = ["fail", "observed"], value_name = "MEANING")]
+    pub failed_cas: Option<String>,
+    /// What the keys held at first, as JSON: one value, or {"key": value, …}; `unknown` if the store was
+    /// in use before; for a bank, {"account": balance, …} [default: by the file's header, else null]
+    #[arg(long, value_name = "VALUE", allow_negative_numbers = true)]
+    pub initial: Option<InitialArg>,
+    /// Use only this search engine, to compare engines; `tribunal list engines` shows all [default:
+    /// the most suitable ones]
+    #[arg(long, value_name = "ENGINE")]
+    pub engine: Option<String>,
+    #[command(flatten)]
+    pub meanings: input::MeaningArgs,
+    /// Give up on a file after this time, once for reading it and once for checking it [default: 5m]
+    #[arg(long, value_name = "TIME")]
+    pub timeout: Option<Time>,
+    /// Give up on a file if reading or checking it takes more memory than this [default: 4GiB]
+    #[arg(long, value_name = "SIZE")]
+    pub memory: Option<Size>,
+    /// If the times in a file go back, order its events by line (file) or by time [default: by time if the
+    /// file consists of several logs in a row]
+    #[arg(long, value_parser = ["file", "time"], value_name = "ORDER")]
+    pub order: Option<String>,
+    /// Assume that transactions do not see their own writes
+    #[arg(long)]
+    pub own_writes_unseen: bool,
+    /// Treat text that contains a number, such as "1", as that number, in keys and values
+    #[arg(long)]
+    pub as_numbers: bool,
+    /// Write an order of the transactions that proves their isolation level to this file
+    #[arg(long, value_name = "FILE")]
+    pub certificate: Option<PathBuf>,
+    /// Draw the violation on a page, in this file; for several histories, in this folder
+    #[arg(long, value_name = "PATH")]
+    pub html: Option<PathBuf>,
+    /// How many answers were tried to come here, where several ways to read a file are compared.
+    #[arg(skip)]
+    pub tried: usize,
+    /// Shared by all ways that follow from the first answer.
+    #[arg(skip)]
+    pub budget: Option<Arc<ReadingBudget>>,
+}
+
+/// What was concluded about one.
+#[derive(Debug, Default, Serialize)]
+struct FileReport {
+    file: PathBuf,
+    /// How it is written.
+    format: &'static str,
+    operations: usize,
+    keys: usize,
+    spec: &'static str,
+    checker: &'static str,
+    /// What alone looked for an order, if that was asked for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    engine: Option<&'static str>,
+    verdict: Conclusion,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<String>,
+    /// The ways to read it, where the verdict depends on that.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    readings: Vec<FlagVerdict>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    kind: Option<FailureKind>,
+    /// What is wrong, in a sentence.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    says: Option<String>,
+    seconds: f64,
+    witness: Option<Json>,
+    /// What shows the same of other keys.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    others: Vec<Json>,
+    /// All keys that are known to have no order.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    broken_keys: Vec<Value>,
+    /// How stale reads are, where that is asked.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    staleness: Option<Staleness>,
+    /// Of transactions, the strongest levels that hold and the weakest that do not, as far as
+    /// that is known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    levels: Option<Levels>,
+    /// The witness for people.
+    #[serde(skip)]
+    shown: Option<String>,
+    /// The witness as a page to look at.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    page: Option<PathBuf>,
+    /// What the run concluded whose folder this is.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    recorded: Option<RecordedRun>,
+    /// The command that shows more: a page, or a verdict within higher limits.
+    #[serde(skip)]
+    again: Option<String>,
+    /// Why it was taken for that, where the file does not say it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    because: Option<String>,
+    /// Fields that nobody knows, and that did not count.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    left_out: Vec<String>,
+    /// Why the verdict says less than it seems to.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    warning: Option<String>,
+}
+
+impl FileReport {
+    /// Adds a warning after the earlier ones.
+    fn warn(&mut self, text: impl ToString) {
+        let all = self.warning.take().into_iter().chain([text.to_string()]);
+        self.warning = Some(output::joined(all, "; "));
+    }
+}
+
+/// A history that was read, and what to judge it by.
+struct InputFile {
+    file: PathBuf,
+    history: History,
+    /// Its operations, where they were read without a history: it has no events then.
+    transactions: Option<Transactions>,
+    /// How it is written.
+    format: Format,
+    judge: Judge,
+    /// Where its page goes, if one is asked for.
+    page: Option<PathBuf>,
+}
+
+impl InputFile {
+    fn new(file: &Path, history: History, format: Format, judge: Judge) -> InputFile {
+        InputFile {
+            file: file.to_owned(),
+            history,
+            transactions: None,
+            format,
+            judge,
+            page: None,
+        }
+    }
+
+    /// The history with all its events. Reads the file again if only its transactions were kept.
+    fn full_history(&self, args: &VerifyArgs) -> anyhow::Result<Cow<'_, History>> {
+        if self.transactions.is_none() {
+            return Ok(Cow::Borrowed(&self.history));
+        }
+        let path = input::history_path(&self.file, "verify")?;
+        let again = show::command(&self.file);
+        let (history, _) = input::read(&path, args.from, args.read_options(), &again)?;
+        Ok(Cow::Owned(history))
+    }
+}
+
+/// Judges the histories and prints what was concluded.
+pub fn run(mut args: VerifyArgs, format: output::OutputFormat) -> anyhow::Result<Conclusion> {
+    if args.trace {
+        return trace::run(&args.files, format);
+    }
+    let begun = Instant::now();
+    args.checker()?;
+    args.engine()?;
+    args.files = args.files.iter().flat_map(|it| histories_in(it)).collect();
+    if args.certificate.is_some() && args.files.len() > 1 {
+        refuse!("--certificate takes a single history");
+    }
+    oom::report_as_unknown(format);
+    let html = args.html.as_deref();
+    let pages = html.map(|html| pages::targets(html, &args.files));
+    let pages = pages.transpose()?.unwrap_or_default();
+
+    // One file at a time is in memory, since a store can have hundreds. The first is read before Ctrl-C
+    // is caught, because it may be a pipe that never ends.
+    let mut first = args.files.first().map(|file| load_file(file, &args));
+    let (mut files, mut set_aside) = (Vec::new(), FileErrors::default());
+    progress::for_each_file(&args.files, |number, file| {
+        let page = pages.get(number).cloned();
+        files.extend(set_aside.catch_panic(file, || match first.take() {
+            Some(loaded) => judge_loaded(file, loaded, page, &args),
+            None if interrupt::is_requested() => Ok(unread_report(file, "interrupted", &args)),
+            None => judge_loaded(file, load_file(file, &args), page, &args),
+        }));
+    });
+
+    let judged: fn(&FileReport) -> (_, &_) = |it| (it.verdict, &it.reason);
+    let text = show::report(&files, html.is_some());
+    joint::print_report(format, begun, &set_aside, &files, judged, text)
+}
+
+/// Judges a file, or tries the answers to the question that reading it raised.
+fn judge_loaded(
+    file: &Path,
+    loaded: anyhow::Result<InputFile>,
+    page: Option<PathBuf>,
+    args: &VerifyArgs,
+) -> anyhow::Result<FileReport> {
+    match loaded {
+        Ok(case) => judge_file(&InputFile { page, ..case }, args),
+        Err(error) if let Some(&HistoryError::Ended { ended, .. }) = error.downcast_ref() => {
+            Ok(cut_short_report(file, ended, args))
+        }
+        Err(error) => interpretations::try_answers(file, error.downcast()?, page, args),
+    }
+}
+
+/// The runs of a store, or else the path itself.
+fn histories_in(path: &Path) -> Vec<PathBuf> {
+    let runs = jepsen_store::runs_in(path);
+    let Some(last) = runs.last() else {
+        return vec![path.to_owned()];
+    };
+
+    if runs.len() > 1 {
+        eprintln!(
+            "note: {}: checking all {} runs; `{}` checks one",
+            path.display(),
+            runs.len(),
+            show::command(last)
+        );
+    }
+    runs
+}
+
+fn load_file(file: &Path, args: &VerifyArgs) -> anyhow::Result<InputFile> {
+    let path = &input::history_path(file, "verify")?;
+    let prompt = FilePrompt { file, path, args };
+    let mut case = transactions::read(&prompt)?.map_or_else(|| load_history(&prompt), Ok)?;
+    transactions::adapt_level(&mut case, args)?;
+    if args.own_writes_unseen {
+        transactions::put_reads_first(&mut case);
+    }
+    Ok(case)
+}
+
+fn load_history(prompt: &FilePrompt) -> anyhow::Result<InputFile> {
+    let FilePrompt { file, path, args } = *prompt;
+    let again = args.to_command(file);
+    let mut options = args.read_options();
+    options.meanings.is_literal |= JepsenTest::of_history(path).is_literal();
+    let (mut history, format) = input::read(path, args.from, options, &again)?;
+    if args.tried == 0 {
+        input::print_notes(&history, path);
+    }
+    infer_spec::order_events(&mut history, prompt)?;
+    infer_spec::unify_numbers(&mut history, args.as_numbers);
+    infer_spec::ask_about_size(&history, prompt)?;
+    let judge = judge_for(&mut history, prompt)?;
+    infer_spec::adapt_operations(judge, &mut history)?;
+    infer_spec::ask_clients(judge, &history, prompt)?;
+    if judge == Judge::Detection && !file.is_dir() {
+        refuse!(
+            "{}: a failure detector is checked against the faults of its run; pass the run's folder",
+            path.display()
+        );
+    }
+    let judge = args.apply_flags(judge, &mut history)?;
+    let is_semaphore = judge == Judge::History(Checker::Order(Spec::Semaphore));
+    if is_semaphore && history.header.initial == Value::Null {
+        refuse!(
+            "{}: a semaphore needs its number of permits, as in\n  {again} --initial 1",
+            path.display()
+        );
+    }
+    if matches!(judge, Judge::History(Checker::Bank { .. })) {
+        outside_accounts::add_to_reads(&mut history);
+    }
+    Ok(InputFile::new(file, history, format, judge))
+}
+
+/// The judge of a history: the requested one, or by its header or its operations, at the level of
+/// its run. Refuses a level that does not apply to its workload.
+fn judge_for(history: &mut History, prompt: &FilePrompt) -> anyhow::Result<Judge> {
+    let judge = match prompt.args.checker()? {
+        Some(checker) => Judge::History(checker.meant_for(history)),
+        None => default_judge(history, prompt)?,
+    };
+    let mut entries = workload::WORKLOADS.iter();
+    let entry = entries.find(|entry| entry.name == history.header.workload);
+    match (judge, entry) {
+        (Judge::History(checker), Some(it)) if let Some(why) = it.level_error(checker) => {
+            Err(usage(why))
+        }
+        _ => Ok(judge),
+    }
+}
+
+/// The judge of a history for which no flag names one. The folder of its run may say more than the
+/// history does.
+fn default_judge(history: &mut History, prompt: &FilePrompt) -> anyhow::Result<Judge> {
+    let test = JepsenTest::of_history(prompt.path);
+    if let Some(checker) = test.converging_checker(history) {
+        return Ok(Judge::History(checker));
+    }
+
+    let judge = infer_spec::infer_judge(history, prompt)?;
+    if matches!(judge, Judge::History(Checker::Level(_)))
+        && let Some(level) = test.level(history)
+    {
+        return Ok(Judge::History(Checker::Level(level)));
+    }
+    Ok(level_of(prompt.path).map_or(judge, |level| judge.at_level(&level)))
+}
+
+impl VerifyArgs {
+    /// What is to judge every file, if that is said.
+    fn checker(&self) -> anyhow::Result<Option<Checker>> {
+        match (&self.spec, &self.level) {
+            (Some(name), _) => lookup::specification(name).map(Some),
+            (None, Some(name)) => lookup::level(name).map(Some),
+            (None, None) => Ok(None),
+        }
+    }
+
+    /// The only engine that is to look for an order, if one is named.
+    fn engine(&self) -> anyhow::Result<Option<Engine>> {
+        let find = |name| {
+            lookup::find(NameKind::Other("engine"), name, &Engine::ALL, |it| {
+                it.name()
+            })
+            .copied()
+        };
+        // An engine that there was is named still.
+        let parse = |name| str::parse(name).or_else(|_| find(name));
+        self.engine.as_deref().map(parse).transpose()
+    }
+
+    /// Lets flags about values outrank the header, and refuses those that do not apply to `judge`.
+    fn apply_flags(&self, mut judge: Judge, history: &mut History) -> anyhow::Result<Judge> {
+        let (checker, spec) = match judge {
+            Judge::History(checker @ Checker::Order(spec)) => (Some(checker), Some(spec)),
+            Judge::History(checker) => (Some(checker), None),
+            Judge::Detection => (None, None),
+        };
+        let is_level = matches!(checker, Some(Checker::Level(_)));
+        let is_bank = matches!(checker, Some(Checker::Bank { .. }));
+        let is_txn = is_level || spec == Some(Spec::MultiRegister);
+        let has_keys =
+            is_level || spec.is_some() || matches!(checker, Some(Checker::Weaker { .. }));
+        let is_stale = checker.is_some_and(|it| it.name() == Property::KAtomicity.name());
+        let may_be_unknown = spec.is_none_or(Spec::has_unknown_values);
+        let is_unknown = self.nil() == Some(Nil::Unknown);
+        let has_conditions = spec.is_some_and(Spec::has_conditions);
+        let misplaced = match self {
+            _ if self.staleness.is_some() && !is_stale => "--staleness is about k-atomicity",
+            _ if self.negative_balances && !is_bank => "--negative-balances is about banks",
+            _ if self.engine.is_some() && spec.is_none() => {
+                "--engine is about the search for an order"
+            }
+            _ if self.certificate.is_some() && !is_level => "--certificate is about transactions",
+            _ if self.own_writes_unseen && !is_txn => "--own-writes-unseen is about transactions",
+            _ if self.nil.is_some() && !has_keys => "--nil is about reads of single keys",
+            _ if is_unknown && !may_be_unknown => {
+                "--nil unknown is about values that a read returns"
+            }
+            _ if self.failed_cas.is_some() && !has_conditions => {
+                "--failed-cas is about conditional operations such as cas"
+            }
+            _ if self.initial.is_some() && !has_keys && !is_bank => {
+                "--initial is about initial values"
+            }
+            _ => "",
+        };
+        if !misplaced.is_empty() {
+            let name = judge.name();
+            refuse!("{misplaced}, but the history is checked as {name}");
+        }
+        match &mut judge {
+            Judge::History(Checker::Weaker { staleness, .. }) => {
+                *staleness = self.staleness.map_or(*staleness, NonZeroUsize::get);
+            }
+            Judge::History(Checker::Bank { overdrafts, .. }) => {
+                *overdrafts = self.negative_balances
+            }
+            _ => {}
+        }
+        match self.failed_cas.as_deref() {
+            Some("fail") => history.header.failed_cas = FailedCas::Fail,
+            Some(_) => history.header.failed_cas = FailedCas::Observed,
+            None => {}
+        }
+        if let (Some(initial), Some(checker)) = (&self.initial, checker) {
+            initial_values::apply(history, initial, checker)?;
+        }
+        if spec == Some(Spec::Counter) && !is_unknown {
+            initial_values::fill_nil_counts(history);
+        }
+        Ok(judge)
+    }
+
+    /// What a read of nil means, if that is said.
+    fn nil(&self) -> Option<Nil> {
+        Some(match self.nil.as_deref()? {
+            "initial" => Nil::Initial,
+            _ => Nil::Unknown,
+        })
+    }
+
+    fn time(&self) -> Duration {
+        self.timeout.map_or(TIMEOUT, |time| time.0)
+    }
+
+    fn memory(&self) -> usize {
+        self.memory
+            .map_or(MEMORY, |size| usize::try_from(size.0).unwrap_or(usize::MAX))
+    }
+
+    /// The same with more flags, as if they had been typed: one of several ways to read a file.
+    fn with_flags(&self, flags: &str) -> Option<VerifyArgs> {
+        let typed = shell_words(flags).into_iter().filter(|it| !it.is_empty());
+        let words = ["verify", "-"].map(str::to_owned).into_iter().chain(typed);
+        let more = VerifyArgs::try_parse_from(words).ok()?;
+        Some(VerifyArgs {
+            spec: more.spec.or(self.spec.clone()),
+            nil: more.nil.or(self.nil.clone()),
+            initial: more.initial.or(self.initial.clone()),
+            order: more.order.or(self.order.clone()),
+            meanings: self.meanings.clone().merge(more.meanings),
+            certificate: None,
+            html: None,
+            tried: self.tried + 1,
+            budget: Some(self.budget.clone().unwrap_or_else(ReadingBudget::start)),
+            ..self.clone()
+        })
+    }
+
+    fn read_options(&self) -> ReadOptions {
+        ReadOptions {
+            time: Some(self.time()),
+            memory: Some(self.memory()),
+            ..self.meanings.read_options()
+        }
+    }
+
+    /// The command that gives a file more of the resource that ran out, or of both if that is unknown.
+    fn with_higher_limits(&self, file: &Path, ran_out: Option<Resource>) -> String {
+        let time = match ran_out {
+            Some(Resource::Memory) => self.timeout,
+            _ => Some(Time(self.time().saturating_mul(12))),
+        };
+        let memory = match ran_out {
+            Some(Resource::Time) => self.memory,
+            _ => Some(Size((self.memory() as u64).saturating_mul(4))),
+        };
+        let mut command = self.to_command(file);
+        command.extend(time.map(|time| format!(" --timeout {time}")));
+        command.extend(memory.map(|memory| format!(" --memory {memory}")));
+        command
+    }
+
+    /// The command that checks a file with the same flags, as far as they decide a verdict.
+    fn to_command(&self, file: &Path) -> String {
+        let once = [
+            ("--spec", self.spec.clone()),
+            ("--level", self.level.clone()),
+            ("--staleness", self.staleness.map(|it| it.to_string())),
+            ("--engine", self.engine.clone()),
+            ("--from", self.from.map(|from| from.name().to_owned())),
+            ("--nil", self.nil.clone()),
+            ("--failed-cas", self.failed_cas.clone()),
+            ("--initial", self.initial.as_ref().map(ToString::to_string)),
+            ("--order", self.order.clone()),
+        ];
+        let mut typed = show::command(file);
+        for (flag, value) in once {
+            typed.extend(value.map(|value| format!(" {}", shell_flag(flag, value))));
+        }
+        typed += &self.meanings.to_flags();
+        typed.extend(self.negative_balances.then_some(" --negative-balances"));
+        typed.extend(self.own_writes_unseen.then_some(" --own-writes-unseen"));
+        typed.extend(self.as_numbers.then_some(" --as-numbers"));
+        typed
+    }
+}
+
+/// What is said of a file that was not read to its end.
+fn cut_short_report(file: &Path, ended: LimitReached, args: &VerifyArgs) -> FileReport {
+    let resource = match ended {
+        LimitReached::Time(_) => Resource::Time,
+        LimitReached::Memory(_) => Resource::Memory,
+    };
+    FileReport {
+        again: Some(args.with_higher_limits(file, Some(resource))),
+        ..unread_report(file, &ended.to_string(), args)
+    }
+}
+
+fn unread_report(file: &Path, reason: &str, args: &VerifyArgs) -> FileReport {
+    FileReport {
+        file: file.to_owned(),
+        format: args.from.map_or("–", Format::name),
+        spec: "–",
+        checker: "–",
+        reason: Some(reason.to_owned()),
+        ..FileReport::default()
+    }
+}
+
+fn judge_file(case: &InputFile, args: &VerifyArgs) -> anyhow::Result<FileReport> {
+    let begun = Instant::now();
+    let mut report = FileReport {
+        file: case.file.clone(),
+        format: case.format.name(),
+        spec: case.judge.name(),
+        left_out: case.history.left_out.clone(),
+        warning: case.history.truncated.as_ref().map(ToString::to_string),
+        ..FileReport::default()
+    };
+    report = match case.judge {
+        Judge::History(checker) => judge_history(case, checker, args, report)?,
+        Judge::Detection => judge_detection(case, args, report)?,
+    };
+    report.seconds = begun.elapsed().as_secs_f64();
+    Ok(report)
+}
+
+/// Holds a run's history against its faults once more.
+fn judge_detection(
+    case: &InputFile,
+    args: &VerifyArgs,
+    report: FileReport,
+) -> anyhow::Result<FileReport> {
+    let path = case.file.join(VERDICT);
+    let (file, kept) = (path.display(), std::fs::read_to_string(&path));
+    let why = "the check needs the faults in this file";
+    let kept = kept.map_err(|error| usage(format!("{file}: {error}; {why}")))?;
+    let check = detection::check_again(&case.history, &kept);
+    let check = check.map_err(|error| usage(format!("{file}: {error:#}")))?;
+    let operations = case.history.operations().map_err(read_error)?;
+    let keys: BTreeSet<_> = operations.iter().map(|operation| &operation.key).collect();
+    let report = FileReport {
+        operations: operations.len(),
+        keys: keys.len(),
+        checker: check.checker,
+        verdict: check.verdict,
+        reason: check.reason,
+        says: check.says,
+        witness: check.witness,
+        shown: check.shown.map(|shown| format!("{shown}\n")),
+        ..report
+    };
+    let mut report = recorded::compare_with_run(report, &check.about, args);
+    report.again = (report.verdict == Conclusion::Invalid).then(|| args.to_command(&case.file));
+    Ok(report)
+}
+
+fn judge_history(
+    case: &InputFile,
+    checker: Checker,
+    args: &VerifyArgs,
+    mut report: FileReport,
+) -> anyhow::Result<FileReport> {
+    let (nil, engine) = (args.nil(), args.engine()?);
+    let limits = Limits {
+        time: Some(args.time()),
+        memory: Some(args.memory()),
+        ..Limits::default()
+    };
+    let mut judged = if let (Some(all), Checker::Level(level)) = (&case.transactions, checker)
+        && let Ok(judged) = of_transactions(all, level, nil, &limits)
+    {
+        judged
+    } else {
+        // Only a history knows the place of a mistake in the transactions.
+        let judged = checker.judge(&*case.full_history(args)?, nil, engine, limits.clone());
+        judged.map_err(read_error)?
+    };
+    if judged.verdict == Conclusion::Valid
+        && let Some(reason) = untested_reason(case, checker, &judged)
+    {
+        // Knossos's tests are cut out of longer histories, and it calls such a part valid.
+        if case.format == Format::Knossos && judged.operations > 0 {
+            report.warn(reason);
+        } else {
+            (judged.verdict, judged.reason) = (Conclusion::Unknown, Some(reason.to_owned()));
+        }
+    }
+    case.history.warnings.iter().for_each(|it| report.warn(it));
+    if let Some(better) = interpretations::compare(case, checker, &mut judged, &mut report, args) {
+        return Ok(better);
+    }
+    let mistake = diagnosis::diagnose(&case.history, &judged);
+    let kind = mistake.as_ref().map(|mistake| mistake.kind.clone());
+    let says = mistake.map(|mistake| recorded::full_sentence(&case.file, mistake.text));
+    // What was judged is told, also where a disk is full.
+    let page = pages::write(case, &judged, says.as_ref(), args);
+    let page = page.inspect_err(|error| eprintln!("error: {error:#}"));
+    transactions::write_certificate(case, checker, &judged, args, &limits)?;
+    // A page has the clients' numbers.
+    let named = |text: String| clients::with_names(&text, &case.history.clients);
+    let (witness, shown) = judged.witness.unzip();
+    let report = FileReport {
+        staleness: judged.staleness,
+        levels: (judged.levels).map(|levels| transactions::session_levels(levels, &case.history)),
+        operations: judged.operations,
+        keys: judged.keys,
+        checker: checker.checker(),
+        engine: engine.map(Engine::name),
+        verdict: judged.verdict,
+        reason: judged.reason,
+        kind,
+        says: says.map(named),
+        witness,
+        others: judged.others,
+        broken_keys: judged.broken,
+        shown: shown.map(named),
+        page: page.unwrap_or_default(),
+        because: case.history.because.clone(),
+        ..report
+    };
+    let mut report = recorded::compare_with_run(report, "", args);
+    // Another level is another question than the run's.
+    if args.spec.is_some() || args.level.is_some() {
+        (report.recorded, report.because) = (None, None);
+    }
+    let again = args.to_command(&case.file);
+    report.again = match (report.verdict, engine) {
+        (Conclusion::Invalid, _) if report.page.is_some() => Some(again),
+        (Conclusion::Invalid, _) => Some(again + " --html refuted.html"),
+        _ if !judged.limited || judged.operations == 0 => None,
+        // Another engine may succeed.
+        (_, Some(engine)) => Some(again.replace(&format!(" --engine {}", engine.name()), "")),
+        (_, None) => Some(args.with_higher_limits(&case.file, judged.ran_out)),
+    };
+    Ok(report)
+}
+
+/// Why a history tests nothing: any order explains it if nothing took effect.
+fn untested_reason(
+    case: &InputFile,
+    checker: Checker,
+    judged: &CheckerReport,
+) -> Option<&'static str> {
+    if judged.operations == 0 {
+        return Some("it contains no operations, so there was nothing to check");
+    }
+    if judged.completed_ok == 0 {
+        return Some("no operation succeeded, so the system was not tested");
+    }
+
+    let mut succeeded = case
+        .history
+        .client_events()
+        .filter(|it| it.kind == Kind::Ok);
+    if matches!(checker, Checker::Converging(_)) && succeeded.all(|it| it.f == "read") {
+        return Some("no update succeeded, so the replicas had nothing to agree on");
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn args(file: &Path) -> VerifyArgs {
+        VerifyArgs {
+            files: vec![file.to_owned()],
+            spec: None,
+            level: None,
+            staleness: None,
+            negative_balances: false,
+            trace: false,
+            from: None,
+            nil: None,
+            failed_cas: None,
+            initial: None,
+            engine: None,
+            meanings: input::MeaningArgs::default(),
+            timeout: None,
+            memory: None,
+            order: None,
+            as_numbers: false,
+            certificate: None,
+            own_writes_unseen: false,
+            html: None,
+            tried: 0,
+            budget: None,
+        }
+    }
+
+    /// Judges a run's folder whose history holds these lines.
+    fn judge_lines(lines: &[&str]) -> anyhow::Result<FileReport> {
+        let folder = tempfile::tempdir().unwrap();
+        std::fs::write(folder.path().join("history.jsonl"), lines.join("\n")).unwrap();
+        let args = args(folder.path());
+        judge_file(&load_file(folder.path(), &args)?, &args)
+    }
+
+    const HEADER: &str = r#"{"format":"tribunal-history","version":1,"workload":"register"}"#;
+    const WRITE: &str = r#"{"index":0,"time":0,"process":0,"type":"invoke","f":"write","value":1}
+{"index":1,"time":1,"process":0,"type":"ok","f":"write","value":1}"#;
+    const READ: &str = r#"{"index":2,"time":2,"process":1,"type":"invoke","f":"read"}"#;
+
+    #[test]
+    fn a_folder_is_judged_by_the_specification_of_its_workload() {
+        let seen = r#"{"index":3,"time":3,"process":1,"type":"ok","f":"read","value":1}"#;
+        let report = judge_lines(&[HEADER, WRITE, READ, seen]).unwrap();
+        assert_eq!((report.verdict, report.operations), (Conclusion::Valid, 2));
+        assert_eq!(report.spec, "cas-register");
+        let stale = seen.replace(":1}", ":null}");
+        let report = judge_lines(&[HEADER, WRITE, READ, &stale]).unwrap();
+        assert_eq!(report.verdict, Conclusion::Invalid);
+        assert!(report.witness.is_some());
+    }
+
+    #[test]
+    fn a_history_without_operations_is_unknown() {
+        let report = judge_lines(&[HEADER]).unwrap();
+        assert_eq!(report.verdict, Conclusion::Unknown);
+        assert!(report.reason.is_some());
+        let report = judge_lines(&[HEADER, READ]).unwrap();
+        assert_eq!(report.verdict, Conclusion::Unknown);
+        assert!(report.reason.unwrap().contains("no operation succeeded"));
+    }
+
+    #[test]
+    fn a_truncated_line_is_a_warning() {
+        let report = judge_lines(&[HEADER, WRITE, &READ[..20]]).unwrap();
+        assert_eq!(report.verdict, Conclusion::Valid);
+        assert!(report.warning.unwrap().contains("cut off"));
+    }
+
+    #[test]
+    fn what_cannot_be_read_is_a_usage_error() {
+        let is_usage = |error| crate::terminal::exit::is_usage(&error);
+        assert!(is_usage(judge_lines(&[HEADER, "?", READ]).err().unwrap()));
+        let other = HEADER.replace("register", "echo");
+        assert!(is_usage(judge_lines(&[&other, WRITE]).err().unwrap()));
+        let missing = Path::new("/no/such/file");
+        assert!(is_usage(load_file(missing, &args(missing)).err().unwrap()));
+    }
+}

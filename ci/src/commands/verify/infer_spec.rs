@@ -1,0 +1,291 @@
+//! Infers the specification of a file that does not name one.
+
+use std::collections::{BTreeSet, HashMap};
+use std::path::Path;
+
+use tribunal_adapter::did_you_mean::did_you_mean;
+use tribunal_checker::Spec;
+use tribunal_checker::checkers::Checker;
+use tribunal_histories::formats::workload::{CHOICES, forget_repeated_amounts};
+use tribunal_histories::{Event, History, Kind, Operation, Process, Value, objects, split};
+
+use super::VerifyArgs;
+use crate::program;
+use crate::terminal::exit::{FileQuestion, read_error, usage};
+use crate::terminal::output::{joined, shell_flag};
+use crate::workload::{self, Judge};
+
+/// Asks the user about a file.
+pub struct FilePrompt<'a> {
+    /// The file or folder that the user named, and the history in it.
+    pub file: &'a Path,
+    pub path: &'a Path,
+    pub args: &'a VerifyArgs,
+}
+
+impl FilePrompt<'_> {
+    /// A question with the flags of each answer.
+    pub fn ask(&self, text: &str, flags: impl IntoIterator<Item: ToString>) -> FileQuestion {
+        FileQuestion {
+            text: format!("{}: {text}", self.path.display()),
+            again: self.args.to_command(self.file),
+            flags: flags.into_iter().map(|it| it.to_string()).collect(),
+            is_open_ended: false,
+        }
+    }
+
+    /// A question whose answers are only proposals.
+    fn propose(&self, text: &str, flags: &[String]) -> anyhow::Error {
+        let mut question = self.ask(text, flags);
+        question.is_open_ended = true;
+        question.into()
+    }
+}
+
+/// The judge of a history, by its header or its operations.
+pub fn infer_judge(history: &mut History, prompt: &FilePrompt) -> anyhow::Result<Judge> {
+    let workload = &*history.header.workload.clone();
+    let mut entries = workload::all().into_iter();
+    if let Some(entry) = entries.find(|entry| entry.name == workload) {
+        return Ok(entry.judge);
+    }
+    let spec = Spec::of_workload(workload).map(Checker::Order);
+    let by_name = |name: &str| Checker::SPECS.iter().copied().find(|it| it.name() == name);
+    if let Some(judge) = spec.or_else(|| by_name(workload)) {
+        return Ok(Judge::History(judge));
+    }
+    if let Some(choice) = CHOICES.iter().find(|choice| choice.workload == workload) {
+        let only = by_name(choice.specs[0]).filter(|_| choice.specs.len() == 1);
+        let flags = choice.specs.iter().map(|spec| format!("--spec {spec}"));
+        let checker = only.ok_or_else(|| prompt.ask(choice.question, flags))?;
+        return Ok(Judge::History(checker));
+    }
+    let functions: BTreeSet<String> = history.client_events().map(|it| it.f.clone()).collect();
+    let names = joined(&functions, ", ");
+    let values = || history.client_events().map(|it| &it.value);
+    let has_tokens = values().any(|it| matches!(it, Value::Int(_)));
+    let fits = |checker: &&Checker| match checker {
+        _ if functions.is_empty() => false,
+        // Only some locks give out tokens, and a semaphore never does.
+        Checker::Order(Spec::FencedLock | Spec::Lease) if !has_tokens => false,
+        Checker::Order(Spec::Semaphore) if has_tokens => false,
+        // With enough permits, a semaphore explains any lock.
+        Checker::Order(Spec::Semaphore) if prompt.args.initial.is_none() => false,
+        Checker::Order(spec) => functions.iter().all(|f| spec.allows(f)),
+        Checker::Drained => functions.iter().all(|f| f == "enqueue" || f == "dequeue"),
+        _ => false,
+    };
+    let are_sums = !values().any(|it| matches!(it, Value::List(_)));
+    let counter = Checker::Order(Spec::Counter);
+    if are_sums && fits(&&counter) && !history.final_reads().is_empty() {
+        return Ok(Judge::History(counter));
+    }
+    match Checker::SPECS.iter().filter(fits).collect::<Vec<_>>()[..] {
+        [] => Err(no_spec_error(history, &functions, prompt)),
+        [only] => {
+            let because = format!("its operations are {names}");
+            history.because.get_or_insert(because);
+            Ok(Judge::History(*only))
+        }
+        ref several => {
+            let question = format!(
+                "several specifications have these operations ({names}); which one is meant?"
+            );
+            let flags = several.iter().map(|it| format!("--spec {}", it.name()));
+            Err(prompt.ask(&question, flags).into())
+        }
+    }
+}
+
+/// Asks who did each operation, where the verdict depends on that and nothing is known to say
+/// it.
+pub fn ask_clients(judge: Judge, history: &History, prompt: &FilePrompt) -> anyhow::Result<()> {
+    let (checker, fields) = match (judge, &history.may_be_clients) {
+        (Judge::History(checker), Some(fields)) if checker.goes_by_clients() => (checker, fields),
+        _ => return Ok(()),
+    };
+    let name = checker.name();
+    let why =
+        format!("{name} needs the client of each operation, and no field is known to name it");
+    if fields.is_empty() {
+        refuse!("{}: {why}; call it `client`", prompt.path.display());
+    }
+    let clients = fields.iter().take(4).map(|name| (name, "client"));
+    let keys = fields.iter();
+    let keys = keys.filter(|name| history.may_be_keys.contains(name));
+    let all = clients.chain(keys.take(4).map(|name| (name, "key")));
+    let flags = all.map(|(name, what)| shell_flag("--field", format!("{name}={what}")));
+    Err(prompt.ask(&format!("{why}; which one does?"), flags).into())
+}
+
+fn no_spec_error(
+    history: &History,
+    functions: &BTreeSet<String>,
+    prompt: &FilePrompt,
+) -> anyhow::Error {
+    let unknown: Vec<&String> = functions.iter().filter(|f| !objects::is_known(f)).collect();
+    let first = unknown.first().filter(|_| history.because.is_some());
+    let (Some(first), Ok(operations)) = (first, history.operations()) else {
+        return usage(format!(
+            "{}: there is no check for the workload `{}`; choose a specification with --spec (`{} list \
+             specs` shows all), or, for transactions, a level with --level, such as serializable",
+            prompt.path.display(),
+            history.header.workload,
+            program::name()
+        ));
+    };
+    let objects = Spec::ALL.iter().flat_map(|spec| spec.functions());
+    let known: Vec<&str> = objects.copied().chain(["transfer"]).collect();
+    let guesses = guess_operations(&operations);
+    let (mut meant, mut left_out) = (Vec::new(), Vec::new());
+    for f in unknown.iter().take(8) {
+        let guess = did_you_mean(f, &known).or(guesses.get(f).copied());
+        meant.push(op_flag(f, guess.unwrap_or("write")));
+        left_out.push(op_flag(f, "none"));
+    }
+    let mut answers = vec![meant.join(" ")];
+    answers.extend((unknown.len() < functions.len()).then(|| left_out.join(" ")));
+    let usual = "--op says what it does, such as read, write or enqueue; `none` leaves it out.";
+    let hint =
+        did_you_mean(first, &known).map_or(usual.into(), |it| format!("did you mean `{it}`?"));
+    let question = format!("no specification has the operation `{first}`; {hint}");
+    prompt.propose(&question, &answers)
+}
+
+/// Guesses from its arguments whether each name stands for a read, a write or a cas.
+fn guess_operations(operations: &[Operation]) -> HashMap<&String, &'static str> {
+    let (mut first_name, mut votes) = (HashMap::new(), HashMap::<_, (i64, bool)>::new());
+    for op in operations {
+        // A read has no argument, or else repeats the value of an earlier operation of another name.
+        let earlier = *first_name.entry((&op.key, &op.argument)).or_insert(&op.f);
+        let is_read = op.argument == Value::Null || *earlier != op.f;
+        let (reads, has_pairs) = votes.entry(&op.f).or_default();
+        *reads += if is_read { 1 } else { -1 };
+        *has_pairs |= matches!(&op.argument, Value::List(both) if both.len() == 2);
+    }
+    let most_reads = votes.values().fold(0, |most, it| it.0.max(most));
+    let guesses = votes.into_iter().map(|(f, vote)| match vote {
+        (_, true) => (f, "cas"),
+        (reads, _) if reads == most_reads => (f, "read"),
+        _ => (f, "write"),
+    });
+    guesses.collect()
+}
+
+fn op_flag(name: &str, meaning: &str) -> String {
+    shell_flag("--op", format!("{name}={meaning}"))
+}
+
+/// Asks about the size of a whole key-value store, which no specification has.
+pub fn ask_about_size(history: &History, prompt: &FilePrompt) -> anyhow::Result<()> {
+    let mut invocations = history.client_events().filter(|it| it.kind == Kind::Invoke);
+    let is_size =
+        |it: &&Event| it.key.is_none() && objects::canonical_name(&["size"], &it.f).is_some();
+    if history.because.is_some()
+        && invocations.clone().any(|it| it.key.is_some())
+        && let Some(Event { f, .. }) = invocations.find(is_size)
+    {
+        let text = format!(
+            "`{f}` is about all keys of a store, which cannot be checked; leave it out with"
+        );
+        return Err(prompt.propose(&text, &[op_flag(f, "none")]));
+    }
+    Ok(())
+}
+
+/// Calls operations as what judges them does: `put` is `enqueue` to a queue.
+pub fn adapt_operations(judge: Judge, history: &mut History) -> anyhow::Result<()> {
+    let (object, spec) = match judge {
+        Judge::History(Checker::Order(spec)) => (spec.functions(), Some(spec)),
+        Judge::History(Checker::Drained) => (objects::DRAINED, None),
+        Judge::History(Checker::Bank { .. }) => (objects::BANK, None),
+        _ => return Ok(()),
+    };
+    for event in &mut history.events {
+        if event.process != Process::Nemesis && !spec.is_some_and(|it| it.allows(&event.f)) {
+            objects::canonicalize(event, object);
+        }
+    }
+    if history.because.is_some() && object.contains(&"dequeue") {
+        split::split_batches(history).map_err(read_error)?;
+    }
+    if object.contains(&"increment") {
+        rewrite_amounts(history);
+    }
+    if spec == Some(Spec::RmwRegister) {
+        forget_repeated_amounts(history);
+    }
+    Ok(())
+}
+
+/// An increment is by one; one with an amount is an `add`.
+fn rewrite_amounts(history: &mut History) {
+    let mut adding = HashMap::new();
+    for event in &mut history.events {
+        let sign = i64::from(event.f == "increment") - i64::from(event.f == "decrement");
+        match (event.kind, &event.value) {
+            (Kind::Invoke, Value::Int(by)) if sign != 0 => drop(adding.insert(event.process, *by)),
+            (Kind::Invoke, _) => drop(adding.remove(&event.process)),
+            _ => {}
+        }
+        if let Some(&by) = adding.get(&event.process) {
+            event.f = "add".to_owned();
+            if event.value == Value::Int(by) {
+                event.value = Value::Int(by.saturating_mul(sign));
+            }
+        }
+    }
+}
+
+/// Puts the events into the order that is asked for; asks where it is in doubt.
+pub fn order_events(history: &mut History, prompt: &FilePrompt) -> anyhow::Result<()> {
+    match (prompt.args.order.as_deref(), &history.doubt) {
+        (None, Some(doubt)) => {
+            let question = "is the order of the lines right (file), or that of the times (time)?";
+            let flags = ["--order file", "--order time"];
+            return Err(prompt.ask(&format!("{doubt}; {question}"), flags).into());
+        }
+        (Some("time"), _) => history.order_by_time(),
+        _ => {}
+    }
+    Ok(())
+}
+
+/// Takes texts for the numbers that they are, if that is asked for. Otherwise warns if a number
+/// also occurs as a text.
+pub fn unify_numbers(history: &mut History, as_numbers: bool) {
+    // A key is only compared with keys, and a value with values.
+    let parts: [fn(&mut Event) -> Option<&mut Value>; 2] =
+        [|it| it.key.as_mut(), |it| Some(&mut it.value)];
+    for part in parts {
+        let events = history.events.iter_mut();
+        let events = events.filter(|it| as_numbers || it.process != Process::Nemesis);
+        let (mut texts, mut numbers) = (BTreeSet::new(), Vec::new());
+        for value in events.filter_map(part) {
+            visit_leaves(value, &mut |leaf| match leaf {
+                Value::Int(number) => numbers.push(*number),
+                Value::Text(text) if let Ok(number) = text.parse() => match as_numbers {
+                    true => *leaf = Value::Int(number),
+                    false => drop(texts.insert(number)),
+                },
+                _ => {}
+            });
+        }
+        // The steps of a log hold keys and offsets, and its keys are compared as texts anyway.
+        let is_log = history.header.workload == Checker::OffsetLog.name();
+        if !is_log && let Some(number) = numbers.iter().rfind(|it| texts.contains(*it)) {
+            return history.warnings.push(format!(
+                "{number} and \"{number}\" both occur and count as different values; with \
+                 --as-numbers, they are the same"
+            ));
+        }
+    }
+}
+
+fn visit_leaves(value: &mut Value, visit: &mut impl FnMut(&mut Value)) {
+    match value {
+        Value::List(all) => all.iter_mut().for_each(|one| visit_leaves(one, visit)),
+        Value::Map(all) => all.values_mut().for_each(|one| visit_leaves(one, visit)),
+        leaf => visit(leaf),
+    }
+}

@@ -1,0 +1,337 @@
+//! What keys held at first, where a file begins in the middle: a store that was in use before, or a
+//! part of a long log.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::str::FromStr;
+
+use tribunal_checker::Spec;
+use tribunal_checker::checkers::Checker;
+use tribunal_histories::{Event, History, Kind, Nil, OpenQuestion, Process, Value};
+
+use crate::terminal::output::shell_flag;
+
+/// The value of `--initial`.
+#[derive(Clone, Debug, PartialEq)]
+pub enum InitialArg {
+    /// One value for all keys, or one for each.
+    Value(Value),
+    /// What the first reads find before anybody has written it.
+    Unknown,
+}
+
+impl FromStr for InitialArg {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        if text == "unknown" {
+            return Ok(InitialArg::Unknown);
+        }
+        let expected = r#"expected JSON such as 0, null, "x" or {"key":3}, or unknown"#;
+        let value = serde_json::from_str(text).map_err(|error| format!("{expected}: {error}"))?;
+        Ok(InitialArg::Value(value))
+    }
+}
+
+impl std::fmt::Display for InitialArg {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            InitialArg::Value(value) => value.fmt(f),
+            InitialArg::Unknown => f.write_str("unknown"),
+        }
+    }
+}
+
+pub const AT_FIRST: &str = "what the keys held at first";
+
+/// Asks what the keys held at first, unless all that was found was written before.
+pub fn ask_for_values(history: &History, checker: Checker) -> Option<OpenQuestion> {
+    let mut first = InitialScan::new(history);
+    if checker == Checker::Order(Spec::Counter) {
+        first.held.retain(|_, value| *value != Value::Int(0));
+        first.found_zero = false;
+    }
+    // Where nobody writes, nothing would be left to check.
+    if first.written.is_empty() && first.added.is_empty() {
+        first.held.clear();
+    }
+    let may_begin_at_zero = first.found_zero && !first.found_nil;
+    let was_in_use = !first.held.is_empty() || !first.deleted.is_empty();
+    if !was_in_use && !may_begin_at_zero {
+        return None;
+    }
+
+    let mut ways = vec![history.header.initial.to_string()];
+    let values: BTreeSet<&Value> = first.held.values().collect();
+    if values.len() == 1 {
+        ways.extend(values.iter().map(ToString::to_string));
+    }
+    if may_begin_at_zero && !ways.iter().any(|way| way == "0") {
+        ways.push("0".to_owned());
+    }
+    if write_op(checker).is_some() && was_in_use {
+        let each = first.held.iter();
+        let named = each.map(|(key, value)| Some((key.as_ref()?.to_text(), value.clone())));
+        let named: Option<BTreeMap<String, Value>> = named.collect();
+        let named = named.filter(|named| values.len() > 1 && named.len() <= 4);
+        ways.extend(named.map(|named| Value::Map(named).to_string()));
+        ways.push(InitialArg::Unknown.to_string());
+    }
+    let flags = ways.iter().map(|it| shell_flag("--initial", it));
+    Some(OpenQuestion::new(AT_FIRST, flags))
+}
+
+/// What lets a key of such an object hold a value.
+fn write_op(checker: Checker) -> Option<&'static str> {
+    let spec = match checker {
+        Checker::Order(spec) => spec,
+        Checker::Weaker { .. } => Spec::Register,
+        Checker::Level(_) => return Some("txn"),
+        _ => return None,
+    };
+    let mut writes = ["write", "put", "add", "txn"].into_iter();
+    // One that counts its writes would count this one.
+    let holds_one = spec.has_unknown_values() && spec != Spec::VersionedRegister;
+    writes.find(|f| holds_one && spec.functions().contains(f))
+}
+
+/// What was found of each key before anybody wrote it.
+#[derive(Default)]
+struct InitialScan {
+    held: BTreeMap<Option<Value>, Value>,
+    written: BTreeSet<(Option<Value>, Value)>,
+    added: BTreeMap<Option<Value>, AddedSums>,
+    /// What each client adds.
+    adding: BTreeMap<Process, i64>,
+    /// Keys that were written, or held nothing, and clients that began to look after that.
+    is_over: BTreeSet<Option<Value>>,
+    late: BTreeSet<Process>,
+    /// Many registers begin at 0. A write of 0 can make it seem that they do not.
+    found_zero: bool,
+    found_nil: bool,
+    /// Keys that a delete found, without telling their value.
+    deleted: BTreeSet<Option<Value>>,
+}
+
+/// What was added to a key: by operations that ended, and all that was tried.
+#[derive(Default)]
+struct AddedSums {
+    ended: i64,
+    tried: i64,
+}
+
+impl InitialScan {
+    fn new(history: &History) -> InitialScan {
+        let mut first = InitialScan::default();
+        history.client_events().for_each(|it| first.on_event(it));
+        first
+    }
+
+    fn on_event(&mut self, event: &Event) {
+        let key = &event.key;
+        match event.kind {
+            // What it finds was not there at first.
+            Kind::Invoke if self.is_over.contains(key) => {
+                self.late.insert(event.process);
+            }
+            Kind::Invoke => {
+                self.late.remove(&event.process);
+            }
+            Kind::Ok if self.late.remove(&event.process) => return,
+            Kind::Ok if matches!(&*event.f, "write" | "put") => {
+                self.is_over.insert(key.clone());
+            }
+            _ => {}
+        }
+        match (&*event.f, event.kind, &event.value) {
+            (_, Kind::Fail | Kind::Info, _) => {}
+            ("read" | "get", Kind::Ok, Value::Null) => {
+                self.held.remove(key);
+                self.is_over.insert(key.clone());
+                self.found_nil = true;
+            }
+            ("delete", Kind::Ok, answer) => {
+                if *answer == Value::Int(1) && !self.was_written(key) {
+                    self.deleted.insert(key.clone());
+                }
+                self.is_over.insert(key.clone());
+            }
+            ("read" | "get", Kind::Ok, value) => self.on_read(key, value),
+            ("cas", kind, Value::List(both)) if both.len() == 2 => match kind {
+                Kind::Ok => self.on_read(key, &both[0]),
+                _ => self.on_write(key, &both[1]),
+            },
+            ("txn", kind, micros) => {
+                for (f, key, value) in split_micros(micros) {
+                    let (key, is_read) = (&Some(key.clone()), f == "r");
+                    match (kind, value) {
+                        (Kind::Ok, Value::Int(_) | Value::Text(_)) if is_read => {
+                            self.on_read(key, value)
+                        }
+                        (Kind::Invoke, _) if !is_read => self.on_write(key, value),
+                        _ => {}
+                    }
+                }
+            }
+            ("add" | "increment" | "decrement" | "add-and-get" | "get-and-add", kind, value) => {
+                self.on_add(event, kind == Kind::Ok, value);
+            }
+            (_, Kind::Invoke, value) if *value != Value::Null => self.on_write(key, value),
+            _ => {}
+        }
+    }
+
+    fn on_add(&mut self, event: &Event, has_ended: bool, value: &Value) {
+        let by = match (value, &*event.f) {
+            (Value::Int(by), "add" | "add-and-get" | "get-and-add") => *by,
+            (_, "decrement") => -1,
+            _ => 1,
+        };
+        if !has_ended {
+            self.adding.insert(event.process, by);
+            let added = self.added.entry(event.key.clone()).or_default();
+            added.tried = added.tried.saturating_add(by.saturating_abs());
+            return;
+        }
+        let by = self.adding.remove(&event.process).unwrap_or(by);
+        match (value, &*event.f) {
+            (Value::Int(result), "get-and-add") => self.on_read(&event.key, &Value::Int(*result)),
+            (Value::Int(result), "add-and-get" | "increment" | "decrement") => {
+                self.on_read(&event.key, &Value::Int(result.saturating_sub(by)));
+            }
+            _ => {}
+        }
+        let added = self.added.entry(event.key.clone()).or_default();
+        added.ended = added.ended.saturating_add(by);
+    }
+
+    fn on_write(&mut self, key: &Option<Value>, value: &Value) {
+        self.written.insert((key.clone(), value.clone()));
+    }
+
+    fn was_written(&self, key: &Option<Value>) -> bool {
+        // No value is less than nil.
+        let mut from_key = self.written.range((key.clone(), Value::Null)..);
+        from_key.next().is_some_and(|(written, _)| written == key)
+    }
+
+    /// A value for each key that held one. Any will do for a key that was only deleted.
+    fn into_values(mut self) -> BTreeMap<Option<Value>, Value> {
+        for key in self.deleted {
+            self.held.entry(key).or_insert("(unknown)".into());
+        }
+        self.held
+    }
+
+    fn on_read(&mut self, key: &Option<Value>, value: &Value) {
+        let mut value = value.clone();
+        if let (Value::Int(number), Some(added)) = (&mut value, self.added.get(key)) {
+            *number = number.saturating_sub(added.ended);
+            // A lost or a repeated addition is no other beginning.
+            if added.ended != 0 && number.saturating_abs() <= added.tried {
+                return;
+            }
+        }
+        self.found_zero |= value == Value::Int(0);
+        let is_empty = value == Value::Null || value == Value::List(Vec::new());
+        if is_empty || self.written.contains(&(key.clone(), value.clone())) {
+            return;
+        }
+        let held = self.held.entry(key.clone());
+        let held = held.or_insert_with(|| value.clone());
+        // Of additions at the same time, one was first.
+        if self.added.contains_key(key) && value < *held {
+            *held = value;
+        }
+    }
+}
+
+/// Lets reads of a counter that found nothing have found what it held at first, where a read of nil
+/// says that.
+pub fn fill_nil_counts(history: &mut History) {
+    if history.header.nil != Nil::Initial || history.because.is_none() {
+        return;
+    }
+    let initial = match history.header.initial {
+        Value::Int(initial) => initial,
+        _ => 0,
+    };
+    for event in &mut history.events {
+        if event.kind == Kind::Ok && event.f == "read" && event.value == Value::Null {
+            event.value = Value::Int(initial);
+        }
+    }
+}
+
+/// The name, the key and the value of each micro-operation.
+fn split_micros(micros: &Value) -> impl Iterator<Item = (&str, &Value, &Value)> {
+    let micros = micros.as_list().unwrap_or_default().iter();
+    micros.filter_map(|micro| match micro.as_list()? {
+        [Value::Text(f), key, value] => Some((&**f, key, value)),
+        _ => None,
+    })
+}
+
+/// Lets the keys hold what was said. One value is that of every key; else each is written before
+/// all that the file has.
+pub fn apply(history: &mut History, initial: &InitialArg, checker: Checker) -> anyhow::Result<()> {
+    let held = match initial {
+        InitialArg::Unknown => InitialScan::new(history).into_values(),
+        InitialArg::Value(Value::Map(each)) if write_op(checker).is_some() && !each.is_empty() => {
+            let (events, is_txn) = (history.client_events(), |it: &&Event| it.f == "txn");
+            let micros = events
+                .clone()
+                .filter(is_txn)
+                .flat_map(|it| split_micros(&it.value));
+            let keys = events.filter(|it| !is_txn(it)).flat_map(|it| &it.key);
+            let keys: BTreeSet<&Value> = keys.chain(micros.map(|it| it.1)).collect();
+            let mut held = BTreeMap::new();
+            for (named, value) in each {
+                let same = keys.iter().filter(|key| key.to_text() == *named);
+                if same.clone().next().is_none() {
+                    refuse!("--initial: there is no key {named}");
+                }
+                held.extend(same.map(|key| (Some((*key).clone()), value.clone())));
+            }
+            held
+        }
+        InitialArg::Value(value) => {
+            history.header.initial = value.clone();
+            return Ok(());
+        }
+    };
+    let Some(f) = write_op(checker) else {
+        let about = "--initial unknown is about keys that hold one value";
+        let name = checker.name();
+        refuse!("{about}, but the history is checked as {name}");
+    };
+    // These writes would be the only operations that succeeded.
+    if !history.client_events().any(|it| it.kind == Kind::Ok) {
+        return Ok(());
+    }
+    let number = match history.client_events().map(|it| it.process).max() {
+        Some(Process::Client(most)) => most.saturating_add(1),
+        _ => 0,
+    };
+    history.clients.insert(number, "client at first".to_owned());
+    let both = |(key, value): (Option<Value>, Value)| {
+        [Kind::Invoke, Kind::Ok].map(|kind| Event {
+            key: key.clone(),
+            ..Event::new(Process::Client(number), kind, f, value.clone())
+        })
+    };
+    let mut writes = Vec::from_iter(held);
+    if f == "txn" {
+        let mut micros = Vec::new();
+        for (key, value) in writes {
+            let (f, all) = match value {
+                Value::List(all) => ("append", all),
+                one => ("w", vec![one]),
+            };
+            let micro = |one| Value::List(vec![f.into(), key.clone().unwrap_or_default(), one]);
+            micros.extend(all.into_iter().map(micro));
+        }
+        writes = vec![(None, Value::List(micros))];
+    }
+    history.begin_with(writes.into_iter().flat_map(both).collect());
+    Ok(())
+}

@@ -1,0 +1,144 @@
+//! The pages that `--html` writes for refuted histories.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::{InputFile, VerifyArgs};
+use crate::campaign;
+use crate::pages::history_page::{self, HistoryPage, NextCommand, PageFact, PageInfo};
+use crate::terminal::exit::{page_error, read_error};
+use crate::terminal::output::can_write;
+use tribunal_checker::checkers::CheckerReport;
+
+/// A single history gets the page `html`; several get pages in that folder. Refuses unwritable
+/// paths before the search, which may take minutes.
+pub fn targets(html: &Path, inputs: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
+    if inputs.len() == 1 {
+        if html.is_dir() {
+            return Err(page_error(html, &"it is a folder; name a file"));
+        }
+        check_target(html)?;
+        return Ok(vec![html.to_owned()]);
+    }
+    if html.exists() && !html.is_dir() {
+        let why = "it is a file; the pages of several histories need a folder";
+        return Err(page_error(html, &why));
+    }
+    let target = |name: &String| html.join(format!("{name}.html"));
+    let targets: Vec<PathBuf> = file_names(inputs).iter().map(target).collect();
+    for target in targets.iter().filter(|target| target.exists()) {
+        check_target(target)?;
+    }
+    Ok(targets)
+}
+
+fn check_target(path: &Path) -> anyhow::Result<()> {
+    let checked = history_page::check_target(path).and_then(|()| can_write(path));
+    checked.map_err(|error| page_error(path, &error))
+}
+
+fn file_names(inputs: &[PathBuf]) -> Vec<String> {
+    let mut taken = BTreeSet::new();
+    let named = |input: &PathBuf| {
+        let real = input.canonicalize().ok();
+        let mut named = [Some(input), real.as_ref()].into_iter().flatten();
+        let stem = named.find_map(|path| match path.is_dir() {
+            true => path.file_name(),
+            false => path.file_stem(),
+        });
+        stem.map_or("history".to_owned(), |stem| stem.to_string_lossy().into())
+    };
+    let free = |name: String| {
+        let counted = (2..).map(|count| format!("{name}-{count}"));
+        let mut names = std::iter::once(name.clone()).chain(counted);
+        names.find(|name| taken.insert(name.clone()))
+    };
+    inputs.iter().map(named).filter_map(free).collect()
+}
+
+pub fn write(
+    case: &InputFile,
+    judged: &CheckerReport,
+    says: Option<&String>,
+    args: &VerifyArgs,
+) -> anyhow::Result<Option<PathBuf>> {
+    let refuted = judged.proof().zip(says);
+    let Some((target, (proof, says))) = case.page.as_ref().zip(refuted) else {
+        return Ok(None);
+    };
+    // A page shows times and nodes, which bare transactions lack.
+    let history = case.full_history(args)?;
+    let page = HistoryPage::new(&history, proof, says.clone(), page_info(case, args))
+        .map_err(read_error)?;
+    let folder = target.parent().filter(|_| args.files.len() > 1);
+    let made = folder.map_or(Ok(()), fs::create_dir_all);
+    let written = made.and_then(|()| history_page::write(target, &page));
+    written.map_err(|error| page_error(target, &error))?;
+    Ok(Some(target.clone()))
+}
+
+fn page_info(case: &InputFile, args: &VerifyArgs) -> PageInfo {
+    let again = args.to_command(&case.file);
+    if case.file.is_dir()
+        && let Ok(campaign) = campaign::read_campaign(&case.file, "verify")
+    {
+        let mut about = history_page::page_info(&campaign, &case.file);
+        about.next[1].command = again;
+        return about;
+    }
+    PageInfo {
+        title: case.file.display().to_string(),
+        facts: vec![
+            PageFact::new("file", case.file.display()),
+            PageFact::new("read as", case.format.name()),
+            PageFact::new("checked as", case.judge.name()),
+        ],
+        next: vec![NextCommand {
+            about: "check it again",
+            command: again,
+        }],
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn paths(paths: &[&str]) -> Vec<PathBuf> {
+        paths.iter().map(PathBuf::from).collect()
+    }
+
+    #[test]
+    fn each_input_has_a_page_of_its_own() {
+        let inputs = paths(&["a/history.jsonl", "b/history.edn", "history-2", "..x", "/"]);
+        let named = ["history", "history-2", "history-2-2", ".", "history-3"];
+        assert_eq!(file_names(&inputs), named);
+    }
+
+    #[test]
+    fn what_cannot_be_written_is_refused_beforehand() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let inputs = paths(&["a.jsonl", "b.jsonl"]);
+        let history = folder.path().join("a.jsonl");
+        fs::write(&history, "{}").expect("the folder is mine");
+        let refused = |html: &Path, inputs: &[PathBuf]| {
+            targets(html, inputs)
+                .expect_err("it cannot be written")
+                .to_string()
+        };
+        assert!(refused(&history, &inputs[..1]).contains("was not written by tribunal"));
+        assert!(refused(folder.path(), &inputs[..1]).contains("name a file"));
+        assert!(refused(&history, &inputs).contains("need a folder"));
+        let nowhere = folder.path().join("none/page.html");
+        assert!(refused(&nowhere, &inputs[..1]).contains("No such file"));
+        let fresh = folder.path().join("page.html");
+        let one = targets(&fresh, &inputs[..1]).expect("it can");
+        assert_eq!(one, std::slice::from_ref(&fresh));
+        assert!(!fresh.exists());
+        let pages = folder.path().join("pages");
+        let two = targets(&pages, &inputs).expect("it can be made");
+        assert_eq!(two, [pages.join("a.html"), pages.join("b.html")]);
+        assert!(!pages.exists());
+    }
+}

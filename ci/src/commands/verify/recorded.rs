@@ -1,0 +1,220 @@
+//! The verdict that a run recorded. It can differ from a check of its history, which covers less.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+use tribunal_histories::Value;
+
+use super::initial_values::InitialArg::{self, Unknown};
+use super::{FileReport, VerifyArgs};
+use crate::campaign::checks::detection;
+use crate::campaign::options::contract::beyond_contract_reason;
+use crate::report::files::{HISTORY, VERDICT};
+use crate::report::saved::SavedReport;
+use crate::terminal::exit::Conclusion;
+use crate::terminal::output::joined;
+use tribunal_checker::checkers::Checker;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecordedRun {
+    pub verdict: Conclusion,
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub reason: Option<String>,
+    pub checks: Vec<RecordedCheck>,
+    #[serde(skip_serializing, default)]
+    system: String,
+    #[serde(skip_serializing, default)]
+    operations: BTreeMap<String, usize>,
+    /// Faults that the system does not claim to survive. A violation under them proves nothing.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub beyond_contract: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub differs: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecordedCheck {
+    pub checker: String,
+    pub verdict: Conclusion,
+}
+
+/// Completes a sentence from the verdict of the run, which also names the leader.
+pub fn full_sentence(folder: &Path, says: String) -> String {
+    let report = SavedReport::of_run(folder).unwrap_or_default();
+    let mut sentences = report.checks.into_iter().filter_map(|check| check.says);
+    sentences.find(|it| it.starts_with(&says)).unwrap_or(says)
+}
+
+/// Adds the verdict of the run to the report on its folder. `about` describes a check that has no
+/// sentence.
+pub fn compare_with_run(mut report: FileReport, about: &str, args: &VerifyArgs) -> FileReport {
+    report.recorded = RecordedRun::read(&report.file, report.verdict);
+    let Some(run) = &report.recorded else {
+        return report;
+    };
+    let seen = report.says.as_deref().unwrap_or(about);
+    run.excuse(&mut report.verdict, &mut report.reason, seen);
+    let (counted, found) = (run.operations.values().sum::<usize>(), report.operations);
+    // Initial values for each key add operations.
+    let adds_writes = matches!(
+        args.initial,
+        Some(Unknown | InitialArg::Value(Value::Map(_)))
+    );
+    let is_comparable = !run.operations.is_empty() && !adds_writes;
+    if report.verdict == Conclusion::Valid && is_comparable && counted != found {
+        report.verdict = Conclusion::Unknown;
+        report.reason = Some(format!(
+            "the run counted {counted} operations, but its history has {found}, so part of it is lost"
+        ));
+    }
+    report
+}
+
+impl RecordedRun {
+    fn read(folder: &Path, now: Conclusion) -> Option<RecordedRun> {
+        let path = folder.join(VERDICT);
+        let (at, text) = (path.display(), fs::read_to_string(&path));
+        let warning = match text.map(|text| serde_json::from_str::<RecordedRun>(&text)) {
+            Ok(Ok(run)) => {
+                let differs = run.difference(run.excused(now));
+                return Some(RecordedRun { differs, ..run });
+            }
+            Ok(Err(it)) => format!(
+                "{at}:{}:{}: expected a run's verdict: {it}",
+                it.line(),
+                it.column()
+            ),
+            // Single files and other tools have no verdict.
+            Err(_) if !folder.join(HISTORY).is_file() => return None,
+            Err(error) => format!("cannot read the verdict of the run: {at}: {error}"),
+        };
+        eprintln!("warning: {warning}");
+        None
+    }
+
+    fn excused(&self, verdict: Conclusion) -> Conclusion {
+        match verdict {
+            Conclusion::Invalid if !self.beyond_contract.is_empty() => Conclusion::Unknown,
+            verdict => verdict,
+        }
+    }
+
+    fn excuse(&self, verdict: &mut Conclusion, reason: &mut Option<String>, seen: &str) {
+        if self.excused(*verdict) != *verdict {
+            *verdict = self.excused(*verdict);
+            let faults = self.beyond_contract.join(",");
+            *reason = Some(beyond_contract_reason(seen, &self.system, &faults));
+        }
+    }
+
+    fn difference(&self, now: Conclusion) -> Option<String> {
+        let of_history = |check: &&RecordedCheck| {
+            Checker::is_checker(&check.checker) || check.checker == detection::NAME
+        };
+        if let Some(check) = self.checks.iter().find(of_history)
+            && check.verdict != now
+        {
+            let then = check.verdict;
+            return Some(format!(
+                "the run itself found its history {then}, but this check says {now}"
+            ));
+        }
+        if self.verdict == now {
+            return None;
+        }
+        let not_valid =
+            |check: &&RecordedCheck| check.verdict != Conclusion::Valid && !of_history(check);
+        let others = self.checks.iter().filter(not_valid);
+        let others = others.map(|check| format!("{} {}", check.checker, check.verdict));
+        Some(format!(
+            "the verdict of the run is {} ({}); this check covers only its history",
+            self.verdict,
+            joined(others, ", ")
+        ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn recorded(verdict: &str, history: &str, crash: &str) -> tempfile::TempDir {
+        let folder = tempfile::tempdir().unwrap();
+        let text = format!(
+            r#"{{"command":"run","verdict":"{verdict}","checks":[
+                {{"checker":"linearizability","verdict":"{history}","witness":null}},
+                {{"checker":"crash","verdict":"{crash}","witness":null}}]}}"#
+        );
+        fs::write(folder.path().join(VERDICT), text).unwrap();
+        folder
+    }
+
+    #[test]
+    fn the_same_verdict_differs_in_nothing() {
+        let folder = recorded("valid", "valid", "valid");
+        let recorded = RecordedRun::read(folder.path(), Conclusion::Valid).unwrap();
+        assert_eq!(
+            (recorded.verdict, recorded.differs),
+            (Conclusion::Valid, None)
+        );
+        assert_eq!(recorded.checks.len(), 2);
+    }
+
+    #[test]
+    fn what_a_run_saw_beside_its_history_is_named() {
+        let folder = recorded("invalid", "valid", "invalid");
+        let recorded = RecordedRun::read(folder.path(), Conclusion::Valid).unwrap();
+        let differs = recorded.differs.unwrap();
+        assert!(differs.contains("invalid (crash invalid)"), "{differs}");
+        let path = folder.path().join(VERDICT);
+        let text = fs::read_to_string(&path).unwrap();
+        let says = r#""says":"A stale read. n1 led.","verdict":"invalid""#;
+        fs::write(&path, text.replace(r#""verdict":"invalid""#, says)).unwrap();
+        let whole = |says: &str| full_sentence(folder.path(), says.to_owned());
+        assert_eq!(whole("A stale read."), "A stale read. n1 led.");
+        assert_eq!(whole("A lost write."), "A lost write.");
+    }
+
+    #[test]
+    fn another_judgement_of_the_history_is_named_even_under_one_verdict() {
+        let folder = recorded("invalid", "valid", "invalid");
+        let recorded = RecordedRun::read(folder.path(), Conclusion::Invalid).unwrap();
+        let differs = recorded.differs.unwrap();
+        assert!(
+            differs.contains("its history valid, but this check says invalid"),
+            "{differs}"
+        );
+    }
+
+    #[test]
+    fn what_was_seen_beyond_a_contract_is_no_finding_later_either() {
+        let folder = recorded("unknown", "unknown", "valid");
+        let path = folder.path().join(VERDICT);
+        let text = fs::read_to_string(&path).unwrap();
+        let beyond = r#"{"system":"redis","beyond_contract":["power-loss"],"#;
+        fs::write(&path, text.replacen('{', beyond, 1)).unwrap();
+        let recorded = RecordedRun::read(folder.path(), Conclusion::Invalid).unwrap();
+        assert_eq!(recorded.differs, None);
+        let (mut verdict, mut reason) = (Conclusion::Invalid, None);
+        recorded.excuse(&mut verdict, &mut reason, "A write was lost.");
+        let expected =
+            "A write was lost, under faults that redis does not claim to survive (power-loss)";
+        assert_eq!(
+            (verdict, reason.as_deref()),
+            (Conclusion::Unknown, Some(expected))
+        );
+        let (mut verdict, mut reason) = (Conclusion::Valid, None);
+        recorded.excuse(&mut verdict, &mut reason, "");
+        assert_eq!((verdict, reason), (Conclusion::Valid, None));
+    }
+
+    #[test]
+    fn a_run_without_a_verdict_has_none() {
+        let folder = tempfile::tempdir().unwrap();
+        assert_eq!(RecordedRun::read(folder.path(), Conclusion::Valid), None);
+        fs::write(folder.path().join(VERDICT), "{").unwrap();
+        assert_eq!(RecordedRun::read(folder.path(), Conclusion::Valid), None);
+    }
+}

@@ -1,0 +1,132 @@
+//! The results of `verify` as text.
+
+use std::fmt::Write;
+use std::path::Path;
+
+use tabled::builder::Builder;
+use tribunal_checker::transactions::{Level, Levels};
+use tribunal_histories::Format;
+
+use super::FileReport;
+use super::joint::ReportText;
+use crate::campaign::checks::detection;
+use crate::program;
+use crate::terminal::exit::Conclusion;
+use crate::terminal::output::{self, joined, shell_path};
+use crate::terminal::units::HumanTime;
+
+pub fn report(files: &[FileReport], has_pages: bool) -> ReportText {
+    let invalid = files.iter().filter(|it| it.verdict == Conclusion::Invalid);
+    ReportText {
+        rows: rows(files),
+        pages: String::from_iter(has_pages.then(|| pages(files))),
+        again: invalid.chain(files).find_map(|file| file.again.clone()),
+    }
+}
+
+fn pages(files: &[FileReport]) -> String {
+    // A violation beyond the contract refutes nothing, but it still has a page.
+    let is_drawn = |file: &&FileReport| file.verdict == Conclusion::Invalid || file.page.is_some();
+    let line = |file: &FileReport| match &file.page {
+        Some(page) => format!("page:    {}\n", page.display()),
+        None if file.checker == detection::NAME => {
+            let why = "its report.html shows whom the nodes suspected";
+            format!("no page of {}: {why}\n", file.file.display())
+        }
+        // The error was already reported.
+        None => String::new(),
+    };
+    let lines = files.iter().filter(is_drawn).map(line);
+    let text = lines.reduce(|text, line| text + &line);
+    text.unwrap_or("page:    none, because nothing was refuted\n".to_owned())
+}
+
+fn rows(files: &[FileReport]) -> String {
+    let mut rows = Builder::default();
+    let mut titles = vec!["file", "operations", "keys", "spec", "time", "verdict"];
+    let are_foreign = files.iter().any(|file| file.format != Format::Jsonl.name());
+    if are_foreign {
+        titles.insert(1, "read as");
+    }
+    let are_runs = files.iter().any(|file| file.recorded.is_some());
+    titles.extend(are_runs.then_some("in its run"));
+    rows.push_record(titles);
+    for file in files {
+        let recorded = file.recorded.as_ref();
+        let recorded = recorded.map(|recorded| recorded.verdict.word());
+        let mut row = vec![
+            file.file.display().to_string(),
+            file.operations.to_string(),
+            file.keys.to_string(),
+            file.spec.to_owned(),
+            HumanTime::secs(file.seconds).to_string(),
+            file.verdict.to_string(),
+        ];
+        if are_foreign {
+            row.insert(1, file.format.to_owned());
+        }
+        row.extend(are_runs.then(|| recorded.unwrap_or("–").to_owned()));
+        rows.push_record(row);
+    }
+    let mut text = format!("{}\n", output::table(rows));
+    for file in files {
+        let name = file.file.display();
+        if let Some(witness) = &file.shown {
+            let broken = match file.checker {
+                "linearizability" => "is not linearizable".to_owned(),
+                "isolation" => format!("is not {}", file.spec),
+                _ => format!("fails the check {}", file.spec),
+            };
+            let says = file.says.as_deref().unwrap_or_default();
+            let _ = write!(text, "\n{name} {broken}:\n{says}\n{witness}");
+            text.extend(file.levels.as_ref().map(levels_text));
+        }
+        let mut note = |note: String| text += &format!("\n{name}: {note}\n");
+        if let Some(staleness) = file.staleness.filter(|_| file.verdict == Conclusion::Valid) {
+            note(staleness.to_string());
+        }
+        if let Some(reason) = &file.reason {
+            note(format!("unknown: {reason}"));
+        }
+        if let Some(because) = file.because.as_ref().filter(|because| !because.is_empty()) {
+            let spec = file.spec;
+            let flag = match file.checker {
+                "isolation" => "--level",
+                _ => "--spec",
+            };
+            note(format!(
+                "checked as {spec}, because {because}; choose another with {flag}"
+            ));
+        }
+        if !file.left_out.is_empty() && file.readings.is_empty() {
+            let names = file.left_out.join("`, `");
+            note(format!(
+                "the fields `{names}` are unknown and were ignored; \
+                 --field NAME=WHAT says what one means: client, key, value, …"
+            ));
+        }
+        let differs = file.recorded.as_ref().and_then(|it| it.differs.as_ref());
+        for said in file.warning.iter().chain(differs) {
+            note(said.clone());
+        }
+    }
+    text
+}
+
+/// For input from a pipe, which is gone, `…` stands for the command that produced it.
+pub fn command(file: &Path) -> String {
+    match file == Path::new("-") || file.starts_with("/dev") {
+        true => format!("… | {} verify -", program::name()),
+        false => format!("{} verify {}", program::name(), shell_path(file)),
+    }
+}
+
+fn levels_text(levels: &Levels) -> String {
+    let names = |levels: &[Level]| joined(levels.iter().map(|level| level.name()), ", ");
+    let hold = match levels.hold.is_empty() {
+        true => "No isolation level is known to hold.".to_owned(),
+        false => format!("Strongest levels that hold: {}", names(&levels.hold)),
+    };
+    let broken = names(&levels.broken);
+    format!("\n{hold}\nWeakest levels that are violated: {broken}\n")
+}

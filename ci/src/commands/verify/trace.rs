@@ -1,0 +1,123 @@
+//! `verify RUN --trace`: checks the nodes against their machine; see [`tribunal_runtime::trace`].
+
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+
+use serde::Serialize;
+use tabled::builder::Builder;
+use tribunal_runtime::trace::replay::TraceCounts;
+use tribunal_runtime::trace::{TraceError, Violation};
+
+use super::joint::{FileErrors, ReportText, print_report};
+use super::show::command;
+use crate::campaign::checks::traces;
+use crate::systems::SystemSource;
+use crate::terminal::exit::{Conclusion, usage};
+use crate::terminal::output::{self, OutputFormat, shell_path};
+use crate::terminal::units::HumanTime;
+use crate::{campaign, program};
+
+#[derive(Debug, Serialize)]
+struct TraceReport {
+    file: PathBuf,
+    system: String,
+    operations: usize,
+    starts: usize,
+    states: usize,
+    outputs: usize,
+    persists: usize,
+    checker: &'static str,
+    verdict: Conclusion,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<String>,
+    seconds: f64,
+    witness: Option<Violation>,
+}
+
+pub fn run(runs: &[PathBuf], format: OutputFormat) -> anyhow::Result<Conclusion> {
+    let begun = Instant::now();
+    let mut set_aside = FileErrors::default();
+    let mut rows = Vec::new();
+    for run in runs {
+        rows.extend(set_aside.catch_panic(run, || judge_run(run)));
+    }
+    let judged: fn(&TraceReport) -> (_, &_) = |it| (it.verdict, &it.reason);
+    print_report(format, begun, &set_aside, &rows, judged, show(&rows))
+}
+
+fn judge_run(run: &Path) -> anyhow::Result<TraceReport> {
+    let begun = Instant::now();
+    let campaign = campaign::read_campaign(run, "verify --trace")?;
+    let SystemSource::BuiltIn(system) = &campaign.info.source else {
+        refuse!(
+            "{}: the nodes of {} record no traces; `{}` checks the history",
+            run.display(),
+            campaign.info.name,
+            command(run)
+        );
+    };
+    if !campaign.trace {
+        refuse!(
+            "{}: the run recorded no traces; try `{} run {} --trace`",
+            run.display(),
+            program::name(),
+            shell_path(Path::new(&campaign.system))
+        );
+    }
+    let judged = traces::judge(system, campaign.nodes, run).map_err(|error| match &error {
+        TraceError::Io { source, .. } => usage(format!("cannot {error}: {source}")),
+        _ => usage(error.to_string()),
+    })?;
+    let (verdict, reason) = traces::verdict(&judged);
+    let total = |of: fn(&TraceCounts) -> usize| judged.nodes.values().map(of).sum();
+    Ok(TraceReport {
+        file: run.to_owned(),
+        system: campaign.system,
+        operations: judged.steps(),
+        starts: total(|tally| tally.starts),
+        states: total(|tally| tally.states),
+        outputs: total(|tally| tally.outputs),
+        persists: total(|tally| tally.persists),
+        checker: "trace",
+        verdict,
+        reason,
+        seconds: begun.elapsed().as_secs_f64(),
+        witness: judged.violation,
+    })
+}
+
+fn show(files: &[TraceReport]) -> ReportText {
+    let mut rows = Builder::default();
+    rows.push_record([
+        "run", "starts", "steps", "states", "outputs", "persists", "time", "verdict",
+    ]);
+    for row in files {
+        rows.push_record([
+            row.file.display().to_string(),
+            row.starts.to_string(),
+            row.operations.to_string(),
+            row.states.to_string(),
+            row.outputs.to_string(),
+            row.persists.to_string(),
+            HumanTime::secs(row.seconds).to_string(),
+            row.verdict.to_string(),
+        ]);
+    }
+    let mut text = format!("{}\n", output::table(rows));
+    for row in files {
+        let name = row.file.display();
+        if let Some(violation) = &row.witness {
+            let system = &row.system;
+            text += &format!("\n{name}: {system} and its runtime disagree: {violation}\n");
+        }
+        if let Some(reason) = &row.reason {
+            text += &format!("\n{name}: unknown: {reason}\n");
+        }
+    }
+    let invalid = files.iter().find(|row| row.witness.is_some());
+    ReportText {
+        rows: text,
+        pages: String::new(),
+        again: invalid.map(|row| format!("{} --trace", command(&row.file))),
+    }
+}

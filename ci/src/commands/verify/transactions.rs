@@ -1,0 +1,151 @@
+//! Files of transactions.
+
+use std::borrow::Cow;
+
+use tribunal_checker::Limits;
+use tribunal_checker::checkers::{Checker, CheckerReport};
+use tribunal_checker::transactions::level::ExtraOrder;
+use tribunal_checker::transactions::{Analysis, Level, Levels};
+use tribunal_histories::transactions::{self, TXN, Transactions};
+use tribunal_histories::{Format, History, Order, Value};
+
+use super::{FilePrompt, InputFile, VerifyArgs, judge_for};
+use crate::terminal::exit::{Conclusion, read_error};
+use crate::terminal::output;
+use crate::workload::Judge;
+
+const NO_TIMES: &str = "it has no times, only the order of the transactions in each session";
+
+/// Reads a file that contains only transactions. It can have millions, so no history is built.
+/// Returns none if the check needs a history, or if flags say how to read the file.
+pub fn read(prompt: &FilePrompt) -> anyhow::Result<Option<InputFile>> {
+    let FilePrompt { file, path, args } = *prompt;
+    let has_flags = !args.meanings.to_flags().is_empty()
+        || args.order.is_some()
+        || args.as_numbers
+        || args.initial.is_some()
+        || args.engine.is_some();
+    let is_level = |checker: &Checker| matches!(checker, Checker::Level(_));
+    if has_flags || !path.is_file() || !args.checker()?.iter().all(is_level) {
+        return Ok(None);
+    }
+    let read = transactions::read(path, args.from, &args.read_options()).map_err(read_error)?;
+    let Some(read) = read.filter(|read| !read.transactions.txns.is_empty()) else {
+        return Ok(None);
+    };
+    let mut history = History::new(read.header, Vec::new());
+    if read.format != Format::Jsonl {
+        history.because = Some("its operations are lists of micro-operations".to_owned());
+    }
+    let judge = judge_for(&mut history, prompt)?;
+    let is_level = matches!(judge, Judge::History(Checker::Level(_)));
+    Ok(is_level.then(|| InputFile {
+        transactions: Some(read.transactions),
+        ..InputFile::new(file, history, read.format, judge)
+    }))
+}
+
+/// Puts reads before writes, for systems in which a transaction does not see its own writes.
+pub fn put_reads_first(case: &mut InputFile) {
+    let reads =
+        |micro: &Value| matches!(micro, Value::List(parts) if parts.first() == Some(&"r".into()));
+    for event in &mut case.history.events {
+        if let (TXN, Value::List(micros)) = (&*event.f, &mut event.value) {
+            micros.sort_by_key(|micro| !reads(micro));
+        }
+    }
+    if let Some(all) = &mut case.transactions {
+        all.put_reads_first();
+    }
+}
+
+/// Chooses the level for a history that has no times, only the order within each session. The tools
+/// for these formats include that order in every level.
+pub fn adapt_level(case: &mut InputFile, args: &VerifyArgs) -> anyhow::Result<()> {
+    let (level, order) = match case.judge {
+        _ if case.history.header.order == Order::Time => return Ok(()),
+        Judge::History(Checker::Level(it)) => (it, args.level.as_ref().map(|_| it.keeps_to)),
+        _ => (Level::Serializable, Some(ExtraOrder::Time)),
+    };
+    let kept = session_level(level);
+    match order {
+        None => case.history.because = Some(NO_TIMES.to_owned()),
+        Some(ExtraOrder::Sessions) => {}
+        Some(ExtraOrder::Nothing) => case.history.warnings.push(format!(
+            "checked as {kept}, because tools for this format include the order in each session \
+             in {level}"
+        )),
+        Some(ExtraOrder::Time) => {
+            let mut args = args.clone();
+            (args.level, args.spec) = (None, None);
+            refuse!(
+                "{}: {} needs times, and {NO_TIMES}; the strongest possible check is\n  {} --level {kept}",
+                case.file.display(),
+                case.judge.name(),
+                args.to_command(&case.file)
+            );
+        }
+    }
+    case.judge = Judge::History(Checker::Level(kept));
+    Ok(())
+}
+
+fn session_level(mut level: Level) -> Level {
+    level.keeps_to = ExtraOrder::Sessions;
+    level
+}
+
+pub fn session_levels(mut levels: Levels, history: &History) -> Levels {
+    if history.header.order == Order::Sessions {
+        for all in [&mut levels.hold, &mut levels.broken] {
+            for level in all.iter_mut().filter(|it| it.keeps_to == ExtraOrder::Time) {
+                *level = session_level(*level);
+            }
+            all.sort_unstable();
+            all.dedup();
+        }
+    }
+    levels
+}
+
+/// Writes an order that proves the level of transactions, for `--certificate`. First, code that is
+/// independent of the search replays it.
+pub fn write_certificate(
+    case: &InputFile,
+    checker: Checker,
+    judged: &CheckerReport,
+    args: &VerifyArgs,
+    limits: &Limits,
+) -> anyhow::Result<()> {
+    let (Some(path), Checker::Level(level)) = (&args.certificate, checker) else {
+        return Ok(());
+    };
+    if judged.verdict != Conclusion::Valid {
+        eprintln!("no certificate: only a valid history has one");
+        return Ok(());
+    }
+    let all = match &case.transactions {
+        Some(all) => Cow::Borrowed(all),
+        None => Cow::Owned(Transactions::of(&case.history).map_err(read_error)?),
+    };
+    let nil = args.nil().unwrap_or(all.nil);
+    let known = Analysis::of(&all, Some(nil)).ok();
+    let found = known.and_then(|known| known.certificate(level, limits));
+    let Some(certificate) = found else {
+        eprintln!("no certificate: no order that proves {level} was found in time");
+        return Ok(());
+    };
+    if let Err(why) = certificate.check(&all, nil) {
+        anyhow::bail!("the order that was found does not prove {level}: {why}");
+    }
+    let text = serde_json::to_string(&certificate)?;
+    let shown = path.display();
+    // The verdict is reported even if the disk is full.
+    match output::write_atomic(path, &(text + "\n")) {
+        Ok(()) => eprintln!(
+            "{shown}: an order of all transactions; replayed, every read returned what it had returned"
+        ),
+        Err(error) => eprintln!("error: write {shown}: {error}"),
+    }
+    Ok(())
+}

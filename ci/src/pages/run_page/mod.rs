@@ -1,0 +1,143 @@
+//! The report of a run: `report.html` in its folder, and a few lines for the terminal. Both only
+//! need the data in the folder, so `tribunal report` can create them again, even for runs of older
+//! versions.
+//!
+//! | file | holds |
+//! |---|---|
+//! | [`data`] | the data for the plots, from the history |
+//! | [`logs`] | the nodes' logs around a violation |
+//! | [`terminal`] | rate, latency and faults as lines of block characters |
+//! | [`partial`] | a run without a verdict |
+//! | `run.*` | the page |
+//! | `plots.js`, `tables.js` | the synchronised plots, and the tables |
+//!
+//! Like [the page of a refuted history](super::history_page), which becomes a part of it, the report is a
+//! single file that loads nothing, and data from a run is never markup.
+
+mod data;
+mod logs;
+mod partial;
+mod terminal;
+
+use std::fs;
+use std::io::ErrorKind;
+use std::path::Path;
+
+use anyhow::Context;
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
+use tribunal_histories::History;
+
+use self::data::PlotData;
+use self::logs::LogExcerpt;
+pub use self::terminal::sparkline;
+use super::html::{FOREIGN_TEXT, document, escape, fill_template, script_json};
+use super::messages;
+use crate::report::files::{HISTORY, PAGE, VERDICT};
+use crate::report::saved::SavedReport;
+use crate::terminal::exit::usage;
+use crate::terminal::output;
+
+const BODY: &str = include_str!("run.html");
+const STYLE: &str = include_str!("run.css");
+const SCRIPTS: [&str; 3] = [
+    FOREIGN_TEXT,
+    include_str!("plots.js"),
+    include_str!("tables.js"),
+];
+
+/// The data for the page's scripts.
+#[derive(Serialize)]
+struct PageData<'a> {
+    verdict: &'a Json,
+    gathered: &'a PlotData,
+    logs: Vec<LogExcerpt>,
+}
+
+/// Everything that the report shows.
+pub struct RunPage {
+    pub report: SavedReport,
+    /// The same report with all its fields, for the scripts.
+    report_json: Json,
+    plots: PlotData,
+}
+
+impl RunPage {
+    /// Reads a run's folder. Fails if the verdict or the history cannot be read.
+    pub fn read(folder: &Path) -> anyhow::Result<RunPage> {
+        let path = folder.join(VERDICT);
+        let unreadable = |error| usage(format!("{}: {error}", path.display()));
+        let report_json: Json = match fs::read_to_string(&path) {
+            Ok(text) => serde_json::from_str(&text).map_err(unreadable)?,
+            Err(error) if error.kind() == ErrorKind::NotFound => partial::of_run(folder)?,
+            Err(error) => refuse!("cannot read {}: {error}", path.display()),
+        };
+
+        let report = SavedReport::deserialize(&report_json).map_err(unreadable)?;
+        let plots = data::read(&folder.join(HISTORY), &report)?;
+        Ok(RunPage {
+            report,
+            report_json,
+            plots,
+        })
+    }
+
+    /// Returns the page of a history without a run, which was read from `path`.
+    pub fn of_history(history: History, path: &Path) -> anyhow::Result<RunPage> {
+        let report_json = partial::of_history(&history, path)?;
+        let report = SavedReport::deserialize(&report_json)?;
+        let plots = data::from_events(history.events.into_iter().map(Ok), &report)?;
+        Ok(RunPage {
+            report,
+            report_json,
+            plots,
+        })
+    }
+
+    pub fn chart(&self) -> String {
+        terminal::chart(&self.plots, output::width())
+    }
+
+    pub fn write(&self, run: &Path, page: &Path) -> anyhow::Result<()> {
+        let text = self.render(run);
+        output::write_atomic(page, &text).with_context(|| format!("write {}", page.display()))
+    }
+
+    fn render(&self, folder: &Path) -> String {
+        let report = &self.report;
+        let data = script_json(&PageData {
+            verdict: &self.report_json,
+            gathered: &self.plots,
+            logs: logs::read(folder, report, self.plots.refuted),
+        });
+        let title = match report.seed.zip(report.verdict) {
+            Some((seed, verdict)) => format!("{} with seed {seed}: {verdict}", report.system),
+            None => folder.display().to_string(),
+        };
+        let drawn = fs::read_to_string(folder.join(PAGE)).unwrap_or_default();
+        let drawing = match drawn.is_empty() {
+            true => String::new(),
+            false => format!(
+                "<iframe id=\"drawing\" class=\"drawing\" title=\"Why these operations have no order\" srcdoc=\"{}\"></iframe>",
+                escape(&drawn)
+            ),
+        };
+        let began = report.began_unix_ms.unwrap_or(0) as f64;
+        let messages = messages::diagram(folder, began, self.plots.refuted);
+        let messages = messages.map(|page| {
+            let page = escape(&page);
+            format!(
+                "<details><summary>Messages between nodes</summary><iframe class=\"drawing\" \
+                 title=\"Messages between nodes\" srcdoc=\"{page}\"></iframe></details>"
+            )
+        });
+        let messages = messages.unwrap_or_default();
+        let parts = [
+            ("drawing", &*drawing),
+            ("messages", &messages),
+            ("data", &data),
+        ];
+        let body = fill_template(BODY, &parts);
+        document(&title, STYLE, &body, &SCRIPTS.concat())
+    }
+}

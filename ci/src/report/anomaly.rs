@@ -1,0 +1,162 @@
+//! The named patterns by which a history can be wrong.
+
+use std::fmt;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Anomaly {
+    // Single objects.
+    StaleRead,
+    LostWrite,
+    FailedWrite,
+    FutureValue,
+    UnwrittenValue,
+    UnaddedValue,
+    MissingElement,
+    DoubleDelivery,
+    LostIncrements,
+    ExtraIncrements,
+    LostLock,
+    TwoHolders,
+
+    // Transactions.
+    GarbageRead,
+    DuplicateElement,
+    IncompatibleOrders,
+    Internal,
+    FutureRead,
+    DirtyWrite,
+    AbortedRead,
+    IntermediateRead,
+    CircularFlow,
+    DirtyUpdate,
+    LostUpdate,
+    ReadSkew,
+    WriteSkew,
+    LongFork,
+    MissedOwnWrite,
+
+    // Workloads with a checker of their own.
+    UnknownAccount,
+    MissingBalance,
+    WrongTotal,
+    Overdrawn,
+    LostData,
+    UnexpectedValue,
+    UndoneRemoval,
+    DuplicateId,
+    SharedOffset,
+    DuplicateMessage,
+    OffsetsGoBack,
+    WriteOrder,
+    SessionOrder,
+
+    /// The history lacks the property with this name, such as a consistency model.
+    Lacks(String),
+    /// No order explains the operations, and the history proves no more. Contains the checker's
+    /// name for the cycle, if it has one.
+    NoOrder(Option<String>),
+}
+
+impl Anomaly {
+    /// Returns the anomaly that has this name in the witness of a checker.
+    pub fn named(name: &str) -> Option<Anomaly> {
+        Some(match name {
+            "missing-transfer" => Anomaly::StaleRead,
+            "doubled" => Anomaly::DoubleDelivery,
+            "garbage-read" => Anomaly::GarbageRead,
+            "duplicate-elements" => Anomaly::DuplicateElement,
+            "incompatible-order" => Anomaly::IncompatibleOrders,
+            "internal" => Anomaly::Internal,
+            "future-read" => Anomaly::FutureRead,
+            "G1a" => Anomaly::AbortedRead,
+            "G1b" => Anomaly::IntermediateRead,
+            "dirty-update" => Anomaly::DirtyUpdate,
+            "lost-update" => Anomaly::LostUpdate,
+            "unexpected-key" => Anomaly::UnknownAccount,
+            "nil-balance" => Anomaly::MissingBalance,
+            "wrong-total" => Anomaly::WrongTotal,
+            "negative-value" => Anomaly::Overdrawn,
+            "lost" => Anomaly::LostData,
+            "unexpected" => Anomaly::UnexpectedValue,
+            "undone" => Anomaly::UndoneRemoval,
+            "duplicate-id" => Anomaly::DuplicateId,
+            "inconsistent-offset" => Anomaly::SharedOffset,
+            "duplicate" => Anomaly::DuplicateMessage,
+            "backwards" => Anomaly::OffsetsGoBack,
+            "Write Order" => Anomaly::WriteOrder,
+            "Session Order" => Anomaly::SessionOrder,
+            _ => return None,
+        })
+    }
+
+    /// Returns the words under which a summary counts it.
+    pub fn title(&self) -> String {
+        let title = match self {
+            Anomaly::StaleRead => "A stale read",
+            Anomaly::LostWrite => "A lost write",
+            Anomaly::FailedWrite => "A failed write took effect",
+            Anomaly::FutureValue => "A value from the future",
+            Anomaly::UnwrittenValue => "A value that nobody wrote to its key",
+            Anomaly::UnaddedValue => "A value that was never added",
+            Anomaly::MissingElement => "A missing element",
+            Anomaly::DoubleDelivery => "A double delivery",
+            Anomaly::LostIncrements => "Lost increments",
+            Anomaly::ExtraIncrements => "Too many increments",
+            Anomaly::LostLock => "A lost lock",
+            Anomaly::TwoHolders => "Two clients hold a lock at once",
+            Anomaly::GarbageRead => "A garbage read",
+            Anomaly::DuplicateElement => "A duplicate element",
+            Anomaly::IncompatibleOrders => "Incompatible orders",
+            Anomaly::Internal => "An internal contradiction",
+            Anomaly::FutureRead => "A future read",
+            Anomaly::DirtyWrite => "A dirty write",
+            Anomaly::AbortedRead => "An aborted read",
+            Anomaly::IntermediateRead => "An intermediate read",
+            Anomaly::CircularFlow => "Circular information flow",
+            Anomaly::DirtyUpdate => "A dirty update",
+            Anomaly::LostUpdate => "A lost update",
+            Anomaly::ReadSkew => "A read skew",
+            Anomaly::WriteSkew => "A write skew",
+            Anomaly::LongFork => "A long fork",
+            Anomaly::MissedOwnWrite => "A missed own write",
+            Anomaly::UnknownAccount => "An unknown account",
+            Anomaly::MissingBalance => "A missing balance",
+            Anomaly::WrongTotal => "A wrong total",
+            Anomaly::Overdrawn => "An overdrawn account",
+            Anomaly::LostData => "Lost data",
+            Anomaly::UnexpectedValue => "An unexpected value",
+            Anomaly::UndoneRemoval => "An undone removal",
+            Anomaly::DuplicateId => "A duplicate id",
+            Anomaly::SharedOffset => "Two messages at one offset",
+            Anomaly::DuplicateMessage => "A duplicate message",
+            Anomaly::OffsetsGoBack => "Offsets that go back",
+            Anomaly::WriteOrder => "Writes out of order",
+            Anomaly::SessionOrder => "A client that went back",
+            Anomaly::Lacks(property) => return format!("Not {property}"),
+            Anomaly::NoOrder(name) => name.as_deref().unwrap_or("no order"),
+        };
+        title.to_owned()
+    }
+
+    /// Returns its name in Adya, "Weak Consistency", 1999, §3.2, if it has one of its own.
+    fn phenomenon(&self) -> Option<&'static str> {
+        match self {
+            Anomaly::DirtyWrite => Some("G0"),
+            Anomaly::AbortedRead => Some("G1a"),
+            Anomaly::IntermediateRead => Some("G1b"),
+            Anomaly::CircularFlow => Some("G1c"),
+            _ => None,
+        }
+    }
+}
+
+/// The beginning of a sentence about it.
+impl fmt::Display for Anomaly {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.title())?;
+        match self.phenomenon() {
+            Some(phenomenon) => write!(f, " ({phenomenon})"),
+            None => Ok(()),
+        }
+    }
+}

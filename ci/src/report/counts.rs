@@ -1,0 +1,56 @@
+//! The numbers and latencies of operations.
+
+use serde::{Deserialize, Serialize};
+use tribunal_adapter::Completion;
+
+/// The name of a fault's fact with its longest outage, in milliseconds.
+pub const OUTAGE: &str = "longest_without_ok_ms";
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OpCounts {
+    pub ok: u64,
+    pub fail: u64,
+    pub info: u64,
+}
+
+impl OpCounts {
+    pub fn total(self) -> u64 {
+        self.ok + self.fail + self.info
+    }
+
+    pub fn add(&mut self, completion: &Completion) {
+        match completion {
+            Completion::Ok(_) => self.ok += 1,
+            Completion::Fail(_) | Completion::Refused(_) => self.fail += 1,
+            Completion::Info(_) => self.info += 1,
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct ByOperation {
+    pub f: String,
+    #[serde(flatten)]
+    pub counts: OpCounts,
+    /// Of the operations that took effect.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub latency_ms: Option<Latencies>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+pub struct Latencies {
+    pub p50: f64,
+    pub p95: f64,
+    pub p99: f64,
+    pub max: f64,
+}
+
+/// Counts by the fault that was active.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct Availability {
+    pub during: String,
+    #[serde(flatten)]
+    pub counts: OpCounts,
+    /// The successful share of the operations that a healthy system would not refuse.
+    pub availability: Option<f64>,
+}

@@ -1,0 +1,104 @@
+//! The ways in which a checker of a run can end without a valid verdict.
+
+use std::fmt;
+
+use serde::{Serialize, Serializer};
+use tribunal_nemesis::FaultKind;
+
+use super::anomaly::Anomaly;
+
+/// A violation, or a reason for an unknown verdict.
+#[derive(Clone, Debug)]
+pub struct Failure {
+    pub kind: FailureKind,
+    /// The sentence for the user, with the details of this run.
+    pub text: String,
+}
+
+/// The part of a failure that is the same in every run that fails in this way. It has no nodes,
+/// keys or times. Summaries group by it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum FailureKind {
+    // Violations.
+    Anomaly(Anomaly),
+    /// A node ended by itself, in this way.
+    NodeEnded(String),
+    NodePanicked,
+    NoRecovery,
+    MinorityOutage,
+    SilentNode,
+    LowAvailability,
+
+    // Reasons for an unknown verdict.
+    CheckerGaveUp,
+    CheckerContradiction,
+    BeyondContract,
+    KilledFromOutside,
+    ReplicasApart,
+    NotHealed,
+    HarnessStalled,
+    NoAnswer,
+    NothingToCheck,
+    Interrupted,
+    Flood,
+    NeverServed,
+    /// No operation with this name took effect.
+    OperationWithoutEffect(&'static str),
+    FaultWithoutEffect(FaultKind),
+    UnfinishedFinalReads,
+    UnreadWrites,
+    NoSuccessUnderFaults,
+    LongDowntime,
+    NodeOnlyFails,
+}
+
+impl FailureKind {
+    /// Returns a failure of this kind, with the sentence for the user.
+    pub fn because(self, text: impl Into<String>) -> Failure {
+        Failure {
+            kind: self,
+            text: text.into(),
+        }
+    }
+}
+
+impl fmt::Display for FailureKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        use FailureKind::*;
+        f.write_str(match self {
+            Anomaly(anomaly) => return f.write_str(&anomaly.title()),
+            NodeEnded(how) => return write!(f, "a node {how}"),
+            NodePanicked => "a node panicked",
+            NoRecovery => "the cluster did not serve again",
+            MinorityOutage => "The remaining nodes do not serve while a few others are gone",
+            SilentNode => "a node answered no read after the heal",
+            LowAvailability => "too few operations succeeded",
+
+            CheckerGaveUp => "the checker gave up",
+            CheckerContradiction => "the checker contradicts itself",
+            BeyondContract => "a violation under faults beyond the contract",
+            KilledFromOutside => "a node was killed from outside",
+            ReplicasApart => "the replicas did not reach the same position after the load",
+            NotHealed => "not healed",
+            HarnessStalled => "the harness itself was stalled",
+            NoAnswer => "a node did not answer",
+            NothingToCheck => "not checked",
+            Interrupted => "interrupted",
+            Flood => "the nodes flood each other",
+            NeverServed => "the cluster never served",
+            OperationWithoutEffect(operation) => return write!(f, "no {operation} took effect"),
+            FaultWithoutEffect(fault) => return write!(f, "no {fault} took effect"),
+            UnfinishedFinalReads => "some final reads had no answer in time",
+            UnreadWrites => "some acknowledged writes were never read",
+            NoSuccessUnderFaults => "no operation took effect under any fault",
+            LongDowntime => "the cluster was down for most of the load",
+            NodeOnlyFails => "a node answered only with errors",
+        })
+    }
+}
+
+impl Serialize for FailureKind {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}

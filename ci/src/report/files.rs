@@ -1,0 +1,27 @@
+//! The names of the files in the folder of a run. `campaign::folder` describes the folder.
+
+/// The default folder for all runs.
+pub const OUT: &str = "tribunal-runs";
+
+/// The link to the newest run.
+pub const LATEST: &str = "latest";
+
+pub const CAMPAIGN: &str = "campaign.toml";
+
+pub const SCHEDULE: &str = "schedule.json";
+
+pub const HISTORY: &str = "history.jsonl";
+
+pub const VERDICT: &str = "verdict.json";
+
+/// The page of the whole run.
+pub const REPORT: &str = "report.html";
+
+/// The page of a refuted history.
+pub const PAGE: &str = "linearizability.html";
+
+/// The messages between the nodes, if the harness carried them one by one.
+pub const JOURNAL: &str = "messages.jsonl";
+
+/// The path that a run has followed, if it had no campaign.
+pub const PATH: &str = "path.json";

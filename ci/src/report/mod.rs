@@ -1,0 +1,27 @@
+//! The results of commands as types. They are put into words last, and words are never read back.
+//!
+//! | module | holds |
+//! |---|---|
+//! | [`run`], [`run_text`] | the report of a run, as data and for the terminal |
+//! | [`counts`], [`phase`], [`tested_program`] | its parts |
+//! | [`failure`], [`anomaly`] | the kinds of failure, by which results are grouped |
+//! | [`diagnosis`] | the anomaly in a refuted history, and a sentence about it |
+//! | [`summary`], [`shard`], [`junit`] | the results of many runs, of one machine, and for CI services |
+//! | [`saved`], [`saved_path`], [`witness`] | reports that are read back from JSON |
+//! | [`files`] | the names of the files of a run |
+
+pub mod anomaly;
+pub mod counts;
+pub mod diagnosis;
+pub mod failure;
+pub mod files;
+pub mod junit;
+pub mod phase;
+pub mod run;
+pub mod run_text;
+pub mod saved;
+pub mod saved_path;
+pub mod shard;
+pub mod summary;
+pub mod tested_program;
+pub mod witness;

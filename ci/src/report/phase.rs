@@ -1,0 +1,43 @@
+//! The phases of a run.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// The phases in their order. JSON keeps two older names, for programs that look for them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Phase {
+    Start,
+    Load,
+    Heal,
+    /// A few nodes stay broken, and the others must serve.
+    #[serde(rename = "without some")]
+    MinorityDown,
+    #[serde(rename = "quiet")]
+    Recovery,
+    /// Replicas that may differ for a while must come to agree.
+    Agreement,
+    #[serde(rename = "final reads")]
+    FinalReads,
+    Digests,
+    Stop,
+    Check,
+}
+
+impl fmt::Display for Phase {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Phase::Start => "start",
+            Phase::Load => "load",
+            Phase::Heal => "heal",
+            Phase::MinorityDown => "minority down",
+            Phase::Recovery => "recovery",
+            Phase::Agreement => "agreement",
+            Phase::FinalReads => "final reads",
+            Phase::Digests => "digests",
+            Phase::Stop => "stop",
+            Phase::Check => "check",
+        })
+    }
+}

@@ -1,0 +1,278 @@
+//! The report of a run, for `--format json` and `verdict.json`.
+
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use tribunal_nemesis::{FaultKind, FaultReport};
+
+use super::counts::{Availability, ByOperation, OpCounts};
+use super::failure::{Failure, FailureKind};
+use super::phase::Phase;
+use super::tested_program::TestedProgram;
+use crate::terminal::exit::Conclusion;
+use crate::terminal::output::joined;
+
+/// The names of the checkers that other code asks for.
+pub const LINEARIZABILITY: &str = "linearizability";
+pub const LIVENESS: &str = "liveness";
+
+#[derive(Clone, Debug, Serialize)]
+pub struct RunReport {
+    pub command: &'static str,
+    pub verdict: Conclusion,
+    /// Why the verdict is unknown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    pub run: PathBuf,
+    /// Includes the name of a wrong version.
+    pub system: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bug: Option<String>,
+    pub program: TestedProgram,
+    pub nodes: u8,
+    pub seed: u64,
+    pub operations: OpCounts,
+    pub faults: Vec<FaultReport>,
+    /// Sorted by epoch, if the nodes report who leads.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub leaders: Vec<Leadership>,
+    /// Kinds of faults that the system does not claim to survive, which prove nothing.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub beyond_contract: Vec<FaultKind>,
+    /// What was asked for and not reached.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub untested: Vec<CoverageGap>,
+    pub checks: Vec<Check>,
+    pub replay: String,
+    pub seconds: f64,
+    /// From the command until the first successful operation.
+    pub seconds_to_first_operation: Option<f64>,
+    pub ok_per_second: f64,
+    pub seconds_without_ok_max: f64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub seconds_to_recover: Option<f64>,
+    /// Milliseconds since 1970, to find the run in the nodes' logs.
+    pub began_unix_ms: u64,
+    pub phases: Vec<PhaseReport>,
+    pub by_operation: Vec<ByOperation>,
+    /// Counts by the faults that were active at the invocation.
+    pub by_fault: Vec<Availability>,
+    pub cpu: CpuUsage,
+    pub notes: Vec<RunNote>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub page: Option<PathBuf>,
+    #[serde(skip)]
+    pub lines: Option<String>,
+}
+
+/// A time during which a node reported that it was the leader, in milliseconds since the run began.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Leadership {
+    pub node: String,
+    /// Term, ballot or epoch; 0 if the system has none.
+    pub epoch: u64,
+    pub from_ms: u64,
+    /// `None` if it led until the end.
+    pub until_ms: Option<u64>,
+}
+
+/// A kind of fault, the nodes that it left out, and a sentence about them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct CoverageGap {
+    pub fault: FaultKind,
+    pub nodes: Vec<String>,
+    pub about: String,
+}
+
+/// A note in addition to the verdict. JSON has all notes, and the terminal omits the usual ones.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[serde(untagged)]
+pub enum RunNote {
+    Telling(String),
+    /// The summary of a series keeps these.
+    Thin(ThinNote),
+    /// Confirms that all was as usual.
+    Usual(String),
+}
+
+/// Names something that the run tested little or not at all.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[serde(transparent)]
+pub struct ThinNote {
+    #[serde(skip)]
+    pub kind: ThinKind,
+    pub text: String,
+}
+
+/// The subject of a [`ThinNote`]. A series counts the notes of one kind together.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ThinKind {
+    LowRate,
+    LongDowntime,
+    /// No client asked a node that was hit by the fault with this name.
+    NoRequestUnder(String),
+    /// No operation took effect at a node that was hit by the fault with this name.
+    NoSuccessUnder(String),
+    NoSuccessUnderAnyFault,
+    RefusedFinalReads,
+    NoFinalReads,
+}
+
+impl ThinKind {
+    pub fn note(self, text: impl Into<String>) -> ThinNote {
+        ThinNote {
+            kind: self,
+            text: text.into(),
+        }
+    }
+}
+
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Check {
+    pub checker: &'static str,
+    pub verdict: Conclusion,
+    /// The way in which it failed, if the checker has several.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kind: Option<FailureKind>,
+    /// Why the verdict is unknown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    pub about: String,
+    /// The mistake in one sentence.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub says: Option<String>,
+    pub witness: Option<Value>,
+    /// The witness for the terminal.
+    #[serde(skip)]
+    pub shown: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub page: Option<PathBuf>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub figures: Option<CheckTable>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+#[serde(transparent)]
+pub struct CheckTable {
+    pub data: Value,
+    #[serde(skip)]
+    pub title: String,
+    /// The first row has the headings.
+    #[serde(skip)]
+    pub rows: Vec<Vec<String>>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct PhaseReport {
+    pub phase: Phase,
+    pub seconds: f64,
+    #[serde(flatten)]
+    pub counts: OpCounts,
+    /// The successful share of the operations that a healthy system would not refuse.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub availability: Option<f64>,
+}
+
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+pub struct CpuUsage {
+    /// Includes clients, links, recording and checking.
+    pub harness: f64,
+    pub nodes: f64,
+    /// The harness's share of the total.
+    pub harness_share: f64,
+}
+
+impl RunReport {
+    pub fn load_phase(&self) -> Option<&PhaseReport> {
+        self.phases.iter().find(|it| it.phase == Phase::Load)
+    }
+
+    pub fn first_check(&self, verdict: Conclusion) -> Option<&Check> {
+        self.checks.iter().find(|check| check.verdict == verdict)
+    }
+}
+
+impl Check {
+    pub fn valid(checker: &'static str, about: impl Into<String>) -> Check {
+        Check {
+            checker,
+            verdict: Conclusion::Valid,
+            about: about.into(),
+            ..Check::default()
+        }
+    }
+
+    pub fn unknown(checker: &'static str, about: impl Into<String>, reason: Failure) -> Check {
+        Check {
+            verdict: Conclusion::Unknown,
+            kind: Some(reason.kind),
+            reason: Some(reason.text),
+            ..Check::valid(checker, about)
+        }
+    }
+
+    pub fn invalid(
+        checker: &'static str,
+        about: impl Into<String>,
+        witness: Value,
+        shown: String,
+    ) -> Check {
+        Check {
+            verdict: Conclusion::Invalid,
+            witness: Some(witness),
+            shown: Some(shown),
+            ..Check::valid(checker, about)
+        }
+    }
+
+    /// Adds the mistake in one sentence.
+    pub fn saying(mut self, mistake: Failure) -> Check {
+        self.kind = Some(mistake.kind);
+        self.says = Some(mistake.text);
+        self
+    }
+}
+
+/// The combined verdict, with the reason if it is unknown.
+pub fn overall_verdict(checks: &[Check]) -> (Conclusion, Option<String>) {
+    let worst = checks.iter().map(|check| check.verdict).max();
+    let verdict = worst.unwrap_or(Conclusion::Unknown);
+    let unknown = |check: &&Check| check.verdict == Conclusion::Unknown;
+    let reasons = checks.iter().filter(unknown).filter_map(|check| {
+        let reason = check.reason.as_ref()?;
+        Some(format!("{}: {reason}", check.checker))
+    });
+    let is_unknown = verdict == Conclusion::Unknown;
+    (verdict, is_unknown.then(|| joined(reasons, "; ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_witness_outweighs_any_number_of_unknowns() {
+        let unknown = || {
+            Check::unknown(
+                "digest",
+                "",
+                FailureKind::NoAnswer.because("no node could tell"),
+            )
+        };
+        let invalid = Check::invalid("crash", "", Value::Null, String::new());
+        assert_eq!(
+            overall_verdict(&[unknown(), invalid, unknown()]),
+            (Conclusion::Invalid, None)
+        );
+        let (verdict, reason) = overall_verdict(&[Check::valid("crash", ""), unknown()]);
+        assert_eq!(verdict, Conclusion::Unknown);
+        assert_eq!(reason.as_deref(), Some("digest: no node could tell"));
+    }
+
+    #[test]
+    fn no_check_at_all_is_not_valid() {
+        assert_eq!(overall_verdict(&[]).0, Conclusion::Unknown);
+    }
+}

@@ -1,0 +1,242 @@
+//! The report of a run for the terminal, which ends with the command that repeats the run.
+
+use std::fmt::Write;
+use std::time::Duration;
+
+use tabled::builder::Builder;
+use tabled::settings::Alignment;
+use tabled::settings::object::Columns;
+
+use tribunal_histories::Value;
+use tribunal_nemesis::{Cut, Outcome};
+
+use super::counts::{Latencies, OUTAGE, OpCounts};
+use super::run::{CheckTable, RunNote, RunReport, ThinNote};
+use crate::terminal::output::{self, Screen, joined};
+use crate::terminal::units::HumanTime;
+
+/// The width of the fault table without the column for evidence.
+const BEFORE_EVIDENCE: usize = 86;
+
+pub fn show(report: &RunReport) -> String {
+    let mut text = String::new();
+    let mut parts = vec![
+        operation_table(report),
+        phase_table(report),
+        availability_table(report),
+        fault_table(report),
+        check_table(report),
+    ];
+    let measured = report.checks.iter().filter_map(|it| it.figures.as_ref());
+    for CheckTable { title, rows, .. } in measured.filter(|it| it.rows.len() > 1) {
+        let table = output::table(Builder::from_iter(rows));
+        parts.push(format!("{title}\n{table}"));
+    }
+    for part in parts.iter().filter(|part| !part.is_empty()) {
+        let _ = writeln!(text, "{part}\n");
+    }
+    for check in &report.checks {
+        if let Some(shown) = &check.shown {
+            let says = check.says.iter().map(|says| format!("{says}\n"));
+            let shown = says.collect::<String>() + shown.trim_end();
+            let _ = writeln!(text, "{}: {}\n{shown}\n", check.checker, check.verdict);
+        }
+    }
+    if let Some(lines) = &report.lines {
+        let _ = writeln!(text, "\n{lines}\n");
+    }
+    text + &footer(report)
+}
+
+/// The last lines: figures, verdict, notes, folder, page, and the command that repeats the run.
+fn footer(report: &RunReport) -> String {
+    let seconds = |seconds: f64| HumanTime::secs(seconds.max(0.0));
+    let served = report.seconds_to_first_operation;
+    let served = served.map_or("never".to_owned(), |served| seconds(served).to_string());
+    let mut lines = vec![format!(
+        "{:.0} ok/s; served after {served}; longest outage {}; harness {:.0}% of {:.1} s CPU; {} in all",
+        report.ok_per_second,
+        seconds(report.seconds_without_ok_max),
+        report.cpu.harness_share * 100.0,
+        report.cpu.harness + report.cpu.nodes,
+        seconds(report.seconds),
+    )];
+    let says = report.checks.iter().find_map(|check| check.says.as_ref());
+    lines.push(match report.reason.as_ref().or(says) {
+        Some(reason) => format!("verdict: {}: {reason}", report.verdict),
+        None => format!("verdict: {}", report.verdict),
+    });
+    if !report.untested.is_empty() {
+        let about = report.untested.iter().map(|it| &it.about);
+        lines.push(format!("untested: {}", joined(about, "; ")));
+    }
+    for note in &report.notes {
+        if let RunNote::Telling(note) | RunNote::Thin(ThinNote { text: note, .. }) = note {
+            lines.push(format!("note:    {note}"));
+        }
+    }
+    if !report.beyond_contract.is_empty() {
+        let (name, faults) = (&report.system, joined(&report.beyond_contract, ","));
+        lines.push(format!(
+            "note:    {name} does not claim to survive these faults ({faults}): this run proves nothing \
+             against it"
+        ));
+    }
+    lines.push(format!("program: {}", report.program));
+    lines.push(format!("run:     {}", report.run.display()));
+    let drawn = report.checks.iter().filter_map(|check| check.page.as_ref());
+    let pages = report.page.iter().chain(drawn);
+    lines.extend(pages.map(|page| format!("page:    {}", page.display())));
+    lines.push(format!("again:   {}", report.replay));
+    lines.join("\n")
+}
+
+fn operation_table(report: &RunReport) -> String {
+    let titles = ["ok", "fail", "info", "p50 ms", "p95 ms", "p99 ms", "max ms"];
+    let rows = report.by_operation.iter().map(|it| {
+        let latencies = latency_cells(it.latency_ms);
+        [&[it.f.clone()][..], &count_cells(it.counts), &latencies].concat()
+    });
+    number_table("operation", &titles, rows)
+}
+
+fn phase_table(report: &RunReport) -> String {
+    let titles = ["time", "ok", "fail", "info", "available"];
+    let rows = report.phases.iter().map(|it| {
+        let time = HumanTime::secs(it.seconds.max(0.0)).to_string();
+        let (phase, available) = (it.phase.to_string(), [percent(it.availability)]);
+        [&[phase, time][..], &count_cells(it.counts), &available].concat()
+    });
+    number_table("phase", &titles, rows)
+}
+
+fn availability_table(report: &RunReport) -> String {
+    let titles = ["ok", "fail", "info", "available"];
+    let rows = report.by_fault.iter().map(|it| {
+        let (during, available) = ([it.during.clone()], [percent(it.availability)]);
+        [&during[..], &count_cells(it.counts), &available].concat()
+    });
+    number_table("asked during", &titles, rows)
+}
+
+fn fault_table(report: &RunReport) -> String {
+    if report.faults.is_empty() {
+        return String::new();
+    }
+    // The evidence is on the run's page too.
+    let room = Screen::of_stdout().map(|it| it.width.saturating_sub(BEFORE_EVIDENCE));
+    let has_room = room.is_none_or(|room| room > 20);
+    let mut rows = Builder::default();
+    let titles = [
+        "", "fault", "targets", "from", "lasted", "outage", "outcome", "evidence",
+    ];
+    rows.push_record(titles.into_iter().take(if has_room { 8 } else { 7 }));
+    for fault in &report.faults {
+        let seconds = |ns: u64| Duration::from_nanos(ns).as_secs_f64();
+        let began = seconds(fault.times.began_ns);
+        let lasted = fault.times.healed_ns.map(|healed| seconds(healed) - began);
+        let cut = fault.cut.filter(|cut| !Cut::DEFAULT.contains(cut));
+        let how = [
+            to_text(fault.shape),
+            to_text(fault.crash.as_ref()),
+            to_text(fault.strength),
+            to_text(cut),
+            to_text(fault.clock),
+            to_text(fault.error),
+            fault.call.map(|call| format!("of {call}s")),
+            fault.sync.map(|sync| format!("at sync {sync}")),
+            (fault.after.and_then(|event| event.at_call()))
+                .map(|(call, count)| format!("at {call} {count}")),
+            fault.file.as_ref().map(|file| format!("of {file}")),
+        ];
+        let name = [fault.fault.to_string()].into_iter();
+        let name: Vec<String> = name.chain(how.into_iter().flatten()).collect();
+        let evidence = match (&fault.reason, fault.evidence.says.as_str()) {
+            (Some(reason), "") => reason.clone(),
+            (Some(reason), says) => format!("{says}; {reason}"),
+            (None, says) => says.to_owned(),
+        };
+        let outcome = match (fault.outcome, fault.effective, fault.healed) {
+            (Outcome::Installed, true, true) => "healed".to_owned(),
+            (Outcome::Installed, true, false) => "not healed".to_owned(),
+            (Outcome::Installed, false, true) => "no effect".to_owned(),
+            (Outcome::Installed, false, false) => "no effect, not healed".to_owned(),
+            (other, ..) => other.to_string(),
+        };
+        let mut row = vec![
+            fault.id.to_string(),
+            name.join(" "),
+            fault.targets.join(" "),
+            format!("{began:.2} s"),
+            lasted.map_or("–".to_owned(), |lasted| format!("{lasted:.2} s")),
+            match fault.evidence.facts.get(OUTAGE) {
+                Some(Value::Int(0)) | None => String::new(),
+                Some(ms) => format!("{ms} ms"),
+            },
+            outcome,
+        ];
+        row.extend(has_room.then(|| truncate(&evidence, room)));
+        rows.push_record(row);
+    }
+    output::table(rows)
+}
+
+fn to_text(what: Option<impl ToString>) -> Option<String> {
+    what.map(|what| what.to_string())
+}
+
+fn check_table(report: &RunReport) -> String {
+    let mut rows = Builder::default();
+    rows.push_record(["checker", "verdict", ""]);
+    for check in &report.checks {
+        let reason = check.reason.iter().map(|reason| format!(": {reason}"));
+        let said = check.about.clone() + &reason.collect::<String>();
+        rows.push_record([check.checker, &check.verdict.to_string(), &said]);
+    }
+    output::table(rows)
+}
+
+/// Aligns all columns but the first as numbers.
+fn number_table(what: &str, titles: &[&str], rows: impl Iterator<Item = Vec<String>>) -> String {
+    let mut table = Builder::default();
+    table.push_record([&[what], titles].concat());
+    rows.for_each(|row| table.push_record(row));
+    let mut table = table.build();
+    table.modify(Columns::new(1..), Alignment::right());
+    output::fit_table(table)
+}
+
+fn count_cells(counts: OpCounts) -> [String; 3] {
+    [counts.ok, counts.fail, counts.info].map(|count| count.to_string())
+}
+
+fn latency_cells(latencies: Option<Latencies>) -> [String; 4] {
+    let Some(Latencies { p50, p95, p99, max }) = latencies else {
+        return std::array::from_fn(|_| "–".to_owned());
+    };
+    [p50, p95, p99, max].map(|ms| format!("{ms:.1}"))
+}
+
+fn percent(share: Option<f64>) -> String {
+    share.map_or("–".to_owned(), |share| format!("{:.1}%", share * 100.0))
+}
+
+/// Cuts a text for a terminal. A file has room for everything.
+fn truncate(text: &str, room: Option<usize>) -> String {
+    match room.and_then(|room| text.char_indices().nth(room)) {
+        Some((at, _)) => format!("{}…", &text[..at]),
+        None => text.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_terminal_gets_less_than_the_whole_text() {
+        let text = "n1 (pid 7) was killed by SIGKILL";
+        assert_eq!(truncate(text, None), text);
+        assert_eq!(truncate(text, Some(2)), "n1…");
+    }
+}

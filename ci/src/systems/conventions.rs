@@ -1,0 +1,50 @@
+//! The ways in which a campaign treats a system differently, although its manifest cannot say so.
+//! Campaigns ask these fields, and never for the name of a system.
+
+use tribunal_nemesis::FaultKind;
+
+#[derive(Clone, Debug)]
+pub struct Conventions {
+    /// The faults of a campaign that names none, if the nodes run on this machine.
+    pub default_faults: &'static [FaultKind],
+    /// The kinds of fault that need not take effect.
+    pub optional_faults: &'static [FaultKind],
+    /// Variants of operations that clients must leave out.
+    pub unsupported_operations: &'static [&'static str],
+    /// The workloads in which a node may answer every operation with an error.
+    pub workloads_with_standbys: &'static [&'static str],
+    /// The share of operations that must succeed.
+    pub availability: Option<f64>,
+    /// Whether the last node calls itself n0.
+    pub counts_from_zero: bool,
+    /// Notes on flags that the user gave and that have no effect.
+    pub unused_flag_notes: Vec<String>,
+}
+
+impl Default for Conventions {
+    fn default() -> Conventions {
+        Conventions {
+            default_faults: FaultKind::DEFAULT,
+            optional_faults: &[],
+            unsupported_operations: &[],
+            workloads_with_standbys: &[],
+            availability: None,
+            counts_from_zero: false,
+            unused_flag_notes: Vec::new(),
+        }
+    }
+}
+
+impl Conventions {
+    /// Returns the notes for the report of a run with this many nodes.
+    pub fn notes(&self, nodes: u8) -> Vec<String> {
+        let mut notes = self.unused_flag_notes.clone();
+        if self.counts_from_zero {
+            notes.push(format!(
+                "the node that calls itself n0 is n{nodes} in this report, and has the folder \
+                 nodes/{nodes}"
+            ));
+        }
+        notes
+    }
+}

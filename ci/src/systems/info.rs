@@ -1,0 +1,357 @@
+//! Everything that a campaign knows about a system before it starts.
+
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::path::Path;
+use std::sync::Arc;
+
+use anyhow::Context;
+use tribunal_adapter::manifest_schema::{Deployment, FaultTable, Program};
+use tribunal_adapter::settings::Settings;
+use tribunal_adapter::{
+    Capability, Contract, Manifest, ManifestSystem, System, manifest, toml_fields,
+};
+use tribunal_machine::NodeId;
+use tribunal_machine::bugs::Bug;
+use tribunal_nemesis::{CrashChoice, FaultKind, OwnFault};
+use tribunal_runtime::systems::{BuiltIn, LocalSystem, Tuning};
+
+use super::conventions::Conventions;
+use super::lookup::{self, faults_named};
+use super::{find_entry, find_server, maelstrom, model};
+use crate::program;
+use crate::terminal::exit::usage;
+use crate::terminal::output::joined;
+use crate::workload::{self, WORKLOADS};
+
+/// What a campaign knows of a system before it starts.
+#[derive(Clone, Debug)]
+pub struct SystemInfo {
+    /// For a system with a manifest, the name in it.
+    pub name: String,
+    pub capabilities: &'static [Capability],
+    /// The default workload.
+    pub workload: &'static str,
+    pub nodes: u8,
+    pub faults: Vec<FaultKind>,
+    pub contract: Contract,
+    pub conventions: Conventions,
+    pub source: SystemSource,
+}
+
+#[derive(Clone, Debug)]
+pub enum SystemSource {
+    /// A built-in system.
+    BuiltIn(&'static BuiltIn),
+    File(Arc<Manifest>),
+}
+
+impl PartialEq for SystemInfo {
+    fn eq(&self, other: &SystemInfo) -> bool {
+        self.name == other.name
+    }
+}
+
+/// Finds a system by its name, or by the path of its manifest.
+pub fn find(system: &str) -> anyhow::Result<SystemInfo> {
+    find_with(system, &Settings::new())
+}
+
+/// Like [`find`], with chosen settings. Built-in systems check theirs later.
+pub fn find_with(system: &str, chosen: &Settings) -> anyhow::Result<SystemInfo> {
+    let path = Path::new(system);
+    let shipped = Manifest::shipped_with(system, chosen);
+    let is_ours = program::has_server(system);
+    // A folder without a manifest is read too, for an error that names the missing file.
+    let is_place = path.join(manifest::FILE).is_file() || path.is_dir() && shipped.is_none();
+    if Manifest::is_file(system) || !is_ours && is_place {
+        return from_manifest(Manifest::read_with(path, chosen).map_err(usage)?, chosen);
+    }
+    if system == maelstrom::NAME && !chosen.contains_key("program") {
+        refuse!("expected your node, as in {system} --program ./node");
+    }
+    if let Some(manifest) = shipped {
+        return from_manifest(manifest.map_err(usage)?, chosen);
+    }
+    find_server(system).map(SystemInfo::built_in)
+}
+
+fn from_manifest(manifest: Manifest, chosen: &Settings) -> anyhow::Result<SystemInfo> {
+    let operations = &manifest.says.operations;
+    let mut fitting: Vec<_> = WORKLOADS
+        .iter()
+        .filter(|it| it.is_supported_by(operations))
+        .collect();
+    fitting.sort_by_key(|entry| !entry.operations.contains(&operations[0].as_str()));
+    let Some(workload) = fitting.first() else {
+        let asked = |entry: &&workload::WorkloadInfo| entry.needs.is_none();
+        let needs = WORKLOADS.iter().filter(asked);
+        let needs = needs.map(|it| format!("{} ({})", it.name, joined(it.required_ops(), ", ")));
+        refuse!(
+            "{}: no workload uses only its operations, {}; the workloads use: {}",
+            manifest.path.display(),
+            operations.join(", "),
+            joined(needs, ", ")
+        );
+    };
+    if let Some(name) = &manifest.says.level {
+        lookup::level(name).map_err(|error| usage(manifest.mistake("level", error)))?;
+    }
+
+    let conventions = match manifest.says.name.0.as_str() {
+        maelstrom::NAME => maelstrom::conventions(chosen)?,
+        _ => Conventions::default(),
+    };
+    Ok(SystemInfo {
+        name: manifest.says.name.0.clone(),
+        capabilities: manifest.capabilities(),
+        workload: workload.name,
+        nodes: manifest.says.nodes.count(),
+        faults: default_faults(&manifest, &conventions)?,
+        contract: contract(&manifest)?,
+        conventions,
+        source: SystemSource::File(Arc::new(manifest)),
+    })
+}
+
+/// The default faults of a third-party system; all that have a command if its nodes run elsewhere.
+fn default_faults(
+    manifest: &Manifest,
+    conventions: &Conventions,
+) -> anyhow::Result<Vec<FaultKind>> {
+    let own = own_faults(manifest)?;
+    Ok(match &manifest.says.node.runs {
+        Deployment::Here(_) => conventions.default_faults.to_vec(),
+        Deployment::Elsewhere(commands) => {
+            let kill = commands.kill.as_ref().map(|_| FaultKind::Kill);
+            let pause = commands.pause.as_ref().map(|_| FaultKind::Pause);
+            kill.into_iter().chain(pause).chain(own).collect()
+        }
+    })
+}
+
+/// The contract of a manifest, fault by fault. A package means all its faults, and a kill means
+/// all faults that end nodes, unless they are listed themselves.
+fn contract(manifest: &Manifest) -> anyhow::Result<Contract> {
+    let declared = &manifest.says.contract;
+    let mut stands = BTreeMap::new();
+    for (name, extent) in &declared.stands {
+        let faults = faults_named(name);
+        let faults = faults.map_err(|error| usage(manifest.mistake("stands", error)))?;
+        for fault in faults.iter().map(|fault| fault.name()) {
+            if fault == name || !declared.stands.contains_key(fault) {
+                stands.insert(fault.to_owned(), *extent);
+            }
+        }
+    }
+    if let Some(kill) = stands.get(FaultKind::Kill.name()).copied() {
+        for fault in FaultKind::ALL.iter().filter(|it| it.ends_processes()) {
+            stands.entry(fault.name().to_owned()).or_insert(kill);
+        }
+    }
+    Ok(Contract {
+        stands,
+        ..declared.clone()
+    })
+}
+
+/// The faults that a manifest adds. They are declared, so that `--faults` accepts them.
+fn own_faults(manifest: &Manifest) -> anyhow::Result<Vec<FaultKind>> {
+    let names = manifest.says.faults.keys();
+    let declared = names.map(|name| match OwnFault::declare(&name.0) {
+        Some(fault) if name.0 != "none" => Ok(FaultKind::Own(fault)),
+        _ => {
+            let table = format!("fault.{}", name.0);
+            let taken = format!("the name [{table}] is taken; choose another");
+            Err(usage(manifest.mistake(&table, taken)))
+        }
+    });
+    declared.collect()
+}
+
+/// Declares the faults of the manifests that these words name, directly or in a campaign file, so
+/// that `--faults` accepts them.
+pub fn declare_faults<'a>(words: impl IntoIterator<Item = &'a OsStr>) {
+    #[derive(serde::Deserialize)]
+    struct Campaign {
+        system: String,
+    }
+    // Errors in these files are reported later, when they are read again.
+    for path in words.into_iter().map(Path::new) {
+        if path.extension() != Some("toml".as_ref()) && !path.is_dir() {
+            continue;
+        }
+        let campaign = toml_fields::read_file::<Campaign>(path);
+        let system = match (campaign, path.parent()) {
+            (Ok(campaign), Some(folder)) => folder.join(campaign.system),
+            _ => path.to_owned(),
+        };
+        if let Ok(manifest) = Manifest::read(&system) {
+            let _ = own_faults(&manifest);
+        }
+    }
+}
+
+impl SystemInfo {
+    /// Prepares the system to run, with the mistake named by `bug`.
+    pub fn start(&self, bug: Option<&str>, tuning: Tuning) -> anyhow::Result<Arc<dyn System>> {
+        let server = match &self.source {
+            SystemSource::BuiltIn(server) => *server,
+            SystemSource::File(manifest) => {
+                let foreign = ManifestSystem::new(Arc::clone(manifest)).map_err(usage)?;
+                return Ok(Arc::new(foreign));
+            }
+        };
+        let local = LocalSystem::new(server).context("find this program")?;
+        let local = local.with_bug(bug.map(str::to_owned));
+        Ok(Arc::new(local.with_tuning(tuning)))
+    }
+
+    fn built_in(server: &'static BuiltIn) -> SystemInfo {
+        SystemInfo {
+            name: server.name.to_owned(),
+            capabilities: server.capabilities,
+            workload: server.workload,
+            nodes: 5,
+            faults: FaultKind::DEFAULT.to_vec(),
+            contract: Contract::default(),
+            conventions: Conventions::default(),
+            source: SystemSource::BuiltIn(server),
+        }
+    }
+
+    pub fn manifest(&self) -> Option<&Manifest> {
+        match &self.source {
+            SystemSource::BuiltIn(_) => None,
+            SystemSource::File(manifest) => Some(manifest),
+        }
+    }
+
+    fn program(&self) -> Option<&Program> {
+        self.manifest()?.says.program()
+    }
+
+    pub fn file(&self) -> Option<&Path> {
+        self.manifest().map(|manifest| &*manifest.path)
+    }
+
+    /// Whether its clients run in this program, and its nodes start at once.
+    pub fn is_built_in(&self) -> bool {
+        self.manifest().is_none()
+    }
+
+    /// Whether all nodes use the same ports, so that each needs its own address.
+    pub fn shares_ports(&self) -> bool {
+        self.program().is_some()
+    }
+
+    /// Whether nodes tell each other their addresses.
+    pub fn advertises(&self) -> bool {
+        self.program().is_some_and(|program| program.advertises)
+    }
+
+    /// Whether the harness can carry single messages between its nodes: these are lines, and none
+    /// bypasses the proxies.
+    pub fn sends_lines(&self) -> bool {
+        let program = self.program();
+        program.is_some_and(|program| program.sends_lines && !program.advertises)
+    }
+
+    /// Whether the other nodes must serve when these are gone for good.
+    pub fn serves_without(&self, nodes: u8, away: &[u8]) -> bool {
+        let SystemSource::BuiltIn(server) = self.source else {
+            return away.len() <= self.contract.serves_without.of(nodes.into());
+        };
+        // Simulations check the same promise.
+        let own = find_entry(&self.name);
+        let away: Vec<NodeId> = away.iter().copied().map(NodeId).collect();
+        own.is_some_and(|own| own.model.does_without(nodes, &away, server.as_model))
+    }
+
+    /// Refuses settings with which a cluster of this size would not start.
+    pub fn check_settings(&self, nodes: u8, tuning: &Tuning) -> anyhow::Result<()> {
+        let SystemSource::BuiltIn(system) = self.source else {
+            return Ok(());
+        };
+        let checked = system.check_settings(nodes, &tuning.settings, tuning.spans());
+        checked.map_err(|why| usage(format!("--set: {why}")))
+    }
+
+    pub fn is_remote(&self) -> bool {
+        self.manifest().is_some() && self.program().is_none()
+    }
+
+    /// Whether its manifest has the command for a fault, if one is needed.
+    pub fn has_command_for(&self, fault: FaultKind) -> bool {
+        match (fault, self.manifest().map(|it| &it.says.node.runs)) {
+            (FaultKind::Own(_), _) => self.own_fault(fault).is_some(),
+            (FaultKind::Terminate, Some(Deployment::Elsewhere(commands))) => {
+                commands.stop.is_some() && commands.start.is_some()
+            }
+            (_, Some(Deployment::Elsewhere(_))) => self.faults.contains(&fault),
+            _ => true,
+        }
+    }
+
+    fn own_fault(&self, fault: FaultKind) -> Option<&FaultTable> {
+        self.manifest()?.says.fault(fault.name())
+    }
+
+    pub fn own_faults(&self) -> Vec<FaultKind> {
+        let own = self.manifest().map(own_faults);
+        own.and_then(Result::ok).unwrap_or_default()
+    }
+
+    pub fn cluster_faults(&self) -> Vec<FaultKind> {
+        let mut own = self.own_faults();
+        own.retain(|fault| self.own_fault(*fault).is_some_and(|own| !own.is_of_nodes()));
+        own
+    }
+
+    /// The default places for `crash-at`; empty for any output.
+    pub fn crash_points(&self) -> Vec<CrashChoice> {
+        let mut outputs = CrashChoice::any();
+        // Few protocols that users write have outputs that do not wait for the disk.
+        let is_own = program::own_protocol(&self.name).is_some();
+        outputs.retain(|choice| is_own && !choice.output.after.is_early());
+        outputs
+    }
+
+    pub fn bug(&self, name: &str) -> anyhow::Result<&'static Bug> {
+        match &self.source {
+            SystemSource::BuiltIn(server) => {
+                lookup::bug(server.name, model(server.name)?.bugs(), name)
+            }
+            SystemSource::File(_) => refuse!(
+                "{} has no wrong versions; leave out --bug {name}",
+                self.name
+            ),
+        }
+    }
+
+    pub fn why_unsupported(&self, workload: &workload::WorkloadInfo) -> String {
+        let Some(manifest) = self.manifest() else {
+            return String::new();
+        };
+        if workload.needs.is_some() {
+            return ", which no driver can serve".to_owned();
+        }
+        let is_missing = |f: &&str| !manifest.says.operations.iter().any(|own| own == f);
+        let missing: Vec<&str> = workload.required_ops().filter(is_missing).collect();
+        match missing.is_empty() {
+            true => String::new(),
+            false => format!(
+                ": `operations` in {} lacks {}, which its driver must support",
+                manifest.path.display(),
+                missing.join(" and ")
+            ),
+        }
+    }
+
+    pub fn supports(&self, workload: &workload::WorkloadInfo) -> bool {
+        match self.manifest() {
+            Some(manifest) => workload.is_supported_by(&manifest.says.operations),
+            None => workload::named(self.workload).is_some_and(|it| it.object == workload.object),
+        }
+    }
+}

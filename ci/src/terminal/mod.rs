@@ -1,0 +1,18 @@
+//! Everything between the program and the person or script that started it.
+//!
+//! | module | holds |
+//! |---|---|
+//! | [`output`] | text and JSON on stdout |
+//! | [`exit`] | exit codes and error messages |
+//! | [`progress`], [`log`] | progress lines and log messages on stderr |
+//! | [`interrupt`] | Ctrl-C |
+//! | [`oom`] | the verdict when memory runs out |
+//! | [`units`] | durations, sizes and shares, as users type and read them |
+
+pub mod exit;
+pub mod interrupt;
+pub mod log;
+pub mod oom;
+pub mod output;
+pub mod progress;
+pub mod units;

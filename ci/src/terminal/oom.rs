@@ -1,0 +1,80 @@
+//! Prints the verdict `unknown` if the system runs out of memory, before Rust aborts the program.
+//! The text is a constant, because nothing can be allocated any more.
+
+use std::alloc::{GlobalAlloc, Layout, System};
+use std::io::{self, Write};
+use std::sync::OnceLock;
+
+use super::exit::{self, Conclusion};
+use super::output::OutputFormat;
+
+/// An allocator that reports a failure before the program ends.
+pub struct OomAllocator;
+
+static OOM_FORMAT: OnceLock<OutputFormat> = OnceLock::new();
+
+/// Prints an unknown verdict from now on if memory runs out.
+pub fn report_as_unknown(format: OutputFormat) {
+    OOM_FORMAT.get_or_init(|| format);
+}
+
+// SAFETY: all calls go to the system's allocator, or the program ends.
+unsafe impl GlobalAlloc for OomAllocator {
+    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        // SAFETY: the caller keeps the same promises.
+        check_alloc(unsafe { System.alloc(layout) })
+    }
+
+    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+        // SAFETY: the caller keeps the same promises.
+        check_alloc(unsafe { System.alloc_zeroed(layout) })
+    }
+
+    unsafe fn realloc(&self, old: *mut u8, layout: Layout, size: usize) -> *mut u8 {
+        // SAFETY: the caller keeps the same promises.
+        check_alloc(unsafe { System.realloc(old, layout, size) })
+    }
+
+    unsafe fn dealloc(&self, old: *mut u8, layout: Layout) {
+        // SAFETY: the caller keeps the same promises.
+        unsafe { System.dealloc(old, layout) }
+    }
+}
+
+fn check_alloc(memory: *mut u8) -> *mut u8 {
+    if memory.is_null()
+        && let Some(format) = OOM_FORMAT.get()
+    {
+        report_oom(*format);
+    }
+    memory
+}
+
+const OOM_JSON: &str = "{\"command\":\"verify\",\"verdict\":\"unknown\",\
+    \"reason\":\"out of memory\",\"files\":[]}\n";
+
+#[cold]
+fn report_oom(format: OutputFormat) -> ! {
+    let _ = writeln!(io::stderr(), "verdict: unknown: out of memory");
+    leave(match format {
+        OutputFormat::Human => "",
+        OutputFormat::Json => OOM_JSON,
+    })
+}
+
+/// Writes to stdout without its buffer, which may not exist yet, and ends the program.
+#[cfg(unix)]
+fn leave(text: &str) -> ! {
+    use nix::libc;
+    // SAFETY: the pointer and the length belong to the same text.
+    unsafe {
+        libc::write(libc::STDOUT_FILENO, text.as_ptr().cast(), text.len());
+        libc::_exit(i32::from(exit::code(Conclusion::Unknown)))
+    }
+}
+
+#[cfg(not(unix))]
+fn leave(text: &str) -> ! {
+    let _ = io::stdout().write_all(text.as_bytes());
+    std::process::exit(i32::from(exit::code(Conclusion::Unknown)))
+}

@@ -1,0 +1,65 @@
+//! The progress of a command on stderr: an updated line on a terminal, or new lines in a log.
+
+use std::io::{self, IsTerminal, Write};
+use std::time::{Duration, Instant};
+
+use super::output::{Screen, plain};
+
+/// How often progress is shown, on a terminal and elsewhere.
+pub fn period(terminal: bool) -> Duration {
+    match terminal {
+        true => Duration::from_millis(200),
+        false => Duration::from_secs(5),
+    }
+}
+
+/// Replaces the last line of the terminal. A wrapped line could not be replaced, so it is cut.
+pub fn redraw(text: &str) -> io::Result<()> {
+    let text = plain(text).replace('\n', " ");
+    let room = Screen::of_stderr().map_or(usize::MAX, |screen| screen.width);
+    let text: String = text.chars().take(room).collect();
+    write!(io::stderr(), "\r\x1b[K{text}")
+}
+
+pub struct ProgressLine {
+    terminal: bool,
+    next: Instant,
+    shown: bool,
+}
+
+impl ProgressLine {
+    /// Creates a line that appears only if the command takes a while.
+    pub fn new() -> Self {
+        let terminal = std::io::stderr().is_terminal();
+        ProgressLine {
+            terminal,
+            next: Instant::now() + period(terminal),
+            shown: false,
+        }
+    }
+
+    pub fn is_terminal(&self) -> bool {
+        self.terminal
+    }
+
+    pub fn show(&mut self, text: impl FnOnce() -> String) {
+        let now = Instant::now();
+        if now < self.next {
+            return;
+        }
+        self.next = now + period(self.terminal);
+        self.shown = true;
+        let text = text();
+        // The command does not depend on its progress line.
+        let _ = match self.terminal {
+            true => redraw(&text),
+            false => writeln!(std::io::stderr(), "{}", plain(&text)),
+        };
+    }
+
+    pub fn finish(&mut self) {
+        if self.terminal && self.shown {
+            let _ = redraw("");
+        }
+    }
+}
