@@ -46,6 +46,10 @@ def perform(node, f, key, value):
         return {"type": "fail", "error": "dozing"}
     if node == "n3" and flaw == "refuses":
         return {"type": "fail", "error": "not here"}
+    if node == "n3" and flaw == "tires":
+        served += 1
+        if served > 5:
+            return {"type": "fail", "error": "internal error"}
     if node == "n3" and flaw == "hangs":
         served += 1
         if served > 5:

@@ -202,6 +202,18 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
+    fn a_few_successes_do_not_hide_a_node_that_refuses_ever_after() {
+        let (code, report, stderr) =
+            ThinSystem::new().run("--time 2s --faults none --set flaw=tires");
+        assert_eq!(code, 2, "{stderr}");
+        assert_contains(
+            &report["reason"],
+            "n3 had served, and then refused its final reads",
+        );
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
     fn a_node_whose_operations_time_out_does_not_refuse() {
         let (code, report, stderr) =
             ThinSystem::new().run("--time 2s --faults none --set flaw=hangs");

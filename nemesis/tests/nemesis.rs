@@ -759,11 +759,71 @@ async fn a_power_loss_spares_a_file_that_was_written_with_o_sync_under_another_n
     let says = struck(&run, fault, async || {}).await.evidence.says;
 
     assert!(
-        says.contains("n2 synced every write to meta; n2: log lost "),
+        says.contains("n2 opened meta with O_SYNC, so it lost nothing; n2: log lost "),
         "{says}"
     );
     let synced = read_in(&run, "disk-n2/log").lines().count();
     assert_eq!(read_in(&run, "disk-n2/meta"), format!("{}\n", synced + 1));
+}
+
+/// A node that appends to `log` forever. It runs `before` once, and `after` behind each write.
+#[cfg(target_os = "linux")]
+async fn run_appending(before: &str, after: &str) -> Run {
+    let script = format!(
+        r#"
+        [ ! -e disk-$0/log ] || exec sleep 1000
+        mkdir disk-$0 && cd disk-$0 && exec python3 -c 'if True:
+            import ctypes, mmap, os, time
+            log = os.open("log", os.O_RDWR | os.O_CREAT)
+            {before}
+            while True:
+                os.write(log, b"x")
+                {after}
+                time.sleep(0.005)'"#
+    );
+    let run = run_with(&script, false).await;
+    wait_until(|| !read_in(&run, "disk-n2/log").is_empty()).await;
+    run
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_file_with_o_sync_and_a_plain_descriptor_is_reported_as_untested() {
+    let run = run_appending(
+        r#"os.open("log", os.O_RDWR | os.O_DSYNC)"#,
+        r#"os.fsync(os.open(".", 0))"#,
+    )
+    .await;
+
+    let fault = r#"{"at":"0s","for":"1h","fault":"power-loss","sync":3,"targets":["n2"]}"#;
+    let running = run.start(fault, Duration::from_secs(7200));
+    run.wait_for_report(0, |report| report.reason.is_some())
+        .await;
+    let report = run.heal(running).await.remove(0);
+
+    assert!(!report.effective);
+    let reason = report.reason.unwrap_or_default();
+    assert!(reason.contains("both with and without O_SYNC"), "{reason}");
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_sync_of_another_file_or_file_system_saves_nothing() {
+    let map = r#"other = os.open("other", os.O_RDWR | os.O_CREAT); os.write(other, b"o"); map = mmap.mmap(other, 1)"#;
+    let sync_elsewhere = r#"ctypes.CDLL(None).syncfs(proc); map.flush()"#;
+    let run = run_appending(
+        &format!(r#"{map}; proc = os.open("/proc", 0)"#),
+        sync_elsewhere,
+    )
+    .await;
+
+    // The file is named, so that the power loss does not read all files anew at the sync before.
+    let fault = r#"{"fault":"power-loss","sync":20,"file":"other","targets":["n2"]}"#;
+    let report = struck(&run, fault, async || {}).await;
+
+    let lost = report.evidence.says.split("log lost ").nth(1);
+    let lost = lost.and_then(|text| text.split(' ').next()?.parse::<u64>().ok());
+    assert!(lost >= Some(19), "{}", report.evidence.says);
 }
 
 #[cfg(target_os = "linux")]

@@ -8,7 +8,7 @@ use tribunal_nemesis::{FaultReport, node_name};
 
 use super::checks::digests::Digests;
 use super::checks::online::LiveResult;
-use super::checks::thin::LoadUptime;
+use super::checks::thin::{self, LoadUptime};
 use super::cluster::run_state::RunState;
 use super::conduct::RunRecord;
 use super::options::CONCURRENCY_MAX;
@@ -74,8 +74,7 @@ fn thin_notes(
     notes.extend(record.uptime.and_then(LoadUptime::note));
     notes.extend(run.exposure().notes(&record.faults));
 
-    let had_faults = record.faults.iter().any(|fault| fault.effective);
-    if had_faults && !run.exposure().has_success_under(&record.faults) {
+    if !thin::untested_faults(campaign, &run.exposure(), &record.faults).is_empty() {
         let note = "no operation took effect while a fault was in place: this run says little about \
                     the system under faults";
         notes.push(ThinKind::NoSuccessUnderAnyFault.note(note));

@@ -239,13 +239,19 @@ impl Check {
 pub fn overall_verdict(checks: &[Check]) -> (Conclusion, Option<String>) {
     let worst = checks.iter().map(|check| check.verdict).max();
     let verdict = worst.unwrap_or(Conclusion::Unknown);
-    let unknown = |check: &&Check| check.verdict == Conclusion::Unknown;
-    let reasons = checks.iter().filter(unknown).filter_map(|check| {
+    if verdict != Conclusion::Unknown {
+        return (verdict, None);
+    }
+
+    // A flood ends the run early, which explains why any other checker could not tell.
+    let is_flood = |check: &Check| check.kind == Some(FailureKind::Flood);
+    let has_flood = checks.iter().any(is_flood);
+    let telling = checks.iter().filter(|check| !has_flood || is_flood(check));
+    let reasons = telling.filter_map(|check| {
         let reason = check.reason.as_ref()?;
         Some(format!("{}: {reason}", check.checker))
     });
-    let is_unknown = verdict == Conclusion::Unknown;
-    (verdict, is_unknown.then(|| joined(reasons, "; ")))
+    (verdict, Some(joined(reasons, "; ")))
 }
 
 #[cfg(test)]
@@ -269,6 +275,22 @@ mod tests {
         let (verdict, reason) = overall_verdict(&[Check::valid("crash", ""), unknown()]);
         assert_eq!(verdict, Conclusion::Unknown);
         assert_eq!(reason.as_deref(), Some("digest: no node could tell"));
+    }
+
+    #[test]
+    fn a_flood_is_the_only_reason() {
+        let checks = [
+            Check::unknown(
+                "set",
+                "",
+                FailureKind::CheckerGaveUp.because("no read came"),
+            ),
+            Check::unknown("activity", "", FailureKind::Flood.because("a flood")),
+        ];
+        assert_eq!(
+            overall_verdict(&checks).1.as_deref(),
+            Some("activity: a flood")
+        );
     }
 
     #[test]

@@ -5,27 +5,52 @@
 //! keeps its own account. The checkers of other objects judge the final reads strictly.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::time::Duration;
 
+use tribunal_checker::checkers::Checker;
 use tribunal_checker::offset_log::{POLL, SEND};
-use tribunal_checker::transactions::TXN;
+use tribunal_checker::transactions::{Level, TXN};
 use tribunal_histories::Value;
 use tribunal_runtime::adapter::Invocation;
 
-use super::SCAN;
+use super::{Judge, SCAN};
 use crate::terminal::units::plural;
 
 #[derive(Default)]
 pub struct UnreadWrites {
     /// The messages of each log, or the elements of each list.
     elements: BTreeMap<Value, BTreeSet<Value>>,
-    /// A value that was written to each register. Any value counts as its read, because a later
-    /// write replaces it.
-    registers: BTreeMap<Value, Value>,
+    registers: BTreeMap<Value, UnreadRegister>,
+    /// Whether any value of a register counts as its read. Below snapshot isolation, a system need
+    /// not agree with real time on the order of two writes.
+    accepts_replaced_values: bool,
+}
+
+/// The acknowledged writes of a register.
+#[derive(Default)]
+struct UnreadRegister {
+    /// The value of the write that began last, and its beginning.
+    latest: (Value, Duration),
+    /// The end of the write of each value.
+    completed: BTreeMap<Value, Duration>,
 }
 
 impl UnreadWrites {
-    /// Adds the writes of an operation that took effect.
-    pub fn add_acknowledged(&mut self, operation: &Invocation) {
+    /// Returns an account for a run with this judge.
+    pub fn for_judge(judge: Judge) -> UnreadWrites {
+        let accepts_replaced_values = match judge {
+            Judge::History(Checker::Level(level)) => !level.implies(Level::SnapshotIsolation),
+            _ => true,
+        };
+        UnreadWrites {
+            accepts_replaced_values,
+            ..UnreadWrites::default()
+        }
+    }
+
+    /// Adds the writes of an operation that took effect in this time.
+    pub fn add_acknowledged(&mut self, operation: &Invocation, time: Range<Duration>) {
         if operation.f == SEND {
             self.add_element(&operation.key, &operation.value);
         }
@@ -34,7 +59,11 @@ impl UnreadWrites {
             match step.as_list() {
                 Some([Value::Text(f), key, value]) if f == "append" => self.add_element(key, value),
                 Some([Value::Text(f), key, value]) if f == "w" => {
-                    self.registers.insert(key.clone(), value.clone());
+                    let register = self.registers.entry(key.clone()).or_default();
+                    register.completed.insert(value.clone(), time.end);
+                    if register.latest.1 <= time.start {
+                        register.latest = (value.clone(), time.start);
+                    }
                 }
                 _ => {}
             }
@@ -68,7 +97,8 @@ impl UnreadWrites {
 
     /// Counts the unread writes, and names one. `None` if all were read.
     pub fn describe(&self) -> Option<String> {
-        let mut writes: Vec<(&Value, &Value)> = self.registers.iter().collect();
+        let registers = self.registers.iter();
+        let mut writes = Vec::from_iter(registers.map(|(key, register)| (key, &register.latest.0)));
         for (key, elements) in &self.elements {
             writes.extend(elements.iter().map(|element| (key, element)));
         }
@@ -86,7 +116,11 @@ impl UnreadWrites {
     }
 
     fn remove_value(&mut self, key: &Value, value: &Value) {
-        if *value != Value::Null {
+        let is_replaced = self
+            .registers
+            .get(key)
+            .is_some_and(|it| it.has_replaced(value));
+        if *value != Value::Null && (self.accepts_replaced_values || !is_replaced) {
             self.registers.remove(key);
         }
         for element in value.as_list().unwrap_or_default() {
@@ -102,6 +136,14 @@ impl UnreadWrites {
         if elements.is_empty() {
             self.elements.remove(key);
         }
+    }
+}
+
+impl UnreadRegister {
+    /// Whether the write of this value had ended before another acknowledged one began.
+    fn has_replaced(&self, value: &Value) -> bool {
+        let completed = self.completed.get(value);
+        completed.is_some_and(|completed| *completed < self.latest.1)
     }
 }
 
@@ -123,11 +165,38 @@ mod tests {
         serde_json::from_str(json).unwrap()
     }
 
+    fn millis(time: Range<u64>) -> Range<Duration> {
+        Duration::from_millis(time.start)..Duration::from_millis(time.end)
+    }
+
+    #[test]
+    fn a_register_is_unread_if_it_shows_a_value_that_was_replaced() {
+        let unread_after = |level: &str, value: i64| {
+            let judge = Judge::History(Checker::Level(level.parse().unwrap()));
+            let mut unread = UnreadWrites::for_judge(judge);
+            for (written, time) in [(1, 0..2), (3, 5..7), (2, 3..8)] {
+                let write = txn(vec![micro("w", 4, Value::Int(written))]);
+                unread.add_acknowledged(&write, millis(time));
+            }
+            unread.remove_read(
+                &txn(vec![read(4)]),
+                &parse(&format!(r#"[["r",4,{value}]]"#)),
+            );
+            unread.describe()
+        };
+
+        let expected = "no final read returned 1 acknowledged write, such as 3 to key 4";
+        assert_eq!(unread_after("serializable", 1).as_deref(), Some(expected));
+        assert_eq!(unread_after("serializable", 2), None);
+        assert_eq!(unread_after("serializable", 3), None);
+        assert_eq!(unread_after("read-committed", 1), None);
+    }
+
     #[test]
     fn a_message_is_unread_until_a_poll_of_its_log_returns_it() {
         let mut unread = UnreadWrites::default();
         for message in [7, 8, 9] {
-            unread.add_acknowledged(&op(SEND, 1, Value::Int(message)));
+            unread.add_acknowledged(&op(SEND, 1, Value::Int(message)), millis(0..1));
         }
 
         unread.remove_read(&op(POLL, 1, Value::Int(0)), &parse("[[0,7]]"));
@@ -144,7 +213,10 @@ mod tests {
         let mut unread = UnreadWrites::default();
         let append = |element| micro("append", 1, Value::Int(element));
         let write = micro("w", 2, Value::Int(6));
-        unread.add_acknowledged(&txn(vec![append(4), read(3), append(5), write]));
+        unread.add_acknowledged(
+            &txn(vec![append(4), read(3), append(5), write]),
+            millis(0..1),
+        );
         let reads = [1, 2, 3].map(|key| txn(vec![read(key)]));
         let open = |unread: &UnreadWrites| reads.each_ref().map(|it| unread.has_write_for(it));
 

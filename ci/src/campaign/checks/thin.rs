@@ -91,6 +91,7 @@ pub fn find_reasons(campaign: &Campaign, run: &RunState, record: &RunRecord) -> 
         let failing = failing_nodes(campaign, run).into_iter();
         reasons.extend(failing.map(|why| FailureKind::NodeOnlyFails.because(why)));
     }
+    reasons.extend(nodes_that_stopped_serving(campaign, run, record));
     reasons
 }
 
@@ -130,17 +131,10 @@ fn can_serve_under(campaign: &Campaign, fault: &FaultReport) -> bool {
 /// Describes the nodes of a third-party system that have answered with nothing but errors. Clients
 /// of built-in systems follow redirects, so the final reads find such a node.
 pub fn failing_nodes(campaign: &Campaign, run: &RunState) -> Vec<String> {
-    let Some(manifest) = campaign.info.manifest() else {
-        return Vec::new();
-    };
-    let with_standbys = campaign.info.conventions.workloads_with_standbys;
-    if manifest.says.node.standbys || with_standbys.contains(&campaign.workload.as_str()) {
+    if !must_every_node_serve(campaign) {
         return Vec::new();
     }
-    let hint = match campaign.info.file() {
-        Some(_) => "; if it is a standby, set `standbys = true` under [node]",
-        None => "",
-    };
+    let hint = standby_hint(campaign);
 
     let mut failing = Vec::new();
     for (node, answers) in run.meter().by_node() {
@@ -155,14 +149,65 @@ pub fn failing_nodes(campaign: &Campaign, run: &RunState) -> Vec<String> {
     failing
 }
 
+/// Describes the nodes that had successes, and then refused their final reads. In a system with a
+/// leader, such a node may be one that led before.
+fn nodes_that_stopped_serving(
+    campaign: &Campaign,
+    run: &RunState,
+    record: &RunRecord,
+) -> Vec<Failure> {
+    if !must_every_node_serve(campaign) || has_leader(campaign) {
+        return Vec::new();
+    }
+
+    let mut failures = Vec::new();
+    for missed in record.unanswered.iter().flat_map(|(nodes, _)| nodes) {
+        let successes = run
+            .meter()
+            .by_node()
+            .get(&missed.node)
+            .map(|it| it.successes);
+        if missed.refused && successes > Some(0) {
+            let (node, error) = (
+                node_name(missed.node),
+                missed.why.as_deref().unwrap_or_default(),
+            );
+            let hint = standby_hint(campaign);
+            let why =
+                format!("{node} had served, and then refused its final reads ({error}){hint}");
+            failures.push(FailureKind::NodeOnlyFails.because(why));
+        }
+    }
+    failures
+}
+
+/// Whether this is a third-party system that has no standbys, as far as anybody has said.
+fn must_every_node_serve(campaign: &Campaign) -> bool {
+    let Some(manifest) = campaign.info.manifest() else {
+        return false;
+    };
+    let with_standbys = campaign.info.conventions.workloads_with_standbys;
+    !manifest.says.node.standbys && !with_standbys.contains(&campaign.workload.as_str())
+}
+
+fn standby_hint(campaign: &Campaign) -> &'static str {
+    match campaign.info.file() {
+        Some(_) => "; if it is a standby, set `standbys = true` under [node]",
+        None => "",
+    }
+}
+
+fn has_leader(campaign: &Campaign) -> bool {
+    let manifest = campaign.info.manifest();
+    manifest.is_some_and(|manifest| manifest.says.node.leader.is_some())
+}
+
 /// Whether the system has a leader, and all nodes but one refused the final reads. These are
 /// standbys, even if the description does not say so.
 fn has_only_one_primary(campaign: &Campaign, record: &RunRecord) -> bool {
-    let manifest = campaign.info.manifest();
-    let has_leader = manifest.is_some_and(|manifest| manifest.says.node.leader.is_some());
     let missed = record.unanswered.iter().flat_map(|(nodes, _)| nodes);
     let refusing = missed.filter(|node| node.refused).count();
-    has_leader && refusing + 1 == usize::from(campaign.nodes)
+    has_leader(campaign) && refusing + 1 == usize::from(campaign.nodes)
 }
 
 #[cfg(test)]

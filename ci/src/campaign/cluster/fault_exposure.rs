@@ -83,8 +83,8 @@ impl FaultExposure {
         }
     }
 
-    /// Whether an operation took effect under one of these faults. The moments before a fault takes
-    /// effect and after its heal has begun do not count.
+    /// Whether an operation began and took effect while one of these faults was in place. One that
+    /// only waited for the heal does not count.
     pub fn has_success_under(&self, reports: &[FaultReport]) -> bool {
         reports.iter().filter(|it| it.effective).any(|report| {
             let in_place = time_in_place(report);
@@ -93,7 +93,7 @@ impl FaultExposure {
 
             let fault = self.faults.get(&report.id);
             let mut successes = fault.iter().flat_map(|fault| &fault.successes);
-            successes.any(|(invoked, completed)| *invoked <= until && from <= *completed)
+            successes.any(|(invoked, completed)| from <= *invoked && *completed <= until)
         })
     }
 
@@ -254,13 +254,17 @@ mod tests {
     }
 
     #[test]
-    fn a_success_counts_only_if_the_fault_was_in_place_meanwhile() {
+    fn a_success_counts_only_if_the_fault_was_in_place_all_the_time() {
         let mut reports = [report(0, "partition")];
         reports[0].times.effective_ns = Some(5);
 
-        for (invoked, completed, expected) in
-            [(1, 4, false), (4, 6, true), (9, 30, true), (11, 12, false)]
-        {
+        for (invoked, completed, expected) in [
+            (1, 4, false),
+            (4, 6, false),
+            (6, 9, true),
+            (9, 30, false),
+            (11, 12, false),
+        ] {
             let mut exposure = FaultExposure::default();
             exposure.on_notice(&Notice {
                 fault: 0,

@@ -77,7 +77,7 @@ impl RunState {
             entry,
             gate: Arc::default(),
             workload: Mutex::new(workload),
-            unread_writes: Mutex::default(),
+            unread_writes: Mutex::new(UnreadWrites::for_judge(campaign.judge())),
             meter: Mutex::default(),
             phases: Mutex::new(vec![(Phase::Start, began)]),
             exposure: Mutex::default(),
@@ -152,8 +152,9 @@ impl RunState {
         let at = self.recorder.started().elapsed();
         self.exposure().record_operation(&faults, &completion, at);
         if kind == Kind::Ok {
-            self.unread_writes().add_acknowledged(invocation);
             let invoked_at = began.duration_since(self.recorder.started());
+            self.unread_writes()
+                .add_acknowledged(invocation, invoked_at..at);
             self.exposure().record_success(&open_faults, invoked_at, at);
         }
         let phase = lock(&self.phases).last().copied();

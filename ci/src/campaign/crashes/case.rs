@@ -235,10 +235,18 @@ impl CrashCase {
             }
             (None, None) => {
                 let is_first_start = |case: &CrashCase| case.phase == CrashPhase::FirstStart;
-                is_first_start(self) == is_first_start(other) && own.words().eq(others.words())
+                is_first_start(self) == is_first_start(other)
+                    && self.follows_a_write() == other.follows_a_write()
+                    && own.words().eq(others.words())
             }
             _ => false,
         }
+    }
+
+    /// Whether the crash came after an acknowledged write. A refusal to start then costs data.
+    fn follows_a_write(&self) -> bool {
+        let before = self.origin.as_ref().map(|(_, before)| before);
+        before.and_then(last_write).is_some()
     }
 
     /// The files that lost writes in the last crash, without the numbers in their names.

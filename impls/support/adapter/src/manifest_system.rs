@@ -11,7 +11,7 @@ use crate::command;
 use crate::driver::{Driver, DriverClient, lock};
 use crate::manifest::Manifest;
 use crate::manifest_schema::{Command, Commands, Deployment, FaultTable, Program};
-use crate::program_info::{ProgramInfo, ask_version, main_file};
+use crate::program_info::{ProgramInfo, ask_version, is_wrapper, main_file};
 use crate::readiness::NodeProbe;
 use crate::shipped::protocols::{Access, VARIABLE};
 use crate::span::Seconds;
@@ -108,20 +108,22 @@ impl ManifestSystem {
         })
     }
 
-    /// The file that a node runs, if it runs here. A command that starts other programs is only a
-    /// wrapper; of these, the one that is asked for its version counts.
+    /// The file that a node runs, if it runs here. Of the other programs that it starts, the one that
+    /// is asked for its version counts instead, or the first one if the command is only a wrapper.
     fn main_program(&self, plan: &NodePlan, asked: Option<&CommandLine>) -> Option<PathBuf> {
         let node = self.manifest.says.program()?;
         let others = node.programs.iter();
         let others = others.flat_map(|name| self.manifest.program(name, ""));
         let others: Vec<PathBuf> = others.collect();
 
-        let asked = asked.map(|line| &line.program);
-        let main = asked
-            .filter(|asked| others.contains(asked))
-            .or(others.first());
-        let main = main.cloned();
-        Some(main.unwrap_or_else(|| main_file(&self.command(plan))))
+        if let Some(asked) = asked.filter(|line| others.contains(&line.program)) {
+            return Some(asked.program.clone());
+        }
+        let command = self.command(plan);
+        match others.first() {
+            Some(first) if is_wrapper(&command) => Some(first.clone()),
+            _ => Some(main_file(&command)),
+        }
     }
 
     /// The address of a node for the driver.

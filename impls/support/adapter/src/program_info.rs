@@ -18,6 +18,8 @@ const VERSION_CHARS_MAX: usize = 120;
 /// Programs that only run the script in their first argument. Their names may end with a version.
 const INTERPRETERS: [&str; 6] = ["python", "sh", "bash", "node", "ruby", "perl"];
 
+const SHELLS: [&str; 2] = ["sh", "bash"];
+
 /// The program that the nodes of a system run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProgramInfo {
@@ -29,14 +31,29 @@ pub struct ProgramInfo {
 
 /// The script that a command runs, or else its program.
 pub(crate) fn main_file(command: &CommandLine) -> PathBuf {
-    let name = command.program.file_stem().unwrap_or_default();
-    let name = name.to_string_lossy();
-    let is_interpreter = INTERPRETERS.contains(&name.trim_end_matches(char::is_numeric));
+    // With `-c` and `-m`, the following arguments are no script.
+    let is_switch =
+        |word: &&String| word.starts_with('-') && !["-c", "-m"].contains(&word.as_str());
+    let script = command.arguments.iter().find(|word| !is_switch(word));
 
-    match command.arguments.first().map(PathBuf::from) {
-        Some(script) if is_interpreter && script.is_absolute() && script.is_file() => script,
+    match script.map(PathBuf::from) {
+        Some(script)
+            if is_one_of(command, &INTERPRETERS) && script.is_absolute() && script.is_file() =>
+        {
+            script
+        }
         _ => command.program.clone(),
     }
+}
+
+/// Whether a command only starts another program: it is a shell, or Tribunal itself.
+pub(crate) fn is_wrapper(command: &CommandLine) -> bool {
+    is_one_of(command, &SHELLS) || std::env::current_exe().is_ok_and(|own| own == command.program)
+}
+
+fn is_one_of(command: &CommandLine, programs: &[&str]) -> bool {
+    let name = command.program.file_stem().unwrap_or_default();
+    programs.contains(&name.to_string_lossy().trim_end_matches(char::is_numeric))
 }
 
 /// Runs a command in `folder`, and returns the first line that it prints.
@@ -77,12 +94,14 @@ mod tests {
     fn an_interpreter_stands_for_its_script() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let script = file.path().to_str().unwrap();
-        for (program, argument, expected) in [
-            ("/bin/python3.11", script, script),
-            ("/bin/sh", "-c", "/bin/sh"),
-            ("/bin/mykv", script, "/bin/mykv"),
+        for (program, arguments, expected) in [
+            ("/bin/python3.11", &[script][..], script),
+            ("/bin/python3", &["-B", "-u", script], script),
+            ("/bin/python3", &["-m", script], "/bin/python3"),
+            ("/bin/sh", &["-c"], "/bin/sh"),
+            ("/bin/mykv", &[script], "/bin/mykv"),
         ] {
-            let found = main_file(&command(program, &[argument]));
+            let found = main_file(&command(program, arguments));
             assert_eq!(found, Path::new(expected));
         }
     }

@@ -9,6 +9,7 @@ use super::*;
 use crate::disk::{DiskRule, FaultyDisk, LostData};
 use crate::process::ProcessState;
 use crate::rng::{FaultRng, stream};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -42,19 +43,26 @@ pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult
     let is_alive =
         |node: &Node| !matches!(it.processes().state(*node), ProcessState::Exited { .. });
     let alive = Vec::from_iter(nodes.iter().copied().filter(is_alive));
+    for (_, disk) in &disks {
+        disk.find_plain_writers();
+    }
     it.kill(&alive).await;
+
     let number = before + 1;
     it.say(match at_sync.map(node_name) {
         Some(name) if call == DiskCall::Write => format!("{name} was about to write"),
         Some(name) => format!("{name} was about to begin {call} {number}"),
         None => format!("no target reached {call} {number}"),
     });
-    let mut files = 0;
+
+    let (mut files, mut has_untested_file) = (0, false);
     for (node, disk) in disks {
-        files += report_written_through(it, node, &disk, began);
+        let written = disk.written_through_since(began);
+        files += report_written_through(it, node, &written.always);
+        has_untested_file |= report_untested(it, node, &written.partly);
         files += drop_unsynced(it, node, disk).await;
     }
-    if files == 0 {
+    if files == 0 && !has_untested_file {
         it.because("nothing had been written since the last sync");
     }
     it.took_effect(files > 0);
@@ -63,18 +71,27 @@ pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult
 
 /// Reports the files that a node wrote with `O_SYNC` during the fault, and returns their number.
 /// They met the power loss, although they have nothing to lose.
-fn report_written_through(
-    it: &mut Injection<'_>,
-    node: Node,
-    disk: &FaultyDisk,
-    began: SystemTime,
-) -> usize {
-    let files = disk.written_through_since(began);
+fn report_written_through(it: &mut Injection<'_>, node: Node, files: &[PathBuf]) -> usize {
     if let Some(first) = files.first() {
         let (name, first) = (node_name(node), first.display());
-        it.say(format!("{name} synced every write to {first}"));
+        it.say(format!(
+            "{name} opened {first} with O_SYNC, so it lost nothing"
+        ));
     }
     files.len()
+}
+
+/// Reports the files that a node can write both with and without `O_SYNC`, and returns whether there
+/// is one. They lose nothing, so the power loss does not test them.
+fn report_untested(it: &mut Injection<'_>, node: Node, files: &[PathBuf]) -> bool {
+    if let Some(first) = files.first() {
+        let (name, first) = (node_name(node), first.display());
+        it.because(format!(
+            "{name} can write {first} both with and without O_SYNC, so only `tribunal crashes` can \
+             test that file"
+        ));
+    }
+    !files.is_empty()
 }
 
 /// Takes back what a dead node had not synced. Returns the number of files that it changed.

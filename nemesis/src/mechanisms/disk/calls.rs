@@ -27,8 +27,8 @@ pub(crate) enum FileCall {
 #[derive(Debug)]
 #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
 pub(crate) enum FileEvent {
-    /// This file is about to be opened with `O_SYNC` or `O_DSYNC`.
-    OpenThrough(PathBuf),
+    /// A process is about to open this file with `O_SYNC` or `O_DSYNC`.
+    OpenThrough { process: u32, path: PathBuf },
     /// A single write to this file has such a flag.
     WriteThrough(OpenFile),
     /// A file is about to get another name.
@@ -75,6 +75,15 @@ pub(super) fn read_memory(process: u32, address: u64, length: u64) -> Option<Vec
 }
 
 impl OpenFile {
+    /// Returns the descriptors of a process.
+    pub fn all_of(process: u32) -> impl Iterator<Item = OpenFile> {
+        let entries = fs::read_dir(format!("/proc/{process}/fd"));
+        entries.into_iter().flatten().filter_map(move |entry| {
+            let number = entry.ok()?.file_name().to_str()?.parse().ok()?;
+            Some(OpenFile { process, number })
+        })
+    }
+
     /// The link to it in `/proc`.
     pub fn proc_link(self) -> PathBuf {
         format!("/proc/{}/fd/{}", self.process, self.number).into()

@@ -42,7 +42,7 @@ pub(crate) use seccomp::SeccompFilter;
 pub use synced::LostData;
 use synced::SyncedData;
 use torn::TornWrite;
-use write_through::WriteThroughFiles;
+use write_through::{WriteThroughFiles, WrittenThrough};
 
 use crate::lock;
 use crate::rng::FaultRng;
@@ -199,9 +199,11 @@ impl FaultyDisk {
         let disk = Arc::clone(self);
         let serve = move || match &disk.recorder {
             Some((recorder, node)) => server.record(recorder, *node),
-            None => server.serve(&|call, phase| disk.answer(call, phase), &|event| {
-                disk.lock().write_through.observe(event)
-            }),
+            None => server.serve(
+                &disk.data,
+                &|call, phase| disk.answer(call, phase),
+                &|event| disk.lock().write_through.observe(event),
+            ),
         };
         let thread = thread::Builder::new().name("answer-calls".to_owned());
         thread.spawn(serve)?;
@@ -259,8 +261,13 @@ impl FaultyDisk {
         self.lock().error = None;
     }
 
+    /// Looks at the descriptors of the node, before a power loss kills it.
+    pub(crate) fn find_plain_writers(&self) {
+        self.lock().write_through.find_plain_writers();
+    }
+
     /// The files that were written with `O_SYNC` or `O_DSYNC` since this time.
-    pub(crate) fn written_through_since(&self, time: SystemTime) -> Vec<PathBuf> {
+    pub(crate) fn written_through_since(&self, time: SystemTime) -> WrittenThrough {
         self.lock().write_through.written_since(&self.data, time)
     }
 
@@ -430,10 +437,10 @@ impl DiskState {
         match call {
             FileCall::Write(write) => {
                 let sync = FileCall::Sync(Some(write.open));
-                let may_fail = self
-                    .error
-                    .as_ref()
-                    .is_some_and(|error| error.calls.matches(sync, data))
+                // A fault that waits for a sync may be the error of that sync.
+                let awaited = self.awaited.values().map(|awaited| &awaited.calls);
+                let mut failing = self.error.iter().map(|error| &error.calls).chain(awaited);
+                let may_fail = failing.any(|calls| calls.matches(sync, data))
                     && write.open.path().is_some_and(|path| path.starts_with(data));
                 self.failed_syncs.before_write(write, may_fail);
             }

@@ -21,7 +21,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::mpsc;
 use std::thread;
@@ -235,13 +235,15 @@ impl SeccompFilter {
 
 impl SeccompServer {
     /// Answers until no process is left that could ask, or returns at once if none ever could.
+    /// `data` is the node's data folder.
     pub fn serve(
         self,
+        data: &Path,
         answer: &(dyn Fn(FileCall, CallPhase) -> CallReply + Sync),
         observe: &dyn Fn(FileEvent),
     ) {
         if let Ok(listener) = self.listener() {
-            listener.serve(answer, observe);
+            listener.serve(data, answer, observe);
         }
     }
 
@@ -329,6 +331,7 @@ impl NotifyFd {
     /// for that. A call that is delayed waits in a thread of its own.
     fn serve(
         &self,
+        data: &Path,
         answer: &(dyn Fn(FileCall, CallPhase) -> CallReply + Sync),
         observe: &dyn Fn(FileEvent),
     ) {
@@ -352,7 +355,7 @@ impl NotifyFd {
                     return self.respond(&notice, CallReply::Continue);
                 }
 
-                match call.decode() {
+                match call.decode(data) {
                     FileCall::Other => self.respond(&notice, CallReply::Continue),
                     call @ (FileCall::Write(_) | FileCall::Read(_) | FileCall::Truncate(..)) => {
                         take(notice, call)
@@ -501,7 +504,11 @@ impl SystemCall {
                 }
                 // Without its folder, the call fails, and the path never names a file.
                 let path = self.resolved_path(0).unwrap_or_default();
-                Some(FileEvent::OpenThrough(path))
+                // The thread may end before its process does.
+                let process = proc_field(self.process, "status", "Tgid:");
+                let process = process.and_then(|id| id.parse().ok());
+                let process = process.unwrap_or(self.process);
+                Some(FileEvent::OpenThrough { process, path })
             }
             _ => None,
         }
@@ -517,12 +524,18 @@ impl SystemCall {
         })
     }
 
-    /// The meaning of the call for faults.
-    fn decode(self) -> FileCall {
+    /// The meaning of the call for faults on a node with this data folder.
+    fn decode(self, data: &Path) -> FileCall {
         match self.sync_scope() {
             Some(SyncScope::Nothing) => return FileCall::Other,
             Some(SyncScope::File(open)) => return FileCall::Sync(Some(open)),
-            Some(_) => return FileCall::Sync(None),
+            Some(SyncScope::Mapped(ranges)) => {
+                return FileCall::Sync(syncs::mapped_file(self.process, &ranges));
+            }
+            Some(SyncScope::FileSystem(open)) if !syncs::is_on_file_system_of(open, data) => {
+                return FileCall::Other;
+            }
+            Some(SyncScope::FileSystem(_) | SyncScope::Everything) => return FileCall::Sync(None),
             None => {}
         }
 
@@ -621,6 +634,7 @@ pub(super) fn probe() -> io::Result<()> {
         let (over, is_over) = mpsc::channel();
         thread::spawn(move || {
             server.serve(
+                Path::new("/"),
                 &|_, _| {
                     let _ = asked.send(());
                     reply

@@ -33,6 +33,7 @@ impl SeccompServer {
 
     pub fn serve(
         self,
+        _: &std::path::Path,
         _: &(dyn Fn(FileCall, CallPhase) -> CallReply + Sync),
         _: &dyn Fn(FileEvent),
     ) {

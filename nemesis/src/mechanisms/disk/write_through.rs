@@ -6,12 +6,25 @@ use std::fs::{self, Metadata};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use super::calls::FileEvent;
+use super::calls::{FileEvent, OpenFile};
 use super::synced::{FileId, id_and_length, list_files};
+
+/// The files with such writes that changed during a fault, by their names in the data folder.
+#[derive(Debug, Default)]
+pub(crate) struct WrittenThrough {
+    /// Those that the node has no other way to write.
+    pub always: Vec<PathBuf>,
+    /// Those that it can also write without a sync. Nobody knows which of their data is safe.
+    pub partly: Vec<PathBuf>,
+}
 
 #[derive(Debug, Default)]
 pub(super) struct WriteThroughFiles {
     known: BTreeSet<FileId>,
+    /// The running processes that have opened one of them.
+    processes: BTreeSet<u32>,
+    /// Those of them for which a process had a descriptor that writes without a sync.
+    with_plain_writer: BTreeSet<FileId>,
     /// The paths at which an `open` is about to create such a file.
     announced: BTreeSet<PathBuf>,
 }
@@ -19,8 +32,18 @@ pub(super) struct WriteThroughFiles {
 impl WriteThroughFiles {
     pub fn observe(&mut self, event: FileEvent) {
         match event {
-            FileEvent::OpenThrough(path) => drop(self.announced.insert(path)),
-            FileEvent::WriteThrough(file) => self.known.extend(file.metadata().as_ref().map(id_of)),
+            FileEvent::OpenThrough { process, path } => {
+                self.announced.insert(path);
+                if self.processes.insert(process) {
+                    self.processes.retain(|process| is_running(*process));
+                }
+            }
+            // Only this one write is synced.
+            FileEvent::WriteThrough(file) => {
+                let id = file.metadata().as_ref().map(id_of);
+                self.known.extend(id);
+                self.with_plain_writer.extend(id);
+            }
             FileEvent::Rename => {}
         }
         self.find_announced();
@@ -40,17 +63,45 @@ impl WriteThroughFiles {
         &self.known
     }
 
-    /// The names of those in a folder that were written since this time.
-    pub fn written_since(&mut self, folder: &Path, time: SystemTime) -> Vec<PathBuf> {
-        let known = self.all();
-        let mut names = Vec::new();
+    /// Notes the descriptors that write without a sync. The node must still run.
+    pub fn find_plain_writers(&mut self) {
+        let files = self.processes.iter().copied().flat_map(OpenFile::all_of);
+        for file in files.filter(|file| writes_without_sync(*file)) {
+            let id = file.metadata().as_ref().map(id_of);
+            self.with_plain_writer.extend(id);
+        }
+    }
+
+    /// Returns those in a folder that were written since this time.
+    pub fn written_since(&mut self, folder: &Path, time: SystemTime) -> WrittenThrough {
+        self.find_announced();
+        let mut written = WrittenThrough::default();
         for (path, about) in list_files(folder) {
-            if known.contains(&id_of(&about)) && about.modified().is_ok_and(|at| at >= time) {
-                names.push(path.strip_prefix(folder).unwrap_or(&path).to_owned());
+            let id = id_of(&about);
+            if !self.known.contains(&id) || !about.modified().is_ok_and(|at| at >= time) {
+                continue;
+            }
+
+            let name = path.strip_prefix(folder).unwrap_or(&path).to_owned();
+            if self.with_plain_writer.contains(&id) {
+                written.partly.push(name);
+            } else {
+                written.always.push(name);
             }
         }
-        names
+        written
     }
+}
+
+fn is_running(process: u32) -> bool {
+    Path::new(&format!("/proc/{process}")).exists()
+}
+
+fn writes_without_sync(file: OpenFile) -> bool {
+    let flags = file.flags_and_position().map(|(flags, _)| flags);
+    flags.is_some_and(|flags| {
+        flags & libc::O_ACCMODE != libc::O_RDONLY && flags & libc::O_DSYNC == 0
+    })
 }
 
 fn id_of(about: &Metadata) -> FileId {

@@ -40,6 +40,8 @@ const RECORDED: &[WatchedCall] = &[
     WatchedCall(SYS_ioctl, Uses::WithValue(1, FICLONERANGE as u32)),
 ];
 
+const SYNCED_MAPPING: i32 = MAP_SHARED_VALIDATE | MAP_SYNC;
+
 /// A call of a node. Other calls wait for the recording until this is dropped.
 struct NodeCall<'a> {
     call: SystemCall,
@@ -164,6 +166,11 @@ impl NodeCall<'_> {
             SYS_sendfile | SYS_copy_file_range | SYS_splice => self.copy()?,
             SYS_sync_file_range => drop(self.recording.notes.insert(NO_SYNC, file.path())),
             SYS_mmap if call.arguments[2] as i32 & PROT_WRITE == 0 => {}
+            // Only persistent memory supports this flag (`man 2 mmap`). InnoDB tries it for its log,
+            // which would be compared with the recording ever after.
+            SYS_mmap if call.arguments[3] as i32 & SYNCED_MAPPING == SYNCED_MAPPING => {
+                return Some(CallReply::Fail(EOPNOTSUPP));
+            }
             // The data of all other calls is not in the memory of the process.
             _ => drop(self.watch_target()?),
         }

@@ -1,11 +1,12 @@
 //! What Linux syncs for each of the calls that sync, and which of them it refuses.
 
-use std::fs;
+use std::fs::{self, File};
 use std::ops::Range;
-use std::path::PathBuf;
+use std::os::fd::AsRawFd;
+use std::path::{Path, PathBuf};
 
 use nix::libc;
-use nix::unistd::{SysconfVar, sysconf};
+use nix::unistd::{SysconfVar, gettid, sysconf};
 
 use super::{SystemCall, proc_field};
 use crate::disk::calls::OpenFile;
@@ -115,9 +116,34 @@ fn parse_mapping(line: &str, addresses: &Range<u64>) -> Option<MappedRange> {
     })
 }
 
+/// Returns whether a file is on the file system that holds a folder.
+pub(super) fn is_on_file_system_of(file: OpenFile, folder: &Path) -> bool {
+    let Ok(folder) = File::open(folder) else {
+        return true;
+    };
+    let folder = OpenFile {
+        process: gettid().as_raw() as u32,
+        number: folder.as_raw_fd(),
+    };
+    match (file_system_of(file), file_system_of(folder)) {
+        (Some(of_file), Some(of_folder)) => of_file == of_folder,
+        // In doubt, the store is not accused.
+        _ => true,
+    }
+}
+
+/// Returns a descriptor of the one file that an `msync` covers, if the process still has one.
+pub(super) fn mapped_file(process: u32, ranges: &[MappedRange]) -> Option<OpenFile> {
+    let first = ranges.first()?;
+    if ranges.iter().any(|range| range.inode != first.inode) {
+        return None;
+    }
+    OpenFile::all_of(process).find(|file| file.path().as_ref() == Some(&first.path))
+}
+
 /// The device of the file system that holds a file. `stat` cannot tell: it gives each subvolume of
 /// btrfs, and each layer of an overlay, a device of its own.
-pub(super) fn file_system_of(file: OpenFile) -> Option<String> {
+fn file_system_of(file: OpenFile) -> Option<String> {
     let mount = proc_field(file.process, &format!("fdinfo/{}", file.number), "mnt_id:")?;
     let mounts = fs::read_to_string(format!("/proc/{}/mountinfo", file.process)).ok()?;
     let mut lines = mounts.lines();

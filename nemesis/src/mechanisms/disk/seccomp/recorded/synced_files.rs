@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::*;
-use crate::disk::seccomp::syncs::{MappedRange, file_system_of};
+use crate::disk::seccomp::syncs::{MappedRange, is_on_file_system_of};
 
 const ALL: Range<u64> = 0..u64::MAX;
 
@@ -56,7 +56,11 @@ impl NodeCall<'_> {
                 let ranges = ranges.into_iter();
                 ranges.filter_map(|it| self.synced_mapping(it)).collect()
             }
-            SyncScope::FileSystem(file) if self.is_on_data_file_system(file) => vec![all_files()],
+            SyncScope::FileSystem(file)
+                if is_on_file_system_of(file, &self.recording.folders[self.node]) =>
+            {
+                vec![all_files()]
+            }
             SyncScope::Everything => vec![all_files()],
             SyncScope::FileSystem(_) | SyncScope::Nothing => {
                 self.note_useless_sync();
@@ -81,26 +85,14 @@ impl NodeCall<'_> {
         self.recording.notes.entry(NOTHING_SYNCED).or_insert(file);
     }
 
-    fn is_on_data_file_system(&self, file: OpenFile) -> bool {
-        let Ok(folder) = File::open(&self.recording.folders[self.node]) else {
-            return true;
-        };
-        let folder = OpenFile {
-            process: nix::unistd::gettid().as_raw() as u32,
-            number: folder.as_raw_fd(),
-        };
-        match (file_system_of(file), file_system_of(folder)) {
-            (Some(synced), Some(data)) => synced == data,
-            // In doubt, the store is not accused.
-            _ => true,
-        }
-    }
-
     fn synced_file(&mut self, file: OpenFile) -> Option<SyncedRange> {
         let path = file.path()?;
         let id = match self.find_open() {
             Some(id) => id,
-            None => self.synced_elsewhere(&path, self.is_on_data_file_system(file))?,
+            None => self.synced_elsewhere(
+                &path,
+                is_on_file_system_of(file, &self.recording.folders[self.node]),
+            )?,
         };
         Some(SyncedRange {
             inode: Some(id),
