@@ -35,6 +35,8 @@ impl Raft {
         let Command::Call(call) = command else {
             return Answer::Done;
         };
+
+        // The ticket lets the session recognize a retry, and repeat its answer (§8).
         if config.breaks(Wrong::RetryAppliedTwice) {
             let call = call.without_ticket();
             return self.store.call(&call, index, config.sessions_max);

@@ -16,19 +16,26 @@ impl Raft {
         if self.leads() {
             return;
         }
+
+        // The leader has been silent for a whole timeout, so this node grants pre-votes again
+        // (diss. §4.2.3).
         if !step.config.breaks(Wrong::LeaderNeverForgotten) {
             self.leader = None;
         }
+
         if !self.may_campaign(step.config) {
             return;
         }
         if !step.config.pre_vote || self.is_majority_with([], step.config) {
             return self.campaign(step);
         }
+
+        // A pre-vote changes neither the term nor the vote (diss. §9.6).
         self.role = Role::PreCandidate(BTreeSet::new());
         if step.config.breaks(Wrong::PrevoteClearsVote) {
             self.vote = None;
         }
+
         let request = Message::PreVote {
             asked: self.term + 1,
             last: self.log_end(step.config),
@@ -47,9 +54,9 @@ impl Raft {
     /// The end of its log, for comparison in votes. If the log is empty after a compaction, it is
     /// the end of the snapshot (§7).
     fn log_end(&self, config: &Config) -> Position {
-        let last = self.log.last();
+        let mut last = self.log.last();
         if config.breaks(Wrong::SnapshotForgetsLastTerm) && self.log.entries().is_empty() {
-            return Position { term: 0, ..last };
+            last.term = 0;
         }
         last
     }
@@ -58,6 +65,7 @@ impl Raft {
     pub(super) fn campaign(&mut self, step: &mut Step<'_>) {
         self.raise_term(self.term + 1, Some(step.config.id), step);
         self.role = Role::Candidate(BTreeSet::new());
+
         let request = Message::Vote {
             term: self.term,
             last: self.log_end(step.config),
@@ -85,6 +93,7 @@ impl Raft {
         // A node that hears from a leader refuses, because the leader is healthy.
         let granted =
             asked > self.term && self.leader.is_none() && last >= self.log_end(step.config);
+
         // A refusal is useful only if the sender's term is behind.
         if granted || asked <= self.term {
             let reply = Message::PreVoteReply {
@@ -104,18 +113,23 @@ impl Raft {
         granted: bool,
         step: &mut Step<'_>,
     ) {
+        // A node that ignored a later term would ask for the same term forever.
         if term > self.term && !step.config.breaks(Wrong::PrevoteRefusalNotHeeded) {
             return self.follow(term, step);
         }
+
+        // The reply promises nothing, so it never counts as a vote (diss. §9.6).
         if step.config.breaks(Wrong::PrevoteReplyCountedAsVote) && granted && asked == self.term {
             return self.count_vote(from, step);
         }
+
         let Role::PreCandidate(grants) = &mut self.role else {
             return;
         };
         if !granted || asked != self.term + 1 {
             return;
         }
+
         grants.insert(from);
         let grants = grants.clone();
         if self.is_majority_with(grants, step.config) {
@@ -128,19 +142,16 @@ impl Raft {
         if term > self.term {
             self.follow(term, step);
         }
-        let mine = self.log_end(step.config);
-        let up_to_date = if step.config.breaks(Wrong::VoteComparesIndexOnly) {
-            last.index >= mine.index
-        } else {
-            last >= mine
-        };
-        let free = self.vote.is_none() || self.vote == Some(from);
-        let granted = term == self.term && free && up_to_date;
+
+        // A node has one vote in each term, and may repeat it (§5.2).
+        let is_free = self.vote.is_none() || self.vote == Some(from);
+        let granted = term == self.term && is_free && self.is_up_to_date(last, step.config);
         if granted && self.vote.is_none() {
             self.vote = Some(from);
             step.vote_changed = true;
             step.outputs.set_timer(Timer::Election, Span::Election);
         }
+
         // A refusal in the same term would change nothing at the candidate.
         if granted || term < self.term {
             // A node that forgot its vote in a crash could vote twice.
@@ -153,6 +164,17 @@ impl Raft {
         }
     }
 
+    /// The election restriction: a candidate's log must end in a later term than this node's, or in
+    /// the same term and no earlier. So the winner has every committed entry (§5.4.1).
+    fn is_up_to_date(&self, candidate: Position, config: &Config) -> bool {
+        let own = self.log_end(config);
+        let mut is_up_to_date = candidate >= own;
+        if config.breaks(Wrong::VoteComparesIndexOnly) {
+            is_up_to_date = candidate.index >= own.index;
+        }
+        is_up_to_date
+    }
+
     pub(super) fn on_vote_reply(
         &mut self,
         from: NodeId,
@@ -163,8 +185,10 @@ impl Raft {
         if term > self.term {
             return self.follow(term, step);
         }
-        let current = term == self.term || step.config.breaks(Wrong::StaleVoteReplyCounted);
-        if granted && current {
+
+        // A voter of an earlier term may have voted for another node in this one (§5.2).
+        let counts = term == self.term || step.config.breaks(Wrong::StaleVoteReplyCounted);
+        if granted && counts {
             self.count_vote(from, step);
         }
     }
@@ -176,26 +200,33 @@ impl Raft {
         }
     }
 
-    /// Becomes leader once a majority has voted for this node, and its own vote is durable.
+    /// Becomes leader once a majority has voted for this node. Its own vote counts only once it is
+    /// durable (§5.2).
     pub(super) fn lead_if_elected(&mut self, step: &mut Step<'_>) {
         let Role::Candidate(grants) = &self.role else {
             return;
         };
-        let own = !self.outstanding.iter().any(|persist| persist.vote);
-        let own = own.then_some(step.config.id);
-        let members = self.in_force(step.config);
-        if !members.is_majority(grants.iter().copied().chain(own)) {
-            return;
+
+        let is_own_vote_durable = !self.outstanding.iter().any(|persist| persist.vote);
+        let own_vote = is_own_vote_durable.then_some(step.config.id);
+        let votes = grants.iter().copied().chain(own_vote);
+        if self.in_force(step.config).is_majority(votes) {
+            self.become_leader(step);
         }
+    }
+
+    fn become_leader(&mut self, step: &mut Step<'_>) {
         self.leader = Some(step.config.id);
         self.arriving = None;
         self.role = Role::Leader(Leadership::default());
         self.add_followers(step.config);
+
         step.outputs.cancel_timer(Timer::Election);
         step.outputs.set_timer(Timer::Heartbeat, Span::Heartbeat);
         if step.config.check_quorum {
             step.outputs.set_timer(Timer::Quorum, Span::Election);
         }
+
         // With an entry of its own term, it can commit those of earlier leaders (§5.4.2, §8).
         self.propose(Command::Noop, None, step);
     }

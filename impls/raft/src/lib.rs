@@ -302,22 +302,13 @@ impl Raft {
             self.raise_term(term, None, step);
             self.leader = None;
         }
+
         if let Role::Leader(leadership) = std::mem::replace(&mut self.role, Role::Follower) {
             self.leader = None;
             step.outputs.cancel_timer(Timer::Heartbeat);
             step.outputs.cancel_timer(Timer::Quorum);
             step.outputs.cancel_timer(Timer::Transfer);
-            let reads = leadership.reads.into_iter().map(|read| read.id);
-            let transfer = leadership.transfer.map(|transfer| transfer.id);
-            let asked = leadership.pending.into_values().chain(reads);
-            for id in asked.chain(transfer) {
-                let why = "the leader stepped down before the outcome was known".to_owned();
-                let outcome = match step.config.breaks(Wrong::DoubtToldAsFailure) {
-                    true => Outcome::Never(why),
-                    false => Outcome::Unknown(why),
-                };
-                step.answer(id, outcome);
-            }
+            leadership.abandon_requests(step);
             step.outputs.set_timer(Timer::Election, Span::Election);
         }
     }
@@ -325,26 +316,42 @@ impl Raft {
     /// Enters a later term, with or without a vote, as a single fact (§5.2).
     fn raise_term(&mut self, term: u64, vote: Option<NodeId>, step: &mut Step<'_>) {
         if step.config.breaks(Wrong::VoteClearedBeforeTermWritten) {
-            step.records.push(Record::Vote {
-                term: self.term,
-                vote: None,
-            });
-            step.split_persist();
+            self.clear_vote_in_separate_persist(step);
         }
+
+        // A vote belongs to its term, so the old one ends here (Figure 2, votedFor).
+        let old_vote = self.vote;
         self.term = term;
-        self.vote = match vote {
-            None if step.config.breaks(Wrong::VoteOutlivesItsTerm) => self.vote,
-            vote => vote,
-        };
+        self.vote = vote;
+        step.vote_changed = true;
+        if step.config.breaks(Wrong::VoteOutlivesItsTerm) {
+            self.vote = vote.or(old_vote);
+        }
+    }
+
+    /// A mistake: after a crash between the two persists, the node votes again in the old term.
+    fn clear_vote_in_separate_persist(&self, step: &mut Step<'_>) {
+        step.records.push(Record::Vote {
+            term: self.term,
+            vote: None,
+        });
+        step.split_persist();
+    }
+
+    /// A mistake: the node can vote a second time in its term.
+    fn forget_vote(&mut self, step: &mut Step<'_>) {
+        self.vote = None;
         step.vote_changed = true;
     }
 
     /// Passes the outputs of a step to the host, with its only persist first.
     fn finish(&mut self, mut step: Step<'_>, outputs: &mut Outputs<Raft>) {
+        // The term and the vote must survive a restart (Figure 2, "persistent state").
         if step.vote_changed && !step.config.breaks(Wrong::VoteNotPersisted) {
             let (term, vote) = (self.term, self.vote);
             step.records.insert(0, Record::Vote { term, vote });
         }
+
         let vote = step.vote_changed;
         step.split_persist();
         for (log_from, records) in step.persists {
@@ -352,6 +359,25 @@ impl Raft {
             outputs.persist(records);
         }
         outputs.append(step.outputs);
+    }
+}
+
+impl Leadership {
+    /// Answers all open requests. Their outcome is unknown, because a later leader may still commit
+    /// the entries (§5.4.2).
+    fn abandon_requests(self, step: &mut Step<'_>) {
+        let commands = self.pending.into_values();
+        let reads = self.reads.into_iter().map(|read| read.id);
+        let transfer = self.transfer.map(|transfer| transfer.id);
+
+        let why = "the leader stepped down before the outcome was known";
+        for id in commands.chain(reads).chain(transfer) {
+            let mut outcome = Outcome::Unknown(why.into());
+            if step.config.breaks(Wrong::DoubtToldAsFailure) {
+                outcome = Outcome::Never(why.into());
+            }
+            step.answer(id, outcome);
+        }
     }
 }
 
@@ -380,8 +406,13 @@ impl<'a> Step<'a> {
     }
 
     fn persist_log(&mut self, index: u64, record: Record) {
-        self.log_from = Some(self.log_from.map_or(index, |from| from.min(index)));
+        self.mark_log_changed(index);
         self.records.push(record);
+    }
+
+    /// The entries from `index` on are not durable before this step's persist is.
+    fn mark_log_changed(&mut self, index: u64) {
+        self.log_from = Some(self.log_from.map_or(index, |from| from.min(index)));
     }
 
     fn split_persist(&mut self) {
@@ -429,6 +460,9 @@ impl Machine for Raft {
 
     fn recover(context: Context<'_, Self>, durable: &Durable, outputs: &mut Outputs<Self>) -> Self {
         outputs.set_timer(Timer::Election, Span::Election);
+
+        // Only the snapshot is known to be committed. The leader will report the rest (Figure 2,
+        // "volatile state").
         let (memberships, store) = restore_state(context.config, durable);
         Raft {
             term: durable.term,
@@ -489,6 +523,7 @@ fn restore_state(config: &Config, durable: &Durable) -> (Memberships, Store) {
     let Durable { snapshot, log, .. } = durable;
     let founding = config.sessions_founding;
     let head = &snapshot.head;
+
     let (mut memberships, store) = if head.last.index == 0 {
         let membership = Membership::of_voters(&config.voters);
         (Memberships::new(0, membership), Store::new(founding))
@@ -496,6 +531,8 @@ fn restore_state(config: &Config, durable: &Durable) -> (Memberships, Store) {
         let memberships = Memberships::new(head.membership_index, head.membership.clone());
         (memberships, Store::from_parts(founding, &snapshot.parts))
     };
+
+    // A membership is in effect as soon as it is in the log, committed or not (diss. §4.1).
     if !config.breaks(Wrong::NewLeaderIgnoresUncommittedConfig) {
         for (index, entry) in log.indexed() {
             memberships.record(index, &entry.command);

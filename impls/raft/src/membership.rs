@@ -139,13 +139,13 @@ impl Raft {
         }
     }
 
-    /// The membership in effect (diss. §4.1).
+    /// The membership in effect: the latest in the log, committed or not (diss. §4.1).
     pub(super) fn in_force(&self, config: &Config) -> &Membership {
+        let mut membership = self.membership();
         if config.breaks(Wrong::ConfigEffectiveOnApply) {
-            self.committed_membership()
-        } else {
-            self.membership()
+            membership = self.committed_membership();
         }
+        membership
     }
 
     pub(super) fn is_voter(&self, config: &Config) -> bool {
@@ -172,12 +172,16 @@ impl Raft {
         let Role::Leader(leadership) = &self.role else {
             return Err("it does not lead");
         };
+
+        // No two changes may be in progress at once, not even those of different leaders (diss.
+        // §4.1).
         if !self.has_committed_own_term() && !config.breaks(Wrong::SingleServerChangeBeforeNoop) {
             return Err("the leader has not committed an entry of its own term yet");
         }
         if self.memberships.latest().0 > self.commit {
             return Err("the change before it is not committed yet");
         }
+
         let next = self.membership().after(change)?;
         if let Change::Promote(node) = change {
             let caught_up = |progress: &PeerProgress| progress.matched >= self.commit;

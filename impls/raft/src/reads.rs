@@ -28,12 +28,17 @@ impl Raft {
         if step.config.breaks(Wrong::LocalReadAtLeader) {
             return self.read_locally(id, key, step);
         }
+
+        // A read waits for the next round: replies to the current one may be older than the read.
         let is_current = |read: &WaitingRead| read.round == leadership.round;
-        let asking = leadership.reads.iter().any(is_current);
-        let joins = asking && step.config.breaks(Wrong::ReadJoinsRoundUnderWay);
-        let round = leadership.round + u64::from(!joins);
+        let is_round_under_way = leadership.reads.iter().any(is_current);
+        let mut round = leadership.round + 1;
+        if step.config.breaks(Wrong::ReadJoinsRoundUnderWay) && is_round_under_way {
+            round = leadership.round;
+        }
         leadership.reads.push(WaitingRead { id, key, round });
-        if !asking {
+
+        if !is_round_under_way {
             self.start_round(step);
         }
     }
@@ -51,20 +56,26 @@ impl Raft {
     }
 
     pub(super) fn answer_reads(&mut self, step: &mut Step<'_>) {
-        let own_term_committed =
-            self.has_committed_own_term() || step.config.breaks(Wrong::ReadIndexBeforeOwnCommit);
         let Role::Leader(leadership) = &self.role else {
             return;
         };
-        if !own_term_committed || leadership.reads.is_empty() {
+        if leadership.reads.is_empty() {
             return;
         }
+
+        // A new leader does not know yet how far its predecessors have committed (§8).
+        if !self.has_committed_own_term() && !step.config.breaks(Wrong::ReadIndexBeforeOwnCommit) {
+            return;
+        }
+
+        // Without a majority, another node may have become leader (diss. §6.4).
         let round = leadership.round;
         let followers = leadership.followers.iter();
         let answered = followers.filter(|(_, progress)| progress.round >= round);
         if !self.is_majority_with(answered.map(|(node, _)| *node), step.config) {
             return;
         }
+
         let Role::Leader(leadership) = &mut self.role else {
             return;
         };

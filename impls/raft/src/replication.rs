@@ -6,8 +6,8 @@
 //! heartbeat reveals lost messages.
 
 use super::{
-    AppendResult, Command, Config, Entry, Message, PeerProgress, Position, Raft, Record, Role,
-    Step, Timer, Wrong,
+    AppendResult, Command, Config, Entry, Leadership, Message, PeerProgress, Position, Raft,
+    Record, Role, Step, Timer, Wrong,
 };
 use tribunal_machine::machine::{Gate, NodeId, Outcome, RequestId, Span};
 use tribunal_machine::quorum::majority_position;
@@ -27,6 +27,7 @@ impl Raft {
         let Role::Leader(leadership) = &mut self.role else {
             return;
         };
+
         let entry = Entry {
             term: self.term,
             command,
@@ -38,10 +39,14 @@ impl Raft {
         if matches!(entry.command, Command::Configure(_)) {
             self.add_followers(step.config);
         }
+
+        // The followers write in parallel with the leader (diss. §10.2.1).
         step.persist_log(index, Record::Append(vec![entry]));
         for peer in self.followers() {
             self.send_missing(peer, step);
         }
+
+        // Nothing can be committed before a disk or a follower has answered.
         if step.config.breaks(Wrong::LeaderCountsItselfBeforeSync) {
             self.advance_commit(step);
         }
@@ -67,10 +72,12 @@ impl Raft {
         if progress.in_flight || progress.next > last_index {
             return;
         }
+
         progress.in_flight = true;
         if progress.next > base {
             return self.send_append(to, step.config.batch_max, step);
         }
+
         let install = Message::Install {
             term: self.term,
             round: leadership.round,
@@ -86,6 +93,7 @@ impl Raft {
         let Role::Leader(leadership) = &self.role else {
             return;
         };
+
         // If the follower needs deleted entries, the append begins where the log does.
         let begin = self.log.base().index + 1;
         let next = leadership.followers[&to].next.max(begin);
@@ -97,6 +105,7 @@ impl Raft {
             commit: self.commit,
             round: leadership.round,
         };
+
         // It does not wait for this node's disk: the term is durable since the election, and
         // committed entries are on a quorum.
         step.outputs.send_gated(to, append, Gate::Now);
@@ -112,6 +121,7 @@ impl Raft {
         let Role::Leader(leadership) = &mut self.role else {
             return;
         };
+
         // Appends without a reply may be lost. The follower's answer to the heartbeat repeats them.
         for progress in leadership.followers.values_mut() {
             progress.in_flight = false;
@@ -119,11 +129,12 @@ impl Raft {
         if let Some(transfer) = &mut leadership.transfer {
             transfer.is_told = false;
         }
+
         self.send_heartbeats(step);
         step.outputs.set_timer(Timer::Heartbeat, Span::Heartbeat);
     }
 
-    /// Handles a leader's append (§5.3). Returns the reply, if there is one.
+    /// Handles a leader's append (§5.3, Figure 2). Returns the reply, if there is one.
     pub(super) fn on_append(
         &mut self,
         from: NodeId,
@@ -133,62 +144,110 @@ impl Raft {
         commit: u64,
         step: &mut Step<'_>,
     ) -> Option<AppendResult> {
-        let reject = |previous, next| Some(AppendResult::Rejected { previous, next });
+        // A deposed leader learns the new term from the rejection (§5.1).
         if term < self.term {
-            return reject(previous.index, previous.index);
+            return Some(AppendResult::Rejected {
+                previous: previous.index,
+                next: previous.index,
+            });
         }
         if term == self.term && self.leads() {
             return None;
         }
-        self.follow(term, step);
-        self.leader = Some(from);
-        step.outputs.set_timer(Timer::Election, Span::Election);
-        self.keep_vote(step);
-        self.keep_base(previous, step);
-        let matched = previous.index + entries.len() as u64;
-        let is_unchecked =
-            step.config.breaks(Wrong::PrevIndexZeroAlwaysMatches) && previous.index == 0;
-        // Entries up to the log's base are committed, and so the same.
-        let known = self.log.base().index.saturating_sub(previous.index) as usize;
-        let (previous, entries) = match entries.get(known..) {
-            _ if known == 0 || is_unchecked => (previous, entries),
-            Some(rest) => (self.log.base(), rest),
-            None => return Some(AppendResult::Matched(matched)),
-        };
-        // This log must have the entry before the new ones, of the same term (§5.3).
-        if !self.log.holds(previous) && !is_unchecked {
-            return reject(previous.index, self.conflict_hint(previous.index));
-        }
-        self.store_entries(previous.index, entries, step);
-        let last = self.last_new(matched, Wrong::CommitPastMatchedPrefix, step.config);
-        self.commit_up_to(commit.min(last), step);
-        let acked = self.last_new(matched, Wrong::AppendAckClaimsWholeLog, step.config);
-        Some(AppendResult::Matched(acked))
-    }
 
-    /// A vote counts for the whole term, also after a leader is known (§5.2).
-    fn keep_vote(&mut self, step: &mut Step<'_>) {
+        // A vote counts for the whole term, also after a leader is known (§5.2).
+        self.follow_leader(from, term, step);
         if step.config.breaks(Wrong::VoteClearedBySameTermAppend) {
-            self.vote = None;
-            step.vote_changed = true;
+            self.forget_vote(step);
         }
+
+        Some(self.append_if_consistent(previous, entries, commit, step))
     }
 
-    /// Only a snapshot moves the beginning of the log, also of an empty one (§7).
-    fn keep_base(&mut self, previous: Position, step: &mut Step<'_>) {
-        let is_behind = self.log.entries().is_empty() && previous.index > self.log.last_index();
-        if step.config.breaks(Wrong::EmptyLogAcceptsAnyOffset) && is_behind {
-            self.set_snapshot((*self.snapshot).clone(), previous, step);
-        }
+    /// Follows the sender of an append or a snapshot, and postpones the next election (§5.2).
+    pub(super) fn follow_leader(&mut self, leader: NodeId, term: u64, step: &mut Step<'_>) {
+        self.follow(term, step);
+        self.leader = Some(leader);
+        step.outputs.set_timer(Timer::Election, Span::Election);
     }
 
-    /// The last entry known to equal the leader's. A follower commits and acknowledges no more:
-    /// after the compared entries, the log may contain another leader's (§5.3, "index of last new
-    /// entry").
-    fn last_new(&self, matched: u64, rule: Wrong, config: &Config) -> u64 {
-        match config.breaks(rule) {
-            true => self.log.last_index(),
-            false => matched,
+    /// The consistency check: this log must have the entry before the new ones, of the same term.
+    /// By induction, it then equals the leader's log up to there (§5.3, Log Matching).
+    fn append_if_consistent(
+        &mut self,
+        previous: Position,
+        entries: &[Entry],
+        commit: u64,
+        step: &mut Step<'_>,
+    ) -> AppendResult {
+        // The check has no exception for an empty log, nor for index 0.
+        if step.config.breaks(Wrong::EmptyLogAcceptsAnyOffset) {
+            self.move_empty_log_without_snapshot(previous, step);
+        }
+        if step.config.breaks(Wrong::PrevIndexZeroAlwaysMatches) && previous.index == 0 {
+            return self.accept_entries(0, entries, commit, step);
+        }
+
+        let Some((previous, entries)) = self.skip_compacted(previous, entries) else {
+            return AppendResult::Matched(previous.index + entries.len() as u64);
+        };
+        if !self.log.holds(previous) {
+            return AppendResult::Rejected {
+                previous: previous.index,
+                next: self.conflict_hint(previous.index),
+            };
+        }
+
+        self.accept_entries(previous.index, entries, commit, step)
+    }
+
+    /// The part of an append after the base of this log; `None` if the append ends before the base.
+    /// Entries up to the base are committed, so they equal the leader's (§7).
+    fn skip_compacted<'a>(
+        &self,
+        previous: Position,
+        entries: &'a [Entry],
+    ) -> Option<(Position, &'a [Entry])> {
+        let base = self.log.base();
+        if previous.index >= base.index {
+            return Some((previous, entries));
+        }
+
+        let compacted = (base.index - previous.index) as usize;
+        Some((base, entries.get(compacted..)?))
+    }
+
+    /// Stores entries that passed the consistency check, commits, and returns the acknowledgement.
+    fn accept_entries(
+        &mut self,
+        previous: u64,
+        entries: &[Entry],
+        leader_commit: u64,
+        step: &mut Step<'_>,
+    ) -> AppendResult {
+        self.store_entries(previous, entries, step);
+
+        // After the compared entries, the log may contain another leader's. So a follower commits
+        // and acknowledges no further (§5.3, "index of last new entry").
+        let last_new = previous + entries.len() as u64;
+
+        let mut commit = leader_commit.min(last_new);
+        if step.config.breaks(Wrong::CommitPastMatchedPrefix) {
+            commit = leader_commit.min(self.log.last_index());
+        }
+        self.commit_up_to(commit, step);
+
+        let mut matched = last_new;
+        if step.config.breaks(Wrong::AppendAckClaimsWholeLog) {
+            matched = self.log.last_index();
+        }
+        AppendResult::Matched(matched)
+    }
+
+    /// A mistake: only a snapshot may move the beginning of a log, even of an empty one (§7).
+    fn move_empty_log_without_snapshot(&mut self, base: Position, step: &mut Step<'_>) {
+        if self.log.entries().is_empty() && base.index > self.log.last_index() {
+            self.set_snapshot((*self.snapshot).clone(), base, step);
         }
     }
 
@@ -200,18 +259,29 @@ impl Raft {
         step: &mut Step<'_>,
     ) {
         // The leader relies on acknowledged entries to be durable here.
-        let early = match result {
-            _ if step.config.breaks(Wrong::FollowerAcksBeforeSync) => true,
-            AppendResult::Matched(index) => (1..=self.stale_durable).contains(&index),
-            AppendResult::Rejected { .. } => false,
-        };
-        let gate = Gate::durable_unless(early);
+        let mut gate = Gate::Durable;
+        if step.config.breaks(Wrong::FollowerAcksBeforeSync) {
+            gate = Gate::Now;
+        }
+        if step.config.breaks(Wrong::AckAboveDurableIndex) && self.was_durable_before(&result) {
+            gate = Gate::Now;
+        }
+
         let reply = Message::AppendReply {
             term: self.term,
             round,
             result,
         };
         step.outputs.send_gated(to, reply, gate);
+    }
+
+    /// Whether the acknowledged index was durable before a truncation. It is a mistake to rely on
+    /// this, because the index has another entry now.
+    fn was_durable_before(&self, result: &AppendResult) -> bool {
+        match result {
+            AppendResult::Matched(index) => (1..=self.stale_durable).contains(index),
+            AppendResult::Rejected { .. } => false,
+        }
     }
 
     /// The index that a leader should try next: before the whole term of the conflicting entry, or
@@ -227,39 +297,66 @@ impl Raft {
     /// Adds missing entries. Deletes own entries only from the first conflict on, because a late
     /// append may end before entries that were acknowledged since (§5.3).
     fn store_entries(&mut self, previous: u64, entries: &[Entry], step: &mut Step<'_>) {
-        let truncates = step.config.breaks(Wrong::StaleAppendTruncatesSuffix);
-        let agrees = |(index, entry): &(u64, &Entry)| {
-            self.log.term_at(*index) == Some(entry.term) && !truncates
-        };
-        let agreeing = (previous + 1..).zip(entries).take_while(agrees).count();
-        let from = previous + 1 + agreeing as u64;
-        let new = &entries[agreeing..];
-        if (!new.is_empty() || truncates) && from <= self.log.last_index() {
-            if step.config.breaks(Wrong::AckAboveDurableIndex) {
-                self.stale_durable = self.stale_durable.max(self.durable_index());
-            }
-            self.log.truncate_from(from);
-            if !step.config.breaks(Wrong::MembershipOutlivesTruncation) {
-                self.memberships.truncate_from(from);
-            }
-            step.persist_log(from, Record::TruncateFrom(from));
+        if step.config.breaks(Wrong::StaleAppendTruncatesSuffix) {
+            self.truncate_log_from(previous + 1, step);
         }
-        if !new.is_empty() {
-            for (index, entry) in (from..).zip(new) {
-                self.memberships.record(index, &entry.command);
+
+        let known = self.count_known(previous, entries);
+        let new = &entries[known..];
+        if new.is_empty() {
+            if step.config.breaks(Wrong::TruncateThenRewriteWindow) && !entries.is_empty() {
+                self.truncate_and_rewrite_in_two_persists(previous + 1, step);
             }
-            self.log.extend(new);
-            let end = self.log.last_index();
-            if self.stale_durable < end {
-                self.stale_durable = 0;
-            }
-            step.persist_log(from, Record::Append(new.to_vec()));
-        } else if !entries.is_empty() && step.config.breaks(Wrong::TruncateThenRewriteWindow) {
-            self.rewrite_from(previous + 1, step);
+            return;
+        }
+
+        let first_new = previous + 1 + known as u64;
+        self.truncate_log_from(first_new, step);
+        self.extend_log(first_new, new, step);
+    }
+
+    /// The number of entries at the beginning of an append that this log already has.
+    fn count_known(&self, previous: u64, entries: &[Entry]) -> usize {
+        (previous + 1..)
+            .zip(entries)
+            .take_while(|(index, entry)| self.log.term_at(*index) == Some(entry.term))
+            .count()
+    }
+
+    /// Deletes the entries from `index` on, if there are any.
+    fn truncate_log_from(&mut self, index: u64, step: &mut Step<'_>) {
+        if index > self.log.last_index() {
+            return;
+        }
+
+        if step.config.breaks(Wrong::AckAboveDurableIndex) {
+            self.stale_durable = self.stale_durable.max(self.durable_index());
+        }
+        self.log.truncate_from(index);
+        step.persist_log(index, Record::TruncateFrom(index));
+
+        // A membership is in effect only while its entry is in the log (diss. §4.1).
+        if !step.config.breaks(Wrong::MembershipOutlivesTruncation) {
+            self.memberships.truncate_from(index);
         }
     }
 
-    fn rewrite_from(&self, index: u64, step: &mut Step<'_>) {
+    fn extend_log(&mut self, first: u64, entries: &[Entry], step: &mut Step<'_>) {
+        for (index, entry) in (first..).zip(entries) {
+            self.memberships.record(index, &entry.command);
+        }
+        self.log.extend(entries);
+        step.persist_log(first, Record::Append(entries.to_vec()));
+
+        if step.config.breaks(Wrong::AckAboveDurableIndex)
+            && self.stale_durable < self.log.last_index()
+        {
+            self.stale_durable = 0;
+        }
+    }
+
+    /// A mistake: a crash between the two persists loses entries that were acknowledged.
+    fn truncate_and_rewrite_in_two_persists(&self, index: u64, step: &mut Step<'_>) {
         let again = self.log.slice(index, usize::MAX).to_vec();
         step.persist_log(index, Record::TruncateFrom(index));
         step.split_persist();
@@ -277,6 +374,7 @@ impl Raft {
         let Some(progress) = self.accept_reply(from, term, round, step) else {
             return;
         };
+
         match result {
             // Replies may overtake each other, so the index never goes back.
             AppendResult::Matched(index) => {
@@ -297,6 +395,7 @@ impl Raft {
             }
             AppendResult::Rejected { .. } => {}
         }
+
         self.advance_commit(step);
         self.send_missing(from, step);
         self.answer_reads(step);
@@ -317,8 +416,11 @@ impl Raft {
         let Role::Leader(leadership) = &mut self.role else {
             return None;
         };
-        let progress = leadership.followers.get_mut(&from);
-        let progress = progress.filter(|_| term == self.term)?;
+        if term != self.term {
+            return None;
+        }
+
+        let progress = leadership.followers.get_mut(&from)?;
         progress.round = progress.round.max(round);
         if step.config.check_quorum {
             leadership.roll.hear(from);
@@ -331,42 +433,53 @@ impl Raft {
         touched.min().map_or(self.log.last_index(), |from| from - 1)
     }
 
-    /// Commits the entries that a majority has, if the last one is of the leader's own term.
-    /// Earlier leaders' entries can still be replaced, even if a majority has them (§5.4.2, Figure
-    /// 8).
+    /// Commits the entries that a majority has, if the last one is of the leader's own term (§5.3).
     pub(super) fn advance_commit(&mut self, step: &mut Step<'_>) {
         let Role::Leader(leadership) = &self.role else {
             return;
         };
-        let own = if step.config.breaks(Wrong::LeaderCountsItselfBeforeSync) {
-            self.log.last_index()
-        } else {
-            self.durable_index()
-        };
-        let reached = |voter: &NodeId| match leadership.followers.get(voter) {
-            Some(progress) => progress.matched,
-            None if *voter == step.config.id => own,
-            None => 0,
-        };
-        let voters = &self.in_force(step.config).voters;
-        let mut reached: Vec<u64> = voters.iter().map(reached).collect();
-        let is_voter = voters.contains(&step.config.id);
-        if !is_voter && step.config.breaks(Wrong::RemovedLeaderCountsItself) {
-            // It takes the place of the slowest voter.
-            reached.sort_unstable();
-            reached[0] = reached[0].max(own);
+
+        let stored = self.stored_by_voters(leadership, step.config);
+        let mut index = majority_position(stored.clone());
+        if step.config.breaks(Wrong::WaitsForAll) {
+            index = stored.into_iter().min().unwrap_or(0);
         }
-        let index = match step.config.breaks(Wrong::WaitsForAll) {
-            true => reached.into_iter().min().unwrap_or(0),
-            false => majority_position(reached),
-        };
-        let own_term = self.log.term_at(index) == Some(self.term);
-        if own_term || step.config.breaks(Wrong::CommitEarlierTermByCounting) {
+
+        // Earlier leaders' entries can still be replaced, even if a majority has them (§5.4.2,
+        // Figure 8).
+        let is_of_own_term = self.log.term_at(index) == Some(self.term);
+        if is_of_own_term || step.config.breaks(Wrong::CommitEarlierTermByCounting) {
             self.commit_up_to(index, step);
             self.answer_reads(step);
         }
     }
 
+    /// For each voter, the last index of the leader's log that is known to be durable there.
+    fn stored_by_voters(&self, leadership: &Leadership, config: &Config) -> Vec<u64> {
+        // The leader's own disk may be behind those of its followers (diss. §10.2.1).
+        let mut own = self.durable_index();
+        if config.breaks(Wrong::LeaderCountsItselfBeforeSync) {
+            own = self.log.last_index();
+        }
+
+        // A leader that has removed itself is not among the voters (diss. §4.2.2).
+        let voters = &self.in_force(config).voters;
+        let stored_by = |voter: &NodeId| match leadership.followers.get(voter) {
+            Some(progress) => progress.matched,
+            None if *voter == config.id => own,
+            None => 0,
+        };
+        let mut stored: Vec<u64> = voters.iter().map(stored_by).collect();
+        if config.breaks(Wrong::RemovedLeaderCountsItself) && !voters.contains(&config.id) {
+            // It takes the place of the slowest voter.
+            stored.sort_unstable();
+            stored[0] = stored[0].max(own);
+        }
+        stored
+    }
+
+    /// Applies the entries up to `index` in order, and answers the clients that wait for them
+    /// (§5.3).
     fn commit_up_to(&mut self, index: u64, step: &mut Step<'_>) {
         let mut is_new_membership = false;
         while self.commit < index {
@@ -375,6 +488,7 @@ impl Raft {
                 return;
             };
             let command = entry.command.clone();
+
             self.commit = at;
             let answer = self.execute(&command, at, step.config);
             if let Role::Leader(leadership) = &mut self.role
@@ -384,15 +498,20 @@ impl Raft {
             }
             is_new_membership |= matches!(command, Command::Configure(_));
         }
+
+        // The previous membership cannot return now, so removed nodes need no more entries (diss.
+        // §4.1).
         if is_new_membership {
             self.memberships.forget_below(self.commit);
             self.add_followers(step.config);
             self.drop_removed(step);
         }
+
         let commit = self.commit;
         // An incomplete snapshot that ends earlier is useless now.
         self.arriving
             .take_if(|arriving| arriving.head().last.index <= commit);
+
         self.resign_if_removed(step);
         self.compact_if_long(step);
     }

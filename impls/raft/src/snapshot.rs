@@ -14,9 +14,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     AppendResult, Membership, Memberships, Message, PeerProgress, Position, Raft, Record, Step,
-    Timer, Wrong,
+    Wrong,
 };
-use tribunal_machine::machine::{NodeId, Outcome, RequestId, Span};
+use tribunal_machine::machine::{NodeId, Outcome, RequestId};
 use tribunal_machine::object::{Answer, Part, Store};
 use tribunal_machine::snapshot;
 
@@ -106,11 +106,14 @@ impl Raft {
             membership: membership.clone(),
             membership_index,
         };
+
+        // The sessions belong to the object: without their answers, a retry is applied twice (§8).
+        let forgets_answers = step.config.breaks(Wrong::DedupTableNotInSnapshot);
+        let mut snapshot = Snapshot::of(head, &self.store, forgets_answers);
+        snapshot.parts.extend(other);
+
         let kept = self.commit.saturating_sub(keep);
         let base = self.position_of(kept.max(self.log.base().index));
-        let forgets = step.config.breaks(Wrong::DedupTableNotInSnapshot);
-        let mut snapshot = Snapshot::of(head, &self.store, forgets);
-        snapshot.parts.extend(other);
         self.set_snapshot(snapshot, base, step);
     }
 
@@ -127,6 +130,7 @@ impl Raft {
         step.records.push(Record::Snapshot { snapshot, base });
     }
 
+    /// Handles a chunk of the leader's snapshot (§7, Figure 13).
     pub(super) fn on_install(
         &mut self,
         from: NodeId,
@@ -135,62 +139,87 @@ impl Raft {
         chunk: Chunk,
         step: &mut Step<'_>,
     ) {
-        let (of, offset) = (chunk.head.last, chunk.offset);
-        let reply = |term, arrived| Message::InstallReply {
-            term,
-            round,
-            receipt: ChunkAck {
-                of,
-                offset,
-                arrived,
-            },
+        let last = chunk.head.last;
+        let mut receipt = ChunkAck {
+            of: last,
+            offset: chunk.offset,
+            arrived: 0,
         };
+
+        // A deposed leader learns the new term from the reply (§5.1).
         if term < self.term {
-            return step.outputs.send(from, reply(self.term, 0));
+            return self.answer_chunk(from, round, receipt, step);
         }
         if term == self.term && self.leads() {
             return;
         }
-        self.follow(term, step);
-        self.leader = Some(from);
-        step.outputs.set_timer(Timer::Election, Span::Election);
-        let any = step.config.breaks(Wrong::ChunksOfTwoSnapshotsJoined);
-        if of.index <= self.commit {
-            // This node already has all of its entries.
+        self.follow_leader(from, term, step);
+
+        // This node already has all entries of the snapshot.
+        if last.index <= self.commit {
             self.arriving = None;
-        } else if let Some(snapshot) = Arriving::gather(&mut self.arriving, chunk, any) {
-            self.install(snapshot, step);
+            return self.answer_append(from, round, AppendResult::Matched(last.index), step);
         }
-        match &self.arriving {
-            Some(arriving) => step.outputs.send(from, reply(self.term, arriving.count())),
-            None => self.answer_append(from, round, AppendResult::Matched(of.index), step),
+
+        // A chunk of another snapshot replaces the parts that have arrived.
+        let joins_two_snapshots = step.config.breaks(Wrong::ChunksOfTwoSnapshotsJoined);
+        match Arriving::gather(&mut self.arriving, chunk, joins_two_snapshots) {
+            Some(snapshot) => {
+                self.install(snapshot, step);
+                self.answer_append(from, round, AppendResult::Matched(last.index), step);
+            }
+            None => {
+                receipt.arrived = self.arriving.as_ref().map_or(0, Arriving::count);
+                self.answer_chunk(from, round, receipt, step);
+            }
         }
     }
 
+    fn answer_chunk(&self, to: NodeId, round: u64, receipt: ChunkAck, step: &mut Step<'_>) {
+        let reply = Message::InstallReply {
+            term: self.term,
+            round,
+            receipt,
+        };
+        step.outputs.send(to, reply);
+    }
+
+    /// Replaces the object with a complete snapshot (§7, Figure 13, rules 6 to 8).
     fn install(&mut self, snapshot: Snapshot, step: &mut Step<'_>) {
         let head = &snapshot.head;
         let last = head.last;
-        if step.config.breaks(Wrong::SnapshotLowersTerm) && last.term < self.term {
-            self.term = last.term;
-            self.vote = None;
-            step.vote_changed = true;
-        }
+
+        // The node stays in its term, however old the snapshot is.
         self.store = Store::from_parts(step.config.sessions_founding, &snapshot.parts);
         self.commit = last.index;
-        if !self.log.holds(last) {
-            // No entry is kept.
+        if step.config.breaks(Wrong::SnapshotLowersTerm) && last.term < self.term {
+            self.term = last.term;
+            self.forget_vote(step);
+        }
+
+        // Later entries and their memberships stay only if the log has the snapshot's last entry.
+        let is_log_discarded = !self.log.holds(last);
+        if is_log_discarded {
             self.memberships = Memberships::new(head.membership_index, head.membership.clone());
         }
         self.memberships.forget_below(self.commit);
-        let from = self.log.base().index + 1;
-        step.log_from = Some(step.log_from.map_or(from, |other| other.min(from)));
-        let keeps =
-            !self.log.holds(last) && step.config.breaks(Wrong::SnapshotKeepsConflictingSuffix);
-        let behind = keeps.then(|| self.log.slice(last.index + 1, usize::MAX).to_vec());
+
+        step.mark_log_changed(self.log.base().index + 1);
+        if step.config.breaks(Wrong::SnapshotKeepsConflictingSuffix) && is_log_discarded {
+            return self.set_snapshot_keeping_conflicts(snapshot, step);
+        }
         self.set_snapshot(snapshot, last, step);
-        if let Some(behind) = behind.filter(|behind| !behind.is_empty()) {
-            self.log.extend(&behind);
-            step.records.push(Record::Append(behind));
+    }
+
+    /// A mistake: entries that follow a conflict with the snapshot were never committed.
+    fn set_snapshot_keeping_conflicts(&mut self, snapshot: Snapshot, step: &mut Step<'_>) {
+        let last = snapshot.head.last;
+        let conflicting = self.log.slice(last.index + 1, usize::MAX).to_vec();
+        self.set_snapshot(snapshot, last, step);
+
+        if !conflicting.is_empty() {
+            self.log.extend(&conflicting);
+            step.records.push(Record::Append(conflicting));
         }
     }
 
@@ -205,6 +234,7 @@ impl Raft {
         let Some(progress) = self.accept_reply(from, term, round, step) else {
             return;
         };
+
         // Only the reply to the chunk in flight counts: duplicates of earlier replies would cause
         // all later chunks to be sent twice.
         if let Some(sending) = &mut progress.sending
@@ -213,6 +243,7 @@ impl Raft {
             sending.arrived = receipt.arrived;
             progress.in_flight = false;
         }
+
         self.send_missing(from, step);
         self.answer_reads(step);
     }
