@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Ballot, Command, Message, Paxos, Record, Role, Slot, Step, Timer, Wrong};
+use super::{Accepted, Ballot, Command, Message, Paxos, Record, Role, Slot, Step, Timer, Wrong};
 use tribunal_machine::machine::{Gate, NodeId, Span};
 
 impl Paxos {
@@ -18,30 +18,42 @@ impl Paxos {
         slot: Slot,
         step: &mut Step<'_>,
     ) {
+        // The holder of a lease relies on this node to promise nothing to others.
         if ballot > self.promised && self.is_bound_against(ballot.node, step) {
             return;
         }
-        let before = self.promised;
+
+        let promised_before = self.promised;
         if ballot > self.promised {
             self.follow(ballot, step);
             step.outputs.set_timer(Timer::Election, Span::Election);
         }
-        // The promise reports all values that were accepted from this slot on.
-        let mut accepted = BTreeMap::new();
-        for (slot, value) in self.log.from(slot) {
-            let mut value = value.clone();
-            if step.config.breaks(Wrong::PromiseReportsPromisedBallot) {
-                value.ballot = value.ballot.max(before);
+
+        // The promise reports all values that were accepted from this slot on, each with the ballot
+        // in which it was accepted (PMS §2.2).
+        let mut accepted = self.accepted_from(slot);
+        if step.config.breaks(Wrong::PromiseReportsPromisedBallot) {
+            for value in accepted.values_mut() {
+                value.ballot = value.ballot.max(promised_before);
             }
-            accepted.insert(slot, value);
         }
+
+        // A node that forgot its promise in a crash could accept a lower ballot (PMS §2.5).
+        let gate = Gate::durable_unless(step.config.breaks(Wrong::PromiseBeforePersist));
         let promise = Message::Promise {
             ballot: self.promised,
             base: self.log.base(),
             accepted,
         };
-        let gate = Gate::durable_unless(step.config.breaks(Wrong::PromiseBeforePersist));
         step.outputs.send_gated(from, promise, gate);
+    }
+
+    /// The values that this node has accepted in the slots from `first` on.
+    pub(super) fn accepted_from(&self, first: Slot) -> BTreeMap<Slot, Accepted> {
+        let accepted = self.log.from(first);
+        accepted
+            .map(|(slot, value)| (slot, value.clone()))
+            .collect()
     }
 
     /// Phase 2a.
@@ -55,6 +67,7 @@ impl Paxos {
     ) {
         self.on_leader_contact(from, ballot, step);
         self.accept(ballot, first, &commands, step);
+
         let before = self.decided;
         self.learn(ballot, decided, step);
         let end = first + commands.len() as u64;
@@ -62,20 +75,24 @@ impl Paxos {
             // The node had fetched these slots, which were all decided before, and needs more.
             self.fetch_from(from, step);
         }
+
         let accepted = Message::Accepted {
             ballot,
             first,
             count: commands.len() as u64,
         };
+        // The leader counts this node towards a decision, which no crash may undo (PMS §2.5).
         let gate = Gate::durable_unless(step.config.breaks(Wrong::AcceptedBeforePersist));
         step.outputs.send_gated(from, accepted, gate);
     }
 
     pub(super) fn on_leader_contact(&mut self, from: NodeId, ballot: Ballot, step: &mut Step<'_>) {
-        let forgets = step.config.breaks(Wrong::AcceptDoesNotRaisePromise);
-        if ballot > self.promised && !forgets {
+        // This node may have missed phase 1. Without the promise, a lower ballot could still
+        // replace the values that it accepts now.
+        if ballot > self.promised && !step.config.breaks(Wrong::AcceptDoesNotRaisePromise) {
             self.follow(ballot, step);
         }
+
         // Only a leader with a wrong version continues when it hears from another one.
         if matches!(self.role, Role::Follower) {
             self.leader = Some(from);
@@ -99,6 +116,7 @@ impl Paxos {
         let Some(&start) = new.first() else {
             return;
         };
+
         let commands = commands[(start - first) as usize..].to_vec();
         self.log.accept(ballot, start, &commands);
         step.slots.extend(new);

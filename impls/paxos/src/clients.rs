@@ -27,11 +27,13 @@ impl Paxos {
 
     /// A read needs a slot, unless the leader has a lease and knows all earlier decisions.
     fn on_read(&mut self, id: RequestId, key: Key, step: &mut Step<'_>) {
-        let is_current =
-            self.holds_lease(step.config, step.clock) && self.has_recovered(step.config);
-        if is_current || step.config.breaks(Wrong::LocalReadAtLeader) {
+        let config = step.config;
+        let is_current = self.holds_lease(config, step.clock)
+            && (self.has_recovered() || config.breaks(Wrong::LeaseReadBeforeRecovery));
+        if is_current || config.breaks(Wrong::LocalReadAtLeader) {
             return self.read_locally(id, key, step);
         }
+
         let read = Call::Execute {
             ticket: None,
             operation: Operation::Read { key },

@@ -12,14 +12,16 @@ use tribunal_machine::machine::{Gate, NodeId};
 use tribunal_machine::object::Answer;
 
 impl Paxos {
+    /// Applies the slots up to `decided`, as far as their values are of the leader's ballot. A
+    /// value of a lower ballot may differ from the decision.
     pub(super) fn learn(&mut self, ballot: Ballot, decided: Slot, step: &mut Step<'_>) {
-        let any = step.config.breaks(Wrong::SyncFromStaleAcceptedIndex);
         while self.decided < decided
             && let Some(accepted) = self.log.get(self.decided + 1)
-            && (accepted.ballot == ballot || any)
+            && (accepted.ballot == ballot || step.config.breaks(Wrong::SyncFromStaleAcceptedIndex))
         {
             self.apply_next(step.config);
         }
+
         let known = self.decided;
         // An incomplete snapshot that ends earlier is useless now.
         self.arriving.take_if(|arriving| *arriving.head() <= known);
@@ -31,9 +33,12 @@ impl Paxos {
         let accepted = self.log.get(slot);
         let command = accepted.expect("a decision is in the log").command.clone();
         self.decided = slot;
+
         let Command::Call(mut call) = command else {
             return Answer::Done;
         };
+
+        // The ticket lets the session recognize a retry, and repeat its answer.
         if config.breaks(Wrong::RetryAppliedTwice) {
             call = call.without_ticket();
         }
@@ -50,9 +55,12 @@ impl Paxos {
     ) {
         self.on_leader_contact(from, ballot, step);
         self.learn(ballot, decided, step);
+
+        // Decided values are not proposed again unless a node asks (PMS §2.3).
         if self.decided < decided && !step.config.breaks(Wrong::LaggingNodeNeverAsks) {
             self.fetch_from(from, step);
         }
+
         if let Some(lease) = lease {
             self.grant_lease(lease, step);
         }
@@ -75,6 +83,7 @@ impl Paxos {
     ) {
         self.lent
             .retain(|node, lent| *node != from || lent.head >= next);
+
         if next <= self.log.base() {
             self.send_chunk(from, arrived, step);
         } else if self.leads() {

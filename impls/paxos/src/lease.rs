@@ -60,15 +60,14 @@ impl Lease {
 /// of the longest one, whatever the setting. A node without promises has granted none.
 pub(super) fn expiry_after_restart(context: Context<'_, Paxos>, durable: &Durable) -> Clock {
     let config = context.config;
-    let set = config.lease.unwrap_or(0);
-    let longest = match config.breaks(Wrong::RestartTrustsNewLeaseLength) {
-        true => set,
-        false => set.max(durable.lease.0),
-    };
-    if longest == 0
-        || durable.promised == Ballot::default()
-        || config.breaks(Wrong::LeaseOutlivesVoterRestart)
-    {
+    let configured = config.lease.unwrap_or(0);
+    let mut longest = configured.max(durable.lease.0);
+    if config.breaks(Wrong::RestartTrustsNewLeaseLength) {
+        longest = configured;
+    }
+
+    let may_have_granted = longest > 0 && durable.promised != Ballot::default();
+    if !may_have_granted || config.breaks(Wrong::LeaseOutlivesVoterRestart) {
         return Clock(0);
     }
     Clock(context.clock.0.saturating_add(longest))
@@ -106,10 +105,12 @@ impl Paxos {
             self.lease_longest = MaxLease(lease.length);
             step.records.push(Record::Lease(lease.length));
         }
-        let until = match step.config.breaks(Wrong::LeaseOnWallClock) {
-            true => lease.expiry(),
-            false => step.clock.0.saturating_add(lease.length),
-        };
+
+        // The lease begins now, by this node's own clock (Gray & Cheriton, §2).
+        let mut until = step.clock.0.saturating_add(lease.length);
+        if step.config.breaks(Wrong::LeaseOnWallClock) {
+            until = lease.expiry();
+        }
         self.granted = self.granted.max(Clock(until));
     }
 
@@ -128,12 +129,18 @@ impl Paxos {
         let (Role::Leader(leadership), Some(length)) = (&self.role, config.lease) else {
             return false;
         };
-        let margin = match config.breaks(Wrong::LeaseIgnoresDrift) {
-            true => 0,
-            false => margin(length),
+
+        // Another clock may run faster, so the leader ends each lease early.
+        let mut margin = margin(length);
+        if config.breaks(Wrong::LeaseIgnoresDrift) {
+            margin = 0;
+        }
+        let is_bound = |until: u64| {
+            let is_running = clock.0 + margin < until;
+            is_running || (config.breaks(Wrong::LeaseCheckedByTimerOnly) && until > 0)
         };
-        let by_timer = config.breaks(Wrong::LeaseCheckedByTimerOnly);
-        let is_bound = |until: u64| clock.0 + margin < until || by_timer && until > 0;
+
+        // No other node can finish phase 1 if each of its quorums contains a bound node.
         let others = leadership.leases.iter();
         let bound = others.chain([(&config.id, &self.granted.0)]);
         let bound = bound.filter(|(_, until)| is_bound(**until));

@@ -275,28 +275,32 @@ impl Paxos {
 
     fn stop_leading(&mut self, step: &mut Step<'_>) {
         self.leader = None;
-        if let Role::Leader(leadership) = std::mem::replace(&mut self.role, Role::Follower) {
-            step.outputs.cancel_timer(Timer::Heartbeat);
-            step.outputs.cancel_timer(Timer::Quorum);
-            let fails = step.config.breaks(Wrong::DoubtToldAsFailure);
-            for (id, is_proposed) in leadership.open_requests() {
-                let outcome = match is_proposed && !fails {
-                    true => {
-                        Outcome::Unknown("the leader gave up before the outcome was known".into())
-                    }
-                    false => Outcome::Never("the leader gave up before it was proposed".into()),
-                };
-                step.answer(id, outcome);
-            }
-            step.outputs.set_timer(Timer::Election, Span::Election);
+        let Role::Leader(leadership) = std::mem::replace(&mut self.role, Role::Follower) else {
+            return;
+        };
+        step.outputs.cancel_timer(Timer::Heartbeat);
+        step.outputs.cancel_timer(Timer::Quorum);
+
+        // A later leader may still decide a command that was proposed (PMS §2.2).
+        for (id, is_proposed) in leadership.open_requests() {
+            let outcome = if is_proposed && !step.config.breaks(Wrong::DoubtToldAsFailure) {
+                Outcome::Unknown("the leader gave up before the outcome was known".into())
+            } else {
+                Outcome::Never("the leader gave up before it was proposed".into())
+            };
+            step.answer(id, outcome);
         }
+
+        step.outputs.set_timer(Timer::Election, Span::Election);
     }
 
     /// Passes the outputs of a step to the host, with its only persist first.
     fn finish(&mut self, mut step: Step<'_>, outputs: &mut Outputs<Paxos>) {
+        // A promise must survive a restart (PMS §2.5).
         if step.promises && !step.config.breaks(Wrong::PromiseNotDurable) {
             step.records.insert(0, Record::Promise(self.promised));
         }
+
         if !step.records.is_empty() {
             self.outstanding.push(PendingPersist {
                 promise: step.promises,
@@ -374,12 +378,15 @@ impl Machine for Paxos {
 
     fn recover(context: Context<'_, Self>, durable: &Durable, outputs: &mut Outputs<Self>) -> Self {
         outputs.set_timer(Timer::Election, Span::Election);
+
+        // Only the snapshot is known to be decided. The node learns later decisions again.
         let snapshot = durable.snapshot.clone();
         let founding = context.config.sessions_founding;
         let store = match snapshot.head {
             0 => Store::new(founding),
             _ => Store::from_parts(founding, &snapshot.parts),
         };
+
         Paxos {
             promised: durable.promised,
             seen_round: 0,
@@ -435,12 +442,14 @@ impl Machine for Paxos {
 
 impl Paxos {
     fn on_message(&mut self, from: NodeId, message: Message, step: &mut Step<'_>) {
+        // P1a: an acceptor refuses every ballot below its promise (PMS §2.2).
         if let Some(ballot) = message.proposed_in()
             && ballot < self.promised
         {
             let promised = self.promised;
             return step.outputs.send(from, Message::Refused { promised });
         }
+
         match message {
             Message::Prepare { ballot, from: slot } => self.on_prepare(from, ballot, slot, step),
             Message::Promise {

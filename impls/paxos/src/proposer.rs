@@ -11,9 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 
-use super::{
-    Accepted, Ballot, Command, Config, Lease, Message, Paxos, Role, Slot, Step, Timer, Wrong,
-};
+use super::{Accepted, Ballot, Command, Lease, Message, Paxos, Role, Slot, Step, Timer, Wrong};
 use tribunal_machine::machine::{Gate, NodeId, Outcome, RequestId, Span};
 use tribunal_machine::quorum::Phase;
 use tribunal_machine::sorted::Map;
@@ -59,10 +57,16 @@ impl Leadership {
 
 impl Paxos {
     pub(super) fn on_election_timeout(&mut self, step: &mut Step<'_>) {
-        let waits = step.config.breaks(Wrong::PreparingNodeWaitsForever);
-        if self.leads() || waits && matches!(self.role, Role::Preparing(_)) {
+        if self.leads() {
             return;
         }
+
+        // A node that is still preparing tries again, because messages may be lost (PMS §2.4).
+        let is_preparing = matches!(self.role, Role::Preparing(_));
+        if step.config.breaks(Wrong::PreparingNodeWaitsForever) && is_preparing {
+            return;
+        }
+
         self.leader = None;
         step.outputs.set_timer(Timer::Election, Span::Election);
         if !self.is_bound_against(step.config.id, step) {
@@ -82,11 +86,13 @@ impl Paxos {
         if config.breaks(Wrong::ProposerReusesBallotAfterRestart) {
             step.promises = false;
         }
+
+        // One message prepares all undecided slots (PMS §3). This node's own values count like
+        // those of any promise.
         let from = self.decided + 1;
-        let own = self.log.from(from);
         self.role = Role::Preparing(PrepareState {
             promised_by: BTreeSet::new(),
-            reported: own.map(|(slot, value)| (slot, value.clone())).collect(),
+            reported: self.accepted_from(from),
             compacted: (self.log.base(), config.id),
         });
         step.send_peers(&Message::Prepare { ballot, from }, Gate::Durable);
@@ -104,11 +110,17 @@ impl Paxos {
         let Role::Preparing(preparing) = &mut self.role else {
             return;
         };
+
+        // A promise of an earlier ballot does not report the values that were accepted since.
         if ballot != self.promised && !step.config.breaks(Wrong::StalePromiseCounted) {
             return;
         }
+
         preparing.promised_by.insert(from);
         preparing.compacted = preparing.compacted.max((base, from));
+
+        // In each slot, only the value with the highest ballot can have been decided (PMS §2.2,
+        // P2c).
         for (slot, value) in accepted {
             let known = preparing.reported.get(&slot);
             let is_higher = known.is_none_or(|known| known.ballot < value.ballot);
@@ -116,6 +128,7 @@ impl Paxos {
                 preparing.reported.insert(slot, value);
             }
         }
+
         self.lead_if_promised(step);
     }
 
@@ -126,23 +139,28 @@ impl Paxos {
         let Role::Preparing(preparing) = &self.role else {
             return;
         };
+
         let mut promised_by = preparing.promised_by.clone();
         if !self.outstanding.iter().any(|persist| persist.promise) {
             promised_by.insert(config.id);
         }
-        let phase = if config.breaks(Wrong::PhaseTwoQuorumForPhaseOne) {
-            Phase::Two
-        } else {
-            Phase::One
-        };
+
+        // Only a quorum of phase 1 meets every quorum that can have decided (Flexible Paxos, §3).
+        let mut phase = Phase::One;
+        if config.breaks(Wrong::PhaseTwoQuorumForPhaseOne) {
+            phase = Phase::Two;
+        }
         if !config.quorums.is_quorum(phase, &promised_by) {
             return;
         }
+
+        // No promise reports the slots in a snapshot, although they are decided.
         let (compacted, holder) = preparing.compacted;
         let is_behind = compacted > self.decided;
         if is_behind && !config.breaks(Wrong::CompactedSlotsTakenForEmpty) {
             return self.fetch_from(holder, step);
         }
+
         let reported = preparing.reported.clone();
         self.become_leader(&reported, step);
     }
@@ -151,6 +169,7 @@ impl Paxos {
         let first = self.decided + 1;
         let last = reported.last_key_value().map_or(0, |(slot, _)| *slot);
         let recovered = last.max(self.decided);
+
         self.leader = Some(step.config.id);
         self.arriving = None;
         self.role = Role::Leader(Leadership {
@@ -158,22 +177,49 @@ impl Paxos {
             recovered,
             ..Leadership::default()
         });
+
         step.outputs.cancel_timer(Timer::Election);
         step.outputs.set_timer(Timer::Heartbeat, Span::Heartbeat);
         if step.config.check_quorum {
             step.outputs.set_timer(Timer::Quorum, Span::Election);
         }
-        let value = |slot| {
-            let value = reported.get(&slot);
-            let command = value.map_or(Command::Noop, |value| value.command.clone());
-            (command, None)
+
+        // Slots are applied in order, so each of these needs a decision before any later one.
+        let slots = first..recovered + 1;
+        if step.config.breaks(Wrong::GapsLeftOpen) {
+            return self.propose_reported_leaving_gaps(slots, reported, step);
+        }
+        self.propose_reported(slots, reported, step);
+    }
+
+    /// Proposes the reported value of each slot again, or a no-op if there is none (PMS §3).
+    fn propose_reported(
+        &mut self,
+        slots: Range<Slot>,
+        reported: &BTreeMap<Slot, Accepted>,
+        step: &mut Step<'_>,
+    ) {
+        let proposal = |slot| match reported.get(&slot) {
+            Some(value) => (value.command.clone(), None),
+            None => (Command::Noop, None),
         };
-        let gap = (first..=recovered).find(|slot| !reported.contains_key(slot));
-        let gap = gap.filter(|_| step.config.breaks(Wrong::GapsLeftOpen));
-        let again = (first..gap.unwrap_or(recovered + 1)).map(value).collect();
-        self.propose(again, step);
-        if let (Some(_), Role::Leader(leadership)) = (gap, &mut self.role) {
-            leadership.next = recovered + 1;
+        self.propose(slots.map(proposal).collect(), step);
+    }
+
+    /// A mistake: stops at the first slot without a value, and gives new commands later slots.
+    fn propose_reported_leaving_gaps(
+        &mut self,
+        slots: Range<Slot>,
+        reported: &BTreeMap<Slot, Accepted>,
+        step: &mut Step<'_>,
+    ) {
+        let Some(gap) = slots.clone().find(|slot| !reported.contains_key(slot)) else {
+            return self.propose_reported(slots, reported, step);
+        };
+
+        self.propose_reported(slots.start..gap, reported, step);
+        if let Role::Leader(leadership) = &mut self.role {
+            leadership.next = slots.end;
         }
     }
 
@@ -209,6 +255,7 @@ impl Paxos {
         if commands.is_empty() {
             return;
         }
+
         let first = leadership.next;
         let mut values = Vec::new();
         for (command, asked_by) in commands {
@@ -220,10 +267,13 @@ impl Paxos {
             leadership.next += 1;
             values.push(command);
         }
+
         self.accept(self.promised, first, &values, step);
         // The ballot is already durable, so a proposal need not wait for this node's disk.
         let accept = self.accept_message(first, values);
         step.send_peers(&accept, Gate::Now);
+
+        // Nothing can be decided before a disk or an acceptor has answered.
         if step.config.breaks(Wrong::LeaderCountsItselfBeforeSync) {
             self.apply_chosen(step);
         }
@@ -249,9 +299,12 @@ impl Paxos {
         let Role::Leader(leadership) = &mut self.role else {
             return;
         };
+
+        // In an earlier ballot, the sender may have accepted another value.
         if ballot != self.promised && !step.config.breaks(Wrong::StaleAcceptedCounted) {
             return;
         }
+
         if step.config.check_quorum {
             leadership.heard.insert(from);
         }
@@ -260,9 +313,11 @@ impl Paxos {
                 open.accepted_by.insert(from);
             }
         }
+
         self.apply_chosen(step);
     }
 
+    /// Applies the chosen slots in order, and answers the clients that wait for them (PMS §3).
     pub(super) fn apply_chosen(&mut self, step: &mut Step<'_>) {
         while self.is_chosen(self.decided + 1, step) {
             let answer = self.apply_next(step.config);
@@ -274,10 +329,12 @@ impl Paxos {
                 step.answer(id, Outcome::Ok(answer));
             }
         }
+
         self.compact_if_long(step);
         self.fill_window(step);
     }
 
+    /// Whether a quorum of phase 2 has accepted this leader's proposal for the slot (PMS §2.3).
     fn is_chosen(&self, slot: Slot, step: &Step<'_>) -> bool {
         let Role::Leader(leadership) = &self.role else {
             return false;
@@ -286,17 +343,19 @@ impl Paxos {
             return false;
         };
         let config = step.config;
+
+        // The leader is an acceptor like any other: it counts once the value is on its disk.
         let mut accepted_by = open.accepted_by.clone();
-        if slot <= leadership.recovered
-            && config.breaks(Wrong::LearnFromOneIsEnough)
-            && !accepted_by.is_empty()
-        {
-            return true;
-        }
         if self.has_durably(slot, step) || config.breaks(Wrong::LeaderCountsItselfBeforeSync) {
             accepted_by.insert(config.id);
         }
-        config.quorums.is_quorum(Phase::Two, &accepted_by)
+
+        // A value from an earlier ballot needs a whole quorum too.
+        let mut is_chosen = config.quorums.is_quorum(Phase::Two, &accepted_by);
+        if config.breaks(Wrong::LearnFromOneIsEnough) && slot <= leadership.recovered {
+            is_chosen |= !open.accepted_by.is_empty();
+        }
+        is_chosen
     }
 
     fn has_durably(&self, slot: Slot, step: &Step<'_>) -> bool {
@@ -309,12 +368,14 @@ impl Paxos {
         if !self.leads() {
             return;
         }
+
         let heartbeat = Message::Heartbeat {
             ballot: self.promised,
             decided: self.decided,
             lease: self.extend_lease(step),
         };
         step.send_peers(&heartbeat, Gate::Now);
+
         for peer in step.config.peers() {
             self.propose_again(peer, step);
         }
@@ -348,9 +409,12 @@ impl Paxos {
         if ballot != self.promised {
             return;
         }
+
         if step.config.check_quorum {
             leadership.heard.insert(from);
         }
+
+        // The lease counts from the request: the follower cannot have granted it earlier.
         if let Some(mut lease) = lease {
             if step.config.breaks(Wrong::LeaseCountedFromAnswer) {
                 lease.asked = step.clock.0;
@@ -383,18 +447,20 @@ impl Paxos {
             return;
         }
         self.seen_round = self.seen_round.max(promised.round);
-        let gives_up = step.config.breaks(Wrong::LeaseHolderDeposedByRefusal);
-        if self.holds_lease(step.config, step.clock) && !gives_up {
+
+        if self.holds_lease(step.config, step.clock)
+            && !step.config.breaks(Wrong::LeaseHolderDeposedByRefusal)
+        {
             return self.prepare(step);
         }
         self.stop_leading(step);
     }
 
     /// Whether this leader has applied all decisions that its predecessors may have made.
-    pub(super) fn has_recovered(&self, config: &Config) -> bool {
+    pub(super) fn has_recovered(&self) -> bool {
         let Role::Leader(leadership) = &self.role else {
             return false;
         };
-        self.decided >= leadership.recovered || config.breaks(Wrong::LeaseReadBeforeRecovery)
+        self.decided >= leadership.recovered
     }
 }

@@ -40,8 +40,10 @@ impl Paxos {
 
     /// Takes a snapshot of all decided slots, and deletes all of them except the last few.
     fn compact(&mut self, keep: u64, step: &mut Step<'_>) {
-        let forgets = step.config.breaks(Wrong::DedupTableNotInSnapshot);
-        let snapshot = Snapshot::of(self.decided, &self.store, forgets);
+        // The sessions belong to the object: without their answers, a retry is applied twice.
+        let forgets_answers = step.config.breaks(Wrong::DedupTableNotInSnapshot);
+        let snapshot = Snapshot::of(self.decided, &self.store, forgets_answers);
+
         let base = self.decided.saturating_sub(keep).max(self.log.base());
         self.set_snapshot(snapshot, base, step);
     }
@@ -69,6 +71,7 @@ impl Paxos {
                 0
             }
         };
+
         let chunk = lent.chunk(offset, step.config.chunk_max);
         // Its content is durable on a quorum, and need not wait for this node's disk.
         let install = Message::Install { chunk };
@@ -81,30 +84,38 @@ impl Paxos {
     }
 
     pub(super) fn on_install(&mut self, from: NodeId, chunk: Chunk, step: &mut Step<'_>) {
-        let is_late =
-            chunk.head <= self.decided && !step.config.breaks(Wrong::OldSnapshotInstalled);
-        if is_late || self.leads() {
+        // A late snapshot would undo decisions that this node has applied.
+        if chunk.head <= self.decided && !step.config.breaks(Wrong::OldSnapshotInstalled) {
             return;
         }
+        if self.leads() || self.is_competing_transfer(from, &chunk) {
+            return;
+        }
+
         let before = self.arrived();
-        // Two transfers at once would displace each other forever, so only one node may begin again.
-        let source = match &self.role {
-            Role::Preparing(preparing) => Some(preparing.compacted.1),
-            _ => self.leader,
-        };
-        if before.is_some_and(|(head, _)| head != chunk.head) && source.is_some_and(|it| it != from)
-        {
-            return;
-        }
         if let Some(snapshot) = Arriving::gather(&mut self.arriving, chunk, false) {
-            self.store = Store::from_parts(step.config.sessions_founding, &snapshot.parts);
-            self.decided = snapshot.head;
-            self.set_snapshot(snapshot, self.decided, step);
+            self.install(snapshot, step);
             self.fetch_from(from, step);
             self.lead_if_promised(step);
         } else if self.arrived() != before {
             // A duplicate chunk requests nothing, or all later chunks would be sent twice as well.
             self.fetch_from(from, step);
         }
+    }
+
+    /// Two transfers at once would displace each other forever, so only one node may begin again.
+    fn is_competing_transfer(&self, from: NodeId, chunk: &Chunk) -> bool {
+        let source = match &self.role {
+            Role::Preparing(preparing) => Some(preparing.compacted.1),
+            _ => self.leader,
+        };
+        let is_other_snapshot = self.arrived().is_some_and(|(head, _)| head != chunk.head);
+        is_other_snapshot && source.is_some_and(|source| source != from)
+    }
+
+    fn install(&mut self, snapshot: Snapshot, step: &mut Step<'_>) {
+        self.store = Store::from_parts(step.config.sessions_founding, &snapshot.parts);
+        self.decided = snapshot.head;
+        self.set_snapshot(snapshot, self.decided, step);
     }
 }

@@ -14,7 +14,7 @@ use super::{
     Committed, Config, Execution, Message, OpResult, Operation, Reason, Record, Step, Timer,
     TwoPhase, TxnId, Vote, Wrong,
 };
-use tribunal_machine::machine::{NodeId, Outcome, RequestId, Span};
+use tribunal_machine::machine::{Gate, NodeId, Outcome, RequestId, Span};
 use tribunal_machine::sorted::Map;
 
 /// The progress of a transaction that this node coordinates.
@@ -61,12 +61,14 @@ impl TwoPhase {
             let why = format!("a transaction has 1 to {most} operations");
             return step.answer(id, Outcome::Never(why));
         }
+
         self.clock += 1;
         let txn = TxnId {
             stamp: self.clock,
             coordinator: step.config.id,
             incarnation: self.incarnation,
         };
+
         step.outputs.set_timer(Timer::Votes(txn), Span::Election);
         for (node, operations) in split_by_owner(&operations, step.config) {
             step.send(node, Message::Execute { txn, operations });
@@ -116,10 +118,13 @@ impl TwoPhase {
         let writes = operations.iter().filter(|operation| !operation.is_read());
         let writers = participants(writes, step.config);
         let awaited: BTreeSet<NodeId> = executed.keys().copied().collect();
-        let asked_in_doubt = match step.config.breaks(Wrong::ReadersAreAsked) {
-            true => &awaited,
-            false => &writers,
-        };
+
+        // A participant in doubt may ask only the writers: a reader forgets the transaction when it
+        // votes, and would report an abort (MLO §3, BHG §7.4).
+        let mut asked_in_doubt = &writers;
+        if step.config.breaks(Wrong::ReadersAreAsked) {
+            asked_in_doubt = &awaited;
+        }
         for (node, (execution, _)) in &executed {
             let prepare = Message::Prepare {
                 txn,
@@ -128,6 +133,7 @@ impl TwoPhase {
             };
             step.send(*node, prepare);
         }
+
         let voting = CoordinatorState::Voting {
             id,
             seen: ordered_results(&operations, executed, step.config),
@@ -151,8 +157,12 @@ impl TwoPhase {
     }
 
     pub(super) fn on_voted(&mut self, from: NodeId, txn: TxnId, vote: Vote, step: &mut Step<'_>) {
-        let is_no = vote == Vote::No
-            || vote == Vote::ReadOnly && step.config.breaks(Wrong::ReadOnlyVoteCountedAsNo);
+        // A single no aborts. A read-only vote agrees to either decision (MLO §3).
+        let mut is_no = vote == Vote::No;
+        if step.config.breaks(Wrong::ReadOnlyVoteCountedAsNo) {
+            is_no |= vote == Vote::ReadOnly;
+        }
+
         match self.coordinated.get_mut(&txn) {
             Some(CoordinatorState::Voting { .. }) if is_no => {
                 self.abort(txn, Reason::Lost, Some(from), step);
@@ -168,6 +178,7 @@ impl TwoPhase {
         }
     }
 
+    /// Decides to commit. The decision counts once its record is durable (MLO §2).
     fn commit(&mut self, txn: TxnId, step: &mut Step<'_>) {
         let Some(CoordinatorState::Voting {
             id, seen, writers, ..
@@ -176,22 +187,29 @@ impl TwoPhase {
             return;
         };
         step.outputs.cancel_timer(Timer::Votes(txn));
-        let sent = step.gate(&[Wrong::DecisionSentBeforeLogged]);
-        let answered = step.gate(&[
-            Wrong::DecisionSentBeforeLogged,
-            Wrong::AnswerBeforeDecisionDurable,
-        ]);
+
+        // The decision and the answer wait for the disk: after a crash without the record, the
+        // coordinator presumes an abort.
+        let decision_gate =
+            Gate::durable_unless(step.config.breaks(Wrong::DecisionSentBeforeLogged));
+        let mut answer_gate = decision_gate;
+        if step.config.breaks(Wrong::AnswerBeforeDecisionDurable) {
+            answer_gate = Gate::Now;
+        }
         let outcome = Outcome::Ok(Committed(seen));
-        step.outputs.answer(id, outcome, answered);
+        step.outputs.answer(id, outcome, answer_gate);
+
+        // A read-only transaction needs no record and no second phase (MLO §3).
         if writers.is_empty() {
             return;
         }
+
         if !step.config.breaks(Wrong::DecisionNotLogged) {
             let writers = writers.clone();
             step.records.push(Record::Commit { txn, writers });
         }
         for node in &writers {
-            step.send_gated(*node, Message::Decided { txn, commit: true }, sent);
+            step.send_gated(*node, Message::Decided { txn, commit: true }, decision_gate);
         }
         self.remember_commit(txn, writers, step);
     }
@@ -224,6 +242,7 @@ impl TwoPhase {
             _ => return,
         };
         step.outputs.cancel_timer(Timer::Votes(txn));
+
         concerned.retain(|node| Some(*node) != refuses);
         for node in concerned {
             step.send(node, Message::Decided { txn, commit: false });
@@ -231,10 +250,11 @@ impl TwoPhase {
         step.answer(id, Outcome::Never(reason.told()));
     }
 
+    /// Aborts the transaction, because a missing vote may be a no (MLO §2).
     pub(super) fn on_votes_timeout(&mut self, txn: TxnId, step: &mut Step<'_>) {
-        let state = self.coordinated.get(&txn);
-        let is_voting = matches!(state, Some(CoordinatorState::Voting { .. }));
-        if is_voting && step.config.breaks(Wrong::CommitOnTimeout) {
+        if step.config.breaks(Wrong::CommitOnTimeout)
+            && let Some(CoordinatorState::Voting { .. }) = self.coordinated.get(&txn)
+        {
             return self.commit(txn, step);
         }
         self.abort(txn, Reason::Late, None, step);
@@ -254,6 +274,8 @@ impl TwoPhase {
         match self.coordinated.get_mut(&txn) {
             Some(CoordinatorState::Committed { unacked, .. }) => {
                 unacked.remove(&from);
+
+                // A writer that has not acknowledged the commit may still ask for it (MLO §3).
                 if unacked.is_empty() || step.config.breaks(Wrong::EndedBeforeAllAcks) {
                     self.end_txn(txn, step);
                 }

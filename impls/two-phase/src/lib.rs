@@ -310,11 +310,6 @@ impl<'a> Step<'a> {
         self.outputs.answer(id, outcome, Gate::Durable);
     }
 
-    /// Waits for the disk, unless one of these rules is broken.
-    fn gate(&self, rules: &[Wrong]) -> Gate {
-        Gate::durable_unless(rules.iter().any(|rule| self.config.breaks(*rule)))
-    }
-
     fn set_remote_timer(&mut self, timer: Timer, span: Span) {
         if timer.txn().coordinator != self.config.id {
             self.outputs.set_timer(timer, span);
@@ -388,10 +383,13 @@ impl Machine for TwoPhase {
             coordinated: BTreeMap::new(),
             outstanding: Vec::new(),
         };
+
+        // Late messages about old transactions must not apply to new ones (MLO §2).
         if !step.config.breaks(Wrong::TransactionNamesReused) {
             node.incarnation += 1;
             step.records.push(Record::Incarnation(node.incarnation));
         }
+
         node.recover_prepared(durable, &mut step);
         node.recover_commits(durable, &mut step);
         node.finish(step, outputs);
@@ -444,27 +442,30 @@ impl Machine for TwoPhase {
 }
 
 impl TwoPhase {
-    /// Locks the keys of prepared transactions again, and asks for the decisions.
+    /// Locks the keys of prepared transactions again, and asks for the decisions (MLO §2).
     fn recover_prepared(&mut self, durable: &Durable, step: &mut Step<'_>) {
-        let drops = step.config.breaks(Wrong::PreparedDroppedOnRestart)
-            || step.config.breaks(Wrong::CommitOfUnknownAnswersOk);
-        for (txn, prepared) in &durable.prepared {
-            let (txn, commit) = (*txn, false);
+        for (&txn, prepared) in &durable.prepared {
             self.stay_prepared(txn, prepared.clone(), step);
+
+            // As its coordinator, this node would have a record of a commit, so it had not decided.
             let is_own = txn.coordinator == step.config.id;
-            // It would have a record of a commit, so it had not decided.
             let is_aborted = is_own && !durable.commits.contains_key(&txn);
-            if is_aborted || drops {
-                step.to_itself.push_back(Message::Decided { txn, commit });
+            let drops_prepared = step.config.breaks(Wrong::PreparedDroppedOnRestart)
+                || step.config.breaks(Wrong::CommitOfUnknownAnswersOk);
+            if is_aborted || drops_prepared {
+                let abort = Message::Decided { txn, commit: false };
+                step.to_itself.push_back(abort);
             } else if !is_own {
                 termination::inquire(txn, prepared, step);
             }
         }
+
         for txn in &durable.remembered {
             step.set_remote_timer(Timer::Remembered(*txn), Span::Retry);
         }
     }
 
+    /// Sends each commit again that has no end record (MLO §2).
     fn recover_commits(&mut self, durable: &Durable, step: &mut Step<'_>) {
         for (txn, writers) in &durable.commits {
             let (txn, commit) = (*txn, true);

@@ -14,7 +14,7 @@ use super::{
     Execution, Message, OpResult, Operation, Prepared, Reason, Record, Step, Timer, TwoPhase,
     TxnId, Vote, Writes, Wrong,
 };
-use tribunal_machine::machine::{NodeId, Span};
+use tribunal_machine::machine::{Gate, NodeId, Span};
 
 /// The progress of a transaction in which this node participates.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -48,11 +48,14 @@ impl TwoPhase {
         if self.participations.contains_key(&txn) || self.remembered.contains(&txn) {
             return self.report_execution(txn, step);
         }
+
+        // Reads take locks too, so they wait for the decision on a prepared write (BHG §3).
         let mut locks = locks::needed(&operations);
         if step.config.breaks(Wrong::AckBeforeParticipantsApplied) {
             locks.retain(|_, mode| *mode == Mode::Exclusive);
         }
         self.locks.request(txn, locks);
+
         let waiting = ParticipantState::Waiting { operations };
         self.participations.insert(txn, waiting);
         step.set_remote_timer(Timer::Held(txn), Span::Election);
@@ -84,14 +87,18 @@ impl TwoPhase {
             Ok(ran) => ran,
             Err(reason) => return self.refuse(txn, reason, step),
         };
+
         self.executions += 1;
         let execution = Execution {
             incarnation: self.incarnation,
             serial: self.executions,
         };
+
+        // All locks stay until the vote: other participants may still have to take theirs (BHG §3).
         if step.config.breaks(Wrong::ReadLocksLetGoAtExecution) {
             self.locks.release_shared(txn);
         }
+
         let executed = ParticipantState::Executed {
             execution,
             seen,
@@ -140,6 +147,7 @@ impl TwoPhase {
         }
     }
 
+    /// Votes on a transaction (MLO §2).
     pub(super) fn on_prepare(
         &mut self,
         txn: TxnId,
@@ -147,30 +155,19 @@ impl TwoPhase {
         writers: BTreeSet<NodeId>,
         step: &mut Step<'_>,
     ) {
-        let trusts_any = step.config.breaks(Wrong::PrepareTrustsAnyExecution);
         let vote = match self.participations.get(&txn) {
+            // Only the execution that the coordinator counted has held its locks throughout.
             Some(ParticipantState::Executed {
                 execution: held,
                 writes,
                 ..
-            }) if *held == execution || trusts_any => {
-                let writes = writes.clone();
-                if writes.is_empty() {
-                    self.give_up(txn, step);
-                    Vote::ReadOnly
-                } else {
-                    let prepared = Prepared {
-                        execution,
-                        writers,
-                        writes,
-                    };
-                    let is_alone = prepared.writers.len() == 1;
-                    self.prepare(txn, prepared, step);
-                    if is_alone && step.config.breaks(Wrong::LoneParticipantCommits) {
-                        self.on_decided(txn, true, step);
-                    }
-                    Vote::Yes
-                }
+            }) if *held == execution || step.config.breaks(Wrong::PrepareTrustsAnyExecution) => {
+                let prepared = Prepared {
+                    execution,
+                    writers,
+                    writes: writes.clone(),
+                };
+                self.vote_for(txn, prepared, step)
             }
             Some(ParticipantState::Prepared(prepared)) if prepared.execution == execution => {
                 Vote::Yes
@@ -181,23 +178,45 @@ impl TwoPhase {
                 Vote::No
             }
         };
-        let gate = step.gate(&[Wrong::VoteYesBeforePreparedDurable]);
+
+        // A yes is a promise to commit on request, which a crash must not undo.
+        let gate = Gate::durable_unless(step.config.breaks(Wrong::VoteYesBeforePreparedDurable));
         step.send_when_durable(txn.coordinator, Message::Voted { txn, vote }, gate);
+    }
+
+    /// Agrees to commit an execution, and returns the vote that says so.
+    fn vote_for(&mut self, txn: TxnId, prepared: Prepared, step: &mut Step<'_>) -> Vote {
+        // Without writes, the decision makes no difference here (MLO §3).
+        if prepared.writes.is_empty() {
+            self.give_up(txn, step);
+            return Vote::ReadOnly;
+        }
+
+        // Even the only writer waits for the decision: its vote may be lost.
+        let is_only_writer = prepared.writers.len() == 1;
+        self.prepare(txn, prepared, step);
+        if step.config.breaks(Wrong::LoneParticipantCommits) && is_only_writer {
+            self.on_decided(txn, true, step);
+        }
+        Vote::Yes
     }
 
     fn prepare(&mut self, txn: TxnId, prepared: Prepared, step: &mut Step<'_>) {
         step.outputs.cancel_timer(Timer::Held(txn));
         step.set_remote_timer(Timer::Doubt(txn), Span::Election);
+
         step.records.push(Record::Prepared {
             txn,
             prepared: prepared.clone(),
         });
         let prepared = ParticipantState::Prepared(prepared);
         self.participations.insert(txn, prepared);
+
+        // The writes stay locked until the decision (BHG §3, strict two-phase locking).
+        self.locks.release_shared(txn);
         if step.config.breaks(Wrong::LocksLetGoAtVote) {
             self.locks.release(txn);
         }
-        self.locks.release_shared(txn);
         self.run_waiting(step);
     }
 
@@ -213,41 +232,53 @@ impl TwoPhase {
         self.participations.insert(txn, prepared);
     }
 
+    /// Carries out the decision on a transaction (MLO §2).
     pub(super) fn on_decided(&mut self, txn: TxnId, commit: bool, step: &mut Step<'_>) {
         let Some(ParticipantState::Prepared(prepared)) = self.participations.get(&txn) else {
-            // Locks that it still holds here no longer count.
-            self.give_up(txn, step);
-            let is_known = self.remembered.contains(&txn)
-                || step.config.breaks(Wrong::CommitOfUnknownAnswersOk)
-                || step.config.breaks(Wrong::UnknownMeansAbortAfterForgetting);
-            if commit && is_known {
-                self.acknowledge(txn, step);
-            }
-            return;
+            return self.on_decided_unprepared(txn, commit, step);
         };
         step.outputs.cancel_timer(Timer::Doubt(txn));
         step.records.push(Record::Decided { txn, commit });
+
+        // An abort needs no acknowledgement, and is not remembered (MLO §3).
         if commit {
             self.store.put(&prepared.writes);
             self.acknowledge(txn, step);
-            self.remember(txn, step);
+            if !step.config.breaks(Wrong::UnknownMeansAbortAfterForgetting) {
+                self.remember(txn, step);
+            } else {
+                step.records.push(Record::Forgotten { txn });
+            }
         }
+
         self.participations.remove(&txn);
         self.locks.release(txn);
         self.run_waiting(step);
     }
 
-    /// Other participants may ask about it until all know the decision.
-    fn remember(&mut self, txn: TxnId, step: &mut Step<'_>) {
-        if step.config.breaks(Wrong::UnknownMeansAbortAfterForgetting) {
-            return step.records.push(Record::Forgotten { txn });
+    /// Handles a repeated decision, or an abort before this node's vote.
+    fn on_decided_unprepared(&mut self, txn: TxnId, commit: bool, step: &mut Step<'_>) {
+        // Locks that it still holds here no longer count.
+        self.give_up(txn, step);
+
+        // An acknowledgement says that the commit was applied here.
+        let is_applied = self.remembered.contains(&txn);
+        let acknowledges_unknown = step.config.breaks(Wrong::CommitOfUnknownAnswersOk)
+            || step.config.breaks(Wrong::UnknownMeansAbortAfterForgetting);
+        if commit && (is_applied || acknowledges_unknown) {
+            self.acknowledge(txn, step);
         }
+    }
+
+    /// Other participants may ask about it until all know the decision (BHG §7.4).
+    fn remember(&mut self, txn: TxnId, step: &mut Step<'_>) {
         self.remembered.insert(txn);
         step.set_remote_timer(Timer::Remembered(txn), Span::Retry);
     }
 
     fn acknowledge(&self, txn: TxnId, step: &mut Step<'_>) {
-        let gate = step.gate(&[Wrong::AckBeforeDecisionDurable]);
+        // The coordinator may forget the commit then, so this node must not lose it (MLO §3).
+        let gate = Gate::durable_unless(step.config.breaks(Wrong::AckBeforeDecisionDurable));
         step.send_when_durable(txn.coordinator, Message::Acked { txn }, gate);
     }
 

@@ -20,6 +20,7 @@ use super::{
 use tribunal_machine::machine::{NodeId, Span};
 
 impl TwoPhase {
+    /// Asks for the decision. After its yes, a participant must not decide by itself (BHG §7.4).
     pub(super) fn on_doubt_timeout(&mut self, txn: TxnId, step: &mut Step<'_>) {
         if step.config.breaks(Wrong::UncertainParticipantDecides) {
             return self.on_decided(txn, false, step);
@@ -33,13 +34,17 @@ impl TwoPhase {
         if txn.coordinator != step.config.id {
             return self.answer_as_participant(from, txn, step);
         }
+
         match self.coordinated.get(&txn) {
             Some(CoordinatorState::Committed { .. }) => {
                 step.send(from, Message::Decided { txn, commit: true });
             }
-            // The coordinator will decide, and send its decision.
-            Some(_) if !step.config.breaks(Wrong::RecoveryAbortsUndecidedInFlight) => {}
-            Some(_) => step.send(from, Message::Decided { txn, commit: false }),
+            // No answer yet: the coordinator will decide, and send its decision.
+            Some(_) => {
+                if step.config.breaks(Wrong::RecoveryAbortsUndecidedInFlight) {
+                    step.send(from, Message::Decided { txn, commit: false });
+                }
+            }
             None => self.presume_abort(from, txn, step),
         }
     }
@@ -56,22 +61,26 @@ impl TwoPhase {
     /// A transaction that the coordinator does not know was aborted: it remembers a commit until
     /// the asking node has acknowledged it (MLO §3).
     pub(super) fn presume_abort(&self, from: NodeId, txn: TxnId, step: &mut Step<'_>) {
-        let commit = step.config.breaks(Wrong::PresumedCommit);
-        step.send(from, Message::Decided { txn, commit });
+        let mut decision = Message::Decided { txn, commit: false };
+        if step.config.breaks(Wrong::PresumedCommit) {
+            decision = Message::Decided { txn, commit: true };
+        }
+        step.send(from, decision);
     }
 }
 
 /// Asks all nodes that may know the decision, now and again later.
 pub(super) fn inquire(txn: TxnId, prepared: &Prepared, step: &mut Step<'_>) {
     let mut asked = prepared.writers.clone();
-    if step.config.breaks(Wrong::OnlyTheCoordinatorIsAsked) {
-        asked.clear();
-    }
     asked.insert(txn.coordinator);
+    asked.remove(&step.config.id);
+    if step.config.breaks(Wrong::OnlyTheCoordinatorIsAsked) {
+        asked.retain(|node| *node == txn.coordinator);
+    }
     if step.config.breaks(Wrong::InDoubtNobodyIsAsked) {
         asked.clear();
     }
-    asked.remove(&step.config.id);
+
     for node in asked {
         step.outputs.send(node, Message::Inquire { txn });
     }

@@ -6,8 +6,8 @@
 //! arrive in order.
 
 use super::{
-    Config, FollowerPhase, LeaderPhase, Learner, Message, Record, Role, Step, Timer, Txn, Wrong,
-    Zab, Zxid,
+    Config, FollowerPhase, LeaderPhase, LeaderState, Learner, Message, Record, Role, Step, Timer,
+    Txn, Wrong, Zab, Zxid,
 };
 use tribunal_machine::machine::{Gate, NodeId, Outcome, RequestId, Span};
 use tribunal_machine::object::Call;
@@ -16,21 +16,25 @@ use tribunal_machine::quorum::majority_position;
 impl Zab {
     /// The zxid of the next transaction; `None` if the epoch has no more.
     fn next_zxid(&self, config: &Config) -> Option<Zxid> {
-        let last = match config.breaks(Wrong::ZxidAfterCommitted) {
-            true => self.committed,
-            false => self.history.last(),
-        };
+        // Uncommitted proposals have used their zxids too.
+        let mut last = self.history.last();
+        if config.breaks(Wrong::ZxidAfterCommitted) {
+            last = self.committed;
+        }
+
         let epoch = self.current;
         let used = if last.epoch == epoch { last.counter } else { 0 };
         let counter = used.checked_add(1)?;
         (counter <= config.counter_max).then_some(Zxid { epoch, counter })
     }
 
+    /// Appends a transaction to the leader's history, and proposes it (DSN §IV, phase 3).
     pub(super) fn propose(&mut self, call: Call, asked_by: RequestId, step: &mut Step<'_>) {
         let Some(zxid) = self.next_zxid(step.config) else {
             let why = "the epoch is used up and another begins";
             return step.answer(asked_by, Outcome::Never(why.into()));
         };
+
         let behind = self.history.last();
         let txn = Txn { zxid, call };
         self.history.extend(std::slice::from_ref(&txn));
@@ -38,22 +42,23 @@ impl Zab {
             return;
         };
         leading.pending.insert(zxid, asked_by);
+
         for (node, learner) in leading.learners.iter() {
             // Sent also to followers that have not acknowledged the history yet, because a later
             // commit covers this transaction as well.
-            let gets_it = match learner {
-                Learner::Active(_) => true,
-                Learner::Synchronizing(_) => {
-                    !step.config.breaks(Wrong::ProposeOnlyToAckedFollowers)
-                }
-                Learner::Informed(_) | Learner::Promised(_) => false,
-            };
-            if gets_it && step.config.is_voter(*node) {
+            let mut is_recipient =
+                matches!(learner, Learner::Synchronizing(_) | Learner::Active(_));
+            if step.config.breaks(Wrong::ProposeOnlyToAckedFollowers) {
+                is_recipient = matches!(learner, Learner::Active(_));
+            }
+            if is_recipient && step.config.is_voter(*node) {
                 let propose = Message::Propose(txn.clone());
                 step.outputs.send_gated(*node, propose, Gate::Now);
             }
         }
         step.persist_history(behind, Record::Append(vec![txn]));
+
+        // Nothing can be committed before a disk or a follower has answered.
         if step.config.breaks(Wrong::LeaderCountsItselfBeforeSync) {
             self.advance_commit(step);
         }
@@ -65,15 +70,19 @@ impl Zab {
         };
         let zxid = txn.zxid;
         let behind = self.history.last();
+
         // A known transaction is only acknowledged. A session has no gaps, so a new one fits.
         if zxid > behind {
             self.history.extend(std::slice::from_ref(&txn));
-            let is_dropped =
-                !is_up_to_date && step.config.breaks(Wrong::CommitBeforeNewleaderAckLost);
-            if !is_dropped {
+
+            // A proposal is logged even if it arrives before UPTODATE.
+            let skips_log =
+                step.config.breaks(Wrong::CommitBeforeNewleaderAckLost) && !is_up_to_date;
+            if !skips_log {
                 step.persist_history(behind, Record::Append(vec![txn]));
             }
         }
+
         // Sent after the persist, because the leader relies on it.
         let gate = Gate::durable_unless(step.config.breaks(Wrong::AckBeforeLogSync));
         step.outputs.send_gated(from, Message::Ack { zxid }, gate);
@@ -102,40 +111,51 @@ impl Zab {
     }
 
     /// The end of the durable part of this node's history.
-    pub(super) fn own_acknowledged(&self, step: &Step<'_>) -> Zxid {
-        if step.config.breaks(Wrong::LeaderCountsItselfBeforeSync) {
-            return self.history.last();
-        }
+    pub(super) fn last_durable(&self, step: &Step<'_>) -> Zxid {
         let persists = self.outstanding.iter().chain([&step.outstanding]);
         let touched = persists.filter_map(|persist| persist.behind);
         touched.fold(self.history.last(), Zxid::min)
     }
 
+    /// Commits the transactions that a quorum has acknowledged (DSN §IV, phase 3).
     pub(super) fn advance_commit(&mut self, step: &mut Step<'_>) {
-        let own = self.own_acknowledged(step);
         let Role::Leading(leading) = &self.role else {
             return;
         };
         if leading.stage != LeaderPhase::Broadcast {
             return;
         }
+
+        let zxid = self.acknowledged_by_quorum(leading, step);
+        if zxid <= self.committed {
+            return;
+        }
+
+        let new = self.history.between(self.committed, zxid).to_vec();
+        self.commit_up_to(zxid, step);
+        self.send_commits(zxid, &new, step);
+
+        if self.next_zxid(step.config).is_none() && zxid == self.history.last() {
+            // All transactions are committed, and the counter must not restart within an epoch.
+            self.start_looking(step);
+        }
+    }
+
+    /// The last transaction that is known to be durable on a majority of the voters.
+    fn acknowledged_by_quorum(&self, leading: &LeaderState, step: &Step<'_>) -> Zxid {
+        // The leader's own disk may be behind those of its followers.
+        let mut own = self.last_durable(step);
+        if step.config.breaks(Wrong::LeaderCountsItselfBeforeSync) {
+            own = self.history.last();
+        }
+
         let reached = |voter: &NodeId| match leading.learners.get(voter) {
             Some(Learner::Active(acknowledged)) => acknowledged.number(),
             None if *voter == step.config.id => own.number(),
             _ => 0,
         };
         let reached = step.config.voters.iter().map(reached).collect();
-        let zxid = Zxid::numbered(majority_position(reached));
-        if zxid <= self.committed {
-            return;
-        }
-        let new = self.history.between(self.committed, zxid).to_vec();
-        self.commit_up_to(zxid, step);
-        self.send_commits(zxid, &new, step);
-        if self.next_zxid(step.config).is_none() && zxid == self.history.last() {
-            // All transactions are committed, and the counter must not restart within an epoch.
-            self.start_looking(step);
-        }
+        Zxid::numbered(majority_position(reached))
     }
 
     fn send_commits(&self, zxid: Zxid, new: &[Txn], step: &mut Step<'_>) {
@@ -180,6 +200,7 @@ impl Zab {
         self.commit_up_to(zxid, step);
     }
 
+    /// Applies the transactions up to `zxid` in order, and answers the clients that wait for them.
     pub(super) fn commit_up_to(&mut self, zxid: Zxid, step: &mut Step<'_>) {
         let new = self.history.between(self.committed, zxid).to_vec();
         for txn in new {
@@ -191,6 +212,7 @@ impl Zab {
                 step.answer(id, Outcome::Ok(reply));
             }
         }
+
         self.compact_if_long(step);
     }
 

@@ -18,15 +18,17 @@ pub struct Reply {
 
 impl Zab {
     pub(super) fn on_request(&mut self, id: RequestId, request: Request, step: &mut Step<'_>) {
-        let reads_locally = step.config.breaks(Wrong::LocalReadAtFollower)
-            || self.is_established() && step.config.breaks(Wrong::LocalReadAtLeader);
+        // A linearizable read is a transaction like any other: even a leader's copy may be old.
+        let skips_broadcast = step.config.breaks(Wrong::LocalReadAtFollower)
+            || (step.config.breaks(Wrong::LocalReadAtLeader) && self.is_established());
+
         match request {
             Request::Compact => self.on_compact(id, step),
             Request::Read { key, seen } => self.on_read(id, key, seen, step),
             Request::Call(Call::Execute {
                 operation: Operation::Read { key },
                 ..
-            }) if reads_locally => self.read_locally(id, key, step),
+            }) if skips_broadcast => self.read_locally(id, key, step),
             Request::Call(call) if self.is_established() => self.propose(call, id, step),
             Request::Call(_) => step.answer(id, self.refusal()),
         }
@@ -41,6 +43,7 @@ impl Zab {
     }
 
     pub(super) fn execute(&mut self, Txn { zxid, mut call }: Txn, config: &Config) -> Reply {
+        // The ticket lets the session recognize a retry, and repeat its answer.
         if config.breaks(Wrong::RetryAppliedTwice) {
             call = call.without_ticket();
         }

@@ -31,11 +31,15 @@ impl Zab {
             }
         }
         self.role = Role::Leading(leading);
+
         step.outputs.cancel_timer(Timer::Election);
         step.outputs.set_timer(Timer::Heartbeat, Span::Heartbeat);
+
+        // Without a quorum in time, it must look for another leader (initLimit in ZooKeeper).
         if !step.config.breaks(Wrong::LeaderNeverGivesUp) {
             step.outputs.set_timer(Timer::Quorum, Span::Election);
         }
+
         self.choose_epoch_if_informed(step);
     }
 
@@ -77,15 +81,18 @@ impl Zab {
         let Role::Leading(leading) = &mut self.role else {
             return;
         };
+
         leading.learners.insert(from, Learner::Informed(info));
         if leading.stage == LeaderPhase::Gathering {
             return self.choose_epoch_if_informed(step);
         }
+
         // A node that has promised a later epoch to another leader can never follow in this one. A
         // new epoch must begin, or this node would be excluded forever.
         if info.accepted > epoch {
             return self.start_looking(step);
         }
+
         let attempt = info.attempt;
         step.outputs
             .send(from, Message::NewEpoch { epoch, attempt });
@@ -99,18 +106,21 @@ impl Zab {
         if !is_quorum_for_epoch(leading.learners.keys(), step.config) {
             return;
         }
+
         let accepted = leading.learners.values().map(|learner| match learner {
             Learner::Informed(info) => info.accepted,
             _ => 0,
         });
         let highest = accepted.max().unwrap_or(0).max(self.accepted.epoch);
         let epoch = highest + 1;
+
         leading.stage = LeaderPhase::Discovery;
         self.accepted = Promise {
             epoch,
             to: step.config.id,
         };
         step.persist_epoch(Record::Promise(self.accepted));
+
         // Sent after the persist, because the leader also makes a promise.
         for (node, learner) in leading.learners.iter() {
             if let Learner::Informed(FollowerInfo { attempt, .. }) = *learner {
@@ -120,6 +130,7 @@ impl Zab {
         }
     }
 
+    /// Promises the leader's epoch, unless this node has promised a later one (DSN §IV, phase 1).
     pub(super) fn on_new_epoch(
         &mut self,
         from: NodeId,
@@ -140,11 +151,14 @@ impl Zab {
         if epoch < self.accepted.epoch {
             return self.start_looking(step);
         }
+
         following.phase = FollowerPhase::Synchronization(Default::default());
         if epoch > self.accepted.epoch {
             self.accepted = Promise { epoch, to: from };
             step.persist_epoch(Record::Promise(self.accepted));
         }
+
+        // A node may repeat its promise, but it counts only for the leader that received it first.
         let counts = self.accepted.to == from || step.config.breaks(Wrong::EpochPromisedTwice);
         // Sent after the persist: a node that forgot its promise could follow another leader.
         let promise = Message::AckEpoch {
@@ -155,6 +169,7 @@ impl Zab {
         step.outputs.send(from, promise);
     }
 
+    /// Counts a follower's promise, or sends the history to one that joins late (DSN §IV, phase 1).
     pub(super) fn on_ack_epoch(
         &mut self,
         from: NodeId,
@@ -172,19 +187,24 @@ impl Zab {
         if leading.stage == LeaderPhase::Gathering {
             return;
         }
+
         *learner = Learner::Promised(last);
         if leading.stage > LeaderPhase::Discovery {
             return self.send_history(from, step);
         }
+
+        // An observer's promise does not count.
         let is_counted =
             step.config.is_voter(from) || step.config.breaks(Wrong::ObserversInEpochQuorum);
         if !is_counted {
             return;
         }
+
         // This node should not lead, or another may have a quorum of promises for this epoch.
         if (current, last) > own || !counts {
             return self.start_looking(step);
         }
+
         leading.promised.insert(from);
         self.synchronize_if_promised(step);
     }
@@ -199,9 +219,15 @@ impl Zab {
     }
 }
 
+/// Whether these nodes and the leader are a majority of the voters. Observers do not count.
 fn is_quorum_for_epoch<'a>(others: impl Iterator<Item = &'a NodeId>, config: &Config) -> bool {
     if config.breaks(Wrong::ObserversInEpochQuorum) {
-        return others.count() + 1 >= majority(config.voters.len());
+        return is_quorum_counting_observers(others.count(), config);
     }
     config.is_quorum_with(others)
+}
+
+/// A mistake: two such quorums need not have a node in common.
+fn is_quorum_counting_observers(others: usize, config: &Config) -> bool {
+    others + 1 >= majority(config.voters.len())
 }

@@ -143,15 +143,20 @@ impl Electorate<'_> {
         count >= majority(self.voters.len())
     }
 
+    /// Compares votes by epoch, then by history, then by name (Medeiros §4.2).
     fn is_better(&self, one: &Vote, other: &Vote) -> bool {
         if self.is_order_total {
             return one > other;
         }
-        // The parentheses that would restrict the last line to equal epochs are missing.
-        let later = one.epoch > other.epoch;
-        let longer = one.epoch == other.epoch && one.zxid > other.zxid;
-        later || longer || one.zxid == other.zxid && one.leader > other.leader
+        is_better_by_name_across_epochs(one, other)
     }
+}
+
+/// A mistake: the parentheses that would restrict the last comparison to equal epochs are missing.
+fn is_better_by_name_across_epochs(one: &Vote, other: &Vote) -> bool {
+    let later = one.epoch > other.epoch;
+    let longer = one.epoch == other.epoch && one.zxid > other.zxid;
+    later || longer || one.zxid == other.zxid && one.leader > other.leader
 }
 
 impl Default for Election {
@@ -222,6 +227,7 @@ impl Election {
                 false
             }
         };
+
         if heard.asks && !sent_all {
             effects.push(Effect::Tell(from, self.notification(false)));
         }
@@ -267,6 +273,8 @@ impl Election {
         let ElectionState::Looking(looking) = &mut self.state else {
             return false;
         };
+
+        // Votes count only within a round, so a later round starts from this node's own vote.
         let better = |than: Option<Vote>| than.is_none_or(|than| of.is_better(&vote, &than));
         let changes = match round.cmp(&self.round) {
             Ordering::Less => return false,
@@ -278,10 +286,13 @@ impl Election {
                 true
             }
         };
+
         if better(looking.proposal) {
             looking.proposal = Some(vote);
         }
         looking.votes.insert(from, vote);
+
+        // The others must learn of a new vote, and the wait for a better one starts again.
         if changes {
             stop_waiting(looking, effects);
         }
@@ -311,11 +322,14 @@ impl Election {
         let ElectionState::Looking(looking) = &mut self.state else {
             return;
         };
+
+        // A node that comes late joins the leader, whatever its own vote is.
         if let Some(leader) = looking.leader_of_quorum(of) {
             let SettledPeer { round, vote, .. } = leader.clone();
             self.round = round;
             return self.settle(vote, of, effects);
         }
+
         let Some(proposal) = looking.proposal else {
             return;
         };
@@ -324,6 +338,8 @@ impl Election {
         if !of.is_quorum(votes.filter(|vote| **vote == proposal).count() + own) {
             return stop_waiting(looking, effects);
         }
+
+        // A voter that was not heard yet may have a better vote (Medeiros §4.2).
         let all_heard = looking.votes.len() + own == of.voters.len();
         if of.settles_late && !all_heard && !was_patient {
             if !std::mem::replace(&mut looking.is_waiting, true) {
@@ -331,6 +347,7 @@ impl Election {
             }
             return;
         }
+
         self.settle(proposal, of, effects);
     }
 

@@ -389,11 +389,21 @@ impl Zab {
         }
     }
 
+    /// The end of the history, for votes and promises. It includes transactions that this node has
+    /// not applied, because a leader may have committed them.
     fn claimed_last(&self, config: &Config) -> Zxid {
+        let mut last = self.history.last();
         if config.breaks(Wrong::RetainMemoryBehindLog) {
-            return self.committed;
+            last = self.committed;
         }
-        self.history.last()
+        last
+    }
+
+    /// A mistake: a node can have promised or entered an epoch of which it has no transaction.
+    fn guess_epochs_from_history(&mut self) {
+        let epoch = self.history.txns().last().map_or(0, |txn| txn.zxid.epoch);
+        self.accepted.epoch = epoch;
+        self.current = epoch;
     }
 
     fn is_epoch_durable(&self, step: &Step<'_>) -> bool {
@@ -405,15 +415,9 @@ impl Zab {
         if let Role::Leading(leading) = std::mem::replace(&mut self.role, looking) {
             step.outputs.cancel_timer(Timer::Heartbeat);
             step.outputs.cancel_timer(Timer::Quorum);
-            for id in leading.pending.into_values() {
-                let why = "the leader gave up before the outcome was known".to_owned();
-                let outcome = match step.config.breaks(Wrong::DoubtToldAsFailure) {
-                    true => Outcome::Never(why),
-                    false => Outcome::Unknown(why),
-                };
-                step.answer(id, outcome);
-            }
+            leading.abandon_requests(step);
         }
+
         step.outputs.set_timer(Timer::Election, Span::Election);
         let own = self.own_vote(step.config);
         self.step_election(step, |election, electorate, effects| {
@@ -447,6 +451,7 @@ impl Zab {
         };
         let mut effects = Vec::new();
         act(&mut self.election, &electorate, &mut effects);
+
         for effect in effects {
             match effect {
                 // Sent after the persists: a vote describes a history that must survive a crash.
@@ -466,9 +471,11 @@ impl Zab {
         {
             followers.remove(&from);
         }
+
         self.step_election(step, |election, electorate, effects| {
             election.on_notification(from, notice, electorate, effects);
         });
+
         let round = self.election.round();
         let looks_again = notice.standing == Standing::Looking && notice.round > round;
         match &mut self.role {
@@ -541,6 +548,21 @@ impl Zab {
             outputs.persist(records);
         }
         outputs.append(step.outputs);
+    }
+}
+
+impl LeaderState {
+    /// Answers all open requests. Their outcome is unknown, because a later leader commits its
+    /// whole history, which may contain them (DSN §IV, phase 2).
+    fn abandon_requests(self, step: &mut Step<'_>) {
+        let why = "the leader gave up before the outcome was known";
+        for id in self.pending.into_values() {
+            let mut outcome = Outcome::Unknown(why.into());
+            if step.config.breaks(Wrong::DoubtToldAsFailure) {
+                outcome = Outcome::Never(why.into());
+            }
+            step.answer(id, outcome);
+        }
     }
 }
 
@@ -625,6 +647,8 @@ impl Machine for Zab {
 
     fn recover(context: Context<'_, Self>, durable: &Durable, outputs: &mut Outputs<Self>) -> Self {
         outputs.set_timer(Timer::Election, Span::Election);
+
+        // Both epochs have their own records. Only the snapshot is known to be committed.
         let snapshot = durable.snapshot.clone();
         let mut node = Zab {
             accepted: durable.accepted,
@@ -639,10 +663,9 @@ impl Machine for Zab {
             role: Role::Looking(Map::default()),
         };
         if context.config.breaks(Wrong::EpochFromLogFilesOnly) {
-            let epoch = node.history.txns().last().map_or(0, |txn| txn.zxid.epoch);
-            node.accepted.epoch = epoch;
-            node.current = epoch;
+            node.guess_epochs_from_history();
         }
+
         // There are no sessions yet. A single voter becomes leader when the timer expires.
         let mut step = Step::new(context.config);
         let own = node.own_vote(context.config);

@@ -20,11 +20,12 @@ impl Zab {
     }
 
     pub(super) fn read_locally(&self, id: RequestId, key: Key, step: &mut Step<'_>) {
-        let zxid = if step.config.breaks(Wrong::ReadReportsLoggedZxid) {
-            self.history.last()
-        } else {
-            self.committed
-        };
+        // The object reflects only the committed transactions.
+        let mut zxid = self.committed;
+        if step.config.breaks(Wrong::ReadReportsLoggedZxid) {
+            zxid = self.history.last();
+        }
+
         let answer = Answer::Value(self.store.read(key));
         step.answer(id, Outcome::Ok(Reply { zxid, answer }));
     }

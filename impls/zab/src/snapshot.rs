@@ -47,11 +47,14 @@ impl Zab {
 
     /// Takes a snapshot of all committed transactions, and deletes all of them except the last few.
     fn compact(&mut self, keep: u64, step: &mut Step<'_>) {
-        let forgets = step.config.breaks(Wrong::DedupTableNotInSnapshot);
-        let snapshot = Snapshot::of(self.committed, &self.store, forgets);
+        // The sessions belong to the object: without their answers, a retry is applied twice.
+        let forgets_answers = step.config.breaks(Wrong::DedupTableNotInSnapshot);
+        let snapshot = Snapshot::of(self.committed, &self.store, forgets_answers);
+
         let committed = self.history.count_to(self.committed);
         let dropped = &self.history.txns()[..committed.saturating_sub(keep as usize)];
         let base = dropped.last().map_or(self.history.base(), |txn| txn.zxid);
+
         self.history.begin_behind(base);
         self.snapshot = snapshot.clone().into();
         step.records.push(Record::Snapshot { snapshot, base });

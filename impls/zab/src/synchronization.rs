@@ -71,14 +71,17 @@ impl Zab {
         };
         leading.stage = LeaderPhase::Synchronization;
         let learners: Vec<NodeId> = leading.learners.keys().copied().collect();
+
         // The leader takes over its own history, which changes only the epoch.
         self.current = self.accepted.epoch;
         step.persist_epoch(epoch_only(self.current));
+
         for learner in learners {
             self.send_history(learner, step);
         }
     }
 
+    /// Sends a follower the missing part of the history, and then NEWLEADER (DSN §IV, phase 2).
     pub(super) fn send_history(&mut self, to: NodeId, step: &mut Step<'_>) {
         let is_voter = step.config.is_voter(to);
         let Role::Leading(leading) = &mut self.role else {
@@ -91,6 +94,7 @@ impl Zab {
         if !is_voter && !is_established {
             return;
         }
+
         // The whole history, including uncommitted proposals of this leader and earlier ones.
         let end = if is_voter {
             self.history.last()
@@ -98,14 +102,14 @@ impl Zab {
             self.committed
         };
         leading.learners.insert(to, Learner::Synchronizing(end));
+
         // A late follower need not wait for the leader's disk, because the leader counts itself
         // separately. In the first round, this would gain nothing.
         let gate = Gate::durable_unless(is_established);
-        let new_leader = Message::NewLeader {
-            epoch: self.current,
-        };
-        let is_gone = last < self.history.base();
-        let begin = if is_gone {
+
+        // First the point up to which both histories agree: SNAP, TRUNC, or the follower's end.
+        let needs_snapshot = last < self.history.base();
+        let begin = if needs_snapshot {
             self.send_snapshot(to, gate, step);
             self.snapshot.head
         } else {
@@ -116,20 +120,39 @@ impl Zab {
             }
             shared
         };
+
+        // NEWLEADER comes last, because the follower takes it for the end of the history.
         let txns = self.history.between(begin, end);
-        if is_gone && step.config.breaks(Wrong::NewleaderBeforeSnapshotComplete) {
-            step.outputs.send_gated(to, new_leader, gate);
-            for txn in txns {
-                let propose = Message::Propose(txn.clone());
-                step.outputs.send_gated(to, propose, gate);
-            }
-            return;
+        if step.config.breaks(Wrong::NewleaderBeforeSnapshotComplete) && needs_snapshot {
+            return self.send_new_leader_before_txns(to, txns, gate, step);
         }
         for txns in txns.chunks(step.config.batch_max.max(1)) {
             let diff = Message::Diff(txns.to_vec());
             step.outputs.send_gated(to, diff, gate);
         }
+        self.send_new_leader(to, gate, step);
+    }
+
+    fn send_new_leader(&self, to: NodeId, gate: Gate, step: &mut Step<'_>) {
+        let new_leader = Message::NewLeader {
+            epoch: self.current,
+        };
         step.outputs.send_gated(to, new_leader, gate);
+    }
+
+    /// A mistake: the follower acknowledges a history of which it has only the snapshot.
+    fn send_new_leader_before_txns(
+        &self,
+        to: NodeId,
+        txns: &[Txn],
+        gate: Gate,
+        step: &mut Step<'_>,
+    ) {
+        self.send_new_leader(to, gate, step);
+        for txn in txns {
+            let propose = Message::Propose(txn.clone());
+            step.outputs.send_gated(to, propose, gate);
+        }
     }
 
     /// A part of the leader's history is dropped if the session breaks before NEWLEADER.
@@ -160,25 +183,31 @@ impl Zab {
         if epoch != self.accepted.epoch {
             return;
         }
+
         let mut taken = std::mem::take(&mut incoming.taken);
         taken.epoch = epoch;
         following.phase = FollowerPhase::Synchronized;
         self.take_over(taken, step);
+
         // Sent after the persist, because the leader relies on the durable history.
         let gate = Gate::durable_unless(step.config.breaks(Wrong::AckNewleaderBeforeSync));
         step.outputs
             .send_gated(from, Message::AckNewLeader { epoch }, gate);
     }
 
-    /// Takes over the leader's history and epoch, as a single fact.
+    /// Takes over the leader's history and epoch, as a single fact: a new epoch with an old history
+    /// would win elections (DSN §IV, phase 2).
     fn take_over(&mut self, mut taken: Synchronized, step: &mut Step<'_>) {
         if step.config.breaks(Wrong::EpochBeforeHistory) {
             step.persist_epoch(epoch_only(taken.epoch));
             step.split_persist();
         }
+
+        // Transactions that only this node has were never committed, and must go.
         if step.config.breaks(Wrong::TruncIgnored) {
             taken.keep = None;
         }
+
         self.current = taken.epoch;
         let kept = match &taken.snapshot {
             Some(_) => Zxid::default(),
@@ -190,6 +219,7 @@ impl Zab {
             self.store = snapshot::restore_store(step.config, snapshot);
             self.snapshot = snapshot.clone().into();
         }
+
         step.outstanding.epoch = true;
         step.persist_history(kept, Record::Synchronized(taken));
     }
@@ -204,6 +234,7 @@ impl Zab {
         if epoch != self.current {
             return;
         }
+
         leading.learners.insert(from, Learner::Active(last));
         if leading.stage == LeaderPhase::Broadcast {
             self.send_up_to_date(from, last, step);
@@ -213,11 +244,14 @@ impl Zab {
     }
 
     /// Once a quorum has taken over the leader's history, including the leader durably, all of it
-    /// is committed, and the leader is established.
+    /// is committed, and the leader is established (DSN §IV, phase 2).
     pub(super) fn establish_if_acknowledged(&mut self, step: &mut Step<'_>) {
         let last = self.history.last();
-        let own = self.own_acknowledged(step) >= last && self.is_epoch_durable(step)
-            || step.config.breaks(Wrong::LeaderCountsItselfBeforeSync);
+        let is_durable = self.last_durable(step) >= last && self.is_epoch_durable(step);
+        if !is_durable && !step.config.breaks(Wrong::LeaderCountsItselfBeforeSync) {
+            return;
+        }
+
         let Role::Leading(leading) = &mut self.role else {
             return;
         };
@@ -226,15 +260,18 @@ impl Zab {
         }
         let is_active = |(_, learner): &(&NodeId, &Learner)| matches!(learner, Learner::Active(_));
         let active = leading.learners.iter().filter(is_active).map(|(id, _)| id);
-        if !own || !step.config.is_quorum_with(active) {
+        if !step.config.is_quorum_with(active) {
             return;
         }
+
         leading.stage = LeaderPhase::Broadcast;
         if !step.config.check_quorum {
             step.outputs.cancel_timer(Timer::Quorum);
         }
         let learners: Vec<_> = leading.learners.iter().map(|(n, l)| (*n, *l)).collect();
         self.commit_up_to(last, step);
+
+        // Followers learn of the commit. Observers have waited for it to receive the history.
         for (node, learner) in learners {
             match learner {
                 Learner::Active(acknowledged) => self.send_up_to_date(node, acknowledged, step),
@@ -246,11 +283,11 @@ impl Zab {
 
     /// Also reports transactions that were committed during the synchronization.
     fn send_up_to_date(&self, to: NodeId, acknowledged: Zxid, step: &mut Step<'_>) {
-        let committed = if step.config.breaks(Wrong::CommitLdCarriesAckedZxid) {
-            acknowledged
-        } else {
-            self.committed
-        };
+        let mut committed = self.committed;
+        if step.config.breaks(Wrong::CommitLdCarriesAckedZxid) {
+            committed = acknowledged;
+        }
+
         // Committed transactions are durable on a quorum, and need not wait for this node's disk.
         step.outputs
             .send_gated(to, Message::UpToDate { committed }, Gate::Now);
@@ -263,8 +300,11 @@ impl Zab {
         if following.phase != FollowerPhase::Synchronized {
             return;
         }
+
         following.phase = FollowerPhase::Broadcast;
         self.commit_up_to(committed, step);
+
+        // Applied transactions stay in the history until a snapshot replaces them.
         if step.config.breaks(Wrong::HoleInCommittedLog) {
             // This affects only the history in memory, which is sent to others.
             self.history.begin_behind(self.committed);
