@@ -19,8 +19,8 @@ use self::RecordPart::{Begin, End, Whole};
 use self::record::{RowField, RowFields};
 pub(super) use self::record::{is_cas, is_transaction, micro_name};
 use super::ambiguity;
-use super::outcome::{Meaning, StatusField, StatusKind, Vocabulary};
-use super::rows::RawRow;
+use super::outcome::{Meaning, Meanings, StatusField, StatusKind, Vocabulary};
+use super::rows::{RawField, RawRow};
 use super::source::{ParseError, ParseResult, Position};
 use super::times::{self, Clock, RawDuration, RawTime};
 use crate::objects::{canonical_name, is_known, is_query};
@@ -291,6 +291,55 @@ impl TypeField {
     }
 }
 
+/// The fields of a row, sorted by their roles.
+#[derive(Default)]
+struct SortedRow<'a> {
+    place: Position,
+    client: Option<Process>,
+    typed: TypeField,
+    /// All fields except the client and the type.
+    fields: RowFields<'a>,
+    /// The first field that needs a value and has none, with what was expected there.
+    invalid: Option<(Position, String)>,
+}
+
+impl SortedRow<'_> {
+    fn is_nemesis(&self) -> bool {
+        self.client == Some(Process::Nemesis)
+    }
+
+    /// The part of an operation that the row is, by its type and its times, if they show it.
+    fn part(&self) -> Option<RecordPart> {
+        let begins = self.fields.has(Field::Start);
+        let ends = self.fields.has(Field::End);
+        match self.typed.part {
+            None if begins || ends => Some(Whole),
+            Some(End) if begins && (ends || self.fields.has(Field::Duration)) => Some(Whole),
+            part => part,
+        }
+    }
+}
+
+/// The error for a row that does not name its operation.
+fn unnamed_error(place: Position, fields: RowFields) -> ParseError {
+    let question = ambiguity::ask_for_function(place, &fields.into_ignored()).err();
+    question.unwrap_or(missing_function(place))
+}
+
+/// The error for a row that has neither a type nor times.
+fn untimed_error(place: Position, fields: RowFields) -> ParseError {
+    let candidates: Vec<_> = fields
+        .fields
+        .into_iter()
+        .filter(|field| field.role == Field::Time || !field.role.is_inert())
+        .map(|field| (field.name.into_owned(), field.value))
+        .collect();
+    let question = ambiguity::ask_for_times(place, &candidates).err();
+
+    let shown = "invoke, ok, fail or info; or with its times, `start` and `end`";
+    question.unwrap_or(missing_field(place, "type", shown))
+}
+
 fn missing_field(place: Position, field: &str, shown: &str) -> ParseError {
     place.expected(format!("an operation with a field `{field}`: {shown}"))
 }
@@ -309,7 +358,22 @@ impl RecordSet {
 
     /// Reads a row, whose fields have these names.
     pub(super) fn add_row(&mut self, row: RawRow, names: &[String]) -> ParseResult<()> {
-        let meanings = &*self.words.meanings.clone();
+        let meanings = self.words.meanings.clone();
+        self.classify_new_fields(names, &meanings);
+
+        let mut row = self.sort_fields(row, names, &meanings)?;
+        if let Some((place, expected)) = row.invalid.take()
+            && !row.is_nemesis()
+        {
+            return Err(place.expected(expected));
+        }
+
+        self.is_indexed |= row.fields.has(Field::Index);
+        self.add_record(row)
+    }
+
+    /// Finds the role of each field that no earlier row had.
+    fn classify_new_fields(&mut self, names: &[String], meanings: &Meanings) {
         let paired = |name: &String| synonyms::meaning("paired", &normalize(name));
         let are_paired = || names.iter().any(|name| paired(name) == Some("start"));
         for name in &names[self.kinds.len()..] {
@@ -319,118 +383,164 @@ impl RecordSet {
                 _ => meanings.role(name).unwrap_or(Field::Unknown),
             });
         }
-        self.is_jepsens = self.is_jepsens || jepsen::type_of(&row, names) == Some("invoke");
-        let is_jepsens_completion = self.is_jepsens && jepsen::is_completion(&row, names);
-        let place = row.place;
-        let (mut fields, mut typed) = (RowFields::default(), TypeField::default());
-        fields.meanings = Some(meanings);
-        let (mut client, mut invalid) = (None, None);
-        for field in row.fields {
-            let (name, role) = (&*names[field.name], self.kinds[field.name]);
+    }
+
+    /// Sorts the fields of a row by their roles, and parses its client and its type.
+    fn sort_fields<'a>(
+        &mut self,
+        raw: RawRow,
+        names: &'a [String],
+        meanings: &'a Meanings,
+    ) -> ParseResult<SortedRow<'a>> {
+        self.is_jepsens = self.is_jepsens || jepsen::type_of(&raw, names) == Some("invoke");
+        let is_jepsens_completion = self.is_jepsens && jepsen::is_completion(&raw, names);
+
+        let mut row = SortedRow {
+            place: raw.place,
+            ..SortedRow::default()
+        };
+        row.fields.meanings = Some(meanings);
+
+        for mut field in raw.fields {
+            let name = &*names[field.name];
+            let role = self.kinds[field.name];
             if is_jepsens_completion
                 && jepsen::is_suites_own(name, role)
                 && meanings.field(name).is_none()
             {
-                fields.add(Field::Unknown, name, field.value);
+                row.fields.add(Field::Unknown, name, field.value);
                 continue;
             }
-            if role.is_strict() {
-                invalid = invalid.or(field.invalid);
+
+            if role.is_strict() && row.invalid.is_none() {
+                row.invalid = field.invalid.take();
             }
-            match role {
-                Field::Client if client.is_none() || name == "process" => {
-                    let parsed = self.parse_client(field.place, field.value, name)?;
-                    client = parsed.or(client);
-                    self.client_field.get_or_insert_with(|| name.to_owned());
-                }
-                Field::Type if name != "type" && !typed.is_empty() => {
-                    fields.add(Field::Unknown, name, field.value)
-                }
-                Field::Type => match field.value {
-                    Value::Null => {}
-                    Value::Text(word) => typed = self.parse_type(field.place, word),
-                    // As Porcupine has it for events.
-                    Value::Int(0) if name == "Kind" => typed.part = Some(Begin),
-                    Value::Int(1) if name == "Kind" => typed.part = Some(End),
-                    // It may be the operation, by its number.
-                    Value::Int(_) | Value::Bool(_) => fields.add(Field::Op, name, field.value),
-                    _ => return Err(field.place.expected("a type: invoke, ok, fail or info")),
-                },
-                // The unit may be in what it was said to be.
-                Field::Duration => {
-                    fields.add(role, meanings.field(name).unwrap_or(name), field.value)
-                }
-                Field::Unknown => fields.add_unknown(name.into(), field.value),
-                Field::Instant => {
-                    fields.add(Field::Start, name, field.value.clone());
-                    fields.add(Field::End, name, field.value);
-                }
-                Field::Request | Field::Result if meanings.field(name).is_none() => {
-                    let first = match role {
-                        Field::Request => &mut self.request,
-                        _ => &mut self.result,
-                    };
-                    first.get_or_insert_with(|| name.to_owned());
-                    fields.add(role, name, field.value);
-                }
-                _ => fields.add(role, name, field.value),
+            self.add_field(&mut row, name, field, meanings)?;
+        }
+        Ok(row)
+    }
+
+    fn add_field<'a>(
+        &mut self,
+        row: &mut SortedRow<'a>,
+        name: &'a str,
+        field: RawField,
+        meanings: &'a Meanings,
+    ) -> ParseResult<()> {
+        let role = self.kinds[field.name];
+        match role {
+            Field::Client if row.client.is_none() || name == "process" => {
+                let parsed = self.parse_client(field.place, field.value, name)?;
+                row.client = parsed.or(row.client);
+                self.client_field.get_or_insert_with(|| name.to_owned());
             }
+            Field::Type => self.add_type_field(row, name, field)?,
+            // The unit may be in what it was said to be.
+            Field::Duration => {
+                let name = meanings.field(name).unwrap_or(name);
+                row.fields.add(role, name, field.value);
+            }
+            Field::Unknown => row.fields.add_unknown(name.into(), field.value),
+            Field::Instant => {
+                row.fields.add(Field::Start, name, field.value.clone());
+                row.fields.add(Field::End, name, field.value);
+            }
+            Field::Request | Field::Result if meanings.field(name).is_none() => {
+                let first = match role {
+                    Field::Request => &mut self.request,
+                    _ => &mut self.result,
+                };
+                first.get_or_insert_with(|| name.to_owned());
+                row.fields.add(role, name, field.value);
+            }
+            _ => row.fields.add(role, name, field.value),
         }
-        let is_nemesis = client == Some(Process::Nemesis);
-        if let Some((place, expected)) = invalid.filter(|_| !is_nemesis) {
-            return Err(place.expected(expected));
+        Ok(())
+    }
+
+    fn add_type_field<'a>(
+        &mut self,
+        row: &mut SortedRow<'a>,
+        name: &'a str,
+        field: RawField,
+    ) -> ParseResult<()> {
+        // Only Jepsen's own name replaces a type that the row already has.
+        if name != "type" && !row.typed.is_empty() {
+            row.fields.add(Field::Unknown, name, field.value);
+            return Ok(());
         }
-        self.is_indexed |= fields.has(Field::Index);
-        let op = fields.get(Field::Op);
-        let names_it = op.is_some_and(|f| f.value != Value::Null);
-        let f = self.operation_name(&mut fields, &mut typed, place);
-        self.expire |= fields.take_some(Field::Expiry).is_some();
+
+        match field.value {
+            Value::Null => {}
+            Value::Text(word) => row.typed = self.parse_type(field.place, word),
+            // As Porcupine has it for events.
+            Value::Int(0) if name == "Kind" => row.typed.part = Some(Begin),
+            Value::Int(1) if name == "Kind" => row.typed.part = Some(End),
+            // It may be the operation, by its number.
+            Value::Int(_) | Value::Bool(_) => row.fields.add(Field::Op, name, field.value),
+            _ => return Err(field.place.expected("a type: invoke, ok, fail or info")),
+        }
+        Ok(())
+    }
+
+    /// Makes a record of a row, and keeps it if it is an operation.
+    fn add_record(&mut self, mut row: SortedRow) -> ParseResult<()> {
+        let op_field = row.fields.get(Field::Op);
+        let has_op_field = op_field.is_some_and(|field| field.value != Value::Null);
+        let f = self.operation_name(&mut row.fields, &mut row.typed, row.place);
+        self.expire |= row.fields.take_some(Field::Expiry).is_some();
         if f.as_deref() == Some("none") {
             return Ok(());
         }
-        if let Some((place, word)) = typed.word.filter(|_| !is_nemesis) {
-            return ambiguity::ask_outcome(place, "`type` is", &word);
+        if let Some((place, word)) = &row.typed.word
+            && !row.is_nemesis()
+        {
+            return ambiguity::ask_outcome(*place, "`type` is", word);
         }
-        fields.detect_times();
-        let (begins, ends) = (fields.has(Field::Start), fields.has(Field::End));
-        let part = match typed.part {
-            None if begins || ends => Some(Whole),
-            Some(End) if begins && (ends || fields.has(Field::Duration)) => Some(Whole),
-            part => part,
-        };
+
+        row.fields.detect_times();
+        let part = row.part();
         let mut record = OpRecord {
-            place,
-            client,
+            place: row.place,
+            client: row.client,
             part: part.unwrap_or(Whole),
-            kind: typed.kind,
+            kind: row.typed.kind,
             f: f.unwrap_or_default(),
             ..OpRecord::default()
         };
-        self.fill_values(&mut record, &mut fields);
-        let is_named = !record.f.is_empty() || record.part == End && client.is_some();
-        if part.is_some() && is_named {
-            self.fill_times(&mut record, &mut fields)?;
-            let ignored = fields.into_ignored();
-            if !ignored.is_empty() && !is_nemesis {
-                record.extras_mut().ignored = ignored;
-            }
-            self.records.push(record);
-            return Ok(());
-        }
-        let (error, is_operation) = if part.is_some() {
-            let error = ambiguity::ask_for_function(place, &fields.into_ignored()).err();
-            (error.unwrap_or(missing_function(place)), client.is_some())
-        } else {
-            let may_be_time = |role: Field| role == Field::Time || !role.is_inert();
-            let left = fields.fields.into_iter().filter(|it| may_be_time(it.role));
-            let left: Vec<_> = left.map(|it| (it.name.into_owned(), it.value)).collect();
-            let shown = "invoke, ok, fail or info; or with its times, `start` and `end`";
-            let error = ambiguity::ask_for_times(place, &left).err();
-            let error = error.unwrap_or(missing_field(place, "type", shown));
+        self.fill_values(&mut record, &mut row.fields);
+
+        if part.is_none() {
             // TiPocket ends its files with a `dump`.
             let is_clients = record.client_number().is_some() && record.f != "dump";
-            (error, is_known(&record.f) || is_clients && names_it)
-        };
+            let is_operation = is_known(&record.f) || is_clients && has_op_field;
+            return self.reject_row(untimed_error(row.place, row.fields), is_operation);
+        }
+
+        // A completion needs no name: its client's invocation has one.
+        let is_named = !record.f.is_empty() || record.part == End && record.client.is_some();
+        if !is_named {
+            let is_operation = record.client.is_some();
+            return self.reject_row(unnamed_error(row.place, row.fields), is_operation);
+        }
+
+        self.keep_record(record, row.fields)
+    }
+
+    fn keep_record(&mut self, mut record: OpRecord, mut fields: RowFields) -> ParseResult<()> {
+        self.fill_times(&mut record, &mut fields)?;
+
+        let ignored = fields.into_ignored();
+        if !ignored.is_empty() && !record.is_nemesis() {
+            record.extras_mut().ignored = ignored;
+        }
+        self.records.push(record);
+        Ok(())
+    }
+
+    /// An incomplete operation is an error. Any other row is skipped, and its error is reported
+    /// only if the file has no operations.
+    fn reject_row(&mut self, error: ParseError, is_operation: bool) -> ParseResult<()> {
         if is_operation {
             return Err(error);
         }
